@@ -1,6 +1,7 @@
 """What a lab test is, and what many of them ask."""
 
 import inspect
+import os
 import threading
 import time
 
@@ -78,6 +79,12 @@ def wait_settled(lab, service, count, timeout):
         return True
 
     wait_for(settled, timeout, f"{service} even and at rest")
+
+
+def secrets_in_memory(host):
+    """What the host's agent keeps for its tasks; the folder is made for the first task that needs it."""
+    folder = os.path.join(os.path.dirname(host.kith_socket), "kith-tasks-*")
+    return host.run("sh", "-c", f"for folder in {folder}; do test ! -d $folder || ls $folder; done").split()
 
 
 def containers(lab, service, hosts=None):

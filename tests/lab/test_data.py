@@ -3,7 +3,7 @@
 import json
 import os
 
-from cases import case, wait_each_once
+from cases import case, secrets_in_memory, wait_each_once
 from lab import wait_for
 
 WORD = "open sesame 7f3a"
@@ -68,8 +68,7 @@ def secrets_and_configs_reach_the_containers(lab):
     lab["h3"].kith_docker("service", "rm", "web")
     lab.wait_running("web", 0, 20)
     for host in lab:
-        folder = os.path.join(os.path.dirname(host.kith_socket), "kith-tasks-*")
-        wait_for(lambda: host.run("sh", "-c", f"ls {folder}").strip() == "", 10, f"nothing is left in {host.name}'s memory")
+        wait_for(lambda: not secrets_in_memory(host), 10, f"nothing is left in {host.name}'s memory")
     wait_for(lambda: lab["h3"].kith_docker("secret", "rm", "word", check=False).returncode == 0, 5)
     wait_for(lambda: all(host.kith_docker("secret", "ls", "-q").strip() == "" for host in lab), 5, "gone everywhere")
     missing = first.kith_docker("service", "create", "-d", "--name", "bad", "--secret", "word", lab.image, check=False)

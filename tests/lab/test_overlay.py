@@ -202,8 +202,9 @@ def a_network_made_anew_waits_for_the_old_ones_containers(lab):
     first.kith_docker("network", "create", "-d", "overlay", "app")
     create("new")
     wait_each_once(lab, "new", 2, 30)
-    tasks = first.kith_docker("service", "ps", "new", "--no-trunc", "--format", "{{.CurrentState}} {{.Error}}").splitlines()
-    assert len(tasks) == 2 and all(task.startswith("Running") for task in tasks), f"none was rejected: {tasks}"
+    tasks = lambda: first.kith_docker("service", "ps", "new", "--format", "{{.CurrentState}}").splitlines()
+    wait_for(lambda: sum(task.startswith("Running") for task in tasks()) == 2, 10, "both are known to run")
+    assert len(tasks()) == 2, f"none was rejected: {tasks()}"
     first.kith_docker("network", "create", "-d", "overlay", "idle")
     pruned = first.kith_docker("network", "prune", "-f")
     assert "idle" in pruned.split() and "app" not in pruned.split(), pruned

@@ -8,7 +8,7 @@ import os
 import subprocess
 import tarfile
 
-from cases import case, views_agree
+from cases import case, secrets_in_memory, views_agree
 from host import REPO, kith_binary
 from lab import image_tar, wait_for
 
@@ -122,8 +122,7 @@ def stacks_come_change_and_go(lab, long):
                 for index, stack in enumerate(names() if long else QUICK)}
     wrong = {stack: one.exception() for stack, one in work.items() if one.exception()}
     assert not wrong, "\n".join(f"{stack}: {error!r}" for stack, error in wrong.items())
-    folder = os.path.join(os.path.dirname(lab["h1"].kith_socket), "kith-tasks-*")
-    wait_for(lambda: lab["h1"].run("sh", "-c", f"ls {folder}").strip() == "", 10, "no secret is left in memory")
+    wait_for(lambda: not any(secrets_in_memory(host) for host in lab), 10, "no secret is left in memory")
 
 
 RICH = """
