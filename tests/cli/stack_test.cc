@@ -1,5 +1,7 @@
 // `kith deploy` against the real API, with a cluster in memory behind it.
 
+#include <unistd.h>
+
 #include <cstdlib>
 #include <fstream>
 #include <future>

@@ -2,9 +2,10 @@
 
 #include <doctest/doctest.h>
 #include <stdlib.h>
-#include <unistd.h>
 
+#include <filesystem>
 #include <string>
+#include <system_error>
 
 #include "io/http_server.h"
 #include "io/loop.h"
@@ -23,8 +24,8 @@ class TempDir {
     path_ = name;
   }
   ~TempDir() {
-    for (const char* file : {"/a", "/b", "/c"}) unlink((path_ + file).c_str());
-    rmdir(path_.c_str());
+    std::error_code ignored;
+    std::filesystem::remove_all(path_, ignored);
   }
   TempDir(const TempDir&) = delete;
   TempDir& operator=(const TempDir&) = delete;
