@@ -153,7 +153,6 @@ Result<NodeSetup> Agent::set_up() {
                   epoch,
                   draw(),
                   std::move(*loaded)};
-  setup.placements = std::make_shared<PlacementMemory>();
   setup.overlay = config_.overlay;
   for (const std::string& seed : config_.join) {
     auto endpoint = parse_host_port(seed, config_.gossip.port);

@@ -3,7 +3,6 @@
 #include <array>
 #include <utility>
 
-#include "base/hash.h"
 #include "engine/plan.h"
 #include "engine/rollout.h"
 
@@ -17,21 +16,6 @@ constexpr std::string_view kRoster = "roster/";
 std::string word_of(Availability availability) {
   constexpr std::array<const char*, 3> kWords = {"active", "pause", "drain"};
   return kWords.at(static_cast<size_t>(availability));
-}
-
-/// Of all that a Seat is made of; 0 if it makes none.
-uint64_t seat_hash(const TaskRecord& task) {
-  if (!present(task)) return 0;
-  uint64_t hash = hash_combine(task.slot.hash(), task.node.short_id());
-  hash = hash_combine(hash, stable_hash(task.service_id));
-  hash = hash_combine(hash_combine(hash, task.generation), task.term);
-  hash = hash_combine(hash, static_cast<uint64_t>(task.created.ms));
-  return hash_combine(hash, (healthy(task) ? 2U : 0U) + (task.moving ? 1U : 0U));
-}
-
-uint64_t refusal_hash(const RefusedRecord& refused) {
-  const uint64_t hash = hash_combine(refused.slot.hash(), refused.node.short_id());
-  return hash_combine(hash_combine(hash, refused.generation), stable_hash(refused.reason));
 }
 
 }  // namespace
@@ -72,6 +56,7 @@ void Catalog::document_changed(const DocStore& docs, const std::string& key) {
   differences_.clear();
   if (key.starts_with(kService)) {
     const std::string name = key.substr(kService.size());
+    news_.services.insert(name);
     const auto before = services_.extract(name);
     if (document == nullptr) return;
     if (auto doc = service_from_json(document->body); doc && doc->name == name) {
@@ -103,6 +88,8 @@ void Catalog::document_changed(const DocStore& docs, const std::string& key) {
       claims_[*claimant] = std::move(*doc);
   } else if (const auto node = node_of_roster_key(key)) {
     if (hidden_.contains(*node)) return;
+    news_.nodes.insert(*node);
+    news_.roster = true;
     const auto before = roster_.extract(*node);
     if (document == nullptr) return;
     auto doc = roster_from_json(document->body);
@@ -124,6 +111,7 @@ void Catalog::follow_run(const std::string& service) {
   auto doc = std::make_shared<ServiceDoc>(*at->second);
   doc->run = std::move(run);
   at->second = std::move(doc);
+  news_.services.insert(service);
 }
 
 void Catalog::observed_changed(const ObservedStore& observed, const NodeId& node,
@@ -134,6 +122,7 @@ void Catalog::observed_changed(const ObservedStore& observed, const NodeId& node
   const Observed* record = observed.find(node, key);
   constexpr std::string_view kTask = "task/";
   constexpr std::string_view kContainer = "container/";
+  if (!rest.starts_with(kContainer)) news_.nodes.insert(node);
   if (rest == "info")
     info_changed(node, record);
   else if (rest.starts_with(kTask))
@@ -145,23 +134,16 @@ void Catalog::observed_changed(const ObservedStore& observed, const NodeId& node
 }
 
 void Catalog::info_changed(const NodeId& node, const Observed* record) {
-  if (const auto before = infos_.find(node); before != infos_.end()) {
-    digest_ -= before->second.hash;
-    infos_.erase(before);
-  }
+  infos_.erase(node);
   if (record == nullptr) return;
   auto info = decode_node_info(record->body);
-  if (!info || info->node != node) return;
-  const uint64_t hash = stable_hash(record->body);
-  digest_ += hash;
-  infos_[node] = {std::move(*info), hash};
+  if (info && info->node == node) infos_[node] = std::move(*info);
 }
 
 void Catalog::task_changed(const NodeId& node, const std::string& id, const Observed* record) {
   ++changes_[node];
   Tasks& tasks = tasks_[node];
   if (const auto before = tasks.find(id); before != tasks.end()) {
-    digest_ -= seat_hash(*before->second.record);
     by_slot_->erase(*before->second.record);
     tasks.erase(before);
   }
@@ -169,7 +151,6 @@ void Catalog::task_changed(const NodeId& node, const std::string& id, const Obse
   auto decoded = decode_task(record->body);
   if (!decoded || decoded->node != node || decoded->id != id) return;
   const Task task{std::make_shared<const TaskRecord>(std::move(*decoded)), record->epoch};
-  digest_ += seat_hash(*task.record);
   by_slot_->set(task.record, task.epoch);
   tasks[id] = task;
 }
@@ -186,31 +167,24 @@ void Catalog::container_changed(const NodeId& node, const std::string& id, const
 
 void Catalog::refusal_changed(const NodeId& node, const std::string& key, const Observed* record) {
   Refusals& all = refusals_[node];
-  std::erase_if(all, [&](const auto& item) {
-    if (refused_key(node, item.first) != key) return false;
-    digest_ -= refusal_hash(item.second);
-    return true;
-  });
+  std::erase_if(all, [&](const auto& item) { return refused_key(node, item.first) == key; });
   if (record == nullptr) return;
   // Of no other slot than its key says: else it could not be found to be taken back.
   auto refused = decode_refused(record->body);
   if (!refused || refused->node != node || refused_key(node, refused->slot) != key) return;
-  digest_ += refusal_hash(*refused);
   const SlotKey slot = refused->slot;
   all[slot] = std::move(*refused);
 }
 
 void Catalog::hide(const NodeId& node) {
   hidden_.insert(node);
+  news_.nodes.insert(node);
+  news_.roster = true;
   ++changes_[node];
   roster_.erase(node);
-  info_changed(node, nullptr);
-  for (const auto& [id, task] : tasks_[node]) {
-    digest_ -= seat_hash(*task.record);
-    by_slot_->erase(*task.record);
-  }
+  infos_.erase(node);
+  for (const auto& [id, task] : tasks_[node]) by_slot_->erase(*task.record);
   tasks_.erase(node);
-  for (const auto& [slot, refused] : refusals_[node]) digest_ -= refusal_hash(refused);
   refusals_.erase(node);
   containers_.erase(node);
 }
@@ -230,7 +204,7 @@ const RolloutDoc* Catalog::rollout_of(const ServiceDoc& service) const {
 
 const NodeInfo* Catalog::info(const NodeId& node) const {
   const auto at = infos_.find(node);
-  return at == infos_.end() ? nullptr : &at->second.said;
+  return at == infos_.end() ? nullptr : &at->second;
 }
 
 std::string Catalog::name_of(const NodeId& node) const {

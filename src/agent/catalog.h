@@ -28,10 +28,6 @@ namespace kith {
 /// kith may have written it, and it stays in the store as it is.
 class Catalog {
  public:
-  struct Info {
-    NodeInfo said;
-    uint64_t hash = 0;  ///< of its record
-  };
   using Task = TaskIndex::Entry;
   using Tasks = std::map<std::string, Task>;                                         ///< by task id
   using Containers = std::map<std::string, std::shared_ptr<const ContainerRecord>>;  ///< by id
@@ -82,7 +78,6 @@ class Catalog {
   [[nodiscard]] const std::map<NodeId, ClaimDoc>& claims() const { return claims_; }
   /// Of no service, on overlay networks.
   [[nodiscard]] const std::map<NodeId, Containers>& containers() const { return containers_; }
-  [[nodiscard]] const std::map<NodeId, Info>& infos() const { return infos_; }
   [[nodiscard]] const std::map<NodeId, Tasks>& tasks() const { return tasks_; }
   /// How often what a node says that it runs has changed: its tasks and containers.
   [[nodiscard]] const std::map<NodeId, uint64_t>& changes() const { return changes_; }
@@ -90,9 +85,14 @@ class Catalog {
   [[nodiscard]] std::shared_ptr<const TaskIndex> tasks_by_slot() const { return by_slot_; }
   [[nodiscard]] const std::map<NodeId, Refusals>& refusals() const { return refusals_; }
 
-  /// Of what a placement looks at in what nodes say of themselves. Most news of a task leaves it as
-  /// it is.
-  [[nodiscard]] uint64_t placement_digest() const { return digest_; }
+  /// What has changed since this was asked last: services by name; nodes with their entry in the
+  /// roster, and what they say of themselves, their tasks and refusals.
+  struct News {
+    std::set<NodeId> nodes;
+    std::set<std::string> services;
+    bool roster = false;  ///< some entry of it
+  };
+  [[nodiscard]] News take_news() { return std::exchange(news_, {}); }
 
   /// The task record under a key of the observed store; null if it is none, or not there.
   [[nodiscard]] std::shared_ptr<const TaskRecord> task(const NodeId& node,
@@ -118,13 +118,13 @@ class Catalog {
   std::map<std::string, std::shared_ptr<const NetworkDoc>> networks_;
   std::map<NodeId, ClaimDoc> claims_;
   std::map<NodeId, Containers> containers_;
-  std::map<NodeId, Info> infos_;
+  std::map<NodeId, NodeInfo> infos_;
   std::map<NodeId, Tasks> tasks_;
   std::map<NodeId, uint64_t> changes_;
   std::shared_ptr<TaskIndex> by_slot_ = std::make_shared<TaskIndex>();
   std::map<NodeId, Refusals> refusals_;
   std::set<NodeId> hidden_;
-  uint64_t digest_ = 0;  ///< the sum of a hash of each
+  News news_;
   std::function<bool(const RosterDoc&)> counts_ = [](const RosterDoc&) { return true; };
   std::function<void(const RosterDoc&)> told_ = [](const RosterDoc&) {};
 };

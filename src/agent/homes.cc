@@ -72,7 +72,7 @@ std::map<uint32_t, NodeId> unwritten_homes(const ServiceDoc& doc, const Catalog&
 }
 
 std::string homes_to_write(const Catalog& catalog, const Work& work, const NodeId& self) {
-  for (const SlotTarget* slot : work.targets_of(self)) {
+  for (const SlotTarget* slot : work.mine()) {
     const auto at = catalog.services().find(slot->slot.service);
     if (at == catalog.services().end() || !lacks_homes(*at->second)) continue;
     const auto homes = unwritten_homes(*at->second, catalog, work);

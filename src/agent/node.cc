@@ -58,7 +58,7 @@ Node::Node(NodeSetup setup, Rng rng, Now now, NodeEffects& out)
       observed_(setup_.identity.id(), setup_.epoch, cluster_id_,
                 [this](ByteView bytes) { return setup_.identity.sign(bytes); }),
       links_(setup_.identity, keys_.wire(), cluster_id_, *this),
-      work_(setup_.placements),
+      work_(setup_.identity.id(), setup_.rings),
       reconciler_(setup_.identity.id(), setup_.name, {}, rng_.split()),
       started_(now.mono),
       started_wall_(now.wall),
@@ -234,14 +234,17 @@ void Node::host(const HostEvent& told, Now now, NodeEffects& out) {
   drain(out);
 }
 
+Duration Node::look_pause() const {
+  const auto members = static_cast<int64_t>(swim_.present_count());
+  return std::max<Duration>(kLookPause, kLookPauseAMember * members);
+}
+
 /// Works out who should run what, and makes this host so.
 void Node::look(Now now) {
   dirty_ = false;
-  const auto members = static_cast<int64_t>(swim_.present_count());
-  look_not_before_ = now.mono + std::max<Duration>(kLookPause, kLookPauseAMember * members);
-  // Also of the keys: they tell which entries of the roster count.
-  work_.update(catalog_, hash_combine(docs_.root(), keys_.digest()), swim_.members(), self(),
-               now.mono >= calm_at_);
+  look_not_before_ = now.mono + look_pause();
+  others_known_ = others_known_ || others_known(now);
+  work_.update(catalog_, catalog_.take_news(), swim_, now.mono >= calm_at_);
   std::ranges::move(std::exchange(untold_, {}), std::back_inserter(out_.events));
   homes_to_write_ = kith::homes_to_write(catalog_, work_, self());
   std::vector<SlotKey> concerns = reconciler_.concerns();
@@ -253,7 +256,6 @@ void Node::look(Now now) {
   reconciler_.update(std::move(situation), now, effects);
   carry_out(effects, now);
   look_at_networks(now);
-  look_at_names();
 }
 
 /// What is absent here is absent only once a peer was asked, or nobody is there to ask.
@@ -374,7 +376,7 @@ void Node::advance(Now now, NodeEffects& out) {
     booted_ = true;
     dirty_ = true;
   }
-  if (!others_known_ && others_known(now)) others_known_ = dirty_ = true;
+  if (!others_known_ && now.mono - started_ >= kLonely) dirty_ = true;
   if (now.mono >= grown_at_) {
     grown_at_ = kNever;
     dirty_ = true;
@@ -455,9 +457,10 @@ Instant Node::next_deadline() const {
   }
   next = std::min(next, receipts_.next_deadline());
   for (const Attaching& attaching : attaching_) next = std::min(next, attaching.until);
-  if ((!booted_ && synced_) || !others_known_) next = std::min(next, started_ + kLonely);
+  if (!booted_ && synced_) next = std::min(next, started_ + kLonely);
+  if (!others_known_) next = std::min(next, std::max(started_ + kLonely, look_not_before_));
   next = std::min(next, grown_at_);
-  for (const auto& [node, waits] : inventories_) next = std::min(next, waits.due);
+  next = std::min(next, supersede_at_);
   if (synced_ && engine_up_)
     for (const auto& [until, start] : held_starts_) next = std::min(next, until);
   if (!synced_) next = std::min(next, now_.mono + std::chrono::milliseconds(100));

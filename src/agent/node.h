@@ -364,14 +364,16 @@ class Node final : private LinkHandler, private SyncSink {
   void publish_containers(Now now);
   void leave_lost_slices(Now now);
   void look_at_networks(Now now);
+  [[nodiscard]] bool prepare_networks(Now now);
   void look_at_overlay(const OverlayView& view);
   // node_traffic.cc
   [[nodiscard]] Drafting drafting() const;
   void look_at_paths(const OverlayView& view);
   void look_at_traffic(const OverlayView& view, Now now);
   // node_names.cc
-  void look_at_names();
+  void serve_names();
   void publish_info(Now now);
+  [[nodiscard]] Duration look_pause() const;
   void look(Now now);
   void settle_synced(Now now);
   void housekeep(Now now);
@@ -416,6 +418,14 @@ class Node final : private LinkHandler, private SyncSink {
   std::map<uint64_t, Talk> talks_;
   std::map<uint64_t, NodeId> tunnels_;  ///< whom each leads to, standing or not yet
   std::map<NodeId, Mismatch> mismatches_;
+  /// How the peers' records compare with this node's, since these changed last.
+  struct Standing {
+    uint64_t root = 0;
+    Instant since{};
+    std::set<NodeId> alike;
+    unsigned unlike = 0;  ///< times met
+  };
+  Standing standing_;
   std::map<NodeId, std::set<std::string>> offers_;
   std::set<NodeId> sync_wanted_;
   uint64_t syncing_ = 0;               ///< the outgoing exchange, if any
@@ -453,6 +463,7 @@ class Node final : private LinkHandler, private SyncSink {
   /// wait.
   std::vector<std::pair<Instant, StartTask>> held_starts_;
   std::map<NodeId, Superseding> inventories_;  ///< when what these said in earlier epochs goes
+  Instant supersede_at_ = kNever;              ///< the first of those
 
   IndexClaim claim_;
   bool claims_dirty_ = true;

@@ -48,6 +48,7 @@ void Node::claim_index(Now now) {
   if (now.mono < claim_not_before_) return;
   if (!claims_dirty_ && now.mono < claim_.next_deadline()) return;
   claims_dirty_ = false;
+  claim_not_before_ = now.mono + look_pause();  // of many that join, each claims one
   const auto before = claim_.index();
   const auto& roster = catalog_.roster();
   IndexClaim::Sight sight{catalog_.claims(),

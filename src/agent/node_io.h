@@ -10,7 +10,6 @@
 #include <vector>
 
 #include "agent/links.h"
-#include "agent/placement_memory.h"
 #include "api/cluster.h"
 #include "base/ids.h"
 #include "engine/host.h"
@@ -20,6 +19,7 @@
 #include "overlay/forwarding.h"
 #include "overlay/nft_ruleset.h"
 #include "overlay/path_peers.h"
+#include "placement/ring.h"
 #include "state/persist.h"
 
 namespace kith {
@@ -41,10 +41,10 @@ struct NodeSetup {
   Epoch epoch = 1;    ///< greater than at any start before; on disk already
   uint64_t boot = 0;  ///< drawn from the operating system at this start
   LoadedState loaded;
-  /// Null: a memory of its own; no memory. The simulator's nodes share these: what one of them has
-  /// checked or worked out from equal records, no other does again.
+  /// Null: of its own. The simulator's nodes share these: a signature that one of them has checked,
+  /// and a ring of equal nodes, cost no other anything.
   std::shared_ptr<VerifyCache> verified{};
-  std::shared_ptr<PlacementMemory> placements{};
+  std::shared_ptr<RingMemory> rings{};
   OverlayConfig overlay{};
 };
 

@@ -35,8 +35,8 @@ Status Node::take_over(const SlotKey& slot, Now now) {
     return fail(ErrorCode::kNotFound, "slot " + slot.text() + " not found");
   if (work_.awaited(*at->second, slot, catalog_) == nullptr)
     if (const std::string why = stays(*at->second, slot); !why.empty()) return no(why);
-  const auto place = kith::place(work_.view(), work_.ring(), work_.assignment(), slot, self());
-  if (!place) return no("this node cannot run it, as `kith explain " + slot.text() + "` says");
+  if (!work_.place(slot))
+    return no("this node cannot run it, as `kith explain " + slot.text() + "` says");
   if (takeovers_.size() >= kMaxTakeovers) return no("too many are on their way here");
   takeovers_[slot] = now.mono + kTakeover;
   dirty_ = true;

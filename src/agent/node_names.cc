@@ -7,13 +7,11 @@
 
 namespace kith {
 
-void Node::look_at_names() {
+void Node::serve_names() {
   NamesServed served;
   for (const auto& [name, doc] : catalog_.networks())
     served.addresses.insert(resolver_address(*doc));
   served.known = others_known_;  // until then the question waits
-  if (!served.addresses.empty() || !names_.networks().empty())
-    names_feed_.update(overlay_view(), names_);
   if (served == names_served_) return;
   names_served_ = served;
   out_.names = std::move(served);

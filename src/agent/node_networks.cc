@@ -199,24 +199,39 @@ void Node::overlay(const OverlayEvent& event, Now now, NodeEffects& out) {
   drain(out);
 }
 
-void Node::look_at_networks(Now now) {
-  if (!setup_.has_engine) return;
+/// False: what is there stays as it is. Before all that runs is known, what it needs would be taken
+/// away.
+bool Node::prepare_networks(Now now) {
+  if (!setup_.has_engine) return false;
   if (left_clean()) {
     out_.overlay = HostOverlay{
         .local = setup_.address.host, .port = setup_.overlay.port, .networks = {}, .evict = true};
-    return;
+    return false;
   }
   forget_allotted();
   settle_attaching(now);
-  // Before all that runs is known, what it needs would be taken away.
   if (!host_containers_listed_ || !reconciler_.inventory_listed() || !synced_ || !others_known_ ||
       !claim_.index())
-    return;
+    return false;
   leave_lost_slices(now);
-  const OverlayView view = overlay_view();
-  look_at_overlay(view);
-  look_at_paths(view);
-  look_at_traffic(view, now);
+  return true;
+}
+
+void Node::look_at_networks(Now now) {
+  const bool ready = prepare_networks(now);
+  const bool named = !catalog_.networks().empty() || !names_.networks().empty();
+  // Without a network the host is told so once.
+  const bool told = traffic_told_ && overlay_told_.networks.empty();
+  if (named || (ready && !told)) {
+    const OverlayView view = overlay_view();
+    if (ready) {
+      look_at_overlay(view);
+      look_at_paths(view);
+      look_at_traffic(view, now);
+    }
+    if (named) names_feed_.update(view, names_);
+  }
+  serve_names();
 }
 
 void Node::look_at_overlay(const OverlayView& view) {

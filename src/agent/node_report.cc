@@ -189,7 +189,7 @@ StatusReport Node::status(Now now) const {
 
 std::vector<NodeEntry> Node::nodes(Now now) const {
   std::vector<NodeEntry> out;
-  std::vector<NodeView> views = work_.view().nodes;
+  std::vector<NodeView> views = work_.nodes();
   if (!catalog_.roster().contains(self())) {  // not enrolled yet: here all the same
     RosterDoc doc;
     doc.node = self();

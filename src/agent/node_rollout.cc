@@ -40,7 +40,7 @@ std::set<NodeId> Node::all_nodes_of(const ServiceDoc& service) const {
   std::set<NodeId> nodes = nodes_of(service);
   if (service.spec.mode != ServiceMode::kGlobal) return nodes;
   PlacementView view;
-  view.nodes = work_.view().nodes;
+  view.nodes = work_.nodes();
   for (NodeView& node : view.nodes) {
     if (node.liveness != Liveness::kDead) continue;
     node.liveness = Liveness::kAlive;

@@ -64,6 +64,7 @@ void Node::apply(DocEffects& effects, Now now) {
 
 void Node::apply(const ObservedEffects& effects, Now now) {
   tell(effects, now);
+  if (!others_known_ && !effects.news.empty()) dirty_ = true;  // a tombstone may be what it lacked
   for (const ObservedChange& change : effects.changed) {
     dirty_ = true;
     const auto before = catalog_.task(change.node, change.key);
@@ -77,13 +78,17 @@ void Node::apply(const ObservedEffects& effects, Now now) {
     Superseding& waits = inventories_[change.node];
     if (waits.epoch != info->inventory_epoch)
       waits = {info->inventory_epoch, now.mono + kInventoryGrace, now.mono + kInventoryLimit};
+    supersede_at_ = std::min(supersede_at_, waits.due);
   }
 }
 
 /// Voids what nodes said before their last start, once they have said all of it anew.
 void Node::supersede(Now now) {
+  if (now.mono < supersede_at_) return;
+  supersede_at_ = kNever;
   for (auto at = inventories_.begin(); at != inventories_.end();) {
     if (at->second.due > now.mono) {
+      supersede_at_ = std::min(supersede_at_, at->second.due);
       ++at;
       continue;
     }
@@ -93,6 +98,7 @@ void Node::supersede(Now now) {
         now.mono < at->second.at_last) {
       sync_wanted_.insert(node);
       at->second.due = now.mono + kInventoryGrace;
+      supersede_at_ = std::min(supersede_at_, at->second.due);
       ++at;
       continue;
     }

@@ -60,7 +60,7 @@ uint64_t Node::usable_voters() const {
 /// The first list of a group. More than half of the hosts have to be here: of two halves only one
 /// may begin.
 Result<std::vector<NodeId>> Node::first_voters() const {
-  const std::vector<NodeView>& nodes = work_.view().nodes;
+  const std::vector<NodeView>& nodes = work_.nodes();
   std::vector<NodeId> here;
   for (const NodeView& node : nodes)
     if (present_voter(node.id) && label_of(node) != "no") here.push_back(node.id);
@@ -109,7 +109,7 @@ std::vector<NodeId> Node::next_voters(const VoterList& list, Now now) const {
   std::vector<NodeId> spare;
   bool asked = false;
   std::set<NodeId> stays;
-  for (const NodeView& node : work_.view().nodes) {
+  for (const NodeView& node : work_.nodes()) {
     const std::string label = label_of(node);
     if (label == "no") continue;
     const Member* member = swim_.find(node.id);

@@ -10,6 +10,10 @@ namespace {
 
 constexpr unsigned kMismatches = 3;
 constexpr Duration kMismatchTime = std::chrono::seconds(2);
+/// Records that have not changed for so long have had time to reach all.
+constexpr Duration kRootRests = std::chrono::seconds(2);
+/// So many others have the same since then, and none has other ones: nobody needs to be told.
+constexpr size_t kEnoughAlike = 4;
 constexpr Duration kReunion = std::chrono::seconds(10);  // within it an exchange follows
 constexpr size_t kMaxOffersAPeer = kMaxFetchKeys;
 constexpr size_t kMaxOfferingPeers = 64;  // what more offer comes with the next exchange
@@ -181,6 +185,9 @@ void Node::hear(const Message& message, const NodeId& from, uint64_t key_id, boo
       if (!introduces && !swim_.known(member->subject) &&
           !catalog_.roster().contains(member->subject))
         continue;
+      const Member* known = roster ? nullptr : swim_.find(member->subject);
+      if (known != nullptr && !known->unconfirmed && known->id != self() && known->alive == *member)
+        continue;
       if (!verified_->check(*member, cluster_id_)) continue;
       if (member->claim == Claim::kAlive && member->subject != self() &&
           (swim_.known(member->subject) || short_ids_.size() < kMaxMembers)) {
@@ -204,6 +211,7 @@ void Node::hear(const Message& message, const NodeId& from, uint64_t key_id, boo
 }
 
 void Node::take_record(const RecordRumor& rumor, const NodeId& from, Now now) {
+  if (disseminator_.queue().holds(rumor)) return;
   if (rumor.key.starts_with("node/")) {
     auto observed = decode_observed(rumor.envelope);
     if (!observed || !observed_.wants(*observed)) return;
@@ -241,18 +249,28 @@ uint64_t Node::root() const {
   return hash_combine(docs_.root(), observed_.root());
 }
 
-/// The stores differ for good, not only while news is on its way.
+/// Of stores that differ for good, not only while news is on its way, one lacks something.
 void Node::compare_root(const NodeId& from, uint64_t root, Now now) {
   if (root == 0) return;
-  if (root == this->root()) {
+  if (standing_.root != this->root()) standing_ = {this->root(), now.mono, {}, 0};
+  const bool rests = now.mono - standing_.since >= kRootRests;
+  if (root == standing_.root) {
     mismatches_.erase(from);
     // Wanted because it joined: the news was quicker. Of n that join at once, each would ask all.
     if (synced_) sync_wanted_.erase(from);
+    standing_.alike.insert(from);
+    if (rests && standing_.unlike == 0 &&
+        standing_.alike.size() >= std::min(kEnoughAlike, swim_.peers().size()))
+      disseminator_.forget_told_records();
     return;
   }
+  // With many peers each is met so seldom that all of them together have to tell.
+  const bool lacks = ++standing_.unlike >= kMismatches && rests;
   Mismatch& mismatch = mismatches_[from];
   if (mismatch.seen++ == 0) mismatch.since = now.mono;
-  if (mismatch.seen < kMismatches || now.mono - mismatch.since < kMismatchTime) return;
+  const bool differs = mismatch.seen >= kMismatches && now.mono - mismatch.since >= kMismatchTime;
+  if (!lacks && !differs) return;
+  standing_.unlike = 0;
   mismatches_.erase(from);
   sync_wanted_.insert(from);
 }

@@ -55,88 +55,105 @@ const TaskRecord* Work::awaited(const ServiceDoc& service, const SlotKey& slot,
   return last;
 }
 
-Work::Work(std::shared_ptr<PlacementMemory> memory)
-    : memory_(std::move(memory)), placement_(std::make_shared<const Placement>()) {}
+Work::Work(const NodeId& self, std::shared_ptr<RingMemory> rings)
+    : self_(self), placer_({}, std::move(rings)), assignment_(&placer_.assignment()) {}
 
-uint64_t Work::settle_liveness(const Catalog& catalog, const std::map<NodeId, Member>& members) {
-  Bytes all;
-  all.reserve(catalog.roster().size());
-  bool same = liveness_->size() == catalog.roster().size();
-  auto member = members.begin();
-  auto kept = liveness_->begin();
+/// Adds to `touched` those whose liveness is another.
+void Work::settle_liveness(const Catalog& catalog, const Swim& swim, std::set<NodeId>& touched) {
+  std::shared_ptr<Living> fresh;
+  const auto change = [&]() -> Living& {
+    if (!fresh) fresh = std::make_shared<Living>(*liveness_);
+    return *fresh;
+  };
+  auto member = swim.members().begin();
+  auto before = liveness_->begin();
   for (const auto& [id, doc] : catalog.roster()) {  // all three are in the order of ids
-    while (member != members.end() && member->first < id) ++member;
-    const bool known = member != members.end() && member->first == id;
+    while (member != swim.members().end() && member->first < id) ++member;
+    while (before != liveness_->end() && before->first < id) ++before;
+    const bool known = member != swim.members().end() && member->first == id;
     const Liveness liveness = liveness_of(known ? &member->second : nullptr, self_);
-    all.push_back(static_cast<uint8_t>(liveness));
-    same = same && kept->first == id && kept->second == liveness;
-    if (same) ++kept;
+    if (before != liveness_->end() && before->first == id && before->second == liveness) continue;
+    change()[id] = liveness;
+    touched.insert(id);
   }
-  if (!same) {
-    auto fresh = std::make_shared<Living>();
-    auto said = all.begin();
-    for (const auto& [id, doc] : catalog.roster())
-      fresh->emplace_hint(fresh->end(), id, static_cast<Liveness>(*said++));
-    liveness_ = std::move(fresh);
-  }
-  return stable_hash(all);
+  if ((fresh ? fresh : liveness_)->size() != catalog.roster().size())
+    std::erase_if(change(), [&](const auto& one) { return !catalog.roster().contains(one.first); });
+  if (fresh) liveness_ = std::move(fresh);
 }
 
-PlacementView Work::make_view(const Catalog& catalog) const {
-  PlacementView view;
-  view.nodes.reserve(catalog.roster().size());
-  auto info = catalog.infos().begin();
-  auto liveness = liveness_->begin();  // of the same nodes as the roster
-  for (const auto& [id, doc] : catalog.roster()) {
-    while (info != catalog.infos().end() && info->first < id) ++info;
-    const bool known = info != catalog.infos().end() && info->first == id;
-    view.nodes.push_back(
-        node_view(doc, known ? &info->second.said : nullptr, (liveness++)->second));
+void Work::tell_of_node(const NodeId& id, const Catalog& catalog) {
+  const auto entry = catalog.roster().find(id);
+  if (entry == catalog.roster().end()) {
+    placer_.remove_node(id);
+  } else {
+    NodeView node = node_view(entry->second, catalog.info(id), liveness_->at(id));
+    if (defective(Defect::kPlacementOfSelf) && id == self_) node.weight *= 2;
+    placer_.set_node(std::move(node));
   }
-  for (const auto& [name, doc] : catalog.services()) view.services.push_back(*doc);
-  for (const auto& [node, tasks] : catalog.tasks()) {
-    if (hidden(node)) continue;
-    for (const auto& [id, task] : tasks) {
-      if (!present(*task.record)) continue;
-      view.seats.push_back({task.record->slot, node, task.record->service_id,
-                            task.record->generation, task.record->term, healthy(*task.record),
-                            task.record->moving, task.record->created});
+
+  std::vector<std::shared_ptr<const TaskRecord>> seated;  // ordered by task id, as those before
+  if (const auto tasks = catalog.tasks().find(id); tasks != catalog.tasks().end() && !hidden(id))
+    for (const auto& [task, said] : tasks->second)
+      if (present(*said.record)) seated.push_back(said.record);
+  auto& before = seated_[id];
+  const auto at = [](const auto& records, const TaskRecord& task) {
+    const auto found = std::ranges::lower_bound(
+        records, task.id, {}, [](const auto& record) -> const std::string& { return record->id; });
+    return found != records.end() && (*found)->id == task.id ? found->get() : nullptr;
+  };
+  for (const auto& task : before)
+    if (const TaskRecord* now = at(seated, *task); now == nullptr || now->slot != task->slot)
+      placer_.remove_seat(task->slot, id, stable_hash(task->id));
+  for (const auto& task : seated)
+    if (at(before, *task) != task.get())
+      placer_.set_seat({task->slot, id, task->service_id, task->generation, task->term,
+                        healthy(*task), task->moving, task->created, stable_hash(task->id)});
+  before = std::move(seated);
+
+  std::vector<SlotKey>& refused = refused_[id];
+  const auto refusals = catalog.refusals().find(id);
+  for (const SlotKey& slot : std::exchange(refused, {}))
+    if (refusals == catalog.refusals().end() || !refusals->second.contains(slot))
+      placer_.remove_refusal(slot, id);
+  if (refusals == catalog.refusals().end()) return;
+  for (const auto& [slot, refusal] : refusals->second) {
+    placer_.set_refusal({slot, id, refusal.generation, refusal.reason});
+    refused.push_back(slot);
+  }
+}
+
+void Work::tell_of_service(const std::string& name, const Catalog& catalog) {
+  const auto at = catalog.services().find(name);
+  const auto before = services_.find(name);
+  const bool gone = at == catalog.services().end();
+  if (before != services_.end() && (gone || at->second->id != before->second)) {
+    placer_.remove_service(before->second);
+    services_.erase(before);
+  }
+  if (gone) return;
+  placer_.set_service(*at->second);
+  services_[name] = at->second->id;
+}
+
+void Work::update(const Catalog& catalog, Catalog::News news, const Swim& swim, bool calm) {
+  if (std::exchange(swim_changes_, swim.changes()) != swim.changes() || news.roster)
+    settle_liveness(catalog, swim, news.nodes);
+  for (const NodeId& node : news.nodes) tell_of_node(node, catalog);
+  for (const std::string& service : news.services) tell_of_service(service, catalog);
+  const bool same = std::exchange(placed_, placer_.changes()) == placer_.changes();
+  if (same && calm == calm_) return;
+  ++changes_;
+  calm_ = calm;
+  assignment_ = &placer_.assignment();
+  mine_.clear();
+  unseated_.clear();
+  for (const auto& [name, targets] : assignment_->services)
+    for (const SlotTarget& slot : targets.slots) {
+      if (slot.target == self_) mine_.push_back(&slot);
+      if (!slot.seated && !slot.move) unseated_.push_back(&slot);
     }
-  }
-  for (const auto& [node, refusals] : catalog.refusals())
-    for (const auto& [slot, refused] : refusals)
-      view.refusals.push_back({slot, node, refused.generation, refused.reason});
-  if (defective(Defect::kPlacementOfSelf))
-    for (NodeView& node : view.nodes) node.weight *= node.id == self_ ? 2 : 1;
-  put_in_order(view);
-  return view;
-}
-
-void Work::update(const Catalog& catalog, uint64_t documents,
-                  const std::map<NodeId, Member>& members, const NodeId& self, bool calm) {
-  self_ = self;
-  const uint64_t liveness = settle_liveness(catalog, members);
-  uint64_t key = hash_combine(documents, catalog.placement_digest());
-  key = hash_combine(hash_combine(key, liveness), calm ? 1 : 0);
-  if (defective(Defect::kPlacementOfSelf)) key = hash_combine(key, self.short_id());
-  if (memory_ && key == key_) return;
-  key_ = key;
-  unused_ring_.reset();
-  const auto view = [&] { return make_view(catalog); };
-  placement_ =
-      memory_ ? memory_->placement(key, calm, view) : PlacementMemory().placement(key, calm, view);
-}
-
-std::span<const SlotTarget* const> Work::targets_of(const NodeId& node) const {
-  const auto at = placement_->by_target.find(node);
-  if (at == placement_->by_target.end()) return {};
-  return at->second;
-}
-
-const Ring& Work::ring() const {
-  if (placement_->ring) return *placement_->ring;
-  if (!unused_ring_) unused_ring_ = std::make_shared<const Ring>(placement_->view);
-  return *unused_ring_;
+  moves_.clear();
+  if (calm && !assignment_->services.empty()) moves_ = rebalance(view(), *assignment_);
 }
 
 std::vector<Move> Work::planned_moves() const {
@@ -149,14 +166,14 @@ bool Work::has_room_for_another(const ServiceSpec& spec, uint32_t node) const {
   Demand demand(spec);
   if (demand.ports.empty() && demand.resources.generic.empty()) return true;
   demand.resources.nano_cpus = demand.resources.memory_bytes = 0;
-  return lacks(view().nodes[node], assignment().use[node], demand, {}) == Lack::kNothing;
+  return lacks(nodes()[node], assignment().use[node], demand, {}) == Lack::kNothing;
 }
 
 /// Some host would fit that only boots, or whose engine does; what is moved by hand waits for the
 /// dead, too.
 bool Work::waits_for_others(const ServiceSpec& spec) const {
   PlacementView later;
-  later.nodes = view().nodes;
+  later.nodes = nodes();
   std::vector<uint32_t> coming;
   for (uint32_t i = 0; i < later.nodes.size(); ++i) {
     NodeView& node = later.nodes[i];
@@ -172,7 +189,7 @@ bool Work::waits_for_others(const ServiceSpec& spec) const {
   return std::ranges::any_of(coming, [&](uint32_t i) { return candidates.bar[i] == Bar::kNone; });
 }
 
-SlotFacts Work::facts_of(const SlotTarget& slot, const ServiceDoc& doc) const {
+SlotFacts Work::facts_of(const SlotTarget& slot, const ServiceDoc& doc) {
   const ServiceSpec& spec = doc.spec;
   SlotFacts facts;
   facts.target = slot.target;
@@ -180,7 +197,7 @@ SlotFacts Work::facts_of(const SlotTarget& slot, const ServiceDoc& doc) const {
   if (slot.target == self_)
     facts.place = 0;
   else if (!slot.seated && !slot.move)
-    facts.place = place(view(), ring(), assignment(), slot.slot, self_);
+    facts.place = place(slot.slot);
   facts.pinned = spec.failover == Failover::kPinned || spec.failover == Failover::kManual;
   facts.all_refused = slot.all_refused;
   const bool nowhere = slot.waiting == Waiting::kNoSuitableNode;
@@ -190,8 +207,8 @@ SlotFacts Work::facts_of(const SlotTarget& slot, const ServiceDoc& doc) const {
   // without it.
   const bool at_home = slot.waiting == Waiting::kHomeAway && slot.waits_for == self_ &&
                        doc.homes.contains(slot.slot.index);
-  const auto node = find_node(view(), self_);
-  if (node && (nowhere || at_home) && view().nodes[*node].availability == Availability::kDrain)
+  const auto node = placer_.find(self_);
+  if (node && (nowhere || at_home) && nodes()[*node].availability == Availability::kDrain)
     facts.evicted = at_home || !waits_for_others(spec);
   facts.alone = node && (spec.update.start_first || spec.rollback.start_first) &&
                 !has_room_for_another(spec, *node);
@@ -204,7 +221,7 @@ SlotFacts Work::facts_of(const SlotTarget& slot, const ServiceDoc& doc) const {
 }
 
 Situation Work::situation(const Catalog& catalog, Epoch epoch,
-                          const std::vector<SlotKey>& concerns) const {
+                          const std::vector<SlotKey>& concerns) {
   Situation out;
   out.services = catalog.services();
   out.rollouts = catalog.rollouts();
@@ -218,11 +235,10 @@ Situation Work::situation(const Catalog& catalog, Epoch epoch,
     const auto [at, fresh] = out.slots.try_emplace(slot->slot);
     if (fresh) at->second = facts_of(*slot, *doc->second);
   };
-  if (const auto mine = placement_->by_target.find(self_); mine != placement_->by_target.end())
-    for (const SlotTarget* slot : mine->second) speak_of(slot);
-  for (const SlotTarget* slot : placement_->unseated) speak_of(slot);
+  for (const SlotTarget* slot : mine_) speak_of(slot);
+  for (const SlotTarget* slot : unseated_) speak_of(slot);
   for (const SlotKey& slot : concerns) speak_of(assignment().find(slot));
-  for (const Move& move : placement_->moves) {
+  for (const Move& move : moves_) {
     speak_of(assignment().find(move.slot));
     if (const auto at = out.slots.find(move.slot); at != out.slots.end())
       at->second.move_to = move.to;

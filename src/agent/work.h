@@ -7,9 +7,10 @@
 #include <vector>
 
 #include "agent/catalog.h"
-#include "agent/placement_memory.h"
 #include "engine/reconcile.h"
-#include "membership/member_table.h"
+#include "membership/swim.h"
+#include "placement/placer.h"
+#include "placement/rebalance.h"
 
 namespace kith {
 
@@ -20,30 +21,36 @@ namespace kith {
 /// between the stores and the Reconciler.
 class Work {
  public:
-  /// Null: works all out at each update.
-  explicit Work(std::shared_ptr<PlacementMemory> memory);
+  /// `rings`: null: it makes its own.
+  Work(const NodeId& self, std::shared_ptr<RingMemory> rings);
+  Work(const Work&) = delete;
+  Work& operator=(const Work&) = delete;
 
-  /// `documents`: a digest of those that `catalog` was read from. `calm`: membership has not
-  /// changed for a while, so that healthy replicas may be moved. Works out again only what follows
-  /// from other records or another view of who is alive than at the last time.
-  void update(const Catalog& catalog, uint64_t documents, const std::map<NodeId, Member>& members,
-              const NodeId& self, bool calm);
+  /// `news`: of `catalog`, since the last time. `calm`: membership has not changed for a while, so
+  /// that healthy replicas may be moved. Works out again only what follows from what has changed.
+  void update(const Catalog& catalog, Catalog::News news, const Swim& swim, bool calm);
 
-  [[nodiscard]] const PlacementView& view() const { return placement_->view; }
-  [[nodiscard]] const Assignment& assignment() const { return placement_->assignment; }
-  /// Slots of `assignment` that are to run on this node, in no order that means anything.
-  [[nodiscard]] std::span<const SlotTarget* const> targets_of(const NodeId& node) const;
-  [[nodiscard]] const Ring& ring() const;
-  /// Names the present answers: equal ones are the same.
-  [[nodiscard]] uint64_t key() const { return key_; }
+  // As of the last update.
+  [[nodiscard]] const std::vector<NodeView>& nodes() const { return placer_.nodes(); }
+  [[nodiscard]] const PlacementView& view() const { return placer_.view(); }
+  [[nodiscard]] const Assignment& assignment() const { return *assignment_; }
+  [[nodiscard]] const Ring& ring() const { return placer_.ring(); }
+  /// How long this node holds back before it starts the slot: `place`, in placement.
+  [[nodiscard]] std::optional<uint32_t> place(const SlotKey& slot) {
+    return placer_.place(slot, self_);
+  }
+  /// Slots of `assignment` that are to run on this node.
+  [[nodiscard]] std::span<const SlotTarget* const> mine() const { return mine_; }
+  /// Grows with each change of the answers.
+  [[nodiscard]] uint64_t changes() const { return changes_; }
   /// All but `synced`. `epoch`: of this start of the agent; own records before it are hidden.
   /// `concerns`: slots to speak of although others run them.
   [[nodiscard]] Situation situation(const Catalog& catalog, Epoch epoch,
-                                    const std::vector<SlotKey>& concerns) const;
+                                    const std::vector<SlotKey>& concerns);
   /// All that would make it even, one after the other, of services that are left alone too.
   [[nodiscard]] std::vector<Move> planned_moves() const;
   /// Moves that wait for calm, or are under way.
-  [[nodiscard]] bool unbalanced() const { return !placement_->moves.empty(); }
+  [[nodiscard]] bool unbalanced() const { return !moves_.empty(); }
 
   /// The records of a node that is dead, has left, or is not in the roster.
   [[nodiscard]] bool hidden(const NodeId& node) const;
@@ -53,20 +60,30 @@ class Work {
                                           const Catalog& catalog) const;
 
  private:
-  /// A hash of them all, in the roster's order.
-  uint64_t settle_liveness(const Catalog& catalog, const std::map<NodeId, Member>& members);
-  [[nodiscard]] PlacementView make_view(const Catalog& catalog) const;
-  [[nodiscard]] SlotFacts facts_of(const SlotTarget& slot, const ServiceDoc& doc) const;
+  void settle_liveness(const Catalog& catalog, const Swim& swim, std::set<NodeId>& touched);
+  void tell_of_node(const NodeId& id, const Catalog& catalog);
+  void tell_of_service(const std::string& name, const Catalog& catalog);
+  [[nodiscard]] SlotFacts facts_of(const SlotTarget& slot, const ServiceDoc& doc);
   [[nodiscard]] bool has_room_for_another(const ServiceSpec& spec, uint32_t node) const;
   [[nodiscard]] bool waits_for_others(const ServiceSpec& spec) const;
 
-  std::shared_ptr<PlacementMemory> memory_;
   NodeId self_;
-  uint64_t key_ = 0;
-  std::shared_ptr<const Placement> placement_;
-  mutable std::shared_ptr<const Ring> unused_ring_;  ///< asked for although no service needs one
+  Placer placer_;
+  const Assignment* assignment_;
+  std::vector<const SlotTarget*> mine_;
+  std::vector<const SlotTarget*> unseated_;  ///< no copy is present anywhere
+  std::vector<Move> moves_;
+  bool calm_ = false;
+  uint64_t changes_ = 0;
+  uint64_t placed_ = 0;  ///< the placer's changes by then
+
+  // What the placer was told.
+  std::map<std::string, std::string> services_;  ///< ids by name
+  std::map<NodeId, std::vector<std::shared_ptr<const TaskRecord>>> seated_;
+  std::map<NodeId, std::vector<SlotKey>> refused_;
   using Living = std::map<NodeId, Liveness>;
   std::shared_ptr<const Living> liveness_ = std::make_shared<const Living>();
+  uint64_t swim_changes_ = 0;  ///< of which `liveness_` is
 };
 
 }  // namespace kith

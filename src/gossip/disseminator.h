@@ -75,6 +75,9 @@ class Disseminator {
   void urgent(std::span<const MemberRumor> news, bool own, Instant now, std::span<const Peer> peers,
               std::vector<GossipSend>& out);
 
+  /// All peers have them, as far as one can see.
+  void forget_told_records() { queue_.forget_told_records(); }
+
   /// Adds rumors to `message` as long as it encodes to at most `budget` bytes.
   void piggyback(Message& message, Instant now, size_t budget) { add(message, now, budget, 1); }
   void piggyback(Message& message, Instant now) { piggyback(message, now, config_.max_plain); }

@@ -43,6 +43,7 @@ struct MemberRumor {
   /// A newer rumor with an equal key replaces this one in the queue: the subject, and for an
   /// accusation the accuser.
   [[nodiscard]] std::string key() const;
+  bool operator==(const MemberRumor&) const = default;
 };
 
 /// A state record on its way, opaque to gossip.

@@ -10,6 +10,10 @@ const MemberRumor* as_member(const Rumor& rumor) {
   return std::get_if<MemberRumor>(&rumor);
 }
 
+std::string record_key(const std::string& key) {
+  return "r/" + key;
+}
+
 /// True if `accusation` has nothing to say any more to who knows `news`.
 bool overtakes(const MemberRumor& news, const MemberRumor& accusation) {
   switch (news.claim) {
@@ -30,8 +34,8 @@ bool overtakes(const MemberRumor& news, const MemberRumor& accusation) {
 std::string queue_key(const Rumor& rumor) {
   struct KeyOf {
     std::string operator()(const MemberRumor& member) const { return member.key(); }
-    std::string operator()(const RecordRumor& record) const { return "r/" + record.key; }
-    std::string operator()(const OfferRumor& offer) const { return "r/" + offer.key; }
+    std::string operator()(const RecordRumor& record) const { return record_key(record.key); }
+    std::string operator()(const OfferRumor& offer) const { return record_key(offer.key); }
   };
   return std::visit(KeyOf{}, rumor);
 }
@@ -136,6 +140,17 @@ size_t RumorQueue::fill(size_t budget, size_t max_rumors, size_t n, Instant now,
     if (entry.transmits >= max_transmits) erase(id);
   }
   return used;
+}
+
+bool RumorQueue::holds(const RecordRumor& record) const {
+  const auto at = by_key_.find(record_key(record.key));
+  if (at == by_key_.end()) return false;
+  const auto* const known = std::get_if<RecordRumor>(&entries_.at(at->second).rumor);
+  return known != nullptr && known->envelope == record.envelope;
+}
+
+void RumorQueue::forget_told_records() {
+  while (!records_.empty() && records_.rbegin()->transmits > 0) erase(records_.rbegin()->id);
 }
 
 unsigned RumorQueue::limit(size_t n) const {

@@ -6,6 +6,7 @@
 #include <set>
 #include <string>
 #include <string_view>
+#include <unordered_map>
 #include <vector>
 
 #include "base/instant.h"
@@ -45,6 +46,12 @@ class RumorQueue {
   /// only what nobody was told yet.
   size_t fill(size_t budget, size_t max_rumors, size_t n, Instant now, std::vector<Rumor>& out,
               unsigned hearers = 1, bool untold = false);
+
+  /// The same waits here already.
+  [[nodiscard]] bool holds(const RecordRumor& record) const;
+
+  /// Takes out every record that was told at least once.
+  void forget_told_records();
 
   /// True if a record is ready that nobody was told yet.
   [[nodiscard]] bool untold_record() const {
@@ -92,7 +99,7 @@ class RumorQueue {
   size_t capacity_;
   uint64_t next_id_ = 1;
   uint64_t dropped_ = 0;
-  std::map<uint64_t, Entry> entries_;
+  std::unordered_map<uint64_t, Entry> entries_;
   std::map<std::string, uint64_t, std::less<>> by_key_;
   Order members_;
   Order records_;

@@ -27,7 +27,7 @@ Assignment assign(const PlacementView& view, const Ring& ring) {
   return Assigner(view, ring).run();
 }
 
-std::optional<uint32_t> place(const PlacementView& view, const Ring& ring,
+std::optional<uint32_t> place(const PlacementView& view, Eligibility& eligibility,
                               const Assignment& assignment, const SlotKey& slot,
                               const NodeId& node) {
   const SlotTarget* const target = assignment.find(slot);
@@ -39,12 +39,12 @@ std::optional<uint32_t> place(const PlacementView& view, const Ring& ring,
   if (doc == view.services.end() || !is_replicated(*doc) || doc->spec.failover == Failover::kPinned)
     return std::nullopt;
 
-  Eligibility eligibility(view, &ring);
   const Candidates& candidates = eligibility.of(doc->spec);
   const Demand demand(doc->spec);
-  std::map<NodeId, uint32_t> counts;
-  for (const SlotTarget& other : service.slots) ++counts[other.target];
   const uint32_t most = doc->spec.max_replicas_per_node;
+  std::map<NodeId, uint32_t> counts;
+  if (most != 0)
+    for (const SlotTarget& other : service.slots) ++counts[other.target];
   Walk walk;
   walk.start(eligibility.ring(candidates), slot.hash());
   for (uint32_t before = 1; const auto met = walk.next();) {

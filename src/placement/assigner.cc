@@ -77,9 +77,13 @@ bool Assigner::seat(const ServiceDoc& doc, std::span<const Seat> seats, std::vec
     SlotTarget target;
     target.slot = std::move(slot);
     const auto position = static_cast<uint32_t>(service.slots.size());
+    const size_t before = held.size();
     seat_slot(doc, {next, last}, target, position, held);
     next = last;
-    if (!only_if_seated || target.seated) service.slots.push_back(std::move(target));
+    if (!only_if_seated || target.seated)
+      service.slots.push_back(std::move(target));
+    else
+      held.resize(before);
   };
   if (is_global(doc)) {
     const Candidates& candidates = eligibility.of(doc.spec);

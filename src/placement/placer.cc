@@ -7,8 +7,14 @@
 namespace kith {
 namespace {
 
-bool before(const Seat& seat, const std::pair<const SlotKey&, const NodeId&>& wanted) {
-  return std::tie(seat.slot, seat.node) < std::tie(wanted.first, wanted.second);
+using SeatKey = std::tuple<const SlotKey&, const NodeId&, const uint64_t&>;
+
+SeatKey key_of(const Seat& seat) {
+  return {seat.slot, seat.node, seat.task};
+}
+
+bool before(const Seat& seat, const SeatKey& wanted) {
+  return key_of(seat) < wanted;
 }
 
 /// Its slots are those from 1 on, whatever becomes of one.
@@ -31,24 +37,44 @@ NodeUse Placer::Ledger::use() const {
   return out;
 }
 
-Placer::Placer(PlacementView view) : view_(std::move(view)) {
+Placer::Placer(PlacementView view, std::shared_ptr<RingMemory> rings)
+    : view_(std::move(view)), rings_(std::move(rings)) {
   assert(in_order(view_));
   for (Seat& seat : view_.seats) services_[seat.slot.service].seats.push_back(std::move(seat));
   view_.seats = {};
 }
 
+const PlacementView& Placer::view() const {
+  if (std::exchange(gathered_, true)) return view_;
+  view_.seats.clear();
+  for (const auto& [name, service] : services_)
+    view_.seats.insert(view_.seats.end(), service.seats.begin(), service.seats.end());
+  return view_;
+}
+
+const Ring& Placer::ring() const {
+  if (!ring_) ring_ = rings_ ? rings_->ring(view_) : std::make_shared<const Ring>(view_);
+  return *ring_;
+}
+
+void Placer::nodes_differ() {
+  over_ = true;
+  ring_.reset();
+}
+
 void Placer::set_node(NodeView node) {
-  changed_ = true;
   const auto known = find_node(view_, node.id);
+  if (known && view_.nodes[*known] == node) return;
+  ++changes_;
   if (!known) {
-    over_ = true;
+    nodes_differ();
     const auto at = std::lower_bound(
         view_.nodes.begin(), view_.nodes.end(), node.id,
         [](const NodeView& other, const NodeId& wanted) { return other.id < wanted; });
     view_.nodes.insert(at, std::move(node));
     return;
   }
-  over_ = over_ || view_.nodes[*known].weight != node.weight;
+  if (view_.nodes[*known].weight != node.weight) nodes_differ();
   if (!over_) {
     for (const Copy& copy : copies_on_[*known]) lift(*copy.service, copy.index);
     for (Named* const service : by_age_)
@@ -62,7 +88,8 @@ void Placer::remove_node(const NodeId& id) {
   const auto known = find_node(view_, id);
   if (!known) return;
   view_.nodes.erase(view_.nodes.begin() + *known);
-  over_ = changed_ = true;
+  nodes_differ();
+  ++changes_;
 }
 
 std::optional<ServiceDoc> Placer::extract_doc(const std::string& id) {
@@ -76,7 +103,7 @@ std::optional<ServiceDoc> Placer::extract_doc(const std::string& id) {
 }
 
 void Placer::set_service(ServiceDoc doc) {
-  changed_ = true;
+  ++changes_;
   lift(doc.name);
   extract_doc(doc.id);
   const auto at = std::lower_bound(view_.services.begin(), view_.services.end(), doc,
@@ -84,14 +111,14 @@ void Placer::set_service(ServiceDoc doc) {
                                      return std::tie(a.created, a.id) < std::tie(b.created, b.id);
                                    });
   view_.services.insert(at, std::move(doc));
-  bind_docs();
+  if (!over_) bind_docs();
 }
 
 void Placer::remove_service(const std::string& id) {
   const auto doc = extract_doc(id);
   if (!doc) return;
-  changed_ = true;
-  bind_docs();
+  ++changes_;
+  if (!over_) bind_docs();
 }
 
 /// The documents have moved in memory, and their names may be new, or nobody's any more.
@@ -111,13 +138,15 @@ void Placer::bind_docs() {
 }
 
 void Placer::set_seat(Seat seat) {
-  changed_ = true;
   Named& service = services_[seat.slot.service];
-  if (!over_) lift(service, seat.slot.index);
   const auto at =
-      std::lower_bound(service.seats.begin(), service.seats.end(),
-                       std::pair<const SlotKey&, const NodeId&>(seat.slot, seat.node), before);
-  if (at != service.seats.end() && at->slot == seat.slot && at->node == seat.node) {
+      std::lower_bound(service.seats.begin(), service.seats.end(), key_of(seat), before);
+  const bool known = at != service.seats.end() && key_of(*at) == key_of(seat);
+  if (known && *at == seat) return;
+  ++changes_;
+  gathered_ = false;
+  if (!over_) lift(service, seat.slot.index);
+  if (known) {
     *at = std::move(seat);
     return;
   }
@@ -126,14 +155,15 @@ void Placer::set_seat(Seat seat) {
   service.seats.insert(at, std::move(seat));
 }
 
-void Placer::remove_seat(const SlotKey& slot, const NodeId& node) {
+void Placer::remove_seat(const SlotKey& slot, const NodeId& node, uint64_t task) {
   const auto named = services_.find(slot.service);
   if (named == services_.end()) return;
   Named& service = named->second;
-  const auto at = std::lower_bound(service.seats.begin(), service.seats.end(),
-                                   std::pair<const SlotKey&, const NodeId&>(slot, node), before);
-  if (at == service.seats.end() || at->slot != slot || at->node != node) return;
-  changed_ = true;
+  const SeatKey key(slot, node, task);
+  const auto at = std::lower_bound(service.seats.begin(), service.seats.end(), key, before);
+  if (at == service.seats.end() || key_of(*at) != key) return;
+  ++changes_;
+  gathered_ = false;
   const auto known = find_node(view_, node);
   if (!over_) {
     lift(service, slot.index);
@@ -150,13 +180,18 @@ void Placer::remove_seat(const SlotKey& slot, const NodeId& node) {
 }
 
 void Placer::set_refusal(Refusal refusal) {
-  changed_ = true;
-  remove_refusal(refusal.slot, refusal.node);
   const auto at = std::lower_bound(view_.refusals.begin(), view_.refusals.end(), refusal,
-                                   [](const auto& a, const auto& b) {
+                                   [](const Refusal& a, const Refusal& b) {
                                      return std::tie(a.slot, a.node) < std::tie(b.slot, b.node);
                                    });
-  view_.refusals.insert(at, std::move(refusal));
+  const bool known =
+      at != view_.refusals.end() && at->slot == refusal.slot && at->node == refusal.node;
+  if (known && *at == refusal) return;
+  ++changes_;
+  if (known)
+    *at = std::move(refusal);
+  else
+    view_.refusals.insert(at, std::move(refusal));
 }
 
 void Placer::remove_refusal(const SlotKey& slot, const NodeId& node) {
@@ -164,7 +199,7 @@ void Placer::remove_refusal(const SlotKey& slot, const NodeId& node) {
       view_.refusals.begin(), view_.refusals.end(), std::tie(slot, node),
       [](const Refusal& a, const auto& wanted) { return std::tie(a.slot, a.node) < wanted; });
   if (at == view_.refusals.end() || at->slot != slot || at->node != node) return;
-  changed_ = true;
+  ++changes_;
   view_.refusals.erase(at);
 }
 
@@ -224,7 +259,7 @@ void Placer::book(const ServiceDoc& doc, const Held& held, const SlotKey& slot, 
   for (const HostPort& port : Demand(doc.spec).ports) {
     auto& holders = ledger.ports[port];
     if (give_back) {
-      holders.erase({doc.created, doc.id, slot});
+      holders.erase(holders.find({doc.created, doc.id, slot}));
     } else {
       holders.insert({doc.created, doc.id, slot});
     }
@@ -233,8 +268,7 @@ void Placer::book(const ServiceDoc& doc, const Held& held, const SlotKey& slot, 
 }
 
 void Placer::start_over() {
-  ring_.emplace(view_);
-  assigner_.emplace(view_, *ring_);
+  assigner_.emplace(view_, ring());
   ledgers_.assign(view_.nodes.size(), {});
   stale_.assign(view_.nodes.size(), 1);
   copies_on_.assign(view_.nodes.size(), {});
@@ -287,7 +321,11 @@ void Placer::seat_dirty(Named& service) {
 }
 
 const Assignment& Placer::assignment() {
-  if (!changed_) return assigner_->out;
+  if (over_ && view_.services.empty()) {  // no need of a ring, which is dear
+    idle_.use.resize(view_.nodes.size());
+    return idle_;
+  }
+  if (std::exchange(settled_, changes_) == changes_) return assigner_->out;
   if (over_) start_over();
   Assigner& assigner = *assigner_;
   for (const uint32_t node : assigner.taken) stale_[node] = 1;
@@ -307,8 +345,12 @@ const Assignment& Placer::assignment() {
   for (size_t i = 0; i < by_age_.size(); ++i)
     if (by_age_[i]->unseated && by_age_[i]->doc == &view_.services[i])
       assigner.place_rest(view_.services[i]);
-  changed_ = false;
   return assigner.out;
+}
+
+std::optional<uint32_t> Placer::place(const SlotKey& slot, const NodeId& node) {
+  if (over_) return std::nullopt;
+  return kith::place(view_, assigner_->eligibility, assigner_->out, slot, node);
 }
 
 }  // namespace kith

@@ -50,6 +50,18 @@ Ring Ring::only(const std::vector<uint8_t>& keep) const {
   return part;
 }
 
+std::shared_ptr<const Ring> RingMemory::ring(const PlacementView& view) {
+  uint64_t key = 0;
+  for (const NodeView& node : view.nodes)
+    key = hash_combine(stable_hash(node.id.key, key), node.weight);
+  if (const auto known = rings_.find(key); known != rings_.end())
+    if (auto ring = known->second.lock()) return ring;
+  std::erase_if(rings_, [](const auto& item) { return item.second.expired(); });
+  auto made = std::make_shared<const Ring>(view);
+  rings_[key] = made;
+  return made;
+}
+
 void Walk::start(const Ring& ring, uint64_t hash) {
   ring_ = &ring;
   const auto& points = ring.points();

@@ -1,7 +1,9 @@
 #pragma once
 
 #include <cstdint>
+#include <memory>
 #include <optional>
+#include <unordered_map>
 #include <vector>
 
 #include "placement/view.h"
@@ -49,6 +51,16 @@ class Ring {
   unsigned start_shift_ = 63;
   uint32_t nodes_ = 0;
   uint32_t distinct_ = 0;
+};
+
+/// Rings by their nodes and weights, as long as somebody holds them. The simulator's nodes share
+/// one, since most of them know of the same nodes.
+class RingMemory {
+ public:
+  [[nodiscard]] std::shared_ptr<const Ring> ring(const PlacementView& view);
+
+ private:
+  std::unordered_map<uint64_t, std::weak_ptr<const Ring>> rings_;
 };
 
 /// Yields each node of a ring once, clockwise from a hash. Reusable: `start` costs one look

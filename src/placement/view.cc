@@ -13,7 +13,7 @@ bool by_id(const NodeView& a, const NodeView& b) {
   return a.id < b.id;
 }
 bool by_slot(const Seat& a, const Seat& b) {
-  return std::tie(a.slot, a.node) < std::tie(b.slot, b.node);
+  return std::tie(a.slot, a.node, a.task) < std::tie(b.slot, b.node, b.task);
 }
 bool by_slot_refused(const Refusal& a, const Refusal& b) {
   return std::tie(a.slot, a.node) < std::tie(b.slot, b.node);

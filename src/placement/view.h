@@ -30,6 +30,7 @@ struct NodeView {
   GenericCounts generic = {};
   uint32_t weight = 1;  ///< zero counts as one
   Stamp enrolled = {};  ///< as RosterDoc's
+  bool operator==(const NodeView&) const = default;
 };
 
 /// A copy that exists, as its node's record says.
@@ -42,6 +43,8 @@ struct Seat {
   bool healthy = false;  ///< running, and healthy or without a health check
   bool moving = false;
   WallTime created;
+  uint64_t task = 0;  ///< a hash of its id: a slot that is updated may have two copies on one node
+  bool operator==(const Seat&) const = default;
 };
 
 struct Refusal {
@@ -49,10 +52,11 @@ struct Refusal {
   NodeId node;
   Generation generation = 0;
   std::string reason;
+  bool operator==(const Refusal&) const = default;
 };
 
 /// All that placement may look at. `nodes` ordered by id, `services` by (created, id), `seats` by
-/// (slot, node), `refusals` by (slot, node): equal records give equal views.
+/// (slot, node, task), `refusals` by (slot, node): equal records give equal views.
 struct PlacementView {
   std::vector<NodeView> nodes;
   std::vector<ServiceDoc> services;
@@ -61,7 +65,7 @@ struct PlacementView {
 };
 
 /// Sorts everything into the order stated above, so that a view may be gathered in any order.
-/// No two nodes have one id; no two seats or refusals one slot and node.
+/// No two nodes have one id, no two refusals one slot and node, no two seats one task besides.
 void put_in_order(PlacementView& view);
 [[nodiscard]] bool in_order(const PlacementView& view);
 

@@ -83,6 +83,7 @@ struct EngineInfo {
   std::string os;                             ///< linux
   std::string architecture;                   ///< x86_64
   std::map<std::string, std::string> labels;  ///< the engine's own: engine.labels.*
+  bool operator==(const EngineInfo&) const = default;
 };
 
 /// A network that a host has a route of its own to: no overlay network may overlap it.

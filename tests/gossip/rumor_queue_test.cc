@@ -54,6 +54,22 @@ TEST_CASE("rumor queue: each is told mult x ceil(log10(n + 1)) times") {
   }
 }
 
+TEST_CASE("rumor queue: what was told can be forgotten, what was not is kept") {
+  RumorQueue queue(10);
+  queue.push(sample::record("told"));
+  queue.push(sample::alive(sample::node(1)));
+  CHECK(take(queue).size() == 2);
+  queue.push(sample::record("new"));
+  CHECK(queue.holds(sample::record("told")));
+  queue.forget_told_records();
+  CHECK_FALSE(queue.holds(sample::record("told")));
+  CHECK(queue.holds(sample::record("new")));
+  CHECK(take(queue).size() == 2);  // the member is told on
+  RecordRumor newer = sample::record("new");
+  newer.envelope.push_back(0);
+  CHECK_FALSE(queue.holds(newer));
+}
+
 TEST_CASE("rumor queue: told least goes first, among equals the newest") {
   RumorQueue queue(10);
   queue.push(sample::record("a"));

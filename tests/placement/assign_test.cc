@@ -1,4 +1,5 @@
 #include "placement/assign.h"
+#include "placement/assigner.h"
 
 #include <algorithm>
 #include <set>
@@ -451,6 +452,13 @@ TEST_CASE("assign: a global service has a slot on every eligible active node") {
   const SlotTarget* const paused = out.find({"agent", 0, node_id(3)});
   REQUIRE(paused != nullptr);
   CHECK(paused->seated);
+
+  // But not once it is updated to more than its node has: then it takes no other slot's room.
+  view.nodes[2].memory_bytes = 5;
+  view.seats[0].generation = agent.generation + 1;
+  out = assign(view);
+  CHECK(out.find({"agent", 0, node_id(3)}) == nullptr);
+  CHECK(out.use[2].memory_bytes == 0);
 }
 
 TEST_CASE("assign: of a job the slots that may run now are placed, and what completed is not") {
@@ -548,23 +556,24 @@ TEST_CASE("assign: a node's place in the walk starts with the target") {
   view.nodes[5].ready = false;
   view.refusals = {{{"web", 2, {}}, node_id(1), 1, "x"}};
   const Ring ring(view);
+  Eligibility eligibility(view, &ring);
   const Assignment out = assign(view, ring);
   const SlotKey slot{"web", 2, {}};
   std::set<uint32_t> places;
   for (uint32_t n = 1; n <= 6; ++n) {
-    const auto at = place(view, ring, out, slot, node_id(n));
+    const auto at = place(view, eligibility, out, slot, node_id(n));
     CHECK(at.has_value() == (n != 1 && n != 6));
     if (at) places.insert(*at);
     CHECK((at == 0u) == (target(out, "web", 2) == node_id(n)));
   }
   CHECK(places == std::set<uint32_t>{0, 1, 2, 3});
-  CHECK_FALSE(place(view, ring, out, {"web", 9, {}}, node_id(2)));
-  CHECK_FALSE(place(view, ring, out, slot, node_id(99)));
+  CHECK_FALSE(place(view, eligibility, out, {"web", 9, {}}, node_id(2)));
+  CHECK_FALSE(place(view, eligibility, out, slot, node_id(99)));
 
   view.services[0].spec.failover = Failover::kPinned;
   const Assignment pinned = assign(view, ring);
   for (uint32_t n = 1; n <= 6; ++n) {
-    const auto at = place(view, ring, pinned, slot, node_id(n));
+    const auto at = place(view, eligibility, pinned, slot, node_id(n));
     CHECK(at.has_value() == (target(pinned, "web", 2) == node_id(n)));
   }
 }

@@ -70,7 +70,8 @@ class Pair {
   bool agree() {
     PlacementView view = view_;
     put_in_order(view);
-    return same(placer_.assignment(), assign(view));
+    return same(placer_.assignment(), assign(view)) && placer_.view().seats == view.seats &&
+           placer_.nodes() == view.nodes && placer_.view().refusals == view.refusals;
   }
 
  private:
@@ -111,14 +112,16 @@ class Pair {
         const size_t at = rng.below(view_.seats.size());
         const Seat gone = view_.seats[at];
         view_.seats.erase(view_.seats.begin() + static_cast<ptrdiff_t>(at));
-        placer_.remove_seat(gone.slot, gone.node);
+        placer_.remove_seat(gone.slot, gone.node, gone.task);
       } else if (!other.seats.empty()) {
-        set_seat(other.seats[rng.below(other.seats.size())]);
+        Seat seat = other.seats[rng.below(other.seats.size())];
+        seat.task = rng.below(3) / 2;  // some slots have two copies on one node
+        set_seat(seat);
       }
     }
   }
   void set_seat(const Seat& seat) {
-    put(view_.seats, seat, [](const Seat& s) { return std::tie(s.slot, s.node); });
+    put(view_.seats, seat, [](const Seat& s) { return std::tie(s.slot, s.node, s.task); });
     placer_.set_seat(seat);
   }
   void refusal(Rng& rng, const PlacementView& other) {

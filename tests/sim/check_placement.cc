@@ -72,7 +72,7 @@ class PlacementChecker final : public Checker {
                                          node.membership().changes(), host.lives()};
       if (from != records_from) records = records_of(node);
       records_from = from;
-      const uint64_t key = hash_combine(node.work().key(), host.lives());
+      const uint64_t key = hash_combine(node.work().changes(), host.lives());
       if (key != placement_from) placement = placement_of(node);
       placement_from = key;
     }

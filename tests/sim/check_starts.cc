@@ -50,7 +50,7 @@ class StartChecker final : public Checker {
   /// and be acted upon, and another's record a moment later.
   struct Known {
     struct Tasks {
-      uint64_t digest = 0;
+      uint64_t changes = 0;
       std::set<std::string> ids;
     };
     uint64_t life = 0;
@@ -60,13 +60,16 @@ class StartChecker final : public Checker {
 
     void hear(const Node& node) {
       if (std::exchange(root, node.observed().root()) == node.observed().root()) return;
-      for (const ObservedVector& vector : node.observed().vectors()) {
-        Tasks& of = tasks[vector.node];
-        if (std::exchange(of.digest, vector.digest) == vector.digest) continue;
+      auto at = tasks.begin();  // both are in the order of ids
+      for (const auto& [id, times] : node.catalog().changes()) {
+        while (at != tasks.end() && at->first < id) ++at;
+        if (at == tasks.end() || at->first != id) at = tasks.emplace_hint(at, id, Tasks{});
+        Tasks& of = at->second;
+        if (std::exchange(of.changes, times) == times) continue;
         of.ids.clear();
-        const auto said = node.catalog().tasks().find(vector.node);
+        const auto said = node.catalog().tasks().find(id);
         if (said == node.catalog().tasks().end()) continue;
-        for (const auto& [id, task] : said->second) of.ids.insert(id);
+        for (const auto& [task, entry] : said->second) of.ids.insert(task);
       }
     }
     [[nodiscard]] bool contains(const TaskRecord& task) const {

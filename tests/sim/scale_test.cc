@@ -57,10 +57,10 @@ TEST_CASE("sim: what the nodes of a world share changes nothing but the time it 
     World world(301, 6);
     for (size_t i = 0; i < world.size(); ++i) {
       CHECK(world.host(i).verified);
-      CHECK(world.host(i).placements);
+      CHECK(world.host(i).rings);
       if (share) continue;
       world.host(i).verified = nullptr;
-      world.host(i).placements = nullptr;
+      world.host(i).rings = nullptr;
     }
     world.start_all();
     within(world, 30s, "all know all", [&] { return world.converged(); });

@@ -66,7 +66,7 @@ void SimHost::start_agent(const ClusterKey& key) {
   for (const Endpoint& seed : seeds)
     if (seed != setup.address) setup.seeds.push_back(seed);
   setup.verified = verified;
-  setup.placements = placements;
+  setup.rings = rings;
   NodeEffects effects;
   node_ = std::make_unique<Node>(std::move(setup), rng_.split(), now(), effects);
   carry_out(std::move(effects));

@@ -88,7 +88,7 @@ class SimHost {
   std::map<std::string, std::string> labels;
   /// Shared between all hosts of a world, for speed alone: NodeSetup.
   std::shared_ptr<VerifyCache> verified;
-  std::shared_ptr<PlacementMemory> placements;
+  std::shared_ptr<RingMemory> rings;
 
   void start_agent(const ClusterKey& key);
   /// kill -9: its streams are closed by the kernel, containers run on.

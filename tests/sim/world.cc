@@ -41,8 +41,6 @@ World::World(uint64_t seed, size_t hosts)
       network_(queue_, *this, rng_.split()),
       key_(draw_key(rng_)),
       checkers_(all_checkers()) {
-  // Of every fourth seed each node works out its own: else nothing would show that they agree.
-  if (seed % 4 != 0) placements_ = std::make_shared<PlacementMemory>();
   for (size_t i = 0; i < hosts; ++i) add_host();
 }
 
@@ -54,7 +52,7 @@ size_t World::add_host() {
                                              static_cast<HostObserver&>(*this), rng_.split()));
   SimHost& host = *hosts_.back();
   host.verified = verified_;
-  host.placements = placements_;
+  host.rings = rings_;
   for (size_t seed = 0; seed < 3; ++seed) host.seeds.push_back(Network::address(seed));
   Clocks& clocks = host.clocks();
   clocks.boot_offset = std::chrono::milliseconds(rng_.below(100'000'000));

@@ -165,7 +165,7 @@ class World final : private NetworkUser, private HostObserver {
   Network network_;
   ClusterKey key_;
   std::shared_ptr<VerifyCache> verified_ = std::make_shared<VerifyCache>(kMaxVerified);
-  std::shared_ptr<PlacementMemory> placements_;
+  std::shared_ptr<RingMemory> rings_ = std::make_shared<RingMemory>();
   std::map<size_t, NetworkUser*> guests_;
   std::vector<std::unique_ptr<SimHost>> hosts_;
   std::vector<std::unique_ptr<Checker>> checkers_;
