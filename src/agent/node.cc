@@ -20,8 +20,6 @@ GossipConfig gossip_config(const SwimConfig& swim) {
   config.gossip_fanout = swim.gossip_fan_out;
   config.retransmit_mult = swim.retransmit_factor;
   config.urgent_fanout = swim.urgent_fan_out;
-  config.urgent_rate = swim.urgent_rate;
-  config.urgent_burst = swim.urgent_burst;
   return config;
 }
 

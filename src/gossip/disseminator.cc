@@ -20,29 +20,18 @@ RumorQueue::Pushed Disseminator::spread(const Rumor& rumor, Instant now, bool wa
 
 void Disseminator::urgent(std::span<const MemberRumor> news, bool own, Instant now,
                           std::span<const Peer> peers, std::vector<GossipSend>& out) {
-  std::vector<Message> messages;
-  size_t used = config_.max_plain;
-  for (const MemberRumor& rumor : news) {
-    if (queue_.push(rumor) != RumorQueue::Pushed::kQueued) continue;
-    const size_t size = encode(Rumor(rumor)).size();
-    if (messages.empty() || used + size > config_.max_plain ||
-        messages.back().rumors.size() == kMaxRumorsAMessage) {
-      messages.push_back({Gossip{}, 0, {}});
-      used = encode(messages.back()).size() + kArrayHeader;
-    }
-    messages.back().rumors.emplace_back(rumor);
-    used += size;
+  bool fresh = false;
+  for (const MemberRumor& rumor : news) fresh |= queue_.push(rumor) == RumorQueue::Pushed::kQueued;
+  if (!fresh || peers.empty() || config_.urgent_fanout == 0) return;
+  const Duration interval = config_.gossip_interval;
+  if (!own && next_tick_ > now + interval) {
+    ++counters_.urgent_limited;
+    return;
   }
-  for (const Message& message : messages) {
-    for (const size_t index : pick(peers.size(), config_.urgent_fanout)) {
-      if (!own && !take_token(now)) {
-        ++counters_.urgent_limited;
-        continue;
-      }
-      out.push_back({peers[index], message});
-      ++counters_.urgent_sent;
-    }
-  }
+  next_tick_ = std::min(std::max(next_tick_, now) + interval, now + 2 * interval);
+  const size_t before = out.size();
+  tell(pick(peers.size(), config_.urgent_fanout), peers, now, out);
+  counters_.urgent_sent += out.size() - before;
 }
 
 void Disseminator::add(Message& message, Instant now, size_t budget, unsigned hearers,
@@ -54,6 +43,16 @@ void Disseminator::add(Message& message, Instant now, size_t budget, unsigned he
               message.rumors, hearers, untold);
 }
 
+bool Disseminator::tell(const std::vector<size_t>& hearers, std::span<const Peer> peers,
+                        Instant now, std::vector<GossipSend>& out, bool untold) {
+  Message message{Gossip{}, 0, {}};
+  // The same again to the same peers would use up its turns before all others hear of it.
+  add(message, now, config_.max_plain, static_cast<unsigned>(hearers.size()), untold);
+  if (message.rumors.empty()) return false;
+  for (const size_t index : hearers) out.push_back({peers[index], message});
+  return true;
+}
+
 void Disseminator::advance(Instant now, std::span<const Peer> peers, std::vector<GossipSend>& out) {
   nobody_ = peers.empty();
   if (nobody_ || now < next_tick_ || queue_.ready_at() > now) return;
@@ -61,13 +60,8 @@ void Disseminator::advance(Instant now, std::span<const Peer> peers, std::vector
   const size_t before = out.size();
   const std::vector<size_t> hearers = pick(peers.size(), config_.gossip_fanout);
   for (unsigned sent = 0; sent == 0 || (sent < config_.gossip_burst && queue_.untold_record());
-       ++sent) {
-    Message message{Gossip{}, 0, {}};
-    // The same again to the same peers would use up its turns before all others hear of it.
-    add(message, now, config_.max_plain, static_cast<unsigned>(hearers.size()), sent > 0);
-    if (message.rumors.empty()) break;
-    for (const size_t index : hearers) out.push_back({peers[index], message});
-  }
+       ++sent)
+    if (!tell(hearers, peers, now, out, sent > 0)) break;
   counters_.gossip_sent += out.size() - before;
   if (out.size() > before) ++counters_.ticks;
 }
@@ -89,16 +83,6 @@ std::vector<size_t> Disseminator::pick(size_t from, size_t count) {
     picked.push_back(taken ? i : index);
   }
   return picked;
-}
-
-bool Disseminator::take_token(Instant now) {
-  // `bucket_` is when the bucket would be full again; each token moves it one period on.
-  if (config_.urgent_rate == 0) return false;
-  const Duration period = Duration(std::chrono::seconds(1)) / config_.urgent_rate;
-  const Instant full = std::max(bucket_, now);
-  if (full - now > period * (static_cast<int64_t>(config_.urgent_burst) - 1)) return false;
-  bucket_ = full + period;
-  return true;
 }
 
 }  // namespace kith

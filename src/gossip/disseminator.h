@@ -36,12 +36,8 @@ struct GossipConfig {
   unsigned gossip_burst = 4;
   /// Each rumor is told mult x ceil(log10(n + 1)) times. More survives more loss.
   unsigned retransmit_mult = 6;
-  /// Peers told at once of urgent news.
+  /// Peers told at once of urgent news. 0: it waits for the tick, as all other news.
   unsigned urgent_fanout = 4;
-  /// Datagrams a second spent on others' urgent news, beyond a burst; what exceeds it waits for
-  /// the next tick. Bounds a storm when half a cluster vanishes. One's own news is exempt.
-  unsigned urgent_rate = 100;
-  unsigned urgent_burst = 400;
   /// A record waits this long for its next version before it is told.
   Duration coalesce = std::chrono::milliseconds(50);
   /// What an encoded message may measure.
@@ -52,7 +48,7 @@ struct DisseminatorCounters {
   uint64_t ticks = 0;           ///< that sent something
   uint64_t gossip_sent = 0;     ///< datagrams of ticks
   uint64_t urgent_sent = 0;     ///< datagrams of urgent news
-  uint64_t urgent_limited = 0;  ///< datagrams the bucket refused; their news waits for a tick
+  uint64_t urgent_limited = 0;  ///< times that others' urgent news had to wait for a tick
 };
 
 /// Tells news: at once what is urgent, on every ping and ack what fits, the rest on a tick that
@@ -68,10 +64,11 @@ class Disseminator {
   /// rumors never do.
   RumorQueue::Pushed spread(const Rumor& rumor, Instant now, bool wait = true);
 
-  /// Queues `news` and sends it at once to `urgent_fanout` random peers, packed into as few
-  /// datagrams as hold it. `own`: this node is its author. Others' news passes once, from each
-  /// first hearer: call it only for what was new to this node, and for all of one received
-  /// message together. News that waits in the queue already is not sent again.
+  /// Queues `news` and holds a tick ahead of its time for it, with `urgent_fanout` random peers;
+  /// the next ones come later for that, so that a storm of news, as when half a cluster vanishes,
+  /// makes few datagrams more. Where one is ahead already, others' news waits for its tick; `own`,
+  /// of which this node is the author, never does. Call it only for what was new to this node, and
+  /// for all of one received message together. What waits in the queue already calls for nothing.
   void urgent(std::span<const MemberRumor> news, bool own, Instant now, std::span<const Peer> peers,
               std::vector<GossipSend>& out);
 
@@ -102,7 +99,9 @@ class Disseminator {
  private:
   void add(Message& message, Instant now, size_t budget, unsigned hearers, bool untold = false);
   [[nodiscard]] std::vector<size_t> pick(size_t from, size_t count);
-  [[nodiscard]] bool take_token(Instant now);
+  /// False: there is nothing to tell.
+  bool tell(const std::vector<size_t>& hearers, std::span<const Peer> peers, Instant now,
+            std::vector<GossipSend>& out, bool untold = false);
 
   GossipConfig config_;
   Rng rng_;
@@ -110,7 +109,6 @@ class Disseminator {
   size_t cluster_size_ = 1;
   Instant next_tick_ = Instant{};  // not before this
   bool nobody_ = false;            // the last tick found no peer
-  Instant bucket_ = Instant{};     // when the bucket will be full again
   DisseminatorCounters counters_;
 };
 

@@ -97,11 +97,8 @@ struct SwimConfig {
   unsigned gossip_fan_out = 3;
   /// A rumor is sent this x ceil(log10(n + 1)) times. 6.
   unsigned retransmit_factor = 6;
-  /// Urgent news goes at once to this many. 4. Forwarding others' is held to a bucket of
-  /// `urgent_rate` datagrams a second, burst `urgent_burst`; one's own is exempt.
+  /// Urgent news goes at once to this many, 4, and the next rounds wait for it.
   unsigned urgent_fan_out = 4;
-  unsigned urgent_rate = 100;
-  unsigned urgent_burst = 400;
 
   /// The probe interval in a cluster of `members`, self included, before local health.
   [[nodiscard]] Duration interval(size_t members) const {

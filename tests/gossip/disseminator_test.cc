@@ -183,7 +183,7 @@ TEST_CASE("disseminator: many small rumors fill a message up to its limit, and i
   CHECK(decode_message(encode(message)));
 }
 
-TEST_CASE("disseminator: urgent news leaves at once to different peers, and waits for a tick too") {
+TEST_CASE("disseminator: urgent news leaves at once, and with the next tick too") {
   const GossipConfig config;
   Disseminator d(config, Rng(1));
   const auto suspect = sample::accuse(Claim::kSuspect, sample::node(1), sample::node(2));
@@ -207,48 +207,42 @@ TEST_CASE("disseminator: urgent news of one message shares its datagrams") {
   for (uint64_t i = 0; i < 30; ++i) {
     news.push_back(sample::accuse(Claim::kDead, sample::node(i), sample::node(100)));
   }
-  const auto sends = urgent(d, news, false, kStart, peers(20));
-  std::map<std::string, size_t> told;
-  for (const GossipSend& send : sends) {
-    CHECK(encode(send.message).size() <= config.max_plain);
-    for (const Rumor& rumor : send.message.rumors) ++told[queue_key(rumor)];
+  auto sends = urgent(d, news, false, kStart, peers(20));
+  CHECK(sends.size() == config.urgent_fanout);
+  std::set<std::string> told;
+  for (Instant now = kStart; !sends.empty();
+       now += config.gossip_interval, sends = tick(d, now, peers(20))) {
+    for (const GossipSend& send : sends) {
+      CHECK(encode(send.message).size() <= config.max_plain);
+      for (const Rumor& rumor : send.message.rumors) told.insert(queue_key(rumor));
+    }
+    if (told.size() == news.size()) break;
   }
-  CHECK(told.size() == 30);
-  for (const auto& [key, times] : told) CHECK(times == config.urgent_fanout);
-  CHECK(sends.size() < 30);
+  CHECK(told.size() == news.size());
 }
 
-TEST_CASE("disseminator: others' urgent news is limited to burst and rate, one's own is not") {
-  GossipConfig config;
-  config.urgent_fanout = 1;
+TEST_CASE("disseminator: a storm of urgent news makes few datagrams more than the ticks do") {
+  const GossipConfig config;
   Disseminator d(config, Rng(1));
-  const auto all = peers(20);
+  const auto all = peers(50);
   uint64_t subject = 0;
   const auto next = [&] {
     return std::vector<MemberRumor>{
         sample::accuse(Claim::kDead, sample::node(++subject), sample::node(0))};
   };
-  const auto burst = [&](Instant now, bool own) {
-    size_t sent = 0;
-    for (int i = 0; i < 1000; ++i) sent += urgent(d, next(), own, now, all).size();
-    return sent;
-  };
-  CHECK(burst(kStart, false) == config.urgent_burst);
-  CHECK(d.counters().urgent_limited == 1000 - config.urgent_burst);
-  CHECK(burst(kStart, false) == 0);
-  CHECK(burst(kStart, true) == 1000);
-  CHECK(burst(kStart + 1s, false) == config.urgent_rate);
-  CHECK(burst(kStart + 1s + 10ms, false) == 1);
-  CHECK(burst(kStart + 1h, false) == config.urgent_burst);
-}
+  size_t sent = 0;
+  for (Instant now = kStart; now < kStart + 10s; now += 10ms)
+    sent += urgent(d, next(), false, now, all).size() + tick(d, now, all).size();
+  CHECK(d.counters().urgent_limited > 800);
+  const size_t rounds = 10s / config.gossip_interval;
+  CHECK(sent > rounds * config.gossip_fanout - config.gossip_fanout);
+  CHECK(sent < rounds * config.urgent_fanout + 2 * config.urgent_fanout);
 
-TEST_CASE("disseminator: what the bucket refused still goes with the ticks") {
-  GossipConfig config;
-  config.urgent_rate = 0;
-  Disseminator d(config, Rng(1));
-  const auto dead = sample::accuse(Claim::kDead, sample::node(1), sample::node(2));
-  CHECK(urgent(d, {dead}, false, kStart, peers(9)).empty());
-  CHECK(tick(d, kStart, peers(9)).size() == config.gossip_fanout);
+  // One's own never waits, and holds up the ticks for a moment only.
+  const Instant end = kStart + 10s;
+  for (int i = 0; i < 100; ++i)
+    CHECK(urgent(d, next(), true, end, all).size() == config.urgent_fanout);
+  CHECK(d.next_deadline() <= end + 2 * config.gossip_interval);
 }
 
 TEST_CASE("disseminator: equal seeds make equal choices, and every peer has its chance") {
