@@ -76,21 +76,20 @@ void Node::carry_out(SwimEffects& effects, Now now) {
     message.rumors = as_rumors(std::move(sending.rumors));
     send(sending.to, sending.address, std::move(message), now);
   }
-  std::vector<MemberRumor> own;
-  std::vector<MemberRumor> others;
+  std::vector<MemberRumor> urgent;
+  bool own = false;
   for (MemberNews& news : effects.news) {
     sign(news.rumor);
     if (unsigned_yet(news.rumor)) continue;
     if (!news.urgent)
       disseminator_.spread(news.rumor, now.mono);
     else
-      (news.from.none() ? own : others).push_back(std::move(news.rumor));
+      urgent.push_back(std::move(news.rumor));
+    own |= news.urgent && news.from.none();
   }
   disseminator_.set_cluster_size(swim_.present_count());
   std::vector<GossipSend> sends;
-  const std::vector<Peer>& peers = swim_.peers();
-  if (!own.empty()) disseminator_.urgent(own, true, now.mono, peers, sends);
-  if (!others.empty()) disseminator_.urgent(others, false, now.mono, peers, sends);
+  disseminator_.urgent(urgent, own, now.mono, swim_.peers(), sends);
   for (GossipSend& sending : sends)
     send(sending.to.id, sending.to.address, std::move(sending.message), now);
   for (const StreamPing& ping : effects.stream_pings) {

@@ -29,9 +29,7 @@ void Disseminator::urgent(std::span<const MemberRumor> news, bool own, Instant n
     return;
   }
   next_tick_ = std::min(std::max(next_tick_, now) + interval, now + 2 * interval);
-  const size_t before = out.size();
-  tell(pick(peers.size(), config_.urgent_fanout), peers, now, out);
-  counters_.urgent_sent += out.size() - before;
+  counters_.urgent_sent += tell(config_.urgent_fanout, peers, now, out);
 }
 
 void Disseminator::add(Message& message, Instant now, size_t budget, unsigned hearers,
@@ -43,27 +41,27 @@ void Disseminator::add(Message& message, Instant now, size_t budget, unsigned he
               message.rumors, hearers, untold);
 }
 
-bool Disseminator::tell(const std::vector<size_t>& hearers, std::span<const Peer> peers,
-                        Instant now, std::vector<GossipSend>& out, bool untold) {
-  Message message{Gossip{}, 0, {}};
-  // The same again to the same peers would use up its turns before all others hear of it.
-  add(message, now, config_.max_plain, static_cast<unsigned>(hearers.size()), untold);
-  if (message.rumors.empty()) return false;
-  for (const size_t index : hearers) out.push_back({peers[index], message});
-  return true;
+size_t Disseminator::tell(unsigned fanout, std::span<const Peer> peers, Instant now,
+                          std::vector<GossipSend>& out) {
+  const std::vector<size_t> hearers = pick(peers.size(), fanout);
+  unsigned sent = 0;
+  for (; sent == 0 || (sent < config_.gossip_burst && queue_.untold_record()); ++sent) {
+    Message message{Gossip{}, 0, {}};
+    // The same again to the same peers would use up its turns before all others hear of it.
+    add(message, now, config_.max_plain, static_cast<unsigned>(hearers.size()), sent > 0);
+    if (message.rumors.empty()) break;
+    for (const size_t index : hearers) out.push_back({peers[index], message});
+  }
+  return sent * hearers.size();
 }
 
 void Disseminator::advance(Instant now, std::span<const Peer> peers, std::vector<GossipSend>& out) {
   nobody_ = peers.empty();
   if (nobody_ || now < next_tick_ || queue_.ready_at() > now) return;
   next_tick_ = now + config_.gossip_interval;
-  const size_t before = out.size();
-  const std::vector<size_t> hearers = pick(peers.size(), config_.gossip_fanout);
-  for (unsigned sent = 0; sent == 0 || (sent < config_.gossip_burst && queue_.untold_record());
-       ++sent)
-    if (!tell(hearers, peers, now, out, sent > 0)) break;
-  counters_.gossip_sent += out.size() - before;
-  if (out.size() > before) ++counters_.ticks;
+  const size_t sent = tell(config_.gossip_fanout, peers, now, out);
+  counters_.gossip_sent += sent;
+  if (sent > 0) ++counters_.ticks;
 }
 
 Instant Disseminator::next_deadline() const {

@@ -99,9 +99,9 @@ class Disseminator {
  private:
   void add(Message& message, Instant now, size_t budget, unsigned hearers, bool untold = false);
   [[nodiscard]] std::vector<size_t> pick(size_t from, size_t count);
-  /// False: there is nothing to tell.
-  bool tell(const std::vector<size_t>& hearers, std::span<const Peer> peers, Instant now,
-            std::vector<GossipSend>& out, bool untold = false);
+  /// One round; how many datagrams it made.
+  size_t tell(unsigned fanout, std::span<const Peer> peers, Instant now,
+              std::vector<GossipSend>& out);
 
   GossipConfig config_;
   Rng rng_;

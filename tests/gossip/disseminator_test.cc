@@ -245,6 +245,15 @@ TEST_CASE("disseminator: a storm of urgent news makes few datagrams more than th
   CHECK(d.next_deadline() <= end + 2 * config.gossip_interval);
 }
 
+TEST_CASE("disseminator: a round held early for urgent news tells as many records as a tick") {
+  const GossipConfig config;
+  Disseminator d(config, Rng(1));
+  for (int i = 0; i < 500; ++i) d.spread(sample::record("k" + std::to_string(i)), kStart, false);
+  const auto dead = sample::accuse(Claim::kDead, sample::node(1), sample::node(2));
+  CHECK(urgent(d, {dead}, false, kStart, peers(9)).size() ==
+        config.urgent_fanout * config.gossip_burst);
+}
+
 TEST_CASE("disseminator: equal seeds make equal choices, and every peer has its chance") {
   std::map<NodeId, int> told;
   std::vector<std::vector<GossipSend>> runs;

@@ -292,17 +292,17 @@ void Net::stream(size_t from, size_t to, std::function<void()> what,
 void Net::apply(size_t i, SwimEffects& out) {
   Node& node = *nodes_[i];
   node.news->set_cluster_size(node.swim->present_count());
+  std::vector<MemberRumor> urgent;
+  bool own = false;
   for (const MemberNews& news : out.news) {
-    if (!news.urgent) node.news->spread(news.rumor, now_);
+    if (!news.urgent)
+      node.news->spread(news.rumor, now_);
+    else
+      urgent.push_back(news.rumor);
+    own |= news.urgent && news.from.none();
   }
   std::vector<GossipSend> gossip;
-  for (const bool own : {true, false}) {
-    std::vector<MemberRumor> urgent;
-    for (const MemberNews& news : out.news) {
-      if (news.from.none() == own && news.urgent) urgent.push_back(news.rumor);
-    }
-    node.news->urgent(urgent, own, now_, node.swim->peers(), gossip);
-  }
+  node.news->urgent(urgent, own, now_, node.swim->peers(), gossip);
   for (const SwimSend& send : out.sends) {
     Message message{send.body, 0, {}};
     for (const MemberRumor& rumor : send.rumors) message.rumors.emplace_back(rumor);
