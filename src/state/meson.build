@@ -1,12 +1,13 @@
-# Not on the way of any packet: small rather than fast.
-generic_lib = static_library('generic_resources', 'generic_resources.cc',
-  include_directories: inc, implicit_include_directories: false, override_options: small, dependencies: [base])
+# Read when somebody edits, and not on the way of every packet: small rather than fast.
+specs_lib = static_library('specs',
+  files('at_rest.cc', 'backup.cc', 'claim_doc.cc', 'data_doc.cc', 'generic_resources.cc', 'ingress.cc', 'json_read.cc',
+        'network_doc.cc', 'persist.cc', 'run_options.cc', 'service_spec.cc', 'voters_doc.cc'),
+  include_directories: inc, implicit_include_directories: false, override_options: small,
+  dependencies: [base, json, msgpack, sodium, sqlite])
 state_lib = static_library('state',
-  files('at_rest.cc', 'backup.cc', 'claim_doc.cc', 'data_doc.cc', 'doc_digest.cc', 'doc_store.cc', 'document.cc',
-        'ingress.cc', 'json_read.cc', 'network_doc.cc', 'observed_store.cc', 'persist.cc',
-        'record_codec.cc', 'records.cc', 'job.cc', 'rollout_doc.cc', 'run_options.cc', 'service_spec.cc', 'sync.cc',
-        'sync_frame.cc', 'voters_doc.cc', 'wire.cc'),
+  files('doc_digest.cc', 'doc_store.cc', 'document.cc', 'job.cc', 'observed_store.cc', 'record_codec.cc', 'records.cc',
+        'rollout_doc.cc', 'sync.cc', 'sync_frame.cc', 'wire.cc'),
   include_directories: inc, implicit_include_directories: false,
   dependencies: [json, msgpack, sodium, sqlite])
-state = declare_dependency(link_with: [state_lib, generic_lib], include_directories: inc,
+state = declare_dependency(link_with: [state_lib, specs_lib], include_directories: inc,
   dependencies: [base, gossip, sqlite])
