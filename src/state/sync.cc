@@ -227,10 +227,12 @@ void SyncSession::compare_documents() {
     if (mine->version == theirs->second) continue;
     const bool wanted = docs_->wants(mine->key, theirs->second);
     if (wanted) wants_.push_back(mine->key);
-    if (mine->version < theirs->second) continue;
+    // Those of a rollout are joined: the order of versions does not tell which knows more.
+    const bool joined = !service_of_rollout(mine->key).empty();
+    if (mine->version < theirs->second && !joined) continue;
     record_keys_.push_back(mine->key);
     // By the time they answer, mine may have made theirs a conflict over there.
-    if (wanted) wants_.push_back(lost_key(version_digest(mine->key, theirs->second)));
+    if (wanted && !joined) wants_.push_back(lost_key(version_digest(mine->key, theirs->second)));
   }
   for (const auto& [key, version] : peer_.docs) {
     if (docs_->find_any(key) != nullptr) continue;

@@ -3,6 +3,7 @@
 
 #include <algorithm>
 #include <map>
+#include <set>
 #include <string_view>
 
 #include "checker.h"
@@ -14,6 +15,19 @@ namespace {
 
 constexpr Duration kSpread = std::chrono::seconds(30);
 constexpr Duration kNote = std::chrono::seconds(5);
+
+/// The keys of which two stores hold different versions, a space before each.
+std::string unlike(const DocStore& a, const DocStore& b) {
+  std::set<std::string> keys;
+  for (const auto& [one, other] : {std::pair(&a, &b), std::pair(&b, &a)})
+    for (const Document* document : one->list("")) {
+      const Document* theirs = other->find_any(document->key);
+      if (theirs == nullptr || theirs->version != document->version) keys.insert(document->key);
+    }
+  std::string text;
+  for (const std::string& key : keys) text += " " + key;
+  return text.empty() ? " in what was deleted" : text;
+}
 
 class DocumentChecker final : public Checker {
  public:
@@ -73,7 +87,7 @@ class DocumentChecker final : public Checker {
           !equal && world.now() - unequal_since_.try_emplace(i, world.now()).first->second <= kNote;
       expect(world, "stores compared", equal || young, [&] {
         return "documents of " + world.host(i).name() + " and " + world.host(live[0]).name() +
-               " differ for good";
+               " differ for good:" + unlike(docs, world.host(live[0]).node().documents());
       });
       if (equal && i != live[0]) continue;
       for (const auto& [key, version] : acknowledged_) {

@@ -3,6 +3,8 @@
 #include <doctest/doctest.h>
 
 #include "base/rng.h"
+#include "state/records.h"
+#include "state/rollout_doc.h"
 
 using namespace kith;
 
@@ -139,6 +141,31 @@ TEST_CASE("sync: one exchange makes two random stores equal") {
     REQUIRE(equal(peers[0], peers[1]));
     REQUIRE(equal(peers[0], peers[2]));
     for (const Peer& peer : peers) REQUIRE(peer.docs.digests_hold());
+  }
+}
+
+// Found by ./run sim --seed 1 --nodes 40 --minutes 2.
+TEST_CASE("sync: one exchange joins what two know of a rollout, whichever version sorts first") {
+  ServiceDoc service;
+  service.id = "id";
+  service.name = "web";
+  service.rollout = {Stamp{1 << 16}, Peer(1).self, 0};
+  const auto note = [&](Peer& peer, uint32_t slot) {
+    RolloutDoc known;
+    known.id = service.rollout;
+    known.stable.add({"web", slot, {}});
+    peer.take_documents({to_document("web", known)}, DocSource::kRumor);
+  };
+  for (const uint32_t slot : {1U, 2U}) {
+    Peer a(1);
+    Peer b(2);
+    a.put("service/web", to_json(service));
+    sync(a, b);
+    note(a, slot);
+    note(b, 3 - slot);
+    REQUIRE_FALSE(equal(a, b));
+    sync(a, b);
+    CHECK(equal(a, b));
   }
 }
 
