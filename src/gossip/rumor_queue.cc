@@ -121,7 +121,12 @@ size_t RumorQueue::fill(size_t budget, size_t max_rumors, size_t n, Instant now,
     if (!members_left && !records_left) break;
     const bool take_member = members_left && (!records_left || *member < *record);
     const uint64_t id = take_member ? (member++)->id : (record++)->id;
-    const size_t size = entries_.at(id).size;
+    const Entry& entry = entries_.at(id);
+    if (now >= entry.stale) {
+      erase(id);
+      continue;
+    }
+    const size_t size = entry.size;
     if (size > budget - used) {
       ++misfits;
       continue;
@@ -135,6 +140,7 @@ size_t RumorQueue::fill(size_t budget, size_t max_rumors, size_t n, Instant now,
     out.push_back(entry.rumor);
     Order& order = order_of(entry);
     order.erase({entry.transmits, id});
+    if (entry.transmits == 0 && as_member(entry.rumor) == nullptr) entry.stale = now + kRecordLife;
     entry.transmits += hearers;
     order.insert({entry.transmits, id});
     if (entry.transmits >= max_transmits) erase(id);

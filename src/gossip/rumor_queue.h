@@ -19,6 +19,9 @@ namespace kith {
 class RumorQueue {
  public:
   static constexpr size_t kMaxQueuedRumors = 4096;
+  /// A record is told for so long after its first turn. Who lacks it then has it by an exchange;
+  /// else, after a storm, thousands that all know would keep what is new from its turns.
+  static constexpr Duration kRecordLife = std::chrono::seconds(10);
 
   /// `capacity` is for tests.
   explicit RumorQueue(unsigned retransmit_mult, size_t capacity = kMaxQueuedRumors);
@@ -77,6 +80,7 @@ class RumorQueue {
     unsigned transmits = 0;
     Instant ready;
     bool held = false;
+    Instant stale = kNever;
   };
   /// Order of telling: fewest transmits, then newest.
   struct Rank {

@@ -70,6 +70,22 @@ TEST_CASE("rumor queue: what was told can be forgotten, what was not is kept") {
   CHECK_FALSE(queue.holds(newer));
 }
 
+TEST_CASE("rumor queue: a record is told for ten seconds from its first turn on") {
+  RumorQueue queue(10);
+  const auto told = [&](Duration after) {
+    std::vector<Rumor> out;
+    queue.fill(1000, 10, 5, Instant{} + after, out);
+    return out.size();
+  };
+  constexpr Duration kLife = RumorQueue::kRecordLife;
+  queue.push(sample::record("a"));
+  queue.push(sample::alive(sample::node(1)));
+  CHECK(told(5 * kLife) == 2);
+  CHECK(told(6 * kLife - Duration(1)) == 2);
+  CHECK(told(6 * kLife) == 1);
+  CHECK_FALSE(queue.holds(sample::record("a")));
+}
+
 TEST_CASE("rumor queue: told least goes first, among equals the newest") {
   RumorQueue queue(10);
   queue.push(sample::record("a"));
