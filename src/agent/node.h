@@ -27,6 +27,7 @@
 #include "gossip/identity.h"
 #include "gossip/key_ring.h"
 #include "gossip/replay_window.h"
+#include "gossip/root_watch.h"
 #include "gossip/seal.h"
 #include "lease/leases.h"
 #include "membership/swim.h"
@@ -180,11 +181,6 @@ class Node final : private LinkHandler, private SyncSink {
     std::optional<StreamPing> ping;
     std::vector<std::string> keys;
     NodeId expected;  ///< of those dialled
-  };
-  /// A peer whose stores differ from mine, by its pings.
-  struct Mismatch {
-    unsigned seen = 0;
-    Instant since;
   };
   struct PendingEdit {
     uint64_t id = 0;  ///< 0: nobody waits for it
@@ -417,15 +413,7 @@ class Node final : private LinkHandler, private SyncSink {
   std::vector<Seed> seeds_;
   std::map<uint64_t, Talk> talks_;
   std::map<uint64_t, NodeId> tunnels_;  ///< whom each leads to, standing or not yet
-  std::map<NodeId, Mismatch> mismatches_;
-  /// How the peers' records compare with this node's, since these changed last.
-  struct Standing {
-    uint64_t root = 0;
-    Instant since{};
-    std::set<NodeId> alike;
-    unsigned unlike = 0;  ///< times met
-  };
-  Standing standing_;
+  RootWatch roots_;
   std::map<NodeId, std::set<std::string>> offers_;
   std::set<NodeId> sync_wanted_;
   uint64_t syncing_ = 0;               ///< the outgoing exchange, if any

@@ -57,7 +57,7 @@ void Node::member_event(const MemberEvent& event, Now now) {
     case MemberEventKind::kDead:
       calm_at_ = now.mono + kCalm;
       heard_me_.erase(event.node);
-      mismatches_.erase(event.node);
+      roots_.forget(event.node);
       end_tunnels_with(event.node, "node " + name + " is dead");
       say("dead", "node " + name + " is dead" + (by.empty() ? "" : ", says " + by));
       if (was_removed(event.node)) part_with(event.node, now);

@@ -124,7 +124,7 @@ void Node::part_with(const NodeId& node, Now now) {
   short_ids_.erase(node.short_id());
   disseminator_.invalidate(member_prefix(node));
   heard_me_.erase(node);
-  mismatches_.erase(node);
+  roots_.forget(node);
   offers_.erase(node);
   sync_wanted_.erase(node);
   inventories_.erase(node);

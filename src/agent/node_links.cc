@@ -86,6 +86,8 @@ void Node::start_syncs(Now now) {
   }
   if (syncing_ != 0 || now.mono < sync_not_before_) return;
   if (synced_ && defective(Defect::kNoAntiEntropy)) return sync_wanted_.clear();
+  // Who has just started asks for what is still missing, and soon: it waits for that 3 s at most.
+  if (synced_ && !booted_ && !all_listed()) sync_wanted_.insert(unlisted_);
   while (!sync_wanted_.empty() && syncing_ == 0) {
     auto at = sync_wanted_.begin();
     std::advance(at, static_cast<ptrdiff_t>(rng_.below(sync_wanted_.size())));
@@ -94,8 +96,9 @@ void Node::start_syncs(Now now) {
       syncing_ = dial(member->address, member->id, LinkPurpose::kSync, now);
     sync_wanted_.erase(at);
   }
-  if (syncing_ != 0)
-    sync_not_before_ = now.mono + kSyncPause + std::chrono::milliseconds(rng_.below(1000));
+  if (syncing_ == 0) return;
+  sync_not_before_ =
+      now.mono + (booted_ ? kSyncPause : kSeedPause) + std::chrono::milliseconds(rng_.below(1000));
 }
 
 std::optional<NodeId> Node::any_peer() {
@@ -140,7 +143,7 @@ void Node::exchange_over(uint64_t stream) {
   const LinkPurpose purpose = links_.purpose(stream);
   const NodeId peer = links_.peer(stream);
   if (purpose == LinkPurpose::kSync || (purpose == LinkPurpose::kServe && talk.roster_sent)) {
-    mismatches_.erase(peer);
+    roots_.forget(peer);
     if (!synced_) {
       synced_ = true;
       dirty_ = true;

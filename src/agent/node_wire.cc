@@ -3,17 +3,10 @@
 #include <algorithm>
 
 #include "agent/node.h"
-#include "base/hash.h"
 
 namespace kith {
 namespace {
 
-constexpr unsigned kMismatches = 3;
-constexpr Duration kMismatchTime = std::chrono::seconds(2);
-/// Records that have not changed for so long have had time to reach all.
-constexpr Duration kRootRests = std::chrono::seconds(2);
-/// So many others have the same since then, and none has other ones: nobody needs to be told.
-constexpr size_t kEnoughAlike = 4;
 constexpr Duration kReunion = std::chrono::seconds(10);  // within it an exchange follows
 constexpr size_t kMaxOffersAPeer = kMaxFetchKeys;
 constexpr size_t kMaxOfferingPeers = 64;  // what more offer comes with the next exchange
@@ -245,33 +238,28 @@ void Node::take_offer(const OfferRumor& rumor, const NodeId& from) {
 
 /// Of all that two nodes should hold alike.
 uint64_t Node::root() const {
-  return hash_combine(docs_.root(), observed_.root());
+  return make_root(docs_.root(), observed_.root());
 }
 
-/// Of stores that differ for good, not only while news is on its way, one lacks something.
 void Node::compare_root(const NodeId& from, uint64_t root, Now now) {
   if (root == 0) return;
-  if (standing_.root != this->root()) standing_ = {this->root(), now.mono, {}, 0};
-  const bool rests = now.mono - standing_.since >= kRootRests;
-  if (root == standing_.root) {
-    mismatches_.erase(from);
-    // Wanted because it joined: the news was quicker. Of n that join at once, each would ask all.
-    if (synced_) sync_wanted_.erase(from);
-    standing_.alike.insert(from);
-    if (rests && standing_.unlike == 0 &&
-        standing_.alike.size() >= std::min(kEnoughAlike, swim_.peers().size()))
+  using enum RootWatch::Verdict;
+  switch (roots_.meet(from, root, this->root(), swim_.peers().size(), now.mono)) {
+    case kOnItsWay:
+      return;
+    case kAllAlike:
       disseminator_.forget_told_records();
-    return;
+      [[fallthrough]];
+    case kAlike:
+      // Wanted because it joined: the news was quicker. Of n that join at once, each would ask all.
+      if (synced_) sync_wanted_.erase(from);
+      return;
+    case kOddOneOut:
+      sync_not_before_ = std::min(sync_not_before_, now.mono);
+      [[fallthrough]];
+    case kUnlike:
+      sync_wanted_.insert(from);
   }
-  // With many peers each is met so seldom that all of them together have to tell.
-  const bool lacks = ++standing_.unlike >= kMismatches && rests;
-  Mismatch& mismatch = mismatches_[from];
-  if (mismatch.seen++ == 0) mismatch.since = now.mono;
-  const bool differs = mismatch.seen >= kMismatches && now.mono - mismatch.since >= kMismatchTime;
-  if (!lacks && !differs) return;
-  standing_.unlike = 0;
-  mismatches_.erase(from);
-  sync_wanted_.insert(from);
 }
 
 }  // namespace kith
