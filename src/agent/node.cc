@@ -12,7 +12,6 @@ namespace {
 
 constexpr Duration kHousekeeping = std::chrono::minutes(1);
 constexpr Duration kEngineGrace = std::chrono::seconds(10);
-constexpr Duration kFarewell = std::chrono::milliseconds(500);
 
 GossipConfig gossip_config(const SwimConfig& swim) {
   GossipConfig config;
@@ -169,6 +168,7 @@ void Node::publish_info(Now now) {
   was_ready_ = up && swim_.ready_allowed(now.mono);
   info.ready = was_ready_;
   info.held_down = up && !was_ready_;
+  info.hands_over = handover_.has_value();
   ObservedEffects effects;
   observed_.publish(node_info_key(self()), encode(info), now.mono, effects);
   apply(effects, now);
@@ -402,41 +402,7 @@ void Node::advance(Now now, NodeEffects& out) {
   disseminator_.advance(now.mono, swim_.peers(), sends);
   for (GossipSend& sending : sends)
     send(sending.to.id, sending.to.address, std::move(sending.message), now);
-  if (leaving_ && leave_at_ == kNever && reconciler_.tasks().empty()) {
-    SwimEffects farewell;
-    swim_.leave(now.mono, farewell);
-    carry_out(farewell, now);
-    leave_at_ = now.mono + kFarewell;
-    if (left_clean()) look_at_networks(now);
-  }
-  if (now.mono >= leave_at_) out_.stop = "";
-  drain(out);
-}
-
-std::string Node::only_here() const {
-  const bool others = std::ranges::any_of(swim_.members(), [this](const auto& one) {
-    return one.first != self() && one.second.state == MemberState::kAlive;
-  });
-  if (others && synced_) return {};
-  return "no other host is in reach: services, networks and secrets that only this one knows would "
-         "go with its data_dir; keep them with `kith backup`, or add --force";
-}
-
-void Node::leave(Leave how, Now now, NodeEffects& out) {
-  now_ = now;
-  leaving_ = how;
-  dirty_ = true;
-  publish_info(now);
-  if (how == Leave::kKeepRunning) {
-    SwimEffects farewell;
-    swim_.leave(now.mono, farewell);
-    carry_out(farewell, now);
-    leave_at_ = now.mono + kFarewell;
-  } else {
-    ReconcileEffects effects;
-    reconciler_.leave(now, effects);
-    carry_out(effects, now);
-  }
+  go_on_leaving(now);
   drain(out);
 }
 
@@ -457,8 +423,8 @@ Instant Node::next_deadline() const {
   for (const Attaching& attaching : attaching_) next = std::min(next, attaching.until);
   if (!booted_ && synced_) next = std::min(next, started_ + kLonely);
   if (!others_known_) next = std::min(next, std::max(started_ + kLonely, look_not_before_));
-  next = std::min(next, grown_at_);
-  next = std::min(next, supersede_at_);
+  next = std::min({next, grown_at_, supersede_at_});
+  if (handover_) next = std::min(next, handover_->until);
   if (synced_ && engine_up_)
     for (const auto& [until, start] : held_starts_) next = std::min(next, until);
   if (!synced_) next = std::min(next, now_.mono + std::chrono::milliseconds(100));

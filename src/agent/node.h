@@ -89,7 +89,8 @@ class Node final : private LinkHandler, private SyncSink {
   /// Starts a copy of a slot here, next to the one that runs elsewhere, which then ends. kConflict:
   /// why not.
   [[nodiscard]] Status take_over(const SlotKey& slot, Now now);
-  /// Stops what runs here, unless kKeepRunning, says goodbye, and asks the driver to stop.
+  /// Unless kKeepRunning, hands its work over as a drained host does, and stops what is left after
+  /// kMaxHandover. Then says goodbye, and asks the driver to stop.
   void leave(Leave how, Now now, NodeEffects& out);
 
   // --- Tunnels (node_tunnels.cc) ---------------------------------------------------------------
@@ -130,7 +131,7 @@ class Node final : private LinkHandler, private SyncSink {
   [[nodiscard]] const Work& work() const { return work_; }
   [[nodiscard]] bool synced() const { return synced_; }
   [[nodiscard]] std::optional<uint32_t> overlay_index() const { return claim_.index(); }
-  [[nodiscard]] bool leaving() const { return leaving_.has_value(); }
+  [[nodiscard]] bool leaving() const { return handover_ || leaving_; }
   /// Why emptying data_dir would lose what no other host in reach has; empty: it would not.
   [[nodiscard]] std::string only_here() const;
   /// It has said goodbye, and nothing of this host's is to stay.
@@ -366,6 +367,8 @@ class Node final : private LinkHandler, private SyncSink {
   [[nodiscard]] Drafting drafting() const;
   void look_at_paths(const OverlayView& view);
   void look_at_traffic(const OverlayView& view, Now now);
+  // node_leave.cc
+  void go_on_leaving(Now now);
   // node_names.cc
   void serve_names();
   void publish_info(Now now);
@@ -507,6 +510,11 @@ class Node final : private LinkHandler, private SyncSink {
   Instant save_not_before_ = Instant::min();
   std::string disk_fault_;
 
+  struct Handover {
+    Leave then;
+    Instant until;
+  };
+  std::optional<Handover> handover_;  ///< meanwhile it is a member as any other
   std::optional<Leave> leaving_;
   Instant leave_at_ = kNever;
 

@@ -26,6 +26,7 @@ NodeView node_view(const RosterDoc& doc, const NodeInfo* info, Liveness liveness
   }
   node.ready = info->ready;
   node.held_down = info->held_down;
+  if (info->hands_over) node.availability = Availability::kDrain;
   node.runs_tasks = info->engine.present && info->engine.up;
   node.labels = info->labels;
   for (const auto& [key, value] : doc.labels) node.labels[key] = value;
@@ -109,16 +110,17 @@ void Work::tell_of_node(const NodeId& id, const Catalog& catalog) {
       placer_.set_seat({task->slot, id, task->service_id, task->generation, task->term,
                         healthy(*task), task->moving, task->created, stable_hash(task->id)});
   before = std::move(seated);
+  if (before.empty()) seated_.erase(id);
 
-  std::vector<SlotKey>& refused = refused_[id];
   const auto refusals = catalog.refusals().find(id);
-  for (const SlotKey& slot : std::exchange(refused, {}))
-    if (refusals == catalog.refusals().end() || !refusals->second.contains(slot))
-      placer_.remove_refusal(slot, id);
+  if (const auto refused = refused_.extract(id))
+    for (const SlotKey& slot : refused.mapped())
+      if (refusals == catalog.refusals().end() || !refusals->second.contains(slot))
+        placer_.remove_refusal(slot, id);
   if (refusals == catalog.refusals().end()) return;
   for (const auto& [slot, refusal] : refusals->second) {
     placer_.set_refusal({slot, id, refusal.generation, refusal.reason});
-    refused.push_back(slot);
+    refused_[id].push_back(slot);
   }
 }
 

@@ -15,7 +15,7 @@ namespace kith {
 namespace {
 
 const ApiError kNoSuchPage{404, "page not found"};
-constexpr Duration kMaxLeave = std::chrono::minutes(2);  ///< its tasks have to stop
+constexpr Duration kMaxLeave = kMaxHandover + std::chrono::minutes(2);  ///< its tasks have to stop
 
 struct NodeUpdate {
   Availability availability = Availability::kActive;

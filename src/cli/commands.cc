@@ -1,5 +1,7 @@
 #include "cli/commands.h"
 
+#include <unistd.h>
+
 #include <algorithm>
 #include <cstdio>
 #include <ctime>
@@ -291,6 +293,9 @@ int leave_cluster(const AgentClient& agent, const LeaveOptions& options) {
   std::string target = "/kith/v1/leave";
   if (options.keep_running) target += "?keep_running=1";
   if (options.clean) target += std::string("?clean=1") + (options.force ? "&force=1" : "");
+  if (!options.keep_running && isatty(STDOUT_FILENO) != 0)
+    print(
+        "What runs here starts elsewhere first, for a minute at most; `kith ps` shows how far.\n");
   // Containers have their grace periods.
   const auto answer = agent.ask("POST", target, {}, AgentClient::kForEver);
   if (!answer) return fail_with(answer.error());

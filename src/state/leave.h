@@ -1,14 +1,18 @@
 #pragma once
 
+#include <chrono>
 #include <cstdint>
 
 namespace kith {
 
 /// How a host leaves its cluster.
 enum class Leave : uint8_t {
-  kStop,         ///< what runs on it is stopped; who it is and what it knows stays in data_dir
+  kStop,         ///< its work is handed over; who it is and what it knows stays in data_dir
   kKeepRunning,  ///< containers go on
   kClean,        ///< as kStop, and nothing that kith made stays on it
 };
+
+/// How long a host that leaves waits for its work to be healthy elsewhere.
+constexpr auto kMaxHandover = std::chrono::minutes(1);
 
 }  // namespace kith

@@ -166,6 +166,7 @@ constexpr auto kInfoFields = [](auto& field, auto& info) {
   field("host_address", info.host_address);
   field("ready", info.ready);
   field("held_down", info.held_down);
+  field("hands_over", info.hands_over);
   field("labels", info.labels);
   field("nano_cpus", info.nano_cpus);
   field("memory_bytes", info.memory_bytes);

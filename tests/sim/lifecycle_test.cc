@@ -288,7 +288,8 @@ TEST_CASE("sim: a host that leaves gives its work away first; one that left can 
     world->run_for(8s);
     world->tell("n3 leaves");
     world->host(2).leave(keep ? Leave::kKeepRunning : Leave::kStop);
-    within(*world, 30s, "its agent ended", [&] { return !world->host(2).agent_up(); });
+    CHECK(fewest_until(*world, "web", 30s, "its agent ended",
+                       [&] { return !world->host(2).agent_up(); }) == 10);
     world->run_for(10s);
     for (const size_t i : world->live())
       CHECK(world->host(i).node().membership().find(world->host(2).id())->state ==
@@ -300,6 +301,30 @@ TEST_CASE("sim: a host that leaves gives its work away first; one that left can 
     });
     rest(*world);
   }
+}
+
+TEST_CASE("sim: a host whose work does not come up elsewhere leaves after a minute") {
+  auto world = settled(452, 2);
+  REQUIRE(world->create(0, "web", 2).result);
+  within(*world, 5s, "web runs", [&] { return world->runs_exactly("web", 2); });
+  world->host(0).engine().pace().start_least = 3 * kMaxHandover;
+  world->host(1).leave(Leave::kStop);
+  world->run_for(kMaxHandover - 1s);
+  CHECK(on(*world, 1, "web") == 1);
+  within(*world, 10s, "its agent ended", [&] { return !world->host(1).agent_up(); });
+  CHECK(on(*world, 1, "web") == 0);
+  sound(*world);
+}
+
+TEST_CASE("sim: hosts that all leave at once do not wait for each other") {
+  auto world = settled(453, 3);
+  REQUIRE(world->create(0, "web", 6).result);
+  REQUIRE(create_spec(*world, 0, spec_with("agent", R"({"Global":{}})", "a:1")).result);
+  within(*world, 5s, "web runs", [&] { return world->runs_exactly("web", 6); });
+  for (size_t i = 0; i < 3; ++i) world->host(i).leave(Leave::kStop);
+  within(*world, 10s, "all agents ended", [&] { return world->live().empty(); });
+  for (size_t i = 0; i < 3; ++i) CHECK(world->host(i).engine().running().empty());
+  sound(*world);
 }
 
 TEST_CASE("sim: a host that lost its disk is a new node; the old one can be removed") {
