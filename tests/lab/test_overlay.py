@@ -384,12 +384,12 @@ with socket.socket() as any:
         off = array.array("I", [ETHTOOL_STXCSUM, 0])
         fcntl.ioctl(any, SIOCETHTOOL, struct.pack("16sP16x", device.encode(), off.buffer_info()[0]))
 """
-# Of UDP in a tunnel, by its place from the outer IPv4 header on.
+# Of UDP in a tunnel, by its place from the outer UDP header on: newer kernels let `@nh` write within the IP header only.
 SPOIL = """
 table ip card {
     chain output {
         type filter hook output priority 0
-        udp dport 7119 @nh,472,8 17 @nh,608,16 != 0 @nh,608,16 set 0xdead
+        udp dport 7119 @th,312,8 17 @th,448,16 != 0 @th,448,16 set 0xdead
     }
 }
 """
@@ -409,4 +409,8 @@ def a_card_that_spoils_checksums_is_named(lab):
         host.start_agent()
     for host, other in ((first, "h2"), (second, "h1")):
         named = f"the path to {other} on network app carries only what has no checksum"
-        wait_for(lambda: named in host.cli("status"), 90, f"{host.name} names it")
+        try:
+            wait_for(lambda: named in host.cli("status"), 90, f"{host.name} names it", every=0.5)
+        except AssertionError:
+            print(*(each.cli("doctor", check=False).stdout for each in lab), sep="\n")
+            raise
