@@ -64,6 +64,16 @@ def wait_each_once(lab, service, count, timeout, hosts=None):
     return time.monotonic() - begun
 
 
+def wait_known(lab, service, timeout=10):
+    """Until every agent shows as running just what the engines run: a container is there before its record is."""
+    def known():
+        there = {container["Id"] for host in lab for container in host.engine.containers(service)}
+        shown = lambda host: {task["Status"]["ContainerStatus"]["ContainerID"] for task in host.tasks(service) if task["Status"]["State"] == "running"}
+        return there and all(shown(host) == there for host in lab)
+
+    wait_for(known, timeout, f"every host knows what runs of {service}")
+
+
 def wait_settled(lab, service, count, timeout):
     """Until the copies are spread evenly, each slot once, and nothing has moved for two seconds.
 

@@ -10,7 +10,7 @@ import shutil
 import subprocess
 import time
 
-from cases import Skip, case, create, wait_each_once
+from cases import Skip, Watch, case, create, wait_each_once, wait_known
 from lab import wait_for
 
 TABLES = {
@@ -184,6 +184,7 @@ def a_copy_on_every_host(lab):
 def kiths_own_commands_show_the_cluster(lab):
     create(lab["h1"], "web", 3)
     wait_each_once(lab, "web", 3, 15)
+    wait_known(lab, "web")
     host = lab["h2"]
     assert len(json.loads(host.cli("node", "ls", "--format", "json"))) == 3
     assert [one["name"] for one in json.loads(host.cli("service", "ls", "--format", "json"))] == ["web"]
@@ -203,8 +204,10 @@ def kiths_own_commands_show_the_cluster(lab):
 def a_host_that_leaves_hands_its_work_over(lab):
     create(lab["h1"], "web", 6)
     wait_each_once(lab, "web", 6, 15)
-    lab["h3"].cli("leave")
-    wait_each_once(lab, "web", 6, 15, lab.others("h3"))
+    with Watch(lab, "web") as watch:
+        lab["h3"].cli("leave")
+        wait_each_once(lab, "web", 6, 15, lab.others("h3"))
+    assert watch.least() == 6, f"each ran elsewhere before it ended: {watch.least()} at the fewest"
     assert lab["h3"].engine.running("web") == 0
     lab["h3"].agent.wait(10)
     wait_for(lambda: lab["h1"].nodes().get("h3", "down") == "down", 5)

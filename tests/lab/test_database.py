@@ -4,7 +4,7 @@ It numbers its records, writes who it is beside each, and goes on from the last 
 whoever starts a copy where none may be is seen.
 """
 
-from cases import case, create, down
+from cases import case, create, down, wait_known
 from lab import wait_for
 from test_majority import BACK_WITHIN, Log
 
@@ -41,6 +41,7 @@ def it_waits_for_its_host_and_is_back_with_its_data(lab, long):
     rest = lab.others(home)
     create(rest[0], "web", 3, options=("--constraint", f"node.hostname!={rest[1].name}"))  # a copy of it at least runs beside db
     wait_for(lambda: lab.running("web") == 3, 20, "web runs")
+    wait_known(lab, "db")
     for death in range(20 if long else 2):
         lab[home].power_off()
         wait_for(lambda: all(down(host, home) for host in rest), 20, "the others know")

@@ -156,7 +156,7 @@ def who_is_gone_is_not_answered(lab):
     lab.cut("h3")
     for host in (first, second):
         wait_for(lambda: asks(host) != ABSENT and not gone & set(asks(host)) and asks(host), 5, f"a cut host's replicas on {host.name}")
-    wait_for(lambda: set(asks(third)) == gone, 5, "what the cut host answers")
+    wait_for(lambda: gone <= set(asks(third)) == set(task_addresses(lab, "web", "app", [third]).values()), 5, "what the cut host answers")
     lab.heal("h3")
     wait_each_once(lab, "web", 3, 60)
     right = lambda: sorted(task_addresses(lab, "web", "app").values())

@@ -2,7 +2,7 @@
 
 import json
 
-from cases import case, create, slots, wait_each_once
+from cases import case, create, slots, wait_each_once, wait_known
 from lab import wait_for
 
 HAS = {"h1": ["gpu=a", "gpu=b", "ssd=3"], "h2": ["gpu=a"], "h3": []}
@@ -33,6 +33,7 @@ def a_gpu_belongs_to_one_task_at_a_time(lab):
 
     create(last, "train", 4, options=("--generic-resource", "gpu=1"))
     wait_for(lambda: given(lab, "train") == ["h1/a", "h1/b", "h2/a"], 20, "three of four have one each")
+    wait_known(lab, "train")
     waits = last.kith_docker("service", "ps", "--no-trunc", "--format", "{{.Error}}", "train")
     assert "insufficient gpu" in waits, waits
     slot = next(number for number in range(1, 5) if number not in slots(lab, "train"))

@@ -6,7 +6,7 @@ import re
 from cases import case, create, wait_each_once
 from lab import wait_for
 from test_overlay import all_reach, boxes, ours, run_box, sum_over
-from test_ports import answers_everywhere, own_address, web
+from test_ports import answers_everywhere, own_address, wait_led_to_each, web
 from traffic import ask_once
 
 SUBNET = "10.99.0.0/16"
@@ -97,6 +97,7 @@ def bridges_past_the_firewall_lead_to_services_all_the_same(lab):
     for host in lab:
         asker = host.engine.containers("asker")[0]["Id"]
         wait_for(lambda: ask_once(host, address, 80, asker, patience=1), 15, f"the address answers on {host.name}", every=0.2)
+        wait_led_to_each(host, address, asker, served)
         answers = {ask_once(host, address, 80, asker, patience=1) for _ in range(30)}
         assert answers == served, f"{host.name}: replicas of every host answer, the own one too: {answers} of {served}"
         own = host.engine.containers("web")[0]["Id"]
@@ -110,7 +111,7 @@ def a_host_that_gets_another_address_is_found_there(lab):
     first, second = list(lab)
     for host in lab:  # each by the network, as a host that asks for its address has it
         host.start_agent(wait=False, join=[first.address], node={"name": host.name, "address": lab.subnet + ".0/24"})
-    wait_for(lambda: all(len(host.ready_nodes()) == 2 for host in lab), 20, "they have met")
+    wait_for(lambda: all(len(host.workers()) == 2 for host in lab), 20, "they have met")
     create(first, "web", 2)
     wait_each_once(lab, "web", 2, 20)
     there = second.engine.containers("web")[0]["Id"]

@@ -78,7 +78,7 @@ def hosts_of_ipv6_addresses_only_are_one_cluster(lab):
     wait_for(lambda: first.kith_docker("network", "rm", "app", check=False).returncode == 0, 20, "nobody uses it any more", every=0.3)
     wait_for(lambda: all(ours(host) == [] for host in lab), 20, "nothing is left")
     for host in lab:
-        assert "kith" not in host.run("nft", "list", "ruleset").lower()
+        wait_for(lambda: "kith" not in host.run("nft", "list", "ruleset").lower(), 5, f"no rule is left on {host.name}")
 
 
 @case(hosts=2, agents=False, ipv6=True)

@@ -51,6 +51,8 @@ def a_job_completes_each_slot_once(lab):
     assert job.wrote("began") == job.wrote("done") == once(5), job.wrote("began")
     for host in lab:
         wait_for(lambda: job.status(host.name)["CompletedTasks"] == 5, 5, host.name)
+        wait_for(lambda: not any(task["Status"]["State"] in ("preparing", "starting", "running") for task in host.tasks("job")), 5,
+                 f"{host.name} knows of each task's end")
         line = host.kith_docker("service", "ls", "--format", "{{.Mode}} {{.Replicas}}").strip()
         assert line == "replicated job 0/2 (5/5 completed)", line
     tasks = lab["h3"].tasks("job")
@@ -78,11 +80,11 @@ def what_completed_does_not_run_again_when_its_host_dies(lab):
     # One that ends in the moment its host dies, before anybody else heard of it, may run again: at least once.
     before = {task.get("Slot", 0) for task in lab["h1"].tasks("job") if task["Status"]["State"] == "complete"}
     assert len(before) >= 5, before
-    victims = [host for host in ("h2", "h3") if lab[host].engine.containers("job")]
-    assert victims, "nothing runs on h2 and h3"
+    victims = wait_for(lambda: [host for host in ("h2", "h3") if lab[host].engine.containers("job")], 10, "something runs on h2 or h3")
     for name in victims:
         lab[name].power_off()
     job.wait_complete("h1", 12, 120)
+    job.wait_complete("h4", 12, 5)
     assert set(job.wrote("done")) == set(range(12))
     assert all(job.wrote("began")[slot] == 1 for slot in before), (before, job.wrote("began"))
     # A client that comes now sees it complete, also of the hosts that are away, and of one that was removed.
@@ -131,6 +133,8 @@ def a_global_job_runs_once_on_each_host_that_is_there(lab):
     assert "job complete" in out, out[-400:]
     ran = lambda: [len(host.engine.containers("each", running=False)) for host in lab]
     assert ran() == [1, 1, 0]
+    wait_for(lambda: sum("ContainerStatus" in task["Status"] and task["Status"]["State"] == "complete" for task in lab["h1"].tasks("each")) == 2, 5,
+             "the first host knows both containers")
     said = lab["h1"].kith_docker("service", "logs", "each")
     assert len(re.findall(r"^each\.\S+@h[12]\s+\| \w+$", said, re.M)) == 2, said
     lab.start_agents([lab["h3"]], ready=False)

@@ -24,7 +24,7 @@ def the_key_is_rotated_and_a_host_is_banned(lab):
 
     # One host is away while the key is rotated: the old one stays for it, and only for it.
     h3.stop_agent()
-    wait_for(lambda: h1.nodes().get("h3") == "down", 15, "h3 is called down")
+    wait_for(lambda: h1.nodes().get("h3") == h2.nodes().get("h3") == "down", 15, "h3 is called down")
     said = h2.cli("key", "rotate")
     new = said.split()[0]
     assert new != old and "h3" in said, said

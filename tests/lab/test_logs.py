@@ -5,7 +5,7 @@ import re
 import subprocess
 import time
 
-from cases import case, create, wait_each_once
+from cases import case, create, wait_each_once, wait_known
 from lab import wait_for
 
 COUNT = 'i=0; while [ $i -lt %d ]; do i=$((i+1)); echo "line $i"; done; echo done >&2; trap "exit 0" TERM; sleep 2147483647 & wait'
@@ -194,6 +194,7 @@ def followed_logs_go_on_and_name_a_host_that_died(lab):
 def a_container_is_reached_from_every_host(lab):
     create(lab["h1"], "web", 3)
     wait_each_once(lab, "web", 3, 20)
+    wait_known(lab, "web")
     names = wait_for(lambda: (rows := lab["h1"].kith_docker("service", "ps", "web", "--no-trunc", "--format", "{{.Name}}.{{.ID}} {{.Node}}").split("\n")[:3])
                      and all(len(row.split()) == 2 for row in rows) and rows, 10, "three tasks")
     for host in lab:
@@ -224,6 +225,7 @@ def a_container_is_reached_from_every_host(lab):
 def what_passes_between_hosts_is_whole_and_leaves_nothing(lab):
     create(lab["h1"], "web", 2)
     wait_each_once(lab, "web", 2, 20)
+    wait_known(lab, "web")
     rows = wait_for(lambda: (rows := lab["h1"].kith_docker("service", "ps", "web", "--no-trunc", "--format", "{{.Name}}.{{.ID}} {{.Node}}").split("\n")[:2])
                     and all(len(row.split()) == 2 for row in rows) and rows, 10, "two tasks")
     far = next(name for name, where in map(str.split, rows) if where == "h2")

@@ -294,7 +294,7 @@ def what_cannot_be_is_refused_by_name(lab):
     first.docker("network", "create", "mine")
     assert "already exists" in create_network("mine")
     assert create_network("--subnet", "10.9.9.0/24", "--gateway", "10.9.9.1", "--attachable", "--internal", "app") == ""
-    wait_for(lambda: "app" in second.kith_docker("network", "ls", "--format", "{{.Name}}").split(), 5)
+    wait_for(lambda: all("app" in host.kith_docker("network", "ls", "--format", "{{.Name}}").split() for host in lab), 5)
     addresses = boxes(lab, "app")
     wait_for(lambda: all_reach(lab, "app", addresses), 10)
     done = first.docker("exec", "box-app", "ping", "-c", "1", "-W", "1", second.address, check=False)

@@ -19,6 +19,9 @@ def calls_are_answered_as_swarm_answers_them(lab):
         """Each call at another node than the last, once that one knows what the last one did."""
         made[0] += 1
         wait_for(lambda: len({each.kith.get("/kith/v1/status")["docs_root"] for each in lab}) == 1, 10, "one view on all nodes")
+        if {"ls", "ps", "services", "logs"} & set(argv[:2]):  # records of tasks are no documents
+            wait_for(lambda: len({frozenset((task["ID"], task["Status"]["State"]) for task in each.tasks()) for each in lab}) == 1, 10,
+                     "the same tasks on all nodes")
         return lab[made[0] % 3 if host is None else host].kith_docker(*argv, **how)
 
     found = parity.differences(swarm, parity.ask(client, lab, host=None))

@@ -8,7 +8,7 @@ import subprocess
 import sys
 import time
 
-from cases import case, create, down, wait_each_once
+from cases import case, create, down, wait_each_once, wait_known
 from lab import wait_for
 from test_overlay import SERVER, ours
 from traffic import Client, ask_once, in_container
@@ -50,6 +50,17 @@ def answers_everywhere(lab, port, hosts=None):
     return True
 
 
+def wait_led_to_each(host, address, inside, replicas):
+    """One that has just begun is not sent to while there are others."""
+    heard = set()
+
+    def each():
+        heard.add(ask_once(host, address, 80, inside, patience=1))
+        return heard >= set(replicas)
+
+    wait_for(each, 30, f"the address leads to each replica on {host.name}")
+
+
 def no_failure(*clients, slowest=None):
     for client in clients:
         slow = [one for one in client.attempts if slowest and one.seconds > slowest]
@@ -78,6 +89,7 @@ def a_published_port_leads_to_the_service_from_every_host(lab):
     assert second.returncode and "port '8080' is already in use by service 'web'" in second.stderr, second.stderr
     # One that names none is given one.
     web(lab["h2"], "any", 1, "-p", "80")
+    wait_for(lambda: "any" in lab["h1"].services(), 5, "the first host knows it")
     port = json.loads(lab["h1"].kith_docker("service", "inspect", "any"))[0]["Endpoint"]["Ports"][0]["PublishedPort"]
     assert 30000 <= port <= 32767, port
     wait_for(lambda: answers_everywhere(lab, port), 15, "the port that was given answers", every=0.2)
@@ -182,6 +194,7 @@ def planned_changes_fail_no_connection_to_a_service_address(lab):
     inside = {host: host.engine.containers("asker")[0]["Id"] for host in (h1, h2)}
     wait_for(lambda: all(ask_once(host, address, 80, inside[host], patience=1) for host in inside), 15, "the address answers", every=0.2)
     for host, container in ((h1, inside[h1]), (h3, h3.engine.containers("web")[0]["Id"])):  # the latter also asks itself
+        wait_led_to_each(host, address, container, containers_of(lab, "web"))
         with Client(host, address, 80, container) as client:
             time.sleep(1.5)
         no_failure(client, slowest=0.9)  # a lost packet is sent again after a second
@@ -272,6 +285,7 @@ def what_is_there_goes_on_without_the_agent(lab, long):
     wait_each_once(lab, "web", 3, 40)
     for service in ("patient", "asker"):
         wait_each_once(lab, service, 1, 40)
+        wait_known(lab, service)
     wait_for(lambda: answers_everywhere(lab, 8080), 15, "every host's port answers", every=0.2)
     asker = h2.engine.containers("asker")[0]["Id"]
     patient = h3.engine.containers("patient")[0]["NetworkSettings"]["Networks"]["app"]["IPAddress"]

@@ -6,7 +6,7 @@ import subprocess
 import sys
 import time
 
-from cases import case, create, views_agree, wait_each_once
+from cases import case, create, views_agree, wait_each_once, wait_known
 from lab import HERE, wait_for
 
 SERVER = ("/lab/web", "8080")
@@ -144,9 +144,10 @@ def an_image_that_nobody_has_pauses_it_or_sends_it_back(lab):
         for host in lab:
             wait_for(lambda: update_state(host, "web") == "paused", 5, host.name)
             assert serving(host, "web") >= 4
-        assert "connection refused" in lab["h2"].kith_docker("service", "ps", "--no-trunc", "web")
+        wait_for(lambda: "connection refused" in lab["h2"].kith_docker("service", "ps", "--no-trunc", "web"), 5, "the second host knows why")
         lab["h2"].kith_docker("service", "update", "--image", lab.image, *CAREFUL, "--update-failure-action", "rollback", "web", timeout=120)
         wait_for(lambda: serving(lab["h1"], "web") == 6, 30, "all are back")
+        wait_each_once(lab, "web", 6, 20)
         before = {container["Id"] for host in lab for container in host.engine.containers("web")}
         done = lab["h3"].kith_docker("service", "update", "--image", missing, "web", check=False, timeout=120)
         assert "rollback: update rolled back due to failure" in done.stdout + done.stderr, done
@@ -164,6 +165,7 @@ def a_rollback_that_fails_pauses(lab):
     create(lab["h1"], "web", 3, "sh", "-c", "test -e /needed/file || exit 9; trap 'exit 0' TERM; sleep 2147483647 & wait",
            options=("--mount", f"type=bind,source={needed},target=/needed,ro", "--rollback-monitor", "2s"))
     wait_each_once(lab, "web", 3, 20)
+    wait_known(lab, "web")
     os.unlink(os.path.join(needed, "file"))  # from now on what runs first fails too, for whoever starts it anew
     done = lab["h1"].kith_docker("service", "update", "--update-monitor", "2s", "--update-failure-action", "rollback",
                                  "--args", "sh -c 'sleep 1; exit 8'", "web", check=False, timeout=120)
@@ -171,7 +173,7 @@ def a_rollback_that_fails_pauses(lab):
     for host in lab:
         wait_for(lambda: update_state(host, "web") == "rollback_paused", 10, host.name)
         assert "rollback paused due to failure or early termination" in service(host, "web")["UpdateStatus"]["Message"]
-        assert serving(host, "web") == 2
+        wait_for(lambda: serving(host, "web") == 2, 5, f"{host.name} knows that two serve")
     open(os.path.join(needed, "file"), "w").close()
     out = lab["h2"].kith_docker("service", "update", "web", timeout=120)
     assert "converged" in out, out[-400:]
@@ -256,6 +258,8 @@ def work_moves_when_somebody_asks_for_it(lab):
     crowd(lab, "web", 6)
     lab["h1"].kith_docker("service", "create", "-d", "--name", "auto", "--replicas", "3", lab.image)
     wait_each_once(lab, "auto", 3, 20)
+    wait_known(lab, "web")
+    wait_known(lab, "auto")
     with Askers(lab, "web") as askers:
         plan = [one for one in json.loads(lab["h3"].cli("rebalance", "--dry-run", "--format", "json")) if one["slot"].startswith("web")]
         assert len(plan) == 4 and {one["from"] for one in plan} == {"h1"} and {one["to"] for one in plan} == {"h2", "h3"}, plan
@@ -268,6 +272,7 @@ def work_moves_when_somebody_asks_for_it(lab):
         said = lab["h2"].cli("rebalance", timeout=120)
         assert said.count("web.") == 3 and said.endswith("All is even.\n"), said
         assert [host.engine.running("web") for host in lab] == [2, 2, 2]
+        wait_known(lab, "web")
         assert "nothing to move" in lab["h1"].cli("rebalance")
     askers.check(200)
     wait_each_once(lab, "web", 6, 10)
@@ -275,6 +280,8 @@ def work_moves_when_somebody_asks_for_it(lab):
     home = next(host for host in lab if host.name == "h2")
     lab["h1"].kith_docker("service", "create", "-d", "--name", "db", "--mount", "type=volume,source=data,target=/data", lab.image)
     wait_each_once(lab, "db", 1, 20)
+    wait_known(lab, "db")
+    wait_for(lambda: views_agree(list(lab)), 10, "all know its home")
     was = next(host for host in lab if host.engine.running("db"))
     to = next(host for host in lab if host is not was)
     assert f"db.1 runs on {to.name}" in home.cli("move", "db.1", to.name, timeout=60)
