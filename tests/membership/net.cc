@@ -58,9 +58,9 @@ void Net::start(size_t i, Epoch epoch) {
   node.reading = false;
   node.inbox.clear();
   node.outbox.clear();
-  node.swim =
-      std::make_unique<Swim>(SwimSelf{node.id, node.name, {host_of(i), 7117}, epoch, rng_.next()},
-                             config_, rng_.split(), now_);
+  const Rng own = rng_.split();  // not among the arguments: compilers differ in their order
+  node.swim = std::make_unique<Swim>(
+      SwimSelf{node.id, node.name, {host_of(i), 7117}, epoch, rng_.next()}, config_, own, now_);
   GossipConfig gossip;
   gossip.gossip_interval = config_.gossip_interval;
   gossip.gossip_fanout = config_.gossip_fan_out;
