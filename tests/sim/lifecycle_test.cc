@@ -286,6 +286,7 @@ TEST_CASE("sim: a host that leaves gives its work away first; one that left can 
     REQUIRE(world->create(0, "web", 10).result);
     within(*world, 5s, "web runs", [&] { return world->runs_exactly("web", 10); });
     world->run_for(8s);
+    for (const size_t i : world->live()) world->host(i).engine().pace().start_least = 3s;
     world->tell("n3 leaves");
     world->host(2).leave(keep ? Leave::kKeepRunning : Leave::kStop);
     CHECK(fewest_until(*world, "web", 30s, "its agent ended",
