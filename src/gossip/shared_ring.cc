@@ -76,6 +76,7 @@ void SharedRing::settle_primary() {
     best = &key;
     primary_ = id;
   }
+  if (!keys_.contains(primary_)) return;  // of bytes that `decode` refuses for it
   for (auto& [id, key] : keys_) {
     if (id != primary_ && removed(key)) key.key.reset();
     keep_first(key.members, kMaxListed);
