@@ -318,6 +318,7 @@ class Node final : private LinkHandler, private SyncSink {
   // node_voters.cc
   [[nodiscard]] bool present_voter(const NodeId& node) const;
   [[nodiscard]] bool can_vote(const VoterList& list) const;
+  [[nodiscard]] bool given_up(const VoterList& list) const;
   [[nodiscard]] bool votes() const;
   [[nodiscard]] uint64_t usable_voters() const;
   [[nodiscard]] Result<std::vector<NodeId>> first_voters() const;

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "agent/node.h"
+#include "base/hash.h"
 
 namespace kith {
 namespace {
@@ -49,12 +50,21 @@ bool Node::votes() const {
                      [this](const auto& one) { return one.second.list().has(self()); });
 }
 
-/// The group that a new service gets; 0: there is none, or one has to be made first.
+/// So many of them were removed from the cluster that the rest is no majority. To be out of reach
+/// is not enough: beyond a cut they go on granting leases.
+bool Node::given_up(const VoterList& list) const {
+  const auto left = std::ranges::count_if(list.voters, [this](const NodeId& node) {
+    return present_voter(node) || catalog_.roster().contains(node);
+  });
+  return static_cast<size_t>(left) < list.majority();
+}
+
+/// The group that a new service gets; 0: one has to be made first. The same on both sides of a cut,
+/// since another service of its name may run on the other.
 uint64_t Node::usable_voters() const {
   for (const auto& [group, leases] : leases_)
-    if (can_vote(leases.list())) return group;
-  // Of a minority: its services wait.
-  return leases_.empty() || first_voters() ? 0 : leases_.begin()->first;
+    if (!given_up(leases.list())) return group;
+  return 0;
 }
 
 /// The first list of a group. More than half of the hosts have to be here: of two halves only one
@@ -98,7 +108,10 @@ std::optional<WriteVoters> Node::needs_voters(const Edit& edit) {
   auto voters = first_voters();
   if (!voters) return std::nullopt;  // the service itself is refused, with that
   WriteVoters out;
-  while (out.voters.group == 0) out.voters.group = rng_.next();
+  // Two hosts that begin at one time, and see the same hosts, make the same group.
+  out.voters.group = leases_.size();
+  for (const NodeId& voter : *voters)
+    out.voters.group = stable_hash(voter.key, out.voters.group) | 1;
   out.voters.voters = std::move(*voters);
   return out;
 }
@@ -169,8 +182,8 @@ std::string Node::lease_words(const ServiceDoc& service, bool waits) const {
   const std::string names = names_of(list);
   if (!can_vote(list))
     return "needs a lease from " + std::to_string(list.majority()) + " of its voters (" + names +
-           "), and fewer are in reach; if they are gone for good, remove the service and create it "
-           "anew";
+           "), and fewer are in reach; if they are gone for good, `kith node rm` them, then remove "
+           "the service and create it anew";
   if (waits)
     return "waits for its lease from its voters (" + names +
            "): whoever had it before may run it for 20 s more";

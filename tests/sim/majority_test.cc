@@ -28,6 +28,19 @@ std::unique_ptr<World> with_db(uint64_t seed, size_t hosts) {
   return world;
 }
 
+VotersDoc voters_in(const World& world) {
+  for (const Document* document : world.host(0).node().documents().list(kVotersPrefix))
+    if (const auto doc = voters_from(document->key, document->body)) return *doc;
+  return {};
+}
+
+/// The host that runs db, and three of its five voters.
+std::set<size_t> holder_and_majority(const World& world) {
+  std::set<size_t> side = {holder(world)};
+  for (size_t i = 0; i < 3; ++i) side.insert(*world.index_of(voters_in(world).voters.at(i)));
+  return side;
+}
+
 }  // namespace
 
 TEST_CASE("sim: a majority service moves once its host is cut off, and never runs twice") {
@@ -163,6 +176,41 @@ TEST_CASE("sim: a majority service is refused where nobody could outvote anybody
   CHECK(answer.error->message.find("witness") != std::string::npos);
 }
 
+TEST_CASE("sim: a majority service that is made anew beyond a cut waits for the same voters") {
+  auto world = with_db(908, 9);
+  const std::set<size_t> side = holder_and_majority(*world);
+  size_t other = 0;
+  while (side.contains(other)) ++other;
+  const auto make_anew = [&] {
+    REQUIRE(world->remove(other, "db").result);
+    REQUIRE(world->ask(other, CreateService{majority_spec("db")}).result);
+  };
+  world->net().partition(side, world->size());
+  world->run_for(15s);
+  make_anew();
+  world->run_for(kBack);
+  CHECK(world->runs_exactly("db", 1));
+  CHECK(side.contains(holder(*world)));
+
+  for (const size_t gone : side) {
+    world->host(gone).crash();
+    REQUIRE(world->ask(other, RemoveNode{world->host(gone).id()}).result);
+  }
+  make_anew();
+  within(*world, kBack, "once they are removed others vote",
+         [&] { return world->runs_exactly("db", 1); });
+  sound(*world);
+}
+
+TEST_CASE("sim: two hosts that make the first majority services at once make one group of voters") {
+  auto world = settled(909, 5);
+  (void)world->edit(0, CreateService{majority_spec("db")});
+  (void)world->edit(1, CreateService{majority_spec("db")});
+  within(*world, kBack, "db runs", [&] { return world->runs_exactly("db", 1); });
+  CHECK(world->host(2).node().documents().list(kVotersPrefix).size() == 1);
+  sound(*world);
+}
+
 TEST_CASE("sim: a voter that is removed is replaced") {
   size_t hosts = 0;
   size_t votes = 0;
@@ -175,12 +223,7 @@ TEST_CASE("sim: a voter that is removed is replaced") {
     votes = 5;
   }
   auto world = with_db(907, hosts);
-  const auto voters = [&] {
-    for (const Document* document : world->host(0).node().documents().list(kVotersPrefix))
-      if (const auto doc = voters_from(document->key, document->body)) return *doc;
-    return VotersDoc{};
-  };
-  const VotersDoc before = voters();
+  const VotersDoc before = voters_in(*world);
   REQUIRE(before.voters.size() == votes);
   size_t gone = 1;
   while (std::ranges::find(before.voters, world->host(gone).id()) == before.voters.end()) ++gone;
@@ -188,7 +231,7 @@ TEST_CASE("sim: a voter that is removed is replaced") {
   within(*world, 20s, "it is removed",
          [&] { return world->ask(0, RemoveNode{world->host(gone).id()}).result.has_value(); });
   within(*world, 150s, "another votes in its stead", [&] {
-    const VotersDoc now = voters();
+    const VotersDoc now = voters_in(*world);
     return now.voters.size() == votes &&
            std::ranges::find(now.voters, world->host(gone).id()) == now.voters.end();
   });
