@@ -26,11 +26,11 @@ int base64_value(char c) {
 }  // namespace
 
 std::string to_hex(ByteView bytes) {
-  std::string out;
-  out.reserve(bytes.size() * 2);
+  std::string out(bytes.size() * 2, '0');
+  char* digit = out.data();
   for (uint8_t b : bytes) {
-    out += kHexDigits[b >> 4];
-    out += kHexDigits[b & 15];
+    *digit++ = kHexDigits[b >> 4];
+    *digit++ = kHexDigits[b & 15];
   }
   return out;
 }

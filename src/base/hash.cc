@@ -2,6 +2,7 @@
 
 #include <array>
 
+#define XXH_INLINE_ALL
 #include <xxhash.h>
 
 namespace kith {
