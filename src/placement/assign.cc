@@ -54,7 +54,7 @@ std::optional<uint32_t> place(const PlacementView& view, Eligibility& eligibilit
     if (lacks(other, assignment.use[*met], demand, slot) != Lack::kNothing) continue;
     if (refusal(view, *doc, slot, other.id) != nullptr) continue;
     if (other.id == node) return before;
-    ++before;
+    if (++before > kLastPlace) break;
   }
   return std::nullopt;
 }

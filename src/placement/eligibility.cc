@@ -20,18 +20,20 @@ Bar first_bar(const NodeView& node, bool ask_ready) {
   return Bar::kNone;
 }
 
+bool somebody_ready(const PlacementView& view) {
+  return std::ranges::any_of(
+      view.nodes, [](const NodeView& node) { return first_bar(node, true) == Bar::kNone; });
+}
+
 }  // namespace
 
 Eligibility::Eligibility(const PlacementView& view, const Ring* ring)
-    : view_(view), ring_(ring), bars_(first_bars()) {}
+    : view_(view), ring_(ring), ask_ready_(somebody_ready(view)), bars_(first_bars()) {}
 
 std::vector<Bar> Eligibility::first_bars() const {
-  const bool somebody =
-      std::any_of(view_.nodes.begin(), view_.nodes.end(),
-                  [](const NodeView& node) { return first_bar(node, true) == Bar::kNone; });
   std::vector<Bar> bars;
   bars.reserve(view_.nodes.size());
-  for (const NodeView& node : view_.nodes) bars.push_back(first_bar(node, somebody));
+  for (const NodeView& node : view_.nodes) bars.push_back(first_bar(node, ask_ready_));
   return bars;
 }
 
@@ -84,11 +86,12 @@ std::optional<Candidates> Candidates::with_held_down() const {
 }
 
 void Eligibility::refresh(uint32_t index) {
-  std::vector<Bar> bars = first_bars();
-  bool alone = true;
-  for (uint32_t i = 0; i < bars.size(); ++i) alone = alone && (i == index || bars[i] == bars_[i]);
-  bars_ = std::move(bars);
-  if (!alone) return cache_.clear();
+  if (somebody_ready(view_) != ask_ready_) {
+    ask_ready_ = !ask_ready_;
+    bars_ = first_bars();
+    return cache_.clear();
+  }
+  bars_[index] = first_bar(view_.nodes[index], ask_ready_);
   for (auto at = cache_.begin(); at != cache_.end();) {
     Candidates& known = at->second;
     const auto& [constraints, platforms] = at->first;

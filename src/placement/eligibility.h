@@ -80,6 +80,7 @@ class Eligibility {
   static constexpr size_t kMaxCached = 64;
   const PlacementView& view_;
   const Ring* ring_;
+  bool ask_ready_;  // not where nobody is
   std::vector<Bar> bars_;
   std::map<Asked, Candidates, AskedLess> cache_;
 };

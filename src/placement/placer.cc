@@ -46,9 +46,11 @@ Placer::Placer(PlacementView view, std::shared_ptr<RingMemory> rings)
 
 const PlacementView& Placer::view() const {
   if (std::exchange(gathered_, true)) return view_;
-  view_.seats.clear();
-  for (const auto& [name, service] : services_)
-    view_.seats.insert(view_.seats.end(), service.seats.begin(), service.seats.end());
+  size_t count = 0;
+  for (const auto& [name, service] : services_) count += service.seats.size();
+  view_.seats.resize(count);  // written over, so that their texts keep their memory
+  auto next = view_.seats.begin();
+  for (const auto& [name, service] : services_) next = std::ranges::copy(service.seats, next).out;
   return view_;
 }
 
@@ -82,6 +84,26 @@ void Placer::set_node(NodeView node) {
   }
   view_.nodes[*known] = std::move(node);
   if (!over_) assigner_->eligibility.refresh(*known);
+}
+
+void Placer::set_nodes(std::vector<NodeView> nodes) {
+  std::vector<NodeView*> fresh;
+  for (NodeView& node : nodes) {
+    if (find(node.id))
+      set_node(std::move(node));
+    else
+      fresh.push_back(&node);
+  }
+  if (fresh.empty()) return;
+  ++changes_;
+  nodes_differ();
+  std::vector<NodeView>& all = view_.nodes;
+  size_t old = all.size();
+  all.resize(old + fresh.size());
+  for (size_t to = all.size(); !fresh.empty(); fresh.pop_back()) {
+    while (old > 0 && fresh.back()->id < all[old - 1].id) all[--to] = std::move(all[--old]);
+    all[--to] = std::move(*fresh.back());
+  }
 }
 
 void Placer::remove_node(const NodeId& id) {

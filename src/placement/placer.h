@@ -30,6 +30,8 @@ class Placer {
   /// Adds the node or replaces it. A new node, or a new weight, changes the ring: all is worked
   /// out anew.
   void set_node(NodeView node);
+  /// The same of many, ordered by id, in one pass.
+  void set_nodes(std::vector<NodeView> nodes);
   /// Works all out anew. Nothing if there is no such node.
   void remove_node(const NodeId& id);
   /// Adds the document or replaces the one of its id, whose name and time of creation may differ.

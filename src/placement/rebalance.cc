@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <cassert>
+#include <map>
 #include <optional>
 #include <tuple>
 
@@ -34,6 +35,9 @@ Fraction given_up(uint64_t load, uint64_t weight) {
 }
 Fraction taken_on(uint64_t load, uint64_t weight) {
   return {2 * static_cast<SignedWide>(load) + 1, static_cast<SignedWide>(weight)};
+}
+Fraction level_with_one_more(uint64_t load, uint64_t weight) {
+  return {static_cast<SignedWide>(load) + 1, static_cast<SignedWide>(weight)};
 }
 Fraction minus(const Fraction& a, const Fraction& b) {
   return {a.over * b.under - b.over * a.under, a.under * b.under};
@@ -242,19 +246,16 @@ bool Rebalancer::can_take(const Standing& standing, const Candidates& candidates
 }
 
 void Rebalancer::rank_targets() {
-  by_gain_.resize(view_.nodes.size());
-  for (uint32_t i = 0; i < by_gain_.size(); ++i) by_gain_[i] = i;
-  by_level_ = by_gain_;
-  std::sort(by_gain_.begin(), by_gain_.end(), [&](uint32_t a, uint32_t b) {
-    const int order =
-        compare(taken_on(use_[a].slots, weight(a)), taken_on(use_[b].slots, weight(b)));
-    return order != 0 ? order < 0 : a < b;
-  });
-  std::sort(by_level_.begin(), by_level_.end(), [&](uint32_t a, uint32_t b) {
-    const Wide left = (Wide{use_[a].slots} + 1) * weight(b);
-    const Wide right = (Wide{use_[b].slots} + 1) * weight(a);
-    return left != right ? left < right : a < b;
-  });
+  const auto rank = [&](std::vector<uint32_t>& order, Fraction (*cost)(uint64_t, uint64_t)) {
+    // However many nodes there are, their loads and weights are few.
+    const auto less = [](const Fraction& a, const Fraction& b) { return compare(a, b) < 0; };
+    std::map<Fraction, std::vector<uint32_t>, decltype(less)> alike;
+    for (uint32_t i = 0; i < use_.size(); ++i) alike[cost(use_[i].slots, weight(i))].push_back(i);
+    order.clear();
+    for (const auto& [each, nodes] : alike) order.insert(order.end(), nodes.begin(), nodes.end());
+  };
+  rank(by_gain_, taken_on);
+  rank(by_level_, level_with_one_more);
 }
 
 /// `look` for a service without preferences, where it has no copy on some node that can take one:
@@ -374,6 +375,7 @@ std::vector<Move> Rebalancer::moves(const RebalanceLimits& limits) {
   std::vector<Move> out;
   uint32_t under_way = 0;
   for (const Standing& standing : standings_) under_way += standing.under_way;
+  if (std::ranges::none_of(standings_, &Standing::movable)) return out;
   while (under_way < limits.per_cluster) {
     std::optional<Choice> best;
     rank_targets();
