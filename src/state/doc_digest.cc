@@ -82,7 +82,12 @@ void StoreBatch::append(StoreBatch&& later) {
 void DocStore::digest(const Document& document, bool add) {
   const uint64_t part =
       hash_combine(config_.digest_seed, version_digest(document.key, document.version));
-  uint64_t& bucket = buckets_[bucket_of(document.key)];
+  const size_t index = bucket_of(document.key);
+  if (add)
+    in_bucket_[index].push_back(&document);
+  else
+    std::erase(in_bucket_[index], &document);
+  uint64_t& bucket = buckets_[index];
   bucket = add ? bucket + part : bucket - part;
   sum_ = add ? sum_ + part : sum_ - part;
   const size_t size = document.key.size() + document.body.size();
@@ -99,36 +104,35 @@ size_t DocStore::bucket_of(std::string_view key) const {
 
 std::vector<const Document*> DocStore::in_buckets(const std::bitset<kDocBuckets>& set) const {
   std::vector<const Document*> found;
-  for (const auto& [key, document] : documents_) {
-    if (set.test(bucket_of(key))) found.push_back(&document);
-  }
+  for (size_t i = 0; i < kDocBuckets; ++i)
+    if (set.test(i)) found.insert(found.end(), in_bucket_[i].begin(), in_bucket_[i].end());
   return found;
 }
 
 bool DocStore::wants(std::string_view key, const DocVersion& version) const {
   if (conflicts_.count(version_digest(key, version)) != 0) return false;
   const auto at = documents_.find(key);
-  if (at != documents_.end() && at->second.version == version) return false;
+  if (at != documents_.end() && at->second->version == version) return false;
   if (const std::string_view service = service_of_rollout(key); !service.empty()) {
     // Of a rollout that is not begun here its service's document may come in the same exchange.
     const auto begun = rollouts_.find(service);
     return begun == rollouts_.end() || begun->second <= rollout_id_of(version);
   }
-  if (at == documents_.end() || at->second.version < version) return true;
+  if (at == documents_.end() || at->second->version < version) return true;
   Document older;  // only its version matters to descent()
   older.version = version;
-  return descent(older, at->second) == Descent::kConcurrent;
+  return descent(older, *at->second) == Descent::kConcurrent;
 }
 
 bool DocStore::wants_offer(std::string_view key, uint64_t version) const {
   if (conflicts_.count(version) != 0) return false;
   const auto at = documents_.find(key);
-  return at == documents_.end() || version_digest(key, at->second.version) != version;
+  return at == documents_.end() || version_digest(key, at->second->version) != version;
 }
 
 bool DocStore::digests_hold() const {
   DocStore fresh(config_);
-  for (const auto& [key, document] : documents_) fresh.digest(document, true);
+  for (const auto& [key, document] : documents_) fresh.digest(*document, true);
   return fresh.buckets_ == buckets_ && fresh.sum_ == sum_ && fresh.bytes_ == bytes_;
 }
 

@@ -75,16 +75,15 @@ void DocStore::restore(std::vector<Document> documents, std::vector<Conflict> co
   clock_.observe(horizon);
   for (Document& document : documents) {
     clock_.observe(document.version.stamp);
-    const auto [at, fresh] = documents_.try_emplace(document.key, std::move(document));
-    if (fresh) digest(at->second, true);
+    if (!documents_.contains(document.key)) keep(std::move(document));
   }
   for (auto at = documents_.lower_bound(kServicePrefix);
        at != documents_.end() && at->first.starts_with(kServicePrefix); ++at)
-    follow(at->first, nullptr);
+    follow(at->second->key, nullptr);
   std::erase_if(documents_, [&](const auto& item) {
     const std::string_view service = service_of_rollout(item.first);
-    if (service.empty() || is_present(service, item.second.version)) return false;
-    digest(item.second, false);
+    if (service.empty() || is_present(service, item.second->version)) return false;
+    digest(*item.second, false);
     return true;
   });
   for (Conflict& conflict : conflicts) {
@@ -109,7 +108,7 @@ Result<DocVersion> DocStore::edit(std::string_view key, std::string body, bool d
   if (key.empty() || key.size() > kMaxRecordKey || key.substr(0, 5) == kLostPrefix)
     return fail(ErrorCode::kInvalid, "bad key: " + std::string(key.substr(0, kMaxRecordKey)));
   const auto at = documents_.find(key);
-  const Document* parent = at == documents_.end() ? nullptr : &at->second;
+  const Document* parent = at == documents_.end() ? nullptr : at->second.get();
   Document next = next_version(key, parent, next_stamp(key, now.wall), author);
   next.deleted = deleted;
   next.body = std::move(body);
@@ -129,33 +128,39 @@ Stamp DocStore::next_stamp(std::string_view key, WallTime now) const {
   const Stamp stamp = clock.next(believable(now));
   const auto at = documents_.find(key);
   if (at == documents_.end()) return stamp;
-  return std::max(stamp, Stamp{(at->second.version.stamp.ms() + 1) << 16});
+  return std::max(stamp, Stamp{(at->second->version.stamp.ms() + 1) << 16});
 }
 
 /// Makes it the current version: the only place that does.
 void DocStore::store(Document document, DocEffects& out) {
   clock_.observe(document.version.stamp);
   settle_by(document, out);
-  const auto at = documents_.try_emplace(document.key).first;
-  if (!at->second.key.empty()) digest(at->second, false);
-  at->second = std::move(document);
-  digest(at->second, true);
-  Bytes envelope = encode(at->second);
-  out.changed.push_back(at->first);
-  out.news.push_back({at->first, version_digest(at->first, at->second.version), envelope});
-  std::erase(out.batch.purged, at->first);
-  out.batch.documents.push_back({at->first, std::move(envelope)});
+  const Document& kept = keep(std::move(document));
+  Bytes envelope = encode(kept);
+  out.changed.push_back(kept.key);
+  out.news.push_back({kept.key, version_digest(kept.key, kept.version), envelope});
+  std::erase(out.batch.purged, kept.key);
+  out.batch.documents.push_back({kept.key, std::move(envelope)});
   out.batch.last_stamp = clock_.last();
-  if (at->first.starts_with(kServicePrefix)) follow(at->first, &out);
+  if (kept.key.starts_with(kServicePrefix)) follow(kept.key, &out);
+}
+
+const Document& DocStore::keep(Document document) {
+  if (const auto before = documents_.extract(document.key)) digest(*before.mapped(), false);
+  const uint64_t name = version_digest(document.key, document.version);
+  const auto kept = share(config_.pool, name, std::move(document));
+  documents_.emplace(kept->key, kept);
+  digest(*kept, true);
+  return *kept;
 }
 
 void DocStore::erase(Documents::iterator at, DocEffects& out) {
-  digest(at->second, false);
-  if (!at->second.deleted) out.changed.push_back(at->first);
+  digest(*at->second, false);
+  if (!at->second->deleted) out.changed.emplace_back(at->first);
   std::erase_if(out.batch.documents,
                 [&](const StoreBatch::Row& row) { return row.key == at->first; });
-  out.batch.purged.push_back(at->first);
-  const std::string key = at->first;
+  out.batch.purged.emplace_back(at->first);
+  const std::string key(at->first);
   documents_.erase(at);
   if (key.starts_with(kServicePrefix)) follow(key, &out);
 }
@@ -169,7 +174,7 @@ void DocStore::follow(const std::string& key, DocEffects* out) {
   else
     rollouts_[service] = present;
   const auto record = documents_.find(rollout_key(service));
-  if (out != nullptr && record != documents_.end() && !is_present(service, record->second.version))
+  if (out != nullptr && record != documents_.end() && !is_present(service, record->second->version))
     erase(record, *out);
 }
 
@@ -181,7 +186,7 @@ bool DocStore::is_present(std::string_view service, const DocVersion& rollout) c
 bool DocStore::fits(const Document& document) const {
   const auto at = documents_.find(document.key);
   if (at == documents_.end() && documents_.size() >= kMaxDocuments) return false;
-  const size_t freed = at == documents_.end() ? 0 : at->first.size() + at->second.body.size();
+  const size_t freed = at == documents_.end() ? 0 : at->first.size() + at->second->body.size();
   const size_t added = document.key.size() + document.body.size();
   return added <= freed || bytes_ + added - freed <= kMaxDocumentBytes;
 }
@@ -201,7 +206,7 @@ Status DocStore::has_room(const Document& document) const {
 MergeOutcome DocStore::merge(Document theirs, Now now, DocEffects& out, DocSource source) {
   const auto at = documents_.find(theirs.key);
   const bool here = at != documents_.end();
-  if (here && at->second.version == theirs.version) return MergeOutcome::kKnown;
+  if (here && at->second->version == theirs.version) return MergeOutcome::kKnown;
   const auto known = conflicts_.find(version_digest(theirs.key, theirs.version));
   if (known != conflicts_.end()) {
     const bool vouched_for = known->second.reason == ConflictReason::kOlderThanHorizon &&
@@ -210,12 +215,12 @@ MergeOutcome DocStore::merge(Document theirs, Now now, DocEffects& out, DocSourc
   }
   if (!service_of_rollout(theirs.key).empty()) return merge_record(std::move(theirs), out);
   if (theirs.version.stamp > kLatestStamp) {
-    if (here && equal_value(at->second, theirs)) return MergeOutcome::kStale;
+    if (here && equal_value(*at->second, theirs)) return MergeOutcome::kStale;
     return set_aside(std::move(theirs), ConflictReason::kFarFuture, now, out);
   }
   if (!here) return merge_new(std::move(theirs), source, now, out);
-  return wins_over(theirs, at->second) ? merge_over(at->second, std::move(theirs), now, out)
-                                       : merge_under(at->second, std::move(theirs), now, out);
+  return wins_over(theirs, *at->second) ? merge_over(*at->second, std::move(theirs), now, out)
+                                        : merge_under(*at->second, std::move(theirs), now, out);
 }
 
 MergeOutcome DocStore::merge_new(Document theirs, DocSource source, Now now, DocEffects& out) {
@@ -344,14 +349,14 @@ void DocStore::purge(Now now, DocEffects& out) {
   if (defective(Defect::kTombstoneForgotten)) {
     for (auto at = documents_.begin(); at != documents_.end();) {
       const auto here = at++;
-      if (here->second.deleted) erase(here, out);
+      if (here->second->deleted) erase(here, out);
     }
   }
   const Stamp cutoff = Stamp::from_wall({now.wall.ms - config_.tombstone_age.count()});
   Stamp horizon = horizon_;
   for (const auto& [key, document] : documents_) {
-    if (document.deleted && document.version.stamp < cutoff)
-      horizon = std::max(horizon, document.version.stamp);
+    if (document->deleted && document->version.stamp < cutoff)
+      horizon = std::max(horizon, document->version.stamp);
   }
   raise_horizon(horizon, now, out);
 }
@@ -369,17 +374,17 @@ void DocStore::raise_horizon(Stamp horizon, Now now, DocEffects& out) {
   out.batch.horizon = horizon;
   for (auto at = documents_.begin(); at != documents_.end();) {
     const auto here = at++;
-    if (here->second.deleted && here->second.version.stamp <= horizon) erase(here, out);
+    if (here->second->deleted && here->second->version.stamp <= horizon) erase(here, out);
   }
 }
 
 void DocStore::drop(std::string_view key, Stamp horizon, Now now, DocEffects& out) {
   if (beyond_all_known(horizon, now)) return;
   const auto at = documents_.find(key);
-  if (at == documents_.end() || at->second.deleted || at->second.version.stamp > horizon ||
+  if (at == documents_.end() || at->second->deleted || at->second->version.stamp > horizon ||
       !service_of_rollout(key).empty())
     return;
-  (void)add_conflict({at->second, {}, ConflictReason::kOlderThanHorizon, now.wall}, out);
+  (void)add_conflict({*at->second, {}, ConflictReason::kOlderThanHorizon, now.wall}, out);
   erase(at, out);
 }
 
@@ -391,12 +396,12 @@ bool DocStore::dismiss(uint64_t conflict_id, DocEffects& out) {
 
 const Document* DocStore::find(std::string_view key) const {
   const auto at = documents_.find(key);
-  return at == documents_.end() || at->second.deleted ? nullptr : &at->second;
+  return at == documents_.end() || at->second->deleted ? nullptr : at->second.get();
 }
 
 const Document* DocStore::find_any(std::string_view key) const {
   const auto at = documents_.find(key);
-  if (at != documents_.end()) return &at->second;
+  if (at != documents_.end()) return at->second.get();
   if (key.substr(0, kLostPrefix.size()) != kLostPrefix) return nullptr;
   for (const auto& [id, conflict] : conflicts_) {
     if (lost_key(id) == key) return &conflict.lost;
@@ -408,7 +413,7 @@ std::vector<const Document*> DocStore::list(std::string_view prefix) const {
   std::vector<const Document*> found;
   for (auto at = documents_.lower_bound(prefix); at != documents_.end(); ++at) {
     if (at->first.compare(0, prefix.size(), prefix) != 0) break;
-    if (!at->second.deleted) found.push_back(&at->second);
+    if (!at->second->deleted) found.push_back(at->second.get());
   }
   return found;
 }

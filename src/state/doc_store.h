@@ -4,6 +4,7 @@
 #include <bitset>
 #include <cstdint>
 #include <map>
+#include <memory>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -11,6 +12,7 @@
 
 #include "base/hlc.h"
 #include "base/instant.h"
+#include "base/pool.h"
 #include "base/result.h"
 #include "state/document.h"
 #include "state/rollout_doc.h"
@@ -100,6 +102,7 @@ enum class DocSource : uint8_t {
 struct DocStoreConfig {
   uint64_t digest_seed = 0;  ///< equal on all nodes of a cluster, whatever key each has
   std::chrono::milliseconds tombstone_age = std::chrono::hours(30 * 24);
+  Pool* pool = nullptr;
 };
 
 /// The replicated documents: a pure, commutative, idempotent merge, last writer by DocVersion.
@@ -170,7 +173,7 @@ class DocStore {
   /// kDocBuckets digests; equal ones hold equal documents.
   [[nodiscard]] const std::array<uint64_t, kDocBuckets>& buckets() const { return buckets_; }
   [[nodiscard]] size_t bucket_of(std::string_view key) const;
-  /// Every document of the buckets that are set, tombstones included, ordered by key.
+  /// Every document of the buckets that are set, tombstones included, in no order.
   [[nodiscard]] std::vector<const Document*> in_buckets(const std::bitset<kDocBuckets>& set) const;
   /// Whether taking in this version would change anything here.
   [[nodiscard]] bool wants(std::string_view key, const DocVersion& version) const;
@@ -181,13 +184,16 @@ class DocStore {
   [[nodiscard]] bool digests_hold() const;
 
  private:
-  using Documents = std::map<std::string, Document, std::less<>>;
+  using Documents =
+      std::map<std::string_view, std::shared_ptr<const Document>>;  // by their own keys
 
   Result<DocVersion> edit(std::string_view key, std::string body, bool deleted, Now now,
                           const NodeId& author, DocEffects& out);
+  /// In the place of what has its key.
+  const Document& keep(Document document);
   void store(Document document, DocEffects& out);
   void erase(Documents::iterator at, DocEffects& out);
-  /// Adds a document to the digests and the size, or takes it off.
+  /// Adds a document that is kept to its bucket, the digests and the size, or takes it off.
   void digest(const Document& document, bool add);
   [[nodiscard]] bool fits(const Document& document) const;
   /// After the document of a service changed: which rollout is its own now.
@@ -211,6 +217,7 @@ class DocStore {
   std::map<uint64_t, Conflict> conflicts_;                  // by id
   Stamp horizon_;
   std::array<uint64_t, kDocBuckets> buckets_{};
+  std::array<std::vector<const Document*>, kDocBuckets> in_bucket_;
   uint64_t sum_ = 0;  // of the buckets
   size_t bytes_ = 0;
 };

@@ -93,8 +93,13 @@ uint64_t observed_digest(const Observed& observed) {
   return hash_combine(hash, version.content_hash);
 }
 
-ObservedStore::ObservedStore(const NodeId& self, Epoch epoch, uint64_t cluster_id, Signer signer)
-    : self_(self), epoch_(epoch), cluster_id_(cluster_id), signer_(std::move(signer)) {}
+ObservedStore::ObservedStore(const NodeId& self, Epoch epoch, uint64_t cluster_id, Signer signer,
+                             Pool* pool)
+    : self_(self),
+      epoch_(epoch),
+      cluster_id_(cluster_id),
+      signer_(std::move(signer)),
+      pool_(pool) {}
 
 bool ObservedStore::publish(std::string_view key, Bytes body, Instant, ObservedEffects& out) {
   if (!key.starts_with(prefix_of(self_)) || key.size() > kMaxRecordKey) return false;
@@ -121,7 +126,7 @@ bool ObservedStore::retract(std::string_view key, Instant now, ObservedEffects& 
 void ObservedStore::say(std::string_view key, Bytes body, bool deleted, ObservedEffects& out) {
   PerNode& mine = nodes_[self_];
   if (const auto at = mine.records.find(key); at != mine.records.end())
-    own_tombstones_.erase(at->second.sequence);
+    own_tombstones_.erase(at->second->sequence);
   Observed next;
   next.key = key;
   next.node = self_;
@@ -148,7 +153,7 @@ void ObservedStore::advance(Instant now, ObservedEffects& out) {
   if (floor == 0) return;
   std::vector<std::string> again;
   for (const auto& [key, record] : nodes_[self_].records)
-    if (record.sequence <= floor && !record.deleted) again.push_back(key);
+    if (record->sequence <= floor && !record->deleted) again.emplace_back(key);
   for (const std::string& key : again) say_again(key, out);
   next_floor_ = floor;
 }
@@ -167,7 +172,7 @@ void ObservedStore::say_again(std::string_view key, ObservedEffects& out) {
 void ObservedStore::raise_floor(uint64_t floor, ObservedEffects& out) {
   floor_ = floor;
   const auto newest = std::ranges::max_element(nodes_[self_].records, {}, [](const auto& item) {
-    return std::pair(!item.second.deleted, item.second.sequence);
+    return std::pair(!item.second->deleted, item.second->sequence);
   });
   say_again(std::string(newest->first), out);
   own_tombstones_.erase(own_tombstones_.begin(), own_tombstones_.upper_bound(floor));
@@ -182,7 +187,7 @@ bool ObservedStore::wants(const NodeId& node, std::string_view key,
   if (Cutoff{version.epoch, version.sequence} <= of->second.cutoff) return false;
   const auto at = of->second.records.find(key);
   if (at == of->second.records.end()) return of->second.records.size() < kMaxObservedPerNode;
-  return version_of(at->second) < version;
+  return version_of(*at->second) < version;
 }
 
 bool ObservedStore::wants(const Observed& observed) const {
@@ -223,7 +228,7 @@ void ObservedStore::set_inventory(const NodeId& node, Epoch epoch, ObservedEffec
 void ObservedStore::raise_epoch(Epoch epoch, ObservedEffects& out) {
   std::vector<std::string> again;
   for (const auto& [key, record] : nodes_[self_].records)
-    if (record.epoch == epoch_ && !record.deleted) again.push_back(key);
+    if (record->epoch == epoch_ && !record->deleted) again.emplace_back(key);
   epoch_ = epoch;
   floor_ = next_floor_ = 0;
   own_tombstones_.clear();
@@ -234,27 +239,35 @@ void ObservedStore::drop_node(const NodeId& node, ObservedEffects& out) {
   const auto of = nodes_.find(node);
   if (node == self_ || of == nodes_.end()) return;
   for (const auto& [key, record] : of->second.records) {
-    if (!record.deleted) out.changed.push_back({node, key});
+    if (!record->deleted) out.changed.push_back({node, record->key});
   }
   bytes_ -= of->second.bytes;
   root_ -= part(node, of->second);
-  nodes_.erase(of);
+  nodes_.erase(node);
 }
 
 void ObservedStore::put(PerNode& of, Observed observed, ObservedEffects& out) {
   root_ -= part(observed.node, of);
-  const auto [at, fresh] = of.records.try_emplace(observed.key);
-  const bool shown = !fresh && !at->second.deleted;
-  const size_t freed = fresh ? 0 : size_of(at->second);
-  if (!fresh) of.digest -= observed_digest(at->second);
-  at->second = std::move(observed);
-  of.bytes += size_of(at->second) - freed;
-  bytes_ += size_of(at->second) - freed;
-  const uint64_t digest = observed_digest(at->second);
+  bool shown = false;
+  if (const auto before = of.records.extract(observed.key)) {
+    shown = !before.mapped()->deleted;
+    take_off(of, *before.mapped());
+  }
+  const uint64_t digest = observed_digest(observed);
+  const auto record = share(pool_, digest, std::move(observed));
+  of.records.emplace(record->key, record);
+  of.bytes += size_of(*record);
+  bytes_ += size_of(*record);
   of.digest += digest;
-  root_ += part(at->second.node, of);
-  if (shown || !at->second.deleted) out.changed.push_back({at->second.node, at->first});
-  out.news.push_back({at->first, digest, encode(at->second)});
+  root_ += part(record->node, of);
+  if (shown || !record->deleted) out.changed.push_back({record->node, record->key});
+  out.news.push_back({record->key, digest, encode(*record)});
+}
+
+void ObservedStore::take_off(PerNode& of, const Observed& record) {
+  of.digest -= observed_digest(record);
+  of.bytes -= size_of(record);
+  bytes_ -= size_of(record);
 }
 
 void ObservedStore::cut(const NodeId& node, Cutoff cutoff, ObservedEffects& out) {
@@ -265,14 +278,12 @@ void ObservedStore::cut(const NodeId& node, Cutoff cutoff, ObservedEffects& out)
   of.cutoff = cutoff;
   root_ -= part(node, of);
   for (auto at = of.records.begin(); at != of.records.end();) {
-    const Observed& record = at->second;
+    const Observed& record = *at->second;
     if (cutoff < Cutoff{record.epoch, record.sequence}) {
       ++at;
       continue;
     }
-    of.digest -= observed_digest(record);
-    of.bytes -= size_of(record);
-    bytes_ -= size_of(record);
+    take_off(of, record);
     if (!record.deleted) out.changed.push_back({node, record.key});
     at = of.records.erase(at);
   }
@@ -287,7 +298,7 @@ const Observed* ObservedStore::find_any(const NodeId& node, std::string_view key
   const auto of = nodes_.find(node);
   if (of == nodes_.end()) return nullptr;
   const auto at = of->second.records.find(key);
-  return at == of->second.records.end() ? nullptr : &at->second;
+  return at == of->second.records.end() ? nullptr : at->second.get();
 }
 
 const Observed* ObservedStore::find(const NodeId& node, std::string_view key) const {
@@ -299,7 +310,7 @@ size_t ObservedStore::count(const NodeId& node, Epoch epoch) const {
   const auto of = nodes_.find(node);
   if (of == nodes_.end()) return 0;
   return static_cast<size_t>(std::ranges::count_if(
-      of->second.records, [&](const auto& one) { return one.second.epoch == epoch; }));
+      of->second.records, [&](const auto& one) { return one.second->epoch == epoch; }));
 }
 
 bool ObservedStore::voids_others(const Observed& observed) const {
@@ -308,7 +319,7 @@ bool ObservedStore::voids_others(const Observed& observed) const {
   const Cutoff cutoff{observed.epoch, observed.floor};
   if (cutoff <= of->second.cutoff) return false;
   return std::ranges::any_of(of->second.records, [&](const auto& one) {
-    const Observed& record = one.second;
+    const Observed& record = *one.second;
     return !record.deleted && record.key != observed.key &&
            Cutoff{record.epoch, record.sequence} <= cutoff;
   });
@@ -318,7 +329,7 @@ std::vector<const Observed*> ObservedStore::kept(const NodeId& node) const {
   std::vector<const Observed*> found;
   const auto of = nodes_.find(node);
   if (of == nodes_.end()) return found;
-  for (const auto& [key, record] : of->second.records) found.push_back(&record);
+  for (const auto& [key, record] : of->second.records) found.push_back(record.get());
   return found;
 }
 
@@ -332,7 +343,7 @@ std::vector<const Observed*> ObservedStore::all() const {
   std::vector<const Observed*> found;
   for (const auto& [node, of] : nodes_) {
     for (const auto& [key, record] : of.records) {
-      if (!record.deleted) found.push_back(&record);
+      if (!record->deleted) found.push_back(record.get());
     }
   }
   return found;
@@ -350,7 +361,7 @@ bool ObservedStore::digests_hold() const {
   uint64_t root = 0;
   for (const auto& [node, of] : nodes_) {
     uint64_t digest = 0;
-    for (const auto& [key, record] : of.records) digest += observed_digest(record);
+    for (const auto& [key, record] : of.records) digest += observed_digest(*record);
     if (digest != of.digest) return false;
     root += part(node, of);
   }

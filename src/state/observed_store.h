@@ -3,6 +3,7 @@
 #include <cstdint>
 #include <functional>
 #include <map>
+#include <memory>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -11,6 +12,8 @@
 #include "base/bytes.h"
 #include "base/ids.h"
 #include "base/instant.h"
+#include "base/node_map.h"
+#include "base/pool.h"
 #include "base/result.h"
 #include "gossip/message.h"
 
@@ -79,6 +82,7 @@ struct ObservedVersion {
 struct ObservedVector {
   NodeId node;
   uint64_t digest = 0;  ///< of all its records kept; equal ones mean equal records
+  auto operator<=>(const ObservedVector&) const = default;
 };
 
 /// Node-signed records, in memory only. The merge is a join: the state is a function of the set of
@@ -90,7 +94,8 @@ class ObservedStore {
   using Signer = std::function<Signature(ByteView signed_bytes)>;
 
   /// `epoch`: of this start of the agent; greater than any before.
-  ObservedStore(const NodeId& self, Epoch epoch, uint64_t cluster_id, Signer signer);
+  ObservedStore(const NodeId& self, Epoch epoch, uint64_t cluster_id, Signer signer,
+                Pool* pool = nullptr);
 
   /// Says something of this node. An equal body as before changes nothing and is false, as is going
   /// over kMaxObservedPerNode.
@@ -149,7 +154,7 @@ class ObservedStore {
     auto operator<=>(const Cutoff&) const = default;
   };
   struct PerNode {
-    std::map<std::string, Observed, std::less<>> records;
+    std::map<std::string_view, std::shared_ptr<const Observed>> records;  // by their own keys
     Cutoff cutoff;
     uint64_t digest = 0;
     size_t bytes = 0;
@@ -160,6 +165,7 @@ class ObservedStore {
   void say_again(std::string_view key, ObservedEffects& out);
   void raise_floor(uint64_t floor, ObservedEffects& out);
   void put(PerNode& of, Observed observed, ObservedEffects& out);
+  void take_off(PerNode& of, const Observed& record);
   void cut(const NodeId& node, Cutoff cutoff, ObservedEffects& out);
   /// Of a node's records in `root_`; 0 if it has none.
   [[nodiscard]] static uint64_t part(const NodeId& node, const PerNode& of);
@@ -168,11 +174,12 @@ class ObservedStore {
   Epoch epoch_;
   uint64_t cluster_id_;
   Signer signer_;
+  Pool* pool_;
   uint64_t sequence_ = 0;
   uint64_t floor_ = 0;
   uint64_t next_floor_ = 0;                     // of the next advance; 0: none
   std::map<uint64_t, Instant> own_tombstones_;  // by sequence: since when
-  std::map<NodeId, PerNode> nodes_;
+  NodeMap<PerNode> nodes_;
   size_t bytes_ = 0;
   uint64_t root_ = 0;  // the sum of all parts
 };

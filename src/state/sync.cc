@@ -140,6 +140,7 @@ void SyncSession::send_hello() {
       hello.add([&](wire::Packer& packer) { packer.pack(digest); });
   }
   append(control_, hello.finish());
+  if (initiator_) return send_end();
   FrameWriter vectors(SyncFrame::kVectors);
   for (const ObservedVector& vector : observed_->vectors()) {
     vectors.add([&](wire::Packer& packer) {
@@ -181,15 +182,12 @@ void SyncSession::send_summaries() {
       packer.pack(document->version.content_hash);
     });
   }
-  std::map<NodeId, uint64_t> mine;
-  for (const ObservedVector& vector : observed_->vectors()) mine[vector.node] = vector.digest;
-  std::map<NodeId, uint64_t> either = mine;
-  either.insert(peer_.vectors.begin(), peer_.vectors.end());
-  for (const auto& [node, digest] : either) {
-    const auto theirs = peer_.vectors.find(node);
-    const auto ours = mine.find(node);
-    if (theirs != peer_.vectors.end() && ours != mine.end() && theirs->second == ours->second)
-      continue;
+  std::vector<ObservedVector> unlike;
+  std::ranges::sort(peer_.vectors);
+  std::ranges::set_symmetric_difference(observed_->vectors(), peer_.vectors,
+                                        std::back_inserter(unlike));
+  unlike.erase(std::ranges::unique(unlike, {}, &ObservedVector::node).begin(), unlike.end());
+  for (const auto& [node, digest] : unlike) {
     entry(2, SummaryEntry::kNode,
           [&, &named = node](wire::Packer& packer) { wire::pack_node(packer, named); });
     for (const Observed* record : observed_->kept(node)) {
@@ -243,6 +241,7 @@ void SyncSession::compare_documents() {
   }
   if (!drop_here.empty()) sink_->drop_documents(std::move(drop_here), peer_.horizon);
   send_keys(SyncFrame::kDrops, drop_there);
+  std::ranges::sort(record_keys_);  // the roster before services and voters, which are judged by it
   // A record of a rollout is taken only where its service's document is.
   records_last(record_keys_);
   records_last(wants_);
@@ -337,7 +336,7 @@ bool SyncSession::receive_vectors(wire::Elements& from) {
     ObservedVector vector;
     entry >> vector.node >> vector.digest;
     if (!entry.good() || peer_.vectors.size() >= kMaxObservedNodes) return false;
-    peer_.vectors[vector.node] = vector.digest;
+    peer_.vectors.push_back(vector);
   }
   return true;
 }

@@ -51,8 +51,8 @@ class SyncSink {
 /// once `done()`. The initiator speaks first. The stores must outlive the session and may change
 /// meanwhile; what changes during a session is left to the next one.
 ///
-/// Phases, each ended by an `end` frame (initiator I, responder R): I hello(docs root, horizon), a
-/// digest per node - R the same, and bucket digests if the roots differ - I the versions in the
+/// Phases, each ended by an `end` frame (initiator I, responder R): I hello(docs root, horizon) - R
+/// the same, a digest per node, and bucket digests if the roots differ - I the versions in the
 /// differing buckets and nodes - R wants, drops, the records that I lacks - I the wanted records.
 /// A fetch: I wants - R records.
 class SyncSession {
@@ -89,7 +89,7 @@ class SyncSession {
     uint64_t root = 0;
     Stamp horizon;
     std::vector<uint64_t> buckets;
-    std::map<NodeId, uint64_t> vectors;
+    std::vector<ObservedVector> vectors;
     std::bitset<kDocBuckets> differing;
     DocVersions docs;
     std::map<NodeId, ObservedVersions> observed;

@@ -107,4 +107,22 @@ bool well_formed(ByteView bytes) {
   return false;
 }
 
+std::optional<msgpack::object_handle> parse(ByteView bytes) {
+  constexpr size_t kFirstChunk = 960;
+  if (!well_formed(bytes)) return std::nullopt;
+  const size_t most = bytes.size();
+  const auto refer = [](msgpack::type::object_type, size_t, void*) { return true; };
+  try {
+    auto zone = std::make_unique<msgpack::zone>(kFirstChunk);
+    const msgpack::object object =
+        msgpack::unpack(*zone, reinterpret_cast<const char*>(bytes.data()), bytes.size(), refer,
+                        nullptr, msgpack::unpack_limit(most, most, most, most, most, kMaxDepth));
+    return msgpack::object_handle(object, std::move(zone));
+  } catch (const msgpack::unpack_error&) {
+    return std::nullopt;
+  } catch (const std::bad_alloc&) {
+    return std::nullopt;
+  }
+}
+
 }  // namespace kith::wire

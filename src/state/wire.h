@@ -21,6 +21,7 @@ namespace kith::wire {
 
 class Buffer {
  public:
+  Buffer() { bytes_.reserve(kUsualSize); }
   void write(const char* data, size_t size) {
     bytes_.insert(bytes_.end(), reinterpret_cast<const uint8_t*>(data),
                   reinterpret_cast<const uint8_t*>(data) + size);
@@ -29,6 +30,7 @@ class Buffer {
   [[nodiscard]] size_t size() const { return bytes_.size(); }
 
  private:
+  static constexpr size_t kUsualSize = 256;
   Bytes bytes_;
 };
 
@@ -54,23 +56,9 @@ constexpr size_t kMaxDepth = 8;
 /// elements as it says. Allocates nothing.
 [[nodiscard]] bool well_formed(ByteView bytes);
 
-/// Nothing unless `bytes` is well formed. What is allocated is a small multiple of its length.
-inline std::optional<msgpack::object_handle> parse(ByteView bytes) {
-  if (!well_formed(bytes)) return std::nullopt;
-  const size_t most = bytes.size();
-  try {
-    size_t offset = 0;
-    msgpack::object_handle handle =
-        msgpack::unpack(reinterpret_cast<const char*>(bytes.data()), bytes.size(), offset, nullptr,
-                        nullptr, msgpack::unpack_limit(most, most, most, most, most, kMaxDepth));
-    if (offset != bytes.size()) return std::nullopt;
-    return handle;
-  } catch (const msgpack::unpack_error&) {
-    return std::nullopt;
-  } catch (const std::bad_alloc&) {
-    return std::nullopt;
-  }
-}
+/// Nothing unless `bytes` is well formed. What is allocated is a small multiple of its length;
+/// texts and byte strings point into `bytes`.
+[[nodiscard]] std::optional<msgpack::object_handle> parse(ByteView bytes);
 
 // Each reads one object of exactly that type; false leaves `out` as it was.
 
