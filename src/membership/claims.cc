@@ -89,6 +89,10 @@ void Swim::hear_alive(const MemberRumor& rumor, const NodeId& from, Instant now,
   }
   if (rumor.incarnation < member->incarnation) return;
   if (!plausible(member->incarnation, rumor.incarnation)) return;
+  // It may have refuted a mere suspicion elsewhere, and never hear that it was given up.
+  if (member->state == MemberState::kDead && member->epoch == rumor.epoch && from == member->id &&
+      member->accusations.size() >= config_.flap_accusers && config_.tell_accused)
+    tell(from, member->accusations, out);
   adopt(*member, rumor, now, out);
   out.news.push_back({rumor, true, from});
 }
@@ -128,7 +132,7 @@ void Swim::adopt(Member& member, const MemberRumor& alive, Instant now, SwimEffe
   member.epoch = alive.epoch;
   member.boot = alive.boot;
   member.alive = alive;
-  table_.touch();
+  table_.touch(member);
   if (restarted && moved && member.present()) {
     // Its agent may still run where it was: then this is a copy, and that one must hear of it.
     out.sends.push_back({member.id, member.address, Gossip{}, {alive}});
@@ -199,7 +203,7 @@ void Swim::hear_suspect(const MemberRumor& rumor, const NodeId& from, Instant no
   if (!member->present() || !deniable(*member, rumor.incarnation)) return;
   if (member->state == MemberState::kAlive || rumor.incarnation > member->incarnation) {
     member->incarnation = rumor.incarnation;
-    table_.touch();
+    table_.touch(*member);
     return begin_suspicion(*member, rumor, from, now, out);
   }
   // Lifeguard section IV-B: only an accuser not heard before, and no more than K, shortens it.
@@ -273,7 +277,7 @@ bool Swim::doubted(Member& member, const MemberRumor& verdict, const NodeId& fro
   if (!config_.doubt_deaths || from.none()) return false;
   if (member.state == MemberState::kAlive || verdict.incarnation > member.incarnation) {
     member.incarnation = verdict.incarnation;
-    table_.touch();
+    table_.touch(member);
     begin_suspicion(member, verdict, from, now, out);
   } else {
     if (suspicions_.at(member.id).ripe(now)) return false;
@@ -354,7 +358,7 @@ void Swim::raise_self(Incarnation above, Instant now, SwimEffects& out) {
   Member& me = *table_.find(table_.self());
   me.incarnation = std::max(me.incarnation, above);
   if (!defective(Defect::kNoNewIncarnation)) ++me.incarnation;
-  table_.touch();
+  table_.touch(me);
   if (epoch_of(me.incarnation) != me.epoch) {
     me.epoch = epoch_of(me.incarnation);
     out.events.push_back({MemberEventKind::kEpochRaised, me.id, {}, now});
@@ -364,10 +368,11 @@ void Swim::raise_self(Incarnation above, Instant now, SwimEffects& out) {
 
 // --- A peer's whole table ----------------------------------------------------------------------
 
-std::vector<MemberRumor> Swim::roster() const {
+std::vector<MemberRumor> Swim::roster(const std::set<NodeId>& known) const {
   std::vector<MemberRumor> rumors;
+  rumors.reserve(table_.size() - std::min(table_.size(), known.size()));
   for (const auto& [id, member] : table_.all()) {
-    if (member.unconfirmed) continue;
+    if (member.unconfirmed || (member.accusations.empty() && known.contains(id))) continue;
     rumors.push_back(member.alive);
     rumors.insert(rumors.end(), member.accusations.begin(), member.accusations.end());
   }

@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/hash.h"
+
 namespace kith {
 
 std::string_view to_string(MemberState state) {
@@ -28,8 +30,17 @@ Member* MemberTable::find(const NodeId& id) {
   return const_cast<Member*>(std::as_const(*this).find(id));
 }
 
-void MemberTable::count(const Member& member, size_t by) {
-  ++changes_;
+void MemberTable::touch(Member& member) {
+  changed_[changes_++ % changed_.size()] = &member;
+  const uint64_t who = hash_combine(member.id.short_id(), member.boot);
+  const uint64_t what = hash_combine(member.incarnation, static_cast<uint64_t>(member.state));
+  digest_ -= member.digest;
+  member.digest = member.unconfirmed ? 0 : hash_combine(who, what);
+  digest_ += member.digest;
+}
+
+void MemberTable::count(Member& member, size_t by) {
+  touch(member);
   if (member.present()) present_ += by;
   if (member.state == MemberState::kLeft) left_ += by;
 }
@@ -44,7 +55,7 @@ constexpr size_t kMinusOne = static_cast<size_t>(-1);
 Member* MemberTable::insert(Member member) {
   if (full()) return nullptr;
   const NodeId id = member.id;
-  const auto [it, added] = members_.emplace(id, std::move(member));
+  const auto [it, added] = members_.try_emplace(id, std::move(member));
   if (!added) return nullptr;
   count(it->second, 1);
   names_.emplace(it->second.name, id);
@@ -62,7 +73,9 @@ bool MemberTable::erase(const NodeId& id) {
   keep_peer(*member, false);
   count(*member, kMinusOne);
   drawable_.erase(std::lower_bound(drawable_.begin(), drawable_.end(), id, before));
+  digest_ -= member->digest;
   members_.erase(id);
+  changes_ += changed_.size();  // nothing in it is looked at again: some may be this one
   return true;
 }
 
@@ -83,14 +96,14 @@ void MemberTable::drop_name(const Member& member) {
 void MemberTable::rename(Member& member, const std::string& name) {
   if (name == member.name) return;
   drop_name(member);
-  ++changes_;
+  touch(member);
   names_.emplace(name, member.id);
   member.name = name;
 }
 
 void MemberTable::move(Member& member, const Endpoint& address) {
   if (address == member.address) return;
-  ++changes_;
+  touch(member);
   keep_peer(member, false);
   member.address = address;
   keep_peer(member, member.present());

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <array>
 #include <map>
 #include <optional>
 #include <string>
@@ -8,6 +9,7 @@
 
 #include "base/ids.h"
 #include "base/instant.h"
+#include "base/node_map.h"
 #include "base/rng.h"
 #include "gossip/disseminator.h"
 #include "gossip/message.h"
@@ -42,6 +44,7 @@ struct Member {
   bool unconfirmed = false;
   /// It was dead here: until then, what it says of others may be of the time when it was cut off.
   Instant fresh_until{};
+  uint64_t digest = 0;  ///< its part in that of its table
 
   /// Takes part: alive or suspect.
   [[nodiscard]] bool present() const {
@@ -58,7 +61,7 @@ class MemberTable {
   [[nodiscard]] const NodeId& self() const { return self_; }
   [[nodiscard]] const Member* find(const NodeId& id) const;
   [[nodiscard]] Member* find(const NodeId& id);
-  [[nodiscard]] const std::map<NodeId, Member>& all() const { return members_; }
+  [[nodiscard]] const NodeMap<Member>& all() const { return members_; }
   [[nodiscard]] size_t size() const { return members_.size(); }
   [[nodiscard]] bool full() const { return members_.size() >= kMaxMembers; }
   /// Alive or suspect, self included.
@@ -77,7 +80,18 @@ class MemberTable {
   /// Grows whenever a member comes, goes, or changes its state, name or address; and by `touch`,
   /// for what is changed in a Member itself.
   [[nodiscard]] uint64_t changes() const { return changes_; }
-  void touch() { ++changes_; }
+  void touch(Member& member);
+  /// Of the boot, incarnation and state of all but the unconfirmed.
+  [[nodiscard]] uint64_t digest() const { return digest_; }
+  /// Visits those that have changed since `changes` was `since`, and perhaps others, or one twice.
+  template <class Visit>
+  void each_changed(uint64_t since, Visit visit) const {
+    if (changes_ - since > changed_.size()) {
+      for (const auto& [id, member] : members_) visit(member);
+      return;
+    }
+    for (; since < changes_; ++since) visit(*changed_[since % changed_.size()]);
+  }
 
   /// Another member that is present and bears the same name.
   [[nodiscard]] std::optional<NodeId> namesake(const Member& member) const;
@@ -87,18 +101,20 @@ class MemberTable {
   [[nodiscard]] std::vector<const Member*> draw(size_t count, Rng& rng, Wanted wanted) const;
 
  private:
-  void count(const Member& member, size_t by);
+  void count(Member& member, size_t by);
   void drop_name(const Member& member);
   void keep_peer(const Member& member, bool present);
 
   NodeId self_;
-  std::map<NodeId, Member> members_;
-  std::vector<const Member*> drawable_;  ///< by id, without self; map nodes do not move
+  NodeMap<Member> members_;
+  std::vector<const Member*> drawable_;  ///< by id, without self; members do not move
   std::multimap<std::string, NodeId> names_;
   size_t present_ = 0;
   size_t left_ = 0;
   std::vector<Peer> peers_;
+  uint64_t digest_ = 0;
   uint64_t changes_ = 0;
+  std::array<const Member*, 128> changed_{};  ///< by the last changes, round and round
 };
 
 template <class Wanted>

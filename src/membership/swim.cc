@@ -381,7 +381,10 @@ void Swim::knock_at_the_dead(Instant now, SwimEffects& out) {
     const Member& member = *find(knock->id);
     const uint64_t nonce = marked_nonce(member.id, kKnockMark);
     out.sends.push_back({member.id, member.address, Ping{nonce}, member.accusations});
-    if (knock->redial) out.redials.push_back({member.id, member.address});
+    // A host that was set up anew answers there as another, and each handshake would be in vain.
+    if (knock->redial &&
+        std::ranges::find(peers(), member.address, &Peer::address) == peers().end())
+      out.redials.push_back({member.id, member.address});
   }
 }
 

@@ -107,10 +107,14 @@ class Swim {
   /// The own alive, unsigned.
   [[nodiscard]] MemberRumor self_rumor() const { return self().alive; }
   /// Self included, in the order of ids.
-  [[nodiscard]] const std::map<NodeId, Member>& members() const { return table_.all(); }
+  [[nodiscard]] const NodeMap<Member>& members() const { return table_.all(); }
   [[nodiscard]] const Member* find(const NodeId& id) const { return table_.find(id); }
   /// Grows with each change of what is held of any member: equal ones mean equal views.
   [[nodiscard]] uint64_t changes() const { return table_.changes(); }
+  template <class Visit>
+  void each_changed(uint64_t since, Visit visit) const {
+    table_.each_changed(since, visit);
+  }
   [[nodiscard]] bool known(const NodeId& id) const { return find(id) != nullptr; }
   /// Alive or suspect, self included.
   [[nodiscard]] size_t present_count() const { return table_.present(); }
@@ -119,7 +123,10 @@ class Swim {
   [[nodiscard]] const std::vector<Peer>& peers() const { return table_.peers(); }
   /// What a peer needs to know what this node knows: alives, accusations, verdicts. Not those that
   /// were only restored and never seen since.
-  [[nodiscard]] std::vector<MemberRumor> roster() const;
+  /// `known`: the peer has their last word; they are left out unless somebody accuses them.
+  [[nodiscard]] std::vector<MemberRumor> roster(const std::set<NodeId>& known = {}) const;
+  /// Two with an equal one have nothing to learn from each other's roster.
+  [[nodiscard]] uint64_t roster_digest() const { return table_.digest(); }
   /// What must ride on an ack to `to`: what it is accused of, and the own alive if it accused, is
   /// unknown or is not here in my view.
   [[nodiscard]] std::vector<MemberRumor> answer_for(const NodeId& to) const;

@@ -171,20 +171,23 @@ TEST_CASE("swim: of a cut that flaps, the smaller side is held down and nobody e
     CAPTURE(row.hosts);
     CAPTURE(row.cut_off);
     CAPTURE(row.together);
-    Net net(row.hosts, SwimConfig::lan(), 30);
-    net.run(2s);
-    for (int flap = 0; flap < 2; ++flap) {
-      net.cut = [row](size_t a, size_t b) {
-        return row.together ? (a < row.cut_off) != (b < row.cut_off)
-                            : a < row.cut_off || b < row.cut_off;
-      };
-      net.run(10s);
-      net.cut = [](size_t, size_t) { return false; };
-      CHECK(net.run_until([&] { return net.all_alive(); }, 8s));
+    for (uint64_t seed = 30; seed < 70; ++seed) {
+      CAPTURE(seed);
+      Net net(row.hosts, SwimConfig::lan(), seed);
       net.run(2s);
+      for (int flap = 0; flap < 2; ++flap) {
+        net.cut = [row](size_t a, size_t b) {
+          return row.together ? (a < row.cut_off) != (b < row.cut_off)
+                              : a < row.cut_off || b < row.cut_off;
+        };
+        net.run(10s);
+        net.cut = [](size_t, size_t) { return false; };
+        CHECK(net.run_until([&] { return net.all_alive(); }, 8s));
+        net.run(2s);
+      }
+      for (size_t i = 0; i < row.hosts; ++i)
+        CHECK(net.swim(i).ready_allowed(net.now()) == (i >= row.cut_off));
     }
-    for (size_t i = 0; i < row.hosts; ++i)
-      CHECK(net.swim(i).ready_allowed(net.now()) == (i >= row.cut_off));
   }
 }
 
