@@ -90,8 +90,8 @@ class Disseminator {
   /// until told otherwise.
   void set_cluster_size(size_t n) { cluster_size_ = n; }
 
-  /// Takes out what is no longer true: `member_prefix(subject)` when a member is removed.
-  void invalidate(std::string_view prefix) { queue_.invalidate(prefix); }
+  /// Takes out what is said of a member that was removed.
+  void invalidate(const NodeId& subject) { queue_.invalidate(subject); }
 
   [[nodiscard]] const RumorQueue& queue() const { return queue_; }
   [[nodiscard]] const DisseminatorCounters& counters() const { return counters_; }

@@ -1,6 +1,6 @@
 #include "gossip/message.h"
 
-#include <algorithm>
+#include <cstring>
 #include <msgpack.hpp>
 
 #include "gossip/crypto.h"
@@ -16,9 +16,15 @@ constexpr size_t kMaxHost = 64;  // an IPv6 address with a zone
 constexpr size_t kMaxFields = kMaxRumorsAMessage;
 constexpr size_t kMaxDepth = 8;
 
+constexpr size_t kUsualSize = 256;  // of a rumor, or of a message without any
+
 struct Sink {
+  explicit Sink(size_t rumors) { bytes.reserve(kUsualSize * (rumors + 1)); }
+  void write(const char* data, size_t size) {
+    const ByteView part = as_bytes({data, size});
+    bytes.insert(bytes.end(), part.begin(), part.end());
+  }
   Bytes bytes;
-  void write(const char* data, size_t size) { bytes.insert(bytes.end(), data, data + size); }
 };
 using Packer = msgpack::packer<Sink>;
 
@@ -129,7 +135,7 @@ class Fields {
     const auto* object = any(msgpack::type::BIN);
     if (object == nullptr) return;
     good_ = object->via.bin.size == N;
-    if (good_) std::copy_n(object->via.bin.ptr, N, out.begin());
+    if (good_) std::memcpy(out.data(), object->via.bin.ptr, N);
   }
 
   void text(std::string& out, size_t max) {
@@ -143,7 +149,8 @@ class Fields {
     const auto* object = any(msgpack::type::BIN);
     if (object == nullptr) return;
     good_ = object->via.bin.size <= max;
-    if (good_) out.assign(object->via.bin.ptr, object->via.bin.ptr + object->via.bin.size);
+    const ByteView content = as_bytes({object->via.bin.ptr, object->via.bin.size});
+    if (good_) out.assign(content.begin(), content.end());
   }
 
   void endpoint(Endpoint& out) {
@@ -157,7 +164,7 @@ class Fields {
     return object != nullptr ? Fields(*object) : Fields(msgpack::object());
   }
 
-  [[nodiscard]] bool end() const { return left_ == 0; }
+  [[nodiscard]] size_t left() const { return left_; }
 
  private:
   bool good_;
@@ -253,7 +260,8 @@ bool read_message(const msgpack::object& object, Message& out) {
   fields.number(out.root);
   Fields rumors = fields.array();
   if (!fields.good()) return false;
-  while (!rumors.end()) {
+  out.rumors.reserve(rumors.left());
+  while (rumors.left() > 0) {
     Fields rumor_fields = rumors.array();
     Rumor rumor;
     const Read read = read_rumor(rumor_fields, rumor);
@@ -272,7 +280,7 @@ bool parse(ByteView bytes, ReadObject read) {
     const auto refer = [](msgpack::type::object_type, size_t, void*) { return true; };
     const char* data = reinterpret_cast<const char*>(bytes.data());
     size_t end = 0;
-    msgpack::zone zone(1024);
+    msgpack::zone zone(960);
     bool referenced = false;
     const msgpack::object object =
         msgpack::unpack(zone, data, bytes.size(), end, referenced, refer, nullptr, limit);
@@ -293,6 +301,7 @@ void append(Bytes& to, uint64_t number) {
 
 Bytes MemberRumor::signed_bytes(uint64_t cluster_id) const {
   Bytes out;
+  out.reserve(kUsualSize);
   append(out, as_bytes("kith member 1"));
   append(out, cluster_id);
   out.push_back(static_cast<uint8_t>(claim));
@@ -315,14 +324,8 @@ NodeId MemberRumor::signer() const {
   return is_accusation(claim) ? accuser : subject;
 }
 
-std::string MemberRumor::key() const {
-  std::string out = "m/" + subject.hex();
-  if (is_accusation(claim)) out += "/" + accuser.hex();
-  return out;
-}
-
 Bytes encode(const Message& message) {
-  Sink sink;
+  Sink sink(message.rumors.size());
   Packer packer(sink);
   packer.pack_array(4);
   packer.pack(message.body.index());
@@ -342,7 +345,7 @@ Result<Message> decode_message(ByteView bytes) {
 }
 
 Bytes encode(const Rumor& rumor) {
-  Sink sink;
+  Sink sink(0);
   Packer packer(sink);
   pack(packer, rumor);
   return std::move(sink.bytes);

@@ -40,9 +40,6 @@ struct MemberRumor {
   /// cluster's id.
   [[nodiscard]] Bytes signed_bytes(uint64_t cluster_id) const;
   [[nodiscard]] NodeId signer() const;
-  /// A newer rumor with an equal key replaces this one in the queue: the subject, and for an
-  /// accusation the accuser.
-  [[nodiscard]] std::string key() const;
   bool operator==(const MemberRumor&) const = default;
 };
 
@@ -50,12 +47,14 @@ struct MemberRumor {
 struct RecordRumor {
   std::string key;  ///< as in the store: a newer one replaces it in the queue
   Bytes envelope;
+  bool operator==(const RecordRumor&) const = default;
 };
 
 /// "I have this version of a record too large for a datagram": who lacks it fetches by stream.
 struct OfferRumor {
   std::string key;
   uint64_t version = 0;  ///< hash of the record's version
+  bool operator==(const OfferRumor&) const = default;
 };
 
 using Rumor = std::variant<MemberRumor, RecordRumor, OfferRumor>;
@@ -88,7 +87,7 @@ using Body = std::variant<Ping, Ack, PingReq, Nack, Confirm, Gossip>;
 
 struct Message {
   Body body;
-  uint64_t root = 0;  ///< digest of all documents and records; on pings and acks
+  uint64_t root = 0;  ///< pings, acks: digest of all documents and records; a roster: its own
   std::vector<Rumor> rumors;
 };
 

@@ -7,17 +7,12 @@ namespace kith {
 bool ReplayWindow::accept(uint64_t sequence) {
   if (sequence == 0) return false;
   if (sequence > highest_) {
-    const uint64_t ahead = sequence - highest_;
-    if (ahead >= kSize) {
-      seen_.reset();
-    } else {
-      for (uint64_t s = highest_ + 1; s <= sequence; ++s) seen_.reset(s % kSize);
-    }
+    seen_ <<= static_cast<size_t>(std::min(sequence - highest_, kSize));
     highest_ = sequence;
-  } else if (highest_ - sequence >= kSize || seen_.test(sequence % kSize)) {
+  } else if (highest_ - sequence >= kSize || seen_.test(highest_ - sequence)) {
     return false;
   }
-  seen_.set(sequence % kSize);
+  seen_.set(highest_ - sequence);
   return true;
 }
 

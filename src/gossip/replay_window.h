@@ -2,14 +2,14 @@
 
 #include <bitset>
 #include <cstdint>
-#include <map>
+#include <unordered_map>
 #include <vector>
 
 #include "gossip/message.h"
 
 namespace kith {
 
-/// Which of the last kSize sequences of one sender's boot came already (RFC 6479's idea): each is
+/// Which of the last kSize sequences of one sender's boot came already (RFC 4303, 3.4.3): each is
 /// accepted once, those further back never.
 class ReplayWindow {
  public:
@@ -21,7 +21,7 @@ class ReplayWindow {
 
  private:
   uint64_t highest_ = 0;
-  std::bitset<kSize> seen_;  // bit (sequence mod kSize)
+  std::bitset<kSize> seen_;  // by how far behind the highest
 };
 
 enum class ReplayVerdict : uint8_t {
@@ -67,7 +67,7 @@ class ReplayGuard {
     ReplayWindow window;
     std::vector<uint64_t> past_boots;  // newest last
   };
-  std::map<uint64_t, Sender> senders_;
+  std::unordered_map<uint64_t, Sender> senders_;
   ReplayCounters counters_;
 };
 

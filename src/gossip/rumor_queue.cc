@@ -1,7 +1,6 @@
 #include "gossip/rumor_queue.h"
 
 #include <algorithm>
-#include <optional>
 
 namespace kith {
 namespace {
@@ -10,8 +9,14 @@ const MemberRumor* as_member(const Rumor& rumor) {
   return std::get_if<MemberRumor>(&rumor);
 }
 
-std::string record_key(const std::string& key) {
-  return "r/" + key;
+std::pair<NodeId, NodeId> key_of(const MemberRumor& rumor) {
+  const bool accuses = rumor.claim == Claim::kSuspect || rumor.claim == Claim::kDead;
+  return {rumor.subject, accuses ? rumor.accuser : NodeId{}};
+}
+
+std::string_view record_key(const Rumor& rumor) {
+  const auto* record = std::get_if<RecordRumor>(&rumor);
+  return record != nullptr ? record->key : std::get<OfferRumor>(rumor).key;
 }
 
 /// True if `accusation` has nothing to say any more to who knows `news`.
@@ -31,83 +36,67 @@ bool overtakes(const MemberRumor& news, const MemberRumor& accusation) {
 
 }  // namespace
 
-std::string queue_key(const Rumor& rumor) {
-  struct KeyOf {
-    std::string operator()(const MemberRumor& member) const { return member.key(); }
-    std::string operator()(const RecordRumor& record) const { return record_key(record.key); }
-    std::string operator()(const OfferRumor& offer) const { return record_key(offer.key); }
-  };
-  return std::visit(KeyOf{}, rumor);
-}
-
-std::string member_prefix(const NodeId& subject) {
-  return "m/" + subject.hex();
-}
-
 RumorQueue::RumorQueue(unsigned retransmit_mult, size_t capacity)
     : retransmit_mult_(std::max(1U, retransmit_mult)), capacity_(std::max<size_t>(1, capacity)) {}
 
 RumorQueue::Pushed RumorQueue::push(const Rumor& rumor, Instant ready) {
-  const Bytes encoded = encode(rumor);
-  if (encoded.size() > kMaxRumorSize) return Pushed::kTooLarge;
-  std::string key = queue_key(rumor);
-
-  if (const auto old = by_key_.find(key); old != by_key_.end()) {
-    const Entry& entry = entries_.at(old->second);
-    if (encode(entry.rumor) == encoded) return Pushed::kUnchanged;
-    if (entry.held) ready = std::min(ready, entry.ready);
-    erase(old->second);
+  const size_t encoded = encode(rumor).size();
+  if (encoded > kMaxRumorSize) return Pushed::kTooLarge;
+  if (Entry* old = find(rumor)) {
+    if (old->rumor == rumor) return Pushed::kUnchanged;
+    if (old->held) ready = std::min(ready, old->ready);
+    erase(*old);
   }
   if (const MemberRumor* member = as_member(rumor)) drop_accusations(*member);
-  if (entries_.size() >= capacity_ && !make_room(as_member(rumor) == nullptr)) {
+  if (size() >= capacity_ && !make_room(as_member(rumor) == nullptr)) {
     ++dropped_;
     return Pushed::kFull;
   }
-  insert({std::move(key), rumor, encoded.size(), 0, ready, ready > Instant{}});
+  insert(std::make_unique<Entry>(Entry{next_id_++, rumor, encoded, 0, ready, ready > Instant{}}));
   return Pushed::kQueued;
 }
 
-void RumorQueue::drop_accusations(const MemberRumor& news) {
-  const std::string prefix = member_prefix(news.subject) + "/";
-  std::vector<uint64_t> gone;
-  for (auto it = by_key_.lower_bound(prefix); it != by_key_.end(); ++it) {
-    if (!it->first.starts_with(prefix)) break;
-    const MemberRumor* accusation = as_member(entries_.at(it->second).rumor);
-    if (overtakes(news, *accusation)) gone.push_back(it->second);
-  }
-  for (const uint64_t id : gone) erase(id);
+RumorQueue::Entry* RumorQueue::find(const Rumor& rumor) {
+  const auto in = [](const auto& entries, const auto& key) {
+    const auto at = entries.find(key);
+    return at == entries.end() ? nullptr : at->second.get();
+  };
+  const MemberRumor* member = as_member(rumor);
+  return member != nullptr ? in(of_members_, key_of(*member)) : in(of_records_, record_key(rumor));
 }
 
-void RumorQueue::invalidate(std::string_view prefix) {
-  std::vector<uint64_t> gone;
-  for (auto it = by_key_.lower_bound(prefix); it != by_key_.end(); ++it) {
-    if (!it->first.starts_with(prefix)) break;
-    gone.push_back(it->second);
+void RumorQueue::drop_accusations(const MemberRumor& news) {
+  auto at = of_members_.upper_bound({news.subject, {}});
+  while (at != of_members_.end() && at->first.first == news.subject) {
+    Entry& accusation = *(at++)->second;
+    if (overtakes(news, *as_member(accusation.rumor))) erase(accusation);
   }
-  for (const uint64_t id : gone) erase(id);
+}
+
+void RumorQueue::invalidate(const NodeId& subject) {
+  auto at = of_members_.lower_bound({subject, {}});
+  while (at != of_members_.end() && at->first.first == subject) erase(*(at++)->second);
 }
 
 bool RumorQueue::make_room(bool for_record) {
-  const auto last = [](const Order& order) { return std::prev(order.end())->id; };
-  std::optional<uint64_t> victim;
   if (!records_.empty()) {
-    victim = last(records_);
+    erase(*records_.rbegin()->entry);
   } else if (!held_.empty()) {
-    victim = held_.begin()->second;
+    erase(*held_.begin()->second);
   } else if (!for_record && !members_.empty()) {
-    victim = last(members_);
+    erase(*members_.rbegin()->entry);
+  } else {
+    return false;
   }
-  if (!victim) return false;
-  erase(*victim);
   ++dropped_;
   return true;
 }
 
 size_t RumorQueue::fill(size_t budget, size_t max_rumors, size_t n, Instant now,
                         std::vector<Rumor>& out, unsigned hearers, bool untold) {
-  constexpr size_t kMaxMisfits = 32;  // bounds the walk over what does not fit the rest
+  constexpr size_t kMaxMisfits = 8;  // bounds the walk over what does not fit the rest
   release(now);
-  std::vector<uint64_t> picked;
+  std::vector<Order::const_iterator> picked;
   size_t used = 0;
   size_t misfits = 0;
   auto member = members_.begin();
@@ -120,43 +109,45 @@ size_t RumorQueue::fill(size_t budget, size_t max_rumors, size_t n, Instant now,
     const bool records_left = left(records_, record);
     if (!members_left && !records_left) break;
     const bool take_member = members_left && (!records_left || *member < *record);
-    const uint64_t id = take_member ? (member++)->id : (record++)->id;
-    const Entry& entry = entries_.at(id);
-    if (now >= entry.stale) {
-      erase(id);
-      continue;
-    }
-    const size_t size = entry.size;
-    if (size > budget - used) {
+    const auto at = take_member ? member++ : record++;
+    if (now >= at->entry->stale) {
+      erase(*at->entry);
+    } else if (at->entry->size > budget - used) {
       ++misfits;
-      continue;
+    } else {
+      used += at->entry->size;
+      picked.push_back(at);
     }
-    used += size;
-    picked.push_back(id);
   }
   const unsigned max_transmits = limit(n);
-  for (const uint64_t id : picked) {
-    Entry& entry = entries_.at(id);
+  out.reserve(out.size() + picked.size());
+  for (const auto at : picked) {
+    Entry& entry = *at->entry;
     out.push_back(entry.rumor);
-    Order& order = order_of(entry);
-    order.erase({entry.transmits, id});
-    if (entry.transmits == 0 && as_member(entry.rumor) == nullptr) entry.stale = now + kRecordLife;
-    entry.transmits += hearers;
-    order.insert({entry.transmits, id});
-    if (entry.transmits >= max_transmits) erase(id);
+    if (entry.transmits + hearers >= max_transmits) {
+      erase(entry);
+      continue;
+    }
+    if (entry.transmits == 0 && as_member(entry.rumor) == nullptr) {
+      entry.stale = now + kRecordLife;
+      --untold_records_;
+    }
+    auto rank = order_of(entry).extract(at);
+    rank.value().transmits = entry.transmits += hearers;
+    order_of(entry).insert(std::move(rank));
   }
   return used;
 }
 
 bool RumorQueue::holds(const RecordRumor& record) const {
-  const auto at = by_key_.find(record_key(record.key));
-  if (at == by_key_.end()) return false;
-  const auto* const known = std::get_if<RecordRumor>(&entries_.at(at->second).rumor);
+  const auto at = of_records_.find(record.key);
+  if (at == of_records_.end()) return false;
+  const auto* const known = std::get_if<RecordRumor>(&at->second->rumor);
   return known != nullptr && known->envelope == record.envelope;
 }
 
 void RumorQueue::forget_told_records() {
-  while (!records_.empty() && records_.rbegin()->transmits > 0) erase(records_.rbegin()->id);
+  while (!records_.empty() && records_.rbegin()->transmits > 0) erase(*records_.rbegin()->entry);
 }
 
 unsigned RumorQueue::limit(size_t n) const {
@@ -167,39 +158,41 @@ unsigned RumorQueue::limit(size_t n) const {
 
 Instant RumorQueue::ready_at() const {
   if (!members_.empty() || !records_.empty()) return Instant{};
-  return held_.empty() ? kNever : held_.begin()->first;
+  return held_.empty() ? kNever : held_.begin()->first.first;
 }
 
-void RumorQueue::insert(Entry entry) {
-  const uint64_t id = next_id_++;
-  by_key_[entry.key] = id;
-  if (entry.held) {
-    held_.insert({entry.ready, id});
+void RumorQueue::insert(std::unique_ptr<Entry> entry) {
+  if (entry->held) {
+    held_[{entry->ready, entry->id}] = entry.get();
   } else {
-    order_of(entry).insert({entry.transmits, id});
+    order_of(*entry).insert({entry->transmits, entry->id, entry.get()});
   }
-  entries_.emplace(id, std::move(entry));
+  const MemberRumor* member = as_member(entry->rumor);
+  if (member == nullptr) ++untold_records_;
+  auto& owner =
+      member != nullptr ? of_members_[key_of(*member)] : of_records_[record_key(entry->rumor)];
+  owner = std::move(entry);
 }
 
-void RumorQueue::erase(uint64_t id) {
-  const auto it = entries_.find(id);
-  Entry& entry = it->second;
+void RumorQueue::erase(Entry& entry) {
   if (entry.held) {
-    held_.erase({entry.ready, id});
+    held_.erase({entry.ready, entry.id});
   } else {
-    order_of(entry).erase({entry.transmits, id});
+    order_of(entry).erase({entry.transmits, entry.id, &entry});
   }
-  by_key_.erase(entry.key);
-  entries_.erase(it);
+  if (const MemberRumor* member = as_member(entry.rumor)) {
+    of_members_.erase(key_of(*member));
+  } else {
+    if (entry.transmits == 0) --untold_records_;
+    of_records_.erase(of_records_.find(record_key(entry.rumor)));
+  }
 }
 
 void RumorQueue::release(Instant now) {
-  while (!held_.empty() && held_.begin()->first <= now) {
-    const uint64_t id = held_.begin()->second;
-    held_.erase(held_.begin());
-    Entry& entry = entries_.at(id);
+  for (; !held_.empty() && held_.begin()->first.first <= now; held_.erase(held_.begin())) {
+    Entry& entry = *held_.begin()->second;
     entry.held = false;
-    order_of(entry).insert({entry.transmits, id});
+    order_of(entry).insert({entry.transmits, entry.id, &entry});
   }
 }
 

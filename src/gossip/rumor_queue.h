@@ -3,6 +3,7 @@
 #include <array>
 #include <cstdint>
 #include <map>
+#include <memory>
 #include <set>
 #include <string>
 #include <string_view>
@@ -25,6 +26,8 @@ class RumorQueue {
 
   /// `capacity` is for tests.
   explicit RumorQueue(unsigned retransmit_mult, size_t capacity = kMaxQueuedRumors);
+  RumorQueue(RumorQueue&&) = default;
+  RumorQueue& operator=(RumorQueue&&) = default;
 
   enum class Pushed : uint8_t {
     kQueued,     ///< new, or replaced an older rumor of its key
@@ -33,15 +36,15 @@ class RumorQueue {
     kFull,       ///< no room, and nothing in the queue matters less
   };
 
-  /// Replaces what has the same key (queue_key); it starts its count of transmits anew. It is held
-  /// back until `ready`; a rumor that replaces one still held back goes when that one would have
-  /// gone. A member's alive takes out accusations of it with a lower incarnation; dead and left
-  /// take out accusations of it up to their own incarnation (dead spares other dead).
-  /// When full, a record goes before any member's rumor, the most told first.
+  /// Replaces what is of the same record, or of the same member and accuser; it starts its count of
+  /// transmits anew. It is held back until `ready`; a rumor that replaces one still held back goes
+  /// when that one would have gone. A member's alive takes out accusations of it with a lower
+  /// incarnation; dead and left take out accusations of it up to their own incarnation (dead spares
+  /// other dead). When full, a record goes before any member's rumor, the most told first.
   Pushed push(const Rumor& rumor, Instant ready = Instant{});
 
-  /// Takes out every rumor whose key starts with `prefix`.
-  void invalidate(std::string_view prefix);
+  /// Takes out all that is said of a member.
+  void invalidate(const NodeId& subject);
 
   /// Appends rumors that are ready to `out`, at most `max_rumors` and together at most
   /// `budget` encoded bytes, counts each as told to `hearers`, and drops those that reached
@@ -61,11 +64,14 @@ class RumorQueue {
     return !records_.empty() && records_.begin()->transmits == 0;
   }
 
+  /// Ready or not.
+  [[nodiscard]] size_t untold_records() const { return untold_records_; }
+
   /// How often each rumor is told in a cluster of n: mult x max(1, ceil(log10(n + 1))).
   [[nodiscard]] unsigned limit(size_t n) const;
 
-  [[nodiscard]] bool empty() const { return entries_.empty(); }
-  [[nodiscard]] size_t size() const { return entries_.size(); }
+  [[nodiscard]] bool empty() const { return size() == 0; }
+  [[nodiscard]] size_t size() const { return of_members_.size() + of_records_.size(); }
   /// The earliest instant at which `fill` may give something: `Instant{}` if something is
   /// ready already, kNever if the queue is empty.
   [[nodiscard]] Instant ready_at() const;
@@ -74,7 +80,7 @@ class RumorQueue {
 
  private:
   struct Entry {
-    std::string key;
+    uint64_t id = 0;
     Rumor rumor;
     size_t size = 0;  // encoded
     unsigned transmits = 0;
@@ -86,14 +92,17 @@ class RumorQueue {
   struct Rank {
     unsigned transmits;
     uint64_t id;
+    Entry* entry;
     bool operator<(const Rank& other) const {
       return transmits != other.transmits ? transmits < other.transmits : id > other.id;
     }
   };
   using Order = std::set<Rank>;
 
-  void insert(Entry entry);
-  void erase(uint64_t id);
+  /// What `rumor` would replace; null: nothing.
+  Entry* find(const Rumor& rumor);
+  void insert(std::unique_ptr<Entry> entry);
+  void erase(Entry& entry);
   void release(Instant now);
   bool make_room(bool for_record);
   void drop_accusations(const MemberRumor& news);
@@ -103,20 +112,16 @@ class RumorQueue {
   size_t capacity_;
   uint64_t next_id_ = 1;
   uint64_t dropped_ = 0;
-  std::unordered_map<uint64_t, Entry> entries_;
-  std::map<std::string, uint64_t, std::less<>> by_key_;
+  size_t untold_records_ = 0;
+  /// By subject, then accuser: none for its own word.
+  std::map<std::pair<NodeId, NodeId>, std::unique_ptr<Entry>> of_members_;
+  std::unordered_map<std::string_view, std::unique_ptr<Entry>> of_records_;  ///< by their own keys
   Order members_;
   Order records_;
-  std::set<std::pair<Instant, uint64_t>> held_;
+  std::map<std::pair<Instant, uint64_t>, Entry*> held_;
 };
 
 /// The largest rumor that is queued: it must fit a datagram beside a message's other parts.
 constexpr size_t kMaxRumorSize = 1000;
-
-/// Rumors of equal key replace each other. Member rumors: `member_prefix(subject)` and, for an
-/// accusation, its accuser. Records and offers: "r/" and the record's key.
-[[nodiscard]] std::string queue_key(const Rumor& rumor);
-/// Start of the keys of all that is said of `subject`.
-[[nodiscard]] std::string member_prefix(const NodeId& subject);
 
 }  // namespace kith

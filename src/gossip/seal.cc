@@ -12,6 +12,7 @@ namespace {
 constexpr std::array<uint8_t, 4> kMagic = {'k', 'i', 't', 'h'};
 constexpr uint8_t kWireVersion = 1;
 constexpr uint8_t kHello = 1;
+constexpr size_t kMaxOpened = 65'536;  // what UDP carries
 
 // Where each part starts.
 constexpr size_t kVersionAt = 4;
@@ -70,7 +71,7 @@ Bytes DatagramSealer::seal(ByteView plain, uint64_t receiver) {
 }
 
 Result<Opened> DatagramSealer::open(ByteView datagram) {
-  if (datagram.size() < kSealOverhead ||
+  if (datagram.size() < kSealOverhead || datagram.size() > kMaxOpened ||
       !std::equal(kMagic.begin(), kMagic.end(), datagram.begin()) ||
       datagram[kVersionAt] != kWireVersion) {
     ++counters_.malformed;
@@ -87,9 +88,9 @@ Result<Opened> DatagramSealer::open(ByteView datagram) {
   const Associated extra = associated(datagram.data(), cluster_id_, hello ? 0 : self_);
   const ByteView text = datagram.subspan(kTextAt, datagram.size() - kSealOverhead);
   const uint8_t* tag = datagram.data() + datagram.size() - kTagSize;
-  // First the tag alone, so that nothing is allocated for a forgery.
+  std::array<uint8_t, kMaxOpened> plain;  // nothing is allocated for a forgery
   if (crypto_aead_xchacha20poly1305_ietf_decrypt_detached(
-          nullptr, nullptr, text.data(), text.size(), tag, extra.data(), extra.size(),
+          plain.data(), nullptr, text.data(), text.size(), tag, extra.data(), extra.size(),
           &datagram[kNonceAt], key->secret.data()) != 0) {
     ++counters_.unauthentic;
     return fail(ErrorCode::kUnauthentic, "unauthentic");
@@ -100,12 +101,7 @@ Result<Opened> DatagramSealer::open(ByteView datagram) {
   opened.sequence = get_u64(&datagram[kNonceAt + 16]);
   opened.key_id = key_id;
   opened.hello = hello;
-  opened.plain.resize(text.size());
-  if (crypto_aead_xchacha20poly1305_ietf_decrypt_detached(
-          opened.plain.data(), nullptr, text.data(), text.size(), tag, extra.data(), extra.size(),
-          &datagram[kNonceAt], key->secret.data()) != 0) {
-    return fail(ErrorCode::kUnauthentic, "unauthentic");
-  }
+  opened.plain.assign(plain.data(), plain.data() + text.size());
   ++counters_.opened;
   return opened;
 }

@@ -87,7 +87,8 @@ TEST_CASE("disseminator: a tick tells all its peers the same") {
       d.spread(sample::record("services/" + std::to_string(i), 900), kStart, false);
     std::map<NodeId, std::set<std::string>> told;
     for (const GossipSend& send : tick(d, kStart, peers(2))) {
-      for (const Rumor& rumor : send.message.rumors) told[send.to.id].insert(queue_key(rumor));
+      for (const Rumor& rumor : send.message.rumors)
+        told[send.to.id].insert(sample::name_of(rumor));
     }
     REQUIRE(told.size() == 2);
     for (const auto& [id, keys] : told) CHECK(keys.size() == records);
@@ -115,7 +116,7 @@ TEST_CASE("disseminator: a burst tells nobody the same twice") {
   d.spread(sample::record("services/other", 900), kStart, false);
   std::map<NodeId, std::multiset<std::string>> told;
   for (const GossipSend& send : tick(d, kStart, peers(4)))
-    for (const Rumor& rumor : send.message.rumors) told[send.to.id].insert(queue_key(rumor));
+    for (const Rumor& rumor : send.message.rumors) told[send.to.id].insert(sample::name_of(rumor));
   REQUIRE(told.size() == 3);
   for (const auto& [id, keys] : told) CHECK(keys.size() == 3);
   CHECK(d.queue().size() == 3);  // there is a fourth peer
@@ -192,7 +193,7 @@ TEST_CASE("disseminator: urgent news leaves at once, and with the next tick too"
   CHECK(receivers(sends).size() == sends.size());
   for (const GossipSend& send : sends) {
     REQUIRE(send.message.rumors.size() == 1);
-    CHECK(queue_key(send.message.rumors[0]) == suspect.key());
+    CHECK(sample::name_of(send.message.rumors[0]) == sample::name_of(suspect));
   }
   CHECK(d.queue().size() == 1);
   CHECK(urgent(d, {suspect}, false, kStart, peers(20)).empty());  // once from each first hearer
@@ -214,7 +215,7 @@ TEST_CASE("disseminator: urgent news of one message shares its datagrams") {
        now += config.gossip_interval, sends = tick(d, now, peers(20))) {
     for (const GossipSend& send : sends) {
       CHECK(encode(send.message).size() <= config.max_plain);
-      for (const Rumor& rumor : send.message.rumors) told.insert(queue_key(rumor));
+      for (const Rumor& rumor : send.message.rumors) told.insert(sample::name_of(rumor));
     }
     if (told.size() == news.size()) break;
   }

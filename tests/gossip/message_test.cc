@@ -256,18 +256,11 @@ TEST_CASE("message: what is signed names every field that is sent") {
         sample::accuse(Claim::kDead, sample::node(1), sample::node(2)).signed_bytes(42));
 }
 
-TEST_CASE("message: who signs, and under what key a rumor waits") {
+TEST_CASE("message: who signs") {
   const NodeId subject = sample::node(1);
   const NodeId accuser = sample::node(2);
   CHECK(sample::alive(subject).signer() == subject);
   CHECK(sample::left(subject).signer() == subject);
   CHECK(sample::accuse(Claim::kSuspect, subject, accuser).signer() == accuser);
   CHECK(sample::accuse(Claim::kDead, subject, accuser).signer() == accuser);
-
-  CHECK(sample::alive(subject).key() == sample::left(subject).key());
-  CHECK(sample::accuse(Claim::kSuspect, subject, accuser).key() ==
-        sample::accuse(Claim::kDead, subject, accuser).key());
-  CHECK(sample::accuse(Claim::kDead, subject, accuser).key() !=
-        sample::accuse(Claim::kDead, subject, sample::node(3)).key());
-  CHECK(sample::alive(subject).key() != sample::accuse(Claim::kDead, subject, accuser).key());
 }

@@ -19,7 +19,7 @@ constexpr Instant kStart = Instant(1h);
 
 std::vector<std::string> keys(const std::vector<Rumor>& rumors) {
   std::vector<std::string> out;
-  for (const Rumor& rumor : rumors) out.push_back(queue_key(rumor));
+  for (const Rumor& rumor : rumors) out.push_back(sample::name_of(rumor));
   return out;
 }
 
@@ -153,11 +153,11 @@ TEST_CASE("rumor queue: a member's news takes out the accusations it overtakes")
     CHECK(queue.push(c.news) == Pushed::kQueued);
     CHECK(queue.size() == c.left);
     const Keys told = take(queue);
-    CHECK(std::find(told.begin(), told.end(), c.news.key()) != told.end());
+    CHECK(std::find(told.begin(), told.end(), sample::name_of(c.news)) != told.end());
   }
 }
 
-TEST_CASE("rumor queue: invalidate takes out a prefix and nothing else") {
+TEST_CASE("rumor queue: invalidate takes out what is said of a member and nothing else") {
   RumorQueue queue(4);
   const NodeId x = sample::node(1);
   queue.push(sample::alive(x));
@@ -165,13 +165,25 @@ TEST_CASE("rumor queue: invalidate takes out a prefix and nothing else") {
   queue.push(sample::alive(sample::node(3)));
   queue.push(sample::record("node/1/task"), kStart + 1s);
   queue.push(sample::record("node/2/task"));
-  queue.invalidate(member_prefix(x));
+  queue.invalidate(x);
   CHECK(queue.size() == 3);
-  queue.invalidate("r/node/1/");
-  CHECK(queue.size() == 2);
   CHECK(queue.ready_at() == Instant{});
-  queue.invalidate("nobody");
+  queue.invalidate(sample::node(2));
   CHECK(take(queue).size() == 2);
+}
+
+TEST_CASE("rumor queue: counts the records that wait for their first turn") {
+  for (const unsigned turns : {1U, 4U}) {
+    RumorQueue queue(turns);
+    queue.push(sample::alive(sample::node(1)));
+    queue.push(sample::record("held"), kStart + 1s);
+    queue.push(sample::record("ready"));
+    queue.push(OfferRumor{"ready", 2});
+    CHECK(queue.untold_records() == 2);
+    (void)take(queue);
+    queue.forget_told_records();
+    CHECK(queue.untold_records() == 1);
+  }
 }
 
 TEST_CASE("rumor queue: never exceeds the byte budget, and lets smaller ones pass a large one") {
@@ -280,7 +292,7 @@ struct NaiveQueue {
   uint64_t clock = 0;
 
   void push(const Rumor& rumor, Instant ready, Instant now) {
-    const std::string key = queue_key(rumor);
+    const std::string key = sample::name_of(rumor);
     for (const Item& item : items) {
       if (item.key != key) continue;
       if (encode(item.rumor) == encode(rumor)) return;

@@ -129,4 +129,12 @@ inline Message random_message(Rng& rng) {
   return message;
 }
 
+/// Rumors of one name replace each other in a queue.
+inline std::string name_of(const Rumor& rumor) {
+  if (const auto* record = std::get_if<RecordRumor>(&rumor)) return "r/" + record->key;
+  if (const auto* offer = std::get_if<OfferRumor>(&rumor)) return "r/" + offer->key;
+  const auto& member = std::get<MemberRumor>(rumor);
+  return "m/" + member.subject.hex() + (member.accuser.none() ? "" : "/" + member.accuser.hex());
+}
+
 }  // namespace kith::sample
