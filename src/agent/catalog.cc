@@ -59,9 +59,9 @@ void Catalog::document_changed(const DocStore& docs, const std::string& key) {
     news_.services.insert(name);
     const auto before = services_.extract(name);
     if (document == nullptr) return;
-    if (auto doc = service_from_json(document->body); doc && doc->name == name) {
+    if (auto doc = decoded(pool_, service_from_json, document->body); doc && doc->name == name) {
       if (before) service_differs(*before.mapped(), *doc);
-      services_[name] = std::make_shared<const ServiceDoc>(std::move(*doc));
+      services_[name] = std::move(doc);
       follow_run(name);
     }
   } else if (const std::string service(service_of_rollout(key)); !service.empty()) {
@@ -82,24 +82,28 @@ void Catalog::document_changed(const DocStore& docs, const std::string& key) {
     if (auto doc = network_from_json(document->body); doc && doc->name == name)
       networks_[name] = std::make_shared<const NetworkDoc>(std::move(*doc));
   } else if (const auto claimant = node_of_claim_key(key)) {
-    claims_.erase(*claimant);
-    if (document == nullptr) return;
-    if (auto doc = claim_from_json(document->body); doc && doc->node == *claimant)
-      claims_[*claimant] = std::move(*doc);
-  } else if (const auto node = node_of_roster_key(key)) {
-    if (hidden_.contains(*node)) return;
-    news_.nodes.insert(*node);
-    news_.roster = true;
-    const auto before = roster_.extract(*node);
-    if (document == nullptr) return;
-    auto doc = roster_from_json(document->body);
-    if (!doc || doc->node != *node || !counts_(*doc)) return;
-    const RosterDoc& after = roster_[*node] = std::move(*doc);
-    if (!before) return;
-    const RosterDoc& was = before.mapped();
-    differ("availability", word_of(was.availability), word_of(after.availability));
-    if (!differences_.empty() || was.labels != after.labels) told_(after);
+    const auto doc = document ? decoded(pool_, claim_from_json, document->body) : nullptr;
+    if (doc && doc->node == *claimant)
+      claims_[*claimant] = *doc;
+    else
+      claims_.erase(*claimant);
+  } else if (const auto node = node_of_roster_key(key); node && !hidden_.contains(*node)) {
+    roster_changed(*node, document);
   }
+}
+
+void Catalog::roster_changed(const NodeId& node, const Document* document) {
+  news_.nodes.insert(node);
+  const auto doc = document ? decoded(pool_, roster_from_json, document->body) : nullptr;
+  if (!doc || doc->node != node || !counts_(*doc)) {
+    roster_.erase(node);
+    return;
+  }
+  const auto [at, fresh] = roster_.try_emplace(node, *doc);
+  if (fresh) return;
+  const RosterDoc was = std::exchange(at->second, *doc);
+  differ("availability", word_of(was.availability), word_of(doc->availability));
+  if (!differences_.empty() || was.labels != doc->labels) told_(*doc);
 }
 
 /// A job's document carries what is known of its present run.
@@ -134,10 +138,11 @@ void Catalog::observed_changed(const ObservedStore& observed, const NodeId& node
 }
 
 void Catalog::info_changed(const NodeId& node, const Observed* record) {
-  infos_.erase(node);
-  if (record == nullptr) return;
-  auto info = decode_node_info(record->body);
-  if (info && info->node == node) infos_[node] = std::move(*info);
+  auto info = record ? decoded(pool_, decode_node_info, record->body) : nullptr;
+  if (info && info->node == node)
+    infos_[node] = std::move(info);
+  else
+    infos_.erase(node);
 }
 
 void Catalog::task_changed(const NodeId& node, const std::string& id, const Observed* record) {
@@ -148,9 +153,8 @@ void Catalog::task_changed(const NodeId& node, const std::string& id, const Obse
     tasks.erase(before);
   }
   if (record == nullptr) return;
-  auto decoded = decode_task(record->body);
-  if (!decoded || decoded->node != node || decoded->id != id) return;
-  const Task task{std::make_shared<const TaskRecord>(std::move(*decoded)), record->epoch};
+  const Task task{decoded(pool_, decode_task, record->body), record->epoch};
+  if (!task.record || task.record->node != node || task.record->id != id) return;
   by_slot_->set(task.record, task.epoch);
   tasks[id] = task;
 }
@@ -160,9 +164,9 @@ void Catalog::container_changed(const NodeId& node, const std::string& id, const
   Containers& containers = containers_[node];
   containers.erase(id);
   if (record == nullptr) return;
-  auto decoded = decode_container(record->body);
-  if (!decoded || decoded->node != node || decoded->id != id) return;
-  containers[id] = std::make_shared<const ContainerRecord>(std::move(*decoded));
+  auto container = decoded(pool_, decode_container, record->body);
+  if (container && container->node == node && container->id == id)
+    containers[id] = std::move(container);
 }
 
 void Catalog::refusal_changed(const NodeId& node, const std::string& key, const Observed* record) {
@@ -179,7 +183,6 @@ void Catalog::refusal_changed(const NodeId& node, const std::string& key, const 
 void Catalog::hide(const NodeId& node) {
   hidden_.insert(node);
   news_.nodes.insert(node);
-  news_.roster = true;
   ++changes_[node];
   roster_.erase(node);
   infos_.erase(node);
@@ -204,7 +207,7 @@ const RolloutDoc* Catalog::rollout_of(const ServiceDoc& service) const {
 
 const NodeInfo* Catalog::info(const NodeId& node) const {
   const auto at = infos_.find(node);
-  return at == infos_.end() ? nullptr : &at->second;
+  return at == infos_.end() ? nullptr : at->second.get();
 }
 
 std::string Catalog::name_of(const NodeId& node) const {

@@ -10,6 +10,8 @@
 #include <utility>
 #include <vector>
 
+#include "base/node_map.h"
+#include "base/pool.h"
 #include "engine/task_index.h"
 #include "gossip/message.h"
 #include "state/claim_doc.h"
@@ -32,6 +34,8 @@ class Catalog {
   using Tasks = std::map<std::string, Task>;                                         ///< by task id
   using Containers = std::map<std::string, std::shared_ptr<const ContainerRecord>>;  ///< by id
   using Refusals = std::map<SlotKey, RefusedRecord>;
+
+  explicit Catalog(Pool* pool = nullptr) : pool_(pool) {}
 
   /// Entries of the roster for which `counts` is false are left out.
   void filter_roster(std::function<bool(const RosterDoc&)> counts) { counts_ = std::move(counts); }
@@ -60,7 +64,7 @@ class Catalog {
   [[nodiscard]] const std::map<std::string, std::shared_ptr<const ServiceDoc>>& services() const {
     return services_;
   }
-  [[nodiscard]] const std::map<NodeId, RosterDoc>& roster() const { return roster_; }
+  [[nodiscard]] const NodeMap<RosterDoc>& roster() const { return roster_; }
   /// What is known of rollouts, present and past, by service.
   [[nodiscard]] const std::map<std::string, std::shared_ptr<const RolloutDoc>>& rollouts() const {
     return rollouts_;
@@ -75,12 +79,12 @@ class Catalog {
   [[nodiscard]] const std::map<std::string, std::shared_ptr<const NetworkDoc>>& networks() const {
     return networks_;
   }
-  [[nodiscard]] const std::map<NodeId, ClaimDoc>& claims() const { return claims_; }
+  [[nodiscard]] const NodeMap<ClaimDoc>& claims() const { return claims_; }
   /// Of no service, on overlay networks.
   [[nodiscard]] const std::map<NodeId, Containers>& containers() const { return containers_; }
-  [[nodiscard]] const std::map<NodeId, Tasks>& tasks() const { return tasks_; }
+  [[nodiscard]] const NodeMap<Tasks>& tasks() const { return tasks_; }
   /// How often what a node says that it runs has changed: its tasks and containers.
-  [[nodiscard]] const std::map<NodeId, uint64_t>& changes() const { return changes_; }
+  [[nodiscard]] const NodeMap<uint64_t>& changes() const { return changes_; }
   /// The same tasks by slot; goes on changing with the catalog.
   [[nodiscard]] std::shared_ptr<const TaskIndex> tasks_by_slot() const { return by_slot_; }
   [[nodiscard]] const std::map<NodeId, Refusals>& refusals() const { return refusals_; }
@@ -90,7 +94,6 @@ class Catalog {
   struct News {
     std::set<NodeId> nodes;
     std::set<std::string> services;
-    bool roster = false;  ///< some entry of it
   };
   [[nodiscard]] News take_news() { return std::exchange(news_, {}); }
 
@@ -105,22 +108,24 @@ class Catalog {
   void differ(const std::string& what, std::string before, std::string after);
   void service_differs(const ServiceDoc& before, const ServiceDoc& after);
   void follow_run(const std::string& service);
+  void roster_changed(const NodeId& node, const Document* document);
   void info_changed(const NodeId& node, const Observed* record);
   void task_changed(const NodeId& node, const std::string& id, const Observed* record);
   void container_changed(const NodeId& node, const std::string& id, const Observed* record);
   void refusal_changed(const NodeId& node, const std::string& key, const Observed* record);
 
+  Pool* pool_;
   std::map<std::string, std::string> differences_;
   std::map<std::string, std::shared_ptr<const ServiceDoc>> services_;
   std::map<std::string, std::shared_ptr<const RolloutDoc>> rollouts_;
-  std::map<NodeId, RosterDoc> roster_;
+  NodeMap<RosterDoc> roster_;
   std::map<std::string, std::shared_ptr<const DataDoc>> data_;
   std::map<std::string, std::shared_ptr<const NetworkDoc>> networks_;
-  std::map<NodeId, ClaimDoc> claims_;
+  NodeMap<ClaimDoc> claims_;
   std::map<NodeId, Containers> containers_;
-  std::map<NodeId, NodeInfo> infos_;
-  std::map<NodeId, Tasks> tasks_;
-  std::map<NodeId, uint64_t> changes_;
+  NodeMap<std::shared_ptr<const NodeInfo>> infos_;
+  NodeMap<Tasks> tasks_;
+  NodeMap<uint64_t> changes_;
   std::shared_ptr<TaskIndex> by_slot_ = std::make_shared<TaskIndex>();
   std::map<NodeId, Refusals> refusals_;
   std::set<NodeId> hidden_;

@@ -51,10 +51,13 @@ Node::Node(NodeSetup setup, Rng rng, Now now, NodeEffects& out)
       swim_({setup_.identity.id(), setup_.name, setup_.address, setup_.epoch, setup_.boot},
             setup_.swim, rng_.split(), now.mono),
       disseminator_(gossip_config(setup_.swim), rng_.split()),
-      docs_({digest_seed(cluster_id_)}, setup_.loaded.last_stamp),
-      observed_(setup_.identity.id(), setup_.epoch, cluster_id_,
-                [this](ByteView bytes) { return setup_.identity.sign(bytes); }),
+      docs_({.digest_seed = digest_seed(cluster_id_), .pool = setup_.pool.get()},
+            setup_.loaded.last_stamp),
+      observed_(
+          setup_.identity.id(), setup_.epoch, cluster_id_,
+          [this](ByteView bytes) { return setup_.identity.sign(bytes); }, setup_.pool.get()),
       links_(setup_.identity, keys_.wire(), cluster_id_, *this),
+      catalog_(setup_.pool.get()),
       work_(setup_.identity.id(), setup_.rings),
       reconciler_(setup_.identity.id(), setup_.name, {}, rng_.split()),
       started_(now.mono),
@@ -102,6 +105,7 @@ Node::~Node() = default;
 
 void Node::drain(NodeEffects& out) {
   const auto move_to = [](auto& from, auto& to) {
+    if (from.empty()) return;
     to.insert(to.end(), std::make_move_iterator(from.begin()), std::make_move_iterator(from.end()));
     from.clear();
   };
@@ -240,6 +244,7 @@ Duration Node::look_pause() const {
 /// Works out who should run what, and makes this host so.
 void Node::look(Now now) {
   dirty_ = false;
+  enrolled_ = false;
   look_not_before_ = now.mono + look_pause();
   others_known_ = others_known_ || others_known(now);
   work_.update(catalog_, catalog_.take_news(), swim_, now.mono >= calm_at_);

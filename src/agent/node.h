@@ -9,6 +9,7 @@
 #include <set>
 #include <span>
 #include <string>
+#include <unordered_map>
 #include <variant>
 #include <vector>
 
@@ -138,6 +139,10 @@ class Node final : private LinkHandler, private SyncSink {
   [[nodiscard]] bool left_clean() const { return leaving_ == Leave::kClean && leave_at_ != kNever; }
 
   static constexpr size_t kMaxQueuedEdits = 256;
+  /// Gossip carries some 40 records a second. More than this at once go by exchanges instead: who
+  /// has them holds kHurried of these in a row, and so does each that gets as many by one.
+  static constexpr size_t kCrowd = 24;
+  static constexpr unsigned kHurried = 4;
   static constexpr size_t kMaxTakeovers = 256;
   static constexpr Duration kTakeover = std::chrono::minutes(10);
   static constexpr Duration kLonely = std::chrono::seconds(3);
@@ -170,15 +175,18 @@ class Node final : private LinkHandler, private SyncSink {
     uint64_t stream = 0;
     Instant next = Instant::min();
     Duration pause = kSeedPause;
-    std::string fault{};    ///< of the last try, if nothing has come of any since
-    mutable NodeId seen{};  ///< who was present there last, without having been asked
+    std::string fault{};          ///< of the last try, if nothing has come of any since
+    mutable NodeId seen{};        ///< who was present there last, without having been asked
+    mutable uint64_t met_at = 0;  ///< the members' changes when it was found met last
   };
   /// A link's business beyond its secrecy.
   struct Talk {
     std::unique_ptr<SyncSession> session;
-    Instant begun{};  ///< of `session`, where the peer asked for it
-    bool roster_sent = false;
-    bool counted = false;  ///< its exchange is over and was taken note of
+    Instant begun{};          ///< of `session`, where the peer asked for it
+    bool whole = false;       ///< the peer spoke of its roster: this is no mere fetch
+    bool roster_due = false;  ///< ours follows, once the peer has said all of its own
+    std::set<NodeId> alike;   ///< of whom the peer's roster has the alive that is here
+    bool counted = false;     ///< its exchange is over and was taken note of
     std::optional<StreamPing> ping;
     std::vector<std::string> keys;
     NodeId expected;  ///< of those dialled
@@ -218,6 +226,7 @@ class Node final : private LinkHandler, private SyncSink {
   bool admit(const Opened& opened, const Message& message);
   [[nodiscard]] bool concerns_banned(const Body& body) const;
   void hear(const Message& message, const NodeId& from, uint64_t key_id, bool roster, Now now);
+  [[nodiscard]] bool holds_alive(const MemberRumor& rumor) const;
   void take_record(const RecordRumor& rumor, const NodeId& from, Now now);
   void take_offer(const OfferRumor& rumor, const NodeId& from);
   [[nodiscard]] uint64_t root() const;
@@ -228,11 +237,16 @@ class Node final : private LinkHandler, private SyncSink {
   void tell_record(const std::string& key, uint64_t version, const Bytes& envelope, Now now);
   uint64_t dial(const Endpoint& to, const NodeId& expected, LinkPurpose purpose, Now now);
   [[nodiscard]] bool met(const Seed& seed) const;
+  [[nodiscard]] bool is_member(const Seed& seed) const;
   void dial_seeds(Now now);
   void fetch_offers(Now now);
   void start_syncs(Now now);
+  void sync_by(Instant when);
+  void hurry_syncs();
   [[nodiscard]] std::optional<NodeId> any_peer();
+  void offer_roster(uint64_t stream);
   void send_roster(uint64_t stream);
+  void take_roster(uint64_t stream, const Message& roster, Now now);
   void greet_self(uint64_t stream);
   void hear_self(uint64_t stream, ByteView frame, Now now);
   [[nodiscard]] bool was_removed(const NodeId& node) const;
@@ -412,8 +426,8 @@ class Node final : private LinkHandler, private SyncSink {
 
   Instant started_;
   WallTime started_wall_;
-  std::map<uint64_t, NodeId> short_ids_;
-  std::set<NodeId> heard_me_;  ///< answered a ping of this boot: they know it
+  std::unordered_map<uint64_t, NodeId> short_ids_;
+  NodeMap<bool> heard_me_;  ///< answered a ping of this boot: they know it
   std::vector<Seed> seeds_;
   std::map<uint64_t, Talk> talks_;
   std::map<uint64_t, NodeId> tunnels_;  ///< whom each leads to, standing or not yet
@@ -428,6 +442,8 @@ class Node final : private LinkHandler, private SyncSink {
   Instant ring_not_before_ = Instant::min();
   Instant next_sync_;
   Instant sync_not_before_ = Instant::min();
+  Instant sync_begun_ = Instant::min();  ///< the last that went out
+  unsigned hurried_ = 0;                 ///< exchanges still to follow each other closely
   Instant next_housekeeping_;
 
   bool synced_ = false;
@@ -495,6 +511,7 @@ class Node final : private LinkHandler, private SyncSink {
   uint64_t next_edit_ = 1;
   std::deque<PendingEdit> edits_;
   std::optional<EditInFlight> editing_;
+  bool enrolled_ = false;   ///< as it should be; asked again when something has changed
   uint64_t enrolling_ = 0;  ///< the edit under way
   Instant enrol_not_before_ = Instant::min();
   std::string homes_to_write_;            ///< of a service, as of the last look; empty: none

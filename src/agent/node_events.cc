@@ -36,8 +36,7 @@ void Node::member_event(const MemberEvent& event, Now now) {
       if (catalog_.info(event.node) != nullptr && !has_my_ring(event.node)) keys_differ_ = true;
       if (synced_) {  // at once: what each side did while they were apart
         sync_wanted_.insert(event.node);
-        sync_not_before_ =
-            std::min(sync_not_before_, now.mono + std::chrono::milliseconds(rng_.below(50)));
+        sync_by(now.mono + std::chrono::milliseconds(rng_.below(50)));
       }
       break;
     }

@@ -12,6 +12,7 @@
 #include "agent/links.h"
 #include "api/cluster.h"
 #include "base/ids.h"
+#include "base/pool.h"
 #include "engine/host.h"
 #include "gossip/identity.h"
 #include "gossip/key_ring.h"
@@ -25,6 +26,15 @@
 namespace kith {
 
 // What goes into a Node and comes out of it; the outside world is the driver's.
+
+/// Told of each change as it is made, from within the call that makes it: the simulator's checkers.
+class NodeWatcher {
+ public:
+  virtual ~NodeWatcher() = default;
+  virtual void document_stored(const Document& document) = 0;
+  /// Nothing was known of it until now.
+  virtual void task_heard(const TaskRecord& task) = 0;
+};
 
 /// What a node is made of at a start.
 struct NodeSetup {
@@ -42,9 +52,11 @@ struct NodeSetup {
   uint64_t boot = 0;  ///< drawn from the operating system at this start
   LoadedState loaded;
   /// Null: of its own. The simulator's nodes share these: a signature that one of them has checked,
-  /// and a ring of equal nodes, cost no other anything.
+  /// a ring of equal nodes, and a record that it has decoded or keeps, cost no other anything.
   std::shared_ptr<VerifyCache> verified{};
   std::shared_ptr<RingMemory> rings{};
+  std::shared_ptr<Pool> pool{};
+  NodeWatcher* watcher = nullptr;
   OverlayConfig overlay{};
 };
 

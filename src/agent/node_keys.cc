@@ -122,7 +122,7 @@ void Node::part_with(const NodeId& node, Now now) {
   swim_.forget(node);
   guard_.forget(node.short_id());
   short_ids_.erase(node.short_id());
-  disseminator_.invalidate(member_prefix(node));
+  disseminator_.invalidate(node);
   heard_me_.erase(node);
   roots_.forget(node);
   offers_.erase(node);

@@ -9,6 +9,7 @@ namespace kith {
 namespace {
 
 constexpr Duration kSeedPauseMax = std::chrono::seconds(5);
+constexpr Duration kHurriedPause = std::chrono::milliseconds(300);
 
 static_assert(kMaxSyncFrame < kMaxFrame, "a frame of a link begins with a byte of its own");
 
@@ -28,7 +29,13 @@ uint64_t Node::dial(const Endpoint& to, const NodeId& expected, LinkPurpose purp
 
 /// No need to dial it: it is this node, or a member that is here or said goodbye.
 bool Node::met(const Seed& seed) const {
-  if (seed.self) return true;
+  if (seed.self || seed.met_at == swim_.changes()) return true;
+  if (!is_member(seed)) return false;
+  seed.met_at = swim_.changes();
+  return true;
+}
+
+bool Node::is_member(const Seed& seed) const {
   const auto here = [](const Member& member) {
     return member.present() || member.state == MemberState::kLeft;
   };
@@ -51,7 +58,8 @@ void Node::dial_seeds(Now now) {
   for (Seed& seed : seeds_) {
     if (seed.stream != 0 || seed.next > now.mono || met(seed)) continue;
     seed.stream = dial(seed.to, {}, LinkPurpose::kSync, now);
-    seed.next = now.mono + seed.pause;
+    // Hosts that were switched on together must not knock together: a seed takes so many at a time.
+    seed.next = now.mono + seed.pause * static_cast<int>(50 + rng_.below(51)) / 100;
     seed.pause = std::min<Duration>(seed.pause * 2, kSeedPauseMax);
   }
 }
@@ -84,6 +92,8 @@ void Node::start_syncs(Now now) {
                  std::chrono::milliseconds(rng_.below(3000));
     if (const auto peer = any_peer()) sync_wanted_.insert(*peer);
   }
+  if (hurried_ > 0 && sync_wanted_.empty())
+    if (const auto peer = any_peer()) sync_wanted_.insert(*peer);
   if (syncing_ != 0 || now.mono < sync_not_before_) return;
   if (synced_ && defective(Defect::kNoAntiEntropy)) return sync_wanted_.clear();
   // Who has just started asks for what is still missing, and soon: it waits for that 3 s at most.
@@ -97,8 +107,20 @@ void Node::start_syncs(Now now) {
     sync_wanted_.erase(at);
   }
   if (syncing_ == 0) return;
+  sync_begun_ = now.mono;
   sync_not_before_ =
       now.mono + (booted_ ? kSyncPause : kSeedPause) + std::chrono::milliseconds(rng_.below(1000));
+  if (hurried_ > 0 && --hurried_ > 0) sync_by(now.mono + kHurriedPause);
+}
+
+/// Not closer to the last than looks are to each other: both cost more in a larger cluster.
+void Node::sync_by(Instant when) {
+  sync_not_before_ = std::min(sync_not_before_, std::max(when, sync_begun_ + look_pause()));
+}
+
+void Node::hurry_syncs() {
+  hurried_ = static_cast<unsigned>(std::min<size_t>(kHurried, swim_.peers().size()));
+  sync_by(sync_begun_ + kHurriedPause);
 }
 
 std::optional<NodeId> Node::any_peer() {
@@ -115,11 +137,18 @@ void Node::send_frame(uint64_t stream, uint8_t type, ByteView payload) {
   links_.send(stream, frame, out_.streams);
 }
 
+/// Who I am, and a digest of the rest. A peer with another digest answers with its roster, and gets
+/// what that lacks of mine.
+void Node::offer_roster(uint64_t stream) {
+  std::vector<MemberRumor> own = swim_.self().accusations;
+  own.insert(own.begin(), swim_.self_rumor());
+  send_frame(stream, kMessageFrame,
+             encode(Message{Gossip{}, swim_.roster_digest(), as_rumors(std::move(own))}));
+}
+
 void Node::send_roster(uint64_t stream) {
   Talk& talk = talks_[stream];
-  if (talk.roster_sent) return;
-  talk.roster_sent = true;
-  std::vector<Rumor> rumors = as_rumors(swim_.roster());
+  std::vector<Rumor> rumors = as_rumors(swim_.roster(std::exchange(talk.alike, {})));
   for (size_t at = 0; at < rumors.size(); at += kMaxRumorsAMessage) {
     Message message;
     message.body = Gossip{};
@@ -128,6 +157,17 @@ void Node::send_roster(uint64_t stream) {
                           rumors.begin() + static_cast<ptrdiff_t>(end));
     send_frame(stream, kMessageFrame, encode(message));
   }
+}
+
+void Node::take_roster(uint64_t stream, const Message& roster, Now now) {
+  hear(roster, links_.peer(stream), links_.key_id(stream), true, now);
+  const auto talk = talks_.find(stream);
+  if (talk == talks_.end()) return;
+  if (!std::exchange(talk->second.whole, true))
+    talk->second.roster_due = roster.root == 0 || roster.root != swim_.roster_digest();
+  for (const Rumor& rumor : roster.rumors)
+    if (const auto* alive = std::get_if<MemberRumor>(&rumor); alive && holds_alive(*alive))
+      talk->second.alike.insert(talk->second.alike.end(), alive->subject);
 }
 
 void Node::pump(uint64_t stream) {
@@ -142,7 +182,7 @@ void Node::exchange_over(uint64_t stream) {
   talk.counted = true;
   const LinkPurpose purpose = links_.purpose(stream);
   const NodeId peer = links_.peer(stream);
-  if (purpose == LinkPurpose::kSync || (purpose == LinkPurpose::kServe && talk.roster_sent)) {
+  if (purpose == LinkPurpose::kSync || (purpose == LinkPurpose::kServe && talk.whole)) {
     roots_.forget(peer);
     if (!synced_) {
       synced_ = true;
@@ -220,7 +260,7 @@ void Node::link_established(uint64_t stream, Now) {
       return;
     }
     case LinkPurpose::kSync:
-      send_roster(stream);
+      offer_roster(stream);
       talk.session = std::make_unique<SyncSession>(SyncSession::initiate(docs_, observed_, *this));
       break;
     case LinkPurpose::kFetch:
@@ -244,8 +284,8 @@ void Node::link_frame(uint64_t stream, ByteView frame, Now now) {
   if (frame[0] == kMessageFrame) {
     const auto message = decode_message(payload);
     if (!message) return;
-    const bool roster = std::holds_alternative<Gossip>(message->body);
-    hear(*message, peer, links_.key_id(stream), roster, now);
+    if (std::holds_alternative<Gossip>(message->body)) return take_roster(stream, *message, now);
+    hear(*message, peer, links_.key_id(stream), false, now);
     // Where datagrams do not pass, nothing else tells that the stores differ.
     compare_root(peer, message->root, now);
     if (const auto* ping = std::get_if<Ping>(&message->body)) {
@@ -255,14 +295,12 @@ void Node::link_frame(uint64_t stream, ByteView frame, Now now) {
       answer.rumors = as_rumors(swim_.answer_for(peer));
       send_frame(stream, kMessageFrame, encode(answer));
     } else if (const auto* ack = std::get_if<Ack>(&message->body)) {
-      heard_me_.insert(peer);
+      heard_me_[peer] = true;
       SwimEffects effects;
       swim_.stream_ack(peer, ack->nonce, now.mono, effects);
       carry_out(effects, now);
       links_.close(stream, out_.streams);
       talks_.erase(stream);
-    } else if (serving) {
-      send_roster(stream);
     }
     return;
   }
@@ -270,6 +308,7 @@ void Node::link_frame(uint64_t stream, ByteView frame, Now now) {
   if (frame[0] == kTunnelFrame) return tunnel_frame(stream, payload);
   if (frame[0] != kSyncFrame) return;
   Talk& talk = talks_[stream];
+  if (std::exchange(talk.roster_due, false)) send_roster(stream);
   if (!talk.session) {
     if (!serving) return;
     talk.session = std::make_unique<SyncSession>(SyncSession::respond(docs_, observed_, *this));
@@ -351,14 +390,22 @@ void Node::stream_closed(uint64_t stream, const Error& why, Now now, NodeEffects
 void Node::take_documents(std::vector<Document> documents, DocSource source) {
   DocEffects effects;
   for (Document& document : documents) docs_.merge(std::move(document), now_, effects, source);
+  if (effects.news.size() > kCrowd) {
+    hurry_syncs();
+    // What people asked for is worth telling all the same.
+    std::erase_if(effects.news, [](const DocNews& news) {
+      return node_of_roster_key(news.key) || node_of_claim_key(news.key);
+    });
+  }
   apply(effects, now_);
 }
 
 /// From who has not heard yet: nothing would take away again what it said.
 bool Node::was_removed(const NodeId& node) const {
-  const Document* entry = docs_.find_any(roster_key(node));
   const Member* member = swim_.find(node);
-  return entry != nullptr && entry->deleted && (member == nullptr || !member->present());
+  if (member != nullptr && member->present()) return false;
+  const Document* entry = docs_.find_any(roster_key(node));
+  return entry != nullptr && entry->deleted;
 }
 
 void Node::take_observed(std::vector<Observed> records) {
@@ -368,6 +415,11 @@ void Node::take_observed(std::vector<Observed> records) {
     if (!verified_->check(record.node, record.signed_bytes(cluster_id_), record.signature))
       continue;
     observed_.merge(std::move(record), effects);
+  }
+  if (effects.news.size() > kCrowd) {
+    hurry_syncs();
+    effects.news.clear();
+    dirty_ = true;
   }
   apply(effects, now_);
 }

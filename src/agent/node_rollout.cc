@@ -137,11 +137,10 @@ void Node::note_run(const ServiceDoc& job, Now now) {
   const size_t before = run.stable.size();
   catalog_.tasks_by_slot()->each_of(job.name, [&](const TaskIndex::Entry& entry) {
     const TaskRecord& task = *entry.record;
-    const bool mine = task.node == self() || work_.hidden(task.node);
-    if (!mine || task.service_id != job.id || task.generation != job.generation ||
-        task.state != TaskState::kComplete || !wants(job, task.slot) ||
-        run.stable.contains(task.slot))
+    if (task.state != TaskState::kComplete || task.generation != job.generation ||
+        task.service_id != job.id || !wants(job, task.slot) || run.stable.contains(task.slot))
       return;
+    if (task.node != self() && !work_.hidden(task.node)) return;
     run.stable.add(task.slot);
     run.last = std::max(run.last, task.since);
   });

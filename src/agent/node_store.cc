@@ -21,6 +21,8 @@ constexpr size_t kPingHeader = 64;       // bytes of a ping but for its rumors, 
 
 void Node::document_changed(const std::string& key, Now now) {
   dirty_ = true;
+  if (const Document* stored = setup_.watcher ? docs_.find_any(key) : nullptr)
+    setup_.watcher->document_stored(*stored);
   if (key.starts_with("claim/") || key.starts_with("roster/")) claims_dirty_ = true;
   if (key.starts_with(kNetworkPrefix)) networks_dirty_ = true;
   if (const std::string_view name = service_of_rollout(key); !name.empty())
@@ -48,7 +50,7 @@ void Node::removed(const NodeId& node, const std::string& name, Now now) {
   if (node == self() || (member != nullptr && member->present())) return;
   swim_.forget(node);
   guard_.forget(node.short_id());
-  disseminator_.invalidate(member_prefix(node));
+  disseminator_.invalidate(node);
   unsaved_.meta[std::string(kAliveMeta) + node.hex()] = {};
   ObservedEffects effects;
   observed_.drop_node(node, effects);
@@ -69,8 +71,11 @@ void Node::apply(const ObservedEffects& effects, Now now) {
     dirty_ = true;
     const auto before = catalog_.task(change.node, change.key);
     catalog_.observed_changed(observed_, change.node, change.key);
-    if (const auto after = catalog_.task(change.node, change.key))
+    if (const auto after = catalog_.task(change.node, change.key)) {
+      if (setup_.watcher && !before) setup_.watcher->task_heard(*after);
       note_task(before.get(), *after, now);
+      continue;
+    }
     if (change.key != node_info_key(change.node)) continue;
     const NodeInfo* info = catalog_.info(change.node);
     if (info != nullptr && info->ring != 0 && info->ring != keys_.digest()) keys_differ_ = true;
@@ -332,14 +337,15 @@ void Node::flush_disk(Now now) {
 /// Sees to one's own entry in the roster, once it is known what the others know.
 void Node::enrol(Now now) {
   if (!synced_ || leaving_ || enrolling_ != 0 || now.mono < enrol_not_before_) return;
+  if (enrolled_ && !dirty_) return;
   const auto at = catalog_.roster().find(self());
   const std::string address = setup_.address.text();
   const SharedRing& ring = keys_.ring();
   const bool shown = ring.listed(self()) || (at != catalog_.roster().end() &&
                                              at->second.admission.key == ring.primary_id());
-  if (at != catalog_.roster().end() && at->second.name == setup_.name &&
-      at->second.address == address && shown)
-    return;
+  enrolled_ = at != catalog_.roster().end() && at->second.name == setup_.name &&
+              at->second.address == address && shown;
+  if (enrolled_) return;
   Enrol entry{self(), setup_.name, address, {}};
   if (!shown) entry.admission = ring.admission(self());
   enrolling_ = edit(std::move(entry));

@@ -56,8 +56,9 @@ void Node::send(const NodeId& to, const Endpoint& address, Message message, Now 
   // What gossips has all there is to tell: the same again would use up its turns at once.
   const bool gossips = std::holds_alternative<Gossip>(message.body);
   if (!gossips && plain.size() + 64 < kMaxPlain) {
+    const size_t before = message.rumors.size();
     disseminator_.piggyback(message, now.mono);
-    plain = encode(message);
+    if (message.rumors.size() != before) plain = encode(message);
   }
   out_.datagrams.push_back({address, sealer_.seal(plain, to.short_id())});
 }
@@ -100,6 +101,7 @@ void Node::tell_record(const std::string& key, uint64_t version, const Bytes& en
   const auto pushed = disseminator_.spread(RecordRumor{key, envelope}, now.mono, wait);
   if (pushed == RumorQueue::Pushed::kTooLarge)
     disseminator_.spread(OfferRumor{key, version}, now.mono, wait);
+  if (disseminator_.queue().untold_records() > kCrowd) hurry_syncs();
 }
 
 void Node::tell(const DocEffects& effects, Now now) {
@@ -126,7 +128,7 @@ void Node::datagram(const Endpoint& from, ByteView bytes, Now now, NodeEffects& 
   if (sender == short_ids_.end()) return;
   const NodeId id = sender->second;
   if (const auto* ack = std::get_if<Ack>(&message->body)) {
-    heard_me_.insert(id);
+    heard_me_[id] = true;
     received(receipts_.acked(ack->nonce));
   }
   hear(*message, id, opened->key_id, false, now);
@@ -167,7 +169,14 @@ bool Node::admit(const Opened& opened, const Message& message) {
   return false;
 }
 
+/// The very alive that counts here: there is nothing to check or to learn.
+bool Node::holds_alive(const MemberRumor& rumor) const {
+  const Member* known = swim_.find(rumor.subject);
+  return known != nullptr && !known->unconfirmed && known->id != self() && known->alive == rumor;
+}
+
 void Node::hear(const Message& message, const NodeId& from, uint64_t key_id, bool roster, Now now) {
+  if (message.rumors.empty()) return;
   // From a member with an old key: it may have let in whoever else has that.
   const bool introduces = lets_in(key_id);
   std::vector<MemberRumor> members;
@@ -177,9 +186,7 @@ void Node::hear(const Message& message, const NodeId& from, uint64_t key_id, boo
       if (!introduces && !swim_.known(member->subject) &&
           !catalog_.roster().contains(member->subject))
         continue;
-      const Member* known = roster ? nullptr : swim_.find(member->subject);
-      if (known != nullptr && !known->unconfirmed && known->id != self() && known->alive == *member)
-        continue;
+      if (holds_alive(*member)) continue;
       if (!verified_->check(*member, cluster_id_)) continue;
       if (member->claim == Claim::kAlive && member->subject != self() &&
           (swim_.known(member->subject) || short_ids_.size() < kMaxMembers)) {
@@ -196,6 +203,12 @@ void Node::hear(const Message& message, const NodeId& from, uint64_t key_id, boo
   SwimEffects effects;
   if (roster) {
     swim_.hear_roster(members, from, now.mono, effects);
+    if (effects.news.size() > 2 * kCrowd) {  // these are small
+      hurry_syncs();
+      std::erase_if(effects.news, [&](const MemberNews& news) {
+        return news.from == from && news.rumor.subject != from;
+      });
+    }
   } else {
     for (const MemberRumor& rumor : members) swim_.hear(rumor, from, now.mono, effects);
   }
@@ -205,25 +218,25 @@ void Node::hear(const Message& message, const NodeId& from, uint64_t key_id, boo
 void Node::take_record(const RecordRumor& rumor, const NodeId& from, Now now) {
   if (disseminator_.queue().holds(rumor)) return;
   if (rumor.key.starts_with("node/")) {
-    auto observed = decode_observed(rumor.envelope);
+    const auto observed = decoded(setup_.pool.get(), decode_observed, rumor.envelope);
     if (!observed || !observed_.wants(*observed)) return;
     // Of one that was out of reach while it said them anew: an exchange brings all of it together.
     const Member* member = swim_.find(observed->node);
     if (member != nullptr && now.mono - member->since < kReunion && !leaving_ &&
         observed_.voids_others(*observed)) {
       sync_wanted_.insert(from);
-      sync_not_before_ = std::min(sync_not_before_, now.mono + kSeedPause);
+      sync_by(now.mono + kSeedPause);
       return;
     }
     std::vector<Observed> one;
-    one.push_back(std::move(*observed));
+    one.push_back(*observed);
     take_observed(std::move(one));
     return;
   }
-  auto document = decode_document(rumor.envelope);
+  const auto document = decoded(setup_.pool.get(), decode_document, rumor.envelope);
   if (!document || !docs_.wants(document->key, document->version)) return;
   DocEffects effects;
-  docs_.merge(std::move(*document), now, effects);
+  docs_.merge(*document, now, effects);
   apply(effects, now);
 }
 
@@ -255,7 +268,7 @@ void Node::compare_root(const NodeId& from, uint64_t root, Now now) {
       if (synced_) sync_wanted_.erase(from);
       return;
     case kOddOneOut:
-      sync_not_before_ = std::min(sync_not_before_, now.mono);
+      sync_by(now.mono);
       [[fallthrough]];
     case kUnlike:
       sync_wanted_.insert(from);

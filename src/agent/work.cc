@@ -61,37 +61,33 @@ Work::Work(const NodeId& self, std::shared_ptr<RingMemory> rings)
 
 /// Adds to `touched` those whose liveness is another.
 void Work::settle_liveness(const Catalog& catalog, const Swim& swim, std::set<NodeId>& touched) {
-  std::shared_ptr<Living> fresh;
-  const auto change = [&]() -> Living& {
-    if (!fresh) fresh = std::make_shared<Living>(*liveness_);
-    return *fresh;
+  const auto differs = [&](const NodeId& id) {
+    if (!catalog.roster().contains(id)) return liveness_->erase(id);
+    const Liveness liveness = liveness_of(swim.find(id), self_);
+    return std::exchange((*liveness_)[id], liveness) != liveness;
   };
-  auto member = swim.members().begin();
-  auto before = liveness_->begin();
-  for (const auto& [id, doc] : catalog.roster()) {  // all three are in the order of ids
-    while (member != swim.members().end() && member->first < id) ++member;
-    while (before != liveness_->end() && before->first < id) ++before;
-    const bool known = member != swim.members().end() && member->first == id;
-    const Liveness liveness = liveness_of(known ? &member->second : nullptr, self_);
-    if (before != liveness_->end() && before->first == id && before->second == liveness) continue;
-    change()[id] = liveness;
-    touched.insert(id);
-  }
-  if ((fresh ? fresh : liveness_)->size() != catalog.roster().size())
-    std::erase_if(change(), [&](const auto& one) { return !catalog.roster().contains(one.first); });
-  if (fresh) liveness_ = std::move(fresh);
+  for (const NodeId& id : touched) differs(id);
+  swim.each_changed(std::exchange(swim_changes_, swim.changes()), [&](const Member& member) {
+    if (differs(member.id)) touched.insert(member.id);
+  });
 }
 
-void Work::tell_of_node(const NodeId& id, const Catalog& catalog) {
-  const auto entry = catalog.roster().find(id);
-  if (entry == catalog.roster().end()) {
-    placer_.remove_node(id);
-  } else {
-    NodeView node = node_view(entry->second, catalog.info(id), liveness_->at(id));
-    if (defective(Defect::kPlacementOfSelf) && id == self_) node.weight *= 2;
-    placer_.set_node(std::move(node));
+void Work::tell_of_nodes(const std::set<NodeId>& ids, const Catalog& catalog) {
+  std::vector<NodeView> nodes;
+  nodes.reserve(ids.size());
+  for (const NodeId& id : ids) {
+    const auto entry = catalog.roster().find(id);
+    if (entry == catalog.roster().end()) {
+      placer_.remove_node(id);
+      continue;
+    }
+    nodes.push_back(node_view(entry->second, catalog.info(id), liveness_->at(id)));
+    if (defective(Defect::kPlacementOfSelf) && id == self_) nodes.back().weight *= 2;
   }
+  placer_.set_nodes(std::move(nodes));
+}
 
+void Work::tell_of_tasks(const NodeId& id, const Catalog& catalog) {
   std::vector<std::shared_ptr<const TaskRecord>> seated;  // ordered by task id, as those before
   if (const auto tasks = catalog.tasks().find(id); tasks != catalog.tasks().end() && !hidden(id))
     for (const auto& [task, said] : tasks->second)
@@ -138,9 +134,9 @@ void Work::tell_of_service(const std::string& name, const Catalog& catalog) {
 }
 
 void Work::update(const Catalog& catalog, Catalog::News news, const Swim& swim, bool calm) {
-  if (std::exchange(swim_changes_, swim.changes()) != swim.changes() || news.roster)
-    settle_liveness(catalog, swim, news.nodes);
-  for (const NodeId& node : news.nodes) tell_of_node(node, catalog);
+  settle_liveness(catalog, swim, news.nodes);
+  tell_of_nodes(news.nodes, catalog);
+  for (const NodeId& node : news.nodes) tell_of_tasks(node, catalog);
   for (const std::string& service : news.services) tell_of_service(service, catalog);
   const bool same = std::exchange(placed_, placer_.changes()) == placer_.changes();
   if (same && calm == calm_) return;

@@ -61,7 +61,8 @@ class Work {
 
  private:
   void settle_liveness(const Catalog& catalog, const Swim& swim, std::set<NodeId>& touched);
-  void tell_of_node(const NodeId& id, const Catalog& catalog);
+  void tell_of_nodes(const std::set<NodeId>& ids, const Catalog& catalog);
+  void tell_of_tasks(const NodeId& id, const Catalog& catalog);
   void tell_of_service(const std::string& name, const Catalog& catalog);
   [[nodiscard]] SlotFacts facts_of(const SlotTarget& slot, const ServiceDoc& doc);
   [[nodiscard]] bool has_room_for_another(const ServiceSpec& spec, uint32_t node) const;
@@ -81,9 +82,9 @@ class Work {
   std::map<std::string, std::string> services_;  ///< ids by name
   std::map<NodeId, std::vector<std::shared_ptr<const TaskRecord>>> seated_;
   std::map<NodeId, std::vector<SlotKey>> refused_;
-  using Living = std::map<NodeId, Liveness>;
-  std::shared_ptr<const Living> liveness_ = std::make_shared<const Living>();
-  uint64_t swim_changes_ = 0;  ///< of which `liveness_` is
+  using Living = NodeMap<Liveness>;
+  std::shared_ptr<Living> liveness_ = std::make_shared<Living>();  ///< changes with an update alone
+  uint64_t swim_changes_ = 0;                                      ///< of which `liveness_` is
 };
 
 }  // namespace kith

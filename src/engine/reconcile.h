@@ -10,6 +10,7 @@
 
 #include "base/ids.h"
 #include "base/instant.h"
+#include "base/node_map.h"
 #include "base/rng.h"
 #include "engine/host.h"
 #include "engine/plan.h"
@@ -28,9 +29,8 @@ struct Situation {
   std::shared_ptr<const TaskIndex> tasks = std::make_shared<TaskIndex>();
   uint64_t epoch = 0;                                                      ///< of this start
   std::map<std::string, std::shared_ptr<const RolloutDoc>> rollouts = {};  ///< by service
-  /// The roster; a node that is not in it counts as dead.
-  std::shared_ptr<const std::map<NodeId, Liveness>> nodes =
-      std::make_shared<std::map<NodeId, Liveness>>();
+  /// The roster, read as `tasks` is; a node that is not in it counts as dead.
+  std::shared_ptr<const NodeMap<Liveness>> nodes = std::make_shared<NodeMap<Liveness>>();
   /// Of the slots that this node is to run, or may have to, and of those in `concerns`.
   std::map<SlotKey, SlotFacts> slots;
   /// Synced with one peer since boot (and since the last stall), or 3 s without any peer.
@@ -118,6 +118,7 @@ class Reconciler {
 
   /// Adopted tasks are published: the node may announce its epoch as `inventory_epoch`.
   [[nodiscard]] bool inventory_listed() const { return announced_; }
+  [[nodiscard]] const Situation& situation() const { return situation_; }
   [[nodiscard]] bool engine_up() const { return engine_up_; }
   /// Own tasks that have not ended, by slot, then term.
   [[nodiscard]] std::vector<TaskRecord> tasks() const;

@@ -40,14 +40,14 @@ std::optional<ClaimDoc> IndexClaim::look(const Sight& sight, Now now) {
   due_ = kNever;
   const auto mine = sight.claims.find(self_);
   const bool claimed = mine != sight.claims.end() && mine->second.index <= sight.last_index;
-  // Its own counts before it is in the roster.
-  const auto counts = [&](const NodeId& node) { return node == self_ || sight.rostered(node); };
-  const auto owners = index_owners(sight.claims, counts);
-  const bool has = claimed && owners.at(mine->second.index) == self_;
-  if (!has) {
+  const auto outranks_mine = [&](const auto& other) {
+    return other.second.index == mine->second.index && goes_before(other.second, mine->second) &&
+           sight.rostered(other.first);
+  };
+  if (!claimed || std::ranges::any_of(sight.claims, outranks_mine)) {
     index_.reset();
     held_ = 0;
-    return pick(sight, sight.roster - std::min(sight.roster, owners.size()), now);
+    return pick(sight, now);
   }
   const ClaimDoc& claim = mine->second;
   none_free_ = false;
@@ -80,28 +80,30 @@ std::optional<ClaimDoc> IndexClaim::look(const Sight& sight, Now now) {
 }
 
 /// One that nobody ever claimed; else one of a node that was removed. A low one, for which small
-/// subnets have slices too, but not the lowest, which all of the nodes `without` one would take.
-std::optional<ClaimDoc> IndexClaim::pick(const Sight& sight, size_t without, Now now) {
-  std::map<uint32_t, uint64_t> ordinals;  // of those that were claimed: the next
+/// subnets have slices too, but not the lowest, which all of the nodes without one would take.
+std::optional<ClaimDoc> IndexClaim::pick(const Sight& sight, Now now) {
+  std::vector<uint64_t> ordinals(sight.last_index + 1);  // the next; 0: never claimed
   std::vector<bool> taken(sight.last_index + 1, false);
   for (const auto& [node, claim] : sight.claims) {
     if (claim.index > sight.last_index) continue;
     uint64_t& next = ordinals[claim.index];
     next = std::max(next, claim.ordinal + 1);
-    if (node != self_ && sight.rostered(node)) taken[claim.index] = true;
+    if (!taken[claim.index] && node != self_ && sight.rostered(node)) taken[claim.index] = true;
   }
   std::vector<uint32_t> fresh;
   std::vector<uint32_t> left;
   for (uint32_t index = 1; index <= sight.last_index; ++index)
-    if (!taken[index]) (ordinals.contains(index) ? left : fresh).push_back(index);
+    if (!taken[index]) (ordinals[index] != 0 ? left : fresh).push_back(index);
   const std::vector<uint32_t>& from = fresh.empty() ? left : fresh;
   none_free_ = from.empty();
   if (none_free_) return std::nullopt;
+  const size_t owned = sight.last_index - fresh.size() - left.size();
+  const size_t without = sight.roster - std::min(sight.roster, owned);
   ClaimDoc claim;
   claim.node = self_;
   const uint64_t hash = hash_combine(stable_hash(ByteView(self_.key)), picks_++);
   claim.index = from[hash % std::min(from.size(), 2 * without + kSpare)];
-  if (const auto at = ordinals.find(claim.index); at != ordinals.end()) claim.ordinal = at->second;
+  claim.ordinal = ordinals[claim.index];
   claim.since = now.wall;
   return claim;
 }

@@ -7,11 +7,12 @@
 
 #include "base/ids.h"
 #include "base/instant.h"
+#include "base/node_map.h"
 #include "state/claim_doc.h"
 
 namespace kith {
 
-using Claims = std::map<NodeId, ClaimDoc>;
+using Claims = NodeMap<ClaimDoc>;
 
 /// Of two claims to one index: the higher ordinal, then what is settled, then the earlier, then the
 /// lower node id.
@@ -49,7 +50,7 @@ class IndexClaim {
   [[nodiscard]] bool none_free() const { return none_free_; }
 
  private:
-  [[nodiscard]] std::optional<ClaimDoc> pick(const Sight& sight, size_t without, Now now);
+  [[nodiscard]] std::optional<ClaimDoc> pick(const Sight& sight, Now now);
 
   NodeId self_;
   std::optional<uint32_t> index_;

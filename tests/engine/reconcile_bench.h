@@ -38,7 +38,7 @@ struct Bench {
     if (rollout.id == doc.rollout && !doc.rollout.none())
       view.rollouts["web"] = std::make_shared<const RolloutDoc>(rollout);
     auto tasks = std::make_shared<TaskIndex>();
-    auto nodes = std::make_shared<std::map<NodeId, Liveness>>();
+    auto nodes = std::make_shared<NodeMap<Liveness>>();
     for (const auto& peer : peers) {
       tasks->set(peer, 1);
       (*nodes)[peer->node] = Liveness::kAlive;

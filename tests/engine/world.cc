@@ -308,7 +308,7 @@ Liveness World::belief(const Host& host, const NodeId& node) const {
 Situation World::situation(Host& host) const {
   Situation view;
   view.synced = host.synced;
-  auto nodes = std::make_shared<std::map<NodeId, Liveness>>();
+  auto nodes = std::make_shared<NodeMap<Liveness>>();
   for (const Host& other : hosts)
     if (other.id != host.id) (*nodes)[other.id] = belief(host, other.id);
   view.nodes = nodes;
