@@ -39,9 +39,6 @@ json     = dependency('nlohmann_json', include_type: system)
 msgpack  = declare_dependency(compile_args: '-DMSGPACK_NO_BOOST')
 cli11    = dependency('CLI11', include_type: system)
 
-# What a person or an engine waits for anyway is built for size: the shipped binary has a limit.
-small = get_option('optimization') == '2' ? ['optimization=s'] : []
-
 exe_link_args = ['-Wl,--gc-sections', '-Wl,-z,relro,-z,now']
 exe_link_args += cxx.get_supported_link_arguments('-Wl,-z,pack-relative-relocs')
 if static

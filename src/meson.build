@@ -2,8 +2,9 @@
 # tests/layers checks the includes against the same directions.
 inc = include_directories('.')
 
-# What runs once for a person need not be fast, and JSON's templates are large.
-small = get_option('buildtype') == 'release' ? ['optimization=s'] : []
+# What a person or an engine waits for anyway is built for size: the shipped binary has a limit.
+# The simulator's own build has none.
+small = get_option('buildtype') == 'release' and not get_option('defects') ? ['optimization=s'] : []
 
 subdir('base')
 subdir('io')

@@ -69,7 +69,8 @@ TEST_CASE("sim: three minutes of anything, then calm: all that must hold does") 
                             "starts: terms",
                             "stops: stops",
                             "stops: stops confirmed",
-                            "stops: stops nobody asked for"}) {
+                            "stops: stops nobody asked for",
+                            "takeovers: waits"}) {
     INFO(about);
     CHECK(judged[about] >= 10);
   }

@@ -47,7 +47,6 @@ class DocumentChecker final : public Checker {
 
   // What was acknowledged there and had come to no other disk is lost with it, and may be.
   void disk_lost(World& world, size_t host) override {
-    stored_[host].clear();
     for (auto& [key, version] : acknowledged_) {
       DocVersion elsewhere;
       for (size_t i = 0; i < world.size(); ++i) {
@@ -61,17 +60,16 @@ class DocumentChecker final : public Checker {
   void persisted(World& world, size_t host, const StoreBatch& batch) override {
     const SimHost& at = world.host(host);
     if (at.is_clone()) return;
-    for (const std::string& key : batch.purged) stored_[host].erase(key);
     std::map<std::string_view, const Bytes*> rows;  // of one transaction the last of each counts
     for (const StoreBatch::Row& row : batch.documents) rows[row.key] = &row.envelope;
     for (const auto& [key, envelope] : rows) {
       if (!service_of_rollout(key).empty()) continue;  // joined: of two none is the older
-      const auto document = decode_document(*envelope);
-      DocVersion& last = stored_[host][std::string(key)];
-      expect(world, "rows written", document && document->version >= last, [&] {
-        return at.name() + " overwrote " + std::string(key) + " on its disk with something older";
-      });
-      if (document) last = std::max(last, document->version);
+      const auto document = decoded(at.pool.get(), decode_document, *envelope);
+      expect(world, "rows written", document && document->version >= at.disk().version_of(key),
+             [&] {
+               return at.name() + " overwrote " + std::string(key) +
+                      " on its disk with something older";
+             });
     }
   }
 
@@ -102,7 +100,6 @@ class DocumentChecker final : public Checker {
  private:
   std::map<size_t, Instant> unequal_since_;
   std::map<std::string, DocVersion> acknowledged_;
-  std::map<size_t, std::map<std::string, DocVersion>> stored_;
 };
 
 }  // namespace

@@ -1,6 +1,6 @@
 // An incarnation, an epoch, a version and its generation never go back.
 
-#include <map>
+#include <unordered_map>
 #include <utility>
 
 #include "checker.h"
@@ -23,13 +23,13 @@ class GrowthChecker final : public Checker {
       seen.identity = at.identities();
     }
     const Member& self = node.membership().self();
-    if (seen.life != at.epoch()) {
+    if (std::exchange(seen.agents, at.lives()) != at.lives()) {
       expect(world, "starts", at.epoch() > seen.life,
              [&] { return at.name() + ": its epoch did not grow with its start"; });
       seen.life = at.epoch();
       seen.others.clear();
       seen.documents.clear();
-      seen.root = seen.changes = 0;
+      seen.changes = 0;
     }
     expect(world, "own epochs", self.epoch >= seen.epoch,
            [&] { return at.name() + ": its epoch went back"; });
@@ -37,24 +37,22 @@ class GrowthChecker final : public Checker {
            [&] { return at.name() + ": its incarnation went back"; });
     seen.epoch = self.epoch;
     seen.incarnation = self.incarnation;
-    const uint64_t changes = node.membership().changes();
-    if (std::exchange(seen.changes, changes) != changes) look_at_members(world, at, seen);
+    const Swim& swim = node.membership();
+    swim.each_changed(std::exchange(seen.changes, swim.changes()), [&](const Member& member) {
+      const Incarnation last = std::exchange(seen.others[member.id], member.incarnation);
+      expect(world, "others' incarnations", member.incarnation >= last,
+             [&] { return at.name() + ": the incarnation of " + member.name + " went back"; });
+    });
   }
 
-  void now_and_then(World& world) override {
-    for (const size_t i : world.live()) {
-      const SimHost& at = world.host(i);
-      Seen& seen = seen_[i];
-      const uint64_t root = at.node().documents().root();
-      if (std::exchange(seen.root, root) == root) continue;
-      for (const Document* document : at.node().documents().list("")) {
-        if (!service_of_rollout(document->key).empty()) continue;  // joined: check_rollouts.cc
-        DocVersion& last = seen.documents[document->key];
-        expect(world, "documents", document->version >= last,
-               [&] { return at.name() + ": " + document->key + " went back"; });
-        last = document->version;
-      }
-    }
+  void document_stored(World& world, size_t host, const Document& document) override {
+    const SimHost& at = world.host(host);
+    // Those of rollouts are joined: check_rollouts.cc.
+    if (at.is_clone() || !service_of_rollout(document.key).empty()) return;
+    const DocVersion last =
+        std::exchange(seen_[host].documents[stable_hash(document.key)], document.version);
+    expect(world, "documents", document.version >= last,
+           [&] { return at.name() + ": " + document.key + " went back"; });
   }
 
  private:
@@ -63,22 +61,13 @@ class GrowthChecker final : public Checker {
     Epoch epoch = 0;
     Incarnation incarnation = 0;
     Epoch life = 0;
+    uint64_t agents = 0;
     uint64_t changes = 0;
-    uint64_t root = 0;
-    std::map<NodeId, Incarnation> others;
-    std::map<std::string, DocVersion> documents;
+    NodeMap<Incarnation> others;
+    std::unordered_map<uint64_t, DocVersion> documents;  ///< by the hash of the key
   };
 
-  void look_at_members(World& world, const SimHost& at, Seen& seen) {
-    for (const auto& [id, member] : at.node().membership().members()) {
-      Incarnation& last = seen.others[id];
-      expect(world, "others' incarnations", member.incarnation >= last,
-             [&] { return at.name() + ": the incarnation of " + member.name + " went back"; });
-      last = member.incarnation;
-    }
-  }
-
-  std::map<size_t, Seen> seen_;
+  ByHost<Seen> seen_;
 };
 
 }  // namespace

@@ -32,7 +32,7 @@ class LeaseChecker final : public Checker {
   }
 
  private:
-  std::map<size_t, uint64_t> looked_at_;
+  ByHost<uint64_t> looked_at_;
 };
 
 }  // namespace

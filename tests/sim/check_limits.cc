@@ -1,7 +1,7 @@
 // Tables stay within their named limits, and nobody wakes up without end.
 
+#include <algorithm>
 #include <array>
-#include <map>
 #include <utility>
 
 #include "checker.h"
@@ -12,6 +12,7 @@ namespace {
 
 constexpr Duration kWindow = std::chrono::seconds(5);
 constexpr uint64_t kMaxWakeups = 2'500;  ///< by timers, within it
+constexpr size_t kMostTurns = 12;
 
 class LimitChecker final : public Checker {
  public:
@@ -20,6 +21,8 @@ class LimitChecker final : public Checker {
   void now_and_then(World& world) override {
     if (world.now() < next_) return;
     next_ = world.now() + kWindow;
+    ++looks_;
+    identities_ = identities(world);
     for (size_t i = 0; i < world.size(); ++i) {
       const SimHost& host = world.host(i);
       uint64_t& before = wakeups_[i];
@@ -44,16 +47,18 @@ class LimitChecker final : public Checker {
 
  private:
   void look(World& world, const SimHost& host, const Node& node) {
-    const auto within = [&](std::string_view about, bool holds, const std::string& what) {
+    const auto within = [&](std::string_view about, bool holds, const char* what) {
       expect(world, about, holds, [&] { return host.name() + what; });
     };
     within("documents",
            node.documents().size() <= kMaxDocuments &&
                node.documents().conflicts().size() <= kMaxConflicts,
            " keeps too many documents");
-    within("members", node.membership().members().size() <= identities(world),
+    within("members", node.membership().members().size() <= identities_,
            " knows members that never were");
     within("tasks", node.reconciler().tasks().size() <= kMaxLocalTasks, " has too many tasks");
+    // This reads every record; a digest that is wrong stays wrong until its host's turn comes.
+    if ((looks_ + host.index()) % std::min<size_t>(1 + world.size() / 16, kMostTurns) != 0) return;
     const std::array<uint64_t, 3> from{node.documents().root(), node.observed().root(),
                                        host.lives()};
     if (std::exchange(looked_at_[host.index()], from) == from) return;
@@ -71,9 +76,11 @@ class LimitChecker final : public Checker {
   }
 
   Instant next_ = Instant::min();
-  std::map<size_t, uint64_t> wakeups_;
+  size_t identities_ = 0;
+  size_t looks_ = 0;
+  ByHost<uint64_t> wakeups_;
   /// What a host's stores were at the last look.
-  std::map<size_t, std::array<uint64_t, 3>> looked_at_;
+  ByHost<std::array<uint64_t, 3>> looked_at_;
 };
 
 }  // namespace

@@ -37,12 +37,11 @@ class MembershipChecker final : public Checker {
     const SimHost& at = world.host(host);
     if (!at.agent_up() || at.is_clone()) return;
     View& view = views_[host];
-    if (view.life != at.epoch() || view.identity != at.identities())
-      view = {.life = at.epoch(), .identity = at.identities()};
-    const uint64_t changes = at.node().membership().changes();
-    if (std::exchange(view.changes, changes) != changes)
-      for (const auto& [id, member] : at.node().membership().members())
-        follow(world, at, view.members[id], member);
+    if (view.life != at.lives()) view = {.life = at.lives()};
+    const Swim& swim = at.node().membership();
+    swim.each_changed(std::exchange(view.changes, swim.changes()), [&](const Member& member) {
+      follow(world, at, view.members[member.id], member);
+    });
     follow_flaps(world, at, view);
   }
 
@@ -126,9 +125,8 @@ class MembershipChecker final : public Checker {
     Instant present_since = Instant::min();
   };
   struct View {
-    Epoch life = 0;
-    size_t identity = 0;
-    std::map<NodeId, Held> members = {};
+    uint64_t life = 0;
+    NodeMap<Held> members = {};
     uint64_t changes = 0;
     size_t flaps = 0;
     Instant flapped = Instant::min();
@@ -183,10 +181,10 @@ class MembershipChecker final : public Checker {
            [&] { return at.name() + " flapped and says that it is ready"; });
   }
 
-  std::map<size_t, View> views_;
+  ByHost<View> views_;
   std::map<size_t, Instant> live_since_;
   std::map<size_t, Instant> gone_since_;
-  std::map<size_t, Epoch> last_start_;
+  ByHost<Epoch> last_start_;
   size_t looks_ = 0;
 };
 

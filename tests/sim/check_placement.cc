@@ -12,9 +12,7 @@ namespace kith::sim {
 namespace {
 
 uint64_t records_of(const Node& node) {
-  uint64_t hash = node.documents().root();
-  for (const ObservedVector& vector : node.observed().vectors())
-    hash = hash_combine(hash, hash_combine(vector.node.short_id(), vector.digest));
+  uint64_t hash = hash_combine(node.documents().root(), node.observed().root());
   for (const auto& [id, member] : node.membership().members())
     hash = hash_combine(hash, hash_combine(id.short_id(), static_cast<uint64_t>(member.state)));
   return hash;
@@ -39,10 +37,7 @@ class PlacementChecker final : public Checker {
       const Node& node = world.host(i).node();
       if (!node.synced()) continue;
       Known& known = known_[i];
-      const uint64_t before = known.records;
-      known.settle(world.host(i));
-      // Now may be the moment between hearing and looking.
-      if (known.records != before) continue;
+      if (!known.settle(world.host(i))) continue;
       seen[known.records].emplace(known.placement, i);
       ++holders[known.records];
     }
@@ -66,18 +61,23 @@ class PlacementChecker final : public Checker {
     uint64_t placement_from = 0;
     uint64_t placement = 0;
 
-    void settle(const SimHost& host) {
+    /// False: it has just heard something, and may not have looked at it yet.
+    bool settle(const SimHost& host) {
       const Node& node = host.node();
       const std::array<uint64_t, 4> from{node.documents().root(), node.observed().root(),
                                          node.membership().changes(), host.lives()};
-      if (from != records_from) records = records_of(node);
-      records_from = from;
+      if (std::exchange(records_from, from) != from) {
+        records = 0;
+        return false;
+      }
+      if (records == 0) records = records_of(node);
       const uint64_t key = hash_combine(node.work().changes(), host.lives());
       if (key != placement_from) placement = placement_of(node);
       placement_from = key;
+      return true;
     }
   };
-  std::map<size_t, Known> known_;
+  ByHost<Known> known_;
   std::set<uint64_t> unequal_;
 };
 

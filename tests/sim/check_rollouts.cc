@@ -103,8 +103,9 @@ class RolloutChecker final : public Checker {
     const auto tasks = at.node().catalog().tasks_by_slot();
     for (uint32_t index = 1; index <= doc.spec.replicas; ++index) {
       const auto copies = tasks->of({doc.name, index, {}});
-      if (std::none_of(copies.begin(), copies.end(),
-                       [](const TaskIndex::Entry& copy) { return present(*copy.record); }))
+      if (std::none_of(copies.begin(), copies.end(), [&](const TaskIndex::Entry& copy) {
+            return present(*copy.record) && !at.node().work().hidden(copy.record->node);
+          }))
         return true;
     }
     return false;
@@ -160,9 +161,9 @@ class RolloutChecker final : public Checker {
   std::map<std::string, Going> going_;
   std::map<RolloutId, std::set<uint32_t>> opened_;
   std::map<std::pair<std::string, Ancestor>, DocVersion> rollbacks_;
-  std::map<size_t, uint64_t> roots_;
-  std::map<size_t, std::pair<size_t, Epoch>> identities_;
-  std::map<size_t, std::map<std::string, RolloutDoc>> seen_;
+  ByHost<uint64_t> roots_;
+  ByHost<std::pair<size_t, Epoch>> identities_;
+  ByHost<std::map<std::string, RolloutDoc>> seen_;
 };
 
 }  // namespace

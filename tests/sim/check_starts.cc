@@ -2,7 +2,6 @@
 // term than all that is known of its slot. Moves for balance come to an end.
 
 #include <algorithm>
-#include <map>
 #include <set>
 #include <utility>
 
@@ -33,7 +32,6 @@ class StartChecker final : public Checker {
     const SimHost& at = world.host(host);
     if (!at.agent_up() || at.is_clone()) return;
     Known& known = known_[host];
-    if (std::exchange(known.life, at.lives()) != at.lives()) known = {.life = at.lives()};
     const uint64_t changes = world.tasks_changes(host);
     if (std::exchange(known.changes, changes) != changes) {
       for (const TaskRecord& task : world.tasks_of(host)) {
@@ -42,47 +40,26 @@ class StartChecker final : public Checker {
         look(world, at, task, known);
       }
     }
-    known.hear(at.node());
+    known.fresh.clear();
+  }
+
+  void task_heard(World&, size_t host, const TaskRecord& task) override {
+    known_[host].fresh.insert(task.id);
   }
 
  private:
-  /// What a host knew when the step began: of what one wake-up brings, Docker's word may come first
-  /// and be acted upon, and another's record a moment later.
   struct Known {
-    struct Tasks {
-      uint64_t changes = 0;
-      std::set<std::string> ids;
-    };
-    uint64_t life = 0;
     uint64_t changes = 0;
-    uint64_t root = 0;
-    std::map<NodeId, Tasks> tasks = {};  ///< by whose they are
-
-    void hear(const Node& node) {
-      if (std::exchange(root, node.observed().root()) == node.observed().root()) return;
-      auto at = tasks.begin();  // both are in the order of ids
-      for (const auto& [id, times] : node.catalog().changes()) {
-        while (at != tasks.end() && at->first < id) ++at;
-        if (at == tasks.end() || at->first != id) at = tasks.emplace_hint(at, id, Tasks{});
-        Tasks& of = at->second;
-        if (std::exchange(of.changes, times) == times) continue;
-        of.ids.clear();
-        const auto said = node.catalog().tasks().find(id);
-        if (said == node.catalog().tasks().end()) continue;
-        for (const auto& [task, entry] : said->second) of.ids.insert(task);
-      }
-    }
-    [[nodiscard]] bool contains(const TaskRecord& task) const {
-      const auto of = tasks.find(task.node);
-      return of != tasks.end() && of->second.ids.contains(task.id);
-    }
+    /// Tasks that it did not know when the step began: of what one wake-up brings, Docker's word
+    /// may come first and be acted upon, and another's record a moment later.
+    std::set<std::string> fresh;
   };
 
   void look(World& world, const SimHost& at, const TaskRecord& begun, const Known& known) {
     const Catalog& catalog = at.node().catalog();
     const auto tasks = catalog.tasks_by_slot();
     for (const TaskIndex::Entry& other : tasks->of(begun.slot)) {
-      if (other.record->id == begun.id || !known.contains(*other.record)) continue;
+      if (other.record->id == begun.id || known.fresh.contains(other.record->id)) continue;
       expect(world, "terms", other.record->term < begun.term, [&] {
         return at.name() + " begins " + begun.slot.text() + " under term " +
                std::to_string(begun.term) + ", and knows of " + std::to_string(other.record->term) +
@@ -101,7 +78,7 @@ class StartChecker final : public Checker {
   }
 
   std::set<std::string> seen_;
-  std::map<size_t, Known> known_;
+  ByHost<Known> known_;
   size_t moves_ = 0;
 };
 

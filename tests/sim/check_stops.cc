@@ -145,10 +145,10 @@ class StopChecker final : public Checker {
     return doc.spec.image != container.image || node.leaving();
   }
 
-  std::map<SlotKey, std::map<Rank, Instant>> ran_;                ///< until when; kNever: it runs
-  std::map<size_t, std::vector<std::pair<SlotKey, Rank>>> here_;  ///< what runs, by host
-  std::map<size_t, std::array<uint64_t, 3>> looked_at_;
-  std::map<size_t, uint64_t> tasks_;  ///< as of which change they were looked at
+  std::map<SlotKey, std::map<Rank, Instant>> ran_;      ///< until when; kNever: it runs
+  ByHost<std::vector<std::pair<SlotKey, Rank>>> here_;  ///< what runs, by host
+  ByHost<std::array<uint64_t, 3>> looked_at_;
+  ByHost<uint64_t> tasks_;  ///< as of which change they were looked at
   /// And not told to stop for a good reason: what they asked last.
   std::map<std::string, uint64_t> known_healthy_;
   std::set<std::string> decided_;

@@ -2,6 +2,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <deque>
 #include <map>
 #include <memory>
 #include <string>
@@ -16,6 +17,19 @@
 namespace kith::sim {
 
 class World;
+
+/// What a checker keeps of each host.
+template <class T>
+class ByHost {
+ public:
+  T& operator[](size_t host) {
+    if (host >= all_.size()) all_.resize(host + 1);
+    return all_[host];
+  }
+
+ private:
+  std::deque<T> all_;
+};
 
 /// Looks on, and calls World::violated when something does not hold.
 class Checker {
@@ -44,7 +58,14 @@ class Checker {
   virtual void acknowledged(World& world, size_t host, const Document& document) {
     (void)world, (void)host, (void)document;
   }
-  /// The host's disk holds this from now on.
+  // As NodeWatcher's: within a step.
+  virtual void document_stored(World& world, size_t host, const Document& document) {
+    (void)world, (void)host, (void)document;
+  }
+  virtual void task_heard(World& world, size_t host, const TaskRecord& task) {
+    (void)world, (void)host, (void)task;
+  }
+  /// The host's disk is about to hold this.
   virtual void persisted(World& world, size_t host, const StoreBatch& batch) {
     (void)world, (void)host, (void)batch;
   }
@@ -52,7 +73,7 @@ class Checker {
   virtual void disk_lost(World& world, size_t host) { (void)world, (void)host; }
   /// A fault, or what an agent says to people.
   virtual void told(World& world, const std::string& line) { (void)world, (void)line; }
-  /// Every 50 ms of virtual time: what is dear to look at.
+  /// Every 50 ms of virtual time, less often from 200 hosts on: what is dear to look at.
   virtual void now_and_then(World& world) { (void)world; }
 
  protected:
@@ -79,6 +100,7 @@ class Checker {
 [[nodiscard]] std::unique_ptr<Checker> check_slots();
 [[nodiscard]] std::unique_ptr<Checker> check_stops();
 [[nodiscard]] std::unique_ptr<Checker> check_starts();
+[[nodiscard]] std::unique_ptr<Checker> check_takeovers();
 [[nodiscard]] std::unique_ptr<Checker> check_leases();
 [[nodiscard]] std::unique_ptr<Checker> check_limits();
 [[nodiscard]] std::unique_ptr<Checker> check_rollouts();

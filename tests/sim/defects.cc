@@ -41,8 +41,7 @@ std::vector<DefectCase> all() {
       {Defect::kPlacementOfSelf, "placement-of-self", "placement", chaos(kGoing)},
       {Defect::kMovesWithoutGain, "moves-without-gain", "starts", chaos({kKill, kCrash})},
       {Defect::kNoBootPause, "no-boot-pause", "starts", chaos({kKill, kCrash})},
-      // Once faults are over row 1 does what row 2 did: tests/engine/plan_test.cc has it.
-      {Defect::kTakeoverNever, "takeover-never", "-", chaos(usual_faults()), 0},
+      {Defect::kTakeoverNever, "takeover-never", "takeovers", chaos(usual_faults(), 10)},
       {Defect::kStopUnconfirmed, "stop-unconfirmed", "stops", chaos(kApart)},
       {Defect::kConfirmAnyNonce, "confirm-any-nonce", "stops", chaos(kApart)},
       {Defect::kStopUnsynced, "stop-unsynced", "stops", chaos({kLoseDisk, kKill})},

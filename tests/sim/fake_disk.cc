@@ -1,28 +1,26 @@
 #include "fake_disk.h"
 
+#include <algorithm>
 #include <cassert>
 #include <cstdlib>
-#include <unordered_map>
 #include <utility>
 
 #include "base/defects.h"
 #include "base/hash.h"
 
 namespace kith::sim {
+namespace {
 
-FakeDisk::Row FakeDisk::row(const Bytes& content) {
-  static std::unordered_map<uint64_t, std::weak_ptr<const Bytes>> all;
-  static size_t sweep_at = 1024;
-  std::weak_ptr<const Bytes>& kept = all[stable_hash(content)];
-  Row known = kept.lock();
-  if (known && *known == content) return known;
-  auto made = std::make_shared<const Bytes>(content);
-  if (!known) kept = made;
-  if (all.size() >= sweep_at) {
-    std::erase_if(all, [](const auto& item) { return item.second.expired(); });
-    sweep_at = 2 * all.size() + 1024;
-  }
-  return made;
+Pool rows;
+
+}  // namespace
+
+void FakeDisk::put(Table& table, const std::string& key, const Bytes& content) {
+  const auto row = rows.get<Row>(stable_hash(content, stable_hash(key)), [&] {
+    return std::make_shared<const Row>(Row{key, content});
+  });
+  table.erase(key);
+  table.emplace(row->key, row);
 }
 
 void FakeDisk::write(Persist persist, Written written) {
@@ -77,18 +75,18 @@ void FakeDisk::copy(const FakeDisk& other) {
   last_stamp_ = other.last_stamp_;
 }
 
-std::optional<DocVersion> FakeDisk::version_of(const std::string& key) const {
+std::optional<DocVersion> FakeDisk::version_of(std::string_view key) const {
   const auto at = documents_.find(key);
   if (at == documents_.end()) return std::nullopt;
-  const auto document = decode_document(*at->second);
+  const auto document = decoded(&rows, decode_document, at->second->content);
   assert(document);
   return document->version;
 }
 
 void FakeDisk::apply(const StoreBatch& batch) {
+  applied_(batch);
   ++writes_;
-  for (const StoreBatch::Row& row : batch.documents)
-    documents_[row.key] = FakeDisk::row(row.envelope);
+  for (const StoreBatch::Row& row : batch.documents) put(documents_, row.key, row.envelope);
   for (const std::string& key : batch.purged) documents_.erase(key);
   for (const Conflict& conflict : batch.conflicts) conflicts_[conflict.id()] = encode(conflict);
   for (const uint64_t id : batch.settled) conflicts_.erase(id);
@@ -98,18 +96,18 @@ void FakeDisk::apply(const StoreBatch& batch) {
     if (value.empty())
       meta_.erase(key);
     else
-      meta_[key] = row(value);
+      put(meta_, key, value);
   }
-  applied_(batch);
 }
 
 LoadedState FakeDisk::load() const {
   LoadedState state;
-  for (const auto& [key, envelope] : documents_) {
-    auto document = decode_document(*envelope);
+  for (const auto& [key, row] : documents_) {
+    auto document = decode_document(row->content);
     assert(document);
     state.documents.push_back(std::move(*document));
   }
+  std::ranges::sort(state.documents, {}, &Document::key);
   for (const auto& [id, record] : conflicts_) {
     auto conflict = decode_conflict(record);
     assert(conflict);
@@ -117,16 +115,16 @@ LoadedState FakeDisk::load() const {
   }
   state.horizon = horizon_;
   state.last_stamp = last_stamp_;
-  for (const auto& [key, value] : meta_) state.meta[key] = *value;
+  for (const auto& [key, row] : meta_) state.meta[row->key] = row->content;
   return state;
 }
 
 Epoch FakeDisk::next_epoch() {
   Epoch epoch = 1;
   if (const auto at = meta_.find("epoch"); at != meta_.end())
-    epoch = std::strtoull(std::string(as_text(*at->second)).c_str(), nullptr, 10) + 1;
+    epoch = std::strtoull(std::string(as_text(at->second->content)).c_str(), nullptr, 10) + 1;
   const std::string text = std::to_string(epoch);
-  if (!defective(Defect::kEpochForgotten)) meta_["epoch"] = row(Bytes(text.begin(), text.end()));
+  if (!defective(Defect::kEpochForgotten)) put(meta_, "epoch", Bytes(text.begin(), text.end()));
   return epoch;
 }
 

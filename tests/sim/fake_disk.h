@@ -7,6 +7,7 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <unordered_map>
 #include <utility>
 
 #include "agent/node.h"
@@ -23,7 +24,7 @@ class FakeDisk {
 
   using Applied = std::function<void(const StoreBatch& batch)>;
 
-  /// `applied`: told of each transaction that came about.
+  /// `applied`: told of each transaction that comes about, just before.
   FakeDisk(EventQueue& queue, Rng rng, Applied applied)
       : queue_(&queue), rng_(rng), applied_(std::move(applied)) {}
 
@@ -43,7 +44,7 @@ class FakeDisk {
 
   [[nodiscard]] LoadedState load() const;
   /// Of the document as it would be read; none if there is none.
-  [[nodiscard]] std::optional<DocVersion> version_of(const std::string& key) const;
+  [[nodiscard]] std::optional<DocVersion> version_of(std::string_view key) const;
   /// As the agent does before its Node begins: one more than ever before, at once on disk.
   [[nodiscard]] Epoch next_epoch();
   [[nodiscard]] uint64_t writes() const { return writes_; }
@@ -66,13 +67,17 @@ class FakeDisk {
   Duration spread_ = std::chrono::milliseconds(15);
   uint64_t writes_ = 0;
 
-  /// Equal contents are kept once for all disks of the process: to save memory, nothing else.
-  using Row = std::shared_ptr<const Bytes>;
-  [[nodiscard]] static Row row(const Bytes& content);
+  struct Row {
+    std::string key;
+    Bytes content;
+  };
+  /// By their own keys. Equal rows are kept once for all disks of the process.
+  using Table = std::unordered_map<std::string_view, std::shared_ptr<const Row>>;
+  static void put(Table& table, const std::string& key, const Bytes& content);
 
-  std::map<std::string, Row> documents_;
+  Table documents_;
   std::map<uint64_t, Bytes> conflicts_;
-  std::map<std::string, Row> meta_;
+  Table meta_;
   Stamp horizon_;
   Stamp last_stamp_;
 };

@@ -55,8 +55,9 @@ void Network::send(size_t from, const Endpoint& to, const Bytes& bytes) {
   const int copies = rng_.chance(link.duplicate_percent, 100) ? 2 : 1;
   for (int copy = 0; copy < copies; ++copy) {
     if (no_datagrams_.contains({from, target}) || !passes(from, target)) continue;
-    queue_->after(stalled_for(from) + transit(link),
-                  [this, from, target, bytes] { deliver(from, target, bytes); });
+    queue_->after(stalled_for(from) + transit(link), [this, from, target, kept = bytes]() mutable {
+      deliver(from, target, std::move(kept));
+    });
   }
 }
 
@@ -204,7 +205,7 @@ void Network::try_first(uint64_t id, int to_end) {
 void Network::arrive(uint64_t id, int to_end, Bytes bytes, bool end) {
   const auto at = streams_.find(id);
   if (at == streams_.end()) return;
-  const End to = at->second.ends[to_end];
+  const End& to = at->second.ends[to_end];
   if (!to.open) {
     forget_if_closed(id);
     if (end || !streams_.contains(id)) return;

@@ -67,6 +67,8 @@ void SimHost::start_agent(const ClusterKey& key) {
     if (seed != setup.address) setup.seeds.push_back(seed);
   setup.verified = verified;
   setup.rings = rings;
+  setup.pool = pool;
+  setup.watcher = this;
   NodeEffects effects;
   node_ = std::make_unique<Node>(std::move(setup), rng_.split(), now(), effects);
   carry_out(std::move(effects));
@@ -190,7 +192,9 @@ void SimHost::turn() {
 }
 
 void SimHost::arm() {
-  armed_ = node_->next_deadline();
+  const Instant deadline = node_->next_deadline();
+  if (std::exchange(timer_runs_, true) && deadline == armed_) return;
+  armed_ = deadline;
   const uint64_t timer = ++timer_;
   if (armed_ == kNever) return;
   armed_ = std::max(armed_, now().mono);
@@ -199,11 +203,12 @@ void SimHost::arm() {
   queue_->after(std::max<int64_t>(1, ticks) * kTimerTick, [this, timer] {
     if (timer != timer_ || !node_) return;
     ++wakeups_;
+    timer_runs_ = false;
     take([](Node&, Now, NodeEffects&) {});
   });
 }
 
-void SimHost::carry_out(NodeEffects effects) {
+void SimHost::carry_out(NodeEffects&& effects) {
   for (const SendDatagram& datagram : effects.datagrams)
     network_->send(index_, datagram.to, datagram.bytes);
   for (StreamCommand& command : effects.streams) {

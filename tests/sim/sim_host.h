@@ -39,7 +39,9 @@ class HostObserver {
   virtual void starting(size_t host, const StartTask& start) = 0;
   /// Docker was told to end a container that runs.
   virtual void stopping(size_t host, const ContainerInfo& container) = 0;
-  /// The disk holds this from now on.
+  virtual void document_stored(size_t host, const Document& document) = 0;
+  virtual void task_heard(size_t host, const TaskRecord& task) = 0;
+  /// The disk is about to hold this.
   virtual void persisted(size_t host, const StoreBatch& batch) = 0;
   virtual void disk_lost(size_t host) = 0;
   /// It asked to be ended.
@@ -48,7 +50,7 @@ class HostObserver {
 
 /// One host: its disk, its Docker, its agent while that runs, and a driver for the Node that keeps
 /// the order of calls as the real one does. Timers have the resolution of a millisecond.
-class SimHost {
+class SimHost final : private NodeWatcher {
  public:
   /// What a socket of a frozen process holds; more is lost.
   static constexpr size_t kMaxDatagramsHeld = 512;
@@ -89,6 +91,7 @@ class SimHost {
   /// Shared between all hosts of a world, for speed alone: NodeSetup.
   std::shared_ptr<VerifyCache> verified;
   std::shared_ptr<RingMemory> rings;
+  std::shared_ptr<Pool> pool;
 
   void start_agent(const ClusterKey& key);
   /// kill -9: its streams are closed by the kernel, containers run on.
@@ -122,9 +125,14 @@ class SimHost {
   void closed(uint64_t stream, const std::string& why);
 
  private:
+  void document_stored(const Document& document) override {
+    observer_->document_stored(index_, document);
+  }
+  void task_heard(const TaskRecord& task) override { observer_->task_heard(index_, task); }
+
   void wake();
   void turn();
-  void carry_out(NodeEffects effects);
+  void carry_out(NodeEffects&& effects);
   void arm();
   void end_agent(bool silent);
   void make_overlay(const HostOverlay& overlay);
@@ -152,6 +160,7 @@ class SimHost {
   size_t datagrams_held_ = 0;
   Instant armed_ = kNever;  ///< by the host's own clock
   uint64_t timer_ = 0;
+  bool timer_runs_ = false;
   uint64_t wakeups_ = 0;
   HostOverlay overlay_;
   std::set<std::string> networks_up_;

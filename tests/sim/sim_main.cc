@@ -12,7 +12,9 @@
 #include <vector>
 
 #include "defects.h"
+#include "gossip/crypto.h"
 #include "runs.h"
+#include "scale.h"
 #include "shrink.h"
 
 namespace kith::sim {
@@ -33,7 +35,9 @@ constexpr char kHelp[] =
   --seeds COUNT    so many seeds from --seed on, a process each, one a core at a time
   --defect NAME    a mistake planted in the product (a build with -Ddefects=true)
   --defects        the table of all defects: which checker finds each, within how many seeds
+  --scale          in the place of faults, the life of a large cluster, and what it costs to simulate
   --history WHAT   of one seed: what happened to a node (n3) or a slot (s1.2)
+  --digest HEX     what the run came to before: it says so if this version of kith takes another course
   --schedule       print the faults drawn, and do no more
   --no-shrink      leave a failing run as it is; else it is made smaller and its command line printed
   --shrink-for S   seconds for that [300]
@@ -45,8 +49,10 @@ struct Options {
   RunShape shape;
   size_t seeds = 1;
   std::string history;
+  std::string digest;
   bool schedule = false;
   bool defects = false;
+  bool scale = false;
   bool shrink = true;
   double shrink_s = 300;
 };
@@ -125,6 +131,10 @@ Options parse(int argc, char** argv) {
       options.defects = true;
       continue;
     }
+    if (option == "--scale") {
+      options.scale = true;
+      continue;
+    }
     if (option == "--no-shrink") {
       options.shrink = false;
       continue;
@@ -151,6 +161,8 @@ Options parse(int argc, char** argv) {
       shape.defect = known_defect(value);
     else if (option == "--history")
       options.history = value;
+    else if (option == "--digest")
+      options.digest = value;
     else if (option == "--shrink-for")
       options.shrink_s = number<double>(option, value);
     else
@@ -158,8 +170,9 @@ Options parse(int argc, char** argv) {
   }
   if (shape.hosts < 1 || shape.hosts > 10'000) refuse("--nodes: 1 to 10000");
   if (options.seeds == 0) refuse("--seeds: at least 1");
-  if (options.seeds > 1 && (!options.history.empty() || options.schedule))
-    refuse("--history and --schedule are of one seed");
+  if (options.seeds > 1 &&
+      (!options.history.empty() || !options.digest.empty() || options.schedule))
+    refuse("--history, --digest and --schedule are of one seed");
   return options;
 }
 
@@ -177,18 +190,34 @@ void print_judged(const std::map<std::string, uint64_t>& judged) {
     std::printf("  %-48s %12llu\n", about.c_str(), static_cast<unsigned long long>(times));
 }
 
+void print(const std::vector<World::Violation>& violations) {
+  for (const World::Violation& violation : violations)
+    std::printf("    %s: %s\n", violation.checker.c_str(), violation.what.c_str());
+}
+
+std::string digest_of(const Outcome& outcome) {
+  return to_hex(u64_bytes(outcome.digest));
+}
+
+std::string replay_of(const Outcome& outcome) {
+  return command_line(outcome.shape) + " --digest " + digest_of(outcome);
+}
+
 void print(const Outcome& outcome, const Options& options) {
   const double virtual_s =
       std::chrono::duration<double>(outcome.shape.length + outcome.shape.calm).count();
-  std::printf("seed %-10llu %s  %9llu steps  %6.1f s (%.0f virtual)  digest %016llx\n",
+  std::printf("seed %-10llu %s  %9llu steps  %6.1f s (%.0f virtual)  digest %s\n",
               static_cast<unsigned long long>(outcome.shape.seed),
               outcome.failed() ? "FAILED" : "ok    ",
               static_cast<unsigned long long>(outcome.steps), outcome.took_s, virtual_s,
-              static_cast<unsigned long long>(outcome.digest));
-  for (const World::Violation& violation : outcome.violations)
-    std::printf("    %s: %s\n", violation.checker.c_str(), violation.what.c_str());
+              digest_of(outcome).c_str());
+  print(outcome.violations);
   if (outcome.failed() && options.seeds > 1)
-    std::printf("    replay: %s\n", command_line(outcome.shape).c_str());
+    std::printf("    replay: %s\n", replay_of(outcome).c_str());
+  if (!options.digest.empty() && options.digest != digest_of(outcome))
+    std::printf(
+        "    not the run of digest %s: that was of another version of kith, or of other options\n",
+        options.digest.c_str());
   std::fflush(stdout);
 }
 
@@ -224,11 +253,10 @@ void make_smaller(const Outcome& failed, const Options& options) {
     std::fflush(stdout);
   });
   print_schedule(small.shape);
-  for (const World::Violation& violation : small.violations)
-    std::printf("    %s: %s\n", violation.checker.c_str(), violation.what.c_str());
+  print(small.violations);
   const std::string subject = subject_of(small.violations.front());
   if (small.violations.front().checker != "crash") print_history(small.shape, subject);
-  std::printf("replay: %s --history %s\n", command_line(small.shape).c_str(), subject.c_str());
+  std::printf("replay: %s --history %s\n", replay_of(small).c_str(), subject.c_str());
 }
 
 /// Each is looked for seed by seed until the checker meant for it says something.
@@ -259,22 +287,30 @@ int print_defects(uint64_t first_seed) {
     });
     for (const auto& [checker, times] : others) said += " (" + checker + " too)";
     const bool found = said.find(' ') != 0 && !said.empty();
-    missed += found || wanted.seeds == 0 ? 0 : 1;
+    missed += found ? 0 : 1;
     std::printf("%-22s %-12s %6s  %s\n", std::string(wanted.name).c_str(),
                 std::string(wanted.checker).c_str(),
                 found ? std::to_string(seeds).c_str() : ("-/" + std::to_string(seeds)).c_str(),
-                found               ? said.c_str()
-                : wanted.seeds == 0 ? "not looked for: a unit test has it"
-                                    : ("NOT FOUND" + said).c_str());
+                found ? said.c_str() : ("NOT FOUND" + said).c_str());
     std::fflush(stdout);
   }
   std::printf("%zu defects, %zu not found\n", defect_cases().size(), missed);
   return missed == 0 ? 0 : 1;
 }
 
+int print_scale(const RunShape& shape) {
+  std::printf("seed %llu, %zu nodes\n", static_cast<unsigned long long>(shape.seed), shape.hosts);
+  World world(shape.seed, shape.hosts);
+  play_at_scale(world, shape.length);
+  print(world.violations());
+  std::printf("%zu violations\n", world.violations().size());
+  return world.violations().empty() ? 0 : 1;
+}
+
 int main_of(int argc, char** argv) {
   const Options options = parse(argc, argv);
   if (options.defects) return print_defects(options.shape.seed);
+  if (options.scale) return print_scale(options.shape);
   std::printf("seed %llu: %s\n", static_cast<unsigned long long>(options.shape.seed),
               command_line(options.shape).c_str());
   std::fflush(stdout);

@@ -53,6 +53,7 @@ size_t World::add_host() {
   SimHost& host = *hosts_.back();
   host.verified = verified_;
   host.rings = rings_;
+  host.pool = pool_;
   for (size_t seed = 0; seed < 3; ++seed) host.seeds.push_back(Network::address(seed));
   Clocks& clocks = host.clocks();
   clocks.boot_offset = std::chrono::milliseconds(rng_.below(100'000'000));
@@ -67,11 +68,15 @@ void World::start_all() {
 
 // --- Time --------------------------------------------------------------------------------------
 
+int64_t World::stretch() const {
+  return std::max<int64_t>(1, static_cast<int64_t>(size()) / 100);
+}
+
 void World::run_for(Duration time) {
   const Instant end = now() + time;
   do {
     if (now() < next_check_) continue;
-    next_check_ = now() + std::chrono::milliseconds(50);
+    next_check_ = now() + std::chrono::milliseconds(50) * stretch();
     for (const auto& checker : checkers_) checker->now_and_then(*this);
   } while (queue_.step(end));
 }
@@ -80,7 +85,7 @@ std::optional<Duration> World::run_until(const std::function<bool()>& condition,
   const Instant start = now();
   while (!condition()) {
     if (now() - start >= limit) return std::nullopt;
-    run_for(kLook);
+    run_for(kLook * stretch());
   }
   return now() - start;
 }
@@ -343,6 +348,14 @@ void World::violated(const std::string& checker, const std::string& what) {
 
 void World::disk_lost(size_t host) {
   for (const auto& checker : checkers_) checker->disk_lost(*this, host);
+}
+
+void World::document_stored(size_t host, const Document& document) {
+  for (const auto& checker : checkers_) checker->document_stored(*this, host, document);
+}
+
+void World::task_heard(size_t host, const TaskRecord& task) {
+  for (const auto& checker : checkers_) checker->task_heard(*this, host, task);
 }
 
 void World::persisted(size_t host, const StoreBatch& batch) {

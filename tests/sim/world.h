@@ -153,10 +153,14 @@ class World final : private NetworkUser, private HostObserver {
   void stepped(size_t host) override;
   void starting(size_t host, const StartTask& start) override;
   void stopping(size_t host, const ContainerInfo& container) override;
+  void document_stored(size_t host, const Document& document) override;
+  void task_heard(size_t host, const TaskRecord& task) override;
   void persisted(size_t host, const StoreBatch& batch) override;
   void disk_lost(size_t host) override;
   void stopped(size_t host, const std::string& why) override;
 
+  /// Of times between looks at all hosts: 1, and more in a large world.
+  [[nodiscard]] int64_t stretch() const;
   [[nodiscard]] std::string key_of(size_t host, const Edit& edit) const;
 
   uint64_t seed_;
@@ -166,6 +170,7 @@ class World final : private NetworkUser, private HostObserver {
   ClusterKey key_;
   std::shared_ptr<VerifyCache> verified_ = std::make_shared<VerifyCache>(kMaxVerified);
   std::shared_ptr<RingMemory> rings_ = std::make_shared<RingMemory>();
+  std::shared_ptr<Pool> pool_ = std::make_shared<Pool>();
   std::map<size_t, NetworkUser*> guests_;
   std::vector<std::unique_ptr<SimHost>> hosts_;
   std::vector<std::unique_ptr<Checker>> checkers_;
