@@ -1,13 +1,15 @@
 #!/usr/bin/env python3
 """Lifeguard's experiments (arXiv 1707.00788, section V) with kith's own failure detector, in virtual time.
 
-    ./run bench lifeguard [--full]
+    ./run bench lifeguard [--full] [--seeds N] [--configs lifeguard,paper,lan]
 
 Beside the published totals: plain SWIM, Lifeguard as published, and all that kith adds to it, each with the paper's
 timing (alpha 5, beta 6, an interval of 1 s); then the profile lan. Then bursts of loss, a deaf and a mute member, and
-the death of an agent alone. Only --full runs the whole grid, for hours.
+the death of an agent alone. Only --full runs the whole grid: 432 cells, a quarter of an hour and more for
+each seed and configuration. Plain SWIM, which the others are measured by, always runs.
 """
 
+import argparse
 import os
 import statistics
 import subprocess
@@ -19,11 +21,11 @@ LAB = os.environ.get("KITH_SWIM_LAB", os.path.join(ROOT, "build", "tests", "memb
 CONFIGS = {"plain": "plain SWIM", "lifeguard": "Lifeguard as published", "paper": "kith, the paper's timing", "lan": "kith, lan"}
 
 # Members blocked at once; for how long and how long not, in ms; seconds of it; seeds.
-BOUNDED = dict(anomalous=[8, 16, 32], pairs=[(16384, 256)], stopped=[(32, 16384, 256)], ms=50_000, seeds=1, threshold_seeds=2,
+BOUNDED = dict(anomalous=[8, 16, 32], pairs=[(16384, 256)], stopped=[(32, 16384, 256)], ms=50_000, threshold_seeds=2,
                minutes=2, trials=60)
 WHOLE = dict(anomalous=[1, 4, 8, 12, 16, 20, 24, 28, 32], pairs=[(d, i) for d in (128, 512, 2048, 8192, 16384, 32768)
                                                                  for i in (1, 4, 16, 64, 256, 1024, 4096, 16384)],
-             stopped=[(c, d, 256) for c in (4, 16, 32) for d in (2048, 16384)], ms=120_000, seeds=3, threshold_seeds=20, minutes=60,
+             stopped=[(c, d, 256) for c in (4, 16, 32) for d in (2048, 16384)], ms=120_000, threshold_seeds=20, minutes=60,
              trials=500)
 
 
@@ -34,7 +36,9 @@ def lab(*args):
 def interval(config, cells, kind, size):
     """Sums over the cells: wrong deaths at healthy members, declared by blocked ones, believed by blocked ones; cost."""
     total = [0] * 6
-    for anomalous, blocked, between in cells:
+    for done, (anomalous, blocked, between) in enumerate(cells):
+        if sys.stderr.isatty():
+            print(f"{config}: {done} of {len(cells)} cells", end="\r", file=sys.stderr, flush=True)
         for seed in range(1, size["seeds"] + 1):
             row = lab("interval", config, anomalous, blocked, between, seed, kind, size["ms"]).split()
             total = [a + int(b) for a, b in zip(total, row)]
@@ -49,7 +53,7 @@ def grid(cells, kind, size):
     print(f"{'':26}{'wrong deaths':>13} {'of plain':>9} {'at healthy':>11} {'of plain':>9} {'own':>8} {'believed':>9}"
           f" {'messages':>9} {'bytes':>9} {'streams':>8}")
     base = None
-    for config, title in CONFIGS.items():
+    for config, title in size["configs"].items():
         healthy, own, heard, messages, size_, streams = interval(config, cells, kind, size)
         wrong = healthy + own + heard
         base = base or (wrong, healthy, messages, size_)
@@ -64,7 +68,7 @@ def percentile(values, p):
 
 def threshold(size):
     print("\nSeconds until a member that stays blocked is known dead (first healthy one, all of them):")
-    for config, title in CONFIGS.items():
+    for config, title in size["configs"].items():
         seen = {"first": [], "all": [], "missed": []}
         for seed in range(1, size["threshold_seeds"] + 1):
             for line in lab("threshold", config, 8, 40_000, seed).splitlines():
@@ -97,7 +101,15 @@ def faults(size):
 
 
 def main():
-    size = WHOLE if "--full" in sys.argv[1:] else BOUNDED
+    parser = argparse.ArgumentParser(prog="bench lifeguard", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("--full", action="store_true")
+    parser.add_argument("--seeds", type=int, default=1, help="of each cell")
+    parser.add_argument("--configs", type=lambda text: {"plain", *text.split(",")}, default=set(CONFIGS))
+    options = parser.parse_args()
+    if options.configs - set(CONFIGS):
+        parser.error(f"--configs: there are {', '.join(CONFIGS)}")
+    configs = {name: title for name, title in CONFIGS.items() if name in options.configs}
+    size = dict(WHOLE if options.full else BOUNDED, seeds=options.seeds, configs=configs)
     begun = time.monotonic()
     cells = [(c, d, i) for c in size["anomalous"] for d, i in size["pairs"]]
     print(f"Healthy members called dead; 128 members of which C in {size['anomalous']} are blocked at once, {len(cells)} cells,"
