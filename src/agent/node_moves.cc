@@ -35,7 +35,7 @@ Status Node::take_over(const SlotKey& slot, Now now) {
     return fail(ErrorCode::kNotFound, "slot " + slot.text() + " not found");
   if (work_.awaited(*at->second, slot, catalog_) == nullptr)
     if (const std::string why = stays(*at->second, slot); !why.empty()) return no(why);
-  if (!work_.place(slot))
+  if (!work_.can_run(slot))
     return no("this node cannot run it, as `kith explain " + slot.text() + "` says");
   if (takeovers_.size() >= kMaxTakeovers) return no("too many are on their way here");
   takeovers_[slot] = now.mono + kTakeover;

@@ -9,6 +9,13 @@
 #include "placement/eligibility.h"
 
 namespace kith {
+namespace {
+
+/// Where so many that are alive do not start a slot, one more would not either; and every node that
+/// has a place watches the slot.
+constexpr uint32_t kLastPlace = 16;
+
+}  // namespace
 
 NodeView node_view(const RosterDoc& doc, const NodeInfo* info, Liveness liveness) {
   NodeView node;
@@ -195,7 +202,7 @@ SlotFacts Work::facts_of(const SlotTarget& slot, const ServiceDoc& doc) {
   if (slot.target == self_)
     facts.place = 0;
   else if (!slot.seated && !slot.move)
-    facts.place = place(slot.slot);
+    facts.place = placer_.place(slot.slot, self_, kLastPlace);
   facts.pinned = spec.failover == Failover::kPinned || spec.failover == Failover::kManual;
   facts.all_refused = slot.all_refused;
   const bool nowhere = slot.waiting == Waiting::kNoSuitableNode;

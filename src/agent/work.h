@@ -35,9 +35,9 @@ class Work {
   [[nodiscard]] const PlacementView& view() const { return placer_.view(); }
   [[nodiscard]] const Assignment& assignment() const { return *assignment_; }
   [[nodiscard]] const Ring& ring() const { return placer_.ring(); }
-  /// How long this node holds back before it starts the slot: `place`, in placement.
-  [[nodiscard]] std::optional<uint32_t> place(const SlotKey& slot) {
-    return placer_.place(slot, self_);
+  /// Whether this node could, wherever the slot is to go.
+  [[nodiscard]] bool can_run(const SlotKey& slot) {
+    return placer_.place(slot, self_, UINT32_MAX).has_value();
   }
   /// Slots of `assignment` that are to run on this node.
   [[nodiscard]] std::span<const SlotTarget* const> mine() const { return mine_; }

@@ -28,8 +28,8 @@ Assignment assign(const PlacementView& view, const Ring& ring) {
 }
 
 std::optional<uint32_t> place(const PlacementView& view, Eligibility& eligibility,
-                              const Assignment& assignment, const SlotKey& slot,
-                              const NodeId& node) {
+                              const Assignment& assignment, const SlotKey& slot, const NodeId& node,
+                              uint32_t last) {
   const SlotTarget* const target = assignment.find(slot);
   if (target == nullptr || target->target.none()) return std::nullopt;
   if (target->target == node) return 0;
@@ -54,7 +54,7 @@ std::optional<uint32_t> place(const PlacementView& view, Eligibility& eligibilit
     if (lacks(other, assignment.use[*met], demand, slot) != Lack::kNothing) continue;
     if (refusal(view, *doc, slot, other.id) != nullptr) continue;
     if (other.id == node) return before;
-    if (++before > kLastPlace) break;
+    if (++before > last) break;
   }
   return std::nullopt;
 }

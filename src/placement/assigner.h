@@ -104,16 +104,12 @@ class Assigner {
 /// Those of one slot, among some that are in order.
 [[nodiscard]] std::span<const Seat> seats_at(std::span<const Seat> seats, const SlotKey& slot);
 
-/// Where so many that are alive do not start a slot, one more would not either; and every node that
-/// has a place watches the slot.
-constexpr uint32_t kLastPlace = 16;
-
 /// How long `node` holds back before it starts `slot`, in units of the takeover delay: 0 for the
-/// target, then 1 to kLastPlace for the other nodes that could run it, in the order of the walk.
+/// target, then 1 to `last` for the other nodes that could run it, in the order of the walk.
 /// Nothing if `node` cannot run it or the slot has no target; only the target has a place if the
 /// slot is global or its service is pinned. O(nodes).
 [[nodiscard]] std::optional<uint32_t> place(const PlacementView& view, Eligibility& eligibility,
                                             const Assignment& assignment, const SlotKey& slot,
-                                            const NodeId& node);
+                                            const NodeId& node, uint32_t last = UINT32_MAX);
 
 }  // namespace kith

@@ -370,9 +370,9 @@ const Assignment& Placer::assignment() {
   return assigner.out;
 }
 
-std::optional<uint32_t> Placer::place(const SlotKey& slot, const NodeId& node) {
+std::optional<uint32_t> Placer::place(const SlotKey& slot, const NodeId& node, uint32_t last) {
   if (over_) return std::nullopt;
-  return kith::place(view_, assigner_->eligibility, assigner_->out, slot, node);
+  return kith::place(view_, assigner_->eligibility, assigner_->out, slot, node, last);
 }
 
 }  // namespace kith

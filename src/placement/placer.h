@@ -57,7 +57,8 @@ class Placer {
   [[nodiscard]] const PlacementView& view() const;
   [[nodiscard]] const Ring& ring() const;
   /// As `place` says of the last `assignment()`.
-  [[nodiscard]] std::optional<uint32_t> place(const SlotKey& slot, const NodeId& node);
+  [[nodiscard]] std::optional<uint32_t> place(const SlotKey& slot, const NodeId& node,
+                                              uint32_t last);
 
  private:
   /// What the copies that exist take of one node: exact, so that it can be given back.

@@ -111,4 +111,11 @@ TEST_CASE("sim: a manual job that a lost host ran goes on where a person says") 
   sound(*world);
 }
 
+TEST_CASE("sim: a slot can be moved to any of many hosts, however far down the line") {
+  auto world = settled(77, 24);
+  const size_t first = started(*world);
+  for (size_t to = 0; to < world->size(); ++to)
+    if (to != first) CHECK(move(*world, to));
+}
+
 }  // namespace kith::sim
