@@ -16,8 +16,9 @@ Backup Node::backup() const {
 }
 
 Result<std::string> Node::look_at_restore(const Backup& backup, bool force, Now now) {
-  const auto steps =
-      plan_restore(backup, force, catalog_, docs_, work_, drafting(), now.wall, rng_);
+  Drafting host = drafting();
+  if (host.voters == 0 && host.no_voters.empty()) host.voters = 1;  // they would be made first
+  const auto steps = plan_restore(backup, force, catalog_, docs_, work_, host, now.wall, rng_);
   if (!steps) return fail(steps.error());
   return text_of(*steps);
 }

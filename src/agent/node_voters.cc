@@ -25,6 +25,14 @@ std::string label_of(const NodeView& node) {
   return at == node.labels.end() ? std::string() : at->second;
 }
 
+/// The newest group has the lowest number, so that one that was given up does not count again when
+/// its voters come back. Two hosts that begin at one time with the same voters make the same group.
+uint64_t group_after(uint64_t before, const std::vector<NodeId>& voters) {
+  uint64_t hash = 0;
+  for (const NodeId& voter : voters) hash = stable_hash(voter.key, hash);
+  return before - 1 - hash % (before / 256 + 1);
+}
+
 }  // namespace
 
 std::string Node::names_of(const VoterList& list) const {
@@ -62,9 +70,8 @@ bool Node::given_up(const VoterList& list) const {
 /// The group that a new service gets; 0: one has to be made first. The same on both sides of a cut,
 /// since another service of its name may run on the other.
 uint64_t Node::usable_voters() const {
-  for (const auto& [group, leases] : leases_)
-    if (!given_up(leases.list())) return group;
-  return 0;
+  if (leases_.empty() || given_up(leases_.begin()->second.list())) return 0;
+  return leases_.begin()->first;
 }
 
 /// The first list of a group. More than half of the hosts have to be here: of two halves only one
@@ -75,6 +82,9 @@ Result<std::vector<NodeId>> Node::first_voters() const {
   for (const NodeView& node : nodes)
     if (present_voter(node.id) && label_of(node) != "no") here.push_back(node.id);
   const std::string label = "io.kith.failover=majority: ";
+  if (!synced_)
+    return fail(ErrorCode::kConflict,
+                label + "this host does not know yet what the others know; try again in a moment");
   if (nodes.size() < kFewestVoters)
     return fail(ErrorCode::kConflict,
                 label + "three hosts have to vote, and this cluster has " +
@@ -108,10 +118,7 @@ std::optional<WriteVoters> Node::needs_voters(const Edit& edit) {
   auto voters = first_voters();
   if (!voters) return std::nullopt;  // the service itself is refused, with that
   WriteVoters out;
-  // Two hosts that begin at one time, and see the same hosts, make the same group.
-  out.voters.group = leases_.size();
-  for (const NodeId& voter : *voters)
-    out.voters.group = stable_hash(voter.key, out.voters.group) | 1;
+  out.voters.group = group_after(leases_.empty() ? UINT64_MAX : leases_.begin()->first, *voters);
   out.voters.voters = std::move(*voters);
   return out;
 }

@@ -118,8 +118,8 @@ class Plan {
       doc->rolled_back = false;
       find_homes(*doc, out.note);
       settle_homes(*doc, work_);
-      // Of another cluster, or gone with all it had: nobody would grant it anything.
-      if (doc->spec.failover == Failover::kMajority && !docs_.find(voters_key(voters_of(*doc)))) {
+      // Those that it had may be of another cluster, or given up.
+      if (doc->spec.failover == Failover::kMajority) {
         if (host_.voters == 0) return unreadable(entry, host_.no_voters);
         set_voters(*doc, host_.voters);
       }

@@ -199,6 +199,15 @@ TEST_CASE("sim: a majority service that is made anew beyond a cut waits for the 
   make_anew();
   within(*world, kBack, "once they are removed others vote",
          [&] { return world->runs_exactly("db", 1); });
+
+  const auto group = [&] {
+    return voters_of(*world->host(other).node().catalog().services().at("db"));
+  };
+  const uint64_t second = group();
+  world->calm();
+  within(*world, kBack, "the first voters are back", [&] { return world->converged(); });
+  make_anew();
+  CHECK(group() == second);
   sound(*world);
 }
 
@@ -208,6 +217,15 @@ TEST_CASE("sim: two hosts that make the first majority services at once make one
   (void)world->edit(1, CreateService{majority_spec("db")});
   within(*world, kBack, "db runs", [&] { return world->runs_exactly("db", 1); });
   CHECK(world->host(2).node().documents().list(kVotersPrefix).size() == 1);
+  sound(*world);
+}
+
+TEST_CASE("sim: a majority service of another cluster's backup gets voters of this one") {
+  const auto backup = std::make_shared<const Backup>(with_db(940, 3)->host(0).node().backup());
+  auto world = settled(941, 3);
+  CHECK(world->host(0).node().look_at_restore(*backup, false, world->host(0).now()));
+  REQUIRE(world->ask(0, RestoreDocuments{backup}).result);
+  within(*world, kBack, "db runs", [&] { return world->runs_exactly("db", 1); });
   sound(*world);
 }
 
