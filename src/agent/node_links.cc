@@ -393,8 +393,9 @@ void Node::take_documents(std::vector<Document> documents, DocSource source) {
   if (effects.news.size() > kCrowd) {
     hurry_syncs();
     // What people asked for is worth telling all the same.
-    std::erase_if(effects.news, [](const DocNews& news) {
-      return node_of_roster_key(news.key) || node_of_claim_key(news.key);
+    std::erase_if(effects.news, [this](const DocNews& news) {
+      const Document* entry = node_of_roster_key(news.key) ? docs_.find(news.key) : nullptr;
+      return (entry != nullptr && entry->ancestors.empty()) || node_of_claim_key(news.key);
     });
   }
   apply(effects, now_);
