@@ -39,10 +39,24 @@ class GrowthChecker final : public Checker {
     seen.incarnation = self.incarnation;
     const Swim& swim = node.membership();
     swim.each_changed(std::exchange(seen.changes, swim.changes()), [&](const Member& member) {
-      const Incarnation last = std::exchange(seen.others[member.id], member.incarnation);
+      const Incarnation last =
+          std::exchange(seen.others[member.id], {member.incarnation, member.state}).first;
       expect(world, "others' incarnations", member.incarnation >= last,
              [&] { return at.name() + ": the incarnation of " + member.name + " went back"; });
     });
+  }
+
+  // This checker and others look only at those that the product says have changed: one host a time
+  // shows that it leaves none out.
+  void now_and_then(World& world) override {
+    if (world.size() == 0) return;
+    const SimHost& at = world.host(turn_++ % world.size());
+    if (!at.agent_up() || at.is_clone()) return;
+    for (const auto& [id, member] : at.node().membership().members()) {
+      const Told& told = seen_[at.index()].others[id];
+      expect(world, "changes told", told == Told{member.incarnation, member.state},
+             [&] { return at.name() + " has changed a member without saying so"; });
+    }
   }
 
   void document_stored(World& world, size_t host, const Document& document) override {
@@ -56,6 +70,7 @@ class GrowthChecker final : public Checker {
   }
 
  private:
+  using Told = std::pair<Incarnation, MemberState>;
   struct Seen {
     size_t identity = 0;
     Epoch epoch = 0;
@@ -63,11 +78,12 @@ class GrowthChecker final : public Checker {
     Epoch life = 0;
     uint64_t agents = 0;
     uint64_t changes = 0;
-    NodeMap<Incarnation> others;
+    NodeMap<Told> others;
     std::unordered_map<uint64_t, DocVersion> documents;  ///< by the hash of the key
   };
 
   ByHost<Seen> seen_;
+  size_t turn_ = 0;
 };
 
 }  // namespace

@@ -58,7 +58,7 @@ class LimitChecker final : public Checker {
            " knows members that never were");
     within("tasks", node.reconciler().tasks().size() <= kMaxLocalTasks, " has too many tasks");
     // This reads every record; a digest that is wrong stays wrong until its host's turn comes.
-    if ((looks_ + host.index()) % std::min<size_t>(1 + world.size() / 16, kMostTurns) != 0) return;
+    if ((looks_ + host.index()) % std::min<size_t>(1 + world.size() / 64, kMostTurns) != 0) return;
     const std::array<uint64_t, 3> from{node.documents().root(), node.observed().root(),
                                        host.lives()};
     if (std::exchange(looked_at_[host.index()], from) == from) return;
