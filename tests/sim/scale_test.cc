@@ -35,6 +35,12 @@ TEST_CASE(
   constexpr uint32_t kReplicas = 240;
   auto world = settled(302, 30);
   REQUIRE(world->create(0, "web", kReplicas).done);
+  const Duration took = within(*world, kTakeoverStep, "all know of all", [&] {
+    return std::ranges::all_of(world->live(), [&](size_t i) {
+      return world->host(i).node().work().view().seats.size() >= kReplicas;
+    });
+  });
+  MESSAGE("known everywhere after " << in_seconds(took) << " s");
   world->run_for(15s);
   CHECK(world->runs_exactly("web", kReplicas));
   uint64_t starts = 0;
