@@ -144,6 +144,7 @@ void join_apart_and_meet(uint64_t seed, size_t hosts) {
       REQUIRE(said.contains(host) != keeps);
       if (keeps) continue;
       const std::string& words = said.at(host).at(index);
+      CAPTURE(words);
       CHECK(words.find(world.host(has.at(index).front()).name()) != std::string::npos);
       const bool busy =
           std::ranges::any_of(before, [&](auto& one) { return one.second.host == host; });

@@ -337,7 +337,9 @@ TEST_CASE("sim: two hundred nodes join in one second") {
   for (size_t i = 3; i < 203; ++i) {
     world.at(std::chrono::milliseconds(5 * (i - 3)), [&world, i] { world.start(i); });
   }
-  const Duration took = within(world, 30s, "all know all", [&] { return world.views_agree(); });
+  const Duration took = within(world, 30s, "all know all", [&] {
+    return world.live().size() == world.size() && world.converged();
+  });
   MESSAGE("all know all " << in_seconds(took) << " s after the first");
   CHECK(world.count("dead") == 0);
   sound(world);
