@@ -392,10 +392,12 @@ void Node::take_documents(std::vector<Document> documents, DocSource source) {
   for (Document& document : documents) docs_.merge(std::move(document), now_, effects, source);
   if (effects.news.size() > kCrowd) {
     hurry_syncs();
-    // What people asked for is worth telling all the same.
+    // Enrolments and claims are the crowd. A service stays with it: who heard of it ahead of its
+    // tasks would start them again.
     std::erase_if(effects.news, [this](const DocNews& news) {
       const Document* entry = node_of_roster_key(news.key) ? docs_.find(news.key) : nullptr;
-      return (entry != nullptr && entry->ancestors.empty()) || node_of_claim_key(news.key);
+      return (entry != nullptr && entry->ancestors.empty()) || node_of_claim_key(news.key) ||
+             news.key.starts_with("service/");
     });
   }
   apply(effects, now_);
