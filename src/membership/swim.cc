@@ -19,6 +19,13 @@ constexpr uint64_t kLastPingMark = 0xff;
 constexpr uint64_t kKnockMark = 0xfe;
 constexpr uint64_t kMarkBits = 0xff;
 
+/// For pings that every member sends again and again, mostly to nobody: one accusation is enough to
+/// be refuted, and who answers hears the rest.
+std::vector<MemberRumor> first_accusations(const Member& member, size_t most) {
+  const auto some = std::span(member.accusations).first(std::min(most, member.accusations.size()));
+  return {some.begin(), some.end()};
+}
+
 }  // namespace
 
 Swim::Swim(SwimSelf self, const SwimConfig& config, Rng rng, Instant now)
@@ -370,7 +377,7 @@ void Swim::advance_suspicions(Instant now, SwimEffects& out) {
 
 void Swim::last_ping(const Member& suspect, bool first, SwimEffects& out) {
   const uint64_t nonce = marked_nonce(suspect.id, kLastPingMark);
-  out.sends.push_back({suspect.id, suspect.address, Ping{nonce}, suspect.accusations});
+  out.sends.push_back({suspect.id, suspect.address, Ping{nonce}, first_accusations(suspect, 1)});
   if (first && config_.stream_ping) {
     out.stream_pings.push_back({suspect.id, suspect.address, nonce, suspect.accusations});
   }
@@ -380,7 +387,8 @@ void Swim::knock_at_the_dead(Instant now, SwimEffects& out) {
   while (const auto knock = revival_.pop_due(now)) {
     const Member& member = *find(knock->id);
     const uint64_t nonce = marked_nonce(member.id, kKnockMark);
-    out.sends.push_back({member.id, member.address, Ping{nonce}, member.accusations});
+    out.sends.push_back(
+        {member.id, member.address, Ping{nonce}, first_accusations(member, config_.flap_accusers)});
     // A host that was set up anew answers there as another, and each handshake would be in vain.
     if (knock->redial &&
         std::ranges::find(peers(), member.address, &Peer::address) == peers().end())

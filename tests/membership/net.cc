@@ -306,7 +306,7 @@ void Net::apply(size_t i, SwimEffects& out) {
   for (const SwimSend& send : out.sends) {
     Message message{send.body, 0, {}};
     for (const MemberRumor& rumor : send.rumors) message.rumors.emplace_back(rumor);
-    node.news->piggyback(message, now_);
+    if (!std::holds_alternative<Gossip>(send.body)) node.news->piggyback(message, now_);
     datagram(i, index(send.to), message, send.address);
   }
   for (const GossipSend& send : gossip)
