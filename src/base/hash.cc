@@ -1,6 +1,7 @@
 #include "base/hash.h"
 
 #include <array>
+#include <bit>
 
 #define XXH_INLINE_ALL
 #include <xxhash.h>
@@ -15,13 +16,12 @@ uint64_t stable_hash(std::string_view text, uint64_t seed) {
   return XXH64(text.data(), text.size(), seed);
 }
 
-uint64_t hash_combine(uint64_t a, uint64_t b) {
-  std::array<uint8_t, 16> bytes{};
-  for (size_t i = 0; i < 8; ++i) {
-    bytes[i] = static_cast<uint8_t>(a >> (8 * i));
-    bytes[8 + i] = static_cast<uint8_t>(b >> (8 * i));
-  }
-  return XXH64(bytes.data(), bytes.size(), 0);
+// Flattened, XXH64 knows the length and is a dozen multiplications.
+[[gnu::flatten]] uint64_t hash_combine(uint64_t a, uint64_t b) {
+  std::array<uint64_t, 2> words{a, b};
+  if constexpr (std::endian::native == std::endian::big)
+    words = {__builtin_bswap64(a), __builtin_bswap64(b)};
+  return XXH64(words.data(), sizeof words, 0);
 }
 
 }  // namespace kith

@@ -16,26 +16,27 @@ namespace kith {
 /// A node's Ed25519 public key. All zero means "no node".
 struct NodeId {
   std::array<uint8_t, 32> key{};
-  // By `key`, of which the first word settles nearly all: maps by node are everywhere.
-  bool operator==(const NodeId& other) const {
-    return short_id() == other.short_id() && key == other.key;
-  }
+  // By `key`, a word at a time, of which the first settles nearly all: maps by node are everywhere.
+  bool operator==(const NodeId& other) const { return (*this <=> other) == 0; }
   std::strong_ordering operator<=>(const NodeId& other) const {
-    const uint64_t mine = short_id();
-    const uint64_t its = other.short_id();
-    return mine != its ? mine <=> its : key <=> other.key;
+    for (size_t at = 0; at < key.size(); at += sizeof(uint64_t))
+      if (word(at) != other.word(at)) return word(at) <=> other.word(at);
+    return std::strong_ordering::equal;
   }
   [[nodiscard]] bool none() const { return *this == NodeId{}; }
   /// The first eight bytes, big-endian: what stands on the wire and in logs. Zero for none.
-  [[nodiscard]] uint64_t short_id() const {
-    uint64_t value = 0;
-    std::memcpy(&value, key.data(), sizeof value);
-    return std::endian::native == std::endian::big ? value : __builtin_bswap64(value);
-  }
+  [[nodiscard]] uint64_t short_id() const { return word(0); }
   /// As Docker's clients see it: 25 characters of base 36, derived from the key.
   [[nodiscard]] std::string docker_id() const;
   [[nodiscard]] std::string hex() const { return to_hex(key); }
   [[nodiscard]] static std::optional<NodeId> from_hex(std::string_view text);
+
+ private:
+  [[nodiscard, gnu::always_inline]] uint64_t word(size_t at) const {
+    uint64_t value = 0;
+    std::memcpy(&value, key.data() + at, sizeof value);
+    return std::endian::native == std::endian::big ? value : __builtin_bswap64(value);
+  }
 };
 
 /// 25 lowercase base-36 characters made of a hash of `seed`, as Swarm's ids look.
