@@ -101,7 +101,7 @@ Result<Drafted> make(const CreateService& edit, const Catalog& catalog, const Do
   if (auto known = check_networks(doc.spec, catalog); !known) return fail(known.error());
   if (doc.spec.failover == Failover::kMajority) {
     if (host.voters == 0) return fail(ErrorCode::kInvalid, host.no_voters);
-    set_voters(doc, host.voters);
+    doc.voters = host.voters;
   }
   wish_addresses(doc, catalog);
   settle_homes(doc, work);

@@ -325,6 +325,7 @@ class Node final : private LinkHandler, private SyncSink {
   void voters_changed(const std::string& key, Now now);
   void lease_datagram(const Opened& opened, Now now);
   void tend_leases(Now now);
+  void renew_leases(Now now);
   void tend_voters(Now now);
   void carry_out(const LeaseEffects& effects, uint64_t group, Now now);
   void send_lease(const LeaseSend& sending, uint64_t group, Now now);
@@ -412,9 +413,10 @@ class Node final : private LinkHandler, private SyncSink {
   Work work_;
   Reconciler reconciler_;
 
-  std::map<uint64_t, Leases> leases_;              ///< by group of voters
-  std::map<uint64_t, Bytes> votes_kept_;           ///< by group, as of the start
-  std::map<SlotKey, uint64_t> leased_;             ///< whose lease each slot is to have
+  std::map<uint64_t, Leases> leases_;      ///< by group of voters
+  std::map<uint64_t, Bytes> votes_kept_;   ///< by group, as of the start
+  std::map<SlotKey, uint64_t> leased_;     ///< whose lease each slot is to have
+  std::optional<uint64_t> leases_tended_;  ///< the reconciler's changes then; none: news came
   std::map<uint64_t, uint64_t> voters_on_record_;  ///< the number of each group's document
   struct VoteWrite {
     uint64_t group = 0;

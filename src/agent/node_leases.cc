@@ -1,5 +1,6 @@
 // Node: leases of majority services, as a voter and as a host that runs them.
 
+#include <algorithm>
 #include <utility>
 
 #include "agent/node.h"
@@ -12,6 +13,7 @@ void Node::voters_changed(const std::string& key, Now now) {
   const Document* document = key.starts_with(kVotersPrefix) ? docs_.find(key) : nullptr;
   const auto doc = document == nullptr ? std::nullopt : voters_from(key, document->body);
   if (!doc) return;
+  leases_tended_.reset();
   voters_on_record_[doc->group] = doc->number;
   const VoterList list{doc->number, doc->voters};
   if (const auto at = leases_.find(doc->group); at != leases_.end())
@@ -31,6 +33,7 @@ void Node::lease_datagram(const Opened& opened, Now now) {
   const auto message = decode_lease_message(ByteView(opened.plain).subspan(1));
   const auto at = message ? leases_.find(message->group) : leases_.end();
   if (at == leases_.end()) return;  // its document is on its way, and who asks asks again
+  leases_tended_.reset();
   LeaseEffects effects;
   at->second.hear(sender->second, *message, now.mono, effects);
   carry_out(effects, at->first, now);
@@ -78,6 +81,15 @@ bool Node::lease_written(uint64_t persist, const Status& status, Now now) {
 
 void Node::tend_leases(Now now) {
   if (leases_.empty()) return;
+  const auto due = [&](const auto& one) { return one.second.next_deadline() <= now.mono; };
+  // Most wake-ups are for gossip, and change nothing of what is wanted or granted.
+  if (std::exchange(leases_tended_, reconciler_.changes()) != reconciler_.changes() || dirty_ ||
+      std::ranges::any_of(leases_, due))
+    renew_leases(now);
+  tend_voters(now);
+}
+
+void Node::renew_leases(Now now) {
   std::map<uint64_t, std::map<LeaseKey, Instant>> wanted;
   std::map<SlotKey, uint64_t> leased;
   for (const LeaseWish& wish : reconciler_.lease_wishes()) {
@@ -86,7 +98,7 @@ void Node::tend_leases(Now now) {
     // What still runs of a service that is no more keeps its lease until it has ended.
     const auto service = catalog_.services().find(wish.slot.service);
     if (service != catalog_.services().end() && needs_lease(*service->second))
-      group = voters_of(*service->second);
+      group = service->second->voters;
     if (!leases_.contains(group)) continue;
     const bool moved = before != leased_.end() && before->second != group;
     if (moved) reconciler_.lease_void(wish.slot);
@@ -107,7 +119,6 @@ void Node::tend_leases(Now now) {
     reconciler_.renewed(slot, leases.contact(slot.hash()), now, renewed);
   }
   carry_out(renewed, now);
-  tend_voters(now);
 }
 
 }  // namespace kith

@@ -183,7 +183,7 @@ void Node::tend_voters(Now now) {
 
 /// For people; `waits`: no copy runs.
 std::string Node::lease_words(const ServiceDoc& service, bool waits) const {
-  const auto at = leases_.find(voters_of(service));
+  const auto at = leases_.find(service.voters);
   if (at == leases_.end()) return "waits for its lease: its voters are not known here yet";
   const VoterList& list = at->second.list();
   const std::string names = names_of(list);

@@ -121,7 +121,7 @@ class Plan {
       // Those that it had may be of another cluster, or given up.
       if (doc->spec.failover == Failover::kMajority) {
         if (host_.voters == 0) return unreadable(entry, host_.no_voters);
-        set_voters(*doc, host_.voters);
+        doc->voters = host_.voters;
       }
       out.body = to_json(*doc);
       return out;

@@ -6,6 +6,7 @@
 
 #include "gossip/crypto.h"
 #include "state/json_read.h"
+#include "state/voters_doc.h"
 
 namespace kith {
 namespace {
@@ -81,9 +82,10 @@ void read_rollout(const Value& from, RolloutId& out) {
   from["step"].read_number(out.step, 0, kMaxRolloutStep);
 }
 
-constexpr std::array<std::string_view, 12> kServiceFields = {
+constexpr std::array<std::string_view, 13> kServiceFields = {
     "id",      "name",    "generation",  "spec",  "previous",  "previous_generation",
-    "created", "updated", "rolled_back", "homes", "addresses", "rollout"};
+    "created", "updated", "rolled_back", "homes", "addresses", "rollout",
+    "voters"};
 constexpr std::array<std::string_view, 7> kRosterFields = {
     "node", "name", "address", "availability", "labels", "admission", "enrolled"};
 
@@ -143,6 +145,7 @@ std::string to_json(const ServiceDoc& doc) {
   Json addresses = Json::object();
   for (const auto& [network, address] : doc.addresses) addresses[network] = address.text();
   json["addresses"] = std::move(addresses);
+  if (doc.voters != 0) json["voters"] = group_text(doc.voters);
   if (!doc.rollout.none())
     json["rollout"] = {{"stamp", doc.rollout.stamp.value},
                        {"author", doc.rollout.author.hex()},
@@ -176,6 +179,7 @@ Result<ServiceDoc> service_from_json(std::string_view text) {
   read_homes(root["homes"], doc.homes);
   read_addresses(root["addresses"], doc.addresses);
   read_rollout(root["rollout"], doc.rollout);
+  if (std::string group; root["voters"].read(group)) doc.voters = group_from(group);
   if (fault.any()) return fail(ErrorCode::kInvalid, "service record: " + fault.message);
   Result<ServiceSpec> spec = parse_service_spec(doc.spec_json);
   if (!spec) return fail(spec.error());

@@ -41,6 +41,8 @@ struct ServiceDoc {
   /// Its own address in each overlay network, by the network's id, as wished for when it was made:
   /// service_addresses of overlay/address_plan.h settles clashes.
   std::map<std::string, Ipv4> addresses;
+  /// The group whose leases its slots need, for as long as it exists; 0: none.
+  uint64_t voters = 0;
   ServiceSpec spec;  ///< parsed from spec_json; never serialised
   /// Of a job: what is known of its present run, which `rollout` names; null: nothing. Never
   /// serialised.

@@ -13,7 +13,9 @@ using json_read::Json;
 
 constexpr const char* kField = "voters";
 
-std::string text_of(uint64_t group) {
+}  // namespace
+
+std::string group_text(uint64_t group) {
   return to_hex(u64_bytes(group));
 }
 
@@ -23,10 +25,8 @@ uint64_t group_from(std::string_view text) {
   return error == std::errc() && end == text.data() + text.size() ? out : 0;
 }
 
-}  // namespace
-
 std::string voters_key(uint64_t group) {
-  return std::string(kVotersPrefix) + text_of(group);
+  return std::string(kVotersPrefix) + group_text(group);
 }
 
 uint64_t group_of_voters_key(std::string_view key) {
@@ -59,18 +59,6 @@ std::optional<VotersDoc> voters_from(std::string_view key, std::string_view text
       std::is_sorted(doc.voters.begin(), doc.voters.end()) &&
       std::adjacent_find(doc.voters.begin(), doc.voters.end()) == doc.voters.end();
   return doc.group != 0 && in_order ? std::optional(std::move(doc)) : std::nullopt;
-}
-
-uint64_t voters_of(const ServiceDoc& service) {
-  const auto json = json_read::parse_object(service.unknown);
-  if (!json || !json->contains(kField) || !(*json)[kField].is_string()) return 0;
-  return group_from((*json)[kField].get<std::string>());
-}
-
-void set_voters(ServiceDoc& service, uint64_t group) {
-  Json json = json_read::parse_object(service.unknown).value_or(Json::object());
-  json[kField] = text_of(group);
-  service.unknown = json_read::write(json);
 }
 
 }  // namespace kith

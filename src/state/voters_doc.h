@@ -7,8 +7,6 @@
 #include <vector>
 
 #include "base/ids.h"
-#include "base/result.h"
-#include "state/records.h"
 
 namespace kith {
 
@@ -23,16 +21,14 @@ struct VotersDoc {
 /// Of a node, put there by itself: `yes` while it is a voter.
 constexpr std::string_view kVotesLabel = "io.kith.votes";
 constexpr std::string_view kVotersPrefix = "voters/";
+[[nodiscard]] std::string group_text(uint64_t group);
+/// 0: it is none.
+[[nodiscard]] uint64_t group_from(std::string_view text);
 [[nodiscard]] std::string voters_key(uint64_t group);
 /// 0: it is the key of none.
 [[nodiscard]] uint64_t group_of_voters_key(std::string_view key);
 [[nodiscard]] std::string to_json(const VotersDoc& doc);
 /// Nothing if it is none, or one of a version that says more than this one understands.
 [[nodiscard]] std::optional<VotersDoc> voters_from(std::string_view key, std::string_view json);
-
-/// Whose leases a service's slots need: for as long as it exists, in the field `voters` of its
-/// document. 0: it says none.
-[[nodiscard]] uint64_t voters_of(const ServiceDoc& service);
-void set_voters(ServiceDoc& service, uint64_t group);
 
 }  // namespace kith

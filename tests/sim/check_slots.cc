@@ -91,7 +91,7 @@ class SlotChecker final : public Checker {
   /// More than half of its voters have lost their disks, and their identities with them.
   static bool outvoted(const World& world, const Node& node, const ServiceDoc& service) {
     if (service.spec.failover != Failover::kMajority) return false;
-    const std::string key = voters_key(voters_of(service));
+    const std::string key = voters_key(service.voters);
     const Document* document = node.documents().find(key);
     const auto doc = document == nullptr ? std::nullopt : voters_from(key, document->body);
     if (!doc) return true;

@@ -201,7 +201,7 @@ TEST_CASE("sim: a majority service that is made anew beyond a cut waits for the 
          [&] { return world->runs_exactly("db", 1); });
 
   const auto group = [&] {
-    return voters_of(*world->host(other).node().catalog().services().at("db"));
+    return world->host(other).node().catalog().services().at("db")->voters;
   };
   const uint64_t second = group();
   world->calm();
