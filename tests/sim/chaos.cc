@@ -241,7 +241,7 @@ std::string minutes(Duration time) {
 std::vector<Fault> schedule_of(const RunShape& shape) {
   std::vector<Fault> faults =
       draw_schedule({shape.seed, shape.drawn_for != 0 ? shape.drawn_for : shape.hosts, shape.length,
-                     shape.kinds});
+                     shape.kinds, shape.lull});
   if (shape.only)
     std::erase_if(faults, [&](const Fault& fault) {
       return !std::binary_search(shape.only->begin(), shape.only->end(), fault.number);
@@ -255,6 +255,7 @@ std::string command_line(const RunShape& shape) {
   if (shape.drawn_for != 0 && shape.drawn_for != shape.hosts)
     line += " --drawn-for " + std::to_string(shape.drawn_for);
   if (shape.calm != RunShape{}.calm) line += " --calm " + minutes(shape.calm);
+  if (shape.lull != Duration{}) line += " --lull " + minutes(shape.lull);
   const auto list = [&](const std::string& option, const auto& items, const auto& text) {
     line += " --" + option + " ";
     for (size_t i = 0; i < items.size(); ++i) line += (i == 0 ? "" : ",") + text(items[i]);

@@ -19,6 +19,7 @@ struct RunShape {
   Duration length = std::chrono::minutes(3);
   Duration calm = std::chrono::minutes(2);
   std::vector<FaultKind> kinds = usual_faults();
+  Duration lull{};                          ///< see ScheduleShape
   Defect defect = Defect::kNone;            ///< planted in the product
   std::optional<std::vector<size_t>> only;  ///< of the schedule, by number; none: all of it
 };

@@ -18,6 +18,17 @@ constexpr size_t kHostsOfOnePace = 10;  ///< more hosts, more faults at a time
 constexpr size_t kMaxPace = 4;
 constexpr size_t kFirstEdits = 4;
 constexpr uint64_t kScheduleSalt = 0x5c4ed01e;
+constexpr size_t kBurst = 5;  ///< faults and edits
+
+Duration below(Duration most, Rng& rng) {
+  return Duration(rng.below(static_cast<uint64_t>(most.count())));
+}
+
+/// Few faults among many hosts would hardly ever meet: they are made to, in time and place.
+void make_meet(Fault& fault, const Fault& before, Rng& rng) {
+  if (rng.chance(1, 3)) fault.host = before.host;
+  if (rng.chance(1, 4)) fault.lasts *= 8;
+}
 
 }  // namespace
 
@@ -51,6 +62,8 @@ std::vector<Fault> draw_schedule(const ScheduleShape& shape) {
     const bool first = fault.number < kFirstEdits;
     const auto gap = std::chrono::microseconds((200'000 + rng.below(4'000'000)) / pace);
     if (!first) at += gap;
+    const bool bursts = !first && shape.lull > Duration{};
+    if (bursts && (fault.number - kFirstEdits) % kBurst == 0) at += below(2 * shape.lull, rng);
     if (at >= shape.length) return all;
     fault.at = at;
     const bool edit = rng.chance(1, 3) || first;
@@ -60,6 +73,7 @@ std::vector<Fault> draw_schedule(const ScheduleShape& shape) {
     fault.other = rng.below(shape.hosts);
     fault.lasts = std::chrono::milliseconds(100 + rng.below(30'000));
     fault.draw = rng.next();
+    if (bursts) make_meet(fault, all.back(), rng);
     all.push_back(fault);
   }
 }

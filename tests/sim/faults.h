@@ -58,6 +58,9 @@ struct ScheduleShape {
   size_t hosts = 10;
   Duration length{};
   std::vector<FaultKind> kinds = usual_faults();
+  /// 0: one storm from beginning to end. Else faults come in bursts, so long apart on average, and
+  /// some last for minutes: the cluster comes to rest between them, also while it is cut in two.
+  Duration lull{};
 };
 
 /// In the order of their times; a third are edits. A shorter length gives the beginning of the

@@ -27,6 +27,8 @@ constexpr char kHelp[] =
   --nodes N        hosts [10]
   --minutes M      of faults, virtual [3]; fractions are allowed
   --calm M         without faults after that [2]
+  --lull M         faults come in bursts, so many minutes apart on average, and some last for minutes
+                   [0: one storm, 27 faults and edits a minute for every ten hosts, 109 at most]
   --faults LIST    kinds, with commas; `none`; `all` [all but clone]:
                    kill crash freeze stall partition oneway loss reorder link clock full losedisk
                    clone exit vanish unhealthy engine slowpull badstart flood. Edits always come.
@@ -149,6 +151,8 @@ Options parse(int argc, char** argv) {
       shape.length = minutes(option, value);
     else if (option == "--calm")
       shape.calm = minutes(option, value);
+    else if (option == "--lull")
+      shape.lull = minutes(option, value);
     else if (option == "--faults")
       shape.kinds = kinds_of(value);
     else if (option == "--only")
