@@ -292,8 +292,8 @@ void Assigner::place_at(Placing& placing, SlotTarget& target, const NodeId& wher
     target.waiting = is_global(placing.doc) ? Waiting::kNoSuitableNode : Waiting::kHomeAway;
     return;
   }
-  target.waits_for = {};
   target.all_refused = refusal(view_, placing.doc, target.slot, where) != nullptr;
+  target.waits_for = {};  // last: `where` may be this
   take(placing, target, *node);
 }
 

@@ -148,4 +148,16 @@ TEST_CASE("sim: a home that a node writes by itself undoes nothing that somebody
   sound(*world);
 }
 
+TEST_CASE("sim: a pinned slot that its home could not start is soon tried there again") {
+  auto world = settled(66, 3);
+  REQUIRE(label(*world, 0, 1).result);
+  world->host(1).engine().set_start_fault("no space left on device");
+  REQUIRE(world->ask(0, CreateService{kSpec}).result);
+  within(*world, 20s, "it is refused",
+         [&] { return !world->host(0).node().catalog().refusals().empty(); });
+  world->host(1).engine().set_start_fault({});
+  within(*world, 15s, "it runs", [&] { return runs_on(*world, 1); });
+  sound(*world);
+}
+
 }  // namespace kith::sim
