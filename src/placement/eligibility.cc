@@ -20,6 +20,12 @@ Bar first_bar(const NodeView& node, bool ask_ready) {
   return Bar::kNone;
 }
 
+/// Until an update comes to a slot, that runs the spec before it; then the refusal is taken back.
+bool counts(const Refusal& refused, const ServiceDoc& doc) {
+  return refused.generation == doc.generation ||
+         (!doc.rollout.none() && refused.generation == doc.previous_generation);
+}
+
 bool somebody_ready(const PlacementView& view) {
   return std::ranges::any_of(
       view.nodes, [](const NodeView& node) { return first_bar(node, true) == Bar::kNone; });
@@ -157,7 +163,7 @@ const Refusal* refusal(const PlacementView& view, const ServiceDoc& doc, const S
                                      return std::tie(refused.slot, refused.node) < wanted;
                                    });
   if (at == view.refusals.end() || at->slot != slot || at->node != node) return nullptr;
-  return at->generation == doc.generation ? &*at : nullptr;
+  return counts(*at, doc) ? &*at : nullptr;
 }
 
 bool any_refusal(const PlacementView& view, const ServiceDoc& doc, const SlotKey& slot) {
@@ -165,7 +171,7 @@ bool any_refusal(const PlacementView& view, const ServiceDoc& doc, const SlotKey
       view.refusals.begin(), view.refusals.end(), slot,
       [](const Refusal& refused, const SlotKey& wanted) { return refused.slot < wanted; });
   for (; at != view.refusals.end() && at->slot == slot; ++at)
-    if (at->generation == doc.generation) return true;
+    if (counts(*at, doc)) return true;
   return false;
 }
 

@@ -102,7 +102,7 @@ enum class Lack : uint8_t { kNothing, kCpus, kMemory, kGeneric, kPort };
                          const SlotKey& slot);
 void charge(NodeUse& use, const Demand& demand, const SlotKey& slot);
 
-/// The refusal of this generation, if there is one.
+/// The refusal of what the slot may be asked to run, if there is one.
 [[nodiscard]] const Refusal* refusal(const PlacementView& view, const ServiceDoc& doc,
                                      const SlotKey& slot, const NodeId& node);
 [[nodiscard]] bool any_refusal(const PlacementView& view, const ServiceDoc& doc,
