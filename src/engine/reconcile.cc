@@ -326,12 +326,14 @@ void Reconciler::apply(const Action& action, const SlotView& view, LocalSlot& lo
       const TaskRecord before = task.record;
       stop(local, action.task_id, true, why_of(action), now, out);
       local.restarts = {};
+      local.not_before = Instant::min();
       create(view.slot, local, &before, now);
       return;
     }
     case ActionKind::kStop:
     case ActionKind::kYield:
-      return stop(local, action.task_id, true, why_of(action), now, out);
+      return stop(local, action.task_id, true, leaving_ ? "its host leaves" : why_of(action), now,
+                  out);
     case ActionKind::kDrop:
     case ActionKind::kLapse:
       return stop(local, action.task_id, false, why_of(action), now, out);

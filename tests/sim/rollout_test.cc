@@ -112,4 +112,30 @@ TEST_CASE("sim: a rollback and somebody's edit at one time: the edit wins, and n
   sound(*world);
 }
 
+TEST_CASE(
+    "sim: while an update is paused, the spec before it is tried again where it was refused") {
+  auto world = settled(68, 1);
+  REQUIRE(world->create(0, "s3", 1).result);
+  world->run_for(20s);
+  world->host(0).engine().set_start_fault("no space left on device");
+  REQUIRE(world->set_image(0, "s3", "next").result);
+  world->run_for(20s);
+  REQUIRE(world->running_count("s3") == 0);
+  world->host(0).engine().set_start_fault({});
+  within(*world, 30s, "it runs", [&] { return world->runs_exactly("s3", 1); });
+  sound(*world);
+}
+
+TEST_CASE("sim: the back-off of a crash loop ends with the update that mends it") {
+  auto world = settled(69, 1);
+  REQUIRE(world->create(0, "web", 1, "bad:1").result);
+  world->run_for(6min);
+  for (const char* image : {"mended", "next"}) {
+    REQUIRE(world->set_image(0, "web", image).result);
+    world->run_for(15s);
+    CHECK(world->host(0).engine().running().at(0)->image == image);
+  }
+  sound(*world);
+}
+
 }  // namespace kith::sim
