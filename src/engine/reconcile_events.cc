@@ -238,7 +238,14 @@ void Reconciler::start_failed(LocalSlot& local, Task& task, const TaskFailed& ev
   const TaskRecord before = task.record;
   end(local, id, rejected ? TaskState::kRejected : TaskState::kFailed, now, out);
   local.not_before = now.mono + wait;
-  if (event.no_room || local.refused || local.restarts.start_failures >= kMaxStartFailures)
+  // A manual slot that was moved here would wait for its lost host again, were no copy left of it.
+  const auto lost = [&](const TaskIndex::Entry& other) {
+    return counts(other) && peer_of(other).hidden && present(*other.record);
+  };
+  const bool stays = service && again && service->spec.failover == Failover::kManual &&
+                     std::ranges::any_of(situation_.tasks->of(before.slot), lost);
+  if (!stays &&
+      (event.no_room || local.refused || local.restarts.start_failures >= kMaxStartFailures))
     return refuse(before, local, now.mono, out);
   if (leaving_ || service == nullptr) return;
   succeed(before, local, wait, overlaps, now);

@@ -118,4 +118,21 @@ TEST_CASE("sim: a slot can be moved to any of many hosts, however far down the l
     if (to != first) CHECK(move(*world, to));
 }
 
+TEST_CASE("sim: a manual slot that was moved off a lost host outlasts starts that fail") {
+  auto world = settled(77, 3);
+  const size_t lost = started(*world);
+  const size_t to = (lost + 1) % 3;
+  world->host(lost).crash();
+  world->run_for(20s);
+  REQUIRE(move(*world, to));
+  world->run_for(20s);
+  FakeEngine& engine = world->host(to).engine();
+  engine.set_start_fault("no space left on device");
+  engine.exit(engine.running().at(0)->task_id, 1);
+  world->run_for(20s);
+  engine.set_start_fault({});
+  within(*world, 60s, "it runs again", [&] { return runs_on(*world, to); });
+  sound(*world);
+}
+
 }  // namespace kith::sim
