@@ -15,6 +15,13 @@ namespace {
 /// has a place watches the slot.
 constexpr uint32_t kLastPlace = 16;
 
+/// Whether a copy that `node` has may go on there, though none would be placed there now.
+bool may_keep(const NodeView& node, const ServiceSpec& spec) {
+  PlacementView alone;
+  alone.nodes = {node};
+  return Eligibility(alone).of(spec).holds.front() != 0 && !too_small(node, spec.reservations);
+}
+
 }  // namespace
 
 NodeView node_view(const RosterDoc& doc, const NodeInfo* info, Liveness liveness) {
@@ -249,13 +256,15 @@ Situation Work::situation(const Catalog& catalog, Epoch epoch,
       at->second.move_to = move.to;
   }
   // A node that is not enrolled, or not any more, enrols first and is judged then.
-  const bool enrolled = liveness_->contains(self_);
+  const auto me = placer_.find(self_);
   for (const auto& [name, doc] : out.services) {
     if (!is_global(doc->spec)) continue;
     const SlotKey slot{name, 0, self_};
     speak_of(assignment().find(slot));
-    // Not asked for any more: this node is drained, or does not fit.
-    if (enrolled && !out.slots.contains(slot)) out.slots[slot].evicted = true;
+    // Not asked for any more: this node is drained, or does not fit. One that boots or is paused
+    // has no slot either, until the copy that it is about to adopt is on record.
+    if (me && !out.slots.contains(slot) && !may_keep(nodes()[*me], doc->spec))
+      out.slots[slot].evicted = true;
   }
   return out;
 }
