@@ -273,21 +273,20 @@ void FakeEngine::stop(const StopTask& command) {
     return;
   }
   Container& container = at->second;
+  container.stopped_by = attachment_;
   if (container.stopping) return;
   container.stopping = true;
   const bool runs = container.info.status == ContainerStatus::kRunning;
   if (runs) stopping_(container.info);
   const Duration takes =
       runs ? std::min(between(pace_.stop_least, pace_.stop_spread), command.grace) : pace_.answer;
-  later(command.task_id, takes, [this, id = command.task_id, by = attachment_](Container& ended) {
-    if (by != attachment_) {  // who would have removed it is gone
-      ended.info.status = ContainerStatus::kExited;
-      ended.stopping = false;
-    } else {
-      containers_.erase(id);
-    }
+  later(command.task_id, takes, [this, id = command.task_id](Container& ended) {
+    if (ended.stopped_by == attachment_) return remove(id);
+    // Who would have removed it is gone; who has adopted it since hears of its end.
+    ended.info.status = ContainerStatus::kExited;
+    ended.stopping = false;
     changed();
-    if (by == attachment_) tell(TaskGone{id, 0});
+    tell(TaskExited{id, 0, false, {}});
   });
 }
 

@@ -33,6 +33,7 @@ class FakeEngine {
     bool created = false;  ///< seen by a list; else its start is under way
     uint64_t step = 0;     ///< what was begun for it; anything older is void
     bool stopping = false;
+    uint64_t stopped_by = 0;  ///< the attachment that asked for it last
     bool guard_found = true;  ///< by an agent
     bool shut = false;        ///< its gate: it cannot be started any more
   };
