@@ -35,6 +35,7 @@ enum class Defect : uint8_t {
   kFailureUnnoted,      ///< nobody hears of what failed in an update
   kRollbackByWriter,    ///< an automatic rollback is stamped by whoever writes it
   kStartUnleased,       ///< a majority service's slot starts without its lease
+  kClaimNotReread,      ///< who has claimed an index keeps it, whoever else has
 
   // Of leases: tests/models finds these.
   kLeaseTimedFromReply,        ///< it begins when the majority has answered

@@ -4,6 +4,7 @@
 #include <tuple>
 #include <vector>
 
+#include "base/defects.h"
 #include "base/hash.h"
 
 namespace kith {
@@ -42,7 +43,7 @@ std::optional<ClaimDoc> IndexClaim::look(const Sight& sight, Now now) {
   const bool claimed = mine != sight.claims.end() && mine->second.index <= sight.last_index;
   const auto outranks_mine = [&](const auto& other) {
     return other.second.index == mine->second.index && goes_before(other.second, mine->second) &&
-           sight.rostered(other.first);
+           sight.rostered(other.first) && !defective(Defect::kClaimNotReread);
   };
   if (!claimed || std::ranges::any_of(sight.claims, outranks_mine)) {
     index_.reset();

@@ -5,6 +5,7 @@
 #include <set>
 
 #include "defects.h"
+#include "people.h"
 
 namespace kith::sim {
 namespace {
@@ -13,8 +14,6 @@ using namespace std::chrono_literals;
 
 constexpr Duration kMeet = 30s;
 constexpr Duration kRest = 5s;
-constexpr size_t kMostReplicas = 9;
-constexpr size_t kFlood = Node::kMaxQueuedEdits + 100;
 
 /// Plays faults on a world. What a fault began it ends itself, at the latest when the chaos does.
 class Player {
@@ -38,9 +37,17 @@ class Player {
   void play(FaultKind kind) {
     switch (kind) {
       case FaultKind::kEdit:
-        return edit();
+        return people::edit_service(world_, at_, rng_);
       case FaultKind::kFlood:
-        return flood();
+        return people::flood(world_, at_, rng_);
+      case FaultKind::kNodeRm:
+        return people::remove_the_down(world_, at_);
+      case FaultKind::kRotate:
+        return people::rotate_key(world_, at_, rng_);
+      case FaultKind::kDrain:
+        return drain();
+      case FaultKind::kLeave:
+        return leave();
       case FaultKind::kKill:
       case FaultKind::kCrash:
       case FaultKind::kLoseDisk:
@@ -73,41 +80,23 @@ class Player {
               [&world = world_, host = at_, action = std::move(action)] { action(world, host); });
   }
 
-  // None of these waits for its answer: what comes of an edit is the checkers' business.
-  void edit() {
-    if (!world_.host(at_).agent_up()) return;
-    const uint64_t which = rng_.below(7);
-    const std::string name = which == 6 ? "job" : "s" + std::to_string(which);
-    const std::string image = "image:" + std::to_string(rng_.below(4));
-    const auto replicas =
-        static_cast<uint32_t>(rng_.below(std::max<size_t>(world_.size(), kMostReplicas)));
-    const auto& services = world_.host(at_).node().catalog().services();
-    const auto known = services.find(name);
-    if (known == services.end()) {
-      (void)world_.edit(at_, CreateService{World::spec(name, replicas, image)});
-    } else if (rng_.chance(1, 4)) {
-      (void)world_.edit(at_, RemoveService{known->second->id});
-    } else {
-      // An update that fails, where that is not gone over.
-      const bool stops = name == "s1" || name == "s2" || name == "s3";
-      const std::string next = stops && rng_.chance(1, 3) ? "bad:1" : image;
-      auto update = world_.edit_of(at_, name, replicas,
-                                   rng_.chance(1, 3) ? std::optional(next) : std::nullopt);
-      if (update) (void)world_.edit(at_, std::move(*update));
-    }
+  void drain() {
+    if (at_ == 0) return;  // work has somewhere to go
+    people::set_availability(world_, other_, at_,
+                             rng_.chance(1, 4) ? Availability::kPause : Availability::kDrain);
+    later([](World& world, size_t host) {
+      people::set_availability(world, host, host, Availability::kActive);
+    });
   }
 
-  // All of one service as it stands: the first that is stored wins, the rest are refused as stale.
-  void flood() {
-    if (!world_.host(at_).agent_up()) return;
-    const auto& services = world_.host(at_).node().catalog().services();
-    if (services.empty()) return;
-    auto which = services.begin();
-    std::advance(which, static_cast<ptrdiff_t>(rng_.below(services.size())));
-    const std::string name = which->first;
-    for (size_t i = 0; i < kFlood; ++i)
-      if (auto update = world_.edit_of(at_, name, {}, {}))
-        (void)world_.edit(at_, std::move(*update));
+  void leave() {
+    SimHost& at = world_.host(at_);
+    if (!at.agent_up() || at.node().leaving()) return;
+    at.leave(rng_.chance(1, 3) ? Leave::kKeepRunning : Leave::kStop);
+    later([](World& world, size_t host) {
+      world.host(host).kill_agent();
+      world.start(host);
+    });
   }
 
   void of_host(FaultKind kind) {

@@ -42,7 +42,9 @@ TEST_CASE("sim: three minutes of anything, then calm: all that must hold does") 
   for (const auto& [about, times] : judged)
     std::printf("%-48s %12llu\n", about.c_str(), static_cast<unsigned long long>(times));
   // What no run gave occasion for, nobody has checked.
-  for (const char* about : {"documents: acknowledged edits found again",
+  for (const char* about : {"addresses: containers",
+                            "addresses: indexes",
+                            "documents: acknowledged edits found again",
                             "documents: acknowledged edits on disk",
                             "documents: rows written",
                             "documents: stores compared",
@@ -64,6 +66,7 @@ TEST_CASE("sim: three minutes of anything, then calm: all that must hold does") 
                             "membership: the living",
                             "placement: equal views",
                             "slots: copies",
+                            "slots: global slots",
                             "slots: slots",
                             "starts: starts",
                             "starts: terms",
@@ -71,7 +74,7 @@ TEST_CASE("sim: three minutes of anything, then calm: all that must hold does") 
                             "stops: stops confirmed",
                             "stops: stops nobody asked for",
                             "takeovers: waits"}) {
-    INFO(about);
+    INFO(std::string(about));
     CHECK(judged[about] >= 10);
   }
 }

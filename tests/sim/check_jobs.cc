@@ -42,7 +42,7 @@ class JobChecker final : public Checker {
       if (at.is_clone()) continue;
       for (const auto& [name, job] : at.node().catalog().services()) {
         if (!is_job(job->spec) || !job->run) continue;
-        if (std::exchange(read_[i], job->run) == job->run) continue;
+        if (std::exchange(read_[i][name], job->run) == job->run) continue;
         for (const uint32_t index : job->run->stable.indexes)
           done_[job->rollout].insert({name, index, {}});
       }
@@ -51,7 +51,7 @@ class JobChecker final : public Checker {
 
  private:
   std::map<RolloutId, std::set<SlotKey>> done_;
-  ByHost<std::shared_ptr<const RolloutDoc>> read_;  ///< last
+  ByHost<std::map<std::string, std::shared_ptr<const RolloutDoc>>> read_;  ///< last, by job
 };
 
 }  // namespace

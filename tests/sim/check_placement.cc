@@ -35,7 +35,7 @@ class PlacementChecker final : public Checker {
     std::map<uint64_t, size_t> holders;
     for (const size_t i : world.live()) {
       const Node& node = world.host(i).node();
-      if (!node.synced()) continue;
+      if (!node.synced() || node.membership().leaving()) continue;  // has left, for all but itself
       Known& known = known_[i];
       if (!known.settle(world.host(i))) continue;
       seen[known.records].emplace(known.placement, i);

@@ -5,6 +5,7 @@
 #include <map>
 #include <set>
 
+#include "agent/edit_rollout.h"
 #include "checker.h"
 #include "engine/rollout.h"
 #include "rollout_bound.h"
@@ -19,6 +20,12 @@ constexpr Duration kSettle = std::chrono::seconds(60);
 constexpr Duration kOverlap = std::chrono::seconds(15);
 /// From the end of a wait to the start, and a tenth of the longest wait more: jitter.
 constexpr Duration kBackOffSlack = std::chrono::seconds(1);
+
+/// After so many `failures`, of a wait that is `first` at failure `from` and doubles with each.
+Duration longest_wait(Duration first, uint32_t from, uint32_t failures) {
+  for (uint32_t n = from; n < failures && first < kMaxBackOff; ++n) first *= 2;
+  return std::min(first, kMaxBackOff) * 11 / 10 + kBackOffSlack;
+}
 
 class SlotChecker final : public Checker {
  public:
@@ -40,6 +47,11 @@ class SlotChecker final : public Checker {
     }
   }
 
+  void said(World& world, size_t host, const ClusterEvent& event) override {
+    if (event.type == "task" && event.action == "refused")
+      refused_at_[{event.name, world.host(host).id()}] = world.now();
+  }
+
  private:
   void judge(std::string_view about, bool right, const std::string& what) {
     count(about);
@@ -50,7 +62,8 @@ class SlotChecker final : public Checker {
     const auto running = world.running();
     for (const auto& [name, doc] : node.catalog().services()) {
       if (doc->spec.image.starts_with("missing")) continue;
-      const RolloutState state = rollout_state(*doc, node.catalog().rollout_of(*doc), {});
+      const RolloutState state = rollout_state(*doc, node.catalog().rollout_of(*doc),
+                                               seen_nodes_of(*doc, node.catalog(), node.work()));
       if (state != RolloutState::kPaused && state != RolloutState::kRollbackPaused)
         overdue_.merge(rollouts_.overdue(world, *doc, world.settled_since()));
       if (doc->spec.mode == ServiceMode::kGlobal) look_at_global(world, node, name);
@@ -61,10 +74,10 @@ class SlotChecker final : public Checker {
         const auto home = doc->homes.find(index);
         const bool home_away = doc->spec.failover == Failover::kPinned &&
                                (home == doc->homes.end() || !lives(world, home->second) ||
-                                drained(node, home->second));
+                                takes_nothing(node, home->second));
         const SlotKey slot{name, index, {}};
         const bool waits = home_away || outvoted(world, node, *doc) || backs_off(world, slot) ||
-                           awaited(world, node, *doc, slot);
+                           refused(world, node, slot) || awaited(world, node, *doc, slot);
         judge("slots", copies == 1 || (copies == 0 && waits),
               name + "." + std::to_string(index) + " runs " + std::to_string(copies) + " times");
       }
@@ -109,10 +122,10 @@ class SlotChecker final : public Checker {
            });
   }
 
-  static bool drained(const Node& node, const NodeId& host) {
+  static bool takes_nothing(const Node& node, const NodeId& host) {
     const auto entry = node.catalog().roster().find(host);
     return entry != node.catalog().roster().end() &&
-           entry->second.availability == Availability::kDrain;
+           entry->second.availability != Availability::kActive;
   }
 
   static bool lives(const World& world, const NodeId& node) {
@@ -140,10 +153,23 @@ class SlotChecker final : public Checker {
     return std::any_of(waits_.begin(), waits_.end(), [&](const auto& item) {
       const Wait& waits = item.second;
       if (waits.slot != slot) return false;
-      Duration longest = kFirstBackOff;
-      for (uint32_t n = 2; n < waits.failures && longest < kMaxBackOff; ++n) longest *= 2;
-      return world.now() - waits.since <= std::min(longest, kMaxBackOff) * 11 / 10 + kBackOffSlack;
+      return world.now() - waits.since <= longest_wait(kFirstBackOff, 2, waits.failures);
     });
+  }
+
+  /// By all that could run it, and who is to try again has not waited longer than it should: the
+  /// wait doubles with each failure beyond those that make a refusal.
+  bool refused(const World& world, const Node& node, const SlotKey& slot) const {
+    const SlotTarget* target = node.work().assignment().find(slot);
+    if (target == nullptr || !target->all_refused) return false;
+    const auto since = refused_at_.find({slot.text(), target->target});
+    uint32_t failures = 0;
+    for (const TaskIndex::Entry& entry : node.catalog().tasks_by_slot()->of(slot))
+      if (entry.record->node == target->target)
+        failures = std::max(failures, entry.record->failures);
+    return since != refused_at_.end() &&
+           world.now() - since->second <=
+               longest_wait(ReconcileConfig{}.refused_retry, kMaxStartFailures, failures);
   }
 
   // One on each host that may run something.
@@ -155,7 +181,9 @@ class SlotChecker final : public Checker {
       size_t copies = 0;
       for (const ContainerInfo* container : world.host(i).engine().running())
         copies += container->slot.service == name ? 1 : 0;
-      const bool may_lack = entry->second.availability == Availability::kPause && copies == 0;
+      const SlotKey slot{name, 0, entry->first};
+      const bool may_lack = copies == 0 && (takes_nothing(node, entry->first) ||
+                                            backs_off(world, slot) || refused(world, node, slot));
       judge("global slots", copies == wanted || may_lack,
             name + " runs " + std::to_string(copies) + " times on " + world.host(i).name());
     }
@@ -167,6 +195,7 @@ class SlotChecker final : public Checker {
     Instant since;
   };
   std::map<std::string, Wait> waits_;
+  std::map<std::pair<std::string, NodeId>, Instant> refused_at_;  ///< by slot and node
   RolloutBound rollouts_;
   std::set<SlotKey> overdue_;  ///< their update should have come to them
   std::set<std::string> wrong_;

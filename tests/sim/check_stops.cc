@@ -68,8 +68,8 @@ class StopChecker final : public Checker {
   void look(World& world, const SimHost& at, const TaskRecord& task) {
     if (healthy(task)) {
       known_healthy_[task.id] = task.ask;
-    } else if (task.health == Health::kUnhealthy) {
-      known_healthy_.erase(task.id);
+    } else if (task.health == Health::kUnhealthy || task.error == "task: unhealthy container") {
+      known_healthy_.erase(task.id);  // though it may have got well within the same wake-up
     } else if (task.desired != TaskState::kRunning && decided_.insert(task.id).second) {
       ContainerInfo container;
       container.slot = task.slot;
@@ -121,9 +121,15 @@ class StopChecker final : public Checker {
     return false;
   }
 
+  static bool nowhere_else(const Node& node) {
+    return std::ranges::none_of(node.work().nodes(), [&](const NodeView& other) {
+      return other.availability == Availability::kActive && !node.work().hidden(other.id);
+    });
+  }
+
   static bool asked_for(const SimHost& at, const ContainerInfo& container) {
     const Node& node = at.node();
-    if (lost_addresses(node, container.attachments)) return true;
+    if (node.leaving() || lost_addresses(node, container.attachments)) return true;
     const auto service = node.catalog().services().find(container.slot.service);
     // What is not known is removed only if it would be known.
     if (service == node.catalog().services().end()) return node.synced();
@@ -135,14 +141,15 @@ class StopChecker final : public Checker {
     if (!is_global(doc.spec) && container.slot.index >= first + doc.spec.replicas) return true;
     if (completed(doc, container.slot)) return true;
     // Not moved, but ended.
-    if (!container.slot.node.none() || is_job(doc.spec) || doc.spec.failover == Failover::kPinned) {
+    if (!container.slot.node.none() || is_job(doc.spec) || doc.spec.failover == Failover::kPinned ||
+        nowhere_else(node)) {
       if (!container.slot.node.none() && container.slot.node != at.id()) return true;
       const auto entry = node.catalog().roster().find(at.id());
       if (entry != node.catalog().roster().end() &&
           entry->second.availability == Availability::kDrain)
         return true;
     }
-    return doc.spec.image != container.image || node.leaving();
+    return doc.spec.image != container.image;
   }
 
   std::map<SlotKey, std::map<Rank, Instant>> ran_;      ///< until when; kNever: it runs

@@ -10,6 +10,7 @@
 #include <utility>
 #include <vector>
 
+#include "agent/node_io.h"
 #include "engine/host.h"
 #include "state/document.h"
 #include "state/persist.h"
@@ -73,6 +74,8 @@ class Checker {
   virtual void disk_lost(World& world, size_t host) { (void)world, (void)host; }
   /// A fault, or what an agent says to people.
   virtual void told(World& world, const std::string& line) { (void)world, (void)line; }
+  /// What `kith events` would show there.
+  virtual void said(World&, size_t /*host*/, const ClusterEvent&) {}
   /// Every 50 ms of virtual time, less often from 200 hosts on: what is dear to look at.
   virtual void now_and_then(World& world) { (void)world; }
 
@@ -105,6 +108,7 @@ class Checker {
 [[nodiscard]] std::unique_ptr<Checker> check_limits();
 [[nodiscard]] std::unique_ptr<Checker> check_rollouts();
 [[nodiscard]] std::unique_ptr<Checker> check_jobs();
+[[nodiscard]] std::unique_ptr<Checker> check_addresses();
 
 /// One of each kind.
 [[nodiscard]] std::vector<std::unique_ptr<Checker>> all_checkers();

@@ -53,6 +53,8 @@ std::vector<DefectCase> all() {
       {Defect::kFailureUnnoted, "failure-unnoted", "rollouts", patient(chaos({}))},
       {Defect::kStartUnleased, "start-unleased", "leases", chaos(kApart)},
       {Defect::kRollbackByWriter, "rollback-by-writer", "rollouts", chaos({})},
+      {Defect::kClaimNotReread, "claim-not-reread", "addresses", chaos({kPartition, kLoseDisk}),
+       60},
   };
 }
 

@@ -33,12 +33,17 @@ enum class FaultKind : uint8_t {
   kSlowPull,   ///< a start takes up to 20 s longer
   kBadStart,   ///< every start on the host fails
   kFlood,      ///< a client hands in more edits at once than may wait
+  kDrain,      ///< somebody drains or pauses a host, and later tries to undo that
+  kLeave,      ///< `kith leave`, which may be cut short; the host comes again
+  kNodeRm,     ///< somebody removes hosts that seem down
+  kRotate,     ///< `kith key rotate`
 };
-constexpr size_t kFaultKinds = 21;
+constexpr size_t kFaultKinds = 25;
 
 [[nodiscard]] std::string_view name_of(FaultKind kind);
 [[nodiscard]] std::optional<FaultKind> fault_kind(std::string_view name);
-/// All but edits and clones. Two agents of one identity are told of, and stopped, by a person.
+/// All but edits, and what needs a person afterwards: two agents of one identity are to be stopped,
+/// and after a rotation a host that was removed, or lost its disk, is to be given the new key.
 [[nodiscard]] std::vector<FaultKind> usual_faults();
 
 /// One thing that goes wrong. What it needs of chance it holds itself, so that leaving another out

@@ -3,6 +3,7 @@
 
 #include <set>
 
+#include "people.h"
 #include "scenario.h"
 
 namespace kith::sim {
@@ -385,6 +386,28 @@ TEST_CASE("sim: a node that was removed while it was away comes back as a member
            one_on_each_of(*world, "agent", {0, 1, 2, 3, 4});
   });
   rest(*world);
+}
+
+TEST_CASE("sim: a paused host keeps its copy of a global service when its agent starts anew") {
+  auto world = settled(67, 2);
+  REQUIRE(world->create(0, "each", 0).result);
+  within(*world, 10s, "both run it", [&] { return world->running_count("each") == 2; });
+  people::set_availability(*world, 0, 1, Availability::kPause);
+  world->run_for(5s);
+  const std::string task = world->host(1).engine().running().at(0)->task_id;
+  world->host(1).kill_agent();
+  SUBCASE("nobody remembers it") {
+    world->host(0).kill_agent();
+  }
+  SUBCASE("it was removed meanwhile") {
+    world->run_for(10s);
+    REQUIRE(world->ask(0, RemoveNode{world->host(1).id()}).result);
+  }
+  world->start_all();
+  world->run_for(30s);
+  REQUIRE(world->host(1).engine().running().size() == 1);
+  CHECK(world->host(1).engine().running().front()->task_id == task);
+  sound(*world);
 }
 
 }  // namespace kith::sim

@@ -29,9 +29,10 @@ constexpr char kHelp[] =
   --calm M         without faults after that [2]
   --lull M         faults come in bursts, so many minutes apart on average, and some last for minutes
                    [0: one storm, 27 faults and edits a minute for every ten hosts, 109 at most]
-  --faults LIST    kinds, with commas; `none`; `all` [all but clone]:
+  --faults LIST    kinds, with commas; `none`; `all` [all but clone and rotate]:
                    kill crash freeze stall partition oneway loss reorder link clock full losedisk
-                   clone exit vanish unhealthy engine slowpull badstart flood. Edits always come.
+                   clone exit vanish unhealthy engine slowpull badstart flood drain leave noderm
+                   rotate. Edits always come.
   --only LIST      of the faults drawn, these by number (what a shrunk run replays)
   --drawn-for N    hosts the faults are drawn for [--nodes]; a host beyond --nodes wraps round
   --seeds COUNT    so many seeds from --seed on, a process each, one a core at a time
@@ -229,13 +230,14 @@ void print(const Outcome& outcome, const Options& options) {
 std::string subject_of(const World::Violation& violation) {
   std::string word;
   for (const char c : violation.what + " ") {
-    if (std::isalnum(static_cast<unsigned char>(c)) != 0 || c == '.') {
+    if (std::isalnum(static_cast<unsigned char>(c)) != 0 || c == '.' || c == '-') {
       word += c;
       continue;
     }
     const bool named = word.size() > 1 && (word[0] == 'n' || word[0] == 's') &&
                        std::isdigit(static_cast<unsigned char>(word[1])) != 0;
-    if (named) return word;
+    const bool slot = word.find('.') != std::string::npos && word[0] >= 'a';
+    if (named || slot) return word;
     word.clear();
   }
   return "n1";

@@ -173,11 +173,21 @@ std::string World::spec(const std::string& name, uint32_t replicas, const std::s
     return R"({"Name":"job","TaskTemplate":{"ContainerSpec":{"Image":"once:1"}},"Mode":)"
            R"({"ReplicatedJob":{"MaxConcurrent":3,"TotalCompletions":)" +
            std::to_string(replicas) + "}}}";
-  const char* labels = name == "s5" ? R"("Labels":{"io.kith.failover":"majority"},)" : "";
+  if (name == "chore")
+    return R"({"Name":"chore","TaskTemplate":{"ContainerSpec":{"Image":"once:1"}},)"
+           R"("Mode":{"GlobalJob":{}}})";
+  const char* labels = name == "s5"        ? R"("Labels":{"io.kith.failover":"majority"},)"
+                       : name == "by-hand" ? R"("Labels":{"io.kith.failover":"manual"},)"
+                                           : "";
+  const char* mounts =
+      name == "stored" ? R"(,"Mounts":[{"Type":"volume","Source":"data","Target":"/data"}])" : "";
+  const char* networks = name == "linked" ? R"(,"Networks":[{"Target":"net"}])" : "";
+  const std::string mode = name == "each"
+                               ? R"("Global":{})"
+                               : R"("Replicated":{"Replicas":)" + std::to_string(replicas) + "}";
   return R"({"Name":")" + name + R"(",)" + labels +
-         R"("TaskTemplate":{"ContainerSpec":{"Image":")" + image +
-         R"("}},"Mode":{"Replicated":{"Replicas":)" + std::to_string(replicas) +
-         R"(}},"UpdateConfig":)" + update_config_of(name) + "}";
+         R"("TaskTemplate":{"ContainerSpec":{"Image":")" + image + '"' + mounts + "}" + networks +
+         R"(},"Mode":{)" + mode + R"(},"UpdateConfig":)" + update_config_of(name) + "}";
 }
 
 std::optional<Edit> World::edit_of(size_t host, const std::string& name,
@@ -279,6 +289,7 @@ void World::tell(std::string line) {
 
 void World::event(size_t host, const ClusterEvent& event) {
   tell(hosts_[host]->name() + ": " + event.name + ": " + event.text);
+  for (const auto& checker : checkers_) checker->said(*this, host, event);
   if (said_.size() < kMaxSaid) said_.push_back({now(), host, event});
   digest_ = hash_combine(
       digest_, stable_hash(event.text, static_cast<uint64_t>(now().time_since_epoch().count())));

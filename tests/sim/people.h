@@ -1,0 +1,22 @@
+#pragma once
+
+#include <cstddef>
+
+#include "base/rng.h"
+#include "world.h"
+
+/// What people ask of a cluster while things go wrong, at the agent of `host` if that runs. Nobody
+/// waits for an answer: what comes of an edit is the checkers' business.
+namespace kith::sim::people {
+
+/// Creates, changes, rolls back or removes one of a dozen services, each of another kind:
+/// World::spec.
+void edit_service(World& world, size_t host, Rng& rng);
+/// More edits at once than may wait.
+void flood(World& world, size_t host, Rng& rng);
+void rotate_key(World& world, size_t host, Rng& rng);
+void set_availability(World& world, size_t host, size_t of, Availability availability);
+/// `docker node rm` of all that seem down, though they may be but cut off.
+void remove_the_down(World& world, size_t host);
+
+}  // namespace kith::sim::people
