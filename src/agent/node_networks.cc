@@ -8,6 +8,28 @@
 #include "state/ingress.h"
 
 namespace kith {
+namespace {
+
+/// It was adopted before its network was known, from a data_dir that was lost or full: nobody finds
+/// it, and its addresses may be given to another.
+bool unrecorded(const TaskRecord& task, const Catalog& catalog) {
+  if (task.state != TaskState::kRunning || !task.attachments.empty()) return false;
+  const auto at = catalog.services().find(task.slot.service);
+  if (at == catalog.services().end() || at->second->id != task.service_id) return false;
+  const ServiceDoc& service = *at->second;
+  const auto on_overlay = [&](const ServiceSpec& spec) {
+    return std::ranges::any_of(spec.networks, [&](const NetworkRef& ref) {
+      return network_by_id(catalog.networks(), ref.target) != nullptr;
+    });
+  };
+  if (!on_overlay(service.spec)) return false;
+  if (task.generation == service.generation) return true;
+  const auto before = parse_service_spec(service.previous_json);
+  return before && on_overlay(*before);  // else an update brings the network, in its turn
+}
+
+}  // namespace
+
 /// From the engine's names to ours; other networks are not told of.
 void Node::name_attachments(std::vector<Attachment>& attachments,
                             const std::string& service) const {
@@ -138,7 +160,8 @@ void Node::leave_lost_slices(Now now) {
   };
   std::vector<std::string> tasks;
   reconciler_.each_task([&](const TaskRecord& task) {
-    if (std::ranges::any_of(task.attachments, lost)) tasks.push_back(task.id);
+    if (std::ranges::any_of(task.attachments, lost) || unrecorded(task, catalog_))
+      tasks.push_back(task.id);
   });
   ReconcileEffects effects;
   for (const std::string& id : tasks)

@@ -342,4 +342,19 @@ TEST_CASE("sim: two hundred nodes join at once on both sides of a split") {
     join_apart_and_meet(3100 + seed, 200);
 }
 
+TEST_CASE("sim: copies that outlive their host's data_dir come to addresses of its new index") {
+  auto world = settled(66, 2);
+  const std::string network = make_network(*world, 0, "net");
+  REQUIRE(world->ask(0, CreateService{service_on("web", 4, network)}).result);
+  world->run_for(20s);
+  for (const size_t host : {0, 1}) world->host(host).kill_agent();
+  world->host(1).lose_disk();
+  world->start(1);
+  world->run_for(500ms);  // it adopts them, and knows of no network
+  world->start(0);
+  world->run_for(30s);
+  CHECK(addresses_are_right(*world, network, 4));
+  sound(*world);
+}
+
 }  // namespace kith::sim
