@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <array>
 #include <utility>
+#include <vector>
 
 #include "checker.h"
 #include "world.h"
@@ -13,6 +14,7 @@ namespace {
 constexpr Duration kWindow = std::chrono::seconds(5);
 constexpr uint64_t kMaxWakeups = 2'500;  ///< by timers, within it
 constexpr size_t kMostTurns = 12;
+constexpr Duration kReceipt = Receipts::kPatience + std::chrono::milliseconds(2);
 
 class LimitChecker final : public Checker {
  public:
@@ -39,10 +41,17 @@ class LimitChecker final : public Checker {
   void stepped(World& world, size_t host) override {
     const size_t waiting = world.unanswered(host);
     if (waiting == 0) return;
-    // One more is being written.
-    expect(world, "edits that wait", waiting <= Node::kMaxQueuedEdits + 1, [&] {
+    // One more is being written, and what was a moment ago may wait for a peer's receipt.
+    const auto written = std::ranges::count_if(
+        written_[host], [&](Instant at) { return world.now() - at <= kReceipt; });
+    expect(world, "edits that wait", waiting <= Node::kMaxQueuedEdits + 1 + written, [&] {
       return world.host(host).name() + " lets " + std::to_string(waiting) + " edits wait";
     });
+  }
+
+  void persisted(World& world, size_t host, const StoreBatch&) override {
+    std::erase_if(written_[host], [&](Instant at) { return world.now() - at > kReceipt; });
+    written_[host].push_back(world.now());
   }
 
  private:
@@ -79,6 +88,7 @@ class LimitChecker final : public Checker {
   size_t identities_ = 0;
   size_t looks_ = 0;
   ByHost<uint64_t> wakeups_;
+  ByHost<std::vector<Instant>> written_;  ///< lately
   /// What a host's stores were at the last look.
   ByHost<std::array<uint64_t, 3>> looked_at_;
 };

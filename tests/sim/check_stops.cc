@@ -4,7 +4,6 @@
 #include <algorithm>
 #include <array>
 #include <map>
-#include <set>
 #include <tuple>
 #include <utility>
 #include <vector>
@@ -16,7 +15,7 @@
 namespace kith::sim {
 namespace {
 
-/// From the confirmation to the stop: the lead, and the news on its way.
+/// From the confirmation to the decision: the news on its way.
 constexpr Duration kFresh = std::chrono::seconds(5);
 
 class StopChecker final : public Checker {
@@ -40,8 +39,11 @@ class StopChecker final : public Checker {
     if (!known_healthy_.contains(container.task_id)) return;  // its start came about just now
     const Rank mine{container.term, at.id()};
     const auto& copies = ran_[container.slot];
+    // Its agent may have been frozen since it decided.
+    const auto decided = decided_.find(container.task_id);
+    const Instant when = decided == decided_.end() ? world.now() : decided->second;
     const bool another = std::any_of(copies.upper_bound(mine), copies.end(), [&](const auto& copy) {
-      return copy.second == kNever || world.now() - copy.second <= kFresh;
+      return copy.second == kNever || when - copy.second <= kFresh;
     });
     expect(world, "stops nobody asked for", another, [&] {
       return at.name() + " stops " + container.slot.text() + " (term " +
@@ -70,14 +72,20 @@ class StopChecker final : public Checker {
       known_healthy_[task.id] = task.ask;
     } else if (task.health == Health::kUnhealthy || task.error == "task: unhealthy container") {
       known_healthy_.erase(task.id);  // though it may have got well within the same wake-up
-    } else if (task.desired != TaskState::kRunning && decided_.insert(task.id).second) {
+    } else if (task.desired != TaskState::kRunning &&
+               decided_.try_emplace(task.id, world.now()).second) {
       ContainerInfo container;
       container.slot = task.slot;
       container.service_id = task.service_id;
       container.generation = task.generation;
       container.image = task.image;
-      container.attachments = task.attachments;
-      if (asked_for(at, container)) known_healthy_.erase(task.id);
+      if (const auto made = at.engine().containers().find(task.id);
+          made != at.engine().containers().end())
+        container.attachments = made->second.info.attachments;
+      // Adopted before its network was known, nobody finds it: its addresses are on no record.
+      const bool unfound =
+          at.lives() > 1 && task.attachments.empty() && !container.attachments.empty();
+      if (unfound || asked_for(at, container)) known_healthy_.erase(task.id);
       const auto known = known_healthy_.find(task.id);
       if (known == known_healthy_.end() || at.is_clone() || replaced_here(world, at, task)) return;
       expect(world, "stops confirmed", confirmed(at, task, known->second), [&] {
@@ -158,7 +166,7 @@ class StopChecker final : public Checker {
   ByHost<uint64_t> tasks_;  ///< as of which change they were looked at
   /// And not told to stop for a good reason: what they asked last.
   std::map<std::string, uint64_t> known_healthy_;
-  std::set<std::string> decided_;
+  std::map<std::string, Instant> decided_;
 };
 
 }  // namespace
