@@ -102,10 +102,9 @@ class Serf(Side):
 
     def command(self, agent):
         argv = ["serf", "agent", f"-node={agent.name}", f"-bind={agent.address}:7946", f"-rpc-addr={agent.address}:7373",
-                "-log-level=info", f"-join={self.agents[0].address}:7946", "-retry-interval=1s",
-                f"-retry-join={self.agents[0].address}:7946"]
-        if agent.index == 1:
-            argv = argv[:6]
+                "-log-level=info"]
+        if agent.index > 1:  # not -join, with which it ends if the seed is too busy to answer
+            argv += [f"-retry-join={self.agents[0].address}:7946", "-retry-interval=1s"]
         return argv + (["-encrypt=" + KEY] if self.options.encrypt else [])
 
     def hear(self, agent, line, when):
