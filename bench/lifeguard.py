@@ -26,7 +26,7 @@ BOUNDED = dict(anomalous=[8, 16, 32], pairs=[(16384, 256)], stopped=[(32, 16384,
                minutes=2, trials=60)
 WHOLE = dict(anomalous=[1, 4, 8, 12, 16, 20, 24, 28, 32], pairs=[(d, i) for d in (128, 512, 2048, 8192, 16384, 32768)
                                                                  for i in (1, 4, 16, 64, 256, 1024, 4096, 16384)],
-             stopped=[(c, d, 256) for c in (4, 16, 32) for d in (2048, 16384)], ms=120_000, threshold_seeds=20, minutes=60,
+             stopped=[(c, d, 256) for c in (4, 16, 32) for d in (2048, 16384)], ms=120_000, threshold_seeds=250, minutes=60,
              trials=500)
 
 
@@ -34,15 +34,20 @@ def lab(*args):
     return subprocess.run([LAB, *map(str, args)], check=True, capture_output=True, text=True).stdout
 
 
+def labs(experiment, config, runs):
+    """What each of `runs` prints, in their order; on all cores."""
+    with ThreadPoolExecutor(len(os.sched_getaffinity(0))) as cores:
+        for done, printed in enumerate(cores.map(lambda run: lab(experiment, config, *run), runs), 1):
+            if sys.stderr.isatty():
+                print(f"{config}: {done} of {len(runs)}", end="\r", file=sys.stderr, flush=True)
+            yield printed
+
+
 def interval(config, cells, kind, size):
     """Sums over the cells: wrong deaths at healthy members, declared by blocked ones, believed by blocked ones; cost."""
     total = [0] * 6
-    runs = [(*cell, seed) for cell in cells for seed in range(1, size["seeds"] + 1)]
-    with ThreadPoolExecutor(len(os.sched_getaffinity(0))) as cores:
-        for done, row in enumerate(cores.map(lambda run: lab("interval", config, *run, kind, size["ms"]), runs), 1):
-            if sys.stderr.isatty():
-                print(f"{config}: {done} of {len(runs)}", end="\r", file=sys.stderr, flush=True)
-            total = [a + int(b) for a, b in zip(total, row.split())]
+    for row in labs("interval", config, [(*cell, seed, kind, size["ms"]) for cell in cells for seed in range(1, size["seeds"] + 1)]):
+        total = [a + int(b) for a, b in zip(total, row.split())]
     return total
 
 
@@ -71,8 +76,8 @@ def threshold(size):
     print("\nSeconds until a member that stays blocked is known dead (first healthy one, all of them):")
     for config, title in size["configs"].items():
         seen = {"first": [], "all": [], "missed": []}
-        for seed in range(1, size["threshold_seeds"] + 1):
-            for line in lab("threshold", config, 8, 40_000, seed).splitlines():
+        for printed in labs("threshold", config, [(8, 40_000, seed) for seed in range(1, size["threshold_seeds"] + 1)]):
+            for line in printed.splitlines():
                 name, *values = line.split()
                 seen[name] += map(float, values)
         print(f"{title:26}first: median {statistics.median(seen['first']):6.2f}, p99 {percentile(seen['first'], .99):6.2f}"
