@@ -58,6 +58,7 @@ SwimConfig SwimConfig::paper(size_t members) {
   c.direct_timeout_max = milliseconds(500);
   c.indirect_timeout = milliseconds(500);
   c.indirect_multiple = 1;
+  c.indirect_rounds = 1;  // the nacks of a second would come after T2, and count as missed
   const double scale = std::max(1.0, std::log10(static_cast<double>(members)));
   c.suspicion_min = milliseconds(std::llround(1000 * kAlpha * scale));
   c.suspicion_max_factor = kBeta;
