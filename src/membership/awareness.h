@@ -7,7 +7,7 @@
 namespace kith {
 
 /// Local health (Lifeguard section IV-A): how far this node doubts itself before it doubts others.
-/// Grows with probes that failed though the helpers' nacks are missing too, with refutations of
+/// Grows with probes that failed and lack half of the helpers' nacks or more, with refutations of
 /// one's own and with stalls; shrinks with each probe that succeeds.
 class Awareness {
  public:

@@ -141,7 +141,9 @@ void Prober::advance(Instant now, SwimEffects& out, std::vector<NodeId>& failed)
       next_round(*base, probe, out);
     } else {
       const unsigned missed = probe.asked - std::min(probe.asked, probe.nacks);
-      health_.worse(probe.asked == 0 ? 1 : std::min(missed, config_.indirect_peers));
+      if (probe.asked == 0) health_.worse(1);
+      // Where most helpers are heard, the silence of the rest is their own.
+      if (missed >= probe.nacks) health_.worse(std::min(missed, config_.indirect_peers));
       failed.push_back(probe.target);
       end(*base);
     }

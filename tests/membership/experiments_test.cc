@@ -34,6 +34,18 @@ TEST_CASE("lifeguard: blocked members accuse the healthy far less than plain SWI
   CHECK(full.at_healthy <= plain.at_healthy);
 }
 
+TEST_CASE("lifeguard: a healthy member that finds several dead is no slower than plain SWIM") {
+  // Of one seed, both probe in one order. In these, who finds one has just missed another.
+  for (const uint64_t seed : {19, 20}) {
+    CAPTURE(seed);
+    const std::vector<double> plain = run_threshold(128, 8, 20s, "plain", seed).first;
+    const std::vector<double> full = run_threshold(128, 8, 20s, "paper", seed).first;
+    REQUIRE(plain.size() == 8);
+    REQUIRE(full.size() == 8);
+    for (size_t i = 0; i < plain.size(); ++i) CHECK(full[i] <= plain[i] + 0.05);
+  }
+}
+
 TEST_CASE("swim: an agent that died alone is known dead sooner than a host that lost its power") {
   for (const char* config : {"lan", "edge"}) {
     const double host = median(run_deaths(5, false, 30, config, 7));
