@@ -1,11 +1,12 @@
-// Once faults have ended, each host has an index of its own, and every container on an overlay
-// network has an address out of its host's slice that no other has.
+// Once faults have ended, each host has an index of its own, or else every index has its host; and
+// every container on an overlay network has an address out of its host's slice that no other has.
 
 #include <map>
 #include <string>
 #include <utility>
 
 #include "checker.h"
+#include "overlay/address_plan.h"
 #include "world.h"
 
 namespace kith::sim {
@@ -26,10 +27,7 @@ class AddressChecker final : public Checker {
     holders_.clear();
     for (const size_t i : world.live()) {
       const SimHost& at = world.host(i);
-      const auto index = at.node().overlay_index();
-      expect(world, "hosts", index || at.node().leaving(),
-             [&] { return at.name() + " has no index"; });
-      if (index) {
+      if (const auto index = at.node().overlay_index()) {
         const size_t owner = owners.try_emplace(*index, i).first->second;
         expect(world, "indexes", owner == i, [&] {
           return at.name() + " and " + world.host(owner).name() + " both build on index " +
@@ -39,6 +37,12 @@ class AddressChecker final : public Checker {
       for (const ContainerInfo* container : at.engine().running())
         for (const Attachment& attachment : container->attachments)
           look(world, at, container->slot, attachment);
+    }
+    for (const size_t i : world.live()) {
+      const SimHost& at = world.host(i);
+      expect(world, "hosts",
+             at.node().overlay_index() || at.node().leaving() || owners.size() == kMaxIndex,
+             [&] { return at.name() + " has no index, though one is free"; });
     }
   }
 

@@ -403,4 +403,22 @@ TEST_CASE("sim: copies on a network that a full disk did not keep run on, and ar
   sound(*world);
 }
 
+TEST_CASE("sim: three hundred nodes: every index has its host, the rest say none is free" *
+          large()) {
+  World world(68, 300);
+  world.start_all();
+  within(world, 30s, "all know all", [&] { return world.converged(); });
+  world.calm();
+  world.run_for(70s);  // until the checker of addresses looks
+  CHECK(indexes(world).size() == kMaxIndex);
+  for (const size_t i : world.live()) {
+    const SimHost& host = world.host(i);
+    const bool says = std::ranges::any_of(host.node().status(host.now()).warnings, [](auto& text) {
+      return text.starts_with("no node index is free");
+    });
+    CHECK(says == !host.node().overlay_index());
+  }
+  sound(world);
+}
+
 }  // namespace kith::sim
