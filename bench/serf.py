@@ -26,7 +26,8 @@ from sides import kith_binary
 from docker_http import Engine
 
 KEY = "a2l0aCBiZW5jaGVzIGl0c2VsZiBiZXNpZGUgc2VyZi4="
-SETTLED = 35.0  # seconds, until the news of the joins has spread
+# Seconds, until the news of the joins has spread. A kith agent tells its record once more after a minute (Node::housekeep).
+SETTLED = 90.0
 LIMIT = 90.0  # seconds, for whatever is waited for; what takes longer counts as lost
 
 
@@ -179,6 +180,19 @@ class Kith(Side):
 
 # --- What is measured ------------------------------------------------------------------------------------------------
 
+def traffic_since(before):
+    """Packets and bytes, by counter."""
+    return {name: [now - then for now, then in zip(counts, before[name])] for name, counts in traffic().items()}
+
+
+def settle(sides, processes, unstarted):
+    """What agents said to become a cluster. `unstarted`: the counters before their start."""
+    processes.listen(SETTLED)
+    grown = traffic_since(unstarted)
+    for side in sides:
+        side.note("start bytes", (grown[side.name + "_udp"][1] + grown[side.name + "_tcp"][1]) / len(side.agents) / 1e3)
+
+
 def rest(sides, processes, minutes):
     """What agents use and say while nothing happens."""
     agents = [agent for side in sides for agent in side.agents]
@@ -189,14 +203,13 @@ def rest(sides, processes, minutes):
     begun = time.monotonic()
     processes.listen(60 * minutes)
     span = time.monotonic() - begun
-    after = traffic()
+    grown = traffic_since(sent)
     for side in sides:
         for agent in side.agents:
             resident, share = agent.process.memory()
             side.note("resident", resident / 1e6)
             side.note("share", share / 1e6)
             side.note("cpu", 100 * (agent.process.cpu_seconds() - before[agent]) / span)
-        grown = {name: [now - then for now, then in zip(after[name], sent[name])] for name in after}
         per = span * len(side.agents)
         udp, tcp = grown[side.name + "_udp"], grown[side.name + "_tcp"]
         side.note("packets", (udp[0] + tcp[0]) / per)
@@ -244,6 +257,7 @@ def spread_one(sides, processes, rng, number):
 
 ROWS = (
     ("joined", "all joined", "s", 2, lambda n, ours, theirs: ours <= theirs),
+    ("start bytes", "sent an agent until settled", "kB", 0, None),
     ("first", "killed -> first to know", "s", 2, None),
     ("all", "killed -> known by all", "s", 2, lambda n, ours, theirs: ours <= (1.5 if n <= 5 else 2.0)),
     ("spread", "event -> seen by all", "s", 3, None),
@@ -290,10 +304,11 @@ def measure(count, loss, options, directory, rng):
         for again in range(options.joins):
             for side in sides:
                 side.stop()
+            unstarted = traffic()
             for side in sides if again % 2 == 0 else sides[::-1]:
                 side.join()
                 processes.listen(1.0)
-        processes.listen(SETTLED)
+        settle(sides, processes, unstarted)
         if options.busy:
             busy = end_with_bench([sys.executable, "-c", "while True: pass"])
         span = rest(sides, processes, options.idle)
@@ -328,6 +343,8 @@ def main(argv):
     options = parser.parse_args(argv)
     if not all(2 <= count <= 254 for count in options.nodes):
         parser.error("--nodes: from 2 to 254")
+    if options.joins < 1:
+        parser.error("--joins: at least 1")
     if shutil.which("serf") is None or shutil.which("nft") is None:
         sys.exit("bench serf: needs Serf and nft: apt-get install serf nftables")
     kith_binary()
