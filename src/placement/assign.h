@@ -23,6 +23,7 @@ enum class Waiting : uint8_t {
 struct SlotTarget {
   SlotKey slot;
   NodeId target;          ///< none while it waits
+  uint32_t at_node = 0;   ///< index of `target` in the view's nodes, if there is one
   bool seated = false;    ///< a copy is on `target` now
   bool move = false;      ///< not seated on `target`, but present elsewhere: drained, or no longer
                           ///< allowed there. The source goes on until the target's copy is healthy

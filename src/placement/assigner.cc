@@ -19,6 +19,10 @@ bool concerns(const ServiceDoc& doc, const NodeView& node) {
 /// copy.
 constexpr size_t kMostAsNew = 256;
 
+/// Nodes passed over, after which a walk asks whether it will find any: to meet the last of the
+/// light ones takes it nearly round the ring, a hundred times the cost of asking each.
+constexpr size_t kLongWalk = 1024;
+
 bool unplaced(const SlotTarget& slot) {
   return slot.target.none() && slot.waiting == Waiting::kNo;
 }
@@ -115,6 +119,7 @@ void Assigner::seat_slot(const ServiceDoc& doc, std::span<const Seat> seats, Slo
   const Seat* best = nullptr;   // where it may stay
   const Seat* known = nullptr;  // wherever, the dead included
   bool fits = false;            // somewhere, as it is
+  uint32_t best_node = 0;
   const size_t first = held.size();
   for (const Seat& seat : seats) {
     if (seat.service_id != doc.id || (is_global(doc) && seat.node != target.slot.node)) continue;
@@ -126,13 +131,16 @@ void Assigner::seat_slot(const ServiceDoc& doc, std::span<const Seat> seats, Slo
     held.push_back({*node, position, false});
     target.move = true;
     fits = fits || candidates.holds[*node] != 0;
-    if (may_stay(doc, candidates, seat, *node) && (best == nullptr || outranks(seat, *best)))
+    if (may_stay(doc, candidates, seat, *node) && (best == nullptr || outranks(seat, *best))) {
       best = &seat;
+      best_node = *node;
+    }
   }
   if (is_replicated(doc) && doc.spec.failover == Failover::kPinned) {
     keep_home(doc, seats, known, candidates, target);
   } else if (best != nullptr) {
     target.target = best->node;
+    target.at_node = best_node;
   }
   if (target.target.none()) {
     target.outgrown = fits;
@@ -140,8 +148,7 @@ void Assigner::seat_slot(const ServiceDoc& doc, std::span<const Seat> seats, Slo
   }
   target.seated = true;
   target.move = false;
-  for (size_t i = first; i < held.size(); ++i)
-    held[i].seated = view_.nodes[held[i].node].id == target.target;
+  for (size_t i = first; i < held.size(); ++i) held[i].seated = held[i].node == target.at_node;
 }
 
 /// Leaves the home in `waits_for` if the slot has one and no seat there.
@@ -161,6 +168,7 @@ void Assigner::keep_home(const ServiceDoc& doc, std::span<const Seat> seats, con
                      });
   if (stays) {
     target.target = home;
+    target.at_node = *node;
   } else {
     target.waits_for = home;
   }
@@ -221,10 +229,9 @@ void Assigner::place_among(const Candidates& candidates, bool refused_too, const
   if (place_as_new(placing, slots)) return;
   for (const SlotTarget& slot : slots) {
     if (slot.target.none()) continue;
-    const uint32_t node = *index.find(slot.target);
-    ++placing.counts[node];
-    if (placing.tree && placing.candidates.bar[node] == Bar::kNone)
-      placing.tree->add(placing.tree->leaf(node), 1);
+    ++placing.counts[slot.at_node];
+    if (placing.tree && placing.candidates.bar[slot.at_node] == Bar::kNone)
+      placing.tree->add(placing.tree->leaf(slot.at_node), 1);
   }
   for (SlotTarget& slot : slots)
     if (unplaced(slot)) place_slot(placing, slot);
@@ -245,14 +252,13 @@ bool Assigner::place_as_new(Placing placing, std::vector<SlotTarget>& slots) {
   const auto keep = [&](uint32_t node) { before.emplace_back(node, out.use[node]); };
   for (const SlotTarget& slot : slots) {
     if (!slot.seated) continue;
-    const uint32_t node = *index.find(slot.target);
-    keep(node);
-    out.use[node].slots -= 1;
+    keep(slot.at_node);
+    out.use[slot.at_node].slots -= 1;
   }
   set_level(LoadBound::kLevel);
   const bool same = std::ranges::all_of(slots, [&](SlotTarget& slot) {
     const uint32_t node = choose(placing, slot.slot);
-    if (node == kNobody || (slot.seated && view_.nodes[node].id != slot.target)) return false;
+    if (node == kNobody || (slot.seated && node != slot.at_node)) return false;
     keep(node);
     if (slot.seated)
       count(placing, node);
@@ -312,6 +318,7 @@ void Assigner::count(Placing& placing, uint32_t node) {
 
 void Assigner::take(Placing& placing, SlotTarget& target, uint32_t node) {
   target.target = view_.nodes[node].id;
+  target.at_node = node;
   count(placing, node);
   charge(out.use[node], placing.demand, target.slot);
   taken.push_back(node);
@@ -323,17 +330,25 @@ uint32_t Assigner::choose(Placing& placing, const SlotKey& slot) {
   keep_level();
   const bool refusals = any_refusal(view_, placing.doc, slot);
   if (placing.tree) return choose_relaxed(placing, slot, refusals);
-  walk_.start(eligibility.ring(placing.candidates), slot.hash());
-  while (const auto met = walk_.next()) {
-    const uint32_t node = *met;
-    if (placing.candidates.bar[node] != Bar::kNone) continue;
-    if (placing.counts[node] >= placing.spread) continue;
+  const auto takes = [&](uint32_t node) {
+    if (placing.candidates.bar[node] != Bar::kNone || placing.counts[node] >= placing.spread)
+      return false;
     const uint64_t bound = placing.level <= level_
                                ? bounds_[node]
                                : load_.at(weight_of(view_.nodes[node]), placing.level);
-    if (out.use[node].slots >= bound || !has_room(placing, node, slot)) continue;
-    if (refusals && refusal(view_, placing.doc, slot, view_.nodes[node].id) != nullptr) continue;
-    return node;
+    return out.use[node].slots < bound && has_room(placing, node, slot) &&
+           !(refusals && refusal(view_, placing.doc, slot, view_.nodes[node].id) != nullptr);
+  };
+  const auto any_takes = [&] {
+    for (uint32_t node = 0; node < view_.nodes.size(); ++node)
+      if (takes(node)) return true;
+    return false;
+  };
+  walk_.start(eligibility.ring(placing.candidates), slot.hash());
+  size_t passed = 0;
+  while (const auto met = walk_.next()) {
+    if (takes(*met)) return *met;
+    if (++passed == kLongWalk && !any_takes()) break;
   }
   return choose_relaxed(placing, slot, refusals);
 }

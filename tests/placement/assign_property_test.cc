@@ -35,6 +35,7 @@ class Oracle {
  public:
   Oracle(const PlacementView& view, const Assignment& tested) : view_(view) {
     for (const auto& [name, service] : tested.services) slots_ += service.slots.size();
+    for (const NodeView& node : view.nodes) somebody_ready_ |= active(node) && node.ready;
     for (const NodeView& node : view.nodes) {
       if (!open(node)) continue;
       weight_ += node.weight;
@@ -88,7 +89,7 @@ class Oracle {
   bool as_new(const ServiceDoc& doc, const std::vector<SlotTarget>& slots, size_t left) {
     const auto copies = static_cast<size_t>(std::ranges::count_if(slots, &SlotTarget::seated));
     const bool moves = std::ranges::any_of(slots, &SlotTarget::move);
-    if (copies == 0 || copies + left != slots.size() || moves) return false;
+    if (copies == 0 || copies + left != slots.size() || moves || slots.size() > 256) return false;
     Oracle trial = *this;
     trial.level_ = 10;
     trial.counts_[doc.name].clear();
@@ -131,14 +132,12 @@ class Oracle {
     }
     return left;
   }
+  static bool active(const NodeView& node) {
+    return (node.liveness == Liveness::kAlive || node.liveness == Liveness::kSuspect) &&
+           node.availability == Availability::kActive && node.runs_tasks;
+  }
   bool open(const NodeView& node) const {
-    const auto basic = [](const NodeView& n) {
-      return (n.liveness == Liveness::kAlive || n.liveness == Liveness::kSuspect) &&
-             n.availability == Availability::kActive && n.runs_tasks;
-    };
-    bool somebody = false;
-    for (const NodeView& other : view_.nodes) somebody |= basic(other) && other.ready;
-    return basic(node) && (node.ready || !somebody || (node.held_down && held_down_too_));
+    return active(node) && (node.ready || !somebody_ready_ || (node.held_down && held_down_too_));
   }
   bool fits(const ServiceDoc& doc, const NodeView& node) const {
     bool all = open(node);
@@ -232,6 +231,7 @@ class Oracle {
   }
 
   const PlacementView& view_;
+  bool somebody_ready_ = false;
   bool held_down_too_ = false;
   bool refused_too_ = true;
   uint64_t slots_ = 0;
@@ -254,7 +254,22 @@ TEST_CASE("assign: agrees with a naive oracle") {
     const PlacementView view = random_view(rng);
     const Assignment out = assign(view);
     Oracle(view, out).check(out);
+    for (const auto& [name, service] : out.services)
+      for (const SlotTarget& slot : service.slots)
+        if (!slot.target.none()) CHECK(view.nodes[slot.at_node].id == slot.target);
   }
+}
+
+TEST_CASE("assign: agrees with it too where a walk passes over a thousand nodes") {
+  PlacementView view = cluster(1500);
+  for (const char* name : {"a", "b", "c", "d", "e", "f"})
+    view.services.push_back(service(name, 1500));
+  settle(view, assign(view));
+  // Of each service one node lacks a copy, and one slot more has to go beyond the bounds.
+  std::erase_if(view.seats, [](const Seat& copy) { return copy.slot.index == 1; });
+  for (ServiceDoc& doc : view.services) ++doc.spec.replicas;
+  const Assignment out = assign(view);
+  Oracle(view, out).check(out);
 }
 
 TEST_CASE("assign: the order in which records came does not matter") {
