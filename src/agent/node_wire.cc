@@ -10,6 +10,9 @@ namespace {
 constexpr Duration kReunion = std::chrono::seconds(10);  // within it an exchange follows
 constexpr size_t kMaxOffersAPeer = kMaxFetchKeys;
 constexpr size_t kMaxOfferingPeers = 64;  // what more offer comes with the next exchange
+/// Probes meet so many peers within half a minute, and those found alike need no exchange. Among
+/// more, a crowd that joined would be asked one by one, for minutes.
+constexpr size_t kMetInTime = 64;
 
 bool unsigned_yet(const MemberRumor& rumor) {
   return rumor.signature == Signature{};
@@ -262,6 +265,9 @@ void Node::compare_root(const NodeId& from, uint64_t root, Now now) {
       return;
     case kAllAlike:
       disseminator_.forget_told_records();
+      // If one of them holds something else, it is the odd one, and asks by itself.
+      if (synced_ && swim_.peers().size() > kMetInTime && sync_wanted_.size() > kHurried)
+        sync_wanted_.clear();
       [[fallthrough]];
     case kAlike:
       // Wanted because it joined: the news was quicker. Of n that join at once, each would ask all.

@@ -49,6 +49,23 @@ TEST_CASE(
   sound(*world);
 }
 
+TEST_CASE("sim: three hundred nodes that joined and agree do not go on asking each other" *
+          large()) {
+  World world(303, 300);
+  world.start_all();
+  within(world, 30s, "all know all", [&] { return world.converged(); });
+  world.run_for(10s);
+  const auto streams = [&] {
+    uint64_t sum = 0;
+    for (size_t i = 0; i < world.size(); ++i) sum += world.host(i).streams_accepted();
+    return sum;
+  };
+  const uint64_t before = streams();
+  world.run_for(10s);
+  CHECK(streams() - before < world.size() / 4);
+  sound(world);
+}
+
 TEST_CASE("sim: many nodes join, run services, lose hosts and come to rest") {
   World world(77, 70);
   play_at_scale(world, 1min);

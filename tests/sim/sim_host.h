@@ -120,6 +120,7 @@ class SimHost final : private NodeWatcher {
   // From the network.
   void datagram(const Endpoint& from, Bytes bytes);
   uint64_t accept();
+  [[nodiscard]] uint64_t streams_accepted() const { return next_accepted_ / 2 - 1; }
   void connected(uint64_t stream);
   void data(uint64_t stream, Bytes bytes);
   void closed(uint64_t stream, const std::string& why);
