@@ -154,8 +154,9 @@ StatusReport Node::status(Now now) const {
   for (const auto& [id, fault] : network_faults_) warn(fault);
   if (claim_.none_free())
     warn(
-        "no node index is free for this host, so it has no part of any overlay network: raise "
-        "overlay.node_prefix on every host, or `kith node rm` hosts that are gone for good");
+        "no node index is free for this host, so it has no part of any overlay network: "
+        "`kith node rm` hosts that are gone for good; for up to " +
+        std::to_string(kMaxIndex) + " hosts, raise overlay.node_prefix on every host");
   if (!disk_fault_.empty()) warn("edits are refused, the disk does not take them: " + disk_fault_);
   if (swim_.isolated()) warn("most of the cluster vanished at once: this host may be cut off");
   if (links_.counters().hello_refused + sealed.unknown_key + sealed.unauthentic > 0)
