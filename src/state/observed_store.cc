@@ -351,6 +351,7 @@ std::vector<const Observed*> ObservedStore::all() const {
 
 std::vector<ObservedVector> ObservedStore::vectors() const {
   std::vector<ObservedVector> found;
+  found.reserve(nodes_.size());
   for (const auto& [node, of] : nodes_) {
     if (!of.records.empty()) found.push_back({node, of.digest});
   }
