@@ -42,6 +42,16 @@ ByteView view(const uint8_t* bytes, Size size) {
   return {bytes, static_cast<size_t>(size)};
 }
 
+using Stream = crypto_secretstream_xchacha20poly1305_state;
+using FrameTag = std::array<uint8_t, crypto_secretstream_xchacha20poly1305_ABYTES>;
+
+/// Of the stream's next frame: the one after it gets another.
+FrameTag next_tag(Stream& stream, ByteView text, ByteView associated) {
+  const auto tag = checksum<FrameTag>({stream.k, stream.nonce, associated, text});
+  sodium_increment(stream.nonce, sizeof stream.nonce);
+  return tag;
+}
+
 }  // namespace
 
 void use_fake_crypto() {
@@ -112,6 +122,31 @@ KITH_WRAP(crypto_aead_xchacha20poly1305_ietf_decrypt)
   size -= sizeof(Tag);
   return __wrap_crypto_aead_xchacha20poly1305_ietf_decrypt_detached(
       out, unused, sealed, size, sealed + size, extra, extra_size, nonce, key);
+}
+
+KITH_WRAP(crypto_secretstream_xchacha20poly1305_push)
+(Stream* stream, uint8_t* out, Size* out_size, const uint8_t* text, Size size, const uint8_t* extra,
+ Size extra_size, uint8_t kind) {
+  if (!fake)
+    return __real_crypto_secretstream_xchacha20poly1305_push(stream, out, out_size, text, size,
+                                                             extra, extra_size, kind);
+  const FrameTag tag = next_tag(*stream, view(text, size), view(extra, extra_size));
+  std::ranges::copy(tag, std::copy_n(text, size, out));
+  return 0;
+}
+
+KITH_WRAP(crypto_secretstream_xchacha20poly1305_pull)
+(Stream* stream, uint8_t* out, Size* out_size, uint8_t* kind, const uint8_t* sealed, Size size,
+ const uint8_t* extra, Size extra_size) {
+  if (!fake)
+    return __real_crypto_secretstream_xchacha20poly1305_pull(stream, out, out_size, kind, sealed,
+                                                             size, extra, extra_size);
+  if (size < sizeof(FrameTag)) return -1;
+  size -= sizeof(FrameTag);
+  const FrameTag right = next_tag(*stream, view(sealed, size), view(extra, extra_size));
+  if (!std::equal(right.begin(), right.end(), sealed + size)) return -1;
+  std::copy_n(sealed, size, out);
+  return 0;
 }
 
 }  // namespace kith::sim

@@ -10,7 +10,8 @@ sim = declare_dependency(link_with: sim_lib, dependencies: [node])
 # ./run sim
 wrapped = []  # by fake_crypto.cc
 foreach name : ['sign_detached', 'sign_verify_detached', 'scalarmult', 'scalarmult_base', 'aead_xchacha20poly1305_ietf_encrypt',
-                'aead_xchacha20poly1305_ietf_decrypt', 'aead_xchacha20poly1305_ietf_decrypt_detached']
+                'aead_xchacha20poly1305_ietf_decrypt', 'aead_xchacha20poly1305_ietf_decrypt_detached',
+                'secretstream_xchacha20poly1305_push', 'secretstream_xchacha20poly1305_pull']
   wrapped += '-Wl,--wrap=crypto_' + name
 endforeach
 sim_program = executable('sim_run', files('fake_crypto.cc', 'runs.cc', 'shrink.cc', 'sim_main.cc'),
