@@ -81,7 +81,12 @@ TEST_CASE("guard link: a guard that is killed or hangs is started anew, and noth
     REQUIRE(first > 0);
     kill(first, number);
     one.link.found("task1", 1);  // as a renewal does, it asks for an answer
-    REQUIRE(loop.run_until([&] { return one.guard() > 0 && one.guard() != first; }, seconds(10)));
+    REQUIRE(loop.run_until(
+        [&] {
+          const pid_t second = one.guard();
+          return second > 0 && second != first;
+        },
+        seconds(10)));
     CHECK(one.link.lost_guards() == 1);
     // The second knows what the first knew.
     REQUIRE(loop.run_until(
