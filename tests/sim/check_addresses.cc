@@ -12,7 +12,6 @@
 namespace kith::sim {
 namespace {
 
-constexpr Duration kSettle = std::chrono::seconds(60);
 constexpr Duration kPause = std::chrono::seconds(1);
 
 class AddressChecker final : public Checker {

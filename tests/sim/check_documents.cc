@@ -13,7 +13,7 @@
 namespace kith::sim {
 namespace {
 
-constexpr Duration kSpread = std::chrono::seconds(30);
+constexpr Duration kDocumentsSpread = std::chrono::seconds(30);
 constexpr Duration kNote = std::chrono::seconds(5);
 
 /// The keys of which two stores hold different versions, a space before each.
@@ -74,7 +74,8 @@ class DocumentChecker final : public Checker {
   }
 
   void now_and_then(World& world) override {
-    if (world.settled_since() == kNever || world.now() - world.settled_since() <= kSpread) return;
+    if (world.settled_since() == kNever || world.now() - world.settled_since() <= kDocumentsSpread)
+      return;
     const std::vector<size_t> live = world.live();
     for (const size_t i : live) {
       const DocStore& docs = world.host(i).node().documents();

@@ -18,9 +18,6 @@
 namespace kith::sim {
 namespace {
 
-/// Until each slot is where it is to be: the checker of slots has it.
-constexpr Duration kSettle = std::chrono::seconds(60);
-
 class RolloutChecker final : public Checker {
  public:
   RolloutChecker() : Checker("rollouts") {}

@@ -15,7 +15,6 @@
 namespace kith::sim {
 namespace {
 
-constexpr Duration kSettle = std::chrono::seconds(60);
 /// Moves for balance run two copies for a moment.
 constexpr Duration kOverlap = std::chrono::seconds(15);
 /// From the end of a wait to the start, and a tenth of the longest wait more: jitter.

@@ -11,7 +11,6 @@
 namespace kith::sim {
 namespace {
 
-constexpr Duration kSettle = std::chrono::seconds(60);
 /// Each lessens a potential; what balance takes after chaos is far fewer.
 constexpr size_t kMovesASlot = 2;
 constexpr size_t kMovesMore = 10;

@@ -17,6 +17,9 @@
 
 namespace kith::sim {
 
+/// From a settled world until each slot is where it is to be.
+inline constexpr Duration kSettle = std::chrono::seconds(60);
+
 class World;
 
 /// What a checker keeps of each host.
