@@ -13,12 +13,13 @@ class Skip(Exception):
 
 
 class Case:
-    def __init__(self, body, hosts, agents, long, seconds, lab):
+    def __init__(self, body, hosts, agents, long, alone, seconds, lab):
         self.body = body
         self.hosts = hosts
         self.lab = lab
         self.agents = agents
         self.long = long
+        self.alone = alone
         self.seconds = seconds
         self.module = body.__module__
         self.line = body.__code__.co_firstlineno
@@ -29,12 +30,13 @@ class Case:
         return self.seconds * 10 if long else self.seconds
 
 
-def case(hosts=3, agents=True, long=False, seconds=120, **lab):
+def case(hosts=3, agents=True, long=False, alone=False, seconds=120, **lab):
     """A test of that many hosts, with agents that have met each other unless told otherwise.
 
     `long=True`: only in the long run. A body with a parameter `long` is told which run it is in. `lab`: what else Lab takes.
+    `alone=True`: with no other lab beside it; for what hangs on fractions of a second, or would disturb another.
     """
-    return lambda body: Case(body, hosts, agents, long, seconds, lab)
+    return lambda body: Case(body, hosts, agents, long, alone, seconds, lab)
 
 
 def create(host, name, replicas, *command, options=()):

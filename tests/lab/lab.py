@@ -99,6 +99,12 @@ def _stop_by_signal(number, _frame):
     raise SystemExit(128 + number)
 
 
+def end_in_order_on_signals():
+    """SIGTERM and SIGHUP unwind the stack, as ctrl-C does."""
+    for number in (signal.SIGTERM, signal.SIGHUP):
+        signal.signal(number, _stop_by_signal)
+
+
 class Lab(Faults):
     def __init__(self, hosts=5, names=None, subnet="10.77.0", ipv6=False):
         """`ipv6`: the hosts have IPv6 addresses only."""
@@ -125,8 +131,7 @@ class Lab(Faults):
     def __enter__(self):
         if sys.platform != "linux" or os.geteuid() != 0:
             raise SystemExit("the lab makes network namespaces and starts dockerd: run it as root on Linux")
-        for number in (signal.SIGTERM, signal.SIGHUP):
-            signal.signal(number, _stop_by_signal)
+        end_in_order_on_signals()
         atexit.register(self.close)
         try:
             self._open()
@@ -242,10 +247,10 @@ if __name__ == "__main__":
         sys.exit(1 if left else 0)
     begun = time.monotonic()
     with Lab(asked.hosts) as lab:
-        print(f"{asked.hosts} hosts in {time.monotonic() - begun:.1f} s; ctrl-C ends them")
-        for host in lab:
-            print(f"  export DOCKER_HOST=unix://{host.docker_socket}   # {host.name} {host.address}")
         try:
+            print(f"{asked.hosts} hosts in {time.monotonic() - begun:.1f} s; ctrl-C ends them")
+            for host in lab:
+                print(f"  export DOCKER_HOST=unix://{host.docker_socket}   # {host.name} {host.address}")
             signal.pause()
         except KeyboardInterrupt:
             pass

@@ -1,11 +1,16 @@
 #!/usr/bin/env python3
-"""Runs the lab's tests, each in a lab of its own.
+"""Runs the lab's tests, each in a lab and a process of its own. They mostly wait: as many run at a time as there are cores, four at most.
 
-    tests/lab/runner.py [--long] [--list] [--repeat N] [PART OF A NAME...]
+    tests/lab/runner.py [--long] [--list] [--repeat N] [--jobs N] [PART OF A NAME...]
 """
 
+import argparse
+import collections
+import contextlib
 import importlib
 import inspect
+import io
+import multiprocessing.connection
 import os
 import random
 import signal
@@ -15,9 +20,13 @@ import traceback
 
 from cases import Case, Skip
 from host import REPO
-from lab import Lab, HERE
+from lab import HERE, Lab, end_in_order_on_signals, web_server
 
 LOGS = os.path.join(REPO, "build", "logs", "lab")
+MOST_JOBS = 4  # the kernel's neighbour table and root's inotify instances are shared by all labs
+
+# `verdict`: "ok", "FAILED" or "skipped". `why`: of the two last. `said`: what the test printed.
+Outcome = collections.namedtuple("Outcome", "verdict why said seconds")
 
 
 class TimeIsUp(BaseException):
@@ -67,44 +76,93 @@ def run(one, long):
     return trouble
 
 
-def main(argv):
-    if strange := [arg for arg in argv if arg.startswith("-") and arg not in ("--list", "--long", "--repeat")]:
-        print(f"{strange[0]} is not understood: runner.py [--list] [--long] [--repeat N] [PART OF A NAME...]", file=sys.stderr)
-        return 2
-    long = "--long" in argv
-    repeat = int(argv[argv.index("--repeat") + 1]) if "--repeat" in argv else 1
-    parts = [arg for index, arg in enumerate(argv) if not arg.startswith("--") and (not index or argv[index - 1] != "--repeat")]
-    cases = [one for one in find(parts) if long or not one.long]
-    if "--list" in argv:
-        for one in cases:
-            print(f"{one.full_name:60} {one.hosts} hosts{'  long' if one.long else ''}")
-        return 0
-    seed = int(os.environ.get("KITH_SEED", random.SystemRandom().randrange(2**32)))
-    print(f"KITH_SEED={seed}")
-    passed = skipped = 0
-    failed = []
-    for one in cases * repeat:
-        random.seed(f"{seed} {one.full_name}")
-        begun = time.monotonic()
+def attempt(one, long, seed, answer):
+    """A test's process."""
+    random.seed(f"{seed} {one.full_name}")
+    begun = time.monotonic()
+    with contextlib.redirect_stdout(io.StringIO()) as said:
         try:
-            trouble = run(one, long)
+            why = run(one, long)
+            verdict = "FAILED" if why else "ok"
         except Skip as reason:
-            skipped += 1
-            print(f"skipped {one.full_name}: {reason}", flush=True)
-            continue
-        verdict = "FAILED" if trouble else "ok"
-        print(f"{verdict:7} {one.full_name:64} {time.monotonic() - begun:6.1f} s", flush=True)
-        if trouble:
-            failed.append(f"{one.full_name}: {trouble.rstrip().splitlines()[-1]}")
-            print("        " + trouble.rstrip().replace("\n", "\n        "), flush=True)
-        else:
-            passed += 1
+            verdict, why = "skipped", str(reason)
+        except KeyboardInterrupt:
+            return
+    answer.send(Outcome(verdict, why, said.getvalue(), time.monotonic() - begun))
+
+
+def outcomes(cases, jobs, long, seed):
+    """Yields (case, Outcome) as they end. Those that run alone come last, so that no core waits for them."""
+    web_server()  # compiled once for all
+    forks = multiprocessing.get_context("fork")
+    waiting = collections.deque(sorted(cases, key=lambda one: one.alone))
+    running = {}
+    try:
+        while waiting or running:
+            while waiting and len(running) < (1 if waiting[0].alone else jobs):
+                one = waiting.popleft()
+                hear, answer = forks.Pipe(duplex=False)
+                process = forks.Process(target=attempt, args=(one, long, seed, answer))
+                process.start()
+                answer.close()
+                running[hear] = (one, process)
+            for hear in multiprocessing.connection.wait(running):
+                one, process = running[hear]
+                try:
+                    outcome = hear.recv()
+                except EOFError:
+                    outcome = None
+                process.join()
+                del running[hear]
+                yield one, outcome or Outcome("FAILED", f"its process ended with {process.exitcode}", "", 0)
+    finally:
+        for _, process in running.values():
+            process.terminate()
+        for _, process in running.values():
+            process.join()
+
+
+def positive(text):
+    if not text.isdigit() or int(text) == 0:
+        raise argparse.ArgumentTypeError(f"'{text}' is no number from 1 up")
+    return int(text)
+
+
+def main():
+    parser = argparse.ArgumentParser(description="Runs the lab's tests.")
+    parser.add_argument("parts", nargs="*", metavar="PART", help="only tests with this in their name")
+    parser.add_argument("--long", action="store_true", help="the long tests too, and the others at length")
+    parser.add_argument("--list", action="store_true", help="name them and end")
+    parser.add_argument("--repeat", type=positive, default=1, metavar="N", help="each N times")
+    parser.add_argument("--jobs", type=positive, default=min(len(os.sched_getaffinity(0)), MOST_JOBS), metavar="N",
+                        help="labs at a time (%(default)s)")
+    asked = parser.parse_intermixed_args()
+    cases = [one for one in find(asked.parts) if asked.long or not one.long]
+    if asked.list:
+        for one in cases:
+            print(f"{one.full_name:60} {one.hosts} hosts{'  long' if one.long else ''}{'  alone' if one.alone else ''}")
+        return 0
+    end_in_order_on_signals()
+    seed = int(os.environ.get("KITH_SEED", random.SystemRandom().randrange(2**32)))
+    print(f"KITH_SEED={seed}", flush=True)
+    counts = collections.Counter()
+    failed = []
+    with contextlib.closing(outcomes(cases * asked.repeat, asked.jobs, asked.long, seed)) as ended:
+        for one, (verdict, why, said, seconds) in ended:
+            counts[verdict] += 1
+            if verdict == "skipped":
+                print(f"skipped {one.full_name}: {why}", flush=True)
+                continue
+            print(f"{said}{verdict:7} {one.full_name:64} {seconds:6.1f} s", flush=True)
+            if why:
+                failed.append(f"{one.full_name}: {why.rstrip().splitlines()[-1]}")
+                print("        " + why.rstrip().replace("\n", "\n        "), flush=True)
     # Again, where nobody has to look for it.
     for line in failed:
         print(f"FAILED  {line}")
-    print(f"{passed} passed, {len(failed)} failed" + (f", {skipped} skipped" if skipped else ""))
-    return 1 if failed or not passed else 0
+    print(f"{counts['ok']} passed, {len(failed)} failed" + (f", {counts['skipped']} skipped" if counts["skipped"] else ""))
+    return 1 if failed or not counts["ok"] else 0
 
 
 if __name__ == "__main__":
-    sys.exit(main(sys.argv[1:]))
+    sys.exit(main())

@@ -81,7 +81,7 @@ def wrong(lab, boxes, own):
     return out
 
 
-@case(hosts=5, seconds=260)
+@case(hosts=5, seconds=260, alone=True)
 def all_is_right_three_seconds_after_a_cut(lab, long):
     first = lab[0]
     first.kith_docker("network", "create", "-d", "overlay", "--attachable", "app")

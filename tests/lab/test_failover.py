@@ -80,7 +80,7 @@ def a_host_without_power_is_like_one_without_a_link(lab):
     wait_each_once(lab, "web", 6, 30)
 
 
-@case(hosts=5, seconds=240)
+@case(hosts=5, seconds=240, alone=True)
 def lost_packets_kill_nobody(lab, long):
     create(lab["h1"], "web", REPLICAS)
     wait_each_once(lab, "web", REPLICAS, 30)

@@ -9,7 +9,7 @@ from cases import Accusations, case, create, each_once, views_agree, wait_each_o
 from lab import wait_for
 
 
-@case(hosts=5, seconds=240)
+@case(hosts=5, seconds=240, alone=True)
 def short_freezes_kill_nobody(lab, long):
     create(lab["h1"], "web", 10)
     wait_each_once(lab, "web", 10, 30)
@@ -33,7 +33,7 @@ def short_freezes_kill_nobody(lab, long):
     assert each_once(lab, "web", 10)
 
 
-@case(hosts=3, seconds=180)
+@case(hosts=3, seconds=180, alone=True)
 def a_starved_host_is_not_dead_and_accuses_nobody(lab, long):
     create(lab["h1"], "web", 6)
     wait_each_once(lab, "web", 6, 30)

@@ -109,7 +109,7 @@ def an_interrupted_lab_cleans_up(lab):
         assert cleanup.leaks(_other_lab(number)) == []
 
 
-@case(hosts=1, agents=False)
+@case(hosts=1, agents=False, alone=True)
 def a_killed_lab_is_reaped(lab):
     name = _other_lab(signal.SIGKILL)
     assert name in cleanup.reap()

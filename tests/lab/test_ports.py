@@ -230,7 +230,7 @@ def failures_of(client, since):
     return f"{client.host.name}: {client.summary()}: {'; '.join(late[:3] + ['...'] + late[-3:])}"
 
 
-@case(hosts=5, seconds=150)
+@case(hosts=5, seconds=150, alone=True)
 def what_dies_is_missed_for_moments_only(lab, long):
     """A host is cut off, or a replica on it killed. At the port of each living host and at the address inside."""
     h1, *others = lab

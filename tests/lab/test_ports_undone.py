@@ -53,7 +53,7 @@ def prepare(lab):
                     Client(first, address, 80, asker, patience=1.9)]
 
 
-@case(hosts=5, seconds=180)
+@case(hosts=5, seconds=180, alone=True)
 def what_others_undo_is_right_within_moments(lab):
     clients = prepare(lab)
     first = lab["h1"]
@@ -96,7 +96,7 @@ def asks_by_name(host, service):
     return host.docker("exec", asker, "wget", "-q", "-O", "-", f"http://{service}/", check=False).returncode == 0
 
 
-@case(hosts=2, agents=False, seconds=150)
+@case(hosts=2, agents=False, seconds=150, alone=True)
 def a_firewall_that_drops_all_is_no_obstacle(lab):
     for host in lab:
         closed(host)
@@ -122,7 +122,7 @@ def ufw(host):
     assert "Status: active" in host.run("ufw", "status") and "-P FORWARD DROP" in host.run("iptables", "-S")
 
 
-@case(hosts=2, agents=False, seconds=150)
+@case(hosts=2, agents=False, seconds=150, alone=True)
 def ufw_is_no_obstacle(lab):
     for host in lab:
         ufw(host)
@@ -154,7 +154,7 @@ def firewalld(host):
     host.start_docker()
 
 
-@case(hosts=2, agents=False, seconds=150)
+@case(hosts=2, agents=False, seconds=150, alone=True)
 def firewalld_is_no_obstacle(lab):
     for host in lab:
         firewalld(host)
@@ -167,7 +167,7 @@ def firewalld_is_no_obstacle(lab):
     wait_for(right, 15, "all is right again", every=0.2)
 
 
-@case(hosts=2, agents=False, seconds=150)
+@case(hosts=2, agents=False, seconds=150, alone=True)
 def legacy_iptables_are_written_as_well(lab):
     for host in lab:
         host.stop_docker()
