@@ -26,6 +26,15 @@ if get_option('fuzz')
   add_project_arguments('-fsanitize=fuzzer-no-link', language: ['c', 'cpp'])
 endif
 
+# Under sanitizers, compiling takes longer than all the tests: docs/architecture.md, "The build".
+sanitized = get_option('b_sanitize') != 'none'
+unoptimized = sanitized ? ['optimization=0'] : []
+unity = sanitized ? ['unity=on', 'unity_size=16'] : []
+if sanitized
+  # A report needs lines and no types. Unity files name their parts by full paths, which ccache must not see.
+  add_project_arguments('-g1', '-fmacro-prefix-map=@0@/='.format(meson.project_build_root()), language: 'cpp')
+endif
+
 # Debian's .pc files do not all say what a static link needs: docs/architecture.md, "The build".
 system = 'system'
 threads  = dependency('threads')

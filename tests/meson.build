@@ -1,8 +1,13 @@
 # Tests run for moments, and there are as many of them as there is code to test.
-quick = get_option('optimization') == '2' ? ['optimization=1'] : []
+quick = get_option('optimization') == '2' ? ['optimization=1'] : unoptimized
+# But these compute for long, and the linker gives the whole program a test's copy of an inline function.
+computing = sanitized ? [] : quick
 
-doctest_main = static_library('doctest_main', 'doctest_main.cc')
-test_deps = declare_dependency(link_with: doctest_main)
+# No fuzzer runs the tests' code.
+unfuzzed = declare_dependency(compile_args: get_option('fuzz') ? ['-fno-sanitize=fuzzer-no-link'] : [])
+
+doctest_main = static_library('doctest_main', 'doctest_main.cc', dependencies: unfuzzed)
+test_deps = declare_dependency(link_with: doctest_main, dependencies: unfuzzed)
 
 subdir('base')
 subdir('io')

@@ -11,7 +11,7 @@ plan = declare_dependency(link_with: plan_lib, include_directories: inc,
 engine_docker_lib = static_library('engine_docker',
   files('container_spec.cc', 'docker_generic.cc', 'docker_host.cc', 'docker_lease.cc', 'docker_list.cc', 'docker_pull.cc',
         'docker_task.cc', 'guard.cc', 'guard_link.cc', 'guard_process.cc', 'image_fetch.cc', 'task_files.cc'),
-  include_directories: inc, implicit_include_directories: false, override_options: small,
+  include_directories: inc, implicit_include_directories: false, override_options: small + unoptimized,
   dependencies: [base, io, state, plan, json])
 engine_docker = declare_dependency(link_with: engine_docker_lib, include_directories: inc,
   dependencies: [base, io, state, plan])

@@ -2,7 +2,7 @@
 overlay_plan_lib = static_library('overlay_plan',
   files('address_plan.cc', 'addresses.cc', 'forwarding.cc', 'host_records.cc', 'index_claim.cc', 'nft_ruleset.cc',
         'path_peers.cc', 'path_probe.cc', 'shortcut_ends.cc', 'traffic.cc'),
-  include_directories: inc, implicit_include_directories: false, override_options: small,
+  include_directories: inc, implicit_include_directories: false, override_options: small + unity,
   dependencies: [base])
 overlay_plan = declare_dependency(link_with: overlay_plan_lib, include_directories: inc,
   dependencies: [base, state])
@@ -27,7 +27,7 @@ overlay_nft_lib = static_library('overlay_nft',
   files('bpf.cc', 'bpf_hook.cc', 'bridge_settings.cc', 'conntrack.cc', 'host_firewall.cc', 'nft_batch.cc',
         'nft_expressions.cc', 'nft_frame.cc', 'nft_socket.cc', 'nft_table.cc', 'shortcut.cc',
         'traffic_driver.cc'), shortcut_programs,
-  include_directories: inc, implicit_include_directories: false, override_options: small,
+  include_directories: inc, implicit_include_directories: false, override_options: small + unoptimized,
   dependencies: [base, io])
 overlay_nft = declare_dependency(link_with: overlay_nft_lib, include_directories: inc,
   dependencies: [base, io, netlink, overlay_plan])
@@ -35,7 +35,7 @@ overlay_nft = declare_dependency(link_with: overlay_nft_lib, include_directories
 overlay_host_lib = static_library('overlay_host',
   files('engine_networks.cc', 'kernel.cc', 'kernel_entries.cc', 'overlay_containers.cc',
         'overlay_driver.cc', 'path_driver.cc'),
-  include_directories: inc, implicit_include_directories: false, override_options: small,
+  include_directories: inc, implicit_include_directories: false, override_options: small + unoptimized,
   dependencies: [base, io, json])
 overlay_host = declare_dependency(link_with: overlay_host_lib, include_directories: inc,
   dependencies: [base, io, netlink, state, overlay_plan])
@@ -43,7 +43,7 @@ overlay_host = declare_dependency(link_with: overlay_host_lib, include_directori
 # Likewise: who is called what is pure; answering is not.
 overlay_names_lib = static_library('overlay_names',
   files('dns_explain.cc', 'dns_feed.cc', 'dns_message.cc', 'dns_zone.cc'),
-  include_directories: inc, implicit_include_directories: false, override_options: small,
+  include_directories: inc, implicit_include_directories: false, override_options: small + unity,
   dependencies: [base])
 overlay_names = declare_dependency(link_with: overlay_names_lib, include_directories: inc,
   dependencies: [base, state, overlay_plan])

@@ -7,7 +7,7 @@ specs_lib = static_library('specs',
 state_lib = static_library('state',
   files('doc_digest.cc', 'doc_store.cc', 'document.cc', 'job.cc', 'observed_store.cc', 'record_codec.cc', 'records.cc',
         'rollout_doc.cc', 'sync.cc', 'sync_frame.cc', 'wire.cc'),
-  include_directories: inc, implicit_include_directories: false,
+  include_directories: inc, implicit_include_directories: false, override_options: unity,
   dependencies: [json, msgpack, sodium, sqlite])
 state = declare_dependency(link_with: [state_lib, specs_lib], include_directories: inc,
   dependencies: [base, gossip, sqlite])

@@ -1,7 +1,8 @@
 test('engine', executable('test_engine',
   files('go_template_test.cc', 'plan_test.cc', 'reconcile_adopt_test.cc', 'reconcile_rollout_test.cc', 'reconcile_test.cc', 'rollout_test.cc', 'task_data_test.cc',
         'world.cc', 'world_test.cc'),
-  dependencies: [plan, test_deps], link_args: exe_link_args, override_options: quick), suite: 'unit', timeout: 300)
+  dependencies: [plan, test_deps], link_args: exe_link_args, override_options: quick),
+  env: sanitized ? ['KITH_SEEDS=30'] : [], suite: 'unit', timeout: 300)
 
 test_engine_docker = executable('test_engine_docker',
   files('container_spec_test.cc', 'docker_engine.cc', 'docker_fault_test.cc', 'docker_generic_test.cc',

@@ -5,7 +5,7 @@ test('placement',
                 dependencies
                 : [ placement, test_deps ], link_args
                 : exe_link_args, override_options
-                : quick),
+                : computing),
      suite
      : 'unit')
 
