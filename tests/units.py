@@ -43,6 +43,7 @@ def main(argv):
     unknown = {*only, *but} - {test["name"] for test in tests}
     assert not unknown, f"no such tests: {unknown}"
     tests = [test for test in tests if (not only or test["name"] in only) and test["name"] not in but]
+    tests.sort(key=lambda test: -test["priority"])
     total_passed = total_failed = 0
     with concurrent.futures.ThreadPoolExecutor(os.cpu_count()) as pool:
         for name, status, passed, failed, seconds, output in pool.map(lambda test: run(test, patience), tests):
