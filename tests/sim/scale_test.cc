@@ -32,20 +32,20 @@ TEST_CASE("sim: what the nodes of a world share changes nothing but the time it 
 
 TEST_CASE(
     "sim: more replicas at once than gossip can tell of are known before anybody takes over") {
-  constexpr uint32_t kMany = 240;
+  constexpr uint32_t kReplicas = 240;
   auto world = settled(302, 30);
-  REQUIRE(world->create(0, "web", kMany).done);
+  REQUIRE(world->create(0, "web", kReplicas).done);
   const Duration took = within(*world, kTakeoverStep, "all know of all", [&] {
     return std::ranges::all_of(world->live(), [&](size_t i) {
-      return world->host(i).node().work().view().seats.size() >= kMany;
+      return world->host(i).node().work().view().seats.size() >= kReplicas;
     });
   });
   MESSAGE("known everywhere after " << in_seconds(took) << " s");
   world->run_for(15s);
-  CHECK(world->runs_exactly("web", kMany));
+  CHECK(world->runs_exactly("web", kReplicas));
   uint64_t starts = 0;
   for (size_t i = 0; i < world->size(); ++i) starts += world->host(i).engine().starts();
-  CHECK(starts == kMany);
+  CHECK(starts == kReplicas);
   sound(*world);
 }
 
