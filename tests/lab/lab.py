@@ -35,6 +35,7 @@ from linux import Cgroups, spawn_init, spawn_in, start_time
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 IMAGE = "lab:1"
+ENDING_SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 
 # What the image can do besides busybox, and web.c. A service that ends at once on SIGTERM; one that does not.
 SCRIPTS = {
@@ -100,8 +101,8 @@ def _stop_by_signal(number, _frame):
 
 
 def end_in_order_on_signals():
-    """SIGTERM and SIGHUP unwind the stack, as ctrl-C does."""
-    for number in (signal.SIGTERM, signal.SIGHUP):
+    """They unwind the stack, and print no traceback."""
+    for number in ENDING_SIGNALS:
         signal.signal(number, _stop_by_signal)
 
 
@@ -217,7 +218,7 @@ class Lab(Faults):
             return
         self.closed = True
         atexit.unregister(self.close)
-        old = {number: signal.signal(number, signal.SIG_IGN) for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)}
+        old = {number: signal.signal(number, signal.SIG_IGN) for number in ENDING_SIGNALS}
         try:
             if self.hosts:
                 self.each(lambda host: host.power_off())
@@ -247,10 +248,7 @@ if __name__ == "__main__":
         sys.exit(1 if left else 0)
     begun = time.monotonic()
     with Lab(asked.hosts) as lab:
-        try:
-            print(f"{asked.hosts} hosts in {time.monotonic() - begun:.1f} s; ctrl-C ends them")
-            for host in lab:
-                print(f"  export DOCKER_HOST=unix://{host.docker_socket}   # {host.name} {host.address}")
-            signal.pause()
-        except KeyboardInterrupt:
-            pass
+        print(f"{asked.hosts} hosts in {time.monotonic() - begun:.1f} s; ctrl-C ends them")
+        for host in lab:
+            print(f"  export DOCKER_HOST=unix://{host.docker_socket}   # {host.name} {host.address}")
+        signal.pause()
