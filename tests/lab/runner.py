@@ -86,8 +86,6 @@ def attempt(one, long, seed, answer):
             verdict = "FAILED" if why else "ok"
         except Skip as reason:
             verdict, why = "skipped", str(reason)
-        except KeyboardInterrupt:
-            return
     answer.send(Outcome(verdict, why, said.getvalue(), time.monotonic() - begun))
 
 
@@ -138,6 +136,8 @@ def main():
                         help="labs at a time (%(default)s)")
     asked = parser.parse_intermixed_args()
     cases = [one for one in find(asked.parts) if asked.long or not one.long]
+    if not cases:
+        parser.error(f"no test has {' or '.join(map(repr, asked.parts))} in its name; --list names them, with --long the long ones too")
     if asked.list:
         for one in cases:
             print(f"{one.full_name:60} {one.hosts} hosts{'  long' if one.long else ''}{'  alone' if one.alone else ''}")
