@@ -13,6 +13,13 @@ import sys
 import time
 
 DOCTEST = re.compile(r"\[doctest\] test cases:\s*(\d+) \|\s*(\d+) passed \|\s*(\d+) failed")
+SHOWN = 6000  # characters of each end of what a failed program printed
+
+
+def both_ends(output):
+    """The first failure is often the cause of the rest; a crash comes last."""
+    left_out = len(output) - 2 * SHOWN
+    return output if left_out <= 0 else f"{output[:SHOWN]}\n[{left_out} characters left out]\n{output[-SHOWN:]}"
 
 
 def run(test, patience):
@@ -49,7 +56,7 @@ def main(argv):
         for name, status, passed, failed, seconds, output in pool.map(lambda test: run(test, patience), tests):
             print(f"{name:20} {passed:5} passed {failed:3} failed {seconds:7.1f} s", flush=True)
             if failed:
-                print(f"--- {name}: {status}\n{output[-6000:]}\n---", flush=True)
+                print(f"--- {name}: {status}\n{both_ends(output)}\n---", flush=True)
             total_passed += passed
             total_failed += failed
     print(f"{total_passed} passed, {total_failed} failed")
