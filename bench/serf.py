@@ -4,7 +4,7 @@
 
 --busy keeps one core occupied with another program. --encrypt gives Serf a key too: kith has one always.
 kith's data_dirs are in memory, or in --dir: fifty hosts have fifty disks, this machine has one, and Serf writes nothing.
-Agents are known by what they log, at the moment it is read: the same for both sides.
+Agents are known by what they log, at the moment it is read: the same for both sides. Both programs come from the disk, as after a boot.
 """
 
 import argparse
@@ -295,6 +295,14 @@ def show(count, loss, span, options, sides):
     sys.stdout.flush()
 
 
+def uncache(program):
+    """As after a boot. What is resident hangs on how a program came into the page cache: one that was read in one go, as by a
+    checksum, lies there in large pieces, and a process that touches a page has the whole piece mapped."""
+    with open(program, "rb") as file:
+        os.fdatasync(file.fileno())
+        os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+
+
 def measure(count, loss, options, directory, rng):
     processes = Processes()
     busy = None
@@ -347,7 +355,8 @@ def main(argv):
         parser.error("--joins: at least 1")
     if shutil.which("serf") is None or shutil.which("nft") is None:
         sys.exit("bench serf: needs Serf and nft: apt-get install serf nftables")
-    kith_binary()
+    for program in (shutil.which("serf"), kith_binary()):
+        uncache(program)
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
     # Whoever reads the clock comes first, or it would read the time at which it was let to.
     os.sched_setscheduler(0, os.SCHED_RR | os.SCHED_RESET_ON_FORK, os.sched_param(2))
