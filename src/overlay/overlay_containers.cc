@@ -125,9 +125,12 @@ void OverlayDriver::connect_moved(const HostNetwork& network) {
 void OverlayDriver::list_containers() {
   // A network that this pass made is not in the list yet, nor is anybody on it.
   if (engine_networks_.empty()) return tell_containers({});
-  nlohmann::json ids = nlohmann::json::array();
-  for (const EngineNetwork& network : engine_networks_) ids.push_back(network.engine_id);
-  const std::string filters = nlohmann::json{{"network", ids}}.dump();
+  nlohmann::json networks = nlohmann::json::array();
+  for (const EngineNetwork& network : engine_networks_) {
+    networks.push_back(network.engine_id);
+    networks.push_back(network.name);  // a container that never ran has no id of it yet
+  }
+  const std::string filters = nlohmann::json{{"network", networks}}.dump();
   ask("GET", "/containers/json?all=1&filters=" + percent_encode(filters), "",
       [this](const HttpResponse& answer) {
         auto containers = answer.status == 200

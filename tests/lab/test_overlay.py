@@ -282,6 +282,20 @@ def what_two_halves_made_is_one_and_goes_from_who_was_off(lab):
     wait_for(lambda: all(ours(host) == [] for host in lab), 20, "nothing is left")
 
 
+@case(hosts=1, seconds=120)
+def a_container_that_never_ran_keeps_its_network(lab):
+    (host,) = lab
+    host.kith_docker("network", "create", "-d", "overlay", "--attachable", "app")
+    refusal = lambda: host.kith_docker("network", "rm", "app", check=False).stderr
+    host.kith_docker("create", "--name", "later", "--network", "app", lab.image, "sleep", "1000")
+    assert "in use by container later" in refusal()
+    host.stop_agent()
+    host.start_agent()
+    assert "in use by container later" in refusal(), "also to an agent that did not see it made"
+    host.kith_docker("start", "later")
+    address_of(host, "later", "app")
+
+
 @case(hosts=5, seconds=180)
 def what_cannot_be_is_refused_by_name(lab):
     first, second = list(lab)[:2]
