@@ -9,6 +9,7 @@
 #include <initializer_list>
 
 #include "base/hash.h"
+#include "made_signatures.h"
 
 namespace kith::sim {
 namespace {
@@ -18,6 +19,7 @@ using Tag = std::array<uint8_t, crypto_aead_xchacha20poly1305_ietf_ABYTES>;
 using Signed = std::array<uint8_t, crypto_sign_BYTES>;
 
 bool fake = false;
+MadeSignatures made;  // while it is not
 
 template <class Sum>
 Sum checksum(std::initializer_list<ByteView> parts) {
@@ -65,16 +67,22 @@ void use_fake_crypto() {
 
 KITH_WRAP(crypto_sign_detached)
 (uint8_t* out, Size* out_size, const uint8_t* text, Size size, const uint8_t* secret) {
-  if (!fake) return __real_crypto_sign_detached(out, out_size, text, size, secret);
-  std::ranges::copy(signature_of(view(text, size), secret + crypto_sign_SEEDBYTES), out);
-  return 0;
+  const ByteView signer(secret + crypto_sign_SEEDBYTES, crypto_sign_PUBLICKEYBYTES);
+  if (fake) {
+    std::ranges::copy(signature_of(view(text, size), signer.data()), out);
+    return 0;
+  }
+  const int status = __real_crypto_sign_detached(out, out_size, text, size, secret);
+  if (status == 0) made.remember(signer, view(text, size), {out, crypto_sign_BYTES});
+  return status;
 }
 
 KITH_WRAP(crypto_sign_verify_detached)
 (const uint8_t* signature, const uint8_t* text, Size size, const uint8_t* signer) {
-  if (!fake) return __real_crypto_sign_verify_detached(signature, text, size, signer);
-  const Signed right = signature_of(view(text, size), signer);
-  return std::equal(right.begin(), right.end(), signature) ? 0 : -1;
+  const ByteView shown(signature, crypto_sign_BYTES);
+  if (fake) return std::ranges::equal(signature_of(view(text, size), signer), shown) ? 0 : -1;
+  if (made.holds({signer, crypto_sign_PUBLICKEYBYTES}, view(text, size), shown)) return 0;
+  return __real_crypto_sign_verify_detached(signature, text, size, signer);
 }
 
 KITH_WRAP(crypto_scalarmult_base)(uint8_t* out, const uint8_t* secret) {

@@ -2,7 +2,7 @@
 sim_lib = static_library('sim',
   files('adversary.cc', 'chaos.cc', 'check_addresses.cc', 'check_documents.cc', 'check_growth.cc', 'check_jobs.cc', 'check_leases.cc', 'check_limits.cc', 'check_membership.cc',
         'check_placement.cc', 'check_rollouts.cc', 'check_slots.cc', 'check_starts.cc', 'check_stops.cc', 'check_takeovers.cc', 'checker.cc', 'defects.cc', 'event_queue.cc',
-        'fake_disk.cc', 'fake_engine.cc', 'faults.cc', 'history.cc', 'network.cc', 'people.cc',
+        'fake_disk.cc', 'fake_engine.cc', 'faults.cc', 'history.cc', 'made_signatures.cc', 'network.cc', 'people.cc',
         'rollout_bound.cc', 'scale.cc', 'sim_host.cc', 'world.cc', 'world_look.cc'),
   dependencies: [node, sodium, unfuzzed], override_options: unity)
 sim = declare_dependency(link_with: sim_lib, dependencies: [node])

@@ -1,5 +1,6 @@
 #include "scale.h"
 
+#include "made_signatures.h"
 #include "scenario.h"
 
 namespace kith::sim {
@@ -28,6 +29,22 @@ TEST_CASE("sim: what the nodes of a world share changes nothing but the time it 
     return std::pair(world.digest(), world.steps());
   };
   CHECK(run(true) == run(false));
+}
+
+TEST_CASE("sim: a signature that was made is good for its signer and its text alone") {
+  const ByteView signer = as_bytes("signer");
+  const ByteView text = as_bytes("text");
+  const ByteView signature = as_bytes("signature");
+  const ByteView another = as_bytes("another");
+  MadeSignatures made;
+  CHECK_FALSE(made.holds(signer, text, signature));
+  made.remember(signer, text, signature);
+  CHECK(made.holds(signer, text, signature));
+  CHECK_FALSE(made.holds(another, text, signature));
+  CHECK_FALSE(made.holds(signer, another, signature));
+  size_t forged = 0;  // so many that some fall on its place
+  for (int i = 0; i < 200'000; ++i) forged += made.holds(signer, text, as_bytes(std::to_string(i)));
+  CHECK(forged == 0);
 }
 
 TEST_CASE(
