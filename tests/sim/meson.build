@@ -14,8 +14,13 @@ foreach name : ['sign_detached', 'sign_verify_detached', 'scalarmult', 'scalarmu
                 'secretstream_xchacha20poly1305_push', 'secretstream_xchacha20poly1305_pull']
   wrapped += '-Wl,--wrap=crypto_' + name
 endforeach
-sim_program = executable('sim_run', files('fake_crypto.cc', 'runs.cc', 'shrink.cc', 'sim_main.cc'),
-  dependencies: [sim, sodium], link_args: exe_link_args + wrapped)
+allocator = []
+if get_option('defects') and not sanitized  # the build for speed
+  allocator = declare_dependency(compile_args: '-DKITH_TCMALLOC',
+    dependencies: dependency('libtcmalloc_minimal', static: static, include_type: system))
+endif
+sim_program = executable('sim_run', files('fake_crypto.cc', 'huge_pages.cc', 'runs.cc', 'shrink.cc', 'sim_main.cc'),
+  dependencies: [sim, sodium, allocator], link_args: exe_link_args + wrapped)
 
 test_sim = executable('test_sim',
   files('adversary_absent_test.cc', 'adversary_bomb_test.cc', 'adversary_member_test.cc', 'adversary_newer_test.cc',

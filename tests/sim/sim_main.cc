@@ -13,6 +13,7 @@
 
 #include "defects.h"
 #include "fake_crypto.h"
+#include "huge_pages.h"
 #include "runs.h"
 #include "scale.h"
 #include "shrink.h"
@@ -321,6 +322,7 @@ int print_scale(const RunShape& shape) {
 
 int main_of(int argc, char** argv) {
   const Options options = parse(argc, argv);
+  use_huge_pages();
   if (options.fake_crypto) use_fake_crypto();
   if (options.defects) return print_defects(options.shape.seed);
   if (options.scale) return print_scale(options.shape);
