@@ -29,5 +29,7 @@ struct LeaseRun {
 [[nodiscard]] LeaseRun forgotten_of_three();
 /// What a holder gave back comes late to a voter that it has the lease from again, after a restart.
 [[nodiscard]] LeaseRun late_release(Defect defect = Defect::kNone);
+/// The voters hear the holder no more, and what they once answered reaches it again and again.
+[[nodiscard]] LeaseRun old_replies(Defect defect = Defect::kNone);
 
 }  // namespace kith::model

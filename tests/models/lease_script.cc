@@ -64,6 +64,19 @@ LeaseRun LeaseWorld::play_late_release() {
   return out_;
 }
 
+LeaseRun LeaseWorld::play_old_replies() {
+  build(5, 3);
+  loss_ = late_ = 0;
+  for (const int voter : {0, 1, 2}) hosts_[voter].yields_until = kForEver;
+  hosts_[kSecond].yields_until = at_ms(5'000);
+  echo_until_ = 40'000;
+  until(2'000);
+  echo_until_ = 0;
+  for (const int voter : {0, 1, 2}) cuts_.insert({kFirst, voter});
+  until(40'000);
+  return out_;
+}
+
 /// Of hosts 0 to 2 the last is cut off; the others let 3 and 4 vote, too. Then host 0 loses its
 /// database and is with host 2 alone, of whom it hears that there are three voters.
 LeaseRun LeaseWorld::play_lost_database(const std::optional<Bytes>& kept) {
@@ -138,6 +151,10 @@ LeaseRun forgotten_list(bool unreadable, Defect defect) {
 
 LeaseRun forgotten_promise(Defect defect) {
   return with(defect, &LeaseWorld::play_forgotten_promise);
+}
+
+LeaseRun old_replies(Defect defect) {
+  return with(defect, &LeaseWorld::play_old_replies);
 }
 
 LeaseRun late_release(Defect defect) {

@@ -82,6 +82,12 @@ TEST_CASE("lease: of three voters one that forgot votes again once both others h
   CHECK(run.terms > 0);
 }
 
+TEST_CASE("lease: what the voters answered long ago renews nothing") {
+  const LeaseRun run = old_replies();
+  CHECK(run.wrong == "");
+  CHECK(run.terms == 2);
+}
+
 TEST_CASE("lease: what was given back before is not taken from who has it again") {
   const LeaseRun run = late_release();
   CHECK(run.wrong == "");
@@ -153,6 +159,7 @@ TEST_CASE("lease: each seeded defect is found") {
     find("lease", name, 1000, [&, which = defect](uint64_t seed) {
       if (which == Defect::kLeaseAcceptsUnpromised) return forgotten_promise(which).wrong;
       if (which == Defect::kLeaseAnyRelease) return late_release(which).wrong;
+      if (which == Defect::kLeaseAnyRoundsReply) return old_replies(which).wrong;
       if (which == Defect::kVotesForgotten) return forgotten_list(false, which).wrong;
       return run_lease(seed, which).wrong;
     });

@@ -62,6 +62,7 @@ void LeaseWorld::post(const Letter& letter) {
     mail_.emplace(hold_releases_, letter);
     return;
   }
+  for (Millis due = now_ + 1'000; due < echo_until_; due += 1'000) mail_.emplace(due, letter);
   if (letter.from != letter.to && rng_.chance(loss_, 100)) return;
   const int copies = rng_.chance(1, 10) ? 2 : 1;
   for (int i = 0; i < copies; ++i) {

@@ -48,6 +48,7 @@ class LeaseWorld {
   // Ways things go that random faults hardly ever make.
   LeaseRun play_forgotten_promise();
   LeaseRun play_late_release();
+  LeaseRun play_old_replies();
   LeaseRun play_forgotten_list();
   LeaseRun play_unreadable_list();
   LeaseRun play_forgotten_of_three();
@@ -102,6 +103,7 @@ class LeaseWorld {
   std::set<int> kept_;                  ///< the majority that is left after the faults
   Millis regained_ = 0;
   Millis hold_releases_ = 0;  ///< what is given back arrives that late
+  Millis echo_until_ = 0;     ///< all that is sent comes again each second
   LeaseRun out_;
 };
 
