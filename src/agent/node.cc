@@ -401,6 +401,7 @@ void Node::advance(Now now, NodeEffects& out) {
   start_held(now);
   settle_attaching(now);
   write_homes(now);
+  found_voters(now);
   run_edits(now);
   received(receipts_.overdue(now.mono));
   flush_disk(now);
@@ -422,6 +423,7 @@ Instant Node::next_deadline() const {
   next = std::min(next, disseminator_.next_deadline());
   if (calm_at_ != Instant::min()) next = std::min(next, calm_at_);
   for (const auto& [group, leases] : leases_) next = std::min(next, leases.next_deadline());
+  if (!awaiting_voters_.empty()) next = std::min(next, founding_->next_deadline());
   if (setup_.has_engine && synced_ && !leaving_ && claiming_ == 0) {
     const Instant due = claims_dirty_ ? now_.mono : claim_.next_deadline();
     next = std::min(next, std::max(due, claim_not_before_));

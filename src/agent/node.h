@@ -31,6 +31,7 @@
 #include "gossip/replay_window.h"
 #include "gossip/root_watch.h"
 #include "gossip/seal.h"
+#include "lease/founding.h"
 #include "lease/leases.h"
 #include "membership/swim.h"
 #include "overlay/addresses.h"
@@ -325,11 +326,13 @@ class Node final : private LinkHandler, private SyncSink {
   // node_leases.cc
   void voters_changed(const std::string& key, Now now);
   void lease_datagram(const Opened& opened, Now now);
+  void hear_lease(const NodeId& from, const LeaseMessage& message, Now now);
   void tend_leases(Now now);
   void renew_leases(Now now);
   void tend_voters(Now now);
   void carry_out(const LeaseEffects& effects, uint64_t group, Now now);
-  void send_lease(const LeaseSend& sending, uint64_t group, Now now);
+  void send_lease(const LeaseSend& sending, Now now);
+  void keep_vote(const LeaseEffects::Keep& keep, uint64_t group, Now now);
   bool lease_written(uint64_t persist, const Status& status, Now now);
   // node_voters.cc
   [[nodiscard]] bool present_voter(const NodeId& node) const;
@@ -338,10 +341,14 @@ class Node final : private LinkHandler, private SyncSink {
   [[nodiscard]] bool votes() const;
   [[nodiscard]] uint64_t usable_voters() const;
   [[nodiscard]] Result<std::vector<NodeId>> first_voters() const;
-  [[nodiscard]] std::optional<WriteVoters> needs_voters(const Edit& edit);
   [[nodiscard]] std::vector<NodeId> next_voters(const VoterList& list, Now now) const;
   [[nodiscard]] std::string names_of(const VoterList& list) const;
   [[nodiscard]] std::string lease_words(const ServiceDoc& service, bool waits) const;
+  // node_founding.cc
+  [[nodiscard]] bool needs_voters(const Edit& edit) const;
+  Founding& founding();
+  void await_voters(PendingEdit pending, Now now);
+  void found_voters(Now now);
   // node_report.cc
   [[nodiscard]] std::vector<TaskRecord> tasks(bool lost) const;
   // node_moves.cc
@@ -414,15 +421,17 @@ class Node final : private LinkHandler, private SyncSink {
   Reconciler reconciler_;
 
   std::map<uint64_t, Leases> leases_;      ///< by group of voters
-  std::map<uint64_t, Bytes> votes_kept_;   ///< by group, as of the start
+  std::map<uint64_t, Bytes> votes_kept_;   ///< by group or founding, as on disk
   std::map<SlotKey, uint64_t> leased_;     ///< whose lease each slot is to have
   std::optional<uint64_t> leases_tended_;  ///< the reconciler's changes then; none: news came
   std::map<uint64_t, uint64_t> voters_on_record_;  ///< the number of each group's document
   struct VoteWrite {
     uint64_t group = 0;
-    std::vector<LeaseSend> then;
+    LeaseEffects::Keep keep;
   };
   std::map<uint64_t, VoteWrite> votes_being_saved_;
+  std::optional<Founding> founding_;          ///< of the next group, once anybody asked for one
+  std::vector<PendingEdit> awaiting_voters_;  ///< for this host's proposal in `founding_`
   Instant voters_not_before_ = Instant::min();
   bool votes_ = false;  ///< as its info says
 

@@ -7,6 +7,12 @@
 #include "engine/plan.h"
 
 namespace kith {
+namespace {
+
+/// Beyond these, who asks about a list of voters gets no answer, and asks again.
+constexpr size_t kMaxVotesBeingSaved = 16;
+
+}  // namespace
 
 /// A new group, or the next list of one that is known.
 void Node::voters_changed(const std::string& key, Now now) {
@@ -21,7 +27,6 @@ void Node::voters_changed(const std::string& key, Now now) {
   // It may have voted before its last crash, and the document not have been on disk then.
   const Leases::Voter self{doc->group, this->self(), setup_.boot, started_};
   leases_.try_emplace(doc->group, self, list, votes_kept_[doc->group], rng_.split(), now.mono);
-  votes_kept_.erase(doc->group);
 }
 
 // --- Datagrams ---------------------------------------------------------------------------------
@@ -31,20 +36,23 @@ void Node::lease_datagram(const Opened& opened, Now now) {
   if (sender == short_ids_.end() || !still_uses(opened.sender, opened.key_id)) return;
   if (guard_.accept(opened.sender, opened.boot, opened.sequence) != ReplayVerdict::kFresh) return;
   const auto message = decode_lease_message(ByteView(opened.plain).subspan(1));
-  const auto at = message ? leases_.find(message->group) : leases_.end();
-  if (at == leases_.end()) return;  // its document is on its way, and who asks asks again
+  if (!message) return;
   leases_tended_.reset();
-  LeaseEffects effects;
-  at->second.hear(sender->second, *message, now.mono, effects);
-  carry_out(effects, at->first, now);
+  hear_lease(sender->second, *message, now);
 }
 
-void Node::send_lease(const LeaseSend& sending, uint64_t group, Now now) {
-  if (sending.to == self()) {
-    LeaseEffects effects;
-    leases_.at(group).hear(self(), sending.message, now.mono, effects);
-    return carry_out(effects, group, now);
-  }
+/// Where the two know of different groups a document is on its way, and who asks asks again.
+void Node::hear_lease(const NodeId& from, const LeaseMessage& message, Now now) {
+  LeaseEffects effects;
+  if (const auto at = leases_.find(message.group); at != leases_.end())
+    at->second.hear(from, message, now.mono, effects);
+  else if (message.succession && usable_voters() == 0)
+    founding().hear(from, message, now.mono, effects);
+  carry_out(effects, message.group, now);
+}
+
+void Node::send_lease(const LeaseSend& sending, Now now) {
+  if (sending.to == self()) return hear_lease(self(), sending.message, now);
   const Member* member = swim_.find(sending.to);
   if (member == nullptr || keys_.banned(sending.to)) return;
   Bytes plain{kLeaseDatagram};
@@ -54,26 +62,39 @@ void Node::send_lease(const LeaseSend& sending, uint64_t group, Now now) {
 }
 
 void Node::carry_out(const LeaseEffects& effects, uint64_t group, Now now) {
-  for (const LeaseSend& sending : effects.sends) send_lease(sending, group, now);
-  for (const LeaseEffects::Keep& keep : effects.keeps) {
-    StoreBatch batch;
-    batch.meta[voters_key(group)] = keep.state;
-    votes_being_saved_[next_persist_] = {group, keep.then};
-    out_.persists.push_back({next_persist_++, std::move(batch)});
-  }
+  for (const LeaseSend& sending : effects.sends) send_lease(sending, now);
+  for (const LeaseEffects::Keep& keep : effects.keeps) keep_vote(keep, group, now);
   if (!effects.proposed || !*effects.proposed) return;
   note("cluster", "voters", voters_key(group), "voters",
        "leases are granted by " + names_of(leases_.at(group).list()) + " now", now);
 }
 
-/// A voter answers only with what it cannot forget.
+/// A voter answers only with what it cannot forget. A question that comes again, or is refused,
+/// changes nothing: a write for each would keep a slow disk behind for ever.
+void Node::keep_vote(const LeaseEffects::Keep& keep, uint64_t group, Now now) {
+  if (votes_kept_[group] == keep.state) {
+    for (const LeaseSend& sending : keep.then) send_lease(sending, now);
+    return;
+  }
+  const bool under_way = std::ranges::any_of(votes_being_saved_, [&](const auto& write) {
+    return write.second.group == group && write.second.keep.state == keep.state;
+  });
+  const bool asked_for = !keep.then.empty();
+  if (under_way || (asked_for && votes_being_saved_.size() >= kMaxVotesBeingSaved)) return;
+  StoreBatch batch;
+  batch.meta[voters_key(group)] = keep.state;
+  votes_being_saved_[next_persist_] = {group, keep};
+  out_.persists.push_back({next_persist_++, std::move(batch)});
+}
+
 bool Node::lease_written(uint64_t persist, const Status& status, Now now) {
   const auto at = votes_being_saved_.find(persist);
   if (at == votes_being_saved_.end()) return false;
   const VoteWrite vote = std::move(at->second);
   votes_being_saved_.erase(at);
-  if (status)
-    for (const LeaseSend& sending : vote.then) send_lease(sending, vote.group, now);
+  if (!status) return true;
+  votes_kept_[vote.group] = vote.keep.state;
+  for (const LeaseSend& sending : vote.keep.then) send_lease(sending, now);
   return true;
 }
 

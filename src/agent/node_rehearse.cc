@@ -20,7 +20,7 @@ std::vector<Status> Node::rehearse(const std::vector<Edit>& edits, Now now) {
   };
   std::vector<Status> out;
   for (const Edit& edit : edits) {
-    if (const auto voters = needs_voters(edit)) host.voters = voters->voters.group;
+    if (needs_voters(edit)) host.voters = 1;  // they would be made first
     if (const auto ingress = needs_ingress(edit, catalog)) (void)play(*ingress);
     out.push_back(play(edit));
   }

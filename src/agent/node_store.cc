@@ -117,7 +117,8 @@ void Node::supersede(Now now) {
 }
 
 uint64_t Node::edit(Edit edit) {
-  if (edits_.size() >= kMaxQueuedEdits && !defective(Defect::kEditsWithoutLimit)) return 0;
+  const size_t waiting = edits_.size() + awaiting_voters_.size();
+  if (waiting >= kMaxQueuedEdits && !defective(Defect::kEditsWithoutLimit)) return 0;
   edits_.push_back({next_edit_, std::move(edit)});
   return next_edit_++;
 }
@@ -143,21 +144,19 @@ void Node::run_edits(Now now) {
       edit_keys(pending.id, *keys, now);
       continue;
     }
-    // What has to come first; if that could not be made, this is refused.
-    if (!std::exchange(pending.voters_first, true)) {
-      if (auto first = needs_voters(pending.edit)) {
-        edits_.push_front(std::move(pending));
-        pending = {0, std::move(*first), true, true};
-      }
+    if (needs_voters(pending.edit)) {
+      await_voters(std::move(pending), now);
+      continue;
     }
     if (const auto* restore = std::get_if<RestoreDocuments>(&pending.edit)) {
       edit_all(pending.id, *restore, now);
       continue;
     }
+    // What has to come first; if that could not be made, this is refused.
     if (!std::exchange(pending.network_first, true)) {
       if (auto first = needs_ingress(pending.edit, catalog_)) {
         edits_.push_front(std::move(pending));
-        pending = {0, std::move(*first), true, true};
+        pending = {0, std::move(*first), true};
       }
     }
     auto drafted = draft(pending.edit, catalog_, docs_, work_, drafting(), now.wall, rng_);

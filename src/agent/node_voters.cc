@@ -3,7 +3,6 @@
 #include <algorithm>
 
 #include "agent/node.h"
-#include "base/hash.h"
 
 namespace kith {
 namespace {
@@ -14,23 +13,9 @@ constexpr Duration kVoterGone = std::chrono::minutes(10);
 constexpr size_t kUsualVoters = 5;
 constexpr const char* kVoterLabel = "io.kith.voter";  ///< of a node: yes, or no
 
-bool asks_for_majority(std::string_view json) {
-  if (json.find("io.kith.failover") == std::string_view::npos) return false;
-  const auto spec = parse_service_spec(json);
-  return spec && spec->failover == Failover::kMajority;
-}
-
 std::string label_of(const NodeView& node) {
   const auto at = node.labels.find(kVoterLabel);
   return at == node.labels.end() ? std::string() : at->second;
-}
-
-/// The newest group has the lowest number, so that one that was given up does not count again when
-/// its voters come back. Two hosts that begin at one time with the same voters make the same group.
-uint64_t group_after(uint64_t before, const std::vector<NodeId>& voters) {
-  uint64_t hash = 0;
-  for (const NodeId& voter : voters) hash = stable_hash(voter.key, hash);
-  return before - 1 - hash % (before / 256 + 1);
 }
 
 }  // namespace
@@ -74,8 +59,8 @@ uint64_t Node::usable_voters() const {
   return leases_.begin()->first;
 }
 
-/// The first list of a group. More than half of the hosts have to be here: of two halves only one
-/// may begin.
+/// What this host would propose as the first list of a group; refused at once where a `Founding`
+/// could be seen to come to nothing.
 Result<std::vector<NodeId>> Node::first_voters() const {
   const std::vector<NodeView>& nodes = work_.nodes();
   std::vector<NodeId> here;
@@ -101,26 +86,6 @@ Result<std::vector<NodeId>> Node::first_voters() const {
   std::sort(here.begin(), here.end());
   here.resize(here.size() >= kUsualVoters ? kUsualVoters : kFewestVoters);
   return here;
-}
-
-std::optional<WriteVoters> Node::needs_voters(const Edit& edit) {
-  bool majority = false;
-  if (const auto* create = std::get_if<CreateService>(&edit)) {
-    majority = asks_for_majority(create->spec_json);
-  } else if (const auto* restore = std::get_if<RestoreDocuments>(&edit)) {
-    for (const Backup::Entry& entry : restore->backup->entries) {
-      const auto doc =
-          entry.key.starts_with("service/") ? service_from_json(entry.body) : Result<ServiceDoc>();
-      majority = majority || (doc && doc->spec.failover == Failover::kMajority);
-    }
-  }
-  if (!majority || usable_voters() != 0) return std::nullopt;
-  auto voters = first_voters();
-  if (!voters) return std::nullopt;  // the service itself is refused, with that
-  WriteVoters out;
-  out.voters.group = group_after(leases_.empty() ? UINT64_MAX : leases_.begin()->first, *voters);
-  out.voters.voters = std::move(*voters);
-  return out;
 }
 
 /// One voter more or less, where somebody asked for it by a node's label, a voter is gone, or there

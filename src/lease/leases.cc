@@ -137,11 +137,11 @@ void Leases::hear_words(const NodeId& from, const LeaseMessage& message, Instant
 void Leases::hear_succession(const NodeId& from, const SuccessionWord& word, Instant now,
                              LeaseEffects& out) {
   if (word.say != SuccessionSay::kPrepare && word.say != SuccessionSay::kAccept) {
+    const bool first = succession_.first();  // the proposal may be over in a moment
     std::vector<Succession::Outgoing> words;
     const auto chosen = succession_.hear(from, word, now, words);
     send(words, out);
     if (!chosen) return;
-    const bool first = succession_.first();
     settle(*chosen, now, out);
     if (ask_anew_ == kNever || !first) return;
     ask_anew_ = kNever;
@@ -150,10 +150,9 @@ void Leases::hear_succession(const NodeId& from, const SuccessionWord& word, Ins
   }
   const bool long_enough = now >= list_since_ + kLeaseTime || defective(Defect::kVotersAtOnce);
   if (!list_.has(self_) || voter_.silent(now) || !long_enough || ask_anew_ != kNever) return;
-  const auto said = succession_.answer(from, word);
-  if (!said) return;
+  if (word.say == SuccessionSay::kAccept && !may_follow(list_, word.next)) return;
   LeaseSend answer{from, message()};
-  answer.message.succession = *said;
+  answer.message.succession = succession_.answer(from, word);
   out.keeps.push_back({encode(succession_.state()), {std::move(answer)}});
 }
 

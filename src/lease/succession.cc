@@ -35,7 +35,7 @@ void Succession::begin(const VoterList& base) {
 
 // --- The voter ---------------------------------------------------------------------------------
 
-std::optional<SuccessionWord> Succession::answer(const NodeId& from, const SuccessionWord& word) {
+SuccessionWord Succession::answer(const NodeId& from, const SuccessionWord& word) {
   const Ballot ballot{word.counter, from, word.boot};
   SuccessionWord out{SuccessionSay::kRefuse, word.counter, word.boot, {}, {}};
   if (ballot < state_.promised) {
@@ -47,7 +47,6 @@ std::optional<SuccessionWord> Succession::answer(const NodeId& from, const Succe
     out.accepted = state_.accepted;
     out.next = state_.next;
   } else {
-    if (!may_follow(state_.base, word.next)) return std::nullopt;
     out.say = SuccessionSay::kAccepted;
     state_.accepted = ballot;
     state_.next = word.next;
@@ -70,7 +69,7 @@ void Succession::ask(Instant now, std::vector<Outgoing>& out) {
   mine.counter = ++highest_;
   mine.next = mine.wish;
   mine.newest = {};
-  mine.accepting = false;
+  mine.accepting = mine.refused = false;
   mine.answered.clear();
   mine.asked = now + std::chrono::milliseconds(rng_.below(kSpreadMs));
   send(now, out);
@@ -94,6 +93,7 @@ std::optional<VoterList> Succession::hear(const NodeId& from, const SuccessionWo
   if (!state_.base.has(from)) return std::nullopt;
   Proposal& mine = *proposal_;
   const SuccessionSay awaited = mine.accepting ? SuccessionSay::kAccepted : SuccessionSay::kPromise;
+  mine.refused = mine.refused || word.say == SuccessionSay::kRefuse;
   if (word.say != awaited) return std::nullopt;
   // What may have been chosen already stays chosen.
   if (!mine.accepting && word.accepted > mine.newest && !word.next.empty()) {
@@ -103,7 +103,11 @@ std::optional<VoterList> Succession::hear(const NodeId& from, const SuccessionWo
   mine.answered.insert(from);
   const size_t enough = defective(Defect::kVotersByWriter) ? 1 : state_.base.majority();
   if (mine.answered.size() < enough) return std::nullopt;
-  if (mine.accepting) return VoterList{state_.base.number + 1, mine.next};
+  if (mine.accepting) {
+    VoterList chosen{state_.base.number + 1, std::move(mine.next)};
+    proposal_.reset();
+    return chosen;
+  }
   mine.accepting = true;
   mine.answered.clear();
   send(now, out);
@@ -114,14 +118,16 @@ void Succession::advance(Instant now, std::vector<Outgoing>& out) {
   if (!proposal_) return;
   if (now >= proposal_->since + kGiveUp)
     proposal_.reset();
-  else if (now >= proposal_->asked + kRound)
+  else if (proposal_->refused && now >= proposal_->asked + kRound)
     ask(now, out);
   else if (now >= proposal_->sent + kResend)
     send(now, out);
 }
 
 Instant Succession::next_deadline() const {
-  return proposal_ ? std::min(proposal_->sent + kResend, proposal_->asked + kRound) : kNever;
+  if (!proposal_) return kNever;
+  const Instant anew = proposal_->refused ? proposal_->asked + kRound : kNever;
+  return std::min(proposal_->sent + kResend, anew);
 }
 
 }  // namespace kith

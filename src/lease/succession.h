@@ -2,6 +2,7 @@
 
 #include <map>
 #include <set>
+#include <utility>
 #include <vector>
 
 #include "base/rng.h"
@@ -25,11 +26,13 @@ class Succession {
   /// What this voter kept of an earlier life, about the present list.
   void restore(const SuccessionState& state) { state_ = state; }
   [[nodiscard]] const SuccessionState& state() const { return state_; }
+  /// Of a founding, which has no present list: who stands for its voters. What was said holds.
+  void ask_among(std::vector<NodeId> hosts) { state_.base.voters = std::move(hosts); }
 
-  /// A voter's answer. It may leave only once `state()` is on disk.
-  [[nodiscard]] std::optional<SuccessionWord> answer(const NodeId& from,
-                                                     const SuccessionWord& word);
-  /// Of who proposes; what was chosen, if this settled it.
+  /// A voter's answer to a prepare, or to an accept of what may be chosen. It may leave only once
+  /// `state()` is on disk.
+  [[nodiscard]] SuccessionWord answer(const NodeId& from, const SuccessionWord& word);
+  /// Of who proposes; what was chosen, if this settled it: then the proposal is over.
   [[nodiscard]] std::optional<VoterList> hear(const NodeId& from, const SuccessionWord& word,
                                               Instant now, std::vector<Outgoing>& out);
   void propose(std::vector<NodeId> next, Instant now, std::vector<Outgoing>& out);
@@ -48,7 +51,8 @@ class Succession {
     Instant asked;
     Instant sent;
     bool accepting = false;
-    Ballot newest;  ///< of what was accepted before
+    bool refused = false;  ///< by anybody. Else there is no new ballot: answers may be slow
+    Ballot newest;         ///< of what was accepted before
     std::set<NodeId> answered;
   };
   void ask(Instant now, std::vector<Outgoing>& out);

@@ -1,6 +1,7 @@
 #include "lease/wire.h"
 
 #include <algorithm>
+#include <utility>
 
 namespace kith {
 namespace {
@@ -27,6 +28,11 @@ class Writer {
   void list(const VoterList& list) {
     number(list.number);
     nodes(list.voters);
+  }
+  void said(const SuccessionState& state) {
+    ballot(state.promised);
+    ballot(state.accepted);
+    nodes(state.next);
   }
   Bytes take() { return std::move(out_); }
 
@@ -86,6 +92,11 @@ class Reader {
     out.number = counter();
     out.voters = nodes();
     good_ = good_ && out.voters.size() >= kFewestVoters;
+    return out;
+  }
+  Result<SuccessionState> said(VoterList base) {
+    SuccessionState out{std::move(base), ballot(), ballot(), nodes()};
+    if (!good_) return fail(ErrorCode::kInvalid, "not what a voter keeps");
     return out;
   }
 
@@ -158,21 +169,23 @@ Result<LeaseMessage> decode_lease_message(ByteView bytes) {
 Bytes encode(const SuccessionState& state) {
   Writer out;
   out.list(state.base);
-  out.ballot(state.promised);
-  out.ballot(state.accepted);
-  out.nodes(state.next);
+  out.said(state);
   return out.take();
 }
 
 Result<SuccessionState> decode_succession_state(ByteView bytes) {
   Reader in(bytes);
-  SuccessionState out;
-  out.base = in.list();
-  out.promised = in.ballot();
-  out.accepted = in.ballot();
-  out.next = in.nodes();
-  if (!in.good()) return fail(ErrorCode::kInvalid, "not what a voter keeps");
-  return out;
+  return in.said(in.list());
+}
+
+Bytes encode_founding_state(const SuccessionState& state) {
+  Writer out;
+  out.said(state);
+  return out.take();
+}
+
+Result<SuccessionState> decode_founding_state(ByteView bytes) {
+  return Reader(bytes).said({});
 }
 
 }  // namespace kith

@@ -19,5 +19,8 @@ struct SuccessionState {
 [[nodiscard]] Result<LeaseMessage> decode_lease_message(ByteView bytes);
 [[nodiscard]] Bytes encode(const SuccessionState& state);
 [[nodiscard]] Result<SuccessionState> decode_succession_state(ByteView bytes);
+/// The same without `base`.
+[[nodiscard]] Bytes encode_founding_state(const SuccessionState& state);
+[[nodiscard]] Result<SuccessionState> decode_founding_state(ByteView bytes);
 
 }  // namespace kith

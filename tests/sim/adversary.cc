@@ -83,6 +83,12 @@ void Adversary::say(size_t to, std::vector<Rumor> rumors) {
   say(to, std::move(message));
 }
 
+void Adversary::say(size_t to, const LeaseMessage& message) {
+  Bytes plain = encode(message);
+  plain.insert(plain.begin(), Node::kLeaseDatagram);
+  raw(to, sealer_.seal(plain, world_->host(to).id().short_id()));
+}
+
 void Adversary::spoof(size_t to, const NodeId& as, uint64_t boot, uint64_t sequence,
                       ByteView plain) {
   // The nonce is (boot, sender, sequence): docs of DatagramSealer. A sealer of that sender and boot

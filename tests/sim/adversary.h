@@ -43,6 +43,7 @@ class Adversary final : public NetworkUser {
   /// Sealed for `to`.
   void say(size_t to, Message message);
   void say(size_t to, std::vector<Rumor> rumors);
+  void say(size_t to, const LeaseMessage& message);
   /// Sealed for `to` as if `as` had sent it, in its boot and with any sequence.
   void spoof(size_t to, const NodeId& as, uint64_t boot, uint64_t sequence, ByteView plain);
 

@@ -375,4 +375,18 @@ TEST_CASE("sim: a flood of datagrams by a member: the others stay, and work goes
   lies.goes_on("more");
 }
 
+TEST_CASE("sim: a flood of ballots by a member does not pile up before a disk") {
+  Lies lies = joined(751);
+  const FakeDisk& disk = lies.world->host(kVictim).disk();
+  const uint64_t before = disk.writes();
+  for (uint64_t counter = 1; counter <= 200; ++counter) {
+    const SuccessionWord word{SuccessionSay::kPrepare, counter, 1, {}, {}};
+    lies.liar->say(kVictim, LeaseMessage{Founding::after(Founding::kNoGroup), 0, {}, word, {}});
+  }
+  lies.world->run_for(5s);
+  CHECK(disk.writes() - before > 0);
+  CHECK(disk.writes() - before < 50);
+  lies.goes_on("more");
+}
+
 }  // namespace kith::sim

@@ -34,6 +34,15 @@ VotersDoc voters_in(const World& world) {
   return {};
 }
 
+/// The keys of all groups of voters that any host knows of.
+std::set<std::string> groups_in(const World& world) {
+  std::set<std::string> out;
+  for (size_t i = 0; i < world.size(); ++i)
+    for (const Document* document : world.host(i).node().documents().list(kVotersPrefix))
+      out.insert(document->key);
+  return out;
+}
+
 /// The host that runs db, and three of its five voters.
 std::set<size_t> holder_and_majority(const World& world) {
   std::set<size_t> side = {holder(world)};
@@ -217,6 +226,85 @@ TEST_CASE("sim: two hosts that make the first majority services at once make one
   (void)world->edit(1, CreateService{majority_spec("db")});
   within(*world, kBack, "db runs", [&] { return world->runs_exactly("db", 1); });
   CHECK(world->host(2).node().documents().list(kVotersPrefix).size() == 1);
+  sound(*world);
+}
+
+// Seed 538155641.
+TEST_CASE("sim: a host that does not know yet that it is cut off founds no voters") {
+  auto world = settled(950, 11);
+  world->run_for(20s);
+  // Those that it would choose are with it.
+  std::map<NodeId, size_t> by_id;
+  for (size_t i = 0; i < world->size(); ++i) by_id[world->host(i).id()] = i;
+  std::set<size_t> few;
+  for (auto at = by_id.begin(); few.size() < 5; ++at) few.insert(at->second);
+  world->net().partition(few, world->size());
+  const auto refused = world->edit(*few.begin(), CreateService{majority_spec("db")});
+  within(*world, 15s, "it is answered", [&] { return refused->done; });
+  CHECK(refused->error.value_or(Error{}).message.find("hosts have to agree") != std::string::npos);
+  world->run_for(20s);
+  const size_t many = by_id.rbegin()->second;
+  REQUIRE(world->ask(many, CreateService{majority_spec("db")}).result);
+  world->run_for(kBack);
+  CHECK(world->runs_exactly("db", 1));
+  world->calm();
+  within(*world, kBack, "all know the same", [&] { return world->converged(); });
+  CHECK(groups_in(*world).size() == 1);
+  sound(*world);
+}
+
+TEST_CASE("sim: one group of voters is founded, however cuts and crashes fall into it") {
+  size_t founded = 0;
+  const uint64_t seeds = 60;
+  for (uint64_t seed = 1; seed <= seeds; ++seed) {
+    auto world = settled(seed, 7);
+    Rng rng(seed);
+    for (int cut = 0; cut < 2; ++cut) {
+      std::set<size_t> side;
+      for (size_t i = 0; i < world->size(); ++i)
+        if (rng.chance(1, 2)) side.insert(i);
+      world->net().heal_all();
+      world->net().partition(side, world->size());
+      for (int tries = 0; tries < 2; ++tries) {
+        const size_t founder = rng.below(world->size());
+        (void)world->edit(founder, CreateService{majority_spec("db")});
+        world->run_for(std::chrono::microseconds(rng.below(60'000)));
+        const size_t crashes = rng.chance(1, 2) ? founder : rng.below(world->size());
+        world->host(crashes).crash();
+        world->host(crashes).boot();
+        world->start(crashes);
+        world->run_for(8s);
+      }
+    }
+    CHECK(groups_in(*world).size() <= 1);
+    founded += groups_in(*world).size();
+    world->calm();
+    within(*world, kBack, "all know the same", [&] { return world->converged(); });
+    (void)world->edit(0, CreateService{majority_spec("db")});
+    within(*world, kBack, "db runs", [&] { return world->runs_exactly("db", 1); });
+    CHECK(groups_in(*world).size() == 1);
+    sound(*world);
+  }
+  MESSAGE(founded << " of " << seeds << " were founded among the faults");
+  CHECK(founded > 0);
+}
+
+TEST_CASE("sim: the first majority service is refused with the reason where the disk is full") {
+  auto world = settled(951, 3);
+  world->host(0).disk().set_full(true);
+  const Error error = world->ask(0, CreateService{majority_spec("db")}).error.value_or(Error{});
+  CHECK_MESSAGE(error.message.find("full") != std::string::npos, error.message);
+  REQUIRE(world->ask(1, CreateService{majority_spec("db")}).result);
+  within(*world, kBack, "db runs", [&] { return world->runs_exactly("db", 1); });
+  sound(*world);
+}
+
+TEST_CASE("sim: hosts whose disks take a second and more for each write agree on voters") {
+  auto world = settled(952, 3);
+  for (size_t i = 0; i < world->size(); ++i) world->host(i).disk().set_pace(1500ms, 100ms);
+  const auto answer = world->edit(0, CreateService{majority_spec("db")});
+  within(*world, 15s, "it is answered", [&] { return answer->done; });
+  CHECK(answer->result);
   sound(*world);
 }
 
