@@ -5,7 +5,7 @@
 
 Beside the published totals: plain SWIM, Lifeguard as published, and all that kith adds to it, each with the paper's
 timing (alpha 5, beta 6, an interval of 1 s); then the profile lan. Then bursts of loss, a deaf and a mute member, and
-the death of an agent alone. Only --full runs the whole grid: 432 cells, up to two hours of one core for
+the death of an agent alone. Only --full runs the whole grid: 432 cells, hours of one core for
 each seed and configuration. Plain SWIM, which the others are measured by, always runs.
 """
 
