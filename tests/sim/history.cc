@@ -3,6 +3,8 @@
 #include <cctype>
 #include <string_view>
 
+#include "agent/edit_rollout.h"
+#include "engine/rollout.h"
 #include "engine/task.h"
 #include "world.h"
 
@@ -20,6 +22,17 @@ std::string text_of(const TaskRecord& task) {
   if (!task.confirmations.empty())
     text += ", confirms " + std::to_string(task.confirmations.size());
   return text + ", " + task.image;
+}
+
+std::string service_text(const Node& node, const std::string& name) {
+  const Catalog& catalog = node.catalog();
+  const auto at = catalog.services().find(name);
+  if (at == catalog.services().end()) return "not at all";
+  const ServiceDoc& service = *at->second;
+  if (!rolls(service)) return service.spec.image;
+  const RolloutState state = rollout_state(service, catalog.rollout_of(service),
+                                           seen_nodes_of(service, catalog, node.work()));
+  return service.spec.image + ", " + std::string(to_string(state));
 }
 
 }  // namespace
@@ -94,6 +107,8 @@ void History::follow_slot(World& world, size_t host) {
   if (at.agent_up()) {
     for (const TaskRecord& task : world.tasks_of(host)) {
       if (task.slot.text() != subject_) continue;
+      changed(world, at.name() + " knows " + task.slot.service,
+              service_text(at.node(), task.slot.service));
       changed(world, at.name() + " says of " + subject_ + " (" + task.id.substr(0, 6) + ")",
               text_of(task));
     }
