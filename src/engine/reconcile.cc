@@ -207,6 +207,7 @@ void Reconciler::look(const SlotKey& slot, Now now, ReconcileEffects& out) {
   }
   LocalSlot& local = at->second;
   drop_stale_refusal(slot, local, now, out);
+  end_stale_back_off(slot, local, now.mono);
   fire(local, now, out);
   replace_unhealthy(local, now, out);
   constexpr int kRounds = 4;  // an action may call for the next; none calls for itself

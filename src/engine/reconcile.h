@@ -148,6 +148,7 @@ class Reconciler {
     std::deque<TaskRecord> history;
     Restarts restarts;
     Instant not_before = Instant::min();  ///< no start earlier
+    RolloutId backed_off_in;              ///< the service's when `not_before` was set
     std::optional<Instant> absent_since;  ///< no copy present, and not paused
     std::optional<Instant> open_since;  ///< the batch, in `open_rollout`; its delay counts from it
     RolloutId open_rollout;
@@ -160,6 +161,8 @@ class Reconciler {
     bool asks_lease = false;           ///< it would start if it had the lease
     Instant contact = Instant::min();  ///< what the lease is timed from
     [[nodiscard]] bool holds(Instant now) const;
+    /// `service`: null if it is not known.
+    void back_off(Instant until, const ServiceDoc* service);
   };
   using Slots = std::map<SlotKey, LocalSlot>;
 
@@ -178,6 +181,7 @@ class Reconciler {
   [[nodiscard]] bool is_open(const ServiceDoc& service, const SlotKey& slot, LocalSlot& local,
                              Instant now);
   static void begin_run(const ServiceDoc& service, LocalSlot& local);
+  void end_stale_back_off(const SlotKey& slot, LocalSlot& local, Instant now);
   [[nodiscard]] const RolloutDoc* known_of(const ServiceDoc& service) const;
   [[nodiscard]] std::set<NodeId> nodes_of(const ServiceDoc& service) const;
   /// When a copy that an update started has had its time to become healthy; kNever: none is set.

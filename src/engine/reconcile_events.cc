@@ -34,6 +34,11 @@ void set_failures(TaskRecord& task, uint32_t failures, const RestartPolicy& poli
 
 }  // namespace
 
+void Reconciler::LocalSlot::back_off(Instant until, const ServiceDoc* service) {
+  not_before = until;
+  backed_off_in = service == nullptr ? RolloutId{} : service->rollout;
+}
+
 Reconciler::Found Reconciler::find(const std::string& task_id) {
   const auto at = index_.find(task_id);
   if (at == index_.end()) return {};
@@ -212,7 +217,7 @@ bool Reconciler::exited(LocalSlot& local, Task& task, int32_t exit_code, std::st
     local.kept.push_back(std::move(kept));
     return false;
   }
-  local.not_before = now.mono + wait;
+  local.back_off(now.mono + wait, service);
   if (leaving_ || (service == nullptr && !paused())) return true;
   succeed(before, local, wait, overlaps, now);
   local.kept.push_back(std::move(kept));
@@ -237,7 +242,7 @@ void Reconciler::start_failed(LocalSlot& local, Task& task, const TaskFailed& ev
   if (!event.no_room) note_failure(local, task, now);
   const TaskRecord before = task.record;
   end(local, id, rejected ? TaskState::kRejected : TaskState::kFailed, now, out);
-  local.not_before = now.mono + wait;
+  local.back_off(now.mono + wait, service);
   // A manual slot that was moved here would wait for its lost host again, were no copy left of it.
   const auto lost = [&](const TaskIndex::Entry& other) {
     return counts(other) && awaited(*service, peer_of(other));
@@ -290,7 +295,7 @@ void Reconciler::unhealthy(LocalSlot& local, const std::string& task_id, std::st
   note_failure(local, task, now);
   const TaskRecord before = task.record;
   stop(local, task_id, false, "unhealthy", now, out);
-  local.not_before = now.mono + wait;
+  local.back_off(now.mono + wait, service);
   if (!again) return;
   succeed(before, local, wait, false, now);
 }

@@ -51,6 +51,23 @@ void Reconciler::begin_run(const ServiceDoc& service, LocalSlot& local) {
   local.not_before = Instant::min();
 }
 
+// A rollout waits for each slot to be stable or to fail. It is not to wait, for minutes, because of
+// failures that do not count in it: whoever began it may have mended their cause.
+void Reconciler::end_stale_back_off(const SlotKey& slot, LocalSlot& local, Instant now) {
+  if (now >= local.not_before || local.refused || paused()) return;
+  const ServiceDoc* service = service_of(slot);
+  if (service == nullptr || !rolls(*service) || local.backed_off_in == service->rollout) return;
+  const RolloutDoc* known = known_of(*service);
+  const bool passed = known != nullptr && (known->ended || known->stable.contains(slot) ||
+                                           known->failed.contains(slot));
+  if (passed || !is_open(*service, slot, local, now)) return;
+  local.not_before = Instant::min();
+  local.restarts = {.attempts = local.restarts.attempts};
+  for (Task& task : local.tasks)
+    if (task.phase == TaskPhase::kBackingOff && task.record.generation == service->generation)
+      task.due = now;
+}
+
 Generation Reconciler::wanted_of(const ServiceDoc& service, const SlotKey& slot, LocalSlot& local,
                                  Instant now) {
   return is_open(service, slot, local, now) ? service.generation : settled_generation(service);

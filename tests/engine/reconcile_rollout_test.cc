@@ -204,6 +204,50 @@ TEST_CASE("reconciler: what fails in an update is noted, and goes on as it began
   CHECK(bench.reconciler.rollout_notes().empty());
 }
 
+TEST_CASE("reconciler: a resumed update ends a back-off when the slot's turn comes, and once") {
+  Second bench;
+  bench.doc.spec.restart.delay = minutes(10);
+  bench.doc.spec.update.on_failure = FailureAction::kContinue;
+  bench.first_is_stable();
+  bench.pass(seconds(1));
+  bench.tell(TaskGone{.task_id = bench.id});
+  bench.tell(exits(bench.sent<StartTask>().at(0).task_id));
+  CHECK(bench.sent<StartTask>().empty());
+  bench.doc.rollout.stamp.value += 1;
+  bench.rollout = {};
+  bench.rollout.id = bench.doc.rollout;
+  bench.update();
+  CHECK(bench.sent<StartTask>().empty());
+
+  SUBCASE("its failure counts no more") {
+    bench.first_is_stable();
+    REQUIRE(bench.sent<StartTask>().size() == 1);
+    bench.tell(exits(bench.sent<StartTask>()[0].task_id));
+    CHECK(bench.reconciler.rollout_notes().size() == 1);
+  }
+  SUBCASE("its failure was carried over") {
+    bench.rollout.failed.add(bench.slot);
+    bench.first_is_stable();
+  }
+  CHECK(bench.sent<StartTask>().empty());
+  bench.pass(minutes(9));
+  CHECK(bench.sent<StartTask>().empty());
+}
+
+TEST_CASE("reconciler: the back-off of what was rolled back does not hold up the next update") {
+  Bench bench;
+  bench.doc.spec.update.start_first = true;
+  bench.doc.spec.restart.delay = minutes(10);
+  bench.run();
+  bench.roll(2);
+  bench.tell(exits(bench.sent<StartTask>().at(0).task_id));
+  bench.roll(1, true);
+  REQUIRE(bench.reconciler.tasks().size() == 1);
+  bench.roll(3);
+  REQUIRE(bench.sent<StartTask>().size() == 1);
+  CHECK(bench.sent<StartTask>()[0].generation == 3);
+}
+
 TEST_CASE("reconciler: what was stable and fails later is no failure of the update") {
   Bench bench;
   const std::string next = updated(bench);

@@ -115,6 +115,19 @@ def a_bad_update_pauses_and_is_resumed(lab):
     assert "Env" not in spec and "exit 7" not in " ".join(spec["Args"]), spec
 
 
+@case(hosts=3, seconds=120)
+def a_resumed_update_does_not_sit_out_the_back_off(lab):
+    def paused_after(failures):
+        failed = [task for task in lab["h1"].tasks("web") if task["Status"]["State"] == "failed"]
+        return len(failed) == failures and update_state(lab["h1"], "web") == "paused"
+
+    serve(lab, "web", 1, "--restart-delay", "10m")
+    lab["h1"].kith_docker("service", "update", "--detach", "--args", "sh -c 'exit 7'", "web")
+    wait_for(lambda: paused_after(1), 30, "it has failed")
+    lab["h1"].kith_docker("service", "update", "--detach", "web")
+    wait_for(lambda: paused_after(2), 30, "it was tried again")
+
+
 @case(hosts=3, seconds=240)
 def a_bad_update_goes_back_by_itself(lab):
     serve(lab, "web", 6, *CAREFUL, "--update-failure-action", "rollback")

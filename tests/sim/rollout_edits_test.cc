@@ -1,4 +1,4 @@
-// Edits on one side of a partition while an update fails on the other: it ends, whichever wins.
+// Edits while an update fails, also on the other side of a partition: it ends, whichever wins.
 
 #include "engine/rollout.h"
 #include "scenario.h"
@@ -12,9 +12,9 @@ const ServiceDoc& doc(const World& world, size_t host) {
   return *world.host(host).node().catalog().services().at("s1");
 }
 
-RolloutState state(const World& world, size_t host) {
+RolloutState state(const World& world, size_t host, const std::string& name = "s1") {
   const Catalog& catalog = world.host(host).node().catalog();
-  const ServiceDoc& service = *catalog.services().at("s1");
+  const ServiceDoc& service = *catalog.services().at(name);
   return rollout_state(service, catalog.rollout_of(service), {});
 }
 
@@ -74,6 +74,20 @@ TEST_CASE("sim: an edit that leaves a failing update as it is, beside its rollba
       sound(*world);
     }
   }
+}
+
+TEST_CASE("sim: an update that is resumed after a long pause is tried at once") {
+  auto world = settled(72, 4);
+  const auto paused = [&] { return state(*world, 0, "s3") == RolloutState::kPaused; };
+  REQUIRE(world->create(0, "s3", kReplicas, "image:1").result);
+  within(*world, 5s, "it runs", [&] { return world->runs_exactly("s3", kReplicas); });
+  REQUIRE(world->set_image(0, "s3", "bad:1").result);
+  world->run_for(6min);  // the next try is minutes away
+  REQUIRE(paused());
+  REQUIRE(world->ask(0, *world->edit_of(0, "s3", {}, {})).result);
+  REQUIRE_FALSE(paused());
+  within(*world, 5s, "it has failed anew", paused);
+  sound(*world);
 }
 
 TEST_CASE("sim: a part of the cluster does not roll a global service back for all") {
