@@ -14,6 +14,8 @@ constexpr Duration kJobSpread = std::chrono::seconds(4);
 /// After which DockerHost takes a silent engine for lost.
 constexpr Duration kSilence = std::chrono::seconds(18);
 constexpr const char* kNoGate = "bind source path does not exist";
+/// Of a container for which all that was begun is void.
+constexpr uint64_t kNoStep = 0;
 
 }  // namespace
 
@@ -75,12 +77,13 @@ void FakeEngine::detach() {
         ++at;
         continue;
       }
-      container.step = next_step_++;  // the requests that were not sent yet never will be
+      // The requests that were not sent yet never will be.
+      const bool under_way = std::exchange(container.step, kNoStep) != kNoStep;
       if (!container.created) {
         at = containers_.erase(at);
         continue;
       }
-      if (rng_.chance(1, 2)) run_now(container);
+      if (under_way && rng_.chance(1, 2)) run_now(container);
     }
     ++at;
   }
@@ -314,7 +317,7 @@ void FakeEngine::crash() {
   up_ = true;  // it is started with the host
   for (auto at = containers_.begin(); at != containers_.end();) {
     Container& container = at->second;
-    container.step = next_step_++;
+    container.step = kNoStep;
     container.stopping = false;
     if (!container.created) {
       at = containers_.erase(at);
@@ -334,7 +337,7 @@ void FakeEngine::stop_engine() {
   tell(EngineDown{"connection refused", {}});
   up_ = false;
   for (auto& [id, container] : containers_) {
-    container.step = next_step_++;
+    container.step = kNoStep;
     container.stopping = false;
     if (container.info.status == ContainerStatus::kRunning) {
       container.info.status = ContainerStatus::kExited;

@@ -139,6 +139,26 @@ TEST_CASE("sim: an engine that wakes late starts nothing that its host holds no 
   }
 }
 
+TEST_CASE("sim: a start that ended with its engine does not come about when the agent dies") {
+  for (uint64_t seed = 940; seed < 946; ++seed) {
+    auto world = with_db(seed, 4);
+    SimHost& host = world->host(holder(*world));
+    FakeEngine& engine = host.engine();
+    engine.pace().start_least = 2s;
+    engine.exit(engine.running().at(0)->task_id, 1);
+    within(*world, 5s, "the next is being started", [&] {
+      return std::ranges::any_of(engine.containers(), [](const auto& one) {
+        return one.second.created && one.second.info.status == ContainerStatus::kCreated;
+      });
+    });
+    engine.stop_engine();
+    within(*world, kPromised, "another has it", [&] { return world->running_count("db") == 1; });
+    host.kill_agent();
+    CHECK(engine.running().empty());
+    sound(*world);
+  }
+}
+
 TEST_CASE("sim: an agent that is back within seconds keeps its majority service running") {
   auto world = with_db(903, 3);
   const size_t first = holder(*world);
