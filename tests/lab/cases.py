@@ -86,7 +86,8 @@ def wait_settled(lab, service, count, timeout):
     """Until the copies are spread evenly, each slot once, and nothing has moved for two seconds.
 
     A copy of work that is handed back runs beside the one it takes over from for a moment: while anything
-    is on the move, a slot with two copies is no fault.
+    is on the move, a slot with two copies is no fault. Services that are made in one moment need this too before
+    their containers are noted: a host that has heard of only one places otherwise, which is evened out afterwards.
     """
     def settled():
         for _ in range(10):

@@ -3,7 +3,7 @@
 import json
 import re
 
-from cases import case, create, wait_each_once
+from cases import case, create, wait_each_once, wait_settled
 from lab import wait_for
 from test_overlay import all_reach, boxes, ours, run_box, sum_over
 from test_ports import answers_everywhere, own_address, wait_led_to_each, web
@@ -89,8 +89,8 @@ def bridges_past_the_firewall_lead_to_services_all_the_same(lab):
     off.kith_docker("network", "create", "-d", "overlay", "--attachable", "app")
     web(off, "web", 2, "-p", "8080:80", "--network", "app")
     create(off, "asker", 2, "/lab/term", options=("--network", "app"))
-    wait_each_once(lab, "web", 2, 40)
-    wait_each_once(lab, "asker", 2, 30)
+    wait_settled(lab, "web", 2, 40)
+    wait_settled(lab, "asker", 2, 30)
     address = own_address(off, "web", "app")
     wait_for(lambda: answers_everywhere(lab, 8080), 20, "every host's port answers", every=0.2)
     served = {container["Id"][:12] for host in lab for container in host.engine.containers("web")}

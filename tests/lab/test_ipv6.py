@@ -3,7 +3,7 @@
 import json
 import re
 
-from cases import case, create, down, wait_each_once
+from cases import case, create, down, wait_each_once, wait_settled
 from lab import wait_for
 from test_overlay import all_reach, boxes, inspect, ours, sum_over
 from test_ports import own_address, web
@@ -38,8 +38,8 @@ def hosts_of_ipv6_addresses_only_are_one_cluster(lab):
     # Names, the service's own address, published ports.
     web(second, "web", 3, "-p", "8080:80", "--network", "app")
     create(third, "asker", 3, "sh", "-c", "echo hello; exec /lab/term", options=("--network", "app"))
-    wait_each_once(lab, "web", 3, 30)
-    wait_each_once(lab, "asker", 3, 30)
+    wait_settled(lab, "web", 3, 30)
+    wait_settled(lab, "asker", 3, 30)
     served = {container["Id"][:12] for host in lab for container in host.engine.containers("web")}
     address = own_address(first, "web", "app")
     for host in lab:

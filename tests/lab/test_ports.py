@@ -1,5 +1,6 @@
 """Ports of every host and service addresses, with a client that connects every 20 ms."""
 
+import collections
 import contextlib
 import json
 import os
@@ -8,7 +9,7 @@ import subprocess
 import sys
 import time
 
-from cases import case, create, down, wait_each_once, wait_known
+from cases import case, create, down, wait_each_once, wait_known, wait_settled
 from lab import wait_for
 from test_overlay import SERVER, ours
 from traffic import Client, ask_once, in_container
@@ -52,11 +53,13 @@ def answers_everywhere(lab, port, hosts=None):
 
 def wait_led_to_each(host, address, inside, replicas):
     """One that has just begun is not sent to while there are others."""
-    heard = set()
+    heard = collections.Counter()
 
     def each():
-        heard.add(ask_once(host, address, 80, inside, patience=1))
-        return heard >= set(replicas)
+        heard[ask_once(host, address, 80, inside, patience=1)] += 1
+        silent = set(replicas) - set(heard)
+        assert not silent, f"never {sorted(silent)}; answers (None: nobody's): {dict(heard)}"
+        return True
 
     wait_for(each, 30, f"the address leads to each replica on {host.name}")
 
@@ -188,8 +191,8 @@ def planned_changes_fail_no_connection_to_a_service_address(lab):
     h1.kith_docker("network", "create", "-d", "overlay", "app")
     web(h1, "web", 5, "--network", "app", *ROLLING)
     create(h1, "asker", 4, "/lab/term", options=("--network", "app", "--constraint", "node.hostname!=h3"))
-    wait_each_once(lab, "web", 5, 30)
-    wait_each_once(lab, "asker", 4, 30)
+    wait_settled(lab, "web", 5, 30)
+    wait_settled(lab, "asker", 4, 30)
     address = own_address(h1, "web", "app")
     inside = {host: host.engine.containers("asker")[0]["Id"] for host in (h1, h2)}
     wait_for(lambda: all(ask_once(host, address, 80, inside[host], patience=1) for host in inside), 15, "the address answers", every=0.2)
@@ -282,7 +285,7 @@ def what_is_there_goes_on_without_the_agent(lab, long):
     web(h1, "web", 3, "-p", "8080:80", "--network", "app")
     create(h1, "patient", 1, "sh", "-c", SERVER, options=("--network", "app", "--constraint", "node.hostname==h3"))
     create(h1, "asker", 1, "/lab/term", options=("--network", "app", "--constraint", "node.hostname==h2"))
-    wait_each_once(lab, "web", 3, 40)
+    wait_settled(lab, "web", 3, 40)
     for service in ("patient", "asker"):
         wait_each_once(lab, service, 1, 40)
         wait_known(lab, service)
