@@ -12,12 +12,14 @@
 #include <cstdlib>
 #include <filesystem>
 #include <fstream>
+#include <functional>
 #include <nlohmann/json.hpp>
 
 namespace kith::test {
 namespace {
 
 constexpr Duration kPatience = std::chrono::seconds(30);
+constexpr Duration kStacksPatience = std::chrono::seconds(3);
 constexpr const char* kParent = "/kith-test";  ///< control group of the containers
 
 std::string output_of(const std::string& command) {
@@ -44,11 +46,19 @@ pid_t spawn(std::vector<std::string> words, const std::string& log) {
   _exit(127);
 }
 
-void end(pid_t& child, int signal) {
-  if (child == 0) return;
+bool within(Duration patience, const std::function<bool()>& done) {
+  for (const Instant end = read_now().mono + patience; !done(); usleep(20'000))
+    if (read_now().mono >= end) return false;
+  return true;
+}
+
+/// Whether it ended in time.
+bool end(pid_t& child, int signal) {
+  if (child == 0) return true;
   ::kill(child, signal);
-  waitpid(child, nullptr, 0);
+  if (!within(kPatience, [&] { return waitpid(child, nullptr, WNOHANG) != 0; })) return false;
   child = 0;
+  return true;
 }
 
 }  // namespace
@@ -93,20 +103,29 @@ void DockerEngine::start(bool live_restore) {
   std::error_code ignored;
   std::filesystem::remove(dir_ + "/docker.pid", ignored);
   engine_ = spawn(std::move(words), dir_ + "/dockerd.log");
-  bool answers = false;
-  for (int i = 0; i < 1500 && !answers; ++i) {
-    usleep(20'000);
-    answers = access(socket().c_str(), F_OK) == 0 && call("GET", "/_ping").status == 200;
-  }
-  REQUIRE_MESSAGE(answers, output_of("tail -5 " + dir_ + "/dockerd.log"));
+  if (!within(kPatience, [&] { return call("GET", "/_ping").status == 200; }))
+    give_up("does not start");
 }
 
 void DockerEngine::kill() {
-  end(engine_, SIGKILL);
+  if (!end(engine_, SIGKILL)) give_up("outlives SIGKILL");
 }
 
 void DockerEngine::terminate() {
-  end(engine_, SIGTERM);
+  if (!end(engine_, SIGTERM)) give_up("does not end on SIGTERM");
+}
+
+void DockerEngine::give_up(const std::string& what) const {
+  // On SIGUSR1 it writes the stacks of its goroutines to a file, and then says so.
+  if (engine_ != 0) ::kill(engine_, SIGUSR1);
+  const auto log = [&] { return output_of("tail -8 " + dir_ + "/dockerd.log"); };
+  within(kStacksPatience, [&] { return log().find("stacks written") != std::string::npos; });
+  const std::string first_own_frames =
+      R"(awk '/^goroutine/ { n = 0 } sub("^\t.*/docker/docker/", "") && !n++ { print $1 }' )";
+  const std::string waits =
+      output_of(first_own_frames + dir_ + "/exec/goroutine-stacks-* | sort | uniq -c");
+  FAIL_CHECK("dockerd " << what << "\n" << log() << "its goroutines wait at:\n" << waits);
+  std::abort();
 }
 
 HttpResponse DockerEngine::call(const std::string& method, const std::string& path,
@@ -121,11 +140,14 @@ HttpResponse DockerEngine::call(const std::string& method, const std::string& pa
   HttpResponse response;
   bool done = false;
   HttpClient client(loop_, StreamAddress::local(socket()));
-  const HttpCall call = client.request(std::move(request), {}, [&](Result<HttpResponse> answer) {
-    done = true;
-    if (answer) response = std::move(*answer);
-  });
-  REQUIRE(loop_.run_until([&] { return done; }, kPatience));
+  const HttpLimits limits{.timeout = 2 * kPatience};  // or silence would pass for an answer
+  const HttpCall call =
+      client.request(std::move(request), limits, [&](Result<HttpResponse> answer) {
+        done = true;
+        if (answer) response = std::move(*answer);
+      });
+  if (!loop_.run_until([&] { return done; }, kPatience))
+    give_up("does not answer " + method + " " + path);
   return response;
 }
 

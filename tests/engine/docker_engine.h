@@ -38,6 +38,9 @@ class DockerEngine {
   void import(const std::string& name, const std::string& tag, const std::string& mark);
 
  private:
+  /// Tells what it is doing and ends the program: every further case would wait for it as long.
+  [[noreturn]] void give_up(const std::string& what) const;
+
   Loop& loop_;
   std::string dir_;
   pid_t engine_ = 0;
