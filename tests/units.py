@@ -52,14 +52,15 @@ def main(argv):
     tests = [test for test in tests if (not only or test["name"] in only) and test["name"] not in but]
     tests.sort(key=lambda test: -test["priority"])
     total_passed = total_failed = 0
+    failures = []
     with concurrent.futures.ThreadPoolExecutor(os.cpu_count()) as pool:
         for name, status, passed, failed, seconds, output in pool.map(lambda test: run(test, patience), tests):
             print(f"{name:20} {passed:5} passed {failed:3} failed {seconds:7.1f} s", flush=True)
             if failed:
-                print(f"--- {name}: {status}\n{both_ends(output)}\n---", flush=True)
+                failures.append(f"--- {name}\n{both_ends(output)}\n--- {name} ended: {status}")
             total_passed += passed
             total_failed += failed
-    print(f"{total_passed} passed, {total_failed} failed")
+    print(*failures, f"{total_passed} passed, {total_failed} failed", sep="\n")
     return 1 if total_failed or not total_passed else 0
 
 
