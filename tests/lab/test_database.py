@@ -30,6 +30,12 @@ class Database(Log):
         return super().check()
 
 
+def copies(lab):
+    """A container writes before its engine lists it as running."""
+    wait_for(lambda: lab.running("db"), 10, "an engine lists db")
+    return lab.running("db")
+
+
 def waits_for(host, service):
     return host.kith_docker("service", "ps", "--no-trunc", "--format", "{{.CurrentState}}: {{.Error}}", service)
 
@@ -57,7 +63,7 @@ def it_waits_for_its_host_and_is_back_with_its_data(lab, long):
         assert not any(host.engine.containers("db", running=False) for host in rest), "a copy was made elsewhere"
         wait_for(lambda: all(len(host.workers()) == 3 for host in lab), 40, "all are ready")
         db.check()
-    assert lab.running("db") == 1
+    assert copies(lab) == 1
 
 
 @case(hosts=3, long=True, seconds=120)
@@ -72,4 +78,4 @@ def on_storage_that_all_hosts_share_it_goes_on_elsewhere(lab):
         lab[home].start_agent()
         wait_for(lambda: all(len(host.workers()) == 3 for host in lab), 60, "all are ready")
         db.check()
-    assert lab.running("db") == 1
+    assert copies(lab) == 1
