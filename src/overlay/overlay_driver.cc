@@ -64,13 +64,13 @@ OverlayDriver::OverlayDriver(Loop& loop, std::string socket, std::string address
 
 void OverlayDriver::engine_up(const std::string& api_version) {
   prefix_ = api_version.empty() ? "" : "/v" + api_version;
-  engine_up_ = true;
+  engine_ = Engine::kUp;
   follow_events();
   soon(Duration::zero());
 }
 
 void OverlayDriver::engine_down() {
-  engine_up_ = false;
+  engine_ = Engine::kDown;
   events_.cancel();
   call_.cancel();
   passing_ = false;
@@ -202,7 +202,7 @@ void OverlayDriver::make(HostOverlay overlay) {
 
 void OverlayDriver::look(std::function<void()> done) {
   asked_.push_back(std::move(done));
-  if (!engine_up_) return answer(asked_);
+  if (engine_ == Engine::kDown) return answer(asked_);
   if (passing_)
     again_ = true;
   else
@@ -241,7 +241,7 @@ void OverlayDriver::ask(std::string method, const std::string& path, std::string
 void OverlayDriver::pass() {
   look_at_routes();
   auto links = kernel_.links();
-  if (!engine_up_ || passing_) return;
+  if (engine_ != Engine::kUp || passing_) return;
   if (!links) return look_.start(kRetry);
   links_ = std::move(*links);
   retry_.stop();

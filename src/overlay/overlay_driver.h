@@ -46,12 +46,13 @@ class OverlayDriver {
   void engine_up(const std::string& api_version);
   void engine_down();
   void make(HostOverlay overlay);
-  /// Calls back once a pass that began after this call is over and told of; soon, without an
-  /// engine.
+  /// Calls back once a pass that began after this call is over and told of; soon, if the engine
+  /// is known to be down. At the start its first word is awaited: nothing is known until then.
   void look(std::function<void()> done);
   /// What is not wanted any more is still there.
   [[nodiscard]] bool removing() const {
-    return engine_up_ && wanted_ && wanted_->networks.empty() && !engine_networks_.empty();
+    return engine_ == Engine::kUp && wanted_ && wanted_->networks.empty() &&
+           !engine_networks_.empty();
   }
   /// It was told to evict, and a whole pass since then left nothing.
   [[nodiscard]] bool evicted() const { return evicted_; }
@@ -114,7 +115,7 @@ class OverlayDriver {
   Timer routes_look_;
   Timer slow_;
   std::string prefix_;
-  bool engine_up_ = false;
+  enum class Engine { kUnheard, kUp, kDown } engine_ = Engine::kUnheard;
   HttpCall events_;
   std::string event_buffer_;
   HttpCall call_;

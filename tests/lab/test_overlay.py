@@ -2,8 +2,10 @@
 
 import json
 import re
+import signal
 import subprocess
 import sys
+from concurrent import futures
 
 from cases import case, down, wait_each_once, wait_known, wait_networks
 from lab import wait_for
@@ -290,8 +292,14 @@ def a_container_that_never_ran_keeps_its_network(lab):
     host.kith_docker("create", "--name", "later", "--network", "app", lab.image, "sleep", "1000")
     assert "in use by container later" in refusal()
     host.stop_agent()
+    host.dockerd.send_signal(signal.SIGSTOP)
     host.start_agent()
-    assert "in use by container later" in refusal(), "also to an agent that did not see it made"
+    with futures.ThreadPoolExecutor() as pool:
+        asked = pool.submit(host.kith.raw, "DELETE", "/networks/app")
+        early, _ = futures.wait([asked], timeout=0.5)
+        host.dockerd.send_signal(signal.SIGCONT)
+    assert not early, f"answered before the engine told of its containers: {asked.result()}"
+    assert b"in use by container later" in asked.result()[1], "also to an agent that did not see it made"
     host.kith_docker("start", "later")
     address_of(host, "later", "app")
 
