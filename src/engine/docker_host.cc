@@ -257,6 +257,7 @@ void DockerHost::event_line(std::string_view line) {
   } else if (action == "die") {
     on_end_of(task, exit_code_of(string_at(*attributes, "exitCode")));
   } else if (health != Health::kNone) {
+    task.health = health;
     if (task.phase == Task::Phase::kStarting || task.phase == Task::Phase::kRunning)
       tell(TaskHealth{id, health});
   } else if (action == "destroy" &&

@@ -243,6 +243,7 @@ void DockerHost::started(Task& task, const std::string& inspected) {
   TaskProgress progress{task.id, TaskState::kRunning, "started", task.container,
                         0,       Health::kNone,       {}};
   if (auto info = container_info(inspected)) {
+    info->health = task.health.value_or(info->health);
     progress.pid = info->pid;
     progress.health = info->health;
     progress.ports = info->ports;

@@ -32,6 +32,7 @@ struct DockerHost::Task {
   Duration grace{};
   Duration retry_pause{};
   int32_t exit_code = 0;
+  std::optional<Health> health;  ///< by the last event: an inspection under way may be older
   bool out_of_memory = false;
   bool exited_early = false;  ///< ended before its start was answered
   bool image_pulled = false;

@@ -255,6 +255,19 @@ TEST_CASE("docker faults: one that ends while it is being listed is not told to 
 
 // --- Events ------------------------------------------------------------------------------------
 
+TEST_CASE("docker faults: health that is told while a start is inspected is not taken back") {
+  Scripted s;
+  s.engine.rules.push_back({.where = "a/json", .fault = Fault::kNever});
+  s.host.run(start_of("t1", service({"sleep"})));
+  REQUIRE(s.host.until([&] { return s.engine.count("a/json") == 1; }));
+  s.engine.say(s.engine.containers.begin()->first, "health_status: healthy");
+  REQUIRE(s.host.sees<TaskHealth>("t1"));
+  s.engine.answer_held();
+  REQUIRE(s.host.runs("t1"));
+  const auto runs = [](const TaskProgress& p) { return p.state == TaskState::kRunning; };
+  CHECK(s.host.find<TaskProgress>("t1", runs)->health == Health::kHealthy);
+}
+
 TEST_CASE("docker faults: events that break off are taken up again, and what was missed is seen") {
   Scripted s;
   s.host.run(start_of("t1", service({"sleep"})));
