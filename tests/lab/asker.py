@@ -23,19 +23,26 @@ asked, slow, failed = 0, 0, []
 over = threading.Event()
 
 
-def address_of(container):
-    if container not in addresses:
-        networks = engine.get(f"/containers/{container}/json")["NetworkSettings"]["Networks"]
-        addresses[container] = next(iter(networks.values()))["IPAddress"]
-    return addresses[container]
+def container_of(task):
+    return task["Status"]["ContainerStatus"]["ContainerID"]
+
+
+def learn_addresses(containers):
+    """From the list: an inspection waits for the container's lock, seconds on a busy machine. None of one that does not run."""
+    addresses.update(dict.fromkeys(containers))
+    for container in engine.containers(service):
+        if container["Id"] in containers:
+            addresses[container["Id"]] = next(iter(container["NetworkSettings"]["Networks"].values()))["IPAddress"]
 
 
 def ask(task):
     """What went wrong; "" for a slow answer."""
+    address = addresses[container_of(task)]
+    if not address:
+        return "its container does not run"
     begun = time.monotonic()
     try:
-        connection = http.client.HTTPConnection(address_of(task["Status"]["ContainerStatus"]["ContainerID"]), int(port), timeout=LEAD)
-        begun = time.monotonic()
+        connection = http.client.HTTPConnection(address, int(port), timeout=LEAD)
         connection.connect()
     except Exception as error:
         return f"not connected: {error!r}"
@@ -57,6 +64,9 @@ def look(pool):
         return  # the agent is away
     serving = [task for task in tasks if task.get("NodeID") == node and task["Status"]["State"] == "running"
                and task["DesiredState"] == "running"]
+    if new := set(map(container_of, serving)) - addresses.keys():
+        learn_addresses(new)
+        return  # what was shown may be old by now
     for task, why in zip(serving, pool.map(ask, serving)):
         asked += 1
         slow += why == ""
