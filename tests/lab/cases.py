@@ -62,7 +62,10 @@ def each_once(lab, service, count, hosts=None):
 
 def wait_each_once(lab, service, count, timeout, hosts=None):
     begun = time.monotonic()
-    wait_for(lambda: each_once(lab, service, count, hosts), timeout, f"each of the {count} slots of {service} runs once")
+    try:
+        wait_for(lambda: each_once(lab, service, count, hosts), timeout, f"each of the {count} slots of {service} runs once")
+    except AssertionError as late:
+        raise AssertionError(f"{late}; now: {sorted(slots(lab, service, hosts).items())}") from None
     return time.monotonic() - begun
 
 
