@@ -10,8 +10,9 @@ from cases import case, create, views_agree, wait_each_once, wait_known
 from lab import HERE, wait_for
 
 SERVER = ("/lab/web", "8080")
-HEALTH = ("--health-cmd", "wget -q -O /dev/null http://127.0.0.1:8080/", "--health-interval", "1s", "--health-timeout", "2s",
-          "--health-retries", "3")
+# Docker's own timeout, 30 s: it counts the start of the probe too, which takes seconds where twenty run on busy cores. With less,
+# replicas that answer are stopped as unhealthy.
+HEALTH = ("--health-cmd", "wget -q -O /dev/null http://127.0.0.1:8080/", "--health-interval", "1s", "--health-retries", "3")
 CAREFUL = ("--update-order", "start-first", "--update-parallelism", "2", "--update-monitor", "1s", "--rollback-order", "start-first",
            "--rollback-parallelism", "2", "--rollback-monitor", "1s")
 
