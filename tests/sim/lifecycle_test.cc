@@ -99,6 +99,29 @@ TEST_CASE("sim: a drained host gives its work away, make before break, and gets 
   }
 }
 
+TEST_CASE("sim: what fails during a drain runs there again until its other copy is up") {
+  for (uint64_t seed = 400; seed < 404; ++seed) {
+    auto world = settled(seed, 2);
+    REQUIRE(world->create(0, "web", 2).result);
+    const auto each_has_one = [&] { return one_on_each_of(*world, "web", {0, 1}); };
+    within(*world, 5s, "web runs", each_has_one);
+    world->run_for(8s);
+    world->host(1).engine().pace().start_least = 5s;
+    REQUIRE(set_availability(*world, 1, 0, Availability::kDrain).result);
+    world->run_for(1s);
+    FakeEngine& drained = world->host(0).engine();
+    const std::string failing = drained.running().at(0)->task_id;
+    drained.exit(failing, 1);
+    REQUIRE(drained.running().empty());
+    within(*world, 2s, "it is back on n1", each_has_one);
+    // It outranks the copy that was on its way: the move is made once more.
+    CHECK(fewest_until(*world, "web", 30s, "n1 is empty", [&] {
+            return on(*world, 0, "web") == 0 && world->runs_exactly("web", 2);
+          }) == 2);
+    rest(*world);
+  }
+}
+
 TEST_CASE("sim: all hosts but one are drained at once, and one of these dies") {
   auto world = settled(405, 5);
   REQUIRE(world->create(0, "web", 6).result);
