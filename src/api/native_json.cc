@@ -144,6 +144,7 @@ std::string native_services_json(std::span<const ServiceEntry> services,
   for (const ServiceEntry& one : services) {
     const ServiceCounts counts = count_tasks(one.doc, tasks);
     const auto update = update_report(one, tasks, now);
+    const auto unsettled = unsettled_slot(one.doc, tasks);
     out.push_back({{"id", one.doc.id},
                    {"name", one.doc.name},
                    {"mode", mode_word(one.doc.spec.mode)},
@@ -151,6 +152,7 @@ std::string native_services_json(std::span<const ServiceEntry> services,
                    {"desired", counts.desired},
                    {"completed", counts.completed},
                    {"total", counts.total},
+                   {"unsettled", unsettled ? unsettled->text() : ""},
                    {"image", one.doc.spec.image},
                    {"ports", ports_text(one.doc.spec.ports)},
                    {"generation", one.doc.generation},

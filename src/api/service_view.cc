@@ -87,6 +87,24 @@ ServiceCounts count_tasks(const ServiceDoc& service, std::span<const TaskRecord>
   return out;
 }
 
+std::optional<SlotKey> unsettled_slot(const ServiceDoc& service,
+                                      std::span<const TaskRecord> tasks) {
+  const ServiceSpec& spec = service.spec;
+  if (spec.mode != ServiceMode::kReplicated || spec.failover != Failover::kEager) return {};
+  std::map<uint32_t, bool> settled;
+  bool serves = false;
+  for (const TaskRecord& task : tasks_of(service, tasks)) {
+    if (task.service_id != service.id || !present(task)) continue;
+    const auto [at, alone] = settled.try_emplace(task.slot.index);
+    at->second = alone && healthy(task) && task.generation == service.generation;
+    serves = serves || healthy(task);
+  }
+  if (!serves) return {};
+  for (uint32_t index = 1; index <= spec.replicas; ++index)
+    if (!settled[index]) return SlotKey{service.name, index, {}};
+  return {};
+}
+
 std::optional<UpdateReport> update_report(const ServiceEntry& service,
                                           std::span<const TaskRecord> tasks, WallTime now) {
   using enum RolloutState;

@@ -46,6 +46,11 @@ void mark_surplus(std::vector<TaskRecord>& tasks, bool moves);
 [[nodiscard]] ServiceCounts count_tasks(const ServiceDoc& service,
                                         std::span<const TaskRecord> tasks);
 
+/// The first slot that keeps a service from being rebalanced: it has not exactly one copy, healthy
+/// and of the present generation. Nothing of a service that has no copy which could move anyway.
+[[nodiscard]] std::optional<SlotKey> unsettled_slot(const ServiceDoc& service,
+                                                    std::span<const TaskRecord> tasks);
+
 /// How the last update goes, by what is known of its rollout. Nothing before the first update, and
 /// nothing after one that needed no new containers (a scale, a label), as in Swarm. Not complete in
 /// the first two seconds: a client that polls must see it begin. `tasks` are all of any services.

@@ -75,9 +75,28 @@ Status move(const AgentClient& agent, const std::string& slot, const std::string
   return fail(slot + " does not come up on " + node + "; `kith explain " + slot + "` says more");
 }
 
+/// No moves are planned for a service while a slot of it is unsettled. Names each; true: none is.
+Result<bool> check_settled(const AgentClient& agent) {
+  const auto services = ask_list(agent, "/kith/v1/services");
+  if (!services) return fail(services.error());
+  bool settled = true;
+  for (const Json& service : *services) {
+    const std::string slot = text_of(member(service, "unsettled"));
+    if (slot.empty()) continue;
+    settled = false;
+    std::fprintf(stderr,
+                 "%s is not evened out while %s is down, moving or being updated: "
+                 "see `kith explain %s`\n",
+                 text_of(member(service, "name")).c_str(), slot.c_str(), slot.c_str());
+  }
+  return settled;
+}
+
 int show_moves(const AgentClient& agent, Format format) {
   const auto moves = ask_list(agent, "/kith/v1/moves");
   if (!moves) return fail_with(moves.error().message);
+  const auto settled = check_settled(agent);
+  if (!settled) return fail_with(settled.error().message);
   if (format == Format::kJson) {
     std::printf("%s\n", moves->dump(2).c_str());
     return 0;
@@ -86,7 +105,8 @@ int show_moves(const AgentClient& agent, Format format) {
   for (const Json& one : *moves)
     table.add({text_of(member(one, "slot")), text_of(member(one, "from")),
                text_of(member(one, "to")), one["by_itself"] == true ? "by itself" : "asked for"});
-  std::fputs(moves->empty() ? "All is even: nothing to move.\n" : table.text().c_str(), stdout);
+  const char* none = *settled ? "All is even: nothing to move.\n" : "Nothing can move now.\n";
+  std::fputs(moves->empty() ? none : table.text().c_str(), stdout);
   return 0;
 }
 
@@ -110,7 +130,11 @@ int rebalance_all(const AgentClient& agent, bool dry_run, Format format) {
     const auto next = std::find_if(moves->begin(), moves->end(),
                                    [](const Json& one) { return one["by_itself"] != true; });
     if (next == moves->end()) {
-      std::puts(done == 0 ? "All is even: nothing to move." : "All is even.");
+      const auto settled = check_settled(agent);
+      if (!settled) return fail_with(settled.error().message);
+      if (!*settled) return fail_with("run `kith rebalance` again when that is over");
+      const char* even = done == 0 ? "All is even: nothing to move." : "All is even.";
+      std::puts(moves->empty() ? even : "What is still uneven moves by itself.");
       return 0;
     }
     const std::string slot = text_of(member(*next, "slot"));

@@ -153,6 +153,28 @@ TEST_CASE("service status: only the tasks of its own name are looked through") {
   CHECK(count_tasks(u.service.doc, tasks).running == u.service.doc.spec.replicas);
 }
 
+TEST_CASE("service status: the slot that keeps it from being rebalanced") {
+  Updated u;
+  const auto unsettled = [&] { return unsettled_slot(u.service.doc, u.tasks); };
+  CHECK_FALSE(unsettled());
+  SUBCASE("sick") {
+    u.tasks[1].health = Health::kUnhealthy;
+  }
+  SUBCASE("outdated") {
+    u.tasks[1].generation = 1;
+  }
+  SUBCASE("missing") {
+    u.tasks.pop_back();
+  }
+  SUBCASE("twice") {
+    u.tasks.push_back(make_task(u.service.doc, 2, make_node(2, "bee").view.id));
+  }
+  CHECK(unsettled() == SlotKey{"web", 2, {}});
+  CHECK_FALSE(unsettled_slot(u.service.doc, {}));
+  u.service.doc.spec.failover = Failover::kPinned;
+  CHECK_FALSE(unsettled());
+}
+
 TEST_CASE("service status: what is scaled away is not counted, and is to be removed") {
   Updated u;
   u.service.doc.spec.replicas = 1;

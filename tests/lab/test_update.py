@@ -237,12 +237,12 @@ def of_two_updates_beyond_a_partition_one_wins(lab):
         assert any("h1" == str(value) for value in lost[0].values()) and any("h3" == str(value) for value in lost[0].values()), lost
 
 
-def crowd(lab, name, replicas):
+def crowd(lab, name, replicas, *options):
     """All replicas on the first host, and left there."""
     for other in ("h2", "h3"):
         lab["h1"].kith_docker("node", "update", "--availability", "pause", other)
     wait_for(lambda: views_agree(list(lab)), 10, "all know")
-    serve(lab, name, replicas, "--label", "io.kith.rebalance=manual")
+    serve(lab, name, replicas, "--label", "io.kith.rebalance=manual", *options)
     for other in ("h2", "h3"):
         lab["h1"].kith_docker("node", "update", "--availability", "active", other)
     assert lab["h1"].engine.running(name) == replicas
@@ -300,3 +300,16 @@ def work_moves_when_somebody_asks_for_it(lab):
     to = next(host for host in lab if host is not was)
     assert f"db.1 runs on {to.name}" in home.cli("move", "db.1", to.name, timeout=60)
     assert to.engine.running("db") == 1 and was.engine.running("db") == 0
+
+
+@case(hosts=3)
+def a_rebalance_names_what_it_has_to_leave(lab):
+    crowd(lab, "web", 3, "--restart-delay", "10m")
+    lab["h1"].docker("kill", lab["h1"].docker("ps", "-q", "--filter", "name=web.3.").strip())
+    wait_for(lambda: serving(lab["h1"], "web") == 2, 10, "one is missed")
+    for options, status in ((["--dry-run"], 0), ([], 1)):
+        done = lab["h1"].cli("rebalance", *options, check=False)
+        assert done.returncode == status and "All is even" not in done.stdout and "web.3" in done.stderr, done
+    lab["h1"].kith_docker("service", "scale", "web=2")
+    said = lab["h1"].cli("rebalance", timeout=60)
+    assert said.count("web.") == 1 and said.endswith("All is even.\n"), said
