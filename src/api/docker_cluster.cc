@@ -196,9 +196,10 @@ void DockerApi::create_service(const Call& call) {
 void DockerApi::update_service(const Call& call, const ServiceEntry& service) {
   const auto index = version_in(call.query("version"), "service");
   if (!index) return reply(call.exchange, index.error());
-  const bool rollback = call.query("rollback") == "previous";
-  if (!rollback && !call.query("rollback").empty())
-    return reply(call.exchange, {400, "unrecognized rollback option " + call.query("rollback")});
+  const std::string option = call.query("rollback");
+  const bool rollback = option == "previous";
+  if (!rollback && !option.empty() && option != "none")
+    return reply(call.exchange, {400, "unrecognized rollback option " + option});
   if (rollback && service.doc.previous_json.empty())
     return reply(call.exchange, {400, "rpc error: code = FailedPrecondition desc = service " +
                                           service.doc.id + " does not have a previous spec"});

@@ -188,6 +188,19 @@ TEST_CASE("api: a service's life, from create to remove") {
   CHECK(bench.words(bench.ask("GET", "/services/web")) == "service web not found");
 }
 
+TEST_CASE("api: an update with rollback=none, as client 29 sends it, is a plain update") {
+  Bench bench;
+  bench.create();
+  const std::string target =
+      "/services/web/update?version=" + dump(bench.get("/services/web")["Version"]["Index"]);
+  std::string spec = kSpec;
+  spec.replace(spec.find("nginx"), 5, "httpd");
+  CHECK(bench.words(bench.ask("POST", target + "&rollback=next", spec)) ==
+        "unrecognized rollback option next");
+  CHECK(bench.ask("POST", target + "&rollback=none", spec).status == 200);
+  CHECK(bench.cluster.service("web").doc.spec.image == "httpd");
+}
+
 TEST_CASE("api: the registry's credentials are kept for the hosts and shown to nobody") {
   Bench bench;
   const std::string auth = "eyJ1c2VybmFtZSI6InUiLCJwYXNzd29yZCI6InAifQ==";
