@@ -19,6 +19,23 @@ add_project_arguments(
 add_project_arguments(cxx.get_supported_arguments('-Wno-maybe-uninitialized'), language: 'cpp')
 add_project_arguments('-DKITH_VERSION="@0@"'.format(meson.project_version()), language: 'cpp')
 
+add_project_arguments('-fstack-protector-strong', language: ['c', 'cpp'])
+add_project_arguments('-D_GLIBCXX_ASSERTIONS', language: 'cpp')
+# _FORTIFY_SOURCE needs the optimiser, and hides calls from AddressSanitizer.
+if get_option('optimization') != '0' and get_option('b_sanitize') == 'none'
+  add_project_arguments('-U_FORTIFY_SOURCE', '-D_FORTIFY_SOURCE=2', language: ['c', 'cpp'])
+endif
+
+# Precompiled headers. Meson wants paths relative to the target's folder, which is always two levels down.
+std_pch = '../../src/base/pch/std_pch.h'
+json_pch = '../../src/base/pch/json_pch.h'
+msgpack_pch = '../../src/base/pch/msgpack_pch.h'
+test_pch = '../../tests/pch/test_pch.h'
+test_json_pch = '../../tests/pch/test_json_pch.h'
+if cxx.get_id() == 'clang'
+  add_project_arguments('-fpch-instantiate-templates', '-Xclang', '-fno-pch-timestamp', language: 'cpp')
+endif
+
 if get_option('defects')
   add_project_arguments('-DKITH_DEFECTS', language: 'cpp')
 endif

@@ -26,6 +26,8 @@ MAY_INCLUDE = {
 
 # The words that placement shares with both.
 SINGLE = {("engine", '#include "placement/view.h"'), ("overlay", '#include "placement/view.h"')}
+# Differences between versions of Docker's API are kept in one header.
+SINGLE |= {(folder, '#include "engine/api_version.h"') for folder in ("overlay", "cli")}
 
 # A core takes (input, now) and returns effects: no sockets, clocks, files, threads, chance of its own.
 CORES = ("gossip", "lease", "membership", "placement")

@@ -1,13 +1,15 @@
 # Tests run for moments, and there are as many of them as there is code to test.
-quick = get_option('optimization') == '2' ? ['optimization=1'] : unoptimized
+quick = ['optimization=0']
 # But these compute for long, and the linker gives the whole program a test's copy of an inline function.
-computing = sanitized ? [] : quick
+computing = get_option('optimization') == '2' ? ['optimization=1'] : []
 
 # No fuzzer runs the tests' code.
 unfuzzed = declare_dependency(compile_args: get_option('fuzz') ? ['-fno-sanitize=fuzzer-no-link'] : [])
 
 doctest_main = static_library('doctest_main', 'doctest_main.cc', dependencies: unfuzzed)
-test_deps = declare_dependency(link_with: doctest_main, dependencies: unfuzzed)
+# An assertion compiles to one call, without a try block of its own. Unoptimised code cannot be fortified.
+test_deps = declare_dependency(link_with: doctest_main, dependencies: unfuzzed,
+  compile_args: ['-DDOCTEST_CONFIG_SUPER_FAST_ASSERTS', '-U_FORTIFY_SOURCE'])
 
 subdir('base')
 subdir('io')

@@ -5,7 +5,7 @@ node_lib = static_library('node',
         'node_report.cc', 'node_restore.cc', 'node_rollout.cc', 'node_store.cc', 'node_traffic.cc', 'node_tunnels.cc', 'node_voters.cc', 'node_wire.cc',
         'overlay_feed.cc', 'receipts.cc', 'restore.cc', 'work.cc'),
   include_directories: inc, implicit_include_directories: false, override_options: small + unity,
-  dependencies: [base, gossip, lease, membership, state, placement, plan, overlay_plan, overlay_names])
+  cpp_pch: std_pch, dependencies: [base, gossip, lease, membership, state, placement, plan, overlay_plan, overlay_names])
 node = declare_dependency(link_with: node_lib, include_directories: inc,
   dependencies: [base, gossip, lease, membership, state, placement, plan, overlay_plan, overlay_names])
 
@@ -20,6 +20,6 @@ agent_lib = static_library('agent',
   files('agent.cc', 'agent_cluster.cc', 'agent_streams.cc', 'agent_tunnels.cc', 'host_tuning.cc', 'log.cc'),
   include_directories: inc, implicit_include_directories: false, override_options: small + unoptimized,
   cpp_args: ['-DSPDLOG_FMT_EXTERNAL', '-DFMT_HEADER_ONLY'],
-  dependencies: [node, config, api, engine_docker, overlay_dns, overlay_host, overlay_nft, io, json, sodium])
+  cpp_pch: std_pch, dependencies: [node, config, api, engine_docker, overlay_dns, overlay_host, overlay_nft, io, json, sodium])
 agent = declare_dependency(link_with: agent_lib, include_directories: inc,
   dependencies: [node, config, api, engine_docker, overlay_dns, overlay_host, overlay_nft, io])

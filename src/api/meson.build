@@ -7,6 +7,6 @@ api_lib = static_library('api',
         'names.cc', 'native_api.cc', 'native_json.cc', 'posted_data.cc', 'registry_auth.cc', 'run_options_check.cc', 'service_validate.cc', 'service_view.cc',
         'spec_keys.cc', 'template_check.cc', 'time_text.cc', 'versions.cc', 'words.cc'),
   include_directories: inc, implicit_include_directories: false, override_options: small + unoptimized,
-  dependencies: [base, io, state, json])
+  cpp_pch: json_pch, dependencies: [base, io, state, json])
 api = declare_dependency(link_with: api_lib, include_directories: inc,
   dependencies: [base, io, state, placement, overlay_plan, plan])

@@ -4,7 +4,7 @@ plan_lib = static_library('plan',
         'reconcile_rollout.cc', 'rollout.cc',
         'go_template.cc', 'task.cc', 'task_data.cc', 'task_index.cc'),
   include_directories: inc, implicit_include_directories: false, override_options: small,
-  dependencies: [base])
+  cpp_pch: std_pch, dependencies: [base])
 plan = declare_dependency(link_with: plan_lib, include_directories: inc,
   dependencies: [base, state])
 
@@ -12,6 +12,6 @@ engine_docker_lib = static_library('engine_docker',
   files('container_spec.cc', 'docker_generic.cc', 'docker_host.cc', 'docker_lease.cc', 'docker_list.cc', 'docker_pull.cc',
         'docker_task.cc', 'guard.cc', 'guard_link.cc', 'guard_process.cc', 'image_fetch.cc', 'task_files.cc'),
   include_directories: inc, implicit_include_directories: false, override_options: small + unoptimized,
-  dependencies: [base, io, state, plan, json])
+  cpp_pch: json_pch, dependencies: [base, io, state, plan, json])
 engine_docker = declare_dependency(link_with: engine_docker_lib, include_directories: inc,
   dependencies: [base, io, state, plan])

@@ -18,6 +18,6 @@ io_lib = static_library('io',
         'http_parser.cc', 'http_proxy.cc', 'http_server.cc', 'listener.cc', 'loop.cc',
         'readable.cc', 'resolver.cc', 'stream.cc', 'stream_pipe.cc', 'timer.cc', 'udp.cc', 'worker.cc'),
   include_directories: inc, implicit_include_directories: false, override_options: small + unity,
-  dependencies: [base, uv, cares, threads, llhttp])
+  cpp_pch: std_pch, dependencies: [base, uv, cares, threads, llhttp])
 io = declare_dependency(link_with: io_lib, include_directories: inc,
   dependencies: [base, uv, cares, threads])

@@ -2,6 +2,6 @@ membership_lib = static_library('membership',
   files('claims.cc', 'config.cc', 'flaps.cc', 'knobs.cc', 'member_table.cc', 'probe.cc', 'revival.cc',
         'suspicion.cc', 'swim.cc'),
   include_directories: inc, implicit_include_directories: false, override_options: small + unity,
-  dependencies: [base, gossip])
+  cpp_pch: std_pch, dependencies: [base, gossip])
 membership = declare_dependency(link_with: membership_lib, include_directories: inc,
   dependencies: [base, gossip])
