@@ -3,6 +3,7 @@
 import json
 import os
 import shutil
+import socket
 import threading
 import time
 
@@ -11,6 +12,18 @@ from linux import Cgroups, kill_if_same, start_time
 PREFIX = "kl-"
 BASE = os.environ.get("KITH_LAB_DIR", "/tmp")  # short: a unix socket's path holds 107 bytes
 _lock = threading.Lock()
+
+
+def claim(name):
+    """A socket that marks the lab as alive while it is open, also for processes with another KITH_LAB_DIR."""
+    marker = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)
+    marker.bind(f"\0{name}")
+    return marker
+
+
+def claimed(name):
+    with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as probe:
+        return probe.connect_ex(f"\0{name}") == 0
 
 
 def write_owner(folder, inits):
@@ -48,6 +61,8 @@ def owned(name):
 
     A lab whose folder is not under this BASE but which has processes is somebody else's.
     """
+    if claimed(name):
+        return True
     folder = os.path.join(BASE, name)
     owner = read_owner(folder)
     if owner is None:

@@ -6,11 +6,13 @@ import signal
 import socket
 import subprocess
 import time
+import urllib.parse
 
 from docker_http import Engine
 from linux import spawn_in
 
 REPO = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
+HOST_PROGRAMS = os.path.join(REPO, "tests", "lab", "bin")  # first on the PATH of every host
 
 
 class CommandFailed(Exception):
@@ -44,15 +46,29 @@ class Host:
         self.kith = Engine(self.kith_socket)
         self.init = self.dockerd = self.agent = None
         self.docker_options = []  # more of dockerd's, from its next start on
+        self.daemon = lab.daemon  # a versions.engine(), from dockerd's next start on
+        self._binary = None
         self.agent_started = 0.0
         self.spawned = []
         os.makedirs(self.dir)
         self.procs = lab.cgroups.add(name)
 
+    @property
+    def binary(self):
+        """The kith of this host: its agent from the next start on, and its command line. Assign None for the one under test."""
+        return self._binary or kith_binary()
+
+    @binary.setter
+    def binary(self, path):
+        self._binary = path and os.fspath(path)
+
     # The machine
 
-    def power_on(self):
+    def _boot(self):
         self.init = self.lab._init(self.name)
+
+    def power_on(self):
+        self._boot()
         peer = f"/proc/{self.init.pid}/ns/net"
         # After a power cut the kernel may still be taking the old cable down.
         self.lab.on_switch("sh", "-c", f"ip link del {self.port} 2>/dev/null; true")
@@ -62,7 +78,13 @@ class Host:
         batch = (f"link set lo up\nlink set eth0 up\naddr add {address}\n"
                  "route add unreachable default metric 9999\n")
         subprocess.run(["nsenter", f"--net={peer}", "ip", "-batch", "-"], input=batch, text=True, check=True, capture_output=True)
+        # Older engines load the module themselves, but take the folder that hides it for the module.
+        if self.lab.br_netfilter or not self.daemon.at_least(27, 3):
+            self.load_br_netfilter()
         self.start_docker()
+
+    def load_br_netfilter(self):
+        self.run("modprobe", "br_netfilter")
 
     def power_off(self):
         """Like pulling the plug: every process of the host ends at once, the disk stays."""
@@ -86,6 +108,8 @@ class Host:
     def spawn(self, *argv, **popen):
         """Starts a program on this host; its Popen."""
         popen.setdefault("stdin", subprocess.DEVNULL)
+        env = popen.get("env") or os.environ
+        popen["env"] = {**env, "PATH": f"{HOST_PROGRAMS}:{env.get('PATH', os.defpath)}"}
         process = spawn_in(self.init.pid, list(argv), self.procs, start_new_session=True, **popen)
         self.spawned = [other for other in self.spawned if other.poll() is None] + [process]
         return process
@@ -117,18 +141,20 @@ class Host:
 
     # Docker
 
-    def start_docker(self, wait=True):
-        log = open(os.path.join(self.dir, "docker.log"), "ab")
-        argv = ["dockerd", "--data-root", f"{self.dir}/docker", "--exec-root", "/run/docker", "--pidfile", "/run/docker.pid",
-                "-H", f"unix://{self.docker_socket}", "-H", "unix:///run/docker.sock", "--storage-driver", "overlay2",
+    def _docker_command(self):
+        return [*self.daemon.command(), "--config-file", self.lab.daemon_config,
+                "--data-root", f"{self.dir}/docker", "--exec-root", "/run/docker", "--pidfile", "/run/docker.pid",
+                "-H", f"unix://{self.docker_socket}", "-H", "unix:///run/docker.sock",
                 "--exec-opt", "native.cgroupdriver=cgroupfs", "--cgroup-parent", self.lab.cgroups.docker_parent(self.name),
                 "--log-level", "warn", *self.docker_options]
-        with log:
-            self.dockerd = self.spawn(*argv, stdout=log, stderr=log)
+
+    def start_docker(self, wait=True):
+        with open(os.path.join(self.dir, "docker.log"), "ab") as log:
+            self.dockerd = self.spawn(*self._docker_command(), stdout=log, stderr=log, env=os.environ | self.daemon.environment())
         if wait:
             self.wait_docker()
 
-    def wait_docker(self, timeout=30.0):
+    def wait_docker(self, timeout=60.0):
         deadline = time.monotonic() + timeout
         while not self.engine.answers():
             if self.dockerd.poll() is not None or time.monotonic() > deadline:
@@ -147,18 +173,28 @@ class Host:
         self.stop_docker(kill)
         self.start_docker()
 
-    def import_image(self, tar, name=None):
-        command = ["docker", "-H", f"unix://{self.docker_socket}", "import", "-c", 'CMD ["/lab/term"]', "-", name or self.lab.image]
-        done = subprocess.run(command, input=tar, capture_output=True, env=self.client_env())
-        if done.returncode:
-            raise RuntimeError(f"{self.name}: docker import: {done.stderr.decode()}")
+    def import_image(self, tar, name=None, changes=('CMD ["/lab/term"]',)):
+        """Like `docker import`. `changes`: Dockerfile instructions."""
+        query = urllib.parse.urlencode({"fromSrc": "-", "repo": name or self.lab.image, "changes": changes}, doseq=True)
+        self._send_image(f"/images/create?{query}", tar)
+
+    def load_image(self, archive):
+        """Like `docker load --input archive`."""
+        self._send_image("/images/load?quiet=1", archive.read_bytes())
+
+    def _send_image(self, path, tar):
+        status, answer = self.engine.raw("POST", path, tar, {"Content-Type": "application/x-tar"}, timeout=120)
+        if status != 200 or b'"errorDetail"' in answer:
+            raise RuntimeError(f"{self.name}: POST {path}: {status} {answer.decode(errors='replace')}")
 
     def client_env(self, **more):
         env = {key: value for key, value in os.environ.items() if not key.startswith("DOCKER_")}
+        env["PATH"] = f"{self.lab.client.parent}:{env['PATH']}"
         return env | {"DOCKER_CONFIG": os.path.join(self.lab.dir, "docker-config")} | more
 
     def _client(self, socket_path, args, timeout, check, text=None):
-        done = subprocess.run(["docker", "-H", f"unix://{socket_path}", *args], input=text or "", capture_output=True,
+        offline = ["nsenter", f"--net=/proc/{self.lab.switch.pid}/ns/net"]  # a client or its plugins may contact a registry
+        done = subprocess.run([*offline, "docker", "-H", f"unix://{socket_path}", *args], input=text or "", capture_output=True,
                               text=True, timeout=timeout, env=self.client_env())
         if check and done.returncode:
             raise CommandFailed(["docker", *args], done.returncode, done.stdout, done.stderr)
@@ -194,7 +230,7 @@ class Host:
         if overrides or not os.path.exists(self.config_path):
             self.write_config(**overrides)
         with open(os.path.join(self.dir, "kith.log"), "ab") as log:
-            self.agent = self.spawn(kith_binary(), "agent", "--config", self.config_path, stdout=log, stderr=log)
+            self.agent = self.spawn(self.binary, "agent", "--config", self.config_path, stdout=log, stderr=log)
         self.agent_started = time.monotonic()
         if wait:
             deadline = time.monotonic() + timeout
@@ -220,7 +256,7 @@ class Host:
 
     def cli(self, *args, timeout=30, check=True):
         """kith's own command at this host's agent; its output, or with check=False the CompletedProcess."""
-        done = subprocess.run([kith_binary(), *args], capture_output=True, text=True, timeout=timeout,
+        done = subprocess.run([self.binary, *args], capture_output=True, text=True, timeout=timeout,
                               stdin=subprocess.DEVNULL, env=os.environ | {"KITH_SOCKET": self.kith_socket})
         if check and done.returncode:
             raise CommandFailed(["kith", *args], done.returncode, done.stdout, done.stderr)
@@ -228,7 +264,7 @@ class Host:
 
     def events(self):
         """`kith events -f --format json` of this host's agent, as a running process with a line an event."""
-        return subprocess.Popen([kith_binary(), "events", "-f", "--format", "json"], stdout=subprocess.PIPE, text=True,
+        return subprocess.Popen([self.binary, "events", "-f", "--format", "json"], stdout=subprocess.PIPE, text=True,
                                 stdin=subprocess.DEVNULL, env=os.environ | {"KITH_SOCKET": self.kith_socket})
 
     def recent_events(self):

@@ -5,22 +5,48 @@ the kernel then ends everything else on this host.
 """
 
 import ctypes
+import glob
 import os
 import select
 import signal
 import socket
 import sys
 
+MS_RDONLY, MS_BIND = 1, 4096
+NAME_SERVER = "192.0.2.53"  # reserved for documentation (RFC 5737); a host has no route to it
 
-def mount(kind, target, options=b""):
+
+def mount(kind, target, options=b"", flags=0):
     libc = ctypes.CDLL(None, use_errno=True)
-    if libc.mount(kind, target, kind, 0, options) != 0:
+    if libc.mount(kind, target, kind, flags, options) != 0:
         raise OSError(ctypes.get_errno(), f"mount {target}")
+
+
+def replace_resolv_conf():
+    """No program on this host learns the machine's name servers."""
+    target = os.path.realpath("/etc/resolv.conf")
+    own = target if target.startswith("/run/") else "/run/lab-resolv.conf"
+    os.makedirs(os.path.dirname(own), exist_ok=True)
+    with open(own, "w") as file:
+        file.write(f"nameserver {NAME_SERVER}\n")
+    if own != target and os.path.exists(target):
+        mount(own.encode(), target.encode(), flags=MS_BIND)
+
+
+def hide_br_netfilter():
+    """The host behaves as if the module were not loaded, until bin/modprobe loads it."""
+    for setting in glob.glob("/proc/sys/net/bridge/bridge-nf-call-*"):
+        with open(setting, "w") as file:
+            file.write("0")
+    if os.path.isdir("/proc/sys/net/bridge"):
+        mount(b"tmpfs", b"/proc/sys/net/bridge", flags=MS_RDONLY)
 
 
 def main():
     mount(b"proc", b"/proc")
     mount(b"tmpfs", b"/run", b"mode=755")
+    replace_resolv_conf()
+    hide_br_netfilter()
     socket.sethostname(sys.argv[1])
     os.chdir("/")
     wake, alarm = os.pipe2(os.O_NONBLOCK | os.O_CLOEXEC)
@@ -40,4 +66,5 @@ def main():
             pass
 
 
-main()
+if __name__ == "__main__":
+    main()

@@ -28,6 +28,7 @@ import tempfile
 import time
 
 import cleanup
+import versions
 from docker_http import Engine
 from faults import Faults
 from host import Host
@@ -54,6 +55,7 @@ def web_server():
             return file.read()
 
 
+@functools.cache
 def image_tar():
     """A root file system with busybox and the scripts as /lab/<name>, as tar bytes."""
     busybox = shutil.which("busybox")
@@ -107,8 +109,14 @@ def end_in_order_on_signals():
 
 
 class Lab(Faults):
-    def __init__(self, hosts=5, names=None, subnet="10.77.0", ipv6=False):
-        """`ipv6`: the hosts have IPv6 addresses only."""
+    def __init__(self, hosts=5, names=None, subnet="10.77.0", ipv6=False, engine=None, client=None, br_netfilter=False):
+        """`ipv6`: the hosts have IPv6 addresses only. `br_netfilter`: the module is loaded at boot.
+
+        `engine`, `client`: exactly these versions (versions.py) instead of the run's. Raises Unavailable if a download fails.
+        """
+        self.daemon = versions.engine(engine) if engine else versions.default_engine()
+        self.client = versions.client(client) if client else versions.default_client()
+        self.br_netfilter = br_netfilter
         self.names = list(names) if names else [f"h{i}" for i in range(1, hosts + 1)]
         self.subnet = subnet
         self.ipv6 = ipv6
@@ -120,6 +128,8 @@ class Lab(Faults):
         cleanup.reap()
         self.id = cleanup.PREFIX + secrets.token_hex(3)
         self.dir = os.path.join(cleanup.BASE, self.id)
+        self.claim = cleanup.claim(self.id)
+        self.daemon_config = os.path.join(self.dir, "daemon.json")  # instead of the machine's, with its mirrors and name servers
         self.cgroups = Cgroups(self.id)
         super().__init__()
 
@@ -149,6 +159,10 @@ class Lab(Faults):
     def _open(self):
         os.makedirs(self.dir, mode=0o755)
         cleanup.write_owner(self.dir, [])
+        with open(self.daemon_config, "w") as file:
+            file.write("{}")
+        if not os.path.isdir("/proc/sys/net/bridge") and shutil.which("modprobe"):
+            subprocess.run(["modprobe", "-q", "br_netfilter"])  # each host hides it, and can then load it without affecting the others
         image = image_tar()
         self.switch = self._init("switch")
         self.on_switch("ip", "link", "add", "br0", "type", "bridge", "forward_delay", "0", "mcast_snooping", "0")
@@ -227,6 +241,7 @@ class Lab(Faults):
                 self.switch.wait()
             cleanup.remove(self.dir, self.cgroups)
         finally:
+            self.claim.close()
             for number, handler in old.items():
                 signal.signal(number, handler)
 

@@ -18,7 +18,9 @@ import sys
 import time
 import traceback
 
+import versions
 from cases import Case, Skip
+from downloads import Unavailable
 from host import REPO
 from lab import HERE, Lab, end_in_order_on_signals, web_server
 
@@ -62,7 +64,7 @@ def run(one, long):
             except BaseException:
                 lab.save_logs(os.path.join(LOGS, one.full_name))
                 raise
-    except Skip:
+    except (Skip, Unavailable):
         raise
     except TimeIsUp:
         trouble = f"took longer than {one.limit(long)} s\n{traceback.format_exc()}"
@@ -84,7 +86,7 @@ def attempt(one, long, seed, answer):
         try:
             why = run(one, long)
             verdict = "FAILED" if why else "ok"
-        except Skip as reason:
+        except (Skip, Unavailable) as reason:
             verdict, why = "skipped", str(reason)
     answer.send(Outcome(verdict, why, said.getvalue(), time.monotonic() - begun))
 
@@ -120,6 +122,18 @@ def outcomes(cases, jobs, long, seed):
             process.join()
 
 
+def choose_versions(engine, client):
+    """Through the environment, so that labs in child processes use them too."""
+    for variable, value in (("KITH_LAB_ENGINE", engine), ("KITH_LAB_CLIENT", client)):
+        if value:
+            os.environ[variable] = value
+    daemon, program = versions.default_engine(), versions.default_client()
+    store = " with the containerd image store" if daemon.containerd_store else ""
+    print(f"default engine {daemon.version}{store}, client {versions.version_of(program)}", flush=True)
+    for reason in versions.fallbacks:
+        print(f"skipped {reason}", flush=True)
+
+
 def positive(text):
     if not text.isdigit() or int(text) == 0:
         raise argparse.ArgumentTypeError(f"'{text}' is no number from 1 up")
@@ -134,6 +148,8 @@ def main():
     parser.add_argument("--repeat", type=positive, default=1, metavar="N", help="each N times")
     parser.add_argument("--jobs", type=positive, default=min(len(os.sched_getaffinity(0)), MOST_JOBS), metavar="N",
                         help="labs at a time (%(default)s)")
+    parser.add_argument("--engine", choices=versions.ENGINES, help=f"default: KITH_LAB_ENGINE, or {versions.DEFAULT_ENGINE}")
+    parser.add_argument("--client", choices=versions.CLIENTS, help=f"default: KITH_LAB_CLIENT, or {versions.DEFAULT_CLIENT}")
     asked = parser.parse_intermixed_args()
     cases = [one for one in find(asked.parts) if asked.long or not one.long]
     if not cases:
@@ -145,7 +161,8 @@ def main():
     end_in_order_on_signals()
     seed = int(os.environ.get("KITH_SEED", random.SystemRandom().randrange(2**32)))
     print(f"KITH_SEED={seed}", flush=True)
-    counts = collections.Counter()
+    choose_versions(asked.engine, asked.client)
+    counts = collections.Counter(skipped=len(versions.fallbacks))
     failed = []
     with contextlib.closing(outcomes(cases * asked.repeat, asked.jobs, asked.long, seed)) as ended:
         for one, (verdict, why, said, seconds) in ended:
@@ -160,7 +177,7 @@ def main():
     # Again, where nobody has to look for it.
     for line in failed:
         print(f"FAILED  {line}")
-    print(f"{counts['ok']} passed, {len(failed)} failed" + (f", {counts['skipped']} skipped" if counts["skipped"] else ""))
+    print(f"{counts['ok']} passed, {len(failed)} failed, {counts['skipped']} skipped")
     return 1 if failed or not counts["ok"] else 0
 
 
