@@ -7,6 +7,25 @@
 #include "state/ingress.h"
 
 namespace kith {
+namespace {
+
+/// From Docker 28 a container that is reconnected to a network gets a random MAC address.
+void take_reported_macs(const std::vector<HostContainer>& containers, Reconciler& reconciler) {
+  std::map<std::string, std::vector<Attachment>> changed;
+  reconciler.each_task([&](const TaskRecord& task) {
+    const auto at = std::ranges::lower_bound(containers, task.container_id, {}, &HostContainer::id);
+    if (at == containers.end() || at->id != task.container_id || !at->running) return;
+    std::vector<Attachment> attachments = task.attachments;
+    for (Attachment& published : attachments)
+      for (const Attachment& reported : at->attachments)
+        if (reported.network == published.network && reported.address == published.address)
+          published.mac = reported.mac;
+    if (attachments != task.attachments) changed[task.id] = std::move(attachments);
+  });
+  for (const auto& [id, attachments] : changed) reconciler.attached(id, attachments);
+}
+
+}  // namespace
 
 /// From the engine's names to ours; other networks are not told of.
 void Node::name_attachments(std::vector<Attachment>& attachments,
@@ -150,6 +169,7 @@ void Node::overlay(const OverlayEvent& event, Now now, NodeEffects& out) {
   } else if (const auto* listed = std::get_if<HostContainers>(&event)) {
     host_containers_ = listed->containers;
     host_containers_listed_ = true;
+    take_reported_macs(host_containers_, reconciler_);
     forget_attached();
     std::erase_if(moves_, [&](const auto& move) {
       return !std::ranges::binary_search(host_containers_, move.first.first, {},

@@ -23,6 +23,15 @@ std::string engine_target(const std::string& target, std::string_view segment,
   return target.substr(0, from) + percent_encode(name) + target.substr(from + segment.size());
 }
 
+/// The engine reads a path without a version as its own version.
+ApiVersion version_of(std::string_view path, const Cluster& cluster) {
+  const ApiVersion named = ApiVersion::parse(path.substr(1, path.find('/', 1) - 1));
+  if (named.known()) return named;
+  for (const NodeEntry& node : cluster.nodes())
+    if (node.self) return ApiVersion::parse(node.view.engine.api_version);
+  return {};
+}
+
 /// What the engine says of a network of the host's own. Nothing if there is none: one that is left
 /// of the cluster's is about to go.
 std::optional<Json> own_network(const Result<HttpResponse>& answer) {
@@ -196,7 +205,8 @@ void DockerApi::attach_and_forward(const ExchangePtr& exchange, std::string body
                   [this, exchange, body = std::move(body), connect, options = std::move(options)](
                       const Result<std::vector<Attachment>>& given) mutable {
                     if (!given) return reply(exchange, {403, given.error().message});
-                    options.body = with_attachments(body, cluster_.networks(), *given, connect);
+                    options.body = with_attachments(body, cluster_.networks(), *given, connect,
+                                                    version_of(exchange->request().path, cluster_));
                     forward(exchange, std::move(options));
                   });
 }

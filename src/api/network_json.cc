@@ -347,7 +347,8 @@ Answer<std::vector<AttachWish>> wished_networks(std::string_view body,
 }
 
 std::string with_attachments(std::string_view body, const std::vector<NetworkEntry>& networks,
-                             const std::vector<Attachment>& attachments, bool connect) {
+                             const std::vector<Attachment>& attachments, bool connect,
+                             ApiVersion request) {
   auto json = parse_json(body);
   if (!json || !json->is_object()) return std::string(body);
   // Keys come in any letter case: Docker's own replaces what was posted.
@@ -405,10 +406,9 @@ std::string with_attachments(std::string_view body, const std::vector<NetworkEnt
       if (network.doc.id != attachment.network) continue;
       Json& endpoint = endpoints[network.doc.name];
       endpoint = fill(endpoint.is_object() ? endpoint : Json::object(), attachment);
-      // What engines before 1.44 read in its place.
       if (mode != nullptr && mode->doc.id == network.doc.id) {
         (void)take(*json, "MacAddress");
-        (*json)["MacAddress"] = attachment.mac.text();
+        if (needs_container_wide_mac(request)) (*json)["MacAddress"] = attachment.mac.text();
       }
     }
   networking["EndpointsConfig"] = std::move(endpoints);

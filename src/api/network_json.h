@@ -8,6 +8,7 @@
 #include "api/cluster.h"
 #include "api/error.h"
 #include "api/filters.h"
+#include "engine/api_version.h"
 
 namespace kith {
 
@@ -60,7 +61,7 @@ struct NamedNetworks {
 /// The same body for the engine: with its names, and what was given.
 [[nodiscard]] std::string with_attachments(std::string_view body,
                                            const std::vector<NetworkEntry>& networks,
-                                           const std::vector<Attachment>& attachments,
-                                           bool connect);
+                                           const std::vector<Attachment>& attachments, bool connect,
+                                           ApiVersion request);
 
 }  // namespace kith

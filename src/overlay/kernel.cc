@@ -16,6 +16,7 @@
 #include <set>
 #include <tuple>
 
+#include "overlay/gratuitous_arp.h"
 #include "overlay/kernel_entries.h"
 
 namespace kith {
@@ -334,8 +335,11 @@ Status OverlayKernel::settle(const HostNetwork& network, const Links& links) {
         });
     if (!dumped) return dumped;
   }
-  return send(difference(there, entries_of(network), port_index, bridge_index),
-              "entries of " + network.port);
+  const KernelEntries wanted = entries_of(network);
+  Status sent =
+      send(difference(there, wanted, port_index, bridge_index), "entries of " + network.port);
+  announce_new_macs(there, wanted, bridge_index);
+  return sent;
 }
 
 Status OverlayKernel::change(const HostNetwork& before, const HostNetwork& after,
@@ -353,9 +357,12 @@ Status OverlayKernel::change(const HostNetwork& before, const HostNetwork& after
   come.flood = after.flood;
   std::ranges::set_difference(before.remotes, after.remotes, std::back_inserter(gone.remotes));
   std::ranges::set_difference(after.remotes, before.remotes, std::back_inserter(come.remotes));
-  return send(
-      difference(entries_of(gone), entries_of(come), port->second.index, bridge->second.index),
-      "entries of " + after.port);
+  const KernelEntries from = entries_of(gone);
+  const KernelEntries to = entries_of(come);
+  Status sent = send(difference(from, to, port->second.index, bridge->second.index),
+                     "entries of " + after.port);
+  announce_new_macs(from, to, bridge->second.index);
+  return sent;
 }
 
 Status OverlayKernel::remove(const KernelLink& link) {

@@ -33,7 +33,7 @@ overlay_nft = declare_dependency(link_with: overlay_nft_lib, include_directories
   dependencies: [base, io, netlink, overlay_plan])
 
 overlay_host_lib = static_library('overlay_host',
-  files('engine_networks.cc', 'kernel.cc', 'kernel_entries.cc', 'overlay_containers.cc',
+  files('engine_networks.cc', 'gratuitous_arp.cc', 'kernel.cc', 'kernel_entries.cc', 'overlay_containers.cc',
         'overlay_driver.cc', 'path_driver.cc'),
   include_directories: inc, implicit_include_directories: false, override_options: small + unoptimized,
   cpp_pch: json_pch, dependencies: [base, io, json])

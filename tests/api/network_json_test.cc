@@ -53,7 +53,7 @@ TEST_CASE("network json: the engine is told its own names, and what was given") 
           "Dns":["10.192.255.254","9.9.9.9"]},"NetworkingConfig":
           {"EndpointsConfig":{")" +
                            id + R"(":{"Aliases":["db"],"NetworkID":"old"},"other":{"X":1}}}})",
-                       networks(), given, false));
+                       networks(), given, false, ApiVersion{43}));
   REQUIRE(body);
   CHECK((*body)["HostConfig"]["NetworkMode"] == "app");
   CHECK((*body)["HostConfig"]["Memory"] == 5);
@@ -67,9 +67,20 @@ TEST_CASE("network json: the engine is told its own names, and what was given") 
   CHECK(endpoints["app"]["MacAddress"] == "02:42:0a:c0:01:02");
   CHECK_FALSE(endpoints["app"].contains("NetworkID"));
   const auto connect =
-      parse_json(with_attachments(R"({"Container":"c"})", networks(), given, true));
+      parse_json(with_attachments(R"({"Container":"c"})", networks(), given, true, ApiVersion{43}));
   REQUIRE(connect);
   CHECK((*connect)["EndpointConfig"]["IPAMConfig"]["IPv4Address"] == "10.192.1.2");
+}
+
+TEST_CASE("network json: from API 1.44 only the endpoint carries the MAC address") {
+  const std::string posted =
+      R"({"MacAddress":"02:00:00:00:00:07","HostConfig":{"NetworkMode":"app"}})";
+  const std::vector<Attachment> given = {
+      {networks()[0].doc.id, *Ipv4::parse("10.192.1.2"), *Mac::parse("02:00:00:00:00:07"), {}}};
+  const auto body = parse_json(with_attachments(posted, networks(), given, false, ApiVersion{44}));
+  REQUIRE(body);
+  CHECK_FALSE(body->contains("MacAddress"));
+  CHECK((*body)["NetworkingConfig"]["EndpointsConfig"]["app"]["MacAddress"] == "02:00:00:00:00:07");
 }
 
 TEST_CASE("network json: a spec holds ids of overlay networks and names of others") {

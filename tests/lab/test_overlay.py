@@ -255,6 +255,34 @@ def the_network_goes_on_without_its_agent(lab):
 
 
 @case(hosts=2, seconds=180)
+def reconnected_containers_and_tasks_are_reachable_from_other_hosts(lab):
+    """From Docker 28 each connect draws a new MAC address. Each ping leaves the previous one in the client's ARP cache."""
+    first, second = lab
+    first.kith_docker("network", "create", "-d", "overlay", "--attachable", "app")
+    wait_networks(lab, "app")
+    started = second.kith_docker("run", "-d", "--name", "box-app", "--network", "app", lab.image, check=False)
+    first.kith_docker("service", "create", "-d", "--name", "web", "--network", "app", "--constraint", "node.hostname==h1", lab.image)
+    first.kith_docker("run", "-d", "--name", "late", lab.image)
+    first.kith_docker("network", "connect", "app", "late")
+    wait_known(lab, "web", 30)
+    task = first.engine.containers("web")[0]["Id"]
+    second.run(*inside(second, "box-app", "sysctl", "net.ipv4.neigh.eth0.delay_first_probe_time=600"))
+
+    def reachable():
+        endpoints = [first.engine.get(f"/containers/{name}/json")["NetworkSettings"]["Networks"]["app"] for name in (task, "late")]
+        published = {one["MacAddress"] for one in inspect(first, "app")["Containers"].values()}
+        return published == {one["MacAddress"] for one in endpoints} and all(pings(second, "app", one["IPAddress"]) for one in endpoints)
+
+    wait_for(reachable, 15, "after network connect")
+    first.docker("restart", "-t", "0", "late")
+    wait_for(reachable, 15, "after a restart of the container")
+    bridge, = [name for name in ours(first) if name.startswith("kbr")]
+    first.run("ip", "link", "del", bridge)
+    wait_for(reachable, 15, "after the bridge was repaired")
+    assert (started.returncode, started.stderr) == (0, ""), started
+
+
+@case(hosts=2, seconds=180)
 def what_two_halves_made_is_one_and_goes_from_who_was_off(lab):
     first, second = list(lab)
     lab.cut("h2")
