@@ -6,13 +6,11 @@
 
 #include <nlohmann/json.hpp>
 
+#include "api/json_fwd.h"
 #include "base/instant.h"
 #include "base/result.h"
 
 namespace kith {
-
-/// Keeps the order of keys, so that a stored spec reads back as it was written.
-using Json = nlohmann::ordered_json;
 
 // Looking a key up is linear and printing is recursive, hence both limits.
 constexpr size_t kMaxJsonDepth = 64;

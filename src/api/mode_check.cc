@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <array>
 
+#include "api/json.h"
 #include "state/service_spec.h"
 
 namespace kith {

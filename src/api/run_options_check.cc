@@ -2,6 +2,7 @@
 
 #include <initializer_list>
 
+#include "api/json.h"
 #include "base/bytes.h"
 #include "lease/lease.h"
 #include "state/run_options.h"

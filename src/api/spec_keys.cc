@@ -4,6 +4,8 @@
 #include <map>
 #include <set>
 
+#include "api/json.h"
+
 namespace kith {
 namespace {
 

@@ -1,5 +1,6 @@
 #include "api/template_check.h"
 
+#include "api/json.h"
 #include "engine/task_data.h"
 
 namespace kith {

@@ -4,6 +4,7 @@
 #include <array>
 #include <map>
 
+#include "api/json.h"
 #include "cli/table.h"
 
 namespace kith {

@@ -2,6 +2,8 @@
 
 #include <doctest/doctest.h>
 
+#include "api/json.h"
+
 namespace kith {
 namespace {
 

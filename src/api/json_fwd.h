@@ -1,0 +1,11 @@
+#pragma once
+
+// For headers. Sources that use a value include api/json.h.
+#include <nlohmann/json_fwd.hpp>
+
+namespace kith {
+
+/// Keeps the order of keys, so that a stored spec reads back as it was written.
+using Json = nlohmann::ordered_json;
+
+}  // namespace kith
