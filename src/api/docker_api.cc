@@ -7,16 +7,35 @@
 #include "api/filters.h"
 #include "api/json.h"
 #include "api/time_text.h"
+#include "engine/api_version.h"
 
 namespace kith {
 namespace {
-
-constexpr const char* kFallbackApi = "1.41";
 
 const NodeEntry* self_of(const std::vector<NodeEntry>& nodes) {
   const auto found =
       std::find_if(nodes.begin(), nodes.end(), [](const NodeEntry& node) { return node.self; });
   return found == nodes.end() ? nullptr : &*found;
+}
+
+/// The API version to announce before the engine has answered a ping.
+ApiVersion assumed_version(const std::vector<NodeEntry>& nodes) {
+  ApiVersion newest;
+  for (const NodeEntry& node : nodes) {
+    const ApiVersion version = ApiVersion::parse(node.view.engine.api_version);
+    if (node.self && version.known()) return version;
+    newest = std::max(newest, version);
+  }
+  return newest.known() ? newest : kPreferredApi;
+}
+
+/// Whether the filters exclude every event that the local engine could send.
+bool cluster_events_only(const Filters& filters) {
+  const auto of_cluster = [](const std::string& type) {
+    return type == "node" || type == "service" || type == "secret" || type == "config";
+  };
+  return !filters.exact("scope", "local") ||
+         (filters.has("type") && std::ranges::all_of(filters.values("type"), of_cluster));
 }
 
 // Docker's own events are the engine's to filter; of kith's, these have Docker's shape.
@@ -55,18 +74,23 @@ DockerApi::DockerApi(Loop& loop, Cluster& cluster)
       logs_(loop, cluster),
       proxy_(loop, cluster.engine_socket()) {}
 
+std::string DockerApi::announced_version(std::string_view of_engine) const {
+  if (cluster_.engine_socket().empty()) return kNewestApi.text();
+  const ApiVersion version = ApiVersion::parse(of_engine);
+  return std::min(version.known() ? version : assumed_version(cluster_.nodes()), kNewestApi).text();
+}
+
 // As the engine's own answers begin; known from its last /_ping.
 HttpHeaders DockerApi::headers() const {
   HttpHeaders out;
   const HttpResponse* ping = engine_.remembered("_ping");
-  for (const char* name : {"Api-Version", "Docker-Experimental", "Ostype", "Server"})
-    if (const std::string* value = ping == nullptr ? nullptr : ping->headers.find(name))
-      out.add(name, *value);
-  if (out.find("Api-Version") != nullptr) return out;
-  const auto nodes = cluster_.nodes();
-  const NodeEntry* self = self_of(nodes);
-  const std::string known = self == nullptr ? std::string() : self->view.engine.api_version;
-  out.set("Api-Version", known.empty() ? kFallbackApi : known);
+  out.add("Api-Version",
+          announced_version(ping == nullptr ? "" : ping->headers.get("Api-Version")));
+  if (ping != nullptr) {
+    for (const char* name : {"Docker-Experimental", "Ostype", "Server"})
+      if (const std::string* value = ping->headers.find(name)) out.add(name, *value);
+    return out;
+  }
   out.set("Docker-Experimental", "false");
   out.set("Ostype", "linux");
   out.set("Server", "kith/" KITH_VERSION " (linux)");
@@ -99,7 +123,10 @@ void DockerApi::version(const Call& call) {
   engine_.recall("version", [this, exchange = call.exchange](const HttpResponse& known, bool) {
     const auto nodes = cluster_.nodes();
     const NodeEntry* self = self_of(nodes);
-    reply(exchange, 200, version_json(known.body, self == nullptr ? NodeEntry{} : *self));
+    const Json engine = parse_json(known.body).value_or(Json());
+    reply(exchange, 200,
+          version_json(known.body, self == nullptr ? NodeEntry{} : *self,
+                       announced_version(text_of(member(engine, "ApiVersion")))));
   });
 }
 
@@ -121,36 +148,9 @@ void DockerApi::events(const Call& call) {
   options.format = [filters = *filters](const ClusterEvent& event) {
     return docker_event(event, filters);
   };
-  if (!cluster_.engine_socket().empty()) options.engine_target = call.exchange->request().target;
+  if (!cluster_.engine_socket().empty() && !cluster_events_only(*filters))
+    options.engine_target = call.exchange->request().target;
   events_.open(call.exchange, std::move(options));
-}
-
-// The client wants to pin the image to a digest. One that only this host ever had is in no
-// registry: asking takes long, and fails. One that came from a registry may be another there by
-// now; if that does not answer soon, the tag has to do.
-void DockerApi::distribution(const Call& call) {
-  std::string image;
-  for (size_t i = 1; i + 1 < call.path.size(); ++i)
-    image += (image.empty() ? "" : "/") + percent_encode(call.path[i]);
-  const auto no_digest = [this](const ExchangePtr& exchange) {
-    reply(exchange, 200, R"({"Descriptor":{"MediaType":"","Digest":"","Size":0},"Platforms":[]})");
-  };
-  engine_.ask("/images/" + image + "/json", [this, no_digest, image, exchange = call.exchange](
-                                                const Result<HttpResponse>& answer) {
-    if (!answer || answer->status != 200) return forward(exchange);
-    const auto local = parse_json(answer->body);
-    if (!local || local->value("RepoDigests", Json()).empty()) return no_digest(exchange);
-    HttpHeaders headers;
-    if (const auto auth = exchange->request().headers.get("X-Registry-Auth"); !auth.empty())
-      headers.set("X-Registry-Auth", auth);
-    engine_.ask(
-        "/distribution/" + image + "/json",
-        [this, no_digest, exchange](const Result<HttpResponse>& known) {
-          if (!known || known->status != 200) return no_digest(exchange);
-          reply(exchange, 200, known->body);
-        },
-        std::move(headers));
-  });
 }
 
 }  // namespace kith

@@ -86,7 +86,12 @@ class DockerApi {
   void version(const Call& call);
   void info(const Call& call);
   void events(const Call& call);
+  /// The engine's API version, but none newer than kith knows. `of_engine` may be empty.
+  [[nodiscard]] std::string announced_version(std::string_view of_engine) const;
+
+  // docker_distribution.cc: digests of images.
   void distribution(const Call& call);
+  void pin_image(const ExchangePtr& exchange, const std::string& image, const std::string& confirm);
 
   // docker_cluster.cc: the cluster's.
   void nodes(const Call& call);

@@ -5,6 +5,7 @@
 #include "api/docker_api.h"
 #include "api/json.h"
 #include "api/lookup.h"
+#include "engine/api_version.h"
 
 namespace kith {
 namespace {
@@ -45,8 +46,9 @@ void DockerApi::forward_to(const NodeId& node, const Call& call) {
   // The client agreed on a version with this host's engine: another may not know it.
   const std::string& target = call.exchange->request().target;
   const std::string& version = there.engine.api_version;
-  if (!version.empty() && version != view_of(nodes, cluster_.self()).engine.api_version &&
-      target.starts_with("/v1."))
+  const ApiVersion asked = ApiVersion::parse(target.substr(1, target.find('/', 1) - 1));
+  const bool differs = version != view_of(nodes, cluster_.self()).engine.api_version;
+  if (!version.empty() && asked.known() && (differs || asked > ApiVersion::parse(version)))
     options.target = "/v" + version + target.substr(target.find('/', 1));
   if (call.segment(0) == "containers" && call.segment(2) == "exec") {
     options.wants_rewrite = [](const HttpResponseHead& head) { return head.status == 201; };

@@ -408,11 +408,12 @@ std::string info_json(std::string_view engine, bool engine_up, const StatusRepor
   return dump(out);
 }
 
-std::string version_json(std::string_view engine, const NodeEntry& self) {
+std::string version_json(std::string_view engine, const NodeEntry& self,
+                         std::string_view api_version) {
   Json out = object_of(engine);
   const EngineInfo& known = self.view.engine;
   insert_default(out, "Version", known.version);
-  insert_default(out, "ApiVersion", known.api_version.empty() ? "1.41" : known.api_version);
+  out["ApiVersion"] = api_version;
   insert_default(out, "MinAPIVersion", "1.24");
   insert_default(out, "Os", known.os.empty() ? "linux" : known.os);
   insert_default(out, "Arch", known.architecture);

@@ -47,7 +47,8 @@ struct ServiceView {
 [[nodiscard]] std::string info_json(std::string_view engine, bool engine_up,
                                     const StatusReport& status, std::span<const NodeEntry> nodes);
 /// The engine's /version with kith among its components; of `self` alone if `engine` is empty.
-[[nodiscard]] std::string version_json(std::string_view engine, const NodeEntry& self);
+[[nodiscard]] std::string version_json(std::string_view engine, const NodeEntry& self,
+                                       std::string_view api_version);
 
 /// One line of /events, without the newline. Only node and service events have Docker's shape.
 [[nodiscard]] std::string event_json(const ClusterEvent& event);

@@ -8,6 +8,9 @@ namespace kith {
 namespace {
 
 constexpr Duration kEngineRetry = std::chrono::seconds(1);
+/// How long the response head waits for the engine to accept or refuse the request.
+constexpr Duration kEngineHeadWait = std::chrono::seconds(2);
+constexpr size_t kMaxRefusal = 4096;
 
 /// The same question, but of what happened since `from`.
 std::string asked_since(const std::string& target, WallTime from) {
@@ -32,6 +35,7 @@ class EventStreams::Stream {
         exchange_(std::move(exchange)),
         options_(std::move(options)),
         deadline_(owner.loop_, [this] { finish(); }),
+        head_wait_(owner.loop_, [this] { begin(); }),
         engine_retry_(owner.loop_, [this] {
           ask_engine(engine_spoke_ ? asked_since(options_.engine_target, *engine_lost_)
                                    : options_.engine_target);
@@ -45,7 +49,10 @@ class EventStreams::Stream {
         finish();
     });
     exchange_->on_drain([this] { drained(); });
-    exchange_->begin(200, options_.headers);
+    if (options_.engine_target.empty())
+      begin();
+    else
+      head_wait_.start(kEngineHeadWait);
     if (options_.since)
       for (const ClusterEvent& event : owner_.cluster_.recent_events())
         if (event.at >= *options_.since) offer(event);
@@ -62,13 +69,29 @@ class EventStreams::Stream {
   }
 
  private:
+  void begin() {
+    if (ended_ || exchange_->answered()) return;
+    exchange_->begin(200, options_.headers);
+    flush();
+  }
+
+  /// The engine refused, a client that is too old for example. Going on would hide its events.
+  void pass_refusal() {
+    if (exchange_->answered())
+      exchange_->abort();
+    else
+      exchange_->send(engine_status_, options_.headers, refusal_);
+    end();
+  }
+
   void offer(const ClusterEvent& event) {
     if (ended_ || (options_.until && event.at > *options_.until)) return;
     std::string line = options_.format(event);
     if (line.empty()) return;
     line += '\n';
-    if (blocked_ || !at_line_start_) {
+    if (blocked_ || !at_line_start_ || !exchange_->answered()) {
       waiting_.push_back(std::move(line));
+      if (waiting_.size() > kMaxBehind) begin();
       if (waiting_.size() > kMaxBehind) {
         exchange_->abort();
         end();
@@ -108,23 +131,28 @@ class EventStreams::Stream {
     callbacks.on_head = [this](const HttpResponseHead& head) {
       engine_ok_ = head.status == 200;
       engine_refuses_ = head.status >= 400 && head.status < 500;
+      engine_status_ = head.status;
       if (!engine_ok_) return;
+      begin();
       engine_lost_.reset();
       engine_spoke_ = true;
     };
     callbacks.on_data = [this](ByteView bytes) {
+      if (engine_refuses_ && refusal_.size() < kMaxRefusal) refusal_ += as_text(bytes);
       if (!engine_ok_ || bytes.empty() || ended_) return;
       at_line_start_ = bytes.back() == '\n';
       put(as_text(bytes));
       flush();
     };
     callbacks.on_end = [this](Status) {
+      if (engine_refuses_) return pass_refusal();
+      begin();
       if (!at_line_start_) put("\n");
       at_line_start_ = true;
       flush();
       if (!subscription_) return finish();
       // The cluster's events go on while the engine restarts, and its own follow once it is back.
-      if (ended_ || engine_refuses_) return;
+      if (ended_) return;
       if (!engine_lost_) engine_lost_ = read_now().wall;
       engine_retry_.start(kEngineRetry);
     };
@@ -134,6 +162,7 @@ class EventStreams::Stream {
 
   void finish() {
     if (ended_) return;
+    begin();
     exchange_->end();
     end();
   }
@@ -147,11 +176,14 @@ class EventStreams::Stream {
   ExchangePtr exchange_;
   EventOptions options_;
   Timer deadline_;
+  Timer head_wait_;
   Timer engine_retry_;
   std::optional<WallTime> engine_lost_;
   HttpCall engine_;
   std::unique_ptr<Cluster::Subscription> subscription_;
   std::deque<std::string> waiting_;
+  std::string refusal_;
+  int engine_status_ = 0;
   bool engine_ok_ = false;
   bool engine_spoke_ = false;    ///< ever
   bool engine_refuses_ = false;  ///< it does not understand what was asked

@@ -156,7 +156,25 @@ std::string as_cpus(double nanos) {
   return out;
 }
 
+Refused check_swap(const Json& resources) {
+  const Json& swappiness = at(resources, "MemorySwappiness");
+  if (!swappiness.is_null() && (!swappiness.is_number_integer() || swappiness.get<double>() < -1 ||
+                                swappiness.get<double>() > 100))
+    return invalid("Resources.MemorySwappiness: " + dump(swappiness) +
+                   " is not a number from 0 to 100, or -1 for the default");
+  const Json& swap = at(resources, "SwapBytes");
+  if (swap.is_null()) return {};
+  constexpr double kMaxSwap = 0x1p62;  // leaves room to add the memory limit
+  if (!swap.is_number_integer() || swap.get<double>() < -1 || swap.get<double>() > kMaxSwap)
+    return invalid("Resources.SwapBytes: " + dump(swap) +
+                   " is not a number of bytes, or -1 for unlimited swap");
+  if (const Json& limit = at(at(resources, "Limits"), "MemoryBytes"); limit.is_null() || limit == 0)
+    return invalid("memory swap provided, but no memory-limit was set: add --limit-memory");
+  return {};
+}
+
 Refused check_resources(const Json& resources) {
+  if (auto ok = check_swap(resources); !ok) return ok;
   if (!empty(at(at(resources, "Limits"), "GenericResources")))
     return not_yet("Resources.Limits.GenericResources",
                    "these can be reserved, not limited: Resources.Reservations takes them");
