@@ -41,8 +41,6 @@ constexpr ApiVersion kNewestApi{55};
 /// kith's own requests use this version where the engine accepts it. From 1.48 the engine refuses
 /// sysctls such as `net.ipv4.conf.eth0.forwarding`, which existing services may set.
 constexpr ApiVersion kPreferredApi{45};
-/// The first version in which `POST /containers/create` accepts mounts of type `image`.
-constexpr ApiVersion kImageMountApi{48};
 
 /// The version for kith's own requests to an engine whose newest version is `engine`.
 [[nodiscard]] constexpr ApiVersion request_version(ApiVersion engine) {

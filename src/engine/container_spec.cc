@@ -127,6 +127,16 @@ void add_resources(const Json& spec, Json& host) {
   copy(limits, "MemoryBytes", host, "Memory");
   copy(limits, "Pids", host, "PidsLimit");
   copy(at(resources, "Reservations"), "MemoryBytes", host, "MemoryReservation");
+  copy(resources, "MemorySwappiness", host, "MemorySwappiness");
+  const Json& memory = at(limits, "MemoryBytes");
+  const Json& swap = at(resources, "SwapBytes");
+  if (!memory.is_number_integer() || !swap.is_number_integer() || memory.get<int64_t>() <= 0)
+    return;
+  // The engine limits the sum of memory and swap; -1 is unlimited.
+  int64_t sum = 0;
+  const bool unlimited = swap.get<int64_t>() < 0 ||
+                         __builtin_add_overflow(memory.get<int64_t>(), swap.get<int64_t>(), &sum);
+  host["MemorySwap"] = unlimited ? -1 : sum;
 }
 
 void add_ports(const Json& spec, Json& body, Json& host) {
@@ -155,17 +165,18 @@ Json endpoint_of(const Json& network, const TaskNetwork* overlay) {
   return endpoint;
 }
 
-void add_networks(const Json& spec, const StartTask& task, Json& body, ContainerSpec& out) {
+void add_networks(const Json& spec, const StartTask& task, ApiVersion api, Json& body,
+                  ContainerSpec& out) {
   bool first = true;
   const auto add = [&](const std::string& name, Json endpoint, bool is_overlay) {
-    if (!std::exchange(first, false)) {
+    if (std::exchange(first, false)) {
+      body["HostConfig"]["NetworkMode"] = name;
+      if (is_overlay && needs_container_wide_mac(api)) body["MacAddress"] = endpoint["MacAddress"];
+    } else if (!creates_on_several_networks(api)) {
       out.connects.push_back({name, endpoint.dump()});
       return;
     }
-    body["HostConfig"]["NetworkMode"] = name;
-    // Engines before 1.44 read it here, those after it in the endpoint.
-    if (is_overlay) body["MacAddress"] = endpoint["MacAddress"];
-    if (!endpoint.empty()) body["NetworkingConfig"]["EndpointsConfig"][name] = std::move(endpoint);
+    body["NetworkingConfig"]["EndpointsConfig"][name] = std::move(endpoint);
   };
   std::set<std::string> named;
   const Json& of_task = at(at(spec, "TaskTemplate"), "Networks");
@@ -302,7 +313,7 @@ Json host_config(const Json& spec, const Json& container, const Templates& templ
 }  // namespace
 
 Result<ContainerSpec> container_spec(const StartTask& task, const std::vector<PlacedFile>& files,
-                                     const GenericResources& given) {
+                                     const GenericResources& given, ApiVersion api) {
   const Json spec = Json::parse(task.spec_json, nullptr, false);
   if (!spec.is_object()) return fail(ErrorCode::kInvalid, "the service's spec is not JSON");
   const Json& container = at(at(spec, "TaskTemplate"), "ContainerSpec");
@@ -335,7 +346,7 @@ Result<ContainerSpec> container_spec(const StartTask& task, const std::vector<Pl
     body["HostConfig"]["Mounts"].push_back(
         {{"Type", "bind"}, {"Source", file.source}, {"Target", file.target}, {"ReadOnly", true}});
   add_ports(spec, body, body["HostConfig"]);
-  add_networks(spec, task, body, out);
+  add_networks(spec, task, api, body, out);
   add_resolver(task, body["HostConfig"]);
   out.body = body.dump(-1, ' ', false, Json::error_handler_t::replace);
   return out;

@@ -4,6 +4,7 @@
 #include <vector>
 
 #include "base/result.h"
+#include "engine/api_version.h"
 #include "engine/host.h"
 #include "engine/task_files.h"
 
@@ -20,7 +21,7 @@ constexpr std::string_view kGenericLabel = "io.kith.generic";
 /// Of the service: `always` pulls before each start; otherwise only an absent image is pulled.
 constexpr std::string_view kPullLabel = "io.kith.pull";
 
-/// A container is made on one network; this puts it on another before it is started.
+/// An older engine creates a container on one network. This adds another before the start.
 struct NetworkConnect {
   std::string network;   ///< the engine's name
   std::string endpoint;  ///< JSON: the EndpointConfig
@@ -39,6 +40,7 @@ struct ContainerSpec {
 /// `files` are mounted, for reading; the `given` resources are told in variables and a label.
 [[nodiscard]] Result<ContainerSpec> container_spec(const StartTask& task,
                                                    const std::vector<PlacedFile>& files = {},
-                                                   const GenericResources& given = {});
+                                                   const GenericResources& given = {},
+                                                   ApiVersion api = kOldestApi);
 
 }  // namespace kith

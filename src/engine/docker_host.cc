@@ -12,17 +12,8 @@ namespace {
 
 using Json = nlohmann::json;
 
-constexpr int kNewestMinor = 45;  // of API 1.x that this was written against
 constexpr Duration kWatchInterval = std::chrono::milliseconds(500);
 constexpr size_t kMaxAnswer = 64u << 20;
-
-int minor_of(const std::string& version) {
-  const size_t dot = version.find('.');
-  int minor = 0;
-  if (dot != std::string::npos)
-    std::from_chars(version.data() + dot + 1, version.data() + version.size(), minor);
-  return minor;
-}
 
 std::string string_at(const Json& object, const char* key) {
   const auto at = object.find(key);
@@ -91,7 +82,7 @@ HttpCall DockerHost::ask(std::string method, std::string path, std::string body,
   HttpRequest request;
   request.method = std::move(method);
   // The ping tells the version, so it carries none.
-  request.target = path == "/_ping" ? path : prefix_ + path;
+  request.target = path == "/_ping" ? path : api_.path_prefix() + path;
   request.headers.add("Host", "docker");
   if (!body.empty()) request.headers.add("Content-Type", "application/json");
   request.body = std::move(body);
@@ -107,13 +98,22 @@ void DockerHost::reach() {
   probe_ = ask("GET", "/_ping", "", patience_.reach, [this](Result<HttpResponse> answer) {
     if (!answer) return lost(answer.error().message);
     if (answer->status != 200) return lost("/_ping: " + engine_words(*answer));
-    const int minor = minor_of(answer->headers.get("Api-Version"));
-    prefix_ = minor > 0 ? "/v1." + std::to_string(std::min(minor, kNewestMinor)) : "";
-    probe_ = ask("GET", "/info", "", patience_.reach, [this](Result<HttpResponse> info) {
-      if (!info) return lost(info.error().message);
-      if (info->status != 200) return lost("/info: " + engine_words(*info));
-      take_info(info->body);
-    });
+    const ApiVersion newest = ApiVersion::parse(answer->headers.get("Api-Version"));
+    api_ = request_version(newest);
+    ask_info(newest);
+  });
+}
+
+void DockerHost::ask_info(ApiVersion newest) {
+  probe_ = ask("GET", "/info", "", patience_.reach, [this, newest](Result<HttpResponse> info) {
+    if (!info) return lost(info.error().message);
+    // The engine answers 400 below its minimum version, which the ping does not report.
+    if (info->status == 400 && api_ < std::min(newest, kNewestApi)) {
+      ++api_.number;
+      return ask_info(newest);
+    }
+    if (info->status != 200) return lost("/info: " + engine_words(*info));
+    take_info(info->body);
   });
 }
 
@@ -123,7 +123,7 @@ void DockerHost::take_info(const std::string& body) {
   EngineUp up;
   up.info.up = true;
   up.info.version = string_at(info, "ServerVersion");
-  up.info.api_version = prefix_.empty() ? "" : prefix_.substr(2);
+  up.info.api_version = api_.text();
   up.info.os = string_at(info, "OSType");
   up.info.architecture = string_at(info, "Architecture");
   if (const auto labels = info.find("Labels"); labels != info.end() && labels->is_array()) {
@@ -151,7 +151,7 @@ void DockerHost::follow_events(EngineUp up) {
   const std::string filters =
       R"({"type":["container"],"event":["start","die","oom","destroy","health_status"],"label":[")" +
       std::string(kTaskLabel) + R"("]})";
-  request.target = prefix_ + "/events?filters=" + percent_encode(filters);
+  request.target = api_.path_prefix() + "/events?filters=" + percent_encode(filters);
   request.headers.add("Host", "docker");
   HttpLimits limits;
   limits.timeout = patience_.reach;

@@ -10,6 +10,7 @@
 #include <string>
 #include <vector>
 
+#include "engine/api_version.h"
 #include "engine/guard_link.h"
 #include "engine/host.h"
 #include "engine/image_fetch.h"
@@ -90,6 +91,7 @@ class DockerHost {
 
   // docker_host.cc: reaching the engine.
   void reach();
+  void ask_info(ApiVersion newest);
   void take_info(const std::string& body);
   void follow_events(EngineUp up);
   void event_line(std::string_view line);
@@ -165,7 +167,7 @@ class DockerHost {
   HttpClient client_;
   DockerPatience patience_;
   OnEvent on_event_;
-  std::string prefix_;
+  ApiVersion api_;  ///< of requests
   bool up_ = false;
   Duration pause_;  ///< before the engine is tried again
   HttpCall probe_;

@@ -45,7 +45,7 @@ void DockerHost::pull(Task& task) {
   const auto [name, tag] = image_parts(task.spec.image);
   HttpRequest request;
   request.method = "POST";
-  request.target = prefix_ + "/images/create?fromImage=" + percent_encode(name) +
+  request.target = api_.path_prefix() + "/images/create?fromImage=" + percent_encode(name) +
                    (tag.empty() ? "" : "&tag=" + percent_encode(tag));
   request.headers.add("Host", "docker");
   if (!task.spec.registry_auth.empty())
@@ -129,7 +129,7 @@ void DockerHost::fetch(Task& task) {
   std::unique_ptr<ImageFetch>& under_way = fetches_[image];
   if (under_way) return;
   under_way = std::make_unique<ImageFetch>(
-      loop_, client_, prefix_, image, peers_(image),
+      loop_, client_, api_.path_prefix(), image, peers_(image),
       ImageFetch::Patience{patience_.answer, patience_.pull_silence},
       [this, image](const std::string& peer, uint32_t percent) { fetching(image, peer, percent); },
       [this, image](const Result<std::string>& from) { fetched(image, from); });
@@ -178,7 +178,7 @@ void DockerHost::fetch_image(const std::string& image, ImagePeer from,
   std::vector<ImagePeer> peers;
   peers.push_back(std::move(from));
   *at = std::make_unique<ImageFetch>(
-      loop_, client_, prefix_, image, std::move(peers),
+      loop_, client_, api_.path_prefix(), image, std::move(peers),
       ImageFetch::Patience{patience_.answer, patience_.pull_silence}, std::move(progress),
       [this, at, done = std::move(done)](Result<std::string> outcome) {
         const std::unique_ptr<ImageFetch> over = std::move(*at);

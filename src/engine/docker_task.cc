@@ -21,6 +21,17 @@ std::string container_path(const std::string& container) {
   return "/containers/" + percent_encode(container);
 }
 
+/// The engine may ignore a requested MAC address, and other hosts must send to the real one.
+Attachment as_inspected(const TaskNetwork& network, const ContainerInfo& container) {
+  Attachment out = network.attachment;
+  const auto real =
+      std::ranges::find(container.attachments, network.engine_name, &Attachment::network);
+  if (real == container.attachments.end()) return out;
+  out.address = real->address;
+  if (real->mac != Mac{}) out.mac = real->mac;
+  return out;
+}
+
 }  // namespace
 
 uint64_t process_start_time(uint32_t pid) {
@@ -116,7 +127,7 @@ void DockerHost::prepare(Task& task) {
   for (TaskFile& file : task.start.files) std::ranges::fill(file.data, uint8_t{0});
   task.start.files.clear();
   if (task.start.run_until != kNever) task.gate = files->back().source;
-  auto spec = container_spec(task.start, *files, task.generic);
+  auto spec = container_spec(task.start, *files, task.generic, api_);
   if (!spec) return refuse(task, spec.error().message);
   task.spec = std::move(*spec);
   tell_preparing(task, "preparing");
@@ -248,7 +259,7 @@ void DockerHost::started(Task& task, const std::string& inspected) {
     progress.health = info->health;
     progress.ports = info->ports;
     for (const TaskNetwork& network : task.start.networks)
-      progress.attachments.push_back(network.attachment);
+      progress.attachments.push_back(as_inspected(network, *info));
     task.pid = info->pid;
     task.process_start = process_start_time(info->pid);
     if (guard_ != nullptr) guard_->found(task.id, info->pid);

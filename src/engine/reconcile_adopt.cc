@@ -114,7 +114,9 @@ void Reconciler::meet_again(const ContainerInfo& container, Now now, ReconcileEf
 
 void Reconciler::attached(const std::string& task_id, const std::vector<Attachment>& attachments) {
   Task* const task = find(task_id).task;
-  if (task == nullptr || attachments.size() <= task->record.attachments.size()) return;
+  if (task == nullptr || attachments.size() < task->record.attachments.size() ||
+      attachments == task->record.attachments)
+    return;
   touch();
   task->record.attachments = attachments;
   task->dirty = true;
