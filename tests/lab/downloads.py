@@ -3,6 +3,7 @@
 import fcntl
 import hashlib
 import os
+import re
 import shutil
 import subprocess
 import sys
@@ -68,8 +69,11 @@ def _debian_mirror() -> str:
     return mirrors[0]
 
 
-def unpack_debian(suite: str, packages: Iterable[str], root: Path, dependencies: bool = False) -> None:
-    """Unpacks packages of a Debian suite into `root`. Installs nothing and leaves the machine's package lists alone."""
+def unpack_debian(suite: str, packages: Iterable[str], root: Path, dependencies: bool = False, omit: tuple[str, ...] = ()) -> None:
+    """Unpacks packages of a Debian suite into `root`. Installs nothing and leaves the machine's package lists alone.
+
+    `omit`: prefixes of the names of dependencies to leave out.
+    """
     with tempfile.TemporaryDirectory(dir=cache_folder()) as name:
         state = Path(name)
         for part in ("lists", "archives"):
@@ -81,8 +85,10 @@ def unpack_debian(suite: str, packages: Iterable[str], root: Path, dependencies:
                     "Dir::Cache::pkgcache": "pkgcache.bin", "Acquire::Retries": 2}
         apt = ["apt-get", "-qq", *(f"-o{key}={value}" for key, value in settings.items())]
         output_of(*apt, "update", "--error-on=any")
-        action = ["install", "--download-only", "--no-install-recommends"] if dependencies else ["download"]
-        output_of(*apt, *action, *packages, cwd=state / "archives")
+        if dependencies:
+            plan = output_of(*apt, "install", "--simulate", "--no-install-recommends", *packages)
+            packages = [package for package in re.findall(r"^Inst (\S+)", plan, re.MULTILINE) if not package.startswith(omit)]
+        output_of(*apt, "download", *packages, cwd=state / "archives")
         for package in sorted((state / "archives").glob("*.deb")):
             output_of("dpkg-deb", "-x", package, root)
 

@@ -8,6 +8,7 @@ import subprocess
 import time
 import urllib.parse
 
+import images
 from docker_http import Engine
 from linux import spawn_in
 
@@ -178,9 +179,10 @@ class Host:
         query = urllib.parse.urlencode({"fromSrc": "-", "repo": name or self.lab.image, "changes": changes}, doseq=True)
         self._send_image(f"/images/create?{query}", tar)
 
-    def load_image(self, archive):
-        """Like `docker load --input archive`."""
-        self._send_image("/images/load?quiet=1", archive.read_bytes())
+    def add_image(self, name):
+        """Loads an image of images.py and returns its tag."""
+        self._send_image("/images/load?quiet=1", images.archive(name).read_bytes())
+        return images.tag(name)
 
     def _send_image(self, path, tar):
         status, answer = self.engine.raw("POST", path, tar, {"Content-Type": "application/x-tar"}, timeout=120)

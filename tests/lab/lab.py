@@ -32,7 +32,10 @@ import versions
 from docker_http import Engine
 from faults import Faults
 from host import Host
+from images import archive
 from linux import Cgroups, spawn_init, spawn_in, start_time
+from polling import wait_for
+from systemd_host import SystemdHost
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 IMAGE = "lab:1"
@@ -81,23 +84,6 @@ def image_tar():
     return buffer.getvalue()
 
 
-def wait_for(condition, timeout, what="", every=0.05):
-    """Polls until `condition()` is true and returns its value; AssertionError with its last value when time is up."""
-    deadline = time.monotonic() + timeout
-    while True:
-        error = None
-        try:
-            value = condition()
-            if value:
-                return value
-        except Exception as caught:  # a refused connection, an answer that is not there yet
-            value, error = None, caught
-        if time.monotonic() > deadline:
-            last = repr(error) if error else repr(value)
-            raise AssertionError(f"not within {timeout} s: {what or getattr(condition, '__name__', '')} (last: {last[:600]})")
-        time.sleep(every)
-
-
 def _stop_by_signal(number, _frame):
     raise SystemExit(128 + number)
 
@@ -109,15 +95,21 @@ def end_in_order_on_signals():
 
 
 class Lab(Faults):
-    def __init__(self, hosts=5, names=None, subnet="10.77.0", ipv6=False, engine=None, client=None, br_netfilter=False):
+    def __init__(self, hosts=5, names=None, subnet="10.77.0", ipv6=False, engine=None, client=None, br_netfilter=False,
+                 images=(), systemd=False):
         """`ipv6`: the hosts have IPv6 addresses only. `br_netfilter`: the module is loaded at boot.
 
         `engine`, `client`: exactly these versions (versions.py) instead of the run's. Raises Unavailable if a download fails.
+        `images`: names in images.py, loaded on every host. `systemd`: True, or the names of the hosts that boot systemd.
         """
         self.daemon = versions.engine(engine) if engine else versions.default_engine()
         self.client = versions.client(client) if client else versions.default_client()
         self.br_netfilter = br_netfilter
         self.names = list(names) if names else [f"h{i}" for i in range(1, hosts + 1)]
+        self.systemd = self.names if systemd is True else systemd or ()
+        self.images = images
+        for name in images:
+            archive(name)  # built now, before a test's time limit starts
         self.subnet = subnet
         self.ipv6 = ipv6
         self.image = IMAGE
@@ -168,9 +160,10 @@ class Lab(Faults):
         self.on_switch("ip", "link", "add", "br0", "type", "bridge", "forward_delay", "0", "mcast_snooping", "0")
         self.on_switch("ip", "link", "set", "br0", "up")
         for index, name in enumerate(self.names, 1):
-            self.hosts[name] = Host(self, name, index)
+            self.hosts[name] = (SystemdHost if name in self.systemd else Host)(self, name, index)
         self.each(lambda host: host.power_on())
         self.each(lambda host: host.import_image(image))
+        self.each(lambda host: [host.add_image(name) for name in self.images])
 
     def each(self, action, hosts=None):
         """Runs action(host) for all hosts side by side; the results in order, the first failure raised."""
@@ -178,9 +171,9 @@ class Lab(Faults):
         with concurrent.futures.ThreadPoolExecutor(max(1, len(chosen))) as pool:
             return list(pool.map(action, chosen))
 
-    def _init(self, name):
+    def _init(self, name, *arguments, script="host_init.py"):
         """Starts process 1 of a host (or of the switch) and records it for whoever cleans up."""
-        command = [sys.executable, "-I", "-S", os.path.join(HERE, "host_init.py"), name]
+        command = [sys.executable, "-E", "-S", "-B", os.path.join(HERE, script), name, *arguments]
         process = spawn_init(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE, start_new_session=True)
         if process.stdout.readline() != b"ready\n":
             raise RuntimeError(f"{name}: process 1 did not start: {process.stderr.read().decode()}")
