@@ -5,6 +5,8 @@
 #include <memory>
 #include <nlohmann/json.hpp>
 
+#include "base/escape.h"
+
 namespace kith {
 namespace {
 
@@ -40,12 +42,10 @@ void open_log(std::string_view level, bool json) {
 }
 
 void log_line(LogLevel level, const std::string& text) {
-  if (as_json)
-    spdlog::log(
-        level_of(level), "{}",
-        nlohmann::json(text).dump(-1, ' ', false, nlohmann::json::error_handler_t::replace));
-  else
-    spdlog::log(level_of(level), "{}", text);
+  const std::string line =
+      as_json ? nlohmann::json(text).dump(-1, ' ', false, nlohmann::json::error_handler_t::replace)
+              : text;
+  spdlog::log(level_of(level), "{}", escape_controls(line));
 }
 
 }  // namespace kith

@@ -7,6 +7,7 @@
 #include "api/service_view.h"
 #include "api/time_text.h"
 #include "api/words.h"
+#include "base/escape.h"
 #include "state/job.h"
 
 namespace kith {
@@ -28,6 +29,13 @@ Json labels_of(const std::map<std::string, std::string>& labels) {
   Json out = Json::object();
   for (const auto& [name, value] : labels) out[name] = value;
   return out;
+}
+
+/// Docker's client prints it as it is.
+std::string one_line(std::string text) {
+  std::replace_if(
+      text.begin(), text.end(), [](char c) { return c == '\n' || c == '\r'; }, ' ');
+  return escape_controls(text);
 }
 
 bool gone(const NodeEntry& node) {
@@ -53,7 +61,7 @@ Json node_status(const NodeEntry& node) {
   } else if (node.view.held_down) {
     message = "held down after flapping: gets only what no other node can take";
   }
-  if (!message.empty()) out["Message"] = message;
+  if (!message.empty()) out["Message"] = one_line(message);
   out["Addr"] =
       node.info && !node.info->host_address.empty() ? node.info->host_address : node.address.host;
   return out;
@@ -172,7 +180,7 @@ Json service_object(const ServiceEntry& service, std::span<const TaskRecord> tas
   if (const auto report = update_report(service, tasks, now)) {
     Json update = {{"State", report->state}, {"StartedAt", rfc3339(report->started)}};
     if (report->completed.ms != 0) update["CompletedAt"] = rfc3339(report->completed);
-    update["Message"] = report->message;
+    update["Message"] = one_line(report->message);
     out["UpdateStatus"] = std::move(update);
   }
   if (view.status) {
@@ -185,12 +193,6 @@ Json service_object(const ServiceEntry& service, std::span<const TaskRecord> tas
     out["JobStatus"] = {{"JobIteration", iteration(doc.generation)},
                         {"LastExecution", rfc3339(doc.rollout.stamp.wall())}};
   return out;
-}
-
-std::string one_line(std::string text) {
-  std::replace_if(
-      text.begin(), text.end(), [](char c) { return c == '\n' || c == '\r'; }, ' ');
-  return text;
 }
 
 // Task templates of the services, each parsed once a list.

@@ -11,6 +11,7 @@
 
 #include "api/json.h"
 #include "cli/commands.h"
+#include "cli/terminal.h"
 
 namespace kith {
 namespace {
@@ -18,7 +19,7 @@ namespace {
 constexpr size_t kMaxBackup = 256u << 20;
 
 int fail_with(const std::string& words) {
-  std::fprintf(stderr, "kith: %s\n", words.c_str());
+  print_err("kith: %s\n", words.c_str());
   return 1;
 }
 
@@ -83,9 +84,9 @@ int backup_to(const AgentClient& agent, const std::string& file) {
   if (const auto wrote = write_whole(file, text); !wrote) return fail_with(wrote.error().message);
   const auto header = parse_json(text.substr(0, text.find('\n')));
   const Json* count = header ? member(*header, "documents") : nullptr;
-  std::printf("%s: %s documents, sealed with key %s\n", file.c_str(),
-              count == nullptr ? "?" : dump(*count).c_str(),
-              header ? text_of(member(*header, "key")).c_str() : "?");
+  print_out("%s: %s documents, sealed with key %s\n", file.c_str(),
+            count == nullptr ? "?" : dump(*count).c_str(),
+            header ? text_of(member(*header, "key")).c_str() : "?");
   return 0;
 }
 
@@ -106,11 +107,11 @@ int restore_from(const AgentClient& agent, const std::string& file, const Restor
   if (!steps) {
     const std::string& why = steps.error().message;
     if (why.starts_with("is ")) return fail_with(file + " " + why);
-    std::fprintf(stderr, "%s\nkith: nothing was changed\n", why.c_str());
+    print_err("%s\nkith: nothing was changed\n", why.c_str());
     return 1;
   }
-  std::fwrite(steps->data(), 1, steps->size(), stdout);
-  if (options.dry_run) std::puts("Nothing was changed: this was a dry run.");
+  print(*steps);
+  if (options.dry_run) print_out("%s\n", "Nothing was changed: this was a dry run.");
   return 0;
 }
 

@@ -9,6 +9,7 @@
 #include "api/json.h"
 #include "api/time_text.h"
 #include "cli/table.h"
+#include "cli/terminal.h"
 #include "io/http.h"
 #include "io/loop.h"
 
@@ -19,12 +20,8 @@ constexpr size_t kShortId = 12;
 constexpr size_t kErrorWidth = 60;
 
 int fail_with(const Error& error) {
-  std::fprintf(stderr, "kith: %s\n", error.message.c_str());
+  print_err("kith: %s\n", error.message.c_str());
   return 1;
-}
-
-void print(const std::string& text) {
-  std::fwrite(text.data(), 1, text.size(), stdout);
 }
 
 // The agent's answer, or the exit status.

@@ -7,13 +7,14 @@
 
 #include "api/json.h"
 #include "cli/commands.h"
+#include "cli/terminal.h"
 #include "io/http.h"
 
 namespace kith {
 namespace {
 
 int fail_with(const std::string& words) {
-  std::fprintf(stderr, "kith: %s\n", words.c_str());
+  print_err("kith: %s\n", words.c_str());
   return 1;
 }
 
@@ -63,20 +64,21 @@ bool send(const AgentClient& agent, const std::string& image, const Target& to,
     if (const Json* percent = member(*said, "percent");
         percent != nullptr && percent->is_number()) {
       came = true;
-      if (live) std::printf("\r%s: %d%%", to.name.c_str(), percent->get<int>());
+      if (live) rewind_line();
+      if (live) print_out("%s: %d%%", to.name.c_str(), percent->get<int>());
       if (live) std::fflush(stdout);
     }
   };
   const Status status = agent.follow(
       "/kith/v1/nodes/" + to.id + "/images?image=" + percent_encode(image) + "&from=" + from, line,
       "POST");
-  if (live && came) std::printf("\r");
+  if (live && came) rewind_line();
   if (!status) fault = status.error().message;
   if (fault.empty() && !done) fault = "it broke off";
   if (fault.empty())
-    std::printf("%s: %s\n", to.name.c_str(), came ? "sent" : "has it");
+    print_out("%s: %s\n", to.name.c_str(), came ? "sent" : "has it");
   else
-    std::fprintf(stderr, "kith: %s: %s\n", to.name.c_str(), fault.c_str());
+    print_err("kith: %s: %s\n", to.name.c_str(), fault.c_str());
   return fault.empty();
 }
 

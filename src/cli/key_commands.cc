@@ -9,6 +9,7 @@
 #include "api/json.h"
 #include "cli/commands.h"
 #include "cli/table.h"
+#include "cli/terminal.h"
 #include "io/http.h"
 
 namespace kith {
@@ -19,7 +20,7 @@ constexpr int kLooksForPrimary = 150;  ///< 30 s
 constexpr int kLooksForEnd = 15;       ///< 3 s of them with it as the primary
 
 int fail_with(const Error& error) {
-  std::fprintf(stderr, "kith: %s\n", error.message.c_str());
+  print_err("kith: %s\n", error.message.c_str());
   return 1;
 }
 
@@ -38,7 +39,7 @@ int print_id(const Result<std::string>& answer) {
   if (!answer) return fail_with(answer.error());
   const auto json = parse_json(*answer);
   if (!json) return fail_with(json.error());
-  std::printf("%s\n", text_of(member(*json, "id")).c_str());
+  print_out("%s\n", text_of(member(*json, "id")).c_str());
   return 0;
 }
 
@@ -78,7 +79,7 @@ int list_keys(const AgentClient& agent, Format format) {
   const auto keys = keys_of(agent);
   if (!keys) return fail_with(keys.error());
   if (format == Format::kJson) {
-    std::printf("%s\n", keys->dump(2).c_str());
+    print_out("%s\n", keys->dump(2).c_str());
     return 0;
   }
   Table table({"ID", "CREATED", "USE", "LACKING"});
@@ -87,7 +88,7 @@ int list_keys(const AgentClient& agent, Format format) {
     table.add({text_of(member(key, "id")), created.empty() ? "kith.yaml" : created, use_of(key),
                names(key["lacking"])});
   }
-  std::fputs(table.text().c_str(), stdout);
+  print_out("%s", table.text().c_str());
   return 0;
 }
 
@@ -133,16 +134,17 @@ int rotate_keys(const AgentClient& agent) {
     std::this_thread::sleep_for(kLook);
   }
   if (now.alone)
-    std::puts(
+    print_out(
+        "%s\n",
         "It is the only key now. Hosts still to come need it in their kith.yaml: it stands in "
         "DATA_DIR/key of every host.");
   else if (now.primary)
-    std::printf(
+    print_out(
         "It seals from now on. The old one stays, only to read, until %s has taken up the new one "
         "or was removed (`kith node rm`); then it goes by itself.\n",
         now.needed_by.c_str());
   else
-    std::printf(
+    print_out(
         "It waits for %s, which is here but has not stored it yet; then it becomes the primary by "
         "itself (`kith key ls`).\n",
         now.lacking.c_str());

@@ -9,6 +9,7 @@
 #include "cli/command_help.h"
 #include "cli/commands.h"
 #include "cli/stack_commands.h"
+#include "cli/terminal.h"
 
 namespace kith {
 namespace {
@@ -66,7 +67,7 @@ class CommandLine {
       app_.parse(argc, argv);
     } catch (const CLI::ParseError& e) {
       if (e.get_exit_code() == 0) return app_.exit(e);
-      std::fprintf(stderr, "kith: %s\n", misunderstood(e).c_str());
+      print_err("kith: %s\n", misunderstood(e).c_str());
       return 2;
     }
     return run_();
@@ -124,7 +125,7 @@ class CommandLine {
                          [this] { return hooks_.init(options_.cluster); });
     init->add_option("--cluster", o.cluster, "The cluster's name")->capture_default_str();
     add(app_, "version", "Print the version", [] {
-      std::puts("kith " KITH_VERSION);
+      print_out("%s\n", "kith " KITH_VERSION);
       return 0;
     });
     CLI::App* leave = add(app_, "leave", "Take this host out of the cluster, and end its agent",
@@ -271,14 +272,14 @@ class CommandLine {
     Options& o = options_;
     add(app_, "completions", "Print what a shell needs to complete kith's words",
         [this] {
-          std::fputs(completions(described(app_, "kith"), options_.slot).c_str(), stdout);
+          print_out("%s", completions(described(app_, "kith"), options_.slot).c_str());
           return 0;
         })
         ->add_option("SHELL", o.slot, "bash, zsh or fish")
         ->required()
         ->check(CLI::IsMember({"bash", "zsh", "fish"}));
     add(app_, "man", "Print the manual page", [this] {
-      std::fputs(manual_page(described(app_, "kith")).c_str(), stdout);
+      print_out("%s", manual_page(described(app_, "kith")).c_str());
       return 0;
     });
   }
@@ -362,7 +363,7 @@ int run_cli(int argc, char** argv, const CliHooks& hooks) {
   try {
     return CommandLine(hooks).run(argc, argv);
   } catch (const std::exception& e) {
-    std::fprintf(stderr, "kith: %s\n", e.what());
+    print_err("kith: %s\n", e.what());
     return 1;
   }
 }

@@ -8,6 +8,7 @@
 #include "api/json.h"
 #include "cli/commands.h"
 #include "cli/table.h"
+#include "cli/terminal.h"
 #include "io/http.h"
 
 namespace kith {
@@ -17,7 +18,7 @@ constexpr auto kLook = std::chrono::milliseconds(200);
 constexpr int kLooks = 3000;  ///< 10 min
 
 int fail_with(const std::string& message) {
-  std::fprintf(stderr, "kith: %s\n", message.c_str());
+  print_err("kith: %s\n", message.c_str());
   return 1;
 }
 
@@ -58,8 +59,8 @@ Status move(const AgentClient& agent, const std::string& slot, const std::string
   const std::string moving = text_of(member(moves, "slot"));
   const std::string to = text_of(member(moves, "node"));
   if (const std::string home = text_of(member(moves, "home")); !home.empty())
-    std::fprintf(stderr, "%s: its volumes and folders stay on %s: copy them, or move it back\n",
-                 moving.c_str(), home.c_str());
+    print_err("%s: its volumes and folders stay on %s: copy them, or move it back\n",
+              moving.c_str(), home.c_str());
   std::string said;
   for (int look = 0; look < kLooks; ++look) {
     std::string trouble;
@@ -68,7 +69,7 @@ Status move(const AgentClient& agent, const std::string& slot, const std::string
     if (!there) return fail(there.error());
     if (*there) return {};
     if (!trouble.empty() && trouble != said)
-      std::fprintf(stderr, "%s on %s: %s\n", slot.c_str(), node.c_str(), trouble.c_str());
+      print_err("%s on %s: %s\n", slot.c_str(), node.c_str(), trouble.c_str());
     if (!trouble.empty()) said = trouble;
     std::this_thread::sleep_for(kLook);
   }
@@ -84,10 +85,10 @@ Result<bool> check_settled(const AgentClient& agent) {
     const std::string slot = text_of(member(service, "unsettled"));
     if (slot.empty()) continue;
     settled = false;
-    std::fprintf(stderr,
-                 "%s is not evened out while %s is down, moving or being updated: "
-                 "see `kith explain %s`\n",
-                 text_of(member(service, "name")).c_str(), slot.c_str(), slot.c_str());
+    print_err(
+        "%s is not evened out while %s is down, moving or being updated: "
+        "see `kith explain %s`\n",
+        text_of(member(service, "name")).c_str(), slot.c_str(), slot.c_str());
   }
   return settled;
 }
@@ -98,7 +99,7 @@ int show_moves(const AgentClient& agent, Format format) {
   const auto settled = check_settled(agent);
   if (!settled) return fail_with(settled.error().message);
   if (format == Format::kJson) {
-    std::printf("%s\n", moves->dump(2).c_str());
+    print_out("%s\n", moves->dump(2).c_str());
     return 0;
   }
   Table table({"SLOT", "FROM", "TO", "WHEN"});
@@ -106,7 +107,7 @@ int show_moves(const AgentClient& agent, Format format) {
     table.add({text_of(member(one, "slot")), text_of(member(one, "from")),
                text_of(member(one, "to")), one["by_itself"] == true ? "by itself" : "asked for"});
   const char* none = *settled ? "All is even: nothing to move.\n" : "Nothing can move now.\n";
-  std::fputs(moves->empty() ? none : table.text().c_str(), stdout);
+  print_out("%s", moves->empty() ? none : table.text().c_str());
   return 0;
 }
 
@@ -117,7 +118,7 @@ int move_slot(const AgentClient& agent, const std::string& slot, const std::stri
   if (!to) return fail_with(to.error().message);
   const Status moved = move(agent, slot, *to);
   if (!moved) return fail_with(moved.error().message);
-  std::printf("%s runs on %s\n", slot.c_str(), to->c_str());
+  print_out("%s runs on %s\n", slot.c_str(), to->c_str());
   return 0;
 }
 
@@ -134,13 +135,13 @@ int rebalance_all(const AgentClient& agent, bool dry_run, Format format) {
       if (!settled) return fail_with(settled.error().message);
       if (!*settled) return fail_with("run `kith rebalance` again when that is over");
       const char* even = done == 0 ? "All is even: nothing to move." : "All is even.";
-      std::puts(moves->empty() ? even : "What is still uneven moves by itself.");
+      print_out("%s\n", moves->empty() ? even : "What is still uneven moves by itself.");
       return 0;
     }
     const std::string slot = text_of(member(*next, "slot"));
     const std::string to = text_of(member(*next, "to"));
     if (const Status moved = move(agent, slot, to); !moved) return fail_with(moved.error().message);
-    std::printf("%s runs on %s\n", slot.c_str(), to.c_str());
+    print_out("%s runs on %s\n", slot.c_str(), to.c_str());
     std::fflush(stdout);
   }
   return fail_with("still uneven after " + std::to_string(kMost) + " moves");

@@ -12,6 +12,7 @@
 #include "cli/registry_login.h"
 #include "cli/stack_plan.h"
 #include "cli/stack_wait.h"
+#include "cli/terminal.h"
 #include "compose/stack.h"
 #include "compose/variables.h"
 #include "io/http.h"
@@ -28,7 +29,7 @@ constexpr size_t kMaxRead = 4u << 20;
 
 /// Lines that name a file stand alone; others begin with who says them.
 int fail_with(const Error& error, bool of_file = false) {
-  std::fprintf(stderr, "%s%s\n", of_file ? "" : "kith: ", error.message.c_str());
+  print_err("%s%s\n", of_file ? "" : "kith: ", error.message.c_str());
   return 1;
 }
 
@@ -106,7 +107,7 @@ Result<Stack> read_stack(const StackChoice& choice) {
 }
 
 void warn(const std::vector<std::string>& warnings) {
-  for (const std::string& line : warnings) std::fprintf(stderr, "warning: %s\n", line.c_str());
+  for (const std::string& line : warnings) print_err("warning: %s\n", line.c_str());
 }
 
 void print_plan(const StackPlan& plan) {
@@ -115,20 +116,20 @@ void print_plan(const StackPlan& plan) {
       case ChangeKind::kKeep:
         continue;
       case ChangeKind::kStray:
-        std::printf("  %s %s is not in the file; --prune removes it\n", change.what.c_str(),
-                    change.name.c_str());
+        print_out("  %s %s is not in the file; --prune removes it\n", change.what.c_str(),
+                  change.name.c_str());
         continue;
       case ChangeKind::kCreate:
-        std::printf("+ %s %s\n", change.what.c_str(), change.name.c_str());
+        print_out("+ %s %s\n", change.what.c_str(), change.name.c_str());
         break;
       case ChangeKind::kUpdate:
-        std::printf("~ %s %s\n", change.what.c_str(), change.name.c_str());
+        print_out("~ %s %s\n", change.what.c_str(), change.name.c_str());
         break;
       case ChangeKind::kRemove:
-        std::printf("- %s %s\n", change.what.c_str(), change.name.c_str());
+        print_out("- %s %s\n", change.what.c_str(), change.name.c_str());
         break;
     }
-    for (const std::string& line : change.lines) std::printf("    %s\n", line.c_str());
+    for (const std::string& line : change.lines) print_out("    %s\n", line.c_str());
   }
 }
 
@@ -172,10 +173,9 @@ class Deployment {
                                 ", which waits for it, and what comes after are not deployed yet: "
                                 "run it again to go on"});
       if (auto done = apply(change); !done) {
-        std::fprintf(
-            stderr, "%s: %s; what stands before it is done: run it again to go on\n",
-            change.at.empty() ? (change.what + " " + change.name).c_str() : change.at.c_str(),
-            done.error().message.c_str());
+        print_err("%s: %s; what stands before it is done: run it again to go on\n",
+                  change.at.empty() ? (change.what + " " + change.name).c_str() : change.at.c_str(),
+                  done.error().message.c_str());
         return 1;
       }
     }
@@ -199,7 +199,7 @@ class Deployment {
     waited_[service.key] = condition;
     auto reached = wait_for_service(agent_, service.name, condition, lasts, deadline_);
     if (!reached) return fail(reached.error());
-    if (!before || !lasts) std::puts(reached->c_str());
+    if (!before || !lasts) print_out("%s\n", reached->c_str());
     return {};
   }
 
@@ -218,10 +218,10 @@ class Deployment {
       case ChangeKind::kStray:
         return {};
       case ChangeKind::kRemove:
-        std::printf("Removing %s %s\n", change.what.c_str(), change.name.c_str());
+        print_out("Removing %s %s\n", change.what.c_str(), change.name.c_str());
         return said(agent_.ask("DELETE", path + change.id));
       case ChangeKind::kUpdate:
-        std::printf("Updating %s %s\n", change.what.c_str(), change.name.c_str());
+        print_out("Updating %s %s\n", change.what.c_str(), change.name.c_str());
         put_ids(change);
         return said(agent_.ask(
             "POST", path + change.id + "/update?version=" + std::to_string(change.version),
@@ -229,7 +229,7 @@ class Deployment {
       case ChangeKind::kCreate:
         break;
     }
-    std::printf("Creating %s %s\n", change.what.c_str(), change.name.c_str());
+    print_out("Creating %s %s\n", change.what.c_str(), change.name.c_str());
     put_ids(change);
     const auto answer = agent_.ask("POST", path + "create", dump(change.body),
                                    AgentClient::kPatience, change.registry_auth);
@@ -283,17 +283,17 @@ int deploy_stack(const AgentClient& agent, const StackChoice& choice) {
     if (auto known = add_logins(*plan); !known) return fail_with(known.error());
   if (choice.dry_run) {
     print_plan(*plan);
-    std::puts(plan->anything() ? "Nothing was changed: this was a dry run."
-                               : "Nothing would change.");
+    print_out("%s\n", plan->anything() ? "Nothing was changed: this was a dry run."
+                                       : "Nothing would change.");
     return 0;
   }
   if (choice.detach)
     for (const auto& service : stack->services)
       if (!service.depends_on.empty()) {
-        std::fputs(
+        print_err(
+            "%s",
             "warning: with --detach nothing waits for what depends_on asks; only the order is "
-            "kept\n",
-            stderr);
+            "kept\n");
         break;
       }
   return Deployment(agent, choice, *stack).run(*plan);

@@ -7,6 +7,7 @@
 
 #include "api/json.h"
 #include "api/time_text.h"
+#include "cli/terminal.h"
 #include "io/http.h"
 #include "io/loop.h"
 
@@ -121,7 +122,7 @@ Result<std::string> wait_for_service(const AgentClient& agent, const std::string
     if (std::chrono::steady_clock::now() >= deadline) return fail(late(name, *now, condition));
     if (now->failing && now->trouble != said) {
       said = now->trouble;
-      std::printf("%s: %s\n", name.c_str(), said.c_str());
+      print_out("%s: %s\n", name.c_str(), said.c_str());
     }
     std::this_thread::sleep_for(kLook);
   }

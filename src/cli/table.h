@@ -10,8 +10,8 @@ namespace kith {
 class Table {
  public:
   explicit Table(std::vector<std::string> header) : rows_{std::move(header)} {}
-  /// Missing cells are empty.
-  void add(std::vector<std::string> row) { rows_.push_back(std::move(row)); }
+  /// Missing cells are empty. Control characters are escaped, so that a row stays one line.
+  void add(std::vector<std::string> row);
   /// Every line ends with a newline, and none with spaces.
   [[nodiscard]] std::string text() const;
 

@@ -11,7 +11,9 @@
 
 #include "api/json.h"
 #include "api/log_frames.h"
+#include "base/escape.h"
 #include "cli/commands.h"
+#include "cli/terminal.h"
 #include "io/http.h"
 
 namespace kith {
@@ -20,7 +22,7 @@ namespace {
 constexpr size_t kShortId = 12;
 
 int fail_with(const std::string& words) {
-  std::fprintf(stderr, "kith: %s\n", words.c_str());
+  print_err("kith: %s\n", words.c_str());
   return 1;
 }
 
@@ -93,7 +95,8 @@ class LogPrinter {
     const std::string head = head_of(task_in(line.substr(0, end)));
     if (!slot_.empty() && !head.starts_with(slot_ + "@")) return;
     if (end != line.npos) line.remove_prefix(end + 1);
-    std::string out = head + "| " + time + std::string(line);
+    // A container's own output keeps its colours, as with `docker logs`.
+    std::string out = escape_controls(head) + "| " + time + std::string(line);
     if (!out.ends_with('\n')) out += '\n';
     std::FILE* to = output == LogOutput::kStderr ? stderr : stdout;
     std::fwrite(out.data(), 1, out.size(), to);
