@@ -27,7 +27,7 @@ TaskRecord pending_task(const ServiceDoc& doc, const SlotKey& slot, std::string 
   task.generation = doc.generation;
   task.state = TaskState::kPending;
   task.image = doc.spec.image;
-  task.message = "pending task scheduling";
+  task.message = kUnscheduledMessage;
   task.error = std::move(error);
   task.created = doc.updated;
   task.since = doc.updated;

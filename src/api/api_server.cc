@@ -37,17 +37,19 @@ ApiServer::ApiServer(Loop& loop, Cluster& cluster)
     : docker_(loop, cluster),
       native_(loop, cluster),
       local_server_(
-          loop,
-          [this](const ExchangePtr& exchange) {
-            if (NativeApi::owns(exchange->request().path)) {
-              native_.handle(exchange, Door::kLocal);
-            } else {
-              docker_.handle(exchange);
-            }
-          },
+          loop, [this](const ExchangePtr& exchange) { handle(exchange, Access::kAdmin); },
           patient()),
-      network_server_(
-          loop, [this](const ExchangePtr& exchange) { native_.handle(exchange, Door::kNetwork); }) {
+      network_server_(loop, [this, &cluster](const ExchangePtr& exchange) {
+        if (const auto ok = check_network_request(exchange->request(), cluster); !ok)
+          return exchange->send_error(ok.error().status, ok.error().message);
+        handle(exchange, Access::kPublic);
+      }) {}
+
+void ApiServer::handle(const ExchangePtr& exchange, Access access) {
+  if (NativeApi::owns(exchange->request().path))
+    native_.handle(exchange, access);
+  else
+    docker_.handle(exchange, access);
 }
 
 Result<std::unique_ptr<ApiServer>> ApiServer::open(Loop& loop, Cluster& cluster,

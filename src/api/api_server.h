@@ -43,6 +43,7 @@ class ApiServer {
  private:
   ApiServer(Loop& loop, Cluster& cluster);
   Status listen(Loop& loop, const ApiConfig& config);
+  void handle(const ExchangePtr& exchange, Access access);
 
   DockerApi docker_;
   NativeApi native_;

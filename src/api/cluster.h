@@ -191,21 +191,16 @@ struct MoveEntry {
   bool by_itself = false;  ///< its service is kept even without being asked
 };
 
-/// The cluster as the APIs see it; the agent implements it. Everything is on the loop's thread.
-/// Reads are of this node's view at this moment. An edit's callback comes once it is on this node's
-/// disk (or was refused), never from within the call.
-class Cluster {
+/// All that a public route may read. An unauthenticated client gets it through PublicView.
+class ClusterReader {
  public:
-  virtual ~Cluster() = default;
+  virtual ~ClusterReader() = default;
 
   [[nodiscard]] virtual StatusReport status() const = 0;
-  [[nodiscard]] virtual NodeId self() const = 0;
   /// Ordered by name, then id.
   [[nodiscard]] virtual std::vector<NodeEntry> nodes() const = 0;
   /// Ordered by name.
   [[nodiscard]] virtual std::vector<ServiceEntry> services() const = 0;
-  /// By its whole id; also one that is hidden because its host is dead.
-  [[nodiscard]] virtual std::optional<TaskRecord> task(const std::string& id) const = 0;
   /// Every copy that is not hidden, what became of the last ones, and one task in state pending,
   /// with the reason in `error`, for every slot that has no copy. Ordered by (slot, created
   /// descending).
@@ -222,6 +217,19 @@ class Cluster {
 
   /// What would make the load even, in order; of services that are left alone too.
   [[nodiscard]] virtual std::vector<MoveEntry> planned_moves() const = 0;
+
+  /// The primary first.
+  [[nodiscard]] virtual std::vector<KeyEntry> keys() const = 0;
+};
+
+/// The cluster as the APIs see it; the agent implements it. Everything is on the loop's thread.
+/// Reads are of this node's view at this moment. An edit's callback comes once it is on this node's
+/// disk (or was refused), never from within the call.
+class Cluster : public ClusterReader {
+ public:
+  [[nodiscard]] virtual NodeId self() const = 0;
+  /// By its whole id; also one that is hidden because its host is dead.
+  [[nodiscard]] virtual std::optional<TaskRecord> task(const std::string& id) const = 0;
 
   using Created = std::function<void(Result<std::string>)>;  ///< the new object's Docker id
   using Done = std::function<void(Status)>;
@@ -265,8 +273,6 @@ class Cluster {
   /// refused from now on, and the cluster's key rotated without it.
   virtual void remove_node(const NodeId& node, bool ban, Done done) = 0;
 
-  /// The primary first.
-  [[nodiscard]] virtual std::vector<KeyEntry> keys() const = 0;
   /// Each gives the id of the key it is about. `key`: 32 bytes in base64; empty: a fresh one.
   virtual void add_key(std::string_view key, Created done) = 0;
   /// kConflict, with the names: nodes that are here lack it.
@@ -314,5 +320,7 @@ class Cluster {
 };
 
 constexpr size_t kMaxRecentEvents = 1024;
+/// The message of the pending task that stands for a slot without a copy.
+constexpr std::string_view kUnscheduledMessage = "pending task scheduling";
 
 }  // namespace kith

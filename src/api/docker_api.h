@@ -14,6 +14,7 @@
 #include "api/error.h"
 #include "api/event_stream.h"
 #include "api/log_stream.h"
+#include "api/route.h"
 #include "io/http_client.h"
 #include "io/http_proxy.h"
 #include "io/http_server.h"
@@ -34,7 +35,9 @@ class DockerApi {
   DockerApi& operator=(const DockerApi&) = delete;
 
   /// Answers `exchange`, now or later.
-  void handle(ExchangePtr exchange);
+  void handle(const ExchangePtr& exchange, Access access);
+  /// Paths are without the version prefix.
+  [[nodiscard]] static std::vector<Route> routes();
 
  private:
   /// A request taken apart: what follows the version prefix, by segments.
@@ -46,17 +49,33 @@ class DockerApi {
     [[nodiscard]] std::string_view segment(size_t index) const {
       return index < path.size() ? std::string_view(path[index]) : std::string_view();
     }
+    [[nodiscard]] DataKind data_kind() const {
+      return segment(0) == "secrets" ? DataKind::kSecret : DataKind::kConfig;
+    }
     [[nodiscard]] std::string query(std::string_view key) const;
   };
   using Body = std::function<void(std::string)>;
 
   // docker_routes.cc: who answers.
-  bool route(const Call& call);
-  bool route_swarm(const Call& call);
+  struct Row;
+  [[nodiscard]] static std::span<const Row> table();
+  /// Looks up the object that the path's second segment names, and calls `Handler` with it.
+  template <auto Handler>
+  void with_node(const Call& call);
+  template <auto Handler>
+  void with_service(const Call& call);
+  template <auto Handler>
+  void with_data(const Call& call);
+  /// Passes the request to the engine unless one of the `Handlers` takes it.
+  template <auto... Handlers>
+  void or_engine(const Call& call);
+  void not_found(const Call& call);
+  void inspect_swarm(const Call& call);
+  void refuse_swarm(const Call& call);
   // docker_data.cc: secrets and configs.
-  bool route_data(const Call& call, DataKind kind);
-  void list_data(const Call& call, DataKind kind);
-  void create_data(const Call& call, DataKind kind);
+  void list_data(const Call& call);
+  void create_data(const Call& call);
+  void inspect_data(const Call& call, const DataEntry& entry);
   void update_data(const Call& call, const DataEntry& entry);
   void remove_data(const Call& call, const DataEntry& entry);
   // docker_networks.cc: overlay networks.
@@ -94,14 +113,18 @@ class DockerApi {
   void pin_image(const ExchangePtr& exchange, const std::string& image, const std::string& confirm);
 
   // docker_cluster.cc: the cluster's.
-  void nodes(const Call& call);
+  void list_nodes(const Call& call);
+  void inspect_node(const Call& call, const NodeEntry& node);
   void update_node(const Call& call, const NodeEntry& node);
   void remove_node(const Call& call, const NodeEntry& node);
-  void services(const Call& call);
   void list_services(const Call& call);
   void create_service(const Call& call);
   void update_service(const Call& call, const ServiceEntry& service);
-  void tasks(const Call& call);
+  void inspect_service(const Call& call, const ServiceEntry& service);
+  void remove_service(const Call& call, const ServiceEntry& service);
+  void service_logs(const Call& call, const ServiceEntry& service);
+  void list_tasks(const Call& call);
+  void task_or_logs(const Call& call);
   void logs(const Call& call, const ServiceEntry& service, const std::string& task);
 
   void collect(const Call& call, Body then);

@@ -14,7 +14,6 @@
 namespace kith {
 namespace {
 
-const ApiError kNoSuchPage{404, "page not found"};
 constexpr Duration kMaxLeave = kMaxHandover + std::chrono::minutes(2);  ///< its tasks have to stop
 
 struct NodeUpdate {
@@ -58,23 +57,16 @@ bool has_terminal(const ServiceDoc& doc) {
 
 }  // namespace
 
-void DockerApi::nodes(const Call& call) {
-  const auto all = cluster_.nodes();
-  if (call.path.size() == 1) {
-    if (!call.get()) return reply(call.exchange, kNoSuchPage);
-    const auto filters = Filters::parse(call.query("filters"));
-    if (!filters) return reply(call.exchange, filters.error());
-    const auto some = filter_nodes(all, *filters);
-    if (!some) return reply(call.exchange, some.error());
-    return reply(call.exchange, 200, nodes_json(*some));
-  }
-  const auto node = find_node(all, call.segment(1));
-  if (!node) return reply(call.exchange, node.error());
-  if (call.path.size() == 2 && call.get()) return reply(call.exchange, 200, node_json(**node));
-  if (call.path.size() == 2 && call.method() == "DELETE") return remove_node(call, **node);
-  if (call.path.size() == 3 && call.segment(2) == "update" && call.method() == "POST")
-    return update_node(call, **node);
-  reply(call.exchange, kNoSuchPage);
+void DockerApi::list_nodes(const Call& call) {
+  const auto filters = Filters::parse(call.query("filters"));
+  if (!filters) return reply(call.exchange, filters.error());
+  const auto some = filter_nodes(cluster_.nodes(), *filters);
+  if (!some) return reply(call.exchange, some.error());
+  reply(call.exchange, 200, nodes_json(*some));
+}
+
+void DockerApi::inspect_node(const Call& call, const NodeEntry& node) {
+  reply(call.exchange, 200, node_json(node));
 }
 
 void DockerApi::update_node(const Call& call, const NodeEntry& node) {
@@ -133,30 +125,20 @@ void DockerApi::remove_node(const Call& call, const NodeEntry& node) {
                      });
 }
 
-void DockerApi::services(const Call& call) {
-  if (call.path.size() == 1 && call.get()) return list_services(call);
-  if (call.path.size() == 2 && call.segment(1) == "create" && call.method() == "POST")
-    return create_service(call);
-  const auto all = cluster_.services();
-  const auto service = find_service(all, call.segment(1));
-  if (!service) return reply(call.exchange, service.error());
-  const std::string_view what = call.segment(2);
-  if (call.path.size() == 2 && call.get()) {
-    const ServiceView view{.defaults = docker_bool(call.query("insertDefaults")), .status = false};
-    return reply(call.exchange, 200,
-                 service_json(**service, cluster_.tasks(), read_now().wall, view));
-  }
-  if (call.path.size() == 2 && call.method() == "DELETE") {
-    cluster_.remove_service((*service)->doc.id,
-                            [this, exchange = call.exchange](const Status& status) {
-                              if (!status) return reply(exchange, to_api_error(status.error()));
-                              reply(exchange, 200, "");
-                            });
-    return;
-  }
-  if (what == "update" && call.method() == "POST") return update_service(call, **service);
-  if (what == "logs" && call.get()) return logs(call, **service, {});
-  reply(call.exchange, kNoSuchPage);
+void DockerApi::inspect_service(const Call& call, const ServiceEntry& service) {
+  const ServiceView view{.defaults = docker_bool(call.query("insertDefaults")), .status = false};
+  reply(call.exchange, 200, service_json(service, cluster_.tasks(), read_now().wall, view));
+}
+
+void DockerApi::remove_service(const Call& call, const ServiceEntry& service) {
+  cluster_.remove_service(service.doc.id, [this, exchange = call.exchange](const Status& status) {
+    if (!status) return reply(exchange, to_api_error(status.error()));
+    reply(exchange, 200, "");
+  });
+}
+
+void DockerApi::service_logs(const Call& call, const ServiceEntry& service) {
+  logs(call, service, {});
 }
 
 void DockerApi::list_services(const Call& call) {
@@ -237,19 +219,21 @@ void DockerApi::update_service(const Call& call, const ServiceEntry& service) {
   });
 }
 
-void DockerApi::tasks(const Call& call) {
-  if (!call.get()) return reply(call.exchange, kNoSuchPage);
+void DockerApi::list_tasks(const Call& call) {
   const auto services = cluster_.services();
   auto all = cluster_.history();
-  if (call.path.size() == 1) {
-    const auto filters = Filters::parse(call.query("filters"));
-    if (!filters) return reply(call.exchange, filters.error());
-    // Only a client that waits for a service to converge asks for what is up to date.
-    mark_surplus(all, filters->has("_up-to-date"));
-    const auto some = filter_tasks(std::move(all), *filters, services, cluster_.nodes());
-    if (!some) return reply(call.exchange, some.error());
-    return reply(call.exchange, 200, tasks_json(*some, services, cluster_.networks()));
-  }
+  const auto filters = Filters::parse(call.query("filters"));
+  if (!filters) return reply(call.exchange, filters.error());
+  // Only a client that waits for a service to converge asks for what is up to date.
+  mark_surplus(all, filters->has("_up-to-date"));
+  const auto some = filter_tasks(std::move(all), *filters, services, cluster_.nodes());
+  if (!some) return reply(call.exchange, some.error());
+  reply(call.exchange, 200, tasks_json(*some, services, cluster_.networks()));
+}
+
+void DockerApi::task_or_logs(const Call& call) {
+  const auto services = cluster_.services();
+  auto all = cluster_.history();
   mark_surplus(all, false);
   auto task = find_task(all, call.segment(1));
   const auto hidden = task ? std::nullopt : cluster_.task(std::string(call.segment(1)));
@@ -258,8 +242,8 @@ void DockerApi::tasks(const Call& call) {
   if (call.path.size() == 2)
     return reply(call.exchange, 200, task_json(**task, services, cluster_.networks()));
   const auto service = find_service(services, (*task)->service_id);
-  if (call.segment(2) == "logs" && service) return logs(call, **service, (*task)->id);
-  reply(call.exchange, kNoSuchPage);
+  if (service) return logs(call, **service, (*task)->id);
+  not_found(call);
 }
 
 void DockerApi::logs(const Call& call, const ServiceEntry& service, const std::string& task) {

@@ -4,7 +4,6 @@
 #include "api/docker_json.h"
 #include "api/filters.h"
 #include "api/json.h"
-#include "api/lookup.h"
 #include "api/posted_data.h"
 #include "api/time_text.h"
 #include "api/versions.h"
@@ -31,35 +30,22 @@ std::string data_object(const DataEntry& entry) {
 
 }  // namespace
 
-bool DockerApi::route_data(const Call& call, DataKind kind) {
-  const std::string_view key = call.segment(1);
-  if (call.path.size() == 1 && call.get()) return list_data(call, kind), true;
-  if (call.path.size() == 2 && key == "create" && call.method() == "POST")
-    return create_data(call, kind), true;
-  const auto all = cluster_.data(kind);
-  const auto entry = find_data(all, kind, key);
-  if (!entry) return reply(call.exchange, entry.error()), true;
-  if (call.path.size() == 2 && call.get())
-    return reply(call.exchange, 200, data_object(**entry)), true;
-  if (call.path.size() == 2 && call.method() == "DELETE") return remove_data(call, **entry), true;
-  if (call.segment(2) == "update" && call.method() == "POST")
-    return update_data(call, **entry), true;
-  reply(call.exchange, {404, "page not found"});
-  return true;
+void DockerApi::inspect_data(const Call& call, const DataEntry& entry) {
+  reply(call.exchange, 200, data_object(entry));
 }
 
-void DockerApi::list_data(const Call& call, DataKind kind) {
+void DockerApi::list_data(const Call& call) {
   const auto filters = Filters::parse(call.query("filters"));
   if (!filters) return reply(call.exchange, filters.error());
-  const auto some = filter_data(cluster_.data(kind), *filters);
+  const auto some = filter_data(cluster_.data(call.data_kind()), *filters);
   if (!some) return reply(call.exchange, some.error());
   std::string out = "[";
   for (const DataEntry& entry : *some) out += (out.size() > 1 ? "," : "") + data_object(entry);
   reply(call.exchange, 200, out + "]");
 }
 
-void DockerApi::create_data(const Call& call, DataKind kind) {
-  collect(call, [this, exchange = call.exchange, kind](const std::string& body) {
+void DockerApi::create_data(const Call& call) {
+  collect(call, [this, exchange = call.exchange, kind = call.data_kind()](const std::string& body) {
     const auto posted = parse_posted_data(body, kind);
     if (!posted) return reply(exchange, posted.error());
     if (auto good = check_new_data(*posted, kind); !good) return reply(exchange, good.error());

@@ -2,19 +2,14 @@
 
 #include "api/docker_api.h"
 #include "api/docker_json.h"
+#include "api/lookup.h"
 
 namespace kith {
 namespace {
 
 // `/v1.41/nodes/x` -> {nodes, x}. An Error for versions before 1.24.
 Answer<std::vector<std::string>> split_path(std::string_view path) {
-  std::vector<std::string> out;
-  while (!path.empty()) {
-    path.remove_prefix(path.starts_with('/') ? 1 : 0);
-    const size_t end = path.find('/');
-    out.emplace_back(path.substr(0, end));
-    path = end == path.npos ? std::string_view() : path.substr(end);
-  }
+  std::vector<std::string> out = path_segments(path);
   if (out.empty() || out.front().size() < 2 || out.front()[0] != 'v') return out;
   const std::string_view version = std::string_view(out.front()).substr(1);
   unsigned major = 0;
@@ -39,63 +34,144 @@ std::string DockerApi::Call::query(std::string_view key) const {
   return value == nullptr ? std::string() : *value;
 }
 
-void DockerApi::handle(ExchangePtr exchange) {
+template <auto Handler>
+void DockerApi::with_node(const Call& call) {
+  const auto all = cluster_.nodes();
+  const auto found = find_node(all, call.segment(1));
+  if (!found) return reply(call.exchange, found.error());
+  (this->*Handler)(call, **found);
+}
+
+template <auto Handler>
+void DockerApi::with_service(const Call& call) {
+  const auto all = cluster_.services();
+  const auto found = find_service(all, call.segment(1));
+  if (!found) return reply(call.exchange, found.error());
+  (this->*Handler)(call, **found);
+}
+
+template <auto Handler>
+void DockerApi::with_data(const Call& call) {
+  const auto all = cluster_.data(call.data_kind());
+  const auto found = find_data(all, call.data_kind(), call.segment(1));
+  if (!found) return reply(call.exchange, found.error());
+  (this->*Handler)(call, **found);
+}
+
+template <auto... Handlers>
+void DockerApi::or_engine(const Call& call) {
+  if (!((this->*Handlers)(call) || ...)) forward(call.exchange);
+}
+
+struct DockerApi::Row {
+  Route route;
+  void (DockerApi::*handler)(const Call&);
+};
+
+std::span<const DockerApi::Row> DockerApi::table() {
+  using enum Access;
+  using Api = DockerApi;
+  static constexpr Row kRows[] = {
+      {{"GET", "/_ping", kAdmin}, &Api::ping},
+      {{"GET", "/version", kAdmin}, &Api::version},
+      {{"GET", "/info", kAdmin}, &Api::info},
+      {{"GET", "/events", kAdmin}, &Api::events},
+      {{"GET", "/distribution/{image...}", kAdmin}, &Api::distribution},
+
+      {{"GET", "/swarm", kAdmin}, &Api::inspect_swarm},
+      {{"*", "/swarm/{rest...}", kAdmin}, &Api::refuse_swarm},
+
+      {{"GET", "/nodes", kAdmin}, &Api::list_nodes},
+      {{"GET", "/nodes/{id}", kAdmin}, &Api::with_node<&Api::inspect_node>},
+      {{"DELETE", "/nodes/{id}", kAdmin}, &Api::with_node<&Api::remove_node>},
+      {{"POST", "/nodes/{id}/update", kAdmin}, &Api::with_node<&Api::update_node>},
+      {{"*", "/nodes/{rest...}", kAdmin}, &Api::not_found},
+
+      {{"GET", "/services", kAdmin}, &Api::list_services},
+      {{"POST", "/services/create", kAdmin}, &Api::create_service},
+      {{"GET", "/services/{id}", kAdmin}, &Api::with_service<&Api::inspect_service>},
+      {{"DELETE", "/services/{id}", kAdmin}, &Api::with_service<&Api::remove_service>},
+      {{"POST", "/services/{id}/update", kAdmin}, &Api::with_service<&Api::update_service>},
+      {{"GET", "/services/{id}/logs", kAdmin}, &Api::with_service<&Api::service_logs>},
+      {{"*", "/services/{rest...}", kAdmin}, &Api::not_found},
+
+      {{"GET", "/tasks", kAdmin}, &Api::list_tasks},
+      {{"GET", "/tasks/{id}", kAdmin}, &Api::task_or_logs},
+      {{"GET", "/tasks/{id}/logs", kAdmin}, &Api::task_or_logs},
+      {{"*", "/tasks/{rest...}", kAdmin}, &Api::not_found},
+
+      {{"GET", "/secrets", kAdmin}, &Api::list_data},
+      {{"POST", "/secrets/create", kAdmin}, &Api::create_data},
+      {{"GET", "/secrets/{id}", kAdmin}, &Api::with_data<&Api::inspect_data>},
+      {{"DELETE", "/secrets/{id}", kAdmin}, &Api::with_data<&Api::remove_data>},
+      {{"POST", "/secrets/{id}/update", kAdmin}, &Api::with_data<&Api::update_data>},
+      {{"*", "/secrets/{rest...}", kAdmin}, &Api::not_found},
+
+      {{"GET", "/configs", kAdmin}, &Api::list_data},
+      {{"POST", "/configs/create", kAdmin}, &Api::create_data},
+      {{"GET", "/configs/{id}", kAdmin}, &Api::with_data<&Api::inspect_data>},
+      {{"DELETE", "/configs/{id}", kAdmin}, &Api::with_data<&Api::remove_data>},
+      {{"POST", "/configs/{id}/update", kAdmin}, &Api::with_data<&Api::update_data>},
+      {{"*", "/configs/{rest...}", kAdmin}, &Api::not_found},
+
+      {{"GET", "/networks", kAdmin}, &Api::list_networks},
+      {{"POST", "/networks/create", kAdmin}, &Api::create_network},
+      {{"POST", "/networks/prune", kAdmin}, &Api::prune_networks},
+      {{"*", "/networks/{id}/{rest...}", kAdmin}, &Api::or_engine<&Api::route_networks>},
+
+      {{"POST", "/containers/create", kAdmin}, &Api::or_engine<&Api::create_container>},
+      {{"*", "/containers/{rest...}", kAdmin},
+       &Api::or_engine<&Api::route_elsewhere, &Api::show_containers>},
+      {{"*", "/exec/{rest...}", kAdmin}, &Api::or_engine<&Api::route_elsewhere>},
+      {{"*", "/{rest...}", kAdmin}, &Api::or_engine<>},
+  };
+  return kRows;
+}
+
+std::vector<Route> DockerApi::routes() {
+  std::vector<Route> out;
+  for (const Row& row : table()) out.push_back(row.route);
+  return out;
+}
+
+void DockerApi::handle(const ExchangePtr& exchange, Access access) {
   auto path = split_path(exchange->request().path);
-  if (!path) {
-    reply(exchange, path.error());
-    return;
-  }
+  if (!path) return reply(exchange, path.error());
   const Call call{exchange, std::move(*path)};
-  if (!route(call)) forward(exchange);
+  for (const Row& row : table())
+    if (row.route.access <= access && row.route.matches_method(call.method()) &&
+        row.route.matches_path(call.path))
+      return (this->*row.handler)(call);
+  exchange->send_error(404, "page not found");
 }
 
-bool DockerApi::route(const Call& call) {
-  const std::string_view top = call.segment(0);
-  const bool alone = call.path.size() == 1;
-  if (top == "_ping" && alone && call.get()) return ping(call), true;
-  if (top == "version" && alone && call.get()) return version(call), true;
-  if (top == "info" && alone && call.get()) return info(call), true;
-  if (top == "events" && alone && call.get()) return events(call), true;
-  if (top == "distribution" && call.path.size() >= 3 && call.path.back() == "json" && call.get())
-    return distribution(call), true;
-  if (top == "nodes") return nodes(call), true;
-  if (top == "services") return services(call), true;
-  if (top == "tasks") return tasks(call), true;
-  if (top == "swarm") return route_swarm(call);
-  if (top == "secrets") return route_data(call, DataKind::kSecret);
-  if (top == "configs") return route_data(call, DataKind::kConfig);
-  if (top == "networks") return route_networks(call);
-  if (top == "containers" && call.segment(1) == "create" && call.path.size() == 2 &&
-      call.method() == "POST")
-    return create_container(call);
-  if (top == "containers" || top == "exec") return route_elsewhere(call) || show_containers(call);
-  return false;
+void DockerApi::not_found(const Call& call) {
+  reply(call.exchange, {404, "page not found"});
 }
 
-bool DockerApi::route_swarm(const Call& call) {
+void DockerApi::inspect_swarm(const Call& call) {
+  reply(call.exchange, 200, swarm_json(cluster_.status()));
+}
+
+void DockerApi::refuse_swarm(const Call& call) {
   const std::string_view what = call.segment(1);
-  if (what.empty() && call.get()) {
-    reply(call.exchange, 200, swarm_json(cluster_.status()));
-    return true;
-  }
   if (what == "init" || what == "join") {
     reply(call.exchange,
           {503,
            "This node is already part of a swarm: kith made it so. The YAML file admits a "
            "host; use `kith leave` to take this one out"});
-    return true;
+    return;
   }
   if (what == "leave") {
     reply(call.exchange,
           {501,
            "kith has no managers to leave: use `kith leave` on this host. To leave a swarm of its "
            "own Docker: docker -H unix:///var/run/docker.sock swarm leave --force"});
-    return true;
+    return;
   }
   reply(call.exchange, {501,
                         "kith has no swarm settings, tokens or unlock keys: the YAML file on "
                         "each host says it all"});
-  return true;
 }
 
 void DockerApi::forward(const ExchangePtr& exchange, ForwardOptions options) {

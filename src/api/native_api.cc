@@ -7,8 +7,8 @@
 #include "api/filters.h"
 #include "api/json.h"
 #include "api/lookup.h"
-#include "api/metrics.h"
 #include "api/native_json.h"
+#include "api/public_view.h"
 #include "api/time_text.h"
 #include "io/address.h"
 
@@ -26,6 +26,13 @@ std::string query_of(const ExchangePtr& exchange, std::string_view key) {
 
 void refuse_with(const ExchangePtr& exchange, const ApiError& error) {
   exchange->send_error(error.status, error.message);
+}
+
+Cluster::Created key_reply(const ExchangePtr& exchange) {
+  return [exchange](const Result<std::string>& id) {
+    if (!id) return refuse_with(exchange, to_api_error(id.error()));
+    exchange->send_json(200, key_json(*id));
+  };
 }
 
 // By its id or the beginning of it that no other shares.
@@ -60,7 +67,7 @@ Json pinned_here(const Cluster& cluster) {
 
 }  // namespace
 
-Answer<SlotKey> parse_slot(std::string_view text, const Cluster& cluster) {
+Answer<SlotKey> parse_slot(std::string_view text, const ClusterReader& cluster) {
   const size_t dot = text.find('.');
   if (dot == text.npos || dot + 1 == text.size())
     return refuse(400, "'" + std::string(text) +
@@ -115,95 +122,43 @@ bool NativeApi::owns(std::string_view path) {
   return path.starts_with(kPrefix) || path == "/metrics";
 }
 
-void NativeApi::handle(const ExchangePtr& exchange, Door door) {
-  const HttpRequestHead& request = exchange->request();
-  if (door == Door::kNetwork)
-    if (auto ok = check_network_request(request, cluster_); !ok)
-      return refuse_with(exchange, ok.error());
-  if (!owns(request.path)) return refuse_with(exchange, {404, "page not found"});
-  if (request.path == "/metrics")
-    return exchange->send(
-        200, {{"Content-Type", "text/plain; version=0.0.4; charset=utf-8"}},
-        metrics_text(cluster_.status(), cluster_.nodes(), cluster_.services(), cluster_.tasks()));
-  const std::string_view what = std::string_view(request.path).substr(kPrefix.size());
-  if (what == "leave") return leave(exchange);
-  if (what.starts_with("check/") && door == Door::kLocal && request.method == "POST")
-    return check(exchange, std::string(what.substr(6)));
-  if (what == "backup" && door == Door::kLocal && request.method == "GET")
-    return exchange->send(200, {{"Content-Type", "text/plain"}}, cluster_.backup());
-  if (what == "restore" && door == Door::kLocal && request.method == "POST")
-    return restore(exchange);
-  if (what == "move") return move(exchange);
-  if (what == "logs" && door == Door::kLocal && request.method == "GET") return logs(exchange);
-  if (what.starts_with("nodes/") && what.ends_with("/images") && door == Door::kLocal &&
-      request.method == "POST")
-    return fetch_image(exchange, what.substr(6, what.rfind('/') - 6));
-  if (what == "keys" || what.starts_with("keys/"))
-    return keys(exchange, what.substr(std::min<size_t>(what.size(), 5)));
-  if (request.method != "GET" && request.method != "HEAD")
-    return refuse_with(exchange, {405, "only GET"});
-  get(exchange, what);
-}
-
-void NativeApi::get(const ExchangePtr& exchange, std::string_view what) {
-  constexpr std::string_view kExplain = "explain/";
-  constexpr std::string_view kName = "dns/";
-  if (what == "status") {
-    exchange->send_json(
-        200, status_json(cluster_.status(), cluster_.nodes(), cluster_.services().size()));
-  } else if (what == "nodes") {
-    exchange->send_json(200, native_nodes_json(cluster_.nodes()));
-  } else if (what == "services") {
-    exchange->send_json(
-        200, native_services_json(cluster_.services(), cluster_.tasks(), read_now().wall));
-  } else if (what == "tasks" || what == "containers") {
-    tasks(exchange, what == "containers");
-  } else if (what.starts_with(kExplain)) {
-    explain(exchange, what.substr(kExplain.size()));
-  } else if (what.starts_with(kName)) {
-    name(exchange, what.substr(kName.size()));
-  } else if (what == "conflicts") {
-    exchange->send_json(200, conflicts_json(cluster_.conflicts()));
-  } else if (what == "moves") {
-    exchange->send_json(200, moves_json(cluster_.planned_moves()));
-  } else if (what == "events") {
-    events(exchange);
-  } else {
-    refuse_with(exchange, {404, "page not found"});
-  }
-}
-
-void NativeApi::tasks(const ExchangePtr& exchange, bool containers) {
-  const auto services = cluster_.services();
+void NativeApi::tasks(const Call& call, bool containers) {
+  const ExchangePtr& exchange = call.exchange;
+  const auto services = call.view.services();
   const std::string key = query_of(exchange, "service");
-  auto tasks = key.empty() ? cluster_.tasks() : cluster_.history();
+  auto tasks = key.empty() ? call.view.tasks() : call.view.history();
   if (!key.empty()) {
     const auto service = find_service(services, key);
     if (!service) return refuse_with(exchange, service.error());
     std::erase_if(tasks,
                   [&](const TaskRecord& task) { return task.service_id != (*service)->doc.id; });
   }
-  exchange->send_json(200, native_tasks_json(tasks, services, cluster_.nodes(), containers));
+  exchange->send_json(200, native_tasks_json(tasks, services, call.view.nodes(), containers));
 }
 
-void NativeApi::explain(const ExchangePtr& exchange, std::string_view slot) {
-  const auto key = parse_slot(slot, cluster_);
+void NativeApi::explain(const Call& call) {
+  const ExchangePtr& exchange = call.exchange;
+  const auto key = parse_slot(call.argument, call.view);
   if (!key) return refuse_with(exchange, key.error());
-  const auto story = cluster_.explain(*key);
+  const auto story = call.view.explain(*key);
   if (!story) return refuse_with(exchange, to_api_error(story.error()));
   exchange->send_json(200, explanation_json(*story));
 }
 
-void NativeApi::name(const ExchangePtr& exchange, std::string_view name) {
-  const auto report = cluster_.name(name, query_of(exchange, "network"));
+void NativeApi::name(const Call& call) {
+  const ExchangePtr& exchange = call.exchange;
+  const auto report = call.view.name(call.argument, query_of(exchange, "network"));
   if (!report) return refuse_with(exchange, to_api_error(report.error()));
   exchange->send_json(200, name_json(*report));
 }
 
-void NativeApi::events(const ExchangePtr& exchange) {
+void NativeApi::events(const Call& call) {
+  const ExchangePtr& exchange = call.exchange;
   EventOptions options;
   options.headers = {{"Content-Type", "application/x-ndjson"}};
-  options.format = native_event_json;
+  options.format = [admin = call.access == Access::kAdmin](const ClusterEvent& event) {
+    return native_event_json(admin ? event : public_event(event));
+  };
   options.follow = docker_bool(query_of(exchange, "follow"));
   options.since = WallTime{0};
   if (const std::string since = query_of(exchange, "since"); !since.empty()) {
@@ -216,7 +171,8 @@ void NativeApi::events(const ExchangePtr& exchange) {
   events_.open(exchange, std::move(options));
 }
 
-void NativeApi::logs(const ExchangePtr& exchange) {
+void NativeApi::logs(const Call& call) {
+  const ExchangePtr& exchange = call.exchange;
   auto query = LogQuery::parse(exchange->request());
   if (!query) return refuse_with(exchange, query.error());
   query->service = query_of(exchange, "service");
@@ -227,32 +183,33 @@ void NativeApi::logs(const ExchangePtr& exchange) {
   logs_.open(exchange, std::move(*query), LogStreams::Reach::kHost);
 }
 
-void NativeApi::keys(const ExchangePtr& exchange, std::string_view rest) {
+void NativeApi::add_key(const Call& call) {
   constexpr size_t kMaxKeyText = 1024;
-  constexpr std::string_view kUse = "/use";
-  const std::string& method = exchange->request().method;
-  const bool force = docker_bool(query_of(exchange, "force"));
-  const auto done = [exchange](const Result<std::string>& id) {
-    if (!id) return refuse_with(exchange, to_api_error(id.error()));
-    exchange->send_json(200, key_json(*id));
-  };
-  if (rest.empty() && (method == "GET" || method == "HEAD"))
-    return exchange->send_json(200, keys_json(cluster_.keys()));
-  if (rest.empty() && method == "POST")
-    return exchange->collect(
-        kMaxKeyText, [this, done](const Bytes& key) { cluster_.add_key(as_text(key), done); });
-  if (rest == "rotate" && method == "POST") return cluster_.rotate_keys(done);
-  const bool use = method == "POST" && rest.ends_with(kUse);
-  if (!use && method != "DELETE") return refuse_with(exchange, {404, "page not found"});
-  const auto id = find_key(cluster_.keys(), use ? rest.substr(0, rest.size() - kUse.size()) : rest);
-  if (!id) return refuse_with(exchange, id.error());
-  if (use) return cluster_.use_key(*id, force, done);
-  cluster_.remove_key(*id, force, done);
+  call.exchange->collect(kMaxKeyText, [this, done = key_reply(call.exchange)](const Bytes& key) {
+    cluster_.add_key(as_text(key), done);
+  });
 }
 
-void NativeApi::fetch_image(const ExchangePtr& exchange, std::string_view at_node) {
+void NativeApi::rotate_keys(const Call& call) {
+  cluster_.rotate_keys(key_reply(call.exchange));
+}
+
+void NativeApi::use_key(const Call& call) {
+  const auto id = find_key(cluster_.keys(), call.argument);
+  if (!id) return refuse_with(call.exchange, id.error());
+  cluster_.use_key(*id, docker_bool(query_of(call.exchange, "force")), key_reply(call.exchange));
+}
+
+void NativeApi::remove_key(const Call& call) {
+  const auto id = find_key(cluster_.keys(), call.argument);
+  if (!id) return refuse_with(call.exchange, id.error());
+  cluster_.remove_key(*id, docker_bool(query_of(call.exchange, "force")), key_reply(call.exchange));
+}
+
+void NativeApi::fetch_image(const Call& call) {
+  const ExchangePtr& exchange = call.exchange;
   const auto nodes = cluster_.nodes();
-  const auto at = find_node(nodes, at_node);
+  const auto at = find_node(nodes, call.argument);
   if (!at) return refuse_with(exchange, at.error());
   const std::string image = query_of(exchange, "image");
   const auto from = find_node(nodes, query_of(exchange, "from"));
@@ -281,15 +238,21 @@ void NativeApi::fetch_image(const ExchangePtr& exchange, std::string_view at_nod
       });
 }
 
-void NativeApi::check(const ExchangePtr& exchange, const std::string& what) {
-  exchange->collect(kMaxChecked, [this, exchange, what](const Bytes& body) {
+void NativeApi::check(const Call& call) {
+  const ExchangePtr& exchange = call.exchange;
+  exchange->collect(kMaxChecked, [this, exchange, what = call.argument](const Bytes& body) {
     const auto answer = check_only(what, std::string(as_text(body)), cluster_);
     if (!answer) return refuse_with(exchange, answer.error());
     exchange->send_json(200, *answer);
   });
 }
 
-void NativeApi::restore(const ExchangePtr& exchange) {
+void NativeApi::backup(const Call& call) {
+  call.exchange->send(200, {{"Content-Type", "text/plain"}}, cluster_.backup());
+}
+
+void NativeApi::restore(const Call& call) {
+  const ExchangePtr& exchange = call.exchange;
   exchange->collect(kMaxBackup, [this, exchange](const Bytes& body) {
     // Read as it is: it may hold more than what is let in from outside otherwise.
     const Json posted = Json::parse(as_text(body), nullptr, false);
@@ -305,8 +268,8 @@ void NativeApi::restore(const ExchangePtr& exchange) {
 }
 
 /// The node that is to run it takes it over; only of a pinned slot a document says where.
-void NativeApi::move(const ExchangePtr& exchange) {
-  if (exchange->request().method != "POST") return refuse_with(exchange, {405, "only POST"});
+void NativeApi::move(const Call& call) {
+  const ExchangePtr& exchange = call.exchange;
   const auto slot = parse_slot(query_of(exchange, "slot"), cluster_);
   if (!slot) return refuse_with(exchange, slot.error());
   const auto nodes = cluster_.nodes();
@@ -335,8 +298,8 @@ void NativeApi::move(const ExchangePtr& exchange) {
   });
 }
 
-void NativeApi::leave(const ExchangePtr& exchange) {
-  if (exchange->request().method != "POST") return refuse_with(exchange, {405, "only POST"});
+void NativeApi::leave(const Call& call) {
+  const ExchangePtr& exchange = call.exchange;
   const bool keep = docker_bool(query_of(exchange, "keep_running"));
   const bool clean = docker_bool(query_of(exchange, "clean"));
   if (keep && clean)

@@ -6,16 +6,11 @@
 #include "api/error.h"
 #include "api/event_stream.h"
 #include "api/log_stream.h"
+#include "api/route.h"
 #include "io/http_proxy.h"
 #include "io/http_server.h"
 
 namespace kith {
-
-/// Where a request came in.
-enum class Door : uint8_t {
-  kLocal,    ///< the unix socket: whoever may open it may do anything
-  kNetwork,  ///< TCP: reads only, and only for a Host that no other web site can be
-};
 
 /// kith's own API under /kith/v1/, and /metrics:
 ///
@@ -40,21 +35,37 @@ class NativeApi {
   /// Whether `path` is this API's to answer.
   [[nodiscard]] static bool owns(std::string_view path);
   /// Answers `exchange`, now or later.
-  void handle(const ExchangePtr& exchange, Door door);
+  void handle(const ExchangePtr& exchange, Access access);
+  [[nodiscard]] static std::vector<Route> routes();
 
  private:
-  void get(const ExchangePtr& exchange, std::string_view what);
-  void tasks(const ExchangePtr& exchange, bool containers);
-  void explain(const ExchangePtr& exchange, std::string_view slot);
-  void name(const ExchangePtr& exchange, std::string_view name);
-  void events(const ExchangePtr& exchange);
-  void leave(const ExchangePtr& exchange);
-  void move(const ExchangePtr& exchange);
-  void logs(const ExchangePtr& exchange);
-  void check(const ExchangePtr& exchange, const std::string& what);
-  void restore(const ExchangePtr& exchange);
-  void keys(const ExchangePtr& exchange, std::string_view rest);
-  void fetch_image(const ExchangePtr& exchange, std::string_view at_node);
+  struct Call {
+    ExchangePtr exchange;
+    std::string argument;  ///< the path's first `{parameter}`
+    Access access;
+    const ClusterReader& view;  ///< what this client may see; valid during the call only
+  };
+  struct Row;
+  [[nodiscard]] static std::span<const Row> table();
+
+  // Public routes are static, so that they can read only `Call::view`.
+  static void tasks(const Call& call, bool containers);
+  static void explain(const Call& call);
+  static void name(const Call& call);
+  /// Public too. It filters each event by `Call::access`.
+  void events(const Call& call);
+
+  void leave(const Call& call);
+  void move(const Call& call);
+  void logs(const Call& call);
+  void check(const Call& call);
+  void backup(const Call& call);
+  void restore(const Call& call);
+  void add_key(const Call& call);
+  void rotate_keys(const Call& call);
+  void use_key(const Call& call);
+  void remove_key(const Call& call);
+  void fetch_image(const Call& call);
 
   Cluster& cluster_;
   EventStreams events_;
@@ -63,7 +74,7 @@ class NativeApi {
 };
 
 /// `web.2`, or `web.nas` and `web.<node id>` for a global service's slot.
-[[nodiscard]] Answer<SlotKey> parse_slot(std::string_view text, const Cluster& cluster);
+[[nodiscard]] Answer<SlotKey> parse_slot(std::string_view text, const ClusterReader& cluster);
 
 /// Nothing if a request from the network may be answered. A page of another site that a browser
 /// shows can reach this port under a name of its own, and must be told nothing: Host has to be a

@@ -151,6 +151,7 @@ std::vector<ServiceEntry> FakeCluster::services() const {
 }
 
 Result<Explanation> FakeCluster::explain(const SlotKey& slot) const {
+  if (explanation) return *explanation;
   return Explanation{slot.text(),
                      "runs on ant",
                      {{"ant", "running", "term 1"}},

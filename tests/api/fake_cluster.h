@@ -28,6 +28,7 @@ class FakeCluster : public Cluster {
   std::vector<std::pair<SlotKey, NodeId>> moved;
   std::vector<ConflictEntry> lost;
   std::map<std::string, std::string> refused;  ///< networks and services that a rehearsal refuses
+  std::optional<Explanation> explanation;      ///< of every slot
   std::vector<KeyEntry> ring;
   std::map<NodeId, std::function<void(ByteStream)>> doors;  ///< to other nodes' APIs
 
