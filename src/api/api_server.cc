@@ -65,7 +65,7 @@ Status ApiServer::listen(Loop& loop, const ApiConfig& config) {
   if (!folder.empty()) std::filesystem::create_directories(folder, error);
   if (error) return fail("api.socket: cannot make " + folder.string() + ": " + error.message());
   auto local =
-      Listener::open(loop, StreamAddress::local(config.socket), ListenOptions{},
+      Listener::open(loop, StreamAddress::local(config.socket), config.socket_options,
                      [this](ByteStream stream) { local_server_.serve(std::move(stream)); });
   if (!local) return fail(local.error().code, "api.socket: " + local.error().message);
   local_.emplace(std::move(*local));

@@ -18,6 +18,7 @@ struct ApiConfig {
   std::string socket = "/run/kith/docker.sock";
   std::string group = "docker";    ///< of the socket's file, if the host has such a group
   std::optional<Endpoint> listen;  ///< reads of the native API over TCP; nothing: off
+  ListenOptions socket_options = {};
 };
 
 /// Both APIs on the unix socket, and reads of kith's own on TCP. Destroying it cuts every client

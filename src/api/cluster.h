@@ -180,7 +180,8 @@ struct StatusReport {
   uint32_t health_multiplier = 0;            ///< Lifeguard's local health; 0 is well
   std::map<std::string, uint64_t> counters;  ///< datagrams_unauthentic, ...
   std::vector<PathEntry> paths;
-  std::vector<std::string> warnings;  ///< one line each, with the mend
+  std::vector<std::string> warnings;    ///< one line each, with the mend
+  std::vector<std::string> notes = {};  ///< advice for `kith doctor`; not faults
 };
 
 /// A slot that would run better elsewhere.

@@ -11,7 +11,7 @@ bool EngineMemory::believed_up() const {
   return true;
 }
 
-void EngineMemory::ask(std::string target, Done done, HttpHeaders headers) {
+void EngineMemory::ask(std::string target, Done done, HttpHeaders headers, std::string method) {
   const std::string socket = cluster_.engine_socket();
   if (socket.empty() || calls_.size() >= kMaxCalls) {
     const char* why = socket.empty() ? "this node is a witness: it has no engine"
@@ -21,6 +21,7 @@ void EngineMemory::ask(std::string target, Done done, HttpHeaders headers) {
   }
   HttpClient client(loop_, StreamAddress::local(socket));
   HttpRequest request;
+  request.method = std::move(method);
   request.target = std::move(target);
   request.headers = std::move(headers);
   request.headers.set("Host", "docker");

@@ -24,8 +24,8 @@ class EngineMemory {
   EngineMemory& operator=(const EngineMemory&) = delete;
 
   using Done = std::function<void(Result<HttpResponse>)>;
-  /// GET `target` of the engine; kUnavailable if there is none. Never calls back from within.
-  void ask(std::string target, Done done, HttpHeaders headers = {});
+  /// Requests `target` of the engine; kUnavailable if there is none. Never calls back from within.
+  void ask(std::string target, Done done, HttpHeaders headers = {}, std::string method = "GET");
 
   /// Calls back, maybe from within, with the newest known answer of `kind` (`_ping`, `info`,
   /// `version`): asked anew unless this node knows its engine to be down. Empty, status 0, if it

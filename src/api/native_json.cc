@@ -115,6 +115,7 @@ std::string status_json(const StatusReport& status, std::span<const NodeEntry> n
                    {"health_multiplier", status.health_multiplier},
                    {"counters", std::move(counters)},
                    {"paths", std::move(paths)},
+                   {"notes", status.notes},
                    {"warnings", status.warnings}});
 }
 
