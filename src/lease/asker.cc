@@ -12,6 +12,15 @@ constexpr uint64_t kSpreadMs = 2'000;
 constexpr Duration kTogether = std::chrono::milliseconds(500);
 /// A round of the holder's that does not get on is given up after this.
 constexpr Duration kPatience = kLeaseRenew;
+/// A renewal that is this late is losing packets, and the container stops if it does not succeed.
+constexpr Duration kLateRenewal = kLeaseRenew + 2 * kResend;
+constexpr Duration kUrgentResend = std::chrono::milliseconds(100);
+
+/// `contact`: what the lease is timed from.
+Instant resend_at(Instant sent, Instant contact) {
+  const bool urgent = sent >= contact + kLateRenewal && sent < contact + kLeaseHold;
+  return sent + (urgent ? kUrgentResend : kResend);
+}
 
 }  // namespace
 
@@ -141,7 +150,7 @@ void LeaseAsker::advance(const VoterList& list, Instant now, std::vector<Outgoin
           now +
           (held ? kLeaseRenew : kShortestPause + std::chrono::milliseconds(rng_.below(kSpreadMs)));
       ask(key, slot, list, now, out);
-    } else if (slot.round && now >= slot.round->sent + kResend) {
+    } else if (slot.round && now >= resend_at(slot.round->sent, slot.contact)) {
       send(key, slot, list, now, out);
     }
   }
@@ -151,7 +160,7 @@ Instant LeaseAsker::next_deadline() const {
   Instant next = kNever;
   for (const auto& [key, slot] : slots_) {
     next = std::min(next, slot.due(seen_));
-    if (slot.round) next = std::min(next, slot.round->sent + kResend);
+    if (slot.round) next = std::min(next, resend_at(slot.round->sent, slot.contact));
   }
   return next;
 }

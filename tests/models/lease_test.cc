@@ -62,6 +62,22 @@ TEST_CASE("lease: never two at one instant, and a majority has it back within 50
   CHECK(sum.restarts > seeds);
 }
 
+TEST_CASE("lease: a late renewal is resent often enough to get through 10% packet loss") {
+  CHECK(run_lease(1176).wrong == "");
+  LeaseAsker holder(NodeId{{1}}, 1, Rng(1));
+  const VoterList voters{0, {NodeId{{2}}}};
+  std::vector<LeaseAsker::Outgoing> sent;
+  holder.want({{1, Instant{}}}, voters, sent);
+  Instant now = Instant{} + kLeaseRenew;
+  for (; now < Instant{} + kLeaseHold; now = holder.next_deadline())
+    holder.advance(voters, now, sent);
+  CHECK(sent.size() >= 30);
+  sent.clear();  // once the lease is lost, nothing is urgent
+  for (; now < Instant{} + 2 * kLeaseHold; now = holder.next_deadline())
+    holder.advance(voters, now, sent);
+  CHECK(sent.size() < 30);
+}
+
 TEST_CASE("lease: a promise that was forgotten grants nothing") {
   const LeaseRun run = forgotten_promise();
   CHECK(run.wrong == "");
