@@ -16,10 +16,7 @@ subdir('io')
 subdir('gossip')
 subdir('membership')
 subdir('models')
-
-if get_option('fuzz')
-  subdir('fuzz')
-endif
+subdir('fuzz')
 subdir('placement')
 subdir('state')
 subdir('api')

@@ -1,5 +1,7 @@
 #!/usr/bin/env python3
-"""Runs every test program of a build directory, two at a time, and adds up their cases.
+"""Runs every test program of a build directory, and adds up their cases.
+
+One runs on each core, but those with `is_parallel: false` run alone. A case that prints `SKIPPED: reason` counts as skipped.
 
     tests/units.py BUILD_DIR [--patience FACTOR] [--only NAME,...] [--but NAME,...]
 """
@@ -35,7 +37,16 @@ def run(test, patience):
     passed, failed = (int(counts[2]), int(counts[3])) if counts else (int(status == 0), int(status != 0))
     if status != 0 and failed == 0:
         failed = 1
-    return test["name"], status, passed, failed, time.monotonic() - begun, output
+    skips = re.findall(r"^SKIPPED: (.*)", output, re.MULTILINE)
+    if passed + failed == 0:
+        status, failed = "it ran no case", 1
+    return test["name"], status, max(0, passed - len(skips)), failed, skips, time.monotonic() - begun, output
+
+
+def results(tests, patience):
+    with concurrent.futures.ThreadPoolExecutor(os.cpu_count()) as pool:
+        yield from pool.map(lambda test: run(test, patience), [test for test in tests if test["is_parallel"]])
+    yield from (run(test, patience) for test in tests if not test["is_parallel"])
 
 
 def option(argv, name, fallback=""):
@@ -51,16 +62,18 @@ def main(argv):
     assert not unknown, f"no such tests: {unknown}"
     tests = [test for test in tests if (not only or test["name"] in only) and test["name"] not in but]
     tests.sort(key=lambda test: -test["priority"])
-    total_passed = total_failed = 0
+    total_passed = total_failed = total_skipped = 0
     failures = []
-    with concurrent.futures.ThreadPoolExecutor(os.cpu_count()) as pool:
-        for name, status, passed, failed, seconds, output in pool.map(lambda test: run(test, patience), tests):
-            print(f"{name:20} {passed:5} passed {failed:3} failed {seconds:7.1f} s", flush=True)
-            if failed:
-                failures.append(f"--- {name}\n{both_ends(output)}\n--- {name} ended: {status}")
-            total_passed += passed
-            total_failed += failed
-    print(*failures, f"{total_passed} passed, {total_failed} failed", sep="\n")
+    for name, status, passed, failed, skips, seconds, output in results(tests, patience):
+        print(f"{name:20} {passed:5} passed {failed:3} failed {seconds:7.1f} s", flush=True)
+        for reason in skips:
+            print(f"skipped {name}: {reason}")
+        if failed:
+            failures.append(f"--- {name}\n{both_ends(output)}\n--- {name} ended: {status}")
+        total_passed += passed
+        total_failed += failed
+        total_skipped += len(skips)
+    print(*failures, f"{total_passed} passed, {total_failed} failed, {total_skipped} skipped", sep="\n")
     return 1 if total_failed or not total_passed else 0
 
 
