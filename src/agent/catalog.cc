@@ -5,6 +5,7 @@
 
 #include "engine/plan.h"
 #include "engine/rollout.h"
+#include "state/voters_doc.h"
 
 namespace kith {
 namespace {
@@ -51,60 +52,106 @@ void Catalog::service_differs(const ServiceDoc& before, const ServiceDoc& after)
     differ("replicas", std::to_string(before.spec.replicas), std::to_string(after.spec.replicas));
 }
 
+Features Catalog::features_in_use() const {
+  Features names;
+  for (const auto& [name, keys] : feature_users_) names.push_back(name);
+  return names;
+}
+
+Features Catalog::track_features(const std::string& key, const Document* document) {
+  for (auto& [name, keys] : feature_users_) keys.erase(key);
+  std::erase_if(feature_users_, [](const auto& users) { return users.second.empty(); });
+  if (document == nullptr) return {};
+  const Features required = required_features(document->body);
+  Features missing = missing_features(required, supported_);
+  for (const std::string& name : required)
+    if (missing.empty() || feature_users_.size() < kMaxFeatures) feature_users_[name].insert(key);
+  return missing;
+}
+
 void Catalog::document_changed(const DocStore& docs, const std::string& key) {
   const Document* document = docs.find(key);
   differences_.clear();
   if (service_of_rollout(key).empty()) ++layout_changes_;
+  Features missing = track_features(key, document);
+  const auto node = node_of_roster_key(key);
+  const bool read =
+      node ? hidden_.contains(*node) || roster_changed(*node, document, missing.empty())
+           : decode_changed(key, missing.empty() ? document : nullptr);
+  if (document == nullptr || read)
+    unreadable_.erase(key);
+  else
+    unreadable_[key] = std::move(missing);
+}
+
+bool Catalog::decode_changed(const std::string& key, const Document* document) {
   if (key.starts_with(kService)) {
     const std::string name = key.substr(kService.size());
     news_.services.insert(name);
     const auto before = services_.extract(name);
-    if (document == nullptr) return;
+    if (document == nullptr) return false;
     if (auto doc = decoded(pool_, service_from_json, document->body); doc && doc->name == name) {
       if (before) service_differs(*before.mapped(), *doc);
       services_[name] = std::move(doc);
       follow_run(name);
     }
-  } else if (const std::string service(service_of_rollout(key)); !service.empty()) {
+    return services_.contains(name);
+  }
+  if (const std::string service(service_of_rollout(key)); !service.empty()) {
     rollouts_.erase(service);
     if (document != nullptr)
       if (auto doc = rollout_from(*document))
         rollouts_[service] = std::make_shared<const RolloutDoc>(std::move(*doc));
     follow_run(service);
-  } else if (const auto named = data_of_key(key)) {
+    return rollouts_.contains(service);
+  }
+  if (const auto named = data_of_key(key)) {
     data_.erase(key);
-    if (document == nullptr) return;
+    if (document == nullptr) return false;
     if (auto doc = data_from_json(named->first, document->body); doc && doc->name == named->second)
       data_[key] = std::make_shared<const DataDoc>(std::move(*doc));
-  } else if (key.starts_with(kNetworkPrefix)) {
+    return data_.contains(key);
+  }
+  if (key.starts_with(kNetworkPrefix)) {
     const std::string name = key.substr(kNetworkPrefix.size());
     networks_.erase(name);
-    if (document == nullptr) return;
+    if (document == nullptr) return false;
     if (auto doc = network_from_json(document->body); doc && doc->name == name)
       networks_[name] = std::make_shared<const NetworkDoc>(std::move(*doc));
-  } else if (const auto claimant = node_of_claim_key(key)) {
+    return networks_.contains(name);
+  }
+  if (const auto claimant = node_of_claim_key(key)) {
     const auto doc = document ? decoded(pool_, claim_from_json, document->body) : nullptr;
     if (doc && doc->node == *claimant)
       claims_[*claimant] = *doc;
     else
       claims_.erase(*claimant);
-  } else if (const auto node = node_of_roster_key(key); node && !hidden_.contains(*node)) {
-    roster_changed(*node, document);
+    return claims_.contains(*claimant);
   }
+  return document != nullptr && key.starts_with(kVotersPrefix) && voters_from(key, document->body);
 }
 
-void Catalog::roster_changed(const NodeId& node, const Document* document) {
+bool Catalog::roster_changed(const NodeId& node, const Document* document, bool supported) {
   news_.nodes.insert(node);
-  const auto doc = document ? decoded(pool_, roster_from_json, document->body) : nullptr;
+  auto doc = document && supported ? decoded(pool_, roster_from_json, document->body) : nullptr;
+  const bool read = doc != nullptr;
+  if (document != nullptr && !read) {
+    // It counts as paused: it keeps its tasks, which would otherwise be started a second time.
+    RosterDoc paused = roster_.contains(node) ? roster_.at(node) : RosterDoc{};
+    paused.node = node;
+    paused.availability = Availability::kPause;
+    doc = std::make_shared<const RosterDoc>(std::move(paused));
+  }
   if (!doc || doc->node != node || !counts_(*doc)) {
     roster_.erase(node);
-    return;
+    return read;
   }
   const auto [at, fresh] = roster_.try_emplace(node, *doc);
-  if (fresh) return;
+  if (fresh) return read;
   const RosterDoc was = std::exchange(at->second, *doc);
   differ("availability", word_of(was.availability), word_of(doc->availability));
   if (!differences_.empty() || was.labels != doc->labels) told_(*doc);
+  return read;
 }
 
 /// A job's document carries what is known of its present run.
@@ -148,6 +195,12 @@ void Catalog::info_changed(const NodeId& node, const Observed* record) {
 }
 
 void Catalog::task_changed(const NodeId& node, const std::string& id, const Observed* record) {
+  const auto read = record ? decoded(pool_, decode_task, record->body) : nullptr;
+  if (record != nullptr && !read) {  // its last readable state stands, so that it is not replaced
+    unreadable_[record->key] = {};
+    return;
+  }
+  if (!unreadable_.empty()) unreadable_.erase(task_key(node, id));
   Tasks& tasks = tasks_[node];
   if (const auto before = tasks.find(id); before != tasks.end()) {
     if (!before->second.record->attachments.empty()) attached_[node] = ++attached_changes_;
@@ -155,8 +208,8 @@ void Catalog::task_changed(const NodeId& node, const std::string& id, const Obse
     tasks.erase(before);
   }
   if (record == nullptr) return;
-  const Task task{decoded(pool_, decode_task, record->body), record->epoch};
-  if (!task.record || task.record->node != node || task.record->id != id) return;
+  const Task task{read, record->epoch};
+  if (task.record->node != node || task.record->id != id) return;
   if (!task.record->attachments.empty()) attached_[node] = ++attached_changes_;
   by_slot_->set(task.record, task.epoch);
   tasks[id] = task;

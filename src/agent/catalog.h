@@ -26,8 +26,8 @@ namespace kith {
 /// Whose entry in the roster a document's key names, if it is the key of one.
 [[nodiscard]] std::optional<NodeId> node_of_roster_key(std::string_view key);
 
-/// The stores' records, decoded once a change. What does not decode is left out: another version of
-/// kith may have written it, and it stays in the store as it is.
+/// The stores' records, decoded once a change. A record that does not decode, or requires an
+/// unknown feature, is listed in `unreadable` and stays in the store as it is.
 class Catalog {
  public:
   using Task = TaskIndex::Entry;
@@ -35,7 +35,8 @@ class Catalog {
   using Containers = std::map<std::string, std::shared_ptr<const ContainerRecord>>;  ///< by id
   using Refusals = std::map<SlotKey, RefusedRecord>;
 
-  explicit Catalog(Pool* pool = nullptr) : pool_(pool) {}
+  explicit Catalog(Pool* pool = nullptr, Features supported = own_capabilities().features)
+      : pool_(pool), supported_(std::move(supported)) {}
 
   /// Entries of the roster for which `counts` is false are left out.
   void filter_roster(std::function<bool(const RosterDoc&)> counts) { counts_ = std::move(counts); }
@@ -87,6 +88,12 @@ class Catalog {
   [[nodiscard]] std::shared_ptr<const TaskIndex> tasks_by_slot() const { return by_slot_; }
   [[nodiscard]] const std::map<NodeId, Refusals>& refusals() const { return refusals_; }
 
+  /// Records that exist but cannot be used here, by key, each with the features that this agent
+  /// lacks for it, if that is the cause. They must not be taken for removed.
+  [[nodiscard]] const std::map<std::string, Features>& unreadable() const { return unreadable_; }
+  /// Those that any document requires.
+  [[nodiscard]] Features features_in_use() const;
+
   /// Grows with each change of services, networks, claims, the roster, and what nodes say of
   /// themselves.
   [[nodiscard]] uint64_t layout_changes() const { return layout_changes_; }
@@ -114,13 +121,20 @@ class Catalog {
   void differ(const std::string& what, std::string before, std::string after);
   void service_differs(const ServiceDoc& before, const ServiceDoc& after);
   void follow_run(const std::string& service);
-  void roster_changed(const NodeId& node, const Document* document);
+  /// Returns the required features that this agent lacks.
+  Features track_features(const std::string& key, const Document* document);
+  /// False if nothing usable came of `document`, which may be null.
+  bool decode_changed(const std::string& key, const Document* document);
+  bool roster_changed(const NodeId& node, const Document* document, bool supported);
   void info_changed(const NodeId& node, const Observed* record);
   void task_changed(const NodeId& node, const std::string& id, const Observed* record);
   void container_changed(const NodeId& node, const std::string& id, const Observed* record);
   void refusal_changed(const NodeId& node, const std::string& key, const Observed* record);
 
   Pool* pool_;
+  Features supported_;
+  std::map<std::string, Features> unreadable_;
+  std::map<std::string, std::set<std::string>> feature_users_;  ///< document keys, by feature
   std::map<std::string, std::string> differences_;
   std::map<std::string, std::shared_ptr<const ServiceDoc>> services_;
   std::map<std::string, std::shared_ptr<const RolloutDoc>> rollouts_;

@@ -291,7 +291,7 @@ Result<Drafted> make(const MoveNetwork& edit, const Catalog& catalog, const Over
   return Drafted{network_key(doc.name), false, to_json(doc), {}, true};
 }
 
-Result<Drafted> make(const RemoveNetwork& edit, const Catalog& catalog) {
+Result<Drafted> make(const RemoveNetwork& edit, const Catalog& catalog, const Drafting& host) {
   const auto old = network_by_id(catalog.networks(), edit.id);
   if (!old) return fail(ErrorCode::kNotFound, "network " + edit.id + " not found");
   const std::string what = "network " + old->name + " (" + old->id + ") is in use by ";
@@ -308,6 +308,11 @@ Result<Drafted> make(const RemoveNetwork& edit, const Catalog& catalog) {
         if (attachment.network == edit.id)
           return fail(ErrorCode::kInvalid,
                       what + "container " + container->name + " on node " + catalog.name_of(node));
+  if (old->attachable && !host.containers_known)
+    return fail(ErrorCode::kUnavailable,
+                "network " + old->name + " may be in use: Docker on node " +
+                    catalog.name_of(host.self) +
+                    " has not listed its containers yet; start Docker and try again");
   return Drafted{network_key(old->name), true, {}, {}};
 }
 
@@ -426,7 +431,7 @@ Result<Drafted> draft(const Edit& edit, const Catalog& catalog, const DocStore& 
   if (const auto* remove = std::get_if<RemoveData>(&edit)) return make(*remove, catalog);
   if (const auto* create = std::get_if<CreateNetwork>(&edit))
     return make(*create, catalog, docs, host.overlay, now);
-  if (const auto* remove = std::get_if<RemoveNetwork>(&edit)) return make(*remove, catalog);
+  if (const auto* remove = std::get_if<RemoveNetwork>(&edit)) return make(*remove, catalog, host);
   if (const auto* move = std::get_if<MoveNetwork>(&edit)) return make(*move, catalog, host.overlay);
   if (const auto* claim = std::get_if<ClaimIndex>(&edit))
     return Drafted{claim_key(claim->claim.node), false, to_json(claim->claim), {}};

@@ -58,6 +58,7 @@ struct NodeSetup {
   std::shared_ptr<Pool> pool{};
   NodeWatcher* watcher = nullptr;
   OverlayConfig overlay{};
+  Capabilities capabilities = own_capabilities();
 };
 
 /// Before the node id in hex: meta keys under which each member's last signed alive is kept.

@@ -235,6 +235,7 @@ void Node::link_established(uint64_t stream, Now) {
     seed.self = peer == self();
   }
   if (peer == self()) return greet_self(stream);
+  send_frame(stream, kGreetingFrame, encode(compatibility_.greeting(setup_.name)));
   Talk& talk = talks_[stream];
   if (purpose != LinkPurpose::kServe) {
     keys_.welcomed(links_.address(stream));
@@ -277,6 +278,7 @@ void Node::link_frame(uint64_t stream, ByteView frame, Now now) {
   const bool serving = links_.purpose(stream) == LinkPurpose::kServe;
   if (frame.empty()) return;
   if (peer == self()) return hear_self(stream, frame, now);
+  if (!screen_frame(stream, frame, now)) return;
   const ByteView payload = frame.subspan(1);
   if (links_.purpose(stream) == LinkPurpose::kTunnel && frame[0] != kTunnelFrame &&
       frame[0] != kRingFrame)
@@ -434,6 +436,7 @@ void Node::drop_documents(std::vector<std::string> keys, Stamp horizon) {
 }
 
 void Node::raise_horizon(Stamp horizon) {
+  if (compatibility_.lacks_documents()) return;
   DocEffects effects;
   docs_.raise_horizon(horizon, now_, effects);
   apply(effects, now_);

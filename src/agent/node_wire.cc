@@ -43,7 +43,7 @@ std::vector<Rumor> Node::as_rumors(std::vector<MemberRumor> rumors) const {
 }
 
 void Node::send(const NodeId& to, const Endpoint& address, Message message, Now now) {
-  if (keys_.banned(to)) return;
+  if (keys_.banned(to) || compatibility_.refuses(to)) return;
   const bool probe =
       std::holds_alternative<Ping>(message.body) || std::holds_alternative<Ack>(message.body);
   if (probe) message.root = root();
@@ -101,8 +101,8 @@ void Node::carry_out(SwimEffects& effects, Now now) {
 void Node::tell_record(const std::string& key, uint64_t version, const Bytes& envelope, Now now) {
   // Documents are final as they are; a node's own records often change again at once.
   const bool wait = key.starts_with("node/");
-  const auto pushed = disseminator_.spread(RecordRumor{key, envelope}, now.mono, wait);
-  if (pushed == RumorQueue::Pushed::kTooLarge)
+  if (streams_only(envelope) || disseminator_.spread(RecordRumor{key, envelope}, now.mono, wait) ==
+                                    RumorQueue::Pushed::kTooLarge)
     disseminator_.spread(OfferRumor{key, version}, now.mono, wait);
   if (disseminator_.queue().untold_records() > kCrowd) hurry_syncs();
 }
@@ -128,7 +128,7 @@ void Node::datagram(const Endpoint& from, ByteView bytes, Now now, NodeEffects& 
   auto message = decode_message(opened->plain);
   if (!message || !admit(*opened, *message)) return;
   const auto sender = short_ids_.find(opened->sender);
-  if (sender == short_ids_.end()) return;
+  if (sender == short_ids_.end() || compatibility_.refuses(sender->second)) return;
   const NodeId id = sender->second;
   if (const auto* ack = std::get_if<Ack>(&message->body)) {
     heard_me_[id] = true;
@@ -186,6 +186,7 @@ void Node::hear(const Message& message, const NodeId& from, uint64_t key_id, boo
   for (const Rumor& rumor : message.rumors) {
     if (const auto* member = std::get_if<MemberRumor>(&rumor)) {
       if (keys_.banned(member->subject) || keys_.banned(member->signer())) continue;
+      if (compatibility_.refuses(member->signer())) continue;
       if (!introduces && !swim_.known(member->subject) &&
           !catalog_.roster().contains(member->subject))
         continue;

@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include <nlohmann/json.hpp>
+
 namespace kith::json_read {
 namespace {
 
@@ -54,6 +56,23 @@ void Fault::add(const std::string& path, const Json& value, std::string_view why
   std::string shown = write(value);
   if (shown.size() > kMaxShown) shown = shown.substr(0, kMaxShown) + "...";
   message = path + ": " + shown + ": " + std::string(why);
+}
+
+Value::Value(const Json* json, std::string path, Fault& fault)
+    : json_(json != nullptr && json->is_null() ? nullptr : json),
+      path_(std::move(path)),
+      fault_(&fault) {}
+
+void Value::for_each(const std::function<void(const Value&)>& each) const {
+  if (json_ == nullptr) return;
+  if (!json_->is_array()) return refuse("must be a list");
+  for (size_t i = 0; i < json_->size(); ++i)
+    each(Value(&(*json_)[i], path_ + "[" + std::to_string(i) + "]", *fault_));
+}
+
+void Value::refuse(std::string_view why) const {
+  static const Json kNothing;
+  fault_->add(path_, json_ == nullptr ? kNothing : *json_, why);
 }
 
 Value Value::operator[](std::string_view key) const {

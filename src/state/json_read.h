@@ -3,6 +3,7 @@
 // Reading JSON without trust, for the sources of this folder only.
 
 #include <cstdint>
+#include <functional>
 #include <limits>
 #include <map>
 #include <optional>
@@ -10,7 +11,7 @@
 #include <string_view>
 #include <utility>
 
-#include <nlohmann/json.hpp>
+#include <nlohmann/json_fwd.hpp>
 
 #include "base/result.h"
 
@@ -38,10 +39,7 @@ struct Fault {
 /// letter case; null is nothing. Reading the wrong type is a fault and leaves `out` as it was.
 class Value {
  public:
-  Value(const Json* json, std::string path, Fault& fault)
-      : json_(json != nullptr && json->is_null() ? nullptr : json),
-        path_(std::move(path)),
-        fault_(&fault) {}
+  Value(const Json* json, std::string path, Fault& fault);
 
   [[nodiscard]] bool present() const { return json_ != nullptr; }
   [[nodiscard]] const Json* json() const { return json_; }
@@ -60,17 +58,8 @@ class Value {
     return true;
   }
   /// Calls `each(Value)` for the elements of an array.
-  template <class Each>
-  void for_each(Each&& each) const {
-    if (json_ == nullptr) return;
-    if (!json_->is_array()) return refuse("must be a list");
-    for (size_t i = 0; i < json_->size(); ++i)
-      each(Value(&(*json_)[i], path_ + "[" + std::to_string(i) + "]", *fault_));
-  }
-  void refuse(std::string_view why) const {
-    static const Json kNothing;
-    fault_->add(path_, json_ == nullptr ? kNothing : *json_, why);
-  }
+  void for_each(const std::function<void(const Value&)>& each) const;
+  void refuse(std::string_view why) const;
 
  private:
   bool read_integer(int64_t& out, int64_t least, int64_t most) const;

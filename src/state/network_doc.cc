@@ -3,6 +3,8 @@
 #include <array>
 #include <limits>
 
+#include <nlohmann/json.hpp>
+
 #include "state/json_read.h"
 
 namespace kith {

@@ -159,6 +159,18 @@ constexpr auto kRouteFields = [](auto& field, auto& route) {
   field("device", route.device);
 };
 
+constexpr auto kCapabilityFields = [](auto& field, auto& capabilities) {
+  field("min_protocol", capabilities.min_protocol);
+  field("max_protocol", capabilities.max_protocol);
+  field("features", capabilities.features);
+};
+
+constexpr auto kGreetingFields = [](auto& field, auto& greeting) {
+  field("name", greeting.name);
+  kCapabilityFields(field, greeting.capabilities);
+  field("in_use", greeting.in_use);
+};
+
 constexpr auto kInfoFields = [](auto& field, auto& info) {
   field("node", info.node);
   field("name", info.name);
@@ -180,6 +192,7 @@ constexpr auto kInfoFields = [](auto& field, auto& info) {
   field.object("engine", info.engine, kEngineFields);
   field.list("routes", info.routes, kRouteFields);
   field("mtu", info.mtu);
+  kCapabilityFields(field, info.capabilities);
 };
 
 constexpr auto kSlotFields = [](auto& field, auto& slot) {
@@ -292,7 +305,18 @@ Bytes encode(const RefusedRecord& refused) {
 Bytes encode(const ContainerRecord& container) {
   return encode_with(container, kContainerFields);
 }
+Bytes encode(const Greeting& greeting) {
+  return encode_with(greeting, kGreetingFields);
+}
 
+Result<Greeting> decode_greeting(ByteView bytes) {
+  constexpr size_t kMaxGreetingName = 255;
+  auto greeting = decode_with<Greeting>(bytes, kGreetingFields, "greeting");
+  if (greeting && (greeting->name.size() > kMaxGreetingName || !within_limits(greeting->in_use) ||
+                   !within_limits(greeting->capabilities.features)))
+    return fail(ErrorCode::kInvalid, "not a greeting: a name or feature list is too long");
+  return greeting;
+}
 Result<NodeInfo> decode_node_info(ByteView bytes) {
   auto info = decode_with<NodeInfo>(bytes, kInfoFields, "node's info");
   if (info && info->keys.size() > kMaxInfoKeys)
@@ -301,6 +325,8 @@ Result<NodeInfo> decode_node_info(ByteView bytes) {
     return fail(ErrorCode::kInvalid, "not a node's info: bad routes");
   if (info && info->generic.size() > kMaxGenericResources)
     return fail(ErrorCode::kInvalid, "not a node's info: too many generic resources");
+  if (info && !within_limits(info->capabilities.features))
+    return fail(ErrorCode::kInvalid, "not a node's info: bad feature list");
   return info;
 }
 Result<TaskRecord> decode_task(ByteView bytes) {

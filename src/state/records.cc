@@ -4,6 +4,8 @@
 #include <array>
 #include <charconv>
 
+#include <nlohmann/json.hpp>
+
 #include "gossip/crypto.h"
 #include "state/json_read.h"
 #include "state/voters_doc.h"

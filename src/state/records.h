@@ -14,6 +14,7 @@
 #include "base/ipv4.h"
 #include "base/result.h"
 #include "gossip/shared_ring.h"
+#include "state/features.h"
 #include "state/rollout_doc.h"
 #include "state/service_spec.h"
 
@@ -119,6 +120,7 @@ struct NodeInfo {
   EngineInfo engine;
   std::vector<HostRoute> routes;  ///< without its overlay networks
   uint32_t mtu = 0;               ///< of the device that `host_address` is on; 0: not known
+  Capabilities capabilities;
 };
 
 /// Swarm's, in Swarm's order.

@@ -6,6 +6,8 @@
 #include <iterator>
 #include <limits>
 
+#include <nlohmann/json.hpp>
+
 #include "gossip/message.h"
 #include "state/json_read.h"
 #include "state/service_spec.h"

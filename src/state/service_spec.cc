@@ -6,6 +6,8 @@
 #include <optional>
 #include <utility>
 
+#include <nlohmann/json.hpp>
+
 #include "state/ingress.h"
 #include "state/json_read.h"
 #include "state/run_options.h"
@@ -215,7 +217,7 @@ bool ties_to_host(const MountSpec& mount) {
     return std::none_of(kTheHostsOwn.begin(), kTheHostsOwn.end(),
                         [&](std::string_view directory) { return below(mount.source, directory); });
   }
-  // An anonymous volume goes with its container, wherever that runs next.
+  // An anonymous volume does not pin its slot: on another host the slot gets another one.
   if (mount.type != "volume" || mount.source.empty()) return false;
   if (!mount.driver.empty() && mount.driver != "local") return false;
   const auto type = mount.driver_options.find("type");

@@ -45,6 +45,17 @@ std::bitset<kDocBuckets> from_bitmap(const std::array<uint8_t, kDocBuckets / 8>&
   return set;
 }
 
+/// Every format of a document begins with its number and its key. Empty for anything else.
+std::string key_of_newer_document(ByteView envelope) {
+  const auto handle = wire::parse(envelope);
+  if (!handle) return {};
+  uint8_t format = 0;
+  std::string key;
+  wire::Elements elements(handle->get());
+  elements >> format >> key;
+  return format > kDocumentFormat && key.size() <= kMaxRecordKey ? key : std::string();
+}
+
 }  // namespace
 
 SyncSession::SyncSession(const DocStore& docs, const ObservedStore& observed, SyncSink& sink)
@@ -403,16 +414,22 @@ bool SyncSession::receive_records(wire::Elements& from) {
     uint8_t kind = 0;
     Bytes envelope;
     entry >> kind >> envelope;
-    if (!entry.good() || kind > kObservedRecord) return false;
+    if (!entry.good()) return false;
+    std::string key;
     if (kind == kDocumentRecord) {
-      Result<Document> document = decode_document(envelope);
-      if (!document) return false;
-      documents.push_back(std::move(*document));
-    } else {
-      Result<Observed> observed = decode_observed(envelope);
-      if (!observed) return false;
-      records.push_back(std::move(*observed));
+      if (Result<Document> document = decode_document(envelope)) {
+        documents.push_back(std::move(*document));
+        continue;
+      }
+      key = key_of_newer_document(envelope);
+    } else if (kind == kObservedRecord) {
+      if (Result<Observed> observed = decode_observed(envelope)) {
+        records.push_back(std::move(*observed));
+        continue;
+      }
     }
+    ++counters_.skipped;
+    sink_->skip_record(key);
   }
   counters_.documents_received += documents.size();
   counters_.observed_received += records.size();
@@ -448,7 +465,9 @@ void SyncSession::receive_end(bool complete) {
     return;
   }
   if (initiator_ && !fetching_) end_due_ = true;
-  if (complete && !fetching_ && peer_.horizon > horizon_) sink_->raise_horizon(peer_.horizon);
+  // With the peer's horizon, a skipped document would count as deleted here.
+  if (complete && counters_.skipped == 0 && !fetching_ && peer_.horizon > horizon_)
+    sink_->raise_horizon(peer_.horizon);
   state_ = State::kFinished;
 }
 

@@ -43,6 +43,8 @@ class SyncSink {
   virtual void drop_documents(std::vector<std::string> keys, Stamp horizon) = 0;
   /// DocStore::raise_horizon.
   virtual void raise_horizon(Stamp horizon) = 0;
+  /// A record could not be read. `key` names it if it is a document of a newer format.
+  virtual void skip_record([[maybe_unused]] const std::string& key) {}
 };
 
 /// One anti-entropy exchange over an ordered, authenticated stream of frames. Order of calls: a
@@ -76,6 +78,7 @@ class SyncSession {
     size_t documents_sent = 0, documents_received = 0;
     size_t observed_sent = 0, observed_received = 0;
     size_t bytes_sent = 0, bytes_received = 0;
+    size_t skipped = 0;  ///< received, but unreadable
   };
   [[nodiscard]] const Counters& counters() const { return counters_; }
   /// Keys that the other side wanted, and has once this is done.

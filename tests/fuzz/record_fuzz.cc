@@ -154,6 +154,8 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
                                             read_record<decode_container>,
                                             read_json<network_from_json>,
                                             read_json<claim_from_json>};
+  read_record<decode_greeting>(ByteView(data, size).subspan(1));
+  must(within_limits(required_features(as_text(ByteView(data, size).subspan(1)))));
   kReaders[data[0] % std::size(kReaders)](ByteView(data, size).subspan(1));
   return 0;
 }

@@ -64,6 +64,61 @@ TEST_CASE("sim: a newer version's fields of a service survive the edits of older
   sound(world);
 }
 
+TEST_CASE("sim: the containers of a service that cannot be read are left alone, with a warning") {
+  Mixed it = mixed(784);
+  World& world = *it.world;
+  const auto containers = [&] {
+    std::set<std::string> ids;
+    for (size_t i = 0; i < 3; ++i)
+      for (const ContainerInfo* one : world.host(i).engine().running()) ids.insert(one->task_id);
+    return ids;
+  };
+  const auto before = containers();
+  REQUIRE(before.size() == 3);
+  const auto secret = world.ask(0, CreateData{DataKind::kSecret, "word", {}, "eA=="}).result;
+  REQUIRE(secret);
+  const std::string key = service_key("web");
+  const Document readable = *world.host(0).node().documents().find(key);
+  std::string body = readable.body;
+  body.insert(body.find(R"("TaskTemplate")"),
+              R"("EndpointSpec":{"Mode":"anycast"},"Uses":")" + *secret + "\",");
+  REQUIRE_FALSE(service_from_json(body));
+  const Document unreadable = next_of(world, readable, body, it.newer->id());
+  it.newer->say(1, {RecordRumor{key, encode(unreadable)}});
+  world.run_for(20s);
+  world.host(0).kill_agent();
+  world.start(0);
+  world.run_for(20s);
+  CHECK(containers() == before);
+  for (size_t i = 0; i < 3; ++i) CHECK(status_says(world, i, "cannot read service web"));
+  for (const World::Said& said : world.said()) CHECK(said.event.action != "remove");
+  CHECK(world.create(0, "web", 1).error);
+  CHECK(world.ask(0, RemoveData{DataKind::kSecret, *secret}).error);
+
+  it.newer->say(
+      1, {RecordRumor{key, encode(next_of(world, unreadable, readable.body, it.newer->id()))}});
+  world.run_for(20s);
+  CHECK(containers() == before);
+  CHECK_FALSE(status_says(world, 0, "cannot read"));
+  REQUIRE(world.remove(0, "web").result);
+  within(world, 20s, "web is gone", [&] { return containers().empty(); });
+}
+
+TEST_CASE("sim: a node whose roster entry cannot be read keeps its tasks") {
+  Mixed it = mixed(785);
+  World& world = *it.world;
+  const auto before = world.running();
+  const std::string key = roster_key(world.host(2).id());
+  const Document stands = *world.host(0).node().documents().find(key);
+  std::string body = stands.body;
+  body.replace(body.find("active"), 6, "standby");
+  it.newer->say(1, {RecordRumor{key, encode(next_of(world, stands, body, it.newer->id()))}});
+  world.run_for(30s);
+  CHECK(world.running() == before);
+  CHECK(world.host(2).node().documents().find(key)->body == body);
+  CHECK(status_says(world, 0, "cannot read roster"));
+}
+
 TEST_CASE("sim: records with fields of a newer version travel through older nodes as they are") {
   Mixed it = mixed(781);
   World& world = *it.world;
@@ -131,7 +186,13 @@ TEST_CASE("sim: messages with more fields and kinds of news than we know are und
 TEST_CASE("sim: another version of the wire itself is not answered, and harms nobody") {
   Mixed it = mixed(783);
   World& world = *it.world;
-  const uint64_t heard = it.newer->datagrams_heard;
+  const auto malformed = [&](size_t host) {
+    return world.host(host)
+        .node()
+        .status(world.host(host).now())
+        .counters.at("datagrams_malformed");
+  };
+  REQUIRE(malformed(0) + malformed(1) == 0);
   std::vector<Bytes> seen;
   world.net().tap = [&](size_t from, const Endpoint&, const Bytes& bytes) {
     if (from != 3) seen.push_back(bytes);
@@ -153,7 +214,9 @@ TEST_CASE("sim: another version of the wire itself is not answered, and harms no
   world.run_for(100ms);
   CHECK_FALSE(it.newer->connected(stream));
   CHECK(it.newer->stream_bytes_heard == before);
-  CHECK(it.newer->datagrams_heard >= heard);
+  REQUIRE_FALSE(seen.empty());
+  CHECK(malformed(0) == seen.size());
+  CHECK(malformed(1) == seen.size());
   // It fell silent, so it is given up; nobody else is.
   world.run_for(20s);
   for (const World::Said& said : world.said())

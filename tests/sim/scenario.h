@@ -55,6 +55,13 @@ Duration within(World& world, Duration limit, const std::string& what, Condition
   return *took;
 }
 
+/// Whether a warning in the host's status contains `text`.
+[[nodiscard]] inline bool status_says(const World& world, size_t host, std::string_view text) {
+  for (const std::string& warning : world.host(host).node().status(world.host(host).now()).warnings)
+    if (warning.find(text) != std::string::npos) return true;
+  return false;
+}
+
 [[nodiscard]] inline double median(std::vector<double> values) {
   std::sort(values.begin(), values.end());
   return values.empty() ? 0 : values[values.size() / 2];

@@ -68,6 +68,7 @@ void SimHost::start_agent(const ClusterKey& key) {
   setup.verified = verified;
   setup.rings = rings;
   setup.pool = pool;
+  setup.capabilities = capabilities;
   setup.watcher = this;
   NodeEffects effects;
   node_ = std::make_unique<Node>(std::move(setup), rng_.split(), now(), effects);

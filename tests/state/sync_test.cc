@@ -346,3 +346,32 @@ TEST_CASE("sync: garbage is an error, never a crash, whatever the moment") {
   CHECK_FALSE(session.receive(Bytes{}));
   CHECK_FALSE(session.receive(Bytes{0x91, 0x06}));  // records before a hello
 }
+
+TEST_CASE("sync: a document of a newer format is skipped and counted, and not taken for deleted") {
+  struct Older : Peer {
+    using Peer::Peer;
+    void skip_record(const std::string& key) override { skipped.push_back(key); }
+    std::vector<std::string> skipped;
+  };
+  Peer newer(1);
+  Older older(2);
+  Document future;
+  future.key = "service/a";
+  future.format = kDocumentFormat + 1;
+  future.version.stamp = Stamp::from_wall({kStart - 1});
+  newer.docs.restore({future}, {}, {});
+  newer.put("service/b", "{}");
+  newer.put("service/gone", "{}");
+  newer.remove("service/gone");
+  newer.ms = older.ms = 40 * kDay;
+  DocEffects out;
+  newer.docs.purge(newer.now(), out);
+  REQUIRE(newer.docs.horizon() > future.version.stamp);
+
+  CHECK(sync(older, newer).skipped == 1);
+  CHECK(older.skipped == std::vector<std::string>{"service/a"});
+  CHECK(older.docs.find("service/b") != nullptr);
+  sync(newer, older);
+  sync(older, newer);
+  CHECK(newer.docs.find("service/a") != nullptr);
+}

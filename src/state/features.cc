@@ -1,0 +1,104 @@
+#include "state/features.h"
+
+#include <algorithm>
+#include <array>
+
+#include <nlohmann/json.hpp>
+
+#include "state/json_read.h"
+
+namespace kith {
+namespace {
+
+using json_read::Fault;
+using json_read::Json;
+using json_read::Value;
+
+struct Feature {
+  std::string_view name;
+  std::string_view key_prefix;  ///< of the documents that can use it
+  bool (*used_by)(const Value& body);
+};
+
+/// The previous spec counts too: any host may roll back to it.
+bool sets_swap(const Value& service) {
+  return std::ranges::any_of(std::array{"spec", "previous"}, [&](const char* spec) {
+    const Value resources = service[spec]["TaskTemplate"]["Resources"];
+    return resources["SwapBytes"].present() || resources["MemorySwappiness"].present();
+  });
+}
+
+// Add a row for every field, label, option or document kind that an older agent would ignore or
+// misread. Released names are never changed or removed.
+constexpr std::array kFeatures = {
+    Feature{"memory-swap", "service/", sets_swap},
+};
+
+Features used_features(std::string_view key, std::string_view body) {
+  Features used;
+  std::optional<Json> json;
+  Fault ignored;
+  for (const Feature& feature : kFeatures) {
+    if (!key.starts_with(feature.key_prefix)) continue;
+    if (!json) json = json_read::parse_object(body);
+    if (json && feature.used_by(Value(&*json, "", ignored))) used.emplace_back(feature.name);
+  }
+  return used;
+}
+
+}  // namespace
+
+Capabilities own_capabilities() {
+  Capabilities own{1, kProtocolWithFeatures, {}};
+  for (const Feature& feature : kFeatures) own.features.emplace_back(feature.name);
+  return own;
+}
+
+bool within_limits(const Features& features) {
+  return features.size() <= kMaxFeatures && std::ranges::all_of(features, [](const auto& name) {
+           return !name.empty() && name.size() <= kMaxFeatureName;
+         });
+}
+
+Features missing_features(const Features& wanted, const Features& available) {
+  Features missing;
+  for (const std::string& name : wanted)
+    if (std::ranges::find(available, name) == available.end()) missing.push_back(name);
+  return missing;
+}
+
+std::string features_text(const Features& features) {
+  std::string names;
+  for (const std::string& name : features) names += (names.empty() ? "" : ", ") + name;
+  return (features.size() == 1 ? "feature " : "features ") + names;
+}
+
+Features required_features(std::string_view body) {
+  if (body.find("\"requires\"") == std::string_view::npos) return {};  // most: nothing is parsed
+  const std::optional<Json> json = json_read::parse_object(body);
+  if (!json) return {};
+  Features required;
+  Fault fault;
+  Value(&*json, "", fault)["requires"].for_each(
+      [&](const Value& name) { name.read(required.emplace_back()); });
+  if (fault.any() || !within_limits(required)) return {"unknown"};
+  return required;
+}
+
+std::string with_required_features(std::string_view key, std::string body,
+                                   std::string_view before) {
+  Features required = used_features(key, body);
+  if (!required.empty())
+    required = missing_features(
+        required, missing_features(used_features(key, before), required_features(before)));
+  if (required == required_features(body)) return body;
+  std::optional<Json> json = json_read::parse_object(body);
+  if (!json) return body;
+  if (required.empty())
+    json->erase("requires");
+  else
+    (*json)["requires"] = required;
+  return json_read::write(*json);
+}
+
+}  // namespace kith

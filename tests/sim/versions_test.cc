@@ -1,0 +1,109 @@
+// Agents with different features and protocol versions in one cluster.
+
+#include "scenario.h"
+
+namespace kith::sim {
+namespace {
+
+const Capabilities kWithoutFeatures{1, kProtocolWithFeatures, {}};
+
+CreateService with_swap() {
+  return {R"({"Name":"swap","Mode":{"Replicated":{"Replicas":3}},"TaskTemplate":{
+      "ContainerSpec":{"Image":"nginx"},"Resources":{"SwapBytes":0}}})"};
+}
+
+void restart_as(World& world, size_t host, const Capabilities& capabilities) {
+  world.host(host).kill_agent();
+  world.host(host).capabilities = capabilities;
+  world.start(host);
+}
+
+bool refused(const Answer& answer, std::string_view text) {
+  return answer.error && answer.error->message.find(text) != std::string::npos;
+}
+
+}  // namespace
+
+TEST_CASE("sim: a feature is refused until the last node is upgraded or removed") {
+  const auto world = settled(790, 3);
+  restart_as(*world, 2, kWithoutFeatures);
+  world->run_for(5s);
+  CHECK(refused(world->ask(0, with_swap()), "memory-swap on every node. Upgrade kith on n3,"));
+  CHECK_FALSE(world->host(0).node().rehearse({with_swap()}, world->host(0).now()).front());
+  CHECK(world->create(0, "web", 3).result);
+  SUBCASE("upgraded") {
+    restart_as(*world, 2, own_capabilities());
+  }
+  SUBCASE("removed, after everybody has forgotten its version") {
+    for (size_t i = 0; i < 3; ++i) world->host(i).kill_agent();
+    for (size_t i = 0; i < 2; ++i) world->start(i);
+    world->run_for(15s);
+    CHECK(refused(world->ask(0, with_swap()), "n3 (unreachable, version unknown)"));
+    REQUIRE(world->ask(0, RemoveNode{world->host(2).id()}).result);
+  }
+  world->run_for(5s);
+  REQUIRE(world->ask(0, with_swap()).result);
+  within(*world, 20s, "it runs", [&] { return world->runs_exactly("swap", 3); });
+  sound(*world);
+}
+
+TEST_CASE("sim: a node that lacks a feature in use cannot join, and both sides say why") {
+  const auto world = settled(791, 3);
+  REQUIRE(world->ask(0, with_swap()).result);
+  world->run_for(5s);
+  const size_t late = world->add_host();
+  restart_as(*world, late, kWithoutFeatures);
+  world->run_for(30s);
+  CHECK(status_says(*world, 0, "node n4 cannot join: the cluster uses feature memory-swap"));
+  CHECK(status_says(*world, late, "this host cannot join node n1"));
+  CHECK(world->host(0).node().catalog().roster().size() == 3);
+  CHECK(world->host(late).node().documents().find_any("service/swap") == nullptr);
+  SUBCASE("it is upgraded") {
+    restart_as(*world, late, own_capabilities());
+  }
+  SUBCASE("the feature is no longer used") {
+    REQUIRE(world->remove(0, "swap").result);
+  }
+  within(*world, 60s, "it joins", [&] { return world->converged(); });
+  CHECK_FALSE(status_says(*world, 0, "cannot join"));
+  CHECK_FALSE(status_says(*world, late, "cannot join"));
+}
+
+TEST_CASE("sim: a node that was downgraded while away never receives what it would misread") {
+  const auto world = settled(792, 3);
+  world->host(2).kill_agent();
+  REQUIRE(world->ask(0, with_swap()).result);
+  restart_as(*world, 2, Capabilities{});  // while the service is still being gossiped
+  world->run_for(60s);
+  CHECK(world->host(2).node().documents().find_any("service/swap") == nullptr);
+  CHECK(world->host(0).node().work().hidden(world->host(2).id()));
+  CHECK(world->runs_exactly("swap", 3));
+  const size_t deaths = world->count("dead");
+  world->run_for(120s);
+  CHECK(world->count("dead") == deaths);
+}
+
+TEST_CASE("sim: agents that are all downgraded stay together and leave the service alone") {
+  const auto world = settled(793, 3);
+  REQUIRE(world->ask(0, with_swap()).result);
+  world->run_for(10s);
+  const auto running = world->running();
+  REQUIRE(running.size() == 3);
+  for (size_t i = 0; i < 3; ++i) restart_as(*world, i, kWithoutFeatures);
+  world->run_for(60s);
+  CHECK(world->converged());
+  CHECK(world->running() == running);
+  CHECK(status_says(*world, 0, "cannot read service swap: it needs feature memory-swap"));
+}
+
+TEST_CASE("sim: nodes without a common protocol version name the one to upgrade") {
+  const auto world = settled(794, 2);
+  const size_t late = world->add_host();
+  restart_as(*world, late, {7, 8, {}});
+  world->run_for(20s);
+  CHECK(status_says(*world, 0, "n3 speaks protocol versions 7 to 8"));
+  CHECK(status_says(*world, late, "Upgrade kith on n1"));
+  CHECK(world->host(0).node().catalog().roster().size() == 2);
+}
+
+}  // namespace kith::sim

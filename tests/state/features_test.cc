@@ -1,0 +1,46 @@
+#include "state/features.h"
+
+#include <doctest/doctest.h>
+
+using namespace kith;
+
+namespace {
+
+constexpr const char* kSwap = R"({"spec":{"TaskTemplate":{"Resources":{"SwapBytes":0}}}})";
+
+Features required_after(const char* body, std::string_view before) {
+  return required_features(with_required_features("service/a", body, before));
+}
+
+}  // namespace
+
+TEST_CASE("features: a service requires a feature while its spec or previous spec uses it") {
+  const std::string stored = with_required_features("service/a", kSwap, "");
+  CHECK(required_features(stored) == Features{"memory-swap"});
+  CHECK(required_after(R"({"previous":{"TaskTemplate":{"Resources":{"MemorySwappiness":1}}}})",
+                       stored) == Features{"memory-swap"});
+  CHECK(required_after(R"({"requires":["memory-swap"],"spec":{}})", stored).empty());
+  CHECK(
+      required_after(R"({"spec":{"TaskTemplate":{"Resources":{"SwapBytes":null}}}})", "").empty());
+  CHECK(with_required_features("config/a", kSwap, "") == kSwap);
+}
+
+TEST_CASE("features: a use that kith 0.1.0 stored stays editable beside its agents") {
+  CHECK(required_after(kSwap, kSwap).empty());
+}
+
+TEST_CASE("features: only the top-level list counts, and a malformed one is never satisfied") {
+  CHECK(required_features(R"({"labels":{"requires":"x"}})").empty());
+  for (const char* body : {R"({"requires":"x"})", R"({"requires":[1]})", R"({"requires":[""]})"})
+    CHECK_FALSE(missing_features(required_features(body), own_capabilities().features).empty());
+}
+
+TEST_CASE("features: a greeting is decoded within its limits") {
+  Greeting greeting{"n1", own_capabilities(), {"a"}};
+  const auto decoded = decode_greeting(encode(greeting));
+  REQUIRE(decoded);
+  CHECK(decoded->capabilities == own_capabilities());
+  CHECK(decoded->in_use == Features{"a"});
+  greeting.in_use.resize(kMaxFeatures + 1, "a");
+  CHECK_FALSE(decode_greeting(encode(greeting)));
+}
