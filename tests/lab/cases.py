@@ -1,5 +1,6 @@
 """What a lab test is, and what many of them ask."""
 
+import copy
 import inspect
 import os
 import threading
@@ -13,7 +14,7 @@ class Skip(Exception):
 
 
 class Case:
-    def __init__(self, body, hosts, agents, long, alone, seconds, lab):
+    def __init__(self, body, hosts, agents, long, alone, seconds, needs, lab):
         self.body = body
         self.hosts = hosts
         self.lab = lab
@@ -21,22 +22,30 @@ class Case:
         self.long = long
         self.alone = alone
         self.seconds = seconds
+        self.needs = needs
         self.module = body.__module__
         self.line = body.__code__.co_firstlineno
         self.full_name = f"{body.__module__.removeprefix('test_')}: {body.__name__.replace('_', ' ')}"
         self.wants_long = "long" in inspect.signature(body).parameters
 
+    def on_engine(self, engine):
+        other = copy.copy(self)
+        other.lab = self.lab | {"engine": engine}
+        other.full_name = f"{self.full_name} [{engine}]"
+        return other
+
     def limit(self, long):
         return self.seconds * 10 if long else self.seconds
 
 
-def case(hosts=3, agents=True, long=False, alone=False, seconds=120, **lab):
+def case(hosts=3, agents=True, long=False, alone=False, seconds=120, needs=(), **lab):
     """A test of that many hosts, with agents that have met each other unless told otherwise.
 
     `long=True`: only in the long run. A body with a parameter `long` is told which run it is in. `lab`: what else Lab takes.
     `alone=True`: with no other lab beside it; for what hangs on fractions of a second, or would disturb another.
+    `needs`: functions that download or build something. They run before the time limit starts; Unavailable skips the test.
     """
-    return lambda body: Case(body, hosts, agents, long, alone, seconds, lab)
+    return lambda body: Case(body, hosts, agents, long, alone, seconds, needs, lab)
 
 
 def create(host, name, replicas, *command, options=()):

@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 """Runs the lab's tests, each in a lab and a process of its own. They mostly wait: as many run at a time as there are cores, four at most.
 
-    tests/lab/runner.py [--long] [--list] [--repeat N] [--jobs N] [PART OF A NAME...]
+    tests/lab/runner.py [--quick | --other-engines] [--engine VERSION] [--client VERSION]
+                        [--long] [--list] [--repeat N] [--jobs N] [PART OF A NAME...]
 """
 
 import argparse
@@ -18,11 +19,12 @@ import sys
 import time
 import traceback
 
+import selections
 import versions
 from cases import Case, Skip
 from downloads import Unavailable
 from host import REPO
-from lab import HERE, Lab, end_in_order_on_signals, web_server
+from lab import HERE, Lab, end_in_order_on_signals, image_tar
 
 LOGS = os.path.join(REPO, "build", "logs", "lab")
 MOST_JOBS = 4  # the kernel's neighbour table and root's inotify instances are shared by all labs
@@ -39,18 +41,36 @@ def _alarm(*_):
     raise TimeIsUp()
 
 
-def find(parts):
+def find():
     cases = []
     for name in sorted(os.listdir(HERE)):
         if name.startswith("test_") and name.endswith(".py"):
             module = importlib.import_module(name[:-3])
             cases += [value for _, value in inspect.getmembers(module) if isinstance(value, Case)]
     cases.sort(key=lambda one: (one.module, one.line))
-    return [one for one in cases if not parts or any(part in one.full_name for part in parts)]
+    return cases
+
+
+def matching(cases, parts):
+    """The cases with one of `parts` in their name. LookupError if any part matches none."""
+    if unknown := [part for part in parts if not any(part in one.full_name for one in cases)]:
+        raise LookupError(f"no test has {' or '.join(map(repr, unknown))} in its name")
+    return [one for one in cases if any(part in one.full_name for part in parts)]
+
+
+def select(cases, asked):
+    cases = [one for one in cases if asked.long or not one.long]
+    if asked.quick:
+        cases = matching(cases, selections.QUICK)
+    if asked.other_engines:
+        cases = [one.on_engine(engine) for engine, parts in selections.OTHER_ENGINES.items() for one in matching(cases, parts)]
+    return matching(cases, asked.parts) if asked.parts else cases
 
 
 def run(one, long):
     """None if it passed, else what was wrong."""
+    for prepare in one.needs:
+        prepare()
     lab = Lab(one.hosts, **one.lab)
     signal.signal(signal.SIGALRM, _alarm)
     signal.alarm(one.limit(long))
@@ -93,7 +113,7 @@ def attempt(one, long, seed, answer):
 
 def outcomes(cases, jobs, long, seed):
     """Yields (case, Outcome) as they end. Those that run alone come last, so that no core waits for them."""
-    web_server()  # compiled once for all
+    image_tar()  # built once for all
     forks = multiprocessing.get_context("fork")
     waiting = collections.deque(sorted(cases, key=lambda one: one.alone))
     running = {}
@@ -143,6 +163,9 @@ def positive(text):
 def main():
     parser = argparse.ArgumentParser(description="Runs the lab's tests.")
     parser.add_argument("parts", nargs="*", metavar="PART", help="only tests with this in their name")
+    selection = parser.add_mutually_exclusive_group()
+    selection.add_argument("--quick", action="store_true", help="a selection that touches every feature (selections.py)")
+    selection.add_argument("--other-engines", action="store_true", help=f"a selection on engines {', '.join(selections.OTHER_ENGINES)}")
     parser.add_argument("--long", action="store_true", help="the long tests too, and the others at length")
     parser.add_argument("--list", action="store_true", help="name them and end")
     parser.add_argument("--repeat", type=positive, default=1, metavar="N", help="each N times")
@@ -151,9 +174,13 @@ def main():
     parser.add_argument("--engine", choices=versions.ENGINES, help=f"default: KITH_LAB_ENGINE, or {versions.DEFAULT_ENGINE}")
     parser.add_argument("--client", choices=versions.CLIENTS, help=f"default: KITH_LAB_CLIENT, or {versions.DEFAULT_CLIENT}")
     asked = parser.parse_intermixed_args()
-    cases = [one for one in find(asked.parts) if asked.long or not one.long]
-    if not cases:
-        parser.error(f"no test has {' or '.join(map(repr, asked.parts))} in its name; --list names them, with --long the long ones too")
+    if asked.other_engines and asked.engine:
+        parser.error("--other-engines chooses the engines itself; drop --engine")
+    cases = find()
+    try:
+        cases = select(cases, asked)
+    except LookupError as error:
+        parser.error(f"{error}; --list names them, with --long the long ones too")
     if asked.list:
         for one in cases:
             print(f"{one.full_name:60} {one.hosts} hosts{'  long' if one.long else ''}{'  alone' if one.alone else ''}")
@@ -178,7 +205,8 @@ def main():
     for line in failed:
         print(f"FAILED  {line}")
     print(f"{counts['ok']} passed, {len(failed)} failed, {counts['skipped']} skipped")
-    return 1 if failed or not counts["ok"] else 0
+    # A run in which nothing passed has shown nothing. Only the other engines are optional as a whole.
+    return 1 if failed or not (counts["ok"] or asked.other_engines) else 0
 
 
 if __name__ == "__main__":

@@ -26,7 +26,7 @@ def a_killed_agent_adopts_what_runs(lab):
 
 
 @case(hosts=3)
-def an_upgrade_restarts_nothing(lab):
+def an_orderly_agent_restart_restarts_no_container(lab):
     """An orderly stop and start, with the engine's containers going on meanwhile."""
     create(lab["h1"], "web", 6)
     wait_settled(lab, "web", 6, 30)

@@ -1,14 +1,22 @@
 """The lab itself: what it says is cut is cut, and nothing outlives it."""
 
+import contextlib
+import io
+import json
 import os
+import re
 import signal
 import subprocess
 import sys
 import time
 
 import cleanup
+import versions
 from cases import case
+from downloads import cached, output_of
+from host_init import NAME_SERVER
 from lab import HERE, wait_for
+from linux import start_time
 
 
 RECEIVE = """
@@ -112,4 +120,96 @@ def an_interrupted_lab_cleans_up(lab):
 def a_killed_lab_is_reaped(lab):
     name = _other_lab(signal.SIGKILL)
     assert name in cleanup.reap()
+    assert cleanup.leaks(name) == []
+
+
+@case(hosts=1, agents=False)
+def a_lab_with_another_folder_does_not_take_a_live_lab_for_dead(lab):
+    lab["h1"].power_off()  # its control groups are now empty
+    check = f"import cleanup; assert {lab.id!r} in cleanup.labs() and cleanup.owned({lab.id!r})"
+    subprocess.run([sys.executable, "-c", check], cwd=HERE, env=os.environ | {"KITH_LAB_DIR": lab.dir}, check=True)
+
+
+@case(hosts=1, agents=False)
+def a_host_runs_the_chosen_versions(lab):
+    host, = lab
+    server = host.engine.get("/version")
+    assert server["Version"].startswith(lab.daemon.version), server
+    assert host.docker("version", "--format", "{{.Client.Version}}").startswith(versions.version_of(lab.client))
+    if lab.daemon.containerd_store:
+        assert server["MinAPIVersion"] == "1.44", server
+    assert ("io.containerd.snapshotter" in str(host.engine.get("/info")["DriverStatus"])) == lab.daemon.containerd_store
+    setting = ("cat", "/proc/sys/net/bridge/bridge-nf-call-iptables")
+    assert host.run(*setting, check=False) == ("" if lab.daemon.at_least(27, 3) else "1\n")
+    host.load_br_netfilter()
+    assert host.run(*setting) == "1\n"
+
+
+@case(hosts=1, agents=False)
+def a_host_has_no_way_out_of_the_lab(lab):
+    host, = lab
+    for text in (host.run("cat", "/etc/resolv.conf"), host.docker("run", "--rm", lab.image, "cat", "/etc/resolv.conf")):
+        assert re.findall(r"^nameserver (\S+)", text, re.MULTILINE) == [NAME_SERVER], text
+    assert host.run("ip", "route", "show", "default").startswith("unreachable")
+    assert {link["ifname"] for link in json.loads(lab.on_switch("ip", "-json", "link", "show", "up")) if link} == {"br0", host.port}
+
+
+@case(hosts=0, agents=False)
+def the_cache_builds_once_and_discards_an_interrupted_build(lab):
+    os.environ["XDG_CACHE_HOME"] = lab.dir  # each test has its own process
+    builds = []
+
+    def interrupted(folder):
+        (folder / "half").touch()
+        raise KeyboardInterrupt
+
+    def build(folder):
+        builds.append(folder)
+        output_of("touch", folder / "whole")
+
+    with contextlib.redirect_stderr(io.StringIO()):
+        with contextlib.suppress(KeyboardInterrupt):
+            cached("thing", 1, interrupted)
+        listings = lab.each(lambda _: sorted(os.listdir(cached("thing", 1, build))), range(8))
+        assert listings == [[".complete", "whole"]] * 8 and len(builds) == 1, (listings, builds)
+        assert cached("thing", 2, build) != builds[0], "another recipe is another entry"
+
+
+def _runner(*args, **env):
+    return subprocess.run([sys.executable, os.path.join(HERE, "runner.py"), *args], capture_output=True, text=True, env=os.environ | env)
+
+
+@case(hosts=0, agents=False)
+def a_failed_download_falls_back_to_the_installed_version_and_counts_a_skip(lab):
+    for program in ("apt-get", "micromamba"):
+        os.symlink("/bin/false", os.path.join(lab.dir, program))
+    done = _runner("--engine", "28", "--client", "29", "lab: a host runs the chosen versions",
+                   XDG_CACHE_HOME=lab.dir, PATH=f"{lab.dir}:{os.environ['PATH']}")
+    assert done.returncode == 0 and done.stdout.endswith("1 passed, 0 failed, 2 skipped\n"), done
+    assert f"engine {versions.engine('system').version}" in done.stdout, done.stdout
+
+
+@case(hosts=0, agents=False)
+def the_runner_rejects_a_name_that_matches_no_test(lab):
+    done = _runner("--list", "lab: ", "tpyo")
+    assert done.returncode == 2 and "'tpyo'" in done.stderr, done
+    for selection in ("--quick", "--other-engines"):
+        done = _runner("--list", selection)
+        assert done.returncode == 0 and "a web stack" in done.stdout, done
+
+
+KILLED_WITH_SYSTEMD = """
+import os, signal
+from lab import Lab
+with Lab(1, systemd=True) as lab:
+    print(lab.id, lab[0].init.pid, flush=True)
+    os.kill(os.getpid(), signal.SIGKILL)
+"""
+
+
+@case(hosts=1, agents=False, systemd=True, alone=True)
+def a_systemd_host_ends_with_a_killed_lab(lab):
+    name, pid = subprocess.run([sys.executable, "-c", KILLED_WITH_SYSTEMD], cwd=HERE, stdout=subprocess.PIPE, text=True).stdout.split()
+    wait_for(lambda: start_time(pid) is None, 20, "systemd is gone before anything reaps the lab")
+    cleanup.reap()
     assert cleanup.leaks(name) == []
