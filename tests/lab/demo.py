@@ -1,15 +1,19 @@
-"""The demo: three Docker hosts on this machine become a cluster, run a service, lose a host, and get it back."""
+"""The demo: three Docker hosts on this machine become a cluster, serve a web application, and lose a host under traffic."""
 
+import itertools
 import json
+import math
+import os
 import sys
 import threading
 import time
 
-from cases import each_once
-from lab import Lab, wait_for
+import shop_stack as shop
+from downloads import Unavailable
+from lab import Lab
 
 NAMES = ("alder", "birch", "cedar")
-REPLICAS = 6
+SHOWN_SECONDS = 2  # of traffic before and after the failover
 BOLD, GREY, PLAIN = ("\033[1m", "\033[2m", "\033[0m") if sys.stdout.isatty() else ("", "", "")
 
 
@@ -38,9 +42,6 @@ class Events:
         self.zero = time.monotonic()
         self.muted = False
 
-    def mute(self):
-        self.muted = True
-
     def _read(self):
         for line in self.process.stdout:
             seconds = time.monotonic() - self.zero
@@ -60,62 +61,79 @@ class Events:
         self.process.stdout.close()
 
 
-def spread(lab):
-    return "   ".join(f"{host.name}: {host.engine.running('web')}" for host in lab)
+def show_replicas(host):
+    command = ("stack", "ps", "shop", "--filter", "desired-state=running", "--format", "table {{.Name}}\t{{.Image}}\t{{.Node}}\t{{.CurrentState}}")
+    shown(f"docker -H {host.name} stack ps shop", host.kith_docker(*command))
+
+
+def show_answers(hosts):
+    for index, host in enumerate(hosts):
+        shown(f"wget -qO- http://{host.address}:{shop.PORT}/   # {host.name}", shop.get(hosts[index - 1], host))
+
+
+def show_requests(clients, zero):
+    """One line for each second since `zero`, by when the request was sent."""
+    attempts = sorted(one for client in clients for one in client.attempts)
+    for second, group in itertools.groupby(attempts, lambda one: math.floor(one.begun - zero)):
+        sent = list(group)
+        nodes = [shop.fields(one.answer)["node"] for one in sent if not one.fault]
+        print(f"  {second:3} s  {len(nodes):2} of {len(sent):2} answered   {' '.join(sorted(set(nodes)))}")
+
+
+def lose_host(lab, victim):
+    """Powers the host off under traffic, and returns the clients that sent it."""
+    survivors = lab.others(victim.name)
+    events = Events(survivors[0])
+    try:
+        with shop.traffic(survivors) as clients:
+            time.sleep(SHOWN_SECONDS)
+            events.mark()
+            victim.power_off()
+            shop.wait_ready(lab, survivors)
+            print(f"  {time.monotonic() - events.zero:6.2f} s  {BOLD}every replica is healthy again{PLAIN}", flush=True)
+            time.sleep(SHOWN_SECONDS)
+    finally:
+        events.close()
+    title("HTTP requests to the other two hosts meanwhile, without retries, and where the app answered them")
+    show_requests(clients, events.zero)
+    return clients
 
 
 def play(lab):
-    begun = time.monotonic()
-    title(f"{len(NAMES)} hosts, each with a Docker engine of its own, on one switch")
-    for host in lab:
-        print(f"  {host.name:6} {host.address}   Docker {host.engine.get('/version')['Version']}", flush=True)
-
-    title("the same agent with the same key on each; nobody is in charge")
-    begun = time.monotonic()
+    hosts = list(lab)
+    database = hosts[0]
+    title(f"{len(NAMES)} hosts, each with its own Docker engine and the same agent; there is no manager")
     lab.start_agents()
-    print(f"  all three know each other after {time.monotonic() - begun:.2f} s")
-    for host in lab:
-        shown(f"docker -H {host.name} node ls", host.kith_docker("node", "ls"))
+    shown(f"docker -H {NAMES[0]} node ls", hosts[0].kith_docker("node", "ls"))
 
-    title(f"a service of {REPLICAS} replicas, asked of {NAMES[1]} with the stock client")
-    begun = time.monotonic()
-    command = ["service", "create", "--detach", "--name", "web", "--replicas", str(REPLICAS), lab.image]
-    shown(f"docker -H {NAMES[1]} {' '.join(command)}", lab[NAMES[1]].kith_docker(*command))
-    wait_for(lambda: each_once(lab, "web", REPLICAS), 20, "all replicas running")
-    print(f"  all {REPLICAS} run after {time.monotonic() - begun:.2f} s   ({spread(lab)})")
-    shown(f"docker -H {NAMES[0]} service ps web", lab[NAMES[0]].kith_docker("service", "ps", "web"))
+    title("nginx, a web app and PostgreSQL, with two networks, a secret and a published port")
+    shown(f"docker -H {NAMES[1]} stack deploy -c {os.path.relpath(shop.COMPOSE_FILE)} shop", shop.deploy(hosts[1], database))
+    shop.wait_ready(lab, hosts)
+    show_replicas(hosts[2])
 
-    victim = NAMES[2]
-    survivors = lab.others(victim)
-    events = Events(lab[NAMES[0]])
-    try:
-        title(f"the cable of {victim} is cut; what {NAMES[0]} says, in seconds since")
-        time.sleep(0.3)  # the reader of events has connected
-        events.mark()
-        lab.cut(victim)
-        wait_for(lambda: lab.running("web", survivors) >= REPLICAS, 20, "all replicas on the survivors")
-        took = time.monotonic() - events.zero
-        time.sleep(0.5)
-        print(f"  {BOLD}all {REPLICAS} run again after {took:.2f} s{PLAIN}   ({spread(lab)}: those of {victim} run on, unreachable)")
-        shown(f"docker -H {NAMES[0]} node ls", lab[NAMES[0]].kith_docker("node", "ls"))
+    title("every host answers on the port, and each request writes a row")
+    show_answers(hosts)
 
-        title(f"the cable is back; {victim} ends its surplus copies, then gets work back, make before break")
-        events.mark()
-        lab.heal(victim)
-        wait_for(lambda: lab.running("web") == REPLICAS, 15, "no surplus copy")
-        print(f"  {time.monotonic() - events.zero:6.2f} s  {BOLD}exactly {REPLICAS} run{PLAIN}   ({spread(lab)})", flush=True)
-        share = REPLICAS // len(NAMES)
-        wait_for(lambda: all(host.engine.running("web") == share for host in lab) and each_once(lab, "web", REPLICAS), 40, "work handed back")
-        print(f"  {time.monotonic() - events.zero:6.2f} s  {BOLD}{victim} has its share again{PLAIN}   ({spread(lab)})", flush=True)
-        events.mute()
-        shown(f"docker -H {victim} service ls", lab[victim].kith_docker("service", "ls"))
-    finally:
-        events.close()
+    victim = shop.busiest(hosts[1:])
+    title(f"{victim.name} loses power; events at {NAMES[0]}")
+    visits = {answer["visit"] for answer in shop.answers(lose_host(lab, victim))}
+    assert visits and visits <= shop.stored_visits(database), "an answered request has no row in the database"
+    print(f"  {BOLD}PostgreSQL has a row for each of the {len(visits)} answered requests{PLAIN}")
+    show_replicas(database)
+
+    title(f"{victim.name} boots, rejoins and answers again")
+    victim.power_on()
+    lab.start_agents([victim])
+    shop.wait_ready(lab, hosts)
+    show_answers(hosts)
 
 
 def main():
     begun = time.monotonic()
-    lab = Lab(names=NAMES)
+    try:
+        lab = Lab(names=NAMES, images=shop.IMAGES)
+    except Unavailable as error:
+        raise SystemExit(f"the demo cannot start: {error}") from None
     with lab:
         play(lab)
     left = lab.leaks()
