@@ -14,7 +14,7 @@ import parity
 
 
 def answers(kind, host=0):
-    with Lab(3) as lab:
+    with Lab(3, **parity.VERSIONS) as lab:
         side = kind(lab)
         print(f"{kind.name}, calls to {lab.names[host]}: ", end="", flush=True)
         count = [0]

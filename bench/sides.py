@@ -21,6 +21,7 @@ class Swarm:
 
     def __init__(self, lab):
         self.lab = lab
+        lab.each(lambda host: host.load_br_netfilter())
         first = lab[0]
         first.docker("swarm", "init", "--advertise-addr", first.address)
         token = first.docker("swarm", "join-token", "-q", "worker").strip()
@@ -48,6 +49,7 @@ class Kith:
 
     def __init__(self, lab):
         self.lab = lab
+        lab.each(lambda host: host.load_br_netfilter())  # as config/kith.service does
         lab.start_agents()
 
     def client(self, *args, host=None, **how):

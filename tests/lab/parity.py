@@ -13,6 +13,7 @@ import time
 from lab import HERE, wait_for
 
 RECORD = os.path.join(HERE, "parity_swarm.json")
+VERSIONS = {"engine": "28", "client": "29"}  # of the record: both change what is printed
 
 # What differs, and why: (pattern of a call's name, reason). Each call that differs needs a reason, and each reason a call
 # that differs.
@@ -21,7 +22,7 @@ NO_ROLES = "kith has no managers and no workers: every node is both, and answers
 EXPLAINED = [
     (r"type=nosuch|--restart-condition sometimes|--update-failure-action weep|--update-order sideways", CHOICES),
     (r"--constraint node.labels.disk lab|--constraint-add nonsense|Nonsense", "kith repeats what it could not read, and tells what it could"),
-    (r"source=relative", "Swarm takes it, and its tasks fail on every host: kith refuses it at once"),
+    (r"source=relative|--name bad --mount type=volume,source=data", "Swarm takes it, and its tasks fail on every host: kith refuses it at once"),
     (r"^node ls$", NO_ROLES),
     (r"role=worker|--role king|^node inspect (--pretty )?h2$", NO_ROLES + "; nor is there a root certificate to show"),
     (r"^swarm init", "what a host is in is left by another command: kith leave"),

@@ -80,7 +80,7 @@ def past_the_firewall(host, hidden):
         host.run("mount", "-t", "tmpfs", "none", "/proc/sys/net/bridge")
 
 
-@case(hosts=2, agents=False)
+@case(hosts=2, agents=False, br_netfilter=True)
 def bridges_past_the_firewall_lead_to_services_all_the_same(lab):
     without, off = list(lab)
     past_the_firewall(without, hidden=True)

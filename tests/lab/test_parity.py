@@ -7,7 +7,7 @@ from cases import case
 from lab import wait_for
 
 
-@case(hosts=3, seconds=300)
+@case(hosts=3, seconds=300, **parity.VERSIONS)
 def calls_are_answered_as_swarm_answers_them(lab):
     with open(parity.RECORD) as file:
         swarm = json.load(file)

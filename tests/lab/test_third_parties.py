@@ -6,7 +6,7 @@ import shutil
 import time
 
 from cases import Skip, case, create, wait_each_once
-from host import REPO
+from downloads import Unavailable, conda_program
 from lab import wait_for
 from traffic import Client, ask_once
 
@@ -14,8 +14,14 @@ BY_SERVICE, BY_CONTAINER, ABOUT = 8000, 8001, 8002  # Traefik's ports: one for e
 
 
 def program(name):
-    """`./run setup` puts it there if it can."""
-    return shutil.which(name, path=f"{REPO}/.cache/clients/bin:{os.environ['PATH']}")
+    """From conda-forge, or else the installed one; None if there is neither."""
+    try:
+        return conda_program(name, name)
+    except Unavailable:
+        return shutil.which(name)
+
+
+TRAEFIK, COMPOSE = [lambda: program("traefik")], [lambda: program("docker-compose")]
 
 
 # Traefik
@@ -53,7 +59,7 @@ def wait_led(host, service, count, hosts, timeout):
              f"Traefik leads to the {count} tasks of {service}, and nowhere else")
 
 
-@case(hosts=3, seconds=180)
+@case(hosts=3, seconds=180, needs=TRAEFIK)
 def traefik_follows_a_service(lab):
     first, second, third = lab
     start_traefik(first)
@@ -82,7 +88,7 @@ def traefik_follows_a_service(lab):
     assert ask_once(first, "127.0.0.1", BY_SERVICE) in [one["Id"][:12] for host in (first, second) for one in host.engine.containers("web")]
 
 
-@case(hosts=1)
+@case(hosts=1, needs=TRAEFIK)
 def traefik_follows_the_hosts_own_containers(lab):
     host, = lab
     start_traefik(host)
@@ -134,7 +140,7 @@ def ids(host):
     return {one["Labels"]["com.docker.compose.service"]: one["Id"] for one in host.engine.get("/containers/json")}
 
 
-@case(hosts=1)
+@case(hosts=1, needs=COMPOSE)
 def compose_runs_a_project(lab):
     host, = lab
     compose(host, "up", "-d")
@@ -158,7 +164,7 @@ def compose_runs_a_project(lab):
     assert sorted(one["Name"] for one in host.engine.get("/networks")) == ["bridge", "host", "none"]
 
 
-@case(hosts=2)
+@case(hosts=2, needs=COMPOSE)
 def projects_of_two_hosts_share_a_network(lab):
     first, second = lab
     owner, guest = SHARED.replace("OWNER", "driver: overlay, attachable: true"), SHARED.replace("OWNER", "external: true")
