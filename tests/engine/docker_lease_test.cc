@@ -7,6 +7,7 @@
 #include <filesystem>
 #include <fstream>
 
+#include "../skip.h"
 #include "scripted_host.h"
 
 namespace kith::test {
@@ -84,7 +85,8 @@ TEST_CASE("docker: a leased container has ended when nothing of it is left, what
 
     Leftover leftover(container);
     if (!leftover.there()) {
-      MESSAGE("not tested: it takes a control group, and none can be made here");
+      // One line for both subcases.
+      if (!stopped) skipped("ending a leased container needs a writable cgroup v2 hierarchy");
     } else {
       const size_t asked = s.engine.asked.size();
       const auto told = [&] {
