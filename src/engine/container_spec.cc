@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "base/bytes.h"
+#include "engine/json_fields.h"
 #include "engine/task_data.h"
 #include "state/run_options.h"
 #include "state/service_spec.h"
@@ -14,14 +15,7 @@
 namespace kith {
 namespace {
 
-using Json = nlohmann::json;
-
-const Json& at(const Json& object, const char* key) {
-  static const Json kNothing;
-  if (!object.is_object()) return kNothing;
-  const auto found = object.find(key);
-  return found == object.end() ? kNothing : *found;
-}
+using namespace json_fields;
 
 bool filled(const Json& value) {
   return !value.is_null() && !value.empty();
@@ -29,10 +23,6 @@ bool filled(const Json& value) {
 
 void copy(const Json& from, const char* key, Json& to, const char* as) {
   if (const Json& value = at(from, key); filled(value)) to[as] = value;
-}
-
-std::string text(const Json& value) {
-  return value.is_string() ? value.get<std::string>() : "";
 }
 
 /// Those of a task; and how they fill in a text.

@@ -22,6 +22,11 @@ Result<GenericCounts> wanted_by(const StartTask& start) {
 /// Prepares the task once it has what it asks for. Placement does not count who was told to stop,
 /// so that one may still hold it: its end is waited for.
 void DockerHost::supply(Task& task) {
+  if (const Task* writer = volume_writer(task)) {
+    std::string why = "its anonymous volume is still in use by task " + writer->id;
+    if (read_now().mono >= task.supplied_by + writer->grace) return refuse(task, std::move(why));
+    return await_supply(task, std::move(why));
+  }
   const auto wanted = wanted_by(task.start);
   if (!wanted) return refuse(task, wanted.error().message);
   GenericStock stock{generic_, {}};
@@ -35,7 +40,11 @@ void DockerHost::supply(Task& task) {
     return prepare(task);
   }
   if (read_now().mono >= task.supplied_by) return refuse(task, given.error().message, true);
-  if (task.phase != Task::Phase::kWaiting) tell_preparing(task, given.error().message);
+  await_supply(task, given.error().message);
+}
+
+void DockerHost::await_supply(Task& task, std::string message) {
+  if (task.phase != Task::Phase::kWaiting) tell_preparing(task, std::move(message));
   task.phase = Task::Phase::kWaiting;
   short_.push_back(task.id);
   restock_.start(kRestockInterval);

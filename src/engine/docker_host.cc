@@ -48,6 +48,25 @@ GenericResources generic_of(const Json& info) {
   return out;
 }
 
+bool has_security_option(const Json& info, const char* option) {
+  const auto all = info.find("SecurityOptions");
+  return all != info.end() && all->is_array() &&
+         std::ranges::find(*all, Json(option)) != all->end();
+}
+
+FileAccess file_access_of(const Json& info) {
+  FileAccess out;
+  out.selinux = has_security_option(info, "name=selinux");
+  if (!has_security_option(info, "name=userns") || has_security_option(info, "name=rootless"))
+    return out;
+  // With userns-remap, the engine's data directory ends in `/<uid>.<gid>` of the remapped root.
+  const std::string dir = string_at(info, "DockerRootDir");
+  const char* const end = dir.data() + dir.size();
+  const char* const dot = std::from_chars(dir.data() + (dir.rfind('/') + 1), end, out.root_uid).ptr;
+  if (dot != end) std::from_chars(dot + 1, end, out.root_gid);
+  return out;
+}
+
 }  // namespace
 
 DockerHost::DockerHost(Loop& loop, std::string socket, OnEvent on_event,
@@ -61,7 +80,12 @@ DockerHost::DockerHost(Loop& loop, std::string socket, OnEvent on_event,
       watch_(loop, [this] { watch_processes(); }),
       pulse_(loop, [this] { check_pulse(); }),
       restock_(loop, [this] { restock(); }),
-      second_look_(loop, [this] { list(); }) {}
+      second_look_(loop, [this] { list(); }),
+      links_(loop, requester(), patience.volume_retry),
+      remover_(
+          loop, requester(),
+          [this](const RemoveVolumes& removal) { return release_volumes(removal); },
+          patience.volume_retry) {}
 
 DockerHost::~DockerHost() {
   *here_ = false;
@@ -90,6 +114,13 @@ HttpCall DockerHost::ask(std::string method, std::string path, std::string body,
   limits.timeout = timeout;
   limits.max_body = kMaxAnswer;
   return client_.request(std::move(request), limits, std::move(answer));
+}
+
+EngineRequest DockerHost::requester() {
+  return [this](std::string method, std::string path, std::string body, Answer answer) {
+    return ask(std::move(method), std::move(path), std::move(body), patience_.answer,
+               std::move(answer));
+  };
 }
 
 // --- Reaching the engine -----------------------------------------------------------------------
@@ -139,17 +170,16 @@ void DockerHost::take_info(const std::string& body) {
   up.memory_bytes = number_at(info, "MemTotal");
   up.generic = generic_ = generic_of(info);
   up.name = string_at(info, "Name");
-  const auto security = info.find("SecurityOptions");
   up.apart = string_at(info, "OperatingSystem") == "Docker Desktop" ||
-             (security != info.end() && security->is_array() &&
-              std::ranges::find(*security, Json("name=rootless")) != security->end());
+             has_security_option(info, "name=rootless");
+  file_access_ = file_access_of(info);
   follow_events(std::move(up));
 }
 
 void DockerHost::follow_events(EngineUp up) {
   HttpRequest request;
   const std::string filters =
-      R"({"type":["container"],"event":["start","die","oom","destroy","health_status"],"label":[")" +
+      R"({"type":["container"],"event":["start","die","oom","destroy","health_status","unpause"],"label":[")" +
       std::string(kTaskLabel) + R"("]})";
   request.target = api_.path_prefix() + "/events?filters=" + percent_encode(filters);
   request.headers.add("Host", "docker");
@@ -263,9 +293,12 @@ void DockerHost::event_line(std::string_view line) {
   } else if (action == "destroy" &&
              (task.phase == Task::Phase::kRunning || task.phase == Task::Phase::kKnown)) {
     if (!unguard(id)) return look_again();
+    link_volumes(task);
     gone(id);
   } else if (action == "start" && task.phase == Task::Phase::kKnown) {
     look_again();  // somebody started by hand what had ended
+  } else if (action == "unpause") {
+    look_again();  // see ContainerInfo::health_inferred
   }
 }
 
@@ -296,6 +329,10 @@ void DockerHost::run(HostCommand command) {
     stop(task_of(ended->task_id), Duration::zero());
   } else if (const auto* kept = std::get_if<KeepTask>(&command)) {
     keep(*kept);
+  } else if (const auto* removal = std::get_if<RemoveVolumes>(&command)) {
+    remover_.add(*removal);
+  } else if (const auto* retained = std::get_if<KeepVolumes>(&command)) {
+    remover_.cancel(retained->service_id);
   } else {
     list();
   }

@@ -15,6 +15,7 @@
 #include "engine/host.h"
 #include "engine/image_fetch.h"
 #include "engine/task_files.h"
+#include "engine/volume_remover.h"
 #include "io/http_client.h"
 #include "io/loop.h"
 #include "io/timer.h"
@@ -38,6 +39,7 @@ struct DockerPatience {
   Duration stop_slack = std::chrono::seconds(20);  ///< beyond the grace of a stop
   /// For generic resources whose holder may be ending: a stop's lead and usual grace.
   Duration supply = std::chrono::seconds(12);
+  Duration volume_retry = std::chrono::seconds(1);  ///< to store a link, or to start a removal
   Duration pulse_interval = std::chrono::seconds(10);
   Duration pulse = std::chrono::seconds(8);  ///< a busy engine may be slow
   /// Between looks at a container that could not be inspected; doubles up to the longest.
@@ -104,6 +106,7 @@ class DockerHost {
   void tell(HostEvent event);
   HttpCall ask(std::string method, std::string path, std::string body, Duration timeout,
                Answer answer);
+  [[nodiscard]] EngineRequest requester();
 
   // docker_task.cc: one task at a time.
   Task& task_of(const std::string& id);
@@ -121,6 +124,7 @@ class DockerHost {
   void inspect(Task& task);
   void started(Task& task, const std::string& inspected);
   void failed(Task& task, TaskState phase, std::string error);
+  void clean_up(Task& task, TaskState phase, std::string error);
   void give_up(Task& task, TaskState phase, std::string error, bool removed);
   void stop(Task& task, Duration grace);
   void begin_stop(Task& task, Duration grace);
@@ -143,7 +147,15 @@ class DockerHost {
 
   // docker_generic.cc
   void supply(Task& task);
+  void await_supply(Task& task, std::string message);
   void restock();
+
+  // docker_volumes.cc
+  void find_volumes(Task& task);
+  void resolve_volumes(Task& task, size_t number);
+  [[nodiscard]] const Task* volume_writer(const Task& task) const;
+  void link_volumes(const Task& task);
+  [[nodiscard]] bool release_volumes(const RemoveVolumes& removal);
 
   // docker_pull.cc
   void pull(Task& task);
@@ -169,7 +181,8 @@ class DockerHost {
   OnEvent on_event_;
   ApiVersion api_;  ///< of requests
   bool up_ = false;
-  Duration pause_;  ///< before the engine is tried again
+  bool listed_ = false;  ///< `tasks_` has had every container of ours
+  Duration pause_;       ///< before the engine is tried again
   HttpCall probe_;
   HttpCall events_;
   std::string event_buffer_;
@@ -180,6 +193,7 @@ class DockerHost {
   Timer pulse_;
   HttpCall pulse_call_;
   TaskFiles files_{std::string()};
+  FileAccess file_access_;
   GuardLink* guard_ = nullptr;
   GenericResources generic_;        ///< that this host has
   std::vector<std::string> short_;  ///< task ids that wait for some
@@ -194,6 +208,8 @@ class DockerHost {
   Duration second_look_pause_{};
   unsigned looks_left_ = 0;
   unsigned withheld_ = 0;  ///< inventories, one after the other
+  VolumeLinks links_;
+  VolumeRemover remover_;
   std::shared_ptr<bool> here_ = std::make_shared<bool>(true);
 };
 

@@ -4,23 +4,13 @@
 #include <nlohmann/json.hpp>
 
 #include "engine/docker_task.h"
+#include "engine/json_fields.h"
 #include "io/http.h"
 
 namespace kith {
 namespace {
 
-using Json = nlohmann::json;
-
-const Json& at(const Json& object, const char* key) {
-  static const Json kNothing;
-  if (!object.is_object()) return kNothing;
-  const auto found = object.find(key);
-  return found == object.end() ? kNothing : *found;
-}
-
-std::string text(const Json& value) {
-  return value.is_string() ? value.get<std::string>() : "";
-}
+using namespace json_fields;
 
 template <class T>
 T number(const std::string& digits) {
@@ -46,6 +36,23 @@ Health health_of(const std::string& status) {
   if (status == "healthy") return Health::kHealthy;
   if (status == "unhealthy") return Health::kUnhealthy;
   return Health::kNone;
+}
+
+/// Pausing a container marks it unhealthy, without an event, until a probe passes again (moby,
+/// container/health.go, CloseMonitorChannel). The count of failed probes tells the two apart.
+Health probed_health(const Json& health, const Json& check) {
+  constexpr int kDefaultRetries = 3;
+  const Json& streak = at(health, "FailingStreak");
+  const Json& retries = at(check, "Retries");
+  if (!streak.is_number() || streak >= (retries > 0 ? retries : Json(kDefaultRetries)))
+    return Health::kUnhealthy;
+  for (const Json& probe : at(health, "Log"))
+    if (at(probe, "ExitCode") == 0) return Health::kHealthy;
+  return Health::kStarting;
+}
+
+VolumeOwner owner_of(const ContainerInfo& container) {
+  return {container.slot.service, container.service_id, container.slot.index};
 }
 
 ContainerStatus status_of(const std::string& status) {
@@ -130,6 +137,7 @@ Result<ContainerInfo> summary_info(const Json& one) {
   auto info = labelled_info(text(at(one, "Id")), at(one, "Labels"));
   if (!info) return info;
   info->image = text(at(one, "Image"));
+  info->volumes = mounted_volumes(owner_of(*info), one);
   info->status = status_of(text(at(one, "State")));
   if (const Json& created = at(one, "Created"); created.is_number())
     info->created = info->started = {created.get<int64_t>() * 1000};
@@ -170,6 +178,11 @@ Result<ContainerInfo> container_info(const std::string& inspected) {
   info->image = text(at(config, "Image"));
   info->status = status_of(text(at(state, "Status")));
   info->health = health_of(text(at(at(state, "Health"), "Status")));
+  if (info->health == Health::kUnhealthy && info->status != ContainerStatus::kExited) {
+    info->health = probed_health(at(state, "Health"), at(config, "Healthcheck"));
+    info->health_inferred = info->health != Health::kUnhealthy;
+  }
+  info->volumes = mounted_volumes(owner_of(*info), json);
   if (const Json& code = at(state, "ExitCode"); code.is_number())
     info->exit_code = code.get<int32_t>();
   if (const Json& pid = at(state, "Pid"); pid.is_number()) info->pid = pid.get<uint32_t>();
@@ -247,7 +260,13 @@ void DockerHost::finish_list() {
   if (!up_) return;
   pause_ = patience_.first_pause;
   settle(*listing);
-  if (listing->vague.empty() && looks_left_ == 0)
+  listed_ = true;
+  for (const auto& [id, task] : tasks_)
+    if (task->phase != Task::Phase::kStopping) link_volumes(*task);
+  const bool polls_health = std::ranges::any_of(listing->found, [](const auto& item) {
+    return item.second.health_inferred && item.second.status == ContainerStatus::kRunning;
+  });
+  if (listing->vague.empty() && looks_left_ == 0 && !polls_health)
     second_look_pause_ = {};
   else
     look_again();
@@ -297,6 +316,11 @@ void DockerHost::settle(Listing& listing) {
                       container.status == ContainerStatus::kPaused;
     const bool known = task.container == id && task.phase == Task::Phase::kRunning;
     if (runs && known && listing.vague.contains(id)) container.pid = task.pid;
+    if (task.container == id && listing.vague.contains(id)) container.volumes = task.volumes;
+    task.owner = owner_of(container);
+    task.term = container.term;
+    task.volumes = container.volumes;
+    task.has_run = container.status != ContainerStatus::kCreated;
     task.container = id;
     task.phase = runs ? Task::Phase::kRunning : Task::Phase::kKnown;
     task.pid = container.pid;

@@ -2,6 +2,7 @@
 #include <nlohmann/json.hpp>
 
 #include "engine/docker_task.h"
+#include "engine/json_fields.h"
 #include "io/http.h"
 
 namespace kith {
@@ -83,9 +84,8 @@ void DockerHost::pull(Task& task) {
 void DockerHost::pull_line(Task& task, std::string_view line) {
   const Json json = Json::parse(line, nullptr, false);
   if (!json.is_object()) return;
-  for (const char* key : {"error", "message"})
-    if (std::string words = text_at(json, key); !words.empty())
-      task.pull_error = one_line(std::move(words));
+  for (const std::string& words : {json_fields::progress_error(json), text_at(json, "message")})
+    if (!words.empty()) task.pull_error = one_line(words);
   const std::string id = text_at(json, "id");
   const std::string status = text_at(json, "status");
   if (status == "Pulling fs layer" || status == "Already exists") task.layers.try_emplace(id, 0);

@@ -116,13 +116,18 @@ void DockerHost::begin(Task& task, StartTask start) {
   if (task.phase != Task::Phase::kKnown || !task.container.empty()) return;  // begun already
   task.start = std::move(start);
   add_gate(task.start);
-  if (!task.start.fault.empty()) return refuse(task, task.start.fault);
+  task.owner = {task.start.slot.service, task.start.service_id, task.start.slot.index};
+  task.term = task.start.term;
+  if (!task.start.fault.empty()) {
+    task.phase = Task::Phase::kStarting;
+    return failed(task, TaskState::kPreparing, task.start.fault);
+  }
   task.supplied_by = read_now().mono + patience_.supply;
   supply(task);
 }
 
 void DockerHost::prepare(Task& task) {
-  const auto files = files_.place(task.id, task.start.files);
+  const auto files = files_.place(task.id, task.start.files, file_access_);
   if (!files) return refuse(task, files.error().message);
   for (TaskFile& file : task.start.files) std::ranges::fill(file.data, uint8_t{0});
   task.start.files.clear();
@@ -162,7 +167,7 @@ void DockerHost::start_waiting() {
     if (at == tasks_.end() || at->second->phase != Task::Phase::kWaiting) continue;
     ++starting;
     at->second->phase = Task::Phase::kStarting;
-    create(*at->second, false);
+    find_volumes(*at->second);
   }
 }
 
@@ -177,8 +182,8 @@ bool DockerHost::stop_instead(Task& task) {
 void DockerHost::create(Task& task, bool retried) {
   task.container = container_name(task.start);
   const std::string path = "/containers/create?name=" + percent_encode(task.container);
-  task.call = ask("POST", path, task.spec.body, patience_.answer,
-                  [this, &task, retried](Result<HttpResponse> answer) {
+  task.call = ask("POST", path, with_volumes(task.owner, task.spec.body, task.volumes),
+                  patience_.answer, [this, &task, retried](Result<HttpResponse> answer) {
                     created(task, retried, std::move(answer));
                   });
 }
@@ -202,7 +207,7 @@ void DockerHost::created(Task& task, bool retried, Result<HttpResponse> answer) 
     return pull(task);
   if (answer->status != 409 || retried) return failed(task, TaskState::kPreparing, words);
   // Left by a start that was cut off.
-  task.call = ask("DELETE", container_path(task.container) + "?force=1&v=1", "", patience_.answer,
+  task.call = ask("DELETE", container_path(task.container) + "?force=1", "", patience_.answer,
                   [this, &task](const Result<HttpResponse>&) {
                     if (!stop_instead(task)) create(task, true);
                   });
@@ -255,6 +260,7 @@ void DockerHost::started(Task& task, const std::string& inspected) {
                         0,       Health::kNone,       {}};
   if (auto info = container_info(inspected)) {
     info->health = task.health.value_or(info->health);
+    task.volumes = info->volumes;
     progress.pid = info->pid;
     progress.health = info->health;
     progress.ports = info->ports;
@@ -268,15 +274,29 @@ void DockerHost::started(Task& task, const std::string& inspected) {
       listing_->found.insert_or_assign(info->container_id, std::move(*info));
     }
   }
+  task.has_run = true;
+  link_volumes(task);
+  progress.exclusive_volumes = any_exclusive(task.volumes);
   tell(std::move(progress));
   if (task.exited_early) on_end_of(task, task.exit_code);
   start_waiting();
 }
 
-// Whatever was made of it goes first: nothing of a failed start is left behind.
+// An engine that shuts down closes its socket long before its event stream. If it does not answer,
+// EngineDown is reported first, so that the failure does not count against the task.
 void DockerHost::failed(Task& task, TaskState phase, std::string error) {
+  task.call =
+      ask("GET", "/_ping", "", patience_.pulse,
+          [this, &task, phase, cause = std::move(error)](const Result<HttpResponse>& answer) {
+            if (!answer) lost(answer.error().message);
+            clean_up(task, phase, cause);
+          });
+}
+
+// Whatever was made of it goes first: nothing of a failed start is left behind.
+void DockerHost::clean_up(Task& task, TaskState phase, std::string error) {
   if (task.container.empty()) return give_up(task, phase, std::move(error), true);
-  task.call = ask("DELETE", container_path(task.container) + "?force=1&v=1", "", patience_.answer,
+  task.call = ask("DELETE", container_path(task.container) + "?force=1", "", patience_.answer,
                   [this, &task, phase, error](const Result<HttpResponse>& answer) {
                     give_up(task, phase, error, is_removed(answer) && unguard(task.id));
                   });
@@ -317,6 +337,7 @@ void DockerHost::begin_stop(Task& task, Duration grace) {
   task.phase = Task::Phase::kStopping;
   task.grace = grace;
   task.call.cancel();
+  if (!again) link_volumes(task);
   start_waiting();
   if (task.container.empty()) return unguard(task.id) ? gone(task.id) : retry_stop(task);
   if (ended || task.told_gone) return see_ended(task);
@@ -348,8 +369,11 @@ void DockerHost::see_ended(Task& task) {
                   });
 }
 
+// Its anonymous volumes stay: they belong to the slot.
 void DockerHost::remove(Task& task) {
-  task.call = ask("DELETE", container_path(task.container) + "?force=1&v=1", "", patience_.answer,
+  // Until a link is stored, only the container shows whose volume it is.
+  if (task.told_gone && links_.unsaved(task.owner)) return retry_stop(task);
+  task.call = ask("DELETE", container_path(task.container) + "?force=1", "", patience_.answer,
                   [this, &task](const Result<HttpResponse>& answer) {
                     if (is_removed(answer) && unguard(task.id)) return gone(task.id);
                     // Its removal may hang for ever; nothing of it needs a grace any more.

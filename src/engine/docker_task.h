@@ -24,6 +24,10 @@ struct DockerHost::Task {
   Phase phase = Phase::kKnown;
   StartTask start;
   ContainerSpec spec;
+  VolumeOwner owner;
+  std::vector<AnonymousVolume> volumes;
+  Term term = 0;
+  bool has_run = false;   ///< so its volumes may hold data
   std::string gate;       ///< of a leased one: without this file it cannot start
   std::string container;  ///< its id, or its name until the engine has said the id; empty: none
   uint32_t pid = 0;

@@ -1,7 +1,9 @@
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
 #include <optional>
+#include <set>
 #include <string>
 #include <variant>
 #include <vector>
@@ -75,7 +77,32 @@ struct RemoveTask {
 /// Asks for an Inventory.
 struct ListTasks {};
 
-using HostCommand = std::variant<StartTask, StopTask, RemoveTask, ListTasks, KeepTask>;
+/// Removes the anonymous volumes of a service's slots once their containers are gone. No answer.
+struct RemoveVolumes {
+  std::string service_id;
+  uint32_t first_slot = 0;            ///< lower slots keep theirs
+  std::set<std::string> spared = {};  ///< volumes that a service mounts by name
+};
+
+/// Cancels a RemoveVolumes that has not been carried out yet. No answer.
+struct KeepVolumes {
+  std::string service_id;
+};
+
+using HostCommand =
+    std::variant<StartTask, StopTask, RemoveTask, ListTasks, KeepTask, RemoveVolumes, KeepVolumes>;
+
+/// See engine/anonymous_volumes.h.
+struct AnonymousVolume {
+  std::string target;     ///< in the container
+  std::string key;        ///< the name that kith derives for it
+  std::string name;       ///< in the engine: `key`, unless the engine named it
+  bool exclusive = true;  ///< one task at a time; false for a share or device that the spec names
+};
+
+[[nodiscard]] inline bool any_exclusive(const std::vector<AnonymousVolume>& volumes) {
+  return std::ranges::any_of(volumes, &AnonymousVolume::exclusive);
+}
 
 enum class ContainerStatus : uint8_t { kCreated, kRunning, kPaused, kExited };
 
@@ -100,6 +127,9 @@ struct ContainerInfo {
   std::vector<Attachment> attachments = {};  ///< `network` is what the engine knows it as
   Instant run_until = kNever;                ///< of StartTask, as renewed last; kNever: none
   GenericResources generic = {};             ///< that it was given
+  std::vector<AnonymousVolume> volumes = {};
+  /// `health` is worked out from the probes, and the engine will send no event if they fail.
+  bool health_inferred = false;
 };
 
 struct TaskProgress {
@@ -112,6 +142,7 @@ struct TaskProgress {
   std::vector<PortSpec> ports;
   std::vector<Attachment> attachments = {};  ///< where it is, or is to be; none: as told before
   GenericResources generic = {};             ///< that it is given; none: as told before
+  bool exclusive_volumes = false;            ///< no other task of its slot may run beside it
 };
 
 /// The start did not come about; nothing of the task is left behind.

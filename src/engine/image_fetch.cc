@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "engine/docker_task.h"
+#include "engine/json_fields.h"
 #include "io/http.h"
 
 namespace kith {
@@ -44,8 +45,8 @@ std::string load_error(const HttpResponse& answer) {
   while (!rest.empty()) {
     const size_t end = std::min(rest.find('\n'), rest.size());
     const Json line = Json::parse(rest.substr(0, end), nullptr, false);
-    if (line.is_object() && line.contains("error") && line["error"].is_string())
-      return one_line(line["error"].get<std::string>());
+    if (std::string error = json_fields::progress_error(line); !error.empty())
+      return one_line(std::move(error));
     rest.remove_prefix(std::min(end + 1, rest.size()));
   }
   return {};

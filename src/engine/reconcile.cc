@@ -116,7 +116,7 @@ Instant Reconciler::next_deadline() const {
 void Reconciler::replace(const std::string& task_id, std::string_view why, Now now,
                          ReconcileEffects& out) {
   const Found found = find(task_id);
-  if (found.task == nullptr || paused() || leaving_) return;
+  if (found.task == nullptr || paused(found.task->record.slot) || leaving_) return;
   if (found.task->phase != TaskPhase::kRunning) return;
   touch();
   const TaskRecord before = found.task->record;
@@ -209,7 +209,7 @@ void Reconciler::look(const SlotKey& slot, Now now, ReconcileEffects& out) {
   drop_stale_refusal(slot, local, now, out);
   end_stale_back_off(slot, local, now.mono);
   fire(local, now, out);
-  replace_unhealthy(local, now, out);
+  replace_unhealthy(slot, local, now, out);
   constexpr int kRounds = 4;  // an action may call for the next; none calls for itself
   local.asks_lease = false;
   for (int round = 0; round < kRounds; ++round) {
@@ -220,7 +220,7 @@ void Reconciler::look(const SlotKey& slot, Now now, ReconcileEffects& out) {
     if (actions.empty()) break;
     for (const Action& action : actions) apply(action, view, local, now, out);
   }
-  start_waiting(local, now, out);
+  start_waiting(slot, local, now, out);
   // It is given back: what is to run later asks anew.
   if (!local.asks_lease && local.tasks.empty()) local.contact = Instant::min();
   publish_dirty(local, out);
@@ -234,7 +234,7 @@ SlotView Reconciler::view_of(const SlotKey& slot, LocalSlot& local, Instant now)
   view.self = self_;
   view.service = service_of(slot);
   view.facts = facts_of(slot);
-  view.paused = (paused() || !announced_) && !defective(Defect::kNoBootPause);
+  view.paused = (paused(slot) || !announced_) && !defective(Defect::kNoBootPause);
   view.synced = situation_.synced && !stalled_;
   view.leaving = leaving_;
   for (const TaskIndex::Entry& entry : situation_.tasks->of(slot))
@@ -246,6 +246,7 @@ SlotView Reconciler::view_of(const SlotKey& slot, LocalSlot& local, Instant now)
   for (const Task& task : local.tasks) {
     const bool due = task.phase == TaskPhase::kBackingOff && task.due <= now;
     view.own.push_back({.record = &task.record, .due = due, .asked = &task.asked});
+    if (task.exclusive_volumes) view.facts.alone = true;
     if (!view.service) continue;
     any = any || occupies(*view.service, task.record);
     if (!present(task.record)) continue;
@@ -328,7 +329,10 @@ void Reconciler::apply(const Action& action, const SlotView& view, LocalSlot& lo
       return restart(task, local, now, out);
     case ActionKind::kReplace: {
       const TaskRecord before = task.record;
-      stop(local, action.task_id, true, why_of(action), now, out);
+      const bool reordered = task.exclusive_volumes && rollout_config(*view.service).start_first;
+      stop(local, action.task_id, true,
+           reordered ? "updated stop-first, because it has an anonymous volume" : why_of(action),
+           now, out);
       local.restarts = {};
       local.not_before = Instant::min();
       create(view.slot, local, &before, now);
@@ -387,7 +391,7 @@ void Reconciler::clear_refusal(const SlotKey& slot, LocalSlot& local, ReconcileE
 
 void Reconciler::drop_stale_refusal(const SlotKey& slot, LocalSlot& local, Now now,
                                     ReconcileEffects& out) {
-  if (!local.refused || !situation_.synced) return;
+  if (!local.refused || !situation_.synced || unreadable(slot)) return;
   const ServiceDoc* service = service_of(slot);
   const bool same = service && service->id == local.refused->service_id && wants(*service, slot) &&
                     wanted_of(*service, slot, local, now.mono) == local.refused->generation;
@@ -434,8 +438,9 @@ void Reconciler::fire(LocalSlot& local, Now now, ReconcileEffects& out) {
   }
 }
 
-void Reconciler::start_waiting(LocalSlot& local, Now now, ReconcileEffects& out) {
-  const bool waits = paused() && !defective(Defect::kNoBootPause);
+void Reconciler::start_waiting(const SlotKey& slot, LocalSlot& local, Now now,
+                               ReconcileEffects& out) {
+  const bool waits = paused(slot) && !defective(Defect::kNoBootPause);
   if (waits || !engine_up_ || !listed_ || leaving_) return;
   if (!local.holds(now.mono) && !defective(Defect::kStartUnleased)) return;
   const bool blocked = std::any_of(local.tasks.begin(), local.tasks.end(), ending);
@@ -486,7 +491,7 @@ void Reconciler::publish_dirty(LocalSlot& local, ReconcileEffects& out) {
 
 // Nothing is kept of a slot that is no more.
 void Reconciler::forget_if_done(const SlotKey& slot, LocalSlot& local, ReconcileEffects& out) {
-  if (!local.tasks.empty() || paused()) return;
+  if (!local.tasks.empty() || paused(slot)) return;
   const ServiceDoc* service = service_of(slot);
   const bool crowded = slots_.size() > kMaxLocalSlots && service && completed(*service, slot);
   if (!service || !wants(*service, slot) || crowded) {

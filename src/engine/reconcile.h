@@ -35,6 +35,8 @@ struct Situation {
   std::map<SlotKey, SlotFacts> slots;
   /// Synced with one peer since boot (and since the last stall), or 3 s without any peer.
   bool synced = false;
+  /// Services that exist but cannot be decoded here: their containers are left alone.
+  std::set<std::string> unreadable = {};
 };
 
 /// Something a person may want to read.
@@ -166,7 +168,12 @@ class Reconciler {
   };
   using Slots = std::map<SlotKey, LocalSlot>;
 
-  [[nodiscard]] bool paused() const { return !situation_.synced || stalled_; }
+  [[nodiscard]] bool unreadable(const SlotKey& slot) const {
+    return situation_.unreadable.contains(slot.service);
+  }
+  [[nodiscard]] bool paused(const SlotKey& slot) const {
+    return !situation_.synced || stalled_ || unreadable(slot);
+  }
   [[nodiscard]] const ServiceDoc* service_of(const SlotKey& slot) const;
   void touch();
   [[nodiscard]] SlotFacts facts_of(const SlotKey& slot) const;
@@ -200,7 +207,7 @@ class Reconciler {
   void drop_stale_refusal(const SlotKey& slot, LocalSlot& local, Now now, ReconcileEffects& out);
   void refuse(const TaskRecord& task, LocalSlot& local, Instant now, ReconcileEffects& out);
   void fire(LocalSlot& local, Now now, ReconcileEffects& out);
-  void start_waiting(LocalSlot& local, Now now, ReconcileEffects& out);
+  void start_waiting(const SlotKey& slot, LocalSlot& local, Now now, ReconcileEffects& out);
   void publish_dirty(LocalSlot& local, ReconcileEffects& out);
   void remove_outlived(const SlotKey& slot, LocalSlot& local, ReconcileEffects& out);
   void forget_if_done(const SlotKey& slot, LocalSlot& local, ReconcileEffects& out);
@@ -224,7 +231,7 @@ class Reconciler {
   void runs(LocalSlot& local, Task& task, Now now, ReconcileEffects& out);
   /// Level-triggered: the engine tells of a health only when it changes, and one that was found so
   /// is told of by nobody.
-  void replace_unhealthy(LocalSlot& local, Now now, ReconcileEffects& out);
+  void replace_unhealthy(const SlotKey& slot, LocalSlot& local, Now now, ReconcileEffects& out);
   void unhealthy(LocalSlot& local, const std::string& task_id, std::string words, Now now,
                  ReconcileEffects& out);
   void say(const TaskRecord& task, std::string_view action, std::string text,

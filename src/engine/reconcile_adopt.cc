@@ -96,6 +96,7 @@ void Reconciler::meet_again(const ContainerInfo& container, Now now, ReconcileEf
   if (task.phase == TaskPhase::kStarting && container.status == ContainerStatus::kCreated) return;
   task.record.container_id = container.container_id;
   task.record.pid = container.pid;
+  task.exclusive_volumes = any_exclusive(container.volumes);
   if (!container.attachments.empty()) task.record.attachments = container.attachments;
   task.dirty = true;
   if (container.status == ContainerStatus::kExited) {
@@ -155,7 +156,8 @@ void Reconciler::adopt_unknown(const ContainerInfo& container, Now now, Reconcil
                                  [&](const TaskRecord& t) { return t.term >= container.term; });
   if (container.status == ContainerStatus::kCreated ||
       (exit && (newer || !local.tasks.empty() || index_.size() >= kMaxLocalTasks))) {
-    out.commands.push_back(RemoveTask{.task_id = container.task_id});
+    if (!unreadable(container.slot))
+      out.commands.push_back(RemoveTask{.task_id = container.task_id});
     return;
   }
   Task task;
@@ -179,6 +181,7 @@ void Reconciler::adopt_unknown(const ContainerInfo& container, Now now, Reconcil
   record.generic = container.generic;
   task.phase = TaskPhase::kRunning;
   task.ready_since = now.mono;
+  task.exclusive_volumes = any_exclusive(container.volumes);
   if (const ServiceDoc* service = service_of(container.slot)) {
     task.monitor = rollout_config(*service).monitor;
     if (service->id == container.service_id) task.grace = service->spec.stop_grace;
@@ -205,7 +208,7 @@ void Reconciler::adopt_unknown(const ContainerInfo& container, Now now, Reconcil
 // Of what has ended only the newest is of use, and nothing is for another service of the name, or
 // once something newer has come to run here; its last words alone, while it is to run here again.
 void Reconciler::remove_outlived(const SlotKey& slot, LocalSlot& local, ReconcileEffects& out) {
-  if (local.kept.empty() || !engine_up_ || !listed_) return;
+  if (local.kept.empty() || !engine_up_ || !listed_ || (unreadable(slot) && !leaving_)) return;
   const ServiceDoc* service = service_of(slot);
   Term newest = 0;
   for (const KeptTask& kept : local.kept) newest = std::max(newest, kept.term);
@@ -213,7 +216,7 @@ void Reconciler::remove_outlived(const SlotKey& slot, LocalSlot& local, Reconcil
     if (started(task) && task.phase != TaskPhase::kStarting)
       newest = std::max(newest, task.record.term);
   std::erase_if(local.kept, [&](const KeptTask& kept) {
-    const bool of_another = service && service->id != kept.service_id && !paused();
+    const bool of_another = service && service->id != kept.service_id && !paused(slot);
     const bool of_use = kept.for_good || !local.tasks.empty();
     if (kept.term >= newest && of_use && !of_another && !leaving_) return false;
     out.commands.push_back(RemoveTask{.task_id = kept.id});

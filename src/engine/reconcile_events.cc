@@ -218,7 +218,7 @@ bool Reconciler::exited(LocalSlot& local, Task& task, int32_t exit_code, std::st
     return false;
   }
   local.back_off(now.mono + wait, service);
-  if (leaving_ || (service == nullptr && !paused())) return true;
+  if (leaving_ || (service == nullptr && !paused(before.slot))) return true;
   succeed(before, local, wait, overlaps, now);
   local.kept.push_back(std::move(kept));
   return false;
@@ -266,8 +266,9 @@ void Reconciler::runs(LocalSlot& local, Task& task, Now now, ReconcileEffects& o
   say(task.record, "running", "term " + std::to_string(task.record.term), out);
 }
 
-void Reconciler::replace_unhealthy(LocalSlot& local, Now now, ReconcileEffects& out) {
-  if (paused() || !engine_up_ || !listed_ || leaving_) return;
+void Reconciler::replace_unhealthy(const SlotKey& slot, LocalSlot& local, Now now,
+                                   ReconcileEffects& out) {
+  if (paused(slot) || !engine_up_ || !listed_ || leaving_) return;
   std::vector<std::pair<std::string, std::string>> sick;
   for (const Task& task : local.tasks) {
     if (task.phase == TaskPhase::kRunning && task.record.desired == TaskState::kRunning &&
@@ -320,6 +321,7 @@ void Reconciler::on(const TaskProgress& event, Now now, ReconcileEffects& out) {
   record.health = event.health;
   if (!event.ports.empty()) record.ports = event.ports;
   if (!event.attachments.empty()) record.attachments = event.attachments;
+  if (event.exclusive_volumes) task.exclusive_volumes = true;
   if (!event.generic.empty()) record.generic = event.generic;
   task.dirty = true;
   if (record.state == TaskState::kRunning && task.phase == TaskPhase::kStarting)

@@ -54,7 +54,7 @@ void Reconciler::begin_run(const ServiceDoc& service, LocalSlot& local) {
 // A rollout waits for each slot to be stable or to fail. It is not to wait, for minutes, because of
 // failures that do not count in it: whoever began it may have mended their cause.
 void Reconciler::end_stale_back_off(const SlotKey& slot, LocalSlot& local, Instant now) {
-  if (now >= local.not_before || local.refused || paused()) return;
+  if (now >= local.not_before || local.refused || paused(slot)) return;
   const ServiceDoc* service = service_of(slot);
   if (service == nullptr || !rolls(*service) || local.backed_off_in == service->rollout) return;
   const RolloutDoc* known = known_of(*service);

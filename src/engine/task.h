@@ -34,6 +34,7 @@ struct Task {
   Duration monitor = std::chrono::seconds(5);
   std::vector<std::string> asked;  ///< whom the current ask went to
   bool overlaps = false;           ///< start-first: does not wait for its predecessor
+  bool exclusive_volumes = false;  ///< it is updated stop-first, whatever the spec says
   bool again = false;              ///< in the place of one of the same generation
   /// kBackingOff after an exit whose service was not known yet: the policy is asked when it is.
   std::optional<bool> after_success;

@@ -5,6 +5,7 @@
 #include <sys/mount.h>
 #include <sys/stat.h>
 #include <sys/vfs.h>
+#include <sys/xattr.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -22,7 +23,19 @@ tl::unexpected<Error> failed(const std::string& path, const char* what) {
               path + ": cannot " + std::string(what) + ": " + std::strerror(errno));
 }
 
-Status write_file(const std::string& path, const TaskFile& file) {
+bool in_memory(const fs::path& path) {
+  struct statfs on {};
+  return ::statfs(path.c_str(), &on) == 0 && (on.f_type == TMPFS_MAGIC || on.f_type == RAMFS_MAGIC);
+}
+
+/// The label that the `z` option of a bind gives. That option exists only for binds that create a
+/// missing source, which would defeat a lease's gate file.
+bool label_for_containers(int fd) {
+  constexpr std::string_view kLabel = "system_u:object_r:container_file_t:s0";
+  return ::fsetxattr(fd, "security.selinux", kLabel.data(), kLabel.size(), 0) == 0;
+}
+
+Status write_file(const std::string& path, const TaskFile& file, const FileAccess& access) {
   const int fd = ::open(path.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC | O_NOFOLLOW, 0600);
   if (fd < 0) return failed(path, "make");
   ByteView rest = file.data;
@@ -34,8 +47,11 @@ Status write_file(const std::string& path, const TaskFile& file) {
     if (good) rest = rest.subspan(static_cast<size_t>(written));
   }
   // The owner first: a change of owner clears bits of the mode.
-  good = good && ::fchown(fd, file.uid, file.gid) == 0 && ::fchmod(fd, file.mode) == 0;
-  const Status out = good ? Status{} : Status{failed(path, "write")};
+  good = good && ::fchown(fd, access.root_uid + file.uid, access.root_gid + file.gid) == 0 &&
+         ::fchmod(fd, file.mode) == 0;
+  Status out = good ? Status{} : Status{failed(path, "write")};
+  if (good && access.selinux && !label_for_containers(fd))
+    out = failed(path, "set the SELinux type container_file_t (install container-selinux)");
   ::close(fd);
   return out;
 }
@@ -50,6 +66,13 @@ bool is_task_id(std::string_view id) {
 
 }  // namespace
 
+std::string task_files_dir(const std::string& preferred, const char* runtime_dirs) {
+  const fs::path path = preferred;
+  if (runtime_dirs == nullptr || in_memory(path) || in_memory(path.parent_path())) return preferred;
+  const fs::path first(std::string(runtime_dirs, std::strcspn(runtime_dirs, ":")));
+  return in_memory(first) ? (first / path.filename()).string() : preferred;
+}
+
 Status TaskFiles::prepare() const {
   if (dir_.empty()) return fail(ErrorCode::kUnavailable, "no folder for files of tasks");
   if (::mkdir(dir_.c_str(), 0700) != 0 && errno != EEXIST) return failed(dir_, "make");
@@ -58,16 +81,15 @@ Status TaskFiles::prepare() const {
   if (!S_ISDIR(is.st_mode) || is.st_uid != ::geteuid() || (is.st_mode & 0077) != 0)
     return fail(ErrorCode::kUnavailable,
                 dir_ + ": is not a folder of this agent's alone; move it away");
-  struct statfs on {};
-  if (::statfs(dir_.c_str(), &on) != 0) return failed(dir_, "look at");
-  if (on.f_type != TMPFS_MAGIC && on.f_type != RAMFS_MAGIC &&
+  if (!in_memory(dir_) &&
       ::mount("tmpfs", dir_.c_str(), "tmpfs", MS_NOSUID | MS_NODEV, "mode=0700") != 0)
     return failed(dir_, "mount a tmpfs (or put api.socket below /run, which is one)");
   return {};
 }
 
 Result<std::vector<PlacedFile>> TaskFiles::place(const std::string& task_id,
-                                                 const std::vector<TaskFile>& files) const {
+                                                 const std::vector<TaskFile>& files,
+                                                 const FileAccess& access) const {
   std::vector<PlacedFile> out;
   if (files.empty()) return out;
   if (!is_task_id(task_id)) return fail(ErrorCode::kInvalid, "'" + task_id + "' is no task's id");
@@ -77,7 +99,7 @@ Result<std::vector<PlacedFile>> TaskFiles::place(const std::string& task_id,
   if (::mkdir(folder.c_str(), 0700) != 0) return failed(folder, "make");
   for (const TaskFile& file : files) {
     const std::string path = folder + "/" + std::to_string(out.size());
-    if (auto written = write_file(path, file); !written) {
+    if (auto written = write_file(path, file, access); !written) {
       remove(task_id);
       return fail(written.error());
     }

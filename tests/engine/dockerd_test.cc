@@ -67,7 +67,8 @@ TEST_SUITE("dockerd") {
     const auto* up = host.find<EngineUp>();
     CHECK(up->info.up);
     CHECK(up->info.os == "linux");
-    CHECK(up->info.api_version == "1.41");
+    CHECK(up->info.api_version ==
+          std::min<std::string>("1.45", engine.call("GET", "/_ping").headers.get("Api-Version")));
     CHECK(up->nano_cpus >= 1'000'000'000);
     CHECK(up->memory_bytes > 0);
     CHECK_FALSE(up->name.empty());

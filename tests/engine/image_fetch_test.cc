@@ -63,7 +63,8 @@ struct Engine {
         [this, exchange, got, bytes] {
           if (!load_error.empty())
             return exchange->send_json(
-                200, "{\"stream\":\"Loading\"}\n{\"error\":\"" + load_error + "\"}\n");
+                200, "{\"stream\":\"Loading\"}\n{\"errorDetail\":{\"message\":\"" + load_error +
+                         "\"}}\n");
           const size_t end = got->find(';');
           const size_t second = got->find(';', end + 1);
           images[got->substr(end + 1, second - end - 1)] =

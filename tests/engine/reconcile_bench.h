@@ -33,6 +33,7 @@ struct Bench {
     begin();
     Situation view;
     view.synced = synced;
+    if (unreadable) view.unreadable = {"web"};
     if (!removed) view.services["web"] = std::make_shared<const ServiceDoc>(doc);
     view.slots[slot] = facts;
     if (rollout.id == doc.rollout && !doc.rollout.none())
@@ -114,6 +115,7 @@ struct Bench {
   RolloutDoc rollout;
   bool synced = true;
   bool removed = false;
+  bool unreadable = false;
   Reconciler reconciler;
   ReconcileEffects effects;
 };

@@ -26,15 +26,17 @@ std::string full_id(int number) {
 
 Json inspection(const ScriptedEngine::Container& c) {
   const bool runs = c.state == "running";
-  return {{"Id", c.id},
-          {"Created", "2026-01-02T03:04:05.6Z"},
-          {"Config", {{"Labels", c.labels}, {"Image", c.image}}},
-          {"State",
-           {{"Status", c.state},
-            {"Pid", runs ? static_cast<int>(getpid()) : 0},
-            {"ExitCode", c.exit_code},
-            {"StartedAt", "2026-01-02T03:04:06.7Z"}}},
-          {"NetworkSettings", {{"Ports", Json::object()}}}};
+  Json out = {{"Id", c.id},
+              {"Created", "2026-01-02T03:04:05.6Z"},
+              {"Config", {{"Labels", c.labels}, {"Image", c.image}}},
+              {"State",
+               {{"Status", c.state},
+                {"Pid", runs ? static_cast<int>(getpid()) : 0},
+                {"ExitCode", c.exit_code},
+                {"StartedAt", "2026-01-02T03:04:06.7Z"}}},
+              {"NetworkSettings", {{"Ports", Json::object()}}}};
+  out.merge_patch(c.more);
+  return out;
 }
 
 Json summary(const ScriptedEngine::Container& c) {
@@ -50,6 +52,7 @@ Json summary(const ScriptedEngine::Container& c) {
           {"State", c.state},
           {"Status", status},
           {"Created", 1767323045},
+          {"Mounts", c.more.value("Mounts", Json::array())},
           {"Ports", {port, port}}};
 }
 
@@ -202,7 +205,7 @@ void ScriptedEngine::handle(const ExchangePtr& exchange) {
     }
     if (line.find("/images/create?") != std::string::npos) return pull(exchange);
     const auto [status, answer] = act(head.method, head.target, body);
-    exchange->send(status, {{"Api-Version", "1.41"}}, answer);
+    exchange->send(status, {{"Api-Version", api_version}}, answer);
   });
 }
 
@@ -215,10 +218,27 @@ std::pair<int, std::string> ScriptedEngine::act(const std::string& method,
   std::string path = head.path;
   if (path.starts_with("/v1.")) path = path.substr(path.find('/', 1));
   if (path == "/_ping") return {200, "OK"};
-  if (path == "/info")
-    return {200, R"({"ServerVersion":"20.10","NCPU":2,"MemTotal":1024,"Name":"here",)"
-                 R"("GenericResources":)" +
-                     generic.dump() + "}"};
+  if (path == "/info") {
+    Json all = {{"ServerVersion", "20.10"},
+                {"NCPU", 2},
+                {"MemTotal", 1024},
+                {"Name", "here"},
+                {"GenericResources", generic}};
+    all.update(info);
+    return {200, all.dump()};
+  }
+  if (path.starts_with("/images/") && path.ends_with("/json")) {
+    const std::string image = path.substr(8, path.size() - 8 - 5);
+    if (!images.contains(image)) return {404, words("No such image: " + image)};
+    return {200, Json{{"Config", {{"Volumes", image_volumes}}}}.dump()};
+  }
+  if (path == "/volumes") {
+    Json all = Json::array();
+    for (const auto& [name, labels] : volumes) all.push_back({{"Name", name}, {"Labels", labels}});
+    return {200, Json{{"Volumes", all}}.dump()};
+  }
+  if (path.starts_with("/volumes/")) return act_on_volume(method, path.substr(9), body);
+  if (path.ends_with("/connect")) return {200, ""};
   if (path == "/containers/json") {
     Json all = Json::array();
     for (const auto& [id, c] : containers) all.push_back(summary(c));
@@ -264,8 +284,29 @@ std::pair<int, std::string> ScriptedEngine::create(const std::string& name,
   c.labels = spec["Labels"];
   c.image = image;
   c.posted = body;
+  c.more["HostConfig"] = spec["HostConfig"];
+  c.more["NetworkSettings"]["Networks"] = networks;
+  for (Json mount : spec["HostConfig"].value("Mounts", Json::array())) {
+    if (mount["Type"] != "volume") continue;
+    volumes.emplace(mount.value("Source", ""), mount["VolumeOptions"]["Labels"]);
+    c.more["Mounts"].push_back({{"Name", mount["Source"]}, {"Destination", mount["Target"]}});
+  }
   containers[c.id] = c;
   return {201, Json{{"Id", c.id}}.dump()};
+}
+
+std::pair<int, std::string> ScriptedEngine::act_on_volume(const std::string& method,
+                                                          const std::string& name,
+                                                          const std::string& body) {
+  if (method == "POST") {
+    const Json wanted = Json::parse(body);
+    const auto made = volumes.emplace(wanted.value("Name", ""), wanted["Labels"]).first;
+    return {201, Json{{"Labels", made->second}}.dump()};
+  }
+  if (!volumes.contains(name)) return {404, words("no such volume")};
+  if (method == "GET") return {200, Json{{"Labels", volumes[name]}}.dump()};
+  volumes.erase(name);
+  return {204, ""};
 }
 
 void ScriptedEngine::fail(const ExchangePtr& exchange, Rule rule,

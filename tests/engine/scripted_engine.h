@@ -46,7 +46,8 @@ class ScriptedEngine {
     std::string image;
     std::string state = "created";
     int exit_code = 0;
-    std::string posted;  ///< what it was created with
+    std::string posted;                              ///< what it was created with
+    nlohmann::json more = nlohmann::json::object();  ///< merged into its inspection
   };
 
   explicit ScriptedEngine(Loop& loop);
@@ -58,11 +59,18 @@ class ScriptedEngine {
   /// Closes every connection and the socket; `up` is an engine that starts again.
   void down();
   void up();
+  /// The first step of a shutdown: open connections stay.
+  void stop_listening() { listener_.reset(); }
 
   /// Every rule is tried in turn, the first that fits takes it.
   std::list<Rule> rules;
   std::map<std::string, Container> containers;  ///< by id
   std::set<std::string> images{"box"};
+  nlohmann::json image_volumes;                    ///< Config.Volumes of every image
+  std::map<std::string, nlohmann::json> volumes;   ///< labels by name
+  nlohmann::json info = nlohmann::json::object();  ///< merged into /info
+  nlohmann::json networks;  ///< NetworkSettings.Networks of each new container
+  std::string api_version = "1.41";
   nlohmann::json generic;  ///< GenericResources of /info
   /// What a pull says, line by line; the image is there after the last, unless one is an error.
   std::vector<std::string> pull_lines;
@@ -92,6 +100,8 @@ class ScriptedEngine {
   std::pair<int, std::string> act(const std::string& method, const std::string& target,
                                   const std::string& body);
   std::pair<int, std::string> create(const std::string& name, const std::string& body);
+  std::pair<int, std::string> act_on_volume(const std::string& method, const std::string& name,
+                                            const std::string& body);
   void fail(const ExchangePtr& exchange, Rule rule, std::pair<int, std::string> answer);
   void pull(const ExchangePtr& exchange);
   Container* find(const std::string& id_or_name);

@@ -9,6 +9,7 @@ inline DockerPatience quick_patience() {
   DockerPatience patience;
   patience.first_stop_retry = milliseconds(5);
   patience.longest_stop_retry = milliseconds(50);
+  patience.volume_retry = milliseconds(5);
   patience.first_pause = milliseconds(5);
   patience.longest_pause = milliseconds(50);
   patience.first_second_look = milliseconds(30);
@@ -37,6 +38,13 @@ struct Scripted {
   explicit Scripted(Fault fault = Fault::kNone)
       : host(loop, engine.socket(), fault == Fault::kNever ? short_patience() : quick_patience()) {
     host.is_up();
+  }
+
+  /// Makes the host read the engine's version and settings again.
+  void reconnect() {
+    host.since = host.told.size();
+    engine.cut_events();
+    REQUIRE(host.sees<EngineUp>());
   }
 
   [[nodiscard]] bool ended(const std::string& id) const {

@@ -120,7 +120,9 @@ void FakeEngine::run(const HostCommand& command) {
     at->second.info.run_until = std::max(at->second.info.run_until, keep->run_until);
     return guard(at->second);
   }
-  if (!up_) return;
+  const bool for_volumes = std::holds_alternative<RemoveVolumes>(command) ||
+                           std::holds_alternative<KeepVolumes>(command);
+  if (!up_ || for_volumes) return;
   queue_->after(pace_.answer, [this, attachment = attachment_, command] {
     awake([this, attachment, command] {
       if (attachment != attachment_ || !up_) return;
