@@ -36,22 +36,19 @@ struct Reason {
 
 class Explainer {
  public:
-  Explainer(const PlacementView& view, const Ring& ring, const Assignment& assignment,
-            const ServiceDoc& doc, const ServiceTargets& service, const SlotTarget& slot)
+  Explainer(const PlacementView& view, const Assignment& assignment, const LoadBound& load,
+            const ServiceDoc& doc, const Candidates& candidates,
+            const std::map<NodeId, uint32_t>& counts, uint64_t replicas, const SlotTarget& slot)
       : view_(view),
         assignment_(assignment),
         doc_(doc),
         slot_(slot),
-        eligibility_(view, &ring),
-        candidates_(eligibility_.of(doc.spec)),
-        demand_(doc.spec) {
-    for (const SlotTarget& other : service.slots) {
-      ++replicas_;
-      if (other.slot != slot.slot && !other.target.none()) ++counts_[other.target];
-    }
-    for (uint32_t i = 0; i < view.nodes.size(); ++i)
-      if (eligibility_.bar(i) == Bar::kNone) load_.weight += weight_of(view.nodes[i]);
-    for (const auto& [name, others] : assignment.services) load_.slots += others.slots.size();
+        candidates_(candidates),
+        demand_(doc.spec),
+        load_(load),
+        replicas_(replicas),
+        counts_(counts) {
+    if (!slot.target.none() && --counts_[slot.target] == 0) counts_.erase(slot.target);
   }
 
   SlotExplanation run(const Ring& ring);
@@ -71,7 +68,6 @@ class Explainer {
   const Assignment& assignment_;
   const ServiceDoc& doc_;
   const SlotTarget& slot_;
-  Eligibility eligibility_;
   const Candidates& candidates_;
   Demand demand_;
   LoadBound load_;
@@ -298,16 +294,37 @@ std::string without_place(const PlacementView& view, const SlotKey& slot) {
 
 }  // namespace
 
+SlotExplainer::SlotExplainer(const PlacementView& view, const Ring& ring,
+                             const Assignment& assignment)
+    : view_(view), ring_(ring), assignment_(assignment), eligibility_(view, &ring) {
+  for (uint32_t i = 0; i < view.nodes.size(); ++i)
+    if (eligibility_.bar(i) == Bar::kNone) load_.weight += weight_of(view.nodes[i]);
+  for (const auto& [name, service] : assignment.services) load_.slots += service.slots.size();
+  for (const ServiceDoc& doc : view.services) docs_.emplace(doc.id, &doc);
+}
+
+Result<SlotExplanation> SlotExplainer::explain(const SlotKey& slot) {
+  const SlotTarget* const target = assignment_.find(slot);
+  if (target == nullptr) return fail(ErrorCode::kNotFound, without_place(view_, slot));
+  const ServiceTargets& service = assignment_.services.find(slot.service)->second;
+  const auto found = docs_.find(service.service_id);
+  if (found == docs_.end() || found->second->name != slot.service)
+    return fail(ErrorCode::kNotFound, "no service " + slot.service);
+  const ServiceDoc& doc = *found->second;
+  if (counted_ != &service) {
+    counted_ = &service;
+    counts_.clear();
+    for (const SlotTarget& one : service.slots)
+      if (!one.target.none()) ++counts_[one.target];
+  }
+  return Explainer(view_, assignment_, load_, doc, eligibility_.of(doc.spec), counts_,
+                   service.slots.size(), *target)
+      .run(ring_);
+}
+
 Result<SlotExplanation> explain(const PlacementView& view, const Ring& ring,
                                 const Assignment& assignment, const SlotKey& slot) {
-  const SlotTarget* const target = assignment.find(slot);
-  if (target == nullptr) return fail(ErrorCode::kNotFound, without_place(view, slot));
-  const ServiceTargets& service = assignment.services.find(slot.service)->second;
-  const auto doc = std::find_if(view.services.begin(), view.services.end(),
-                                [&](const ServiceDoc& d) { return d.id == service.service_id; });
-  if (doc == view.services.end() || doc->name != slot.service)
-    return fail(ErrorCode::kNotFound, "no service " + slot.service);
-  return Explainer(view, ring, assignment, *doc, service, *target).run(ring);
+  return SlotExplainer(view, ring, assignment).explain(slot);
 }
 
 }  // namespace kith

@@ -1,10 +1,15 @@
 #pragma once
 
+#include <map>
 #include <string>
+#include <string_view>
+#include <unordered_map>
 #include <vector>
 
 #include "base/result.h"
 #include "placement/assign.h"
+#include "placement/bounds.h"
+#include "placement/eligibility.h"
 #include "placement/view.h"
 
 namespace kith {
@@ -29,8 +34,26 @@ struct SlotExplanation {
 };
 
 /// Reasons are judged against the whole assignment, less what the slot itself takes.
-/// kNotFound if the slot is not asked for. O(nodes).
+/// kNotFound if the slot is not asked for. O(nodes + services + slots of the service).
 [[nodiscard]] Result<SlotExplanation> explain(const PlacementView& view, const Ring& ring,
                                               const Assignment& assignment, const SlotKey& slot);
+
+/// `explain` for many slots, at O(nodes) each if those of one service are asked for together.
+/// The arguments must outlive it and stay unchanged.
+class SlotExplainer {
+ public:
+  SlotExplainer(const PlacementView& view, const Ring& ring, const Assignment& assignment);
+  [[nodiscard]] Result<SlotExplanation> explain(const SlotKey& slot);
+
+ private:
+  const PlacementView& view_;
+  const Ring& ring_;
+  const Assignment& assignment_;
+  Eligibility eligibility_;
+  LoadBound load_;
+  std::unordered_map<std::string_view, const ServiceDoc*> docs_;  ///< by id
+  const ServiceTargets* counted_ = nullptr;
+  std::map<NodeId, uint32_t> counts_;  ///< slots of `counted_` on each node
+};
 
 }  // namespace kith

@@ -212,3 +212,17 @@ TEST_CASE("explain: a slot nobody asked for is not found") {
   REQUIRE_FALSE(out.has_value());
   CHECK(out.error().code == ErrorCode::kNotFound);
 }
+
+TEST_CASE("explain: one explainer for many slots agrees with a fresh one for each") {
+  PlacementView view = cluster(3);
+  view.services = {service("db", 2), service("web", 7)};
+  view.services[1].spec.max_replicas_per_node = 2;
+  put_in_order(view);
+  const Ring ring(view);
+  const Assignment assignment = assign(view, ring);
+  SlotExplainer explainer(view, ring, assignment);
+  REQUIRE(assignment.services.size() == 2);
+  for (const auto& entry : assignment.services)
+    for (const SlotTarget& target : entry.second.slots)
+      CHECK(reasons(*explainer.explain(target.slot)) == reasons(explained(view, target.slot)));
+}
