@@ -8,6 +8,9 @@
 #include <string>
 
 #include "agent/config.h"
+#include "agent/host_address.h"
+#include "agent/host_checks.h"
+#include "agent/host_tuning.h"
 #include "agent/node.h"
 #include "api/api_server.h"
 #include "api/cluster.h"
@@ -80,8 +83,9 @@ class Agent final : public Cluster {
   void use_key(std::string_view id, bool force, Created done) override;
   void remove_key(std::string_view id, bool force, Created done) override;
   void rotate_keys(Created done) override;
-  [[nodiscard]] std::string backup() const override;
-  void restore(std::string_view text, const RestoreChoice& choice, Created done) override;
+  [[nodiscard]] BackupSnapshot backup() const override;
+  [[nodiscard]] std::vector<ClusterKey> backup_keys() const override;
+  void restore(Backup contents, const RestoreChoice& choice, Created done) override;
   void leave(Leave how, bool force, Done done) override;
   [[nodiscard]] std::unique_ptr<Subscription> subscribe(EventSink sink) override;
   [[nodiscard]] std::vector<ClusterEvent> recent_events() const override;
@@ -127,6 +131,8 @@ class Agent final : public Cluster {
   void carry_out();
   void finish();
   void look_at_address();
+  void look_for_better_address();
+  void restart_at(const std::string& address);
   [[nodiscard]] std::string leftovers() const;
   void arm();
 
@@ -163,11 +169,13 @@ class Agent final : public Cluster {
   std::unique_ptr<Node> node_;
   NodeEffects effects_;
   Timer timer_;
-  Timer settled_;  ///< once, when starting and joining are over
   Timer tidying_;  ///< looks whether what is to go is gone
-  Timer address_look_;
-  std::string device_;         ///< that has `address_`
-  bool address_gone_ = false;  ///< at the last look
+  Timer housekeeping_;
+  HeapTrimmer heap_;
+  HostChecks host_checks_;
+  AddressEvidence evidence_ = AddressEvidence::kNone;  ///< the best that `address_` has had
+  std::string device_;                                 ///< that has `address_`
+  bool address_gone_ = false;                          ///< at the last look
   bool address_changed_ = false;
   Resolver resolver_;
   std::optional<UdpSocket> udp_;

@@ -55,6 +55,7 @@ StatusReport Agent::status() const {
   report.counters["datagrams_unsent"] = udp_->dropped();
   report_names(report);
   report_paths(report);
+  host_checks_.report(config_, read_now().mono, report);
   if (guard_) {
     report.counters["guards_lost"] = guard_->lost_guards();
     if (!guard_->fault().empty())
@@ -264,25 +265,22 @@ void Agent::rotate_keys(Created done) {
   edit(KeyEdit{KeyEdit::kRotate, 0, ClusterKey::generate(), {}, false}, std::move(done));
 }
 
-std::string Agent::backup() const {
-  Backup out = node_->backup();
+BackupSnapshot Agent::backup() const {
+  BackupSnapshot out = node_->backup();
   out.made = rfc3339(read_now().wall);
-  return seal_backup(out, node_->keys().ring().primary());
+  return out;
 }
 
-void Agent::restore(std::string_view text, const RestoreChoice& choice, Created done) {
-  std::vector<ClusterKey> keys = node_->keys().wire().others();
-  keys.push_back(node_->keys().wire().primary());
-  auto given =
-      choice.key.empty() ? Result<ClusterKey>(ClusterKey{}) : ClusterKey::parse(choice.key);
-  if (given && !choice.key.empty()) keys.push_back(*given);
-  auto opened = given ? open_backup(text, keys) : Result<Backup>(fail(given.error()));
-  if (opened && !choice.dry_run)
-    return edit(RestoreDocuments{std::make_shared<const Backup>(std::move(*opened)), choice.force},
-                std::move(done));
-  auto outcome = opened ? node_->look_at_restore(*opened, choice.force, read_now())
-                        : Result<std::string>(fail(opened.error()));
-  loop_.post([done = std::move(done), outcome = std::move(outcome)] { done(outcome); });
+std::vector<ClusterKey> Agent::backup_keys() const {
+  std::vector<ClusterKey> all = {node_->keys().ring().primary(), node_->keys().wire().primary()};
+  for (const ClusterKey& key : node_->keys().wire().others()) all.push_back(key);
+  return all;
+}
+
+void Agent::restore(Backup contents, const RestoreChoice& choice, Created done) {
+  edit(RestoreDocuments{std::make_shared<const Backup>(std::move(contents)), choice.force,
+                        choice.dry_run, choice.skip_unreadable},
+       std::move(done));
 }
 
 void Agent::leave(Leave how, bool force, Done done) {

@@ -99,6 +99,8 @@ struct WriteHomes {
 struct RestoreDocuments {
   std::shared_ptr<const Backup> backup;
   bool force = false;  ///< over what was edited since
+  bool dry_run = false;
+  bool skip_unreadable = false;
 };
 /// Another home of a pinned slot.
 struct MoveHome {
@@ -131,6 +133,8 @@ struct Drafting {
   OwnPorts ports;
   uint64_t voters = 0;         ///< the group for new majority services; 0: there is none
   std::string no_voters = {};  ///< why not, and the mend
+  /// False until Docker has listed the containers of this host once since the agent started.
+  bool containers_known = true;
 };
 
 /// Checks an edit of one document against what is known and drafts its document. Writes nothing.

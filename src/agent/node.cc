@@ -57,7 +57,8 @@ Node::Node(NodeSetup setup, Rng rng, Now now, NodeEffects& out)
           setup_.identity.id(), setup_.epoch, cluster_id_,
           [this](ByteView bytes) { return setup_.identity.sign(bytes); }, setup_.pool.get()),
       links_(setup_.identity, keys_.wire(), cluster_id_, *this),
-      catalog_(setup_.pool.get()),
+      catalog_(setup_.pool.get(), setup_.capabilities.features),
+      compatibility_(setup_.capabilities, catalog_),
       work_(setup_.identity.id(), setup_.rings),
       reconciler_(setup_.identity.id(), setup_.name, {}, rng_.split()),
       started_(now.mono),
@@ -94,6 +95,8 @@ Node::Node(NodeSetup setup, Rng rng, Now now, NodeEffects& out)
     guard_.learn(alive->subject.short_id(), alive->epoch, alive->boot);
     swim_.restore(*alive, now.mono);
   }
+  for (std::string& warning : compatibility_.warnings())
+    note("cluster", "unreadable", {}, setup_.name, std::move(warning), now);
   setup_.loaded = {};
   SwimEffects announced;
   swim_.announce(now.mono, announced);
@@ -136,6 +139,7 @@ void Node::publish_info(Now now) {
   info.node = self();
   info.name = setup_.name;
   info.version = KITH_VERSION;
+  info.capabilities = setup_.capabilities;
   info.host_address = setup_.address.host;
   info.labels = setup_.labels;
   votes_ = votes();
@@ -257,6 +261,7 @@ void Node::look(Now now) {
   Situation situation = work_.situation(catalog_, setup_.epoch, concerns);
   add_takeovers(situation, now);
   situation.synced = synced_ && booted_;
+  situation.unreadable = compatibility_.unreadable_services();
   ReconcileEffects effects;
   reconciler_.update(std::move(situation), now, effects);
   carry_out(effects, now);
@@ -327,6 +332,7 @@ bool Node::others_known(Now now) const {
 void Node::housekeep(Now now) {
   if (now.mono < next_housekeeping_) return;
   next_housekeeping_ = now.mono + kHousekeeping;
+  compatibility_.expire(now.mono);
   // Datagrams do not reach these: all that they carry has to come by stream.
   for (const auto& [id, member] : swim_.members())
     if (member.stream_only && member.present()) sync_wanted_.insert(id);
@@ -338,6 +344,7 @@ void Node::housekeep(Now now) {
   // Of two halves that are apart for long, the smaller must not hold what the other made meanwhile
   // for deleted.
   if (2 * swim_.present_count() <= catalog_.roster().size()) return;
+  if (compatibility_.lacks_documents()) return;
   DocEffects effects;
   docs_.purge(now, effects);
   apply(effects, now);
@@ -415,7 +422,7 @@ void Node::advance(Now now, NodeEffects& out) {
 }
 
 Instant Node::next_deadline() const {
-  if (!edits_.empty() && !editing_) return now_.mono;
+  if ((!edits_.empty() && !editing_) || restore_due()) return now_.mono;
   Instant next = std::min({swim_.next_deadline(), links_.next_deadline(),
                            reconciler_.next_deadline(), next_housekeeping_, next_sync_, leave_at_});
   if (dirty_) next = std::min(next, std::max(now_.mono, look_not_before_));

@@ -14,6 +14,7 @@
 #include <vector>
 
 #include "agent/catalog.h"
+#include "agent/compatibility.h"
 #include "agent/edit.h"
 #include "agent/keys.h"
 #include "agent/links.h"
@@ -80,9 +81,7 @@ class Node final : private LinkHandler, private SyncSink {
   /// or was refused. Zero: too many wait.
   uint64_t edit(Edit edit);
   /// Every document that people asked for; `made` is the driver's.
-  [[nodiscard]] Backup backup() const;
-  /// What an edit of RestoreDocuments would do now, for people.
-  [[nodiscard]] Result<std::string> look_at_restore(const Backup& backup, bool force, Now now);
+  [[nodiscard]] BackupSnapshot backup() const;
   /// What would become of each if all were made now, one after the other. Nothing changes.
   [[nodiscard]] std::vector<Status> rehearse(const std::vector<Edit>& edits, Now now);
   /// Puts a container that is to be made on overlay networks: AttachDone follows once these are
@@ -191,7 +190,8 @@ class Node final : private LinkHandler, private SyncSink {
     bool counted = false;     ///< its exchange is over and was taken note of
     std::optional<StreamPing> ping;
     std::vector<std::string> keys;
-    NodeId expected;  ///< of those dialled
+    NodeId expected;                   ///< of those dialled
+    std::optional<Greeting> greeting;  ///< the peer's, once its first frame has come
   };
   struct PendingEdit {
     uint64_t id = 0;  ///< 0: nobody waits for it
@@ -208,18 +208,21 @@ class Node final : private LinkHandler, private SyncSink {
     bool answered = false;
     std::vector<Attachment> attachments{};
   };
+  struct RestoreJob;
   struct EditInFlight {
     uint64_t persist = 0;
     uint64_t edit = 0;
     std::vector<Document> documents;
     std::string result;
     std::optional<SharedRing> ring;
+    std::shared_ptr<RestoreJob> restore = {};
   };
   // First byte of a frame on a link.
   static constexpr uint8_t kMessageFrame = 0;
   static constexpr uint8_t kSyncFrame = 1;
   static constexpr uint8_t kRingFrame = 2;
   static constexpr uint8_t kTunnelFrame = 3;
+  static constexpr uint8_t kGreetingFrame = 4;
 
   // node_wire.cc: datagrams, rumors; node_links.cc: links.
   void send(const NodeId& to, const Endpoint& address, Message message, Now now);
@@ -274,6 +277,23 @@ class Node final : private LinkHandler, private SyncSink {
       const std::function<bool(const KeyHolder&)>& lacks) const;
   [[nodiscard]] Result<SharedRing> draft_ring(const KeyEdit& edit, Now now) const;
 
+  // node_versions.cc
+  [[nodiscard]] bool screen_frame(uint64_t stream, ByteView frame, Now now);
+  [[nodiscard]] Status may_write(const std::string& key, std::string_view body) const;
+  /// Names the features that the draft uses, and refuses it if a member would misread it.
+  [[nodiscard]] Result<Drafted> compatible(Result<Drafted> drafted, const DocStore& docs) const;
+  [[nodiscard]] static bool streams_only(ByteView envelope);
+
+  // node_restore.cc
+  void begin_restore(uint64_t edit, RestoreDocuments request, Now now);
+  /// A restore is in flight and does not wait for the disk.
+  [[nodiscard]] bool restore_due() const {
+    return editing_ && editing_->restore && editing_->persist == 0;
+  }
+  void continue_restore(Now now);
+  [[nodiscard]] Status plan_restore_slice(RestoreJob& job, Now now);
+  void merge_restore_slice(RestoreJob& job, Now now);
+
   // node_tunnels.cc
   void tunnel_established(uint64_t stream);
   void tunnel_frame(uint64_t stream, ByteView payload);
@@ -292,6 +312,7 @@ class Node final : private LinkHandler, private SyncSink {
   void take_observed(std::vector<Observed> records) override;
   void drop_documents(std::vector<std::string> keys, Stamp horizon) override;
   void raise_horizon(Stamp horizon) override;
+  void skip_record(const std::string& key) override;
 
   // node_events.cc, node_store.cc, node.cc: members, documents, disk, work.
   void member_event(const MemberEvent& event, Now now);
@@ -307,7 +328,6 @@ class Node final : private LinkHandler, private SyncSink {
   void answer(uint64_t edit, Result<std::string> outcome);
   void run_edits(Now now);
   void edit_keys(uint64_t edit, const KeyEdit& keys, Now now);
-  void edit_all(uint64_t edit, const RestoreDocuments& restore, Now now);
   void finish_edit(const Status& status, Now now);
   void await_receipt(uint64_t edit, std::string result, const std::vector<DocNews>& documents,
                      Now now);
@@ -417,6 +437,7 @@ class Node final : private LinkHandler, private SyncSink {
   ObservedStore observed_;
   Links links_;
   Catalog catalog_;
+  Compatibility compatibility_;
   Work work_;
   Reconciler reconciler_;
 

@@ -8,7 +8,7 @@ namespace kith {
 std::vector<DataEntry> Node::data(DataKind kind) const {
   std::vector<DataEntry> out;
   for (const auto& [key, doc] : catalog_.data())
-    if (doc->kind == kind) out.push_back({*doc, index_of(docs_, key)});
+    if (doc->kind == kind) out.push_back({doc, index_of(docs_, key)});
   return out;
 }
 

@@ -19,9 +19,11 @@ bool makes_majority_service(const Edit& edit) {
   if (const auto* create = std::get_if<CreateService>(&edit))
     return asks_for_majority(create->spec_json);
   const auto* restore = std::get_if<RestoreDocuments>(&edit);
-  if (restore == nullptr) return false;
+  if (restore == nullptr || restore->dry_run) return false;
   return std::ranges::any_of(restore->backup->entries, [](const Backup::Entry& entry) {
     if (!entry.key.starts_with("service/")) return false;
+    // Decoding every service of a large backup would stall the agent.
+    if (entry.body.find("majority") == std::string::npos) return false;
     const auto doc = service_from_json(entry.body);
     return doc && doc->spec.failover == Failover::kMajority;
   });

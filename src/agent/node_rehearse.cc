@@ -10,7 +10,7 @@ std::vector<Status> Node::rehearse(const std::vector<Edit>& edits, Now now) {
   DocStore docs = docs_;
   Drafting host = drafting();
   const auto play = [&](const Edit& edit) -> Status {
-    auto drafted = draft(edit, catalog, docs, work_, host, now.wall, rng_);
+    auto drafted = compatible(draft(edit, catalog, docs, work_, host, now.wall, rng_), docs);
     if (!drafted) return fail(drafted.error());
     DocEffects effects;
     const auto put = docs.put(drafted->key, std::move(drafted->body), now, self(), effects);

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <tuple>
+#include <unordered_map>
 
 #include "agent/edit_ports.h"
 #include "agent/node.h"
@@ -77,9 +78,11 @@ const TaskRecord* ended_copy(const Catalog& catalog, const ServiceDoc& service, 
     records.push_back(copy);
     if (copy->service_id == service.id && (last == nullptr || outranks(*copy, *last))) last = copy;
   }
-  const bool open = slot_open(service, catalog.rollout_of(service), slot, nodes);
-  const Generation wanted = open ? service.generation : settled_generation(service);
-  return finished(service, slot, wanted, records) ? last : nullptr;
+  const bool as_new = finished(service, slot, service.generation, records);
+  const bool as_old = finished(service, slot, settled_generation(service), records);
+  // slot_open takes time linear in the replicas, so it is asked only where it decides.
+  if (as_new == as_old) return as_new ? last : nullptr;
+  return slot_open(service, catalog.rollout_of(service), slot, nodes) == as_new ? last : nullptr;
 }
 
 std::string ended_words(const Catalog& catalog, const TaskRecord& last) {
@@ -108,6 +111,28 @@ TaskRecord as_shown(TaskRecord task) {
   return task;
 }
 
+/// By slot, the newest first. `pending` is in that order already.
+std::vector<TaskRecord> in_listing_order(std::vector<TaskRecord> recorded,
+                                         std::vector<TaskRecord> pending) {
+  const auto before = [](const TaskRecord& a, const TaskRecord& b) {
+    return std::tie(a.slot, b.created, a.id) < std::tie(b.slot, a.created, b.id);
+  };
+  // Records are large: order their addresses, and move each once.
+  std::vector<TaskRecord*> order;
+  for (TaskRecord& task : recorded) order.push_back(&task);
+  std::ranges::sort(order,
+                    [&](const TaskRecord* a, const TaskRecord* b) { return before(*a, *b); });
+  std::vector<TaskRecord> merged;
+  merged.reserve(recorded.size() + pending.size());
+  auto next = pending.begin();
+  for (TaskRecord* task : order) {
+    while (next != pending.end() && before(*next, *task)) merged.push_back(std::move(*next++));
+    merged.push_back(std::move(*task));
+  }
+  std::move(next, pending.end(), std::back_inserter(merged));
+  return merged;
+}
+
 }  // namespace
 
 StatusReport Node::status(Now now) const {
@@ -134,9 +159,12 @@ StatusReport Node::status(Now now) const {
       {"rumors_dropped", disseminator_.queue().dropped()},
       {"documents", docs_.size()},
       {"conflicts", docs_.conflicts().size()},
+      {"records_skipped", compatibility_.skipped_count()},
+      {"records_unreadable", catalog_.unreadable().size()},
   };
   const auto warn = [&](std::string text) { report.warnings.push_back(std::move(text)); };
   for (std::string& lost : lost_ports(catalog_)) warn(std::move(lost));
+  for (std::string& text : compatibility_.warnings()) warn(std::move(text));
   if (!synced_) warn("not in step with the cluster yet: nothing is started or stopped here");
   for (const Seed& seed : seeds_)
     if (!seed.fault.empty() && swim_.present_count() <= 1) warn(seed.fault);
@@ -226,9 +254,15 @@ std::vector<NodeEntry> Node::nodes(Now now) const {
 
 std::vector<ServiceEntry> Node::services() const {
   std::vector<ServiceEntry> out;
-  std::map<std::string, std::map<std::string, std::string>> addresses;  // by service, then network
+  out.reserve(catalog_.services().size());
+  std::unordered_map<std::string, Services> attached;  // by network id
+  for (const auto& service : catalog_.services())
+    for (const NetworkRef& network : service.second->spec.networks)
+      attached[network.target].insert(service);
+  // By service, then network.
+  std::unordered_map<std::string, std::map<std::string, std::string>> addresses;
   for (const auto& [name, network] : catalog_.networks())
-    for (const auto& [service, address] : service_addresses(*network, catalog_.services()))
+    for (const auto& [service, address] : service_addresses(*network, attached[network->id]))
       addresses[service][network->id] = address.text() + "/" + std::to_string(network->subnet.bits);
   for (const auto& [name, doc] : catalog_.services()) {
     out.push_back({*doc, index_of(docs_, service_key(name)), addresses[doc->id],
@@ -257,39 +291,45 @@ std::vector<TaskRecord> Node::tasks(bool lost) const {
       if (hidden && here) out.back().desired = TaskState::kShutdown;
     }
   }
+  size_t slots = 0;
+  for (const auto& [name, targets] : work_.assignment().services) slots += targets.slots.size();
+  std::vector<TaskRecord> pending;
+  pending.reserve(slots - std::min(slots, held.size()));
+  std::optional<SlotExplainer> explainer;
   for (const auto& [name, targets] : work_.assignment().services) {
     const auto doc = catalog_.services().find(name);
     if (doc == catalog_.services().end()) continue;
+    const ServiceDoc& service = *doc->second;
+    const std::set<NodeId> hosts = nodes_of(service);
     for (const SlotTarget& slot : targets.slots) {
       if (held.contains(slot.slot)) continue;
-      const ServiceDoc& service = *doc->second;
-      if (ended_copy(catalog_, service, slot.slot, nodes_of(service)) != nullptr) continue;
+      if (ended_copy(catalog_, service, slot.slot, hosts) != nullptr) continue;
       std::string error;
       if (const TaskRecord* last = work_.awaited(service, slot.slot, catalog_)) {
         error = waiting_words(catalog_, slot, *last);
       } else if (slot.target.none() || slot.all_refused) {
-        if (const auto why =
-                kith::explain(work_.view(), work_.ring(), work_.assignment(), slot.slot))
-          error = why->error;
+        if (!explainer) explainer.emplace(work_.view(), work_.ring(), work_.assignment());
+        if (auto why = explainer->explain(slot.slot)) error = std::move(why->error);
       } else if (needs_lease(service)) {
         error = lease_words(service, true);
       }
-      out.push_back(pending_task(*doc->second, slot.slot, std::move(error)));
+      pending.push_back(pending_task(*doc->second, slot.slot, std::move(error)));
     }
   }
   add_completed(catalog_, out);
-  std::sort(out.begin(), out.end(), [](const TaskRecord& a, const TaskRecord& b) {
-    return std::tie(a.slot, b.created, a.id) < std::tie(b.slot, a.created, b.id);
-  });
-  return out;
+  return in_listing_order(std::move(out), std::move(pending));
 }
 
 std::vector<TaskRecord> Node::history() const {
   std::vector<TaskRecord> out = tasks(true);
-  std::map<SlotKey, size_t> counts;
-  for (const TaskRecord& task : out) ++counts[task.slot];
+  SlotKey slot;
+  size_t count = 0;  // of the tasks of `slot`, which are adjacent
   const auto kept = std::remove_if(out.rbegin(), out.rend(), [&](const TaskRecord& task) {
-    size_t& count = counts[task.slot];
+    if (task.slot != slot) {
+      slot = task.slot;
+      const auto last = static_cast<size_t>(&task - out.data());
+      for (count = 1; count <= last && out[last - count].slot == slot;) ++count;
+    }
     const bool surplus = count > kMaxHistory && task.state > TaskState::kRunning;
     if (surplus) --count;
     return surplus;

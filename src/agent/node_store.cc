@@ -6,6 +6,7 @@
 #include "agent/edit_ports.h"
 #include "agent/node.h"
 #include "base/defects.h"
+#include "engine/volume_retention.h"
 
 namespace kith {
 namespace {
@@ -21,6 +22,7 @@ constexpr size_t kPingHeader = 64;       // bytes of a ping but for its rumors, 
 
 void Node::document_changed(const std::string& key, Now now) {
   dirty_ = true;
+  compatibility_.stored(key);
   if (const Document* stored = setup_.watcher ? docs_.find_any(key) : nullptr)
     setup_.watcher->document_stored(*stored);
   if (key.starts_with("claim/") || key.starts_with("roster/")) claims_dirty_ = true;
@@ -32,13 +34,21 @@ void Node::document_changed(const std::string& key, Now now) {
   const auto before = node ? catalog_.roster().find(*node) : catalog_.roster().end();
   const std::optional<std::string> was =
       before == catalog_.roster().end() ? std::nullopt : std::optional(before->second.name);
+  const auto service_before =
+      was_about && was_about->type == "service" ? catalog_.services().at(was_about->name) : nullptr;
   catalog_.document_changed(docs_, key);
   voters_changed(key, now);
   if (key.starts_with(kNetworkPrefix)) name_the_adopted();
   if (was && !catalog_.roster().contains(*node)) removed(*node, *was, now);
+  if (catalog_.unreadable().contains(key))
+    return note("cluster", "unreadable", {}, key, compatibility_.unreadable_warning(key), now);
   const auto is_about = catalog_.subject_of(key);
   if (!was_about && !is_about) return;
   const Catalog::Subject& about = is_about ? *is_about : *was_about;
+  if (about.type == "service" && setup_.has_engine)
+    if (auto command =
+            volume_retention(about.name, service_before.get(), catalog_.services(), docs_))
+      out_.commands.push_back(std::move(*command));
   const char* verb = !was_about ? "create" : is_about ? "update" : "remove";
   note(about.type, verb, about.id, about.name, about.type + " " + about.name + " " + verb + "d",
        now);
@@ -50,6 +60,7 @@ void Node::removed(const NodeId& node, const std::string& name, Now now) {
   const Member* member = swim_.find(node);
   if (node == self() || (member != nullptr && member->present())) return;
   swim_.forget(node);
+  compatibility_.forget(node);
   guard_.forget(node.short_id());
   disseminator_.invalidate(node);
   unsaved_.meta[std::string(kAliveMeta) + node.hex()] = {};
@@ -79,6 +90,8 @@ void Node::apply(const ObservedEffects& effects, Now now) {
     }
     if (change.key != node_info_key(change.node)) continue;
     const NodeInfo* info = catalog_.info(change.node);
+    if (info != nullptr && change.node != self())
+      compatibility_.learn(change.node, {info->name, info->capabilities, {}}, now.mono);
     if (info != nullptr && info->ring != 0 && info->ring != keys_.digest()) keys_differ_ = true;
     if (info == nullptr || info->inventory_epoch == 0) continue;
     Superseding& waits = inventories_[change.node];
@@ -137,6 +150,7 @@ void Node::answer(uint64_t edit, Result<std::string> outcome) {
 /// One edit at a time: it is drafted against all that came before it, written, and only then
 /// merged, told and acknowledged. What the disk refused never was.
 void Node::run_edits(Now now) {
+  if (restore_due()) continue_restore(now);
   while (!editing_ && !edits_.empty()) {
     PendingEdit pending = std::move(edits_.front());
     edits_.pop_front();
@@ -148,8 +162,8 @@ void Node::run_edits(Now now) {
       await_voters(std::move(pending), now);
       continue;
     }
-    if (const auto* restore = std::get_if<RestoreDocuments>(&pending.edit)) {
-      edit_all(pending.id, *restore, now);
+    if (auto* restore = std::get_if<RestoreDocuments>(&pending.edit)) {
+      begin_restore(pending.id, std::move(*restore), now);
       continue;
     }
     // What has to come first; if that could not be made, this is refused.
@@ -159,7 +173,8 @@ void Node::run_edits(Now now) {
         pending = {0, std::move(*first), true};
       }
     }
-    auto drafted = draft(pending.edit, catalog_, docs_, work_, drafting(), now.wall, rng_);
+    auto drafted =
+        compatible(draft(pending.edit, catalog_, docs_, work_, drafting(), now.wall, rng_), docs_);
     if (!drafted) {
       answer(pending.id, fail(drafted.error()));
       continue;
@@ -267,7 +282,7 @@ void Node::await_receipt(uint64_t edit, std::string result, const std::vector<Do
   size_t left = kMaxPlain - kPingHeader;
   for (const DocNews& news : documents) {
     Rumor rumor = RecordRumor{news.key, news.envelope};
-    if (encode(rumor).size() > left) {
+    if (streams_only(news.envelope) || encode(rumor).size() > left) {
       rumor = OfferRumor{news.key, news.version};
       // The rest of a great many spreads as everything does.
       if (encode(rumor).size() > left) break;
@@ -292,7 +307,11 @@ void Node::written(uint64_t persist, const Status& status, Now now, NodeEffects&
   if (lease_written(persist, status, now)) {
     // What waited for it was sent, or never will be.
   } else if (editing_ && editing_->persist == persist) {
-    finish_edit(status, now);
+    editing_->persist = 0;
+    if (status && editing_->restore)
+      continue_restore(now);
+    else
+      finish_edit(status, now);
   } else if (persist == saving_) {
     saving_ = 0;
     const auto ring = std::exchange(ring_being_saved_, std::nullopt);

@@ -10,6 +10,7 @@
 #include "agent/edit_rollout.h"
 #include "agent/homes.h"
 #include "engine/plan.h"
+#include "state/features.h"
 #include "state/ingress.h"
 
 namespace kith {
@@ -17,8 +18,7 @@ namespace {
 
 using What = RestoreStep::What;
 
-constexpr std::array<std::string_view, 5> kPrefixes = {"service/", "secret/", "config/", "network/",
-                                                       "roster/"};
+constexpr std::array<std::string_view, 3> kDerived = {"claim/", "rollout/", kVotersPrefix};
 
 std::string time_text(Stamp stamp) {
   const auto seconds = static_cast<std::time_t>(stamp.wall().ms / 1000);
@@ -29,27 +29,43 @@ std::string time_text(Stamp stamp) {
   return out;
 }
 
-tl::unexpected<Error> unreadable(const Backup::Entry& entry, const std::string& why) {
-  return fail(ErrorCode::kInvalid, entry.key + " in it cannot be read by this version: " + why);
-}
-
 class Plan {
  public:
-  Plan(const Backup& backup, bool force, const Catalog& catalog, const DocStore& docs,
-       const Work& work, const Drafting& host, WallTime now, Rng& rng)
-      : force_(force),
+  Plan(const RestoreDocuments& request, const std::map<NodeId, std::string>& names,
+       const Catalog& catalog, const DocStore& docs, const Work& work, const Drafting& host,
+       WallTime now, Rng& rng)
+      : force_(request.force),
+        skip_unreadable_(request.skip_unreadable),
         catalog_(catalog),
         docs_(docs),
         work_(work),
         host_(host),
         now_(now),
-        rng_(rng) {
-    for (const Backup::Entry& entry : backup.entries)
-      if (entry.key.starts_with("roster/"))
-        if (auto doc = roster_from_json(entry.body)) names_.emplace(doc->node, doc->name);
-  }
+        rng_(rng),
+        names_(names) {}
 
   Result<RestoreStep> step(const Backup::Entry& entry) {
+    const Document* stored = docs_.find(entry.key);
+    const bool is_node = entry.key.starts_with("roster/");
+    if (stored != nullptr && stored->body == entry.body && !is_node) {
+      RestoreStep same = begin(entry);
+      same.what = What::kSame;
+      return same;
+    }
+    auto out = by_kind(entry);
+    if (out && out->what == What::kCreate && stored != nullptr) {  // the catalog does not list it
+      out->what = force_ ? What::kUpdate : What::kConflict;
+      out->note = "exists in a form that this version cannot read";
+      if (!force_) out->note += "; restore on an upgraded host, or overwrite it with --force";
+    }
+    return out;
+  }
+
+ private:
+  Result<RestoreStep> by_kind(const Backup::Entry& entry) {
+    const Features missing =
+        missing_features(required_features(entry.body), own_capabilities().features);
+    if (!missing.empty()) return unreadable(entry, "it requires " + features_text(missing));
     if (entry.key.starts_with("service/")) return service(entry);
     if (entry.key.starts_with("roster/")) return node(entry);
     if (const auto data = data_of_key(entry.key)) return datum(entry, data->first);
@@ -57,7 +73,17 @@ class Plan {
     return unreadable(entry, "it knows no documents of this kind");
   }
 
- private:
+  Result<RestoreStep> unreadable(const Backup::Entry& entry, const std::string& why) const {
+    if (!skip_unreadable_)
+      return fail(ErrorCode::kInvalid,
+                  entry.key + " in it cannot be read by this version: " + why +
+                      "; upgrade kith, or restore the rest with --skip-unreadable");
+    RestoreStep out = begin(entry);
+    out.what = What::kSkip;
+    out.note = "not restored, this version cannot read it: " + why;
+    return out;
+  }
+
   RestoreStep begin(const Backup::Entry& entry) const {
     std::string name = entry.key;
     std::ranges::replace(name, '/', ' ');
@@ -120,7 +146,8 @@ class Plan {
       settle_homes(*doc, work_);
       // Those that it had may be of another cluster, or given up.
       if (doc->spec.failover == Failover::kMajority) {
-        if (host_.voters == 0) return unreadable(entry, host_.no_voters);
+        if (host_.voters == 0)
+          return fail(ErrorCode::kInvalid, out.name + " cannot be restored: " + host_.no_voters);
         doc->voters = host_.voters;
       }
       out.body = to_json(*doc);
@@ -137,7 +164,7 @@ class Plan {
         draft(UpdateService{now.id, index_of(docs_, entry.key), doc->spec_json, false}, catalog_,
               docs_, work_, host_, now_, rng_);
     if (!drafted) return fail(drafted.error());
-    out.body = drafted->body;
+    out.body = with_required_features(entry.key, drafted->body, docs_.find(entry.key)->body);
     return out;
   }
 
@@ -209,34 +236,36 @@ class Plan {
   }
 
   bool force_;
+  bool skip_unreadable_;
   const Catalog& catalog_;
   const DocStore& docs_;
   const Work& work_;
   const Drafting& host_;
   WallTime now_;
   Rng& rng_;
-  std::map<NodeId, std::string> names_;  ///< of the backup's nodes
+  const std::map<NodeId, std::string>& names_;  ///< of the backup's nodes
 };
 
 }  // namespace
 
 bool belongs_in_backup(std::string_view key) {
-  return std::ranges::any_of(kPrefixes,
-                             [&](std::string_view prefix) { return key.starts_with(prefix); });
+  return std::ranges::none_of(kDerived,
+                              [&](std::string_view prefix) { return key.starts_with(prefix); });
 }
 
-Result<std::vector<RestoreStep>> plan_restore(const Backup& backup, bool force,
-                                              const Catalog& catalog, const DocStore& docs,
-                                              const Work& work, const Drafting& host, WallTime now,
-                                              Rng& rng) {
-  std::vector<RestoreStep> out;
-  Plan plan(backup, force, catalog, docs, work, host, now, rng);
-  for (const Backup::Entry& entry : backup.entries) {
-    auto step = plan.step(entry);
-    if (!step) return fail(step.error());
-    out.push_back(std::move(*step));
-  }
-  return out;
+std::map<NodeId, std::string> node_names(const Backup& backup) {
+  std::map<NodeId, std::string> names;
+  for (const Backup::Entry& entry : backup.entries)
+    if (entry.key.starts_with("roster/"))
+      if (auto doc = roster_from_json(entry.body)) names.emplace(doc->node, doc->name);
+  return names;
+}
+
+Result<RestoreStep> plan_restore(const Backup::Entry& entry, const RestoreDocuments& request,
+                                 const std::map<NodeId, std::string>& names, const Catalog& catalog,
+                                 const DocStore& docs, const Work& work, const Drafting& host,
+                                 WallTime now, Rng& rng) {
+  return Plan(request, names, catalog, docs, work, host, now, rng).step(entry);
 }
 
 std::string conflicts_in(const std::vector<RestoreStep>& steps) {

@@ -22,22 +22,27 @@ struct RestoreStep {
   std::string note;  ///< skip, conflict: why; create: what it waits for
 };
 
-/// Everything a restore would do, against what is known now. A document that was edited after the
-/// backup is a conflict, or with `force` an update back. Nodes are known by their names: of those
-/// that are here, labels and availability come back, and pinned slots live there. kInvalid: a
-/// document that this version cannot read.
-[[nodiscard]] Result<std::vector<RestoreStep>> plan_restore(const Backup& backup, bool force,
-                                                            const Catalog& catalog,
-                                                            const DocStore& docs, const Work& work,
-                                                            const Drafting& host, WallTime now,
-                                                            Rng& rng);
+/// The names of a backup's nodes.
+[[nodiscard]] std::map<NodeId, std::string> node_names(const Backup& backup);
+
+/// What a restore does with one entry, against what is known now. A document that was edited after
+/// the backup is a conflict, or with `force` an update back. Nodes are known by their `names`: of
+/// those that are here, labels and availability come back, and pinned slots live there. kInvalid: a
+/// document that this version cannot read, unless the request skips those.
+[[nodiscard]] Result<RestoreStep> plan_restore(const Backup::Entry& entry,
+                                               const RestoreDocuments& request,
+                                               const std::map<NodeId, std::string>& names,
+                                               const Catalog& catalog, const DocStore& docs,
+                                               const Work& work, const Drafting& host, WallTime now,
+                                               Rng& rng);
 
 /// All conflicts, a line each; empty if there are none.
 [[nodiscard]] std::string conflicts_in(const std::vector<RestoreStep>& steps);
 /// For people, a line each: `+ service web`.
 [[nodiscard]] std::string text_of(const std::vector<RestoreStep>& steps);
 
-/// Of which keys a backup holds the documents.
+/// True of every kind of document, unknown ones too, except those that the agents derive
+/// themselves.
 [[nodiscard]] bool belongs_in_backup(std::string_view key);
 
 }  // namespace kith

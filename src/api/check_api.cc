@@ -14,10 +14,10 @@ Answer<std::string> check_datum(DataKind kind, const std::string& body, const Cl
   const auto posted = parse_posted_data(body, kind);
   if (!posted) return tl::unexpected(posted.error());
   for (const DataEntry& one : cluster.data(kind))
-    if (one.doc.name == posted->name)
+    if (one.doc->name == posted->name)
       return dump(
-          {{"id", one.doc.id},
-           {"same", one.doc.data == posted->data && one.doc.templating == posted->templating}});
+          {{"id", one.doc->id},
+           {"same", one.doc->data == posted->data && one.doc->templating == posted->templating}});
   if (member(*parse_json(body), "Data") != nullptr)
     if (auto good = check_new_data(*posted, kind); !good) return tl::unexpected(good.error());
   return dump({{"id", ""}, {"same", false}});

@@ -14,6 +14,7 @@
 #include "base/result.h"
 #include "io/stream.h"
 #include "placement/view.h"
+#include "state/backup.h"
 #include "state/data_doc.h"
 #include "state/ingress.h"
 #include "state/leave.h"
@@ -80,7 +81,7 @@ struct StackEdit {
 
 /// A secret or a config.
 struct DataEntry {
-  DataDoc doc;
+  std::shared_ptr<const DataDoc> doc;  ///< shared, so that a listing copies no contents
   uint64_t version_index = 0;
 };
 
@@ -283,16 +284,18 @@ class Cluster : public ClusterReader {
   /// Adds a fresh key, makes it the primary once all who are here have it, and removes the others
   /// once all nodes use it. Done when the first step is.
   virtual void rotate_keys(Created done) = 0;
-  /// Every document that people asked for, sealed under the primary key: state/backup.h.
-  [[nodiscard]] virtual std::string backup() const = 0;
+  /// Every document that people asked for.
+  [[nodiscard]] virtual BackupSnapshot backup() const = 0;
+  /// The keys that may open a backup. The first encrypts new ones.
+  [[nodiscard]] virtual std::vector<ClusterKey> backup_keys() const = 0;
   struct RestoreChoice {
-    std::string key;  ///< base64: of the cluster that it was made in; empty: this one's
     bool dry_run = false;
     bool force = false;  ///< over what was edited since
+    bool skip_unreadable = false;
   };
   /// Puts a backup's documents back, all or none; gives what became of each, a line each.
   /// kConflict, a line each: what was edited since.
-  virtual void restore(std::string_view text, const RestoreChoice& choice, Created done) = 0;
+  virtual void restore(Backup contents, const RestoreChoice& choice, Created done) = 0;
   /// Says goodbye and ends the agent. kConflict: it does so already, or, unless `force`, kClean
   /// would take what no other host in reach knows. Another failure: it left, but not all was
   /// cleaned up.

@@ -226,6 +226,8 @@ void DockerApi::list_tasks(const Call& call) {
   if (!filters) return reply(call.exchange, filters.error());
   // Only a client that waits for a service to converge asks for what is up to date.
   mark_surplus(all, filters->has("_up-to-date"));
+  if (std::ranges::any_of(filters->values("_up-to-date"), docker_bool))
+    show_pending_updates(all, services);
   const auto some = filter_tasks(std::move(all), *filters, services, cluster_.nodes());
   if (!some) return reply(call.exchange, some.error());
   reply(call.exchange, 200, tasks_json(*some, services, cluster_.networks()));

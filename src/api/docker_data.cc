@@ -16,15 +16,15 @@ tl::unexpected<ApiError> invalid(const std::string& words) {
 }
 
 std::string data_object(const DataEntry& entry) {
-  Json spec = {{"Name", entry.doc.name}, {"Labels", Json::object()}};
-  for (const auto& [key, value] : entry.doc.labels) spec["Labels"][key] = value;
+  Json spec = {{"Name", entry.doc->name}, {"Labels", Json::object()}};
+  for (const auto& [key, value] : entry.doc->labels) spec["Labels"][key] = value;
   // Nobody gets a secret back.
-  if (entry.doc.kind == DataKind::kConfig) spec["Data"] = entry.doc.data;
-  if (!entry.doc.templating.empty()) spec["Templating"]["Name"] = entry.doc.templating;
-  return dump({{"ID", entry.doc.id},
+  if (entry.doc->kind == DataKind::kConfig) spec["Data"] = entry.doc->data;
+  if (!entry.doc->templating.empty()) spec["Templating"]["Name"] = entry.doc->templating;
+  return dump({{"ID", entry.doc->id},
                {"Version", {{"Index", entry.version_index}}},
-               {"CreatedAt", rfc3339(entry.doc.created)},
-               {"UpdatedAt", rfc3339(entry.doc.updated)},
+               {"CreatedAt", rfc3339(entry.doc->created)},
+               {"UpdatedAt", rfc3339(entry.doc->updated)},
                {"Spec", std::move(spec)}});
 }
 
@@ -63,18 +63,18 @@ void DockerApi::create_data(const Call& call) {
 }
 
 void DockerApi::update_data(const Call& call, const DataEntry& entry) {
-  const std::string word(to_string(entry.doc.kind));
+  const std::string word(to_string(entry.doc->kind));
   const auto index = version_in(call.query("version"), word.c_str());
   if (!index) return reply(call.exchange, index.error());
   collect(call, [this, exchange = call.exchange, doc = entry.doc,
                  index = *index](const std::string& body) {
-    const auto posted = parse_posted_data(body, doc.kind);
+    const auto posted = parse_posted_data(body, doc->kind);
     if (!posted) return reply(exchange, posted.error());
-    const bool same = (posted->name.empty() || posted->name == doc.name) &&
-                      (posted->data.empty() || posted->data == doc.data) &&
-                      (posted->templating.empty() || posted->templating == doc.templating);
+    const bool same = (posted->name.empty() || posted->name == doc->name) &&
+                      (posted->data.empty() || posted->data == doc->data) &&
+                      (posted->templating.empty() || posted->templating == doc->templating);
     if (!same) return reply(exchange, invalid("only updates to Labels are allowed").value());
-    cluster_.update_data(doc.kind, doc.id, index, posted->labels,
+    cluster_.update_data(doc->kind, doc->id, index, posted->labels,
                          [this, exchange](const Status& status) {
                            if (!status) return reply(exchange, update_error(status.error()));
                            reply(exchange, 200, "");
@@ -84,7 +84,7 @@ void DockerApi::update_data(const Call& call, const DataEntry& entry) {
 
 void DockerApi::remove_data(const Call& call, const DataEntry& entry) {
   cluster_.remove_data(
-      entry.doc.kind, entry.doc.id, [this, exchange = call.exchange](const Status& status) {
+      entry.doc->kind, entry.doc->id, [this, exchange = call.exchange](const Status& status) {
         if (status) return reply(exchange, 204, "");
         if (status.error().code != ErrorCode::kInvalid)
           return reply(exchange, to_api_error(status.error()));

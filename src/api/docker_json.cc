@@ -2,6 +2,7 @@
 #include "api/registry_auth.h"
 
 #include <algorithm>
+#include <unordered_map>
 
 #include "api/json.h"
 #include "api/service_view.h"
@@ -207,24 +208,34 @@ class Templates {
   }
   [[nodiscard]] const Json& of(const ServiceDoc& doc, Generation generation) {
     const bool previous = generation == doc.previous_generation && generation != doc.generation;
-    const auto key = std::make_pair(doc.id, previous);
-    if (const auto found = cache_.find(key); found != cache_.end()) return found->second;
+    if (cached_ != &doc) cache_.clear();  // the tasks of a service are adjacent
+    cached_ = &doc;
+    if (const auto found = cache_.find(previous); found != cache_.end()) return found->second;
     const Json spec = object_of(previous ? doc.previous_json : doc.spec_json);
     const Json* task = member(spec, "TaskTemplate");
-    return cache_[key] = task != nullptr && task->is_object() ? *task : Json::object();
+    return cache_[previous] = task != nullptr && task->is_object() ? *task : Json::object();
   }
 
  private:
-  std::map<std::string, const ServiceDoc*> services_;
-  std::map<std::pair<std::string, bool>, Json> cache_;
+  std::unordered_map<std::string_view, const ServiceDoc*> services_;
+  const ServiceDoc* cached_ = nullptr;
+  std::map<bool, Json> cache_;
 };
 
+using NetworksById = std::unordered_map<std::string_view, const NetworkEntry*>;
+
+NetworksById by_id(std::span<const NetworkEntry> networks) {
+  NetworksById out;
+  for (const NetworkEntry& network : networks) out.emplace(network.doc.id, &network);
+  return out;
+}
+
 /// What Traefik and others reach a task by.
-Json attachments_object(const TaskRecord& task, std::span<const NetworkEntry> networks) {
+Json attachments_object(const TaskRecord& task, const NetworksById& networks) {
   Json out = Json::array();
   for (const Attachment& attachment : task.attachments)
-    for (const NetworkEntry& network : networks) {
-      if (network.doc.id != attachment.network) continue;
+    if (const auto found = networks.find(attachment.network); found != networks.end()) {
+      const NetworkEntry& network = *found->second;
       const std::string bits = "/" + std::to_string(network.doc.subnet.bits);
       Json spec = {{"Name", network.doc.name}, {"Labels", Json::object()}};
       for (const auto& [key, value] : network.doc.labels) spec["Labels"][key] = value;
@@ -239,8 +250,7 @@ Json attachments_object(const TaskRecord& task, std::span<const NetworkEntry> ne
   return out;
 }
 
-Json task_object(const TaskRecord& task, Templates& templates,
-                 std::span<const NetworkEntry> networks) {
+Json task_object(const TaskRecord& task, Templates& templates, const NetworksById& networks) {
   const ServiceDoc* service = templates.service(task.service_id);
   Json out;
   out["ID"] = task.id;
@@ -332,12 +342,9 @@ const NodeEntry* self_of(std::span<const NodeEntry> nodes) {
 
 template <class T, class Make>
 std::string list_of(std::span<const T> all, Make make) {
-  std::string out = "[";
-  for (const T& one : all) {
-    if (out.size() > 1) out += ',';
-    out += dump(make(one));
-  }
-  return out + "]";
+  JsonList out;
+  for (const T& one : all) out.add(make(one));
+  return out.finish();
 }
 
 }  // namespace
@@ -364,14 +371,14 @@ std::string services_json(std::span<const ServiceEntry> services, std::span<cons
 std::string tasks_json(std::span<const TaskRecord> tasks, std::span<const ServiceEntry> services,
                        std::span<const NetworkEntry> networks) {
   Templates templates(services);
-  return list_of(tasks,
-                 [&](const TaskRecord& one) { return task_object(one, templates, networks); });
+  const NetworksById index = by_id(networks);
+  return list_of(tasks, [&](const TaskRecord& one) { return task_object(one, templates, index); });
 }
 
 std::string task_json(const TaskRecord& task, std::span<const ServiceEntry> services,
                       std::span<const NetworkEntry> networks) {
   Templates templates(services);
-  return dump(task_object(task, templates, networks));
+  return dump(task_object(task, templates, by_id(networks)));
 }
 
 std::string swarm_info_json(const StatusReport& status, std::span<const NodeEntry> nodes) {

@@ -4,6 +4,7 @@
 #include <array>
 #include <cctype>
 #include <set>
+#include <unordered_map>
 
 #include "api/json.h"
 #include "api/lookup.h"
@@ -14,12 +15,6 @@ namespace kith {
 namespace {
 
 constexpr size_t kMaxFilterBytes = 64 * 1024;
-
-const ServiceDoc* service_of(const std::vector<ServiceEntry>& services, const std::string& id) {
-  for (const ServiceEntry& one : services)
-    if (one.doc.id == id) return &one.doc;
-  return nullptr;
-}
 
 /// Of a removed service nothing is left but its name, and a stack's services are named STACK_NAME.
 /// `docker stack rm --detach=false` asks for the stack's tasks until there are none, and may miss
@@ -74,7 +69,7 @@ Answer<Filters> Filters::parse(std::string_view text) {
 Answer<void> Filters::only(std::span<const std::string_view> known) const {
   for (const auto& [key, values] : values_)
     if (std::find(known.begin(), known.end(), key) == known.end())
-      return refuse(400, "Invalid filter '" + key + "'");
+      return refuse(400, "invalid filter '" + key + "'");
   return {};
 }
 
@@ -151,8 +146,8 @@ Answer<std::vector<DataEntry>> filter_data(std::vector<DataEntry> data, const Fi
   constexpr std::array<std::string_view, 4> kKeys = {"id", "name", "names", "label"};
   if (auto known = filters.only(kKeys); !known) return tl::unexpected(known.error());
   return keep_if(std::move(data), [&](const DataEntry& one) {
-    return filters.prefix("id", one.doc.id) && filters.prefix("name", one.doc.name) &&
-           filters.exact("names", one.doc.name) && filters.labels("label", one.doc.labels);
+    return filters.prefix("id", one.doc->id) && filters.prefix("name", one.doc->name) &&
+           filters.exact("names", one.doc->name) && filters.labels("label", one.doc->labels);
   });
 }
 
@@ -162,9 +157,11 @@ Answer<std::vector<TaskRecord>> filter_tasks(std::vector<TaskRecord> tasks, cons
   constexpr std::array<std::string_view, 8> kKeys = {
       "id", "name", "label", "service", "node", "desired-state", "_up-to-date", "runtime"};
   if (auto known = filters.only(kKeys); !known) return tl::unexpected(known.error());
+  std::unordered_map<std::string_view, const ServiceEntry*> by_id;
+  for (const ServiceEntry& one : services) by_id.emplace(one.doc.id, &one);
   std::set<std::string> wanted_services;
   for (const std::string& key : filters.values("service")) {
-    const auto found = find_service(services, key);
+    const auto found = by_id.contains(key) ? by_id.at(key) : find_service(services, key);
     if (!found) return tl::unexpected(found.error());
     wanted_services.insert((*found)->doc.id);
   }
@@ -180,7 +177,8 @@ Answer<std::vector<TaskRecord>> filter_tasks(std::vector<TaskRecord> tasks, cons
   const bool up_to_date =
       !filters.values("_up-to-date").empty() && docker_bool(filters.values("_up-to-date").front());
   return keep_if(std::move(tasks), [&](const TaskRecord& task) {
-    const ServiceDoc* service = service_of(services, task.service_id);
+    const auto entry = by_id.find(task.service_id);
+    const ServiceDoc* service = entry == by_id.end() ? nullptr : &entry->second->doc;
     if (up_to_date && (service == nullptr || service->generation != task.generation)) return false;
     if (!wanted_services.empty() && !wanted_services.contains(task.service_id)) return false;
     if (!wanted_nodes.empty() && !wanted_nodes.contains(task.node)) return false;

@@ -19,7 +19,7 @@ class Filters {
   /// new clients send it (a false counts as well); empty is no filter. 400 on anything else.
   [[nodiscard]] static Answer<Filters> parse(std::string_view text);
 
-  /// 400 `Invalid filter 'bogus'` for a key that is not in `known`.
+  /// 400 `invalid filter 'bogus'` for a key that is not in `known`.
   [[nodiscard]] Answer<void> only(std::span<const std::string_view> known) const;
 
   [[nodiscard]] bool has(std::string_view key) const;

@@ -21,6 +21,16 @@ constexpr size_t kMaxJsonValues = 8192;
 /// Never throws; what is not UTF-8 is replaced.
 [[nodiscard]] std::string dump(const Json& value);
 
+/// Writes a list element by element, so that a long one is never held as a tree.
+class JsonList {
+ public:
+  void add(const Json& element) { text_.append(text_.size() > 1 ? "," : "").append(dump(element)); }
+  [[nodiscard]] std::string finish() { return std::move(text_) + ']'; }
+
+ private:
+  std::string text_ = "[";
+};
+
 /// The member called `key` in any letter case, as Go's decoder reads it; null if there is none, or
 /// `object` is no object. The exact spelling wins.
 [[nodiscard]] const Json* member(const Json& object, std::string_view key);

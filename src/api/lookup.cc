@@ -61,7 +61,7 @@ Answer<const DataEntry*> find_data(const std::vector<DataEntry>& data, DataKind 
                                    std::string_view key) {
   return find_one(
       kind == DataKind::kSecret ? "secret" : "config", data, key,
-      [](const DataEntry& d) { return d.doc.id; }, [](const DataEntry& d) { return d.doc.name; });
+      [](const DataEntry& d) { return d.doc->id; }, [](const DataEntry& d) { return d.doc->name; });
 }
 
 const TaskRecord* find_container(const std::vector<TaskRecord>& tasks, std::string_view key) {

@@ -1,5 +1,5 @@
 api_lib = static_library('api',
-  files('api_server.cc', 'check_api.cc', 'docker_api.cc', 'docker_cluster.cc', 'docker_data.cc', 'docker_elsewhere.cc',
+  files('api_server.cc', 'backup_api.cc', 'check_api.cc', 'docker_api.cc', 'docker_cluster.cc', 'docker_data.cc', 'docker_elsewhere.cc',
         'docker_distribution.cc', 'docker_json.cc', 'docker_networks.cc', 'docker_routes.cc', 'network_json.cc',
         'engine_memory.cc', 'event_stream.cc', 'filters.cc', 'home_check.cc', 'image_reference.cc', 'json.cc',
         'log_frames.cc', 'log_merge.cc', 'log_progress.cc', 'log_query.cc', 'log_stream.cc', 'lookup.cc',

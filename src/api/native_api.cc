@@ -16,8 +16,7 @@ namespace kith {
 namespace {
 
 constexpr std::string_view kPrefix = "/kith/v1/";
-constexpr size_t kMaxChecked = 16 << 20;   // a stack, with templates of secrets and configs
-constexpr size_t kMaxBackup = 256u << 20;  // twice what the documents may come to
+constexpr size_t kMaxChecked = 16 << 20;  // a stack, with templates of secrets and configs
 
 std::string query_of(const ExchangePtr& exchange, std::string_view key) {
   const std::string* value = exchange->request().query_value(key);
@@ -116,7 +115,11 @@ Answer<void> check_network_request(const HttpRequestHead& request, const Cluster
 }
 
 NativeApi::NativeApi(Loop& loop, Cluster& cluster)
-    : cluster_(cluster), events_(loop, cluster), logs_(loop, cluster), peers_(loop, {}) {}
+    : cluster_(cluster),
+      backups_(loop, cluster),
+      events_(loop, cluster),
+      logs_(loop, cluster),
+      peers_(loop, {}) {}
 
 bool NativeApi::owns(std::string_view path) {
   return path.starts_with(kPrefix) || path == "/metrics";
@@ -248,23 +251,12 @@ void NativeApi::check(const Call& call) {
 }
 
 void NativeApi::backup(const Call& call) {
-  call.exchange->send(200, {{"Content-Type", "text/plain"}}, cluster_.backup());
+  backups_.backup(call.exchange);
 }
 
 void NativeApi::restore(const Call& call) {
-  const ExchangePtr& exchange = call.exchange;
-  exchange->collect(kMaxBackup, [this, exchange](const Bytes& body) {
-    // Read as it is: it may hold more than what is let in from outside otherwise.
-    const Json posted = Json::parse(as_text(body), nullptr, false);
-    const std::string text = text_of(member(posted, "backup"));
-    Cluster::RestoreChoice choice{text_of(member(posted, "key")),
-                                  docker_bool(query_of(exchange, "dry_run")),
-                                  docker_bool(query_of(exchange, "force"))};
-    cluster_.restore(text, choice, [exchange](const Result<std::string>& steps) {
-      if (!steps) return refuse_with(exchange, to_api_error(steps.error()));
-      exchange->send(200, {{"Content-Type", "text/plain; charset=utf-8"}}, *steps);
-    });
-  });
+  const auto flag = [&](const char* key) { return docker_bool(query_of(call.exchange, key)); };
+  backups_.restore(call.exchange, {flag("dry_run"), flag("force"), flag("skip_unreadable")});
 }
 
 /// The node that is to run it takes it over; only of a pinned slot a document says where.

@@ -2,6 +2,7 @@
 
 #include <string_view>
 
+#include "api/backup_api.h"
 #include "api/cluster.h"
 #include "api/error.h"
 #include "api/event_stream.h"
@@ -18,7 +19,7 @@ namespace kith {
 ///       dns/{name}[?network=]
 ///   GET  events[?since=][&follow=1]    one JSON object a line, recent ones first
 ///   POST check/stack, check/secrets, check/configs: check_api.h; unix socket only
-///   GET  backup; POST restore[?dry_run=1][&force=1] ({"backup", "key"}); unix socket only
+///   GET  backup; POST restore[?dry_run=1][&force=1][&skip_unreadable=1]; unix socket only
 ///   GET  logs?service=ID|task=ID&...   this host's part, in Docker's frames; unix socket only
 ///   GET  moves                         what would make the load even
 ///   POST move?slot=web.2&to=NODE       answered by that node; a pinned slot's home by any, with
@@ -68,6 +69,7 @@ class NativeApi {
   void fetch_image(const Call& call);
 
   Cluster& cluster_;
+  BackupApi backups_;
   EventStreams events_;
   LogStreams logs_;
   HttpProxy peers_;  ///< to other nodes only

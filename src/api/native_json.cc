@@ -1,6 +1,7 @@
 #include "api/native_json.h"
 
 #include <map>
+#include <unordered_map>
 
 #include "api/json.h"
 #include "api/registry_auth.h"
@@ -121,7 +122,8 @@ std::string status_json(const StatusReport& status, std::span<const NodeEntry> n
 
 std::string native_nodes_json(std::span<const NodeEntry> nodes) {
   Json out = Json::array();
-  for (const NodeEntry& node : nodes)
+  for (const NodeEntry& node : nodes) {
+    const Capabilities supports = node.info ? node.info->capabilities : Capabilities{};
     out.push_back({{"id", node.view.id.docker_id()},
                    {"name", node.view.name},
                    {"self", node.self},
@@ -135,33 +137,37 @@ std::string native_nodes_json(std::span<const NodeEntry> nodes) {
                    {"labels", map_of(node.view.labels)},
                    {"weight", node.view.weight},
                    {"nano_cpus", node.view.nano_cpus},
-                   {"memory_bytes", node.view.memory_bytes}});
+                   {"memory_bytes", node.view.memory_bytes},
+                   {"min_protocol", supports.min_protocol},
+                   {"max_protocol", supports.max_protocol},
+                   {"features", supports.features}});
+  }
   return dump(out);
 }
 
 std::string native_services_json(std::span<const ServiceEntry> services,
                                  std::span<const TaskRecord> tasks, WallTime now) {
-  Json out = Json::array();
+  JsonList out;
   for (const ServiceEntry& one : services) {
     const ServiceCounts counts = count_tasks(one.doc, tasks);
     const auto update = update_report(one, tasks, now);
     const auto unsettled = unsettled_slot(one.doc, tasks);
-    out.push_back({{"id", one.doc.id},
-                   {"name", one.doc.name},
-                   {"mode", mode_word(one.doc.spec.mode)},
-                   {"running", counts.running},
-                   {"desired", counts.desired},
-                   {"completed", counts.completed},
-                   {"total", counts.total},
-                   {"unsettled", unsettled ? unsettled->text() : ""},
-                   {"image", one.doc.spec.image},
-                   {"ports", ports_text(one.doc.spec.ports)},
-                   {"generation", one.doc.generation},
-                   {"updated", rfc3339(one.doc.updated)},
-                   {"update", update ? update->state : ""},
-                   {"update_message", update ? update->message : ""}});
+    out.add({{"id", one.doc.id},
+             {"name", one.doc.name},
+             {"mode", mode_word(one.doc.spec.mode)},
+             {"running", counts.running},
+             {"desired", counts.desired},
+             {"completed", counts.completed},
+             {"total", counts.total},
+             {"unsettled", unsettled ? unsettled->text() : ""},
+             {"image", one.doc.spec.image},
+             {"ports", ports_text(one.doc.spec.ports)},
+             {"generation", one.doc.generation},
+             {"updated", rfc3339(one.doc.updated)},
+             {"update", update ? update->state : ""},
+             {"update_message", update ? update->message : ""}});
   }
-  return dump(out);
+  return out.finish();
 }
 
 std::string native_tasks_json(std::span<const TaskRecord> tasks,
@@ -169,35 +175,35 @@ std::string native_tasks_json(std::span<const TaskRecord> tasks,
                               std::span<const NodeEntry> nodes, bool containers) {
   std::map<NodeId, std::string> names;
   for (const NodeEntry& node : nodes) names[node.view.id] = node.view.name;
-  std::map<std::string, const ServiceDoc*> docs;
+  std::unordered_map<std::string_view, const ServiceDoc*> docs;
   for (const ServiceEntry& one : services) docs[one.doc.id] = &one.doc;
-  Json out = Json::array();
+  JsonList out;
   for (const TaskRecord& task : tasks) {
     if (containers && task.container_id.empty()) continue;
     const auto doc = docs.find(task.service_id);
     const auto desired = desired_state(task, doc == docs.end() ? nullptr : doc->second);
     const auto node = names.find(task.node);
-    out.push_back({{"id", task.id},
-                   {"slot", slot_text(task.slot, names)},
-                   {"service", task.slot.service},
-                   {"node", node == names.end() ? "" : node->second},
-                   {"node_id", task.node.none() ? "" : task.node.docker_id()},
-                   {"image", task.image},
-                   {"state", to_string(task.state)},
-                   {"desired", to_string(desired)},
-                   {"health", health_of(task.health)},
-                   {"since", rfc3339(task.since)},
-                   {"created", rfc3339(task.created)},
-                   {"message", task.message},
-                   {"error", task.error},
-                   {"container", task.container_id},
-                   {"exit_code", task.exit_code},
-                   {"failures", task.failures},
-                   {"generation", task.generation},
-                   {"term", task.term},
-                   {"ports", ports_text(task.ports)}});
+    out.add({{"id", task.id},
+             {"slot", slot_text(task.slot, names)},
+             {"service", task.slot.service},
+             {"node", node == names.end() ? "" : node->second},
+             {"node_id", task.node.none() ? "" : task.node.docker_id()},
+             {"image", task.image},
+             {"state", to_string(task.state)},
+             {"desired", to_string(desired)},
+             {"health", health_of(task.health)},
+             {"since", rfc3339(task.since)},
+             {"created", rfc3339(task.created)},
+             {"message", task.message},
+             {"error", task.error},
+             {"container", task.container_id},
+             {"exit_code", task.exit_code},
+             {"failures", task.failures},
+             {"generation", task.generation},
+             {"term", task.term},
+             {"ports", ports_text(task.ports)}});
   }
-  return dump(out);
+  return out.finish();
 }
 
 std::string explanation_json(const Explanation& explanation) {

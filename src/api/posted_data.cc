@@ -83,7 +83,7 @@ Answer<void> check_data_of(const std::string& spec_json, KnownData& known,
     for (const DataDoc& one : coming)
       if (is_meant(one)) return &one;
     for (const DataEntry& one : known.of(ref.kind))
-      if (is_meant(one.doc)) return &one.doc;
+      if (is_meant(*one.doc)) return one.doc.get();
     return nullptr;
   });
   if (!data) return invalid(data.error().message);

@@ -57,6 +57,26 @@ void mark_surplus(std::vector<TaskRecord>& tasks, bool moves) {
   }
 }
 
+void show_pending_updates(std::vector<TaskRecord>& tasks, std::span<const ServiceEntry> services) {
+  std::map<std::string_view, Generation> wanted;
+  for (const ServiceEntry& service : services)
+    if (service.doc.spec.mode == ServiceMode::kGlobal)
+      wanted[service.doc.id] = service.doc.generation;
+  std::set<SlotKey> updated;
+  for (const TaskRecord& task : tasks)
+    if (const auto at = wanted.find(task.service_id);
+        at != wanted.end() && at->second == task.generation && present(task))
+      updated.insert(task.slot);
+  for (TaskRecord& task : tasks) {
+    const auto at = wanted.find(task.service_id);
+    if (at == wanted.end() || !present(task) || updated.contains(task.slot)) continue;
+    task.generation = at->second;
+    task.state = TaskState::kPending;
+    task.message = "waiting for its turn to update";
+    task.error.clear();
+  }
+}
+
 std::span<const TaskRecord> tasks_of(const ServiceDoc& service, std::span<const TaskRecord> tasks) {
   const auto name = [](const TaskRecord& task) -> const std::string& { return task.slot.service; };
   const auto found = std::ranges::equal_range(tasks, service.name, {}, name);
@@ -72,8 +92,8 @@ ServiceCounts count_tasks(const ServiceDoc& service, std::span<const TaskRecord>
     const TaskState desired = desired_state(task, &service);
     const bool wanted = desired == TaskState::kRunning || desired == TaskState::kComplete;
     // A slot that moves runs twice for a moment, and is one all the same.
-    if (task.state == TaskState::kRunning && wanted) running.insert(task.slot);
-    if (wanted && !ended(task.state)) places.insert(task.slot);
+    if (task.state == TaskState::kRunning && wanted) running.insert(running.end(), task.slot);
+    if (wanted && !ended(task.state)) places.insert(places.end(), task.slot);
     if (task.state == TaskState::kComplete) ++out.completed;
   }
   out.running = running.size();

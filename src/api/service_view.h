@@ -37,6 +37,10 @@ struct UpdateReport {
 /// and would report a failure.
 void mark_surplus(std::vector<TaskRecord>& tasks, bool moves);
 
+/// Shows each task of a global service that still awaits its update as its pending replacement. A
+/// client that waits for the update takes the nodes with an up-to-date task for all of its nodes.
+void show_pending_updates(std::vector<TaskRecord>& tasks, std::span<const ServiceEntry> services);
+
 /// Those of all services of this name, past ones too. Here and below `tasks` are in the order that
 /// Cluster::tasks gives them: a list of many services must not go through all tasks for each.
 [[nodiscard]] std::span<const TaskRecord> tasks_of(const ServiceDoc& service,

@@ -8,15 +8,15 @@
 #include <cstdio>
 #include <cstdlib>
 #include <cstring>
+#include <filesystem>
 
+#include "api/backup_api.h"
 #include "api/json.h"
 #include "cli/commands.h"
 #include "cli/terminal.h"
 
 namespace kith {
 namespace {
-
-constexpr size_t kMaxBackup = 256u << 20;
 
 int fail_with(const std::string& words) {
   print_err("kith: %s\n", words.c_str());
@@ -27,29 +27,52 @@ std::string because(const std::string& file) {
   return file + ": " + std::strerror(errno);
 }
 
+/// Copies a backup from the agent to `out` and returns its first line.
+Result<std::string> download(const AgentClient& agent, std::FILE* out, const std::string& name) {
+  std::string header;
+  std::string write_error;
+  ptrdiff_t lines = 0;
+  const Status received = agent.read("/kith/v1/backup", [&](ByteView bytes) {
+    if (lines == 0) header += as_text(bytes).substr(0, as_text(bytes).find('\n'));
+    lines += std::ranges::count(bytes, '\n');
+    if (write_error.empty() && std::fwrite(bytes.data(), 1, bytes.size(), out) != bytes.size())
+      write_error = because(name);
+  });
+  if (!write_error.empty()) return fail(write_error);
+  if (!received) return fail(received.error());
+  if (lines != 2) return fail("the agent sent an incomplete backup; run the command again");
+  if (std::fflush(out) != 0) return fail(because(name));
+  return header;
+}
+
+/// Makes a rename durable, where the folder can be opened and its file system supports that.
+bool sync_folder_of(const std::string& file) {
+  const auto folder = std::filesystem::path(file).parent_path() / ".";
+  const int fd = ::open(folder.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+  if (fd < 0) return true;
+  const bool synced = ::fsync(fd) == 0 || errno == EINVAL;
+  ::close(fd);
+  return synced;
+}
+
 /// Whole and on disk under its name, or not at all; nobody else may read it.
-Status write_whole(const std::string& file, const std::string& text) {
+Result<std::string> download_to_file(const AgentClient& agent, const std::string& file) {
   struct stat there {};
   if (::lstat(file.c_str(), &there) == 0 && !S_ISREG(there.st_mode))
     return fail(file + ": is no regular file; name one, or - for stdout");
   std::string fresh = file + ".XXXXXX";
   const int fd = ::mkostemp(fresh.data(), O_CLOEXEC);
   if (fd < 0) return fail(because(file));
-  size_t done = 0;
-  bool good = ::fchmod(fd, 0600) == 0;
-  while (good && done < text.size()) {
-    const ssize_t wrote = ::write(fd, text.data() + done, text.size() - done);
-    good = wrote > 0 || (wrote < 0 && errno == EINTR);
-    if (wrote > 0) done += static_cast<size_t>(wrote);
-  }
-  good = good && ::fsync(fd) == 0;
-  const int why = errno;
-  ::close(fd);
-  errno = why;
-  if (good && ::rename(fresh.c_str(), file.c_str()) == 0) return {};
-  Error error{ErrorCode::kFailed, because(file)};
-  ::unlink(fresh.c_str());
-  return fail(std::move(error));
+  std::FILE* const out = ::fchmod(fd, 0600) == 0 ? ::fdopen(fd, "wb") : nullptr;
+  Result<std::string> header =
+      out == nullptr ? Result<std::string>(fail(because(file))) : download(agent, out, file);
+  if (header && ::fsync(fd) != 0) header = fail(because(file));
+  if ((out == nullptr ? ::close(fd) : std::fclose(out)) != 0 && header)
+    header = fail(because(file));
+  if (header && (::rename(fresh.c_str(), file.c_str()) != 0 || !sync_folder_of(file)))
+    header = fail(because(file));
+  if (!header) ::unlink(fresh.c_str());
+  return header;
 }
 
 Result<std::string> read_whole(const std::string& file) {
@@ -58,31 +81,26 @@ Result<std::string> read_whole(const std::string& file) {
   std::string out;
   char chunk[65536];
   size_t got = 0;
-  while (out.size() <= kMaxBackup && (got = std::fread(chunk, 1, sizeof chunk, in)) > 0)
+  while (out.size() <= kMaxBackupBytes && (got = std::fread(chunk, 1, sizeof chunk, in)) > 0)
     out.append(chunk, got);
   const bool broken = std::ferror(in) != 0;
   const Error error{ErrorCode::kFailed, because(file)};
   if (in != stdin) std::fclose(in);
   if (broken) return fail(error);
-  if (out.size() > kMaxBackup) return fail(file + ": larger than 256 MiB, which no backup is");
+  if (out.size() > kMaxBackupBytes)
+    return fail(file + ": larger than " + std::to_string(kMaxBackupBytes >> 20) +
+                " MiB, which no backup is");
   return out;
 }
 
 }  // namespace
 
 int backup_to(const AgentClient& agent, const std::string& file) {
-  std::string text;
-  if (const auto read =
-          agent.read("/kith/v1/backup", [&](ByteView bytes) { text += as_text(bytes); });
-      !read)
-    return fail_with(read.error().message);
-  if (file == "-") {
-    if (std::fwrite(text.data(), 1, text.size(), stdout) != text.size() || std::fflush(stdout) != 0)
-      return fail_with("the backup cannot be written: " + std::string(std::strerror(errno)));
-    return 0;
-  }
-  if (const auto wrote = write_whole(file, text); !wrote) return fail_with(wrote.error().message);
-  const auto header = parse_json(text.substr(0, text.find('\n')));
+  const auto line = file == "-" ? download(agent, stdout, "the backup cannot be written")
+                                : download_to_file(agent, file);
+  if (!line) return fail_with(line.error().message);
+  if (file == "-") return 0;
+  const auto header = parse_json(*line);
   const Json* count = header ? member(*header, "documents") : nullptr;
   print_out("%s: %s documents, sealed with key %s\n", file.c_str(),
             count == nullptr ? "?" : dump(*count).c_str(),
@@ -91,22 +109,28 @@ int backup_to(const AgentClient& agent, const std::string& file) {
 }
 
 int restore_from(const AgentClient& agent, const std::string& file, const RestoreOptions& options) {
-  const auto text = read_whole(file);
+  auto text = read_whole(file);
   if (!text) return fail_with(text.error().message);
-  Json body = {{"backup", *text}};
+  Json body;
+  body["backup"] = std::move(*text);
   if (!options.key_file.empty()) {
     const auto key = read_whole(options.key_file);
     if (!key) return fail_with(key.error().message);
     body["key"] = *key;
   }
+  std::string request = dump(body);
+  body = nullptr;
   const auto steps =
       agent.ask("POST",
                 std::string("/kith/v1/restore?dry_run=") + (options.dry_run ? "1" : "0") +
-                    "&force=" + (options.force ? "1" : "0"),
-                dump(body));
+                    "&force=" + (options.force ? "1" : "0") +
+                    "&skip_unreadable=" + (options.skip_unreadable ? "1" : "0"),
+                std::move(request), std::chrono::minutes(30));
   if (!steps) {
     const std::string& why = steps.error().message;
     if (why.starts_with("is ")) return fail_with(file + " " + why);
+    if (steps.error().code != ErrorCode::kRefused)
+      return fail_with(why + "; `kith restore --dry-run` shows whether the backup was restored");
     print_err("%s\nkith: nothing was changed\n", why.c_str());
     return 1;
   }

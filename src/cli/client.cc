@@ -20,11 +20,11 @@ Error refusal(int status, const std::string& body) {
   const auto json = parse_json(body);
   const std::string message = json ? text_of(member(*json, "message")) : std::string();
   if (message == "page not found")  // Docker's answer, or that of an agent of another version
-    return {ErrorCode::kFailed,
+    return {ErrorCode::kRefused,
             "what answers does not know this command: is it Docker's own socket? "
             "kith's is " +
                 std::string(kDefaultSocket) + "; name it with --socket"};
-  return {ErrorCode::kFailed,
+  return {ErrorCode::kRefused,
           message.empty() ? "the agent answered with status " + std::to_string(status) : message};
 }
 

@@ -17,8 +17,8 @@ class AgentClient {
   static constexpr Duration kPatience = std::chrono::seconds(60);
   static constexpr Duration kForEver = std::chrono::hours(24 * 365);
 
-  /// The body of a 2xx answer. Fails with the agent's own words, or with one line that names the
-  /// socket and the mend. `registry_auth`: the X-Registry-Auth to send along, if any.
+  /// The body of a 2xx answer. Fails with the agent's own words (kRefused), or with one line that
+  /// names the socket and the mend. `registry_auth`: the X-Registry-Auth to send along, if any.
   [[nodiscard]] Result<std::string> ask(const std::string& method, const std::string& target,
                                         std::string body = {}, Duration patience = kPatience,
                                         const std::string& registry_auth = {}) const;

@@ -72,6 +72,7 @@ struct RestoreOptions {
   std::string key_file;  ///< of the cluster it was made in, if that is not this one
   bool dry_run = false;
   bool force = false;
+  bool skip_unreadable = false;
 };
 /// All of it, or nothing and a line for each document that was edited since.
 int restore_from(const AgentClient& agent, const std::string& file, const RestoreOptions& options);

@@ -264,6 +264,8 @@ class CommandLine {
     restore->add_option("FILE", o.file, "Made by kith backup; - is stdin")->required();
     restore->add_flag("--dry-run", o.restore.dry_run, "Only say what would become of each");
     restore->add_flag("-f,--force", o.restore.force, "Over what was edited since the backup, too");
+    restore->add_flag("--skip-unreadable", o.restore.skip_unreadable,
+                      "Leave out and list documents that this version cannot read");
     restore->add_option("--key-file", o.restore.key_file,
                         "Holds the key of the cluster it was made in, if that is another");
   }

@@ -1,6 +1,8 @@
 #include "state/backup.h"
 
 #include <sodium.h>
+#include <algorithm>
+#include <nlohmann/json.hpp>
 
 #include "base/bytes.h"
 #include "gossip/crypto.h"
@@ -31,44 +33,147 @@ std::string text(const Json& object, const char* key) {
   return found != object.end() && found->is_string() ? found->get<std::string>() : std::string();
 }
 
-Result<Backup> entries_of(const std::string& plain, Backup out) {
-  const Json payload = Json::parse(plain, nullptr, false);
+std::string entry_json(const Document& document) {
+  Json entry = {
+      {"key", document.key}, {"stamp", document.version.stamp.value}, {"body", document.body}};
+  try {
+    return entry.dump();
+  } catch (const Json::type_error&) {  // not UTF-8, which a JSON string cannot hold
+    entry["body_base64"] = to_base64(as_bytes(document.body));
+    entry.erase("body");
+    return json_read::write(entry);
+  }
+}
+
+Result<Backup> entries_of(std::string_view plain, Backup out) {
+  Json payload = Json::parse(plain, nullptr, false);
   if (!payload.is_array()) return fail(ErrorCode::kInvalid, "what was sealed is no list");
-  for (const Json& one : payload) {
-    if (!one.is_object() || !one.contains("stamp") || !one["stamp"].is_number_unsigned())
+  for (Json& one : payload) {
+    const auto binary = from_base64(text(one, "body_base64"));
+    if (!one.is_object() || !one["stamp"].is_number_unsigned() || !binary)
       return fail(ErrorCode::kInvalid, "an entry of it is no document");
     Backup::Entry entry;
     entry.key = text(one, "key");
-    entry.body = text(one, "body");
+    entry.body = binary->empty() ? text(one, "body") : std::string(as_text(*binary));
     entry.stamp.value = one["stamp"].get<uint64_t>();
     out.entries.push_back(std::move(entry));
+    one = nullptr;
   }
   return out;
 }
 
 }  // namespace
 
-std::string seal_backup(const Backup& backup, const ClusterKey& key) {
-  const Json header = {{"kith_backup", kFormat}, {"cluster", backup.cluster},
-                       {"node", backup.node},    {"made", backup.made},
-                       {"key", id_text(key)},    {"documents", backup.entries.size()}};
-  const std::string line = json_read::write(header);
-  Json payload = Json::array();
-  for (const Backup::Entry& entry : backup.entries)
-    payload.push_back({{"key", entry.key}, {"stamp", entry.stamp.value}, {"body", entry.body}});
-  const std::string plain = json_read::write(payload);
-  Bytes sealed(kNonce + plain.size() + kTag);
-  randombytes_buf(sealed.data(), kNonce);
-  const Secret secret = sealing_key(key);
-  crypto_aead_xchacha20poly1305_ietf_encrypt(
-      sealed.data() + kNonce, nullptr, as_bytes(plain).data(), plain.size(), as_bytes(line).data(),
-      line.size(), nullptr, sealed.data(), secret.data());
-  return line + "\n" + to_base64(sealed) + "\n";
+/// The output of crypto_aead_xchacha20poly1305_ietf_encrypt, for which libsodium has no incremental
+/// interface, from its two primitives (RFC 8439, section 2.8). Decryption is libsodium's own.
+class BackupWriter::Cipher {
+ public:
+  /// Appends a fresh nonce to `out`.
+  Cipher(const Secret& key, std::string_view associated, Bytes& out)
+      : key_(key), associated_size_(associated.size()) {
+    randombytes_buf(nonce_.data(), nonce_.size());
+    out.insert(out.end(), nonce_.begin(), nonce_.end());
+    std::array<uint8_t, crypto_onetimeauth_poly1305_KEYBYTES> mac_key{};  // from block 0
+    crypto_stream_xchacha20(mac_key.data(), mac_key.size(), nonce_.data(), key_.data());
+    crypto_onetimeauth_poly1305_init(&mac_, mac_key.data());
+    sodium_memzero(mac_key.data(), mac_key.size());
+    authenticate(as_bytes(associated));
+    pad(associated_size_);
+  }
+
+  void encrypt(std::string plain, Bytes& out) {
+    constexpr size_t kBlock = 64;
+    const size_t used = size_ % kBlock;  // of the block in which the previous piece ended
+    plain.insert(0, used, '\0');
+    auto* const bytes = reinterpret_cast<uint8_t*>(plain.data());
+    crypto_stream_xchacha20_xor_ic(bytes, bytes, plain.size(), nonce_.data(), 1 + size_ / kBlock,
+                                   key_.data());
+    const ByteView encrypted = as_bytes(plain).subspan(used);
+    authenticate(encrypted);
+    size_ += encrypted.size();
+    out.insert(out.end(), encrypted.begin(), encrypted.end());
+  }
+
+  /// Appends the tag.
+  void finish(Bytes& out) {
+    pad(size_);
+    for (const uint64_t length : {associated_size_, size_})
+      for (unsigned shift = 0; shift < 64; shift += 8)
+        authenticate(std::array{static_cast<uint8_t>(length >> shift)});
+    out.resize(out.size() + kTag);
+    crypto_onetimeauth_poly1305_final(&mac_, &out[out.size() - kTag]);
+  }
+
+ private:
+  void authenticate(ByteView bytes) {
+    crypto_onetimeauth_poly1305_update(&mac_, bytes.data(), bytes.size());
+  }
+  void pad(uint64_t length) {
+    constexpr std::array<uint8_t, 16> kZeros{};
+    authenticate(ByteView(kZeros).first((16 - length % 16) % 16));
+  }
+
+  Secret key_;
+  std::array<uint8_t, kNonce> nonce_{};
+  crypto_onetimeauth_poly1305_state mac_{};
+  uint64_t associated_size_;
+  uint64_t size_ = 0;
+};
+
+Backup BackupSnapshot::contents() const {
+  Backup out{cluster, node, made, {}};
+  for (const auto& document : documents)
+    out.entries.push_back({document->key, document->version.stamp, document->body});
+  return out;
 }
 
-Result<Backup> open_backup(std::string_view file, std::span<const ClusterKey> keys) {
+BackupWriter::BackupWriter(BackupSnapshot snapshot, const ClusterKey& key)
+    : snapshot_(std::move(snapshot)) {
+  header_ = json_read::write({{"kith_backup", kFormat},
+                              {"cluster", snapshot_.cluster},
+                              {"node", snapshot_.node},
+                              {"made", snapshot_.made},
+                              {"key", id_text(key)},
+                              {"documents", snapshot_.documents.size()}});
+  cipher_ = std::make_unique<Cipher>(sealing_key(key), header_, unencoded_);
+}
+
+BackupWriter::~BackupWriter() = default;
+
+/// The piece of the list that starts with document `position`, which is moved past it.
+std::string BackupWriter::plaintext(size_t& position) const {
+  const auto& documents = snapshot_.documents;
+  std::string out = position == 0 ? "[" : "";
+  for (; position < documents.size() && out.size() < kPieceBytes; ++position)
+    out.append(position == 0 ? "" : ",").append(entry_json(*documents[position]));
+  if (position == documents.size()) out += ']';
+  return out;
+}
+
+std::optional<size_t> BackupWriter::measure() {
+  plain_bytes_ += plaintext(measured_).size();
+  if (measured_ < snapshot_.documents.size()) return std::nullopt;
+  return header_.size() + 1 + (kNonce + plain_bytes_ + kTag + 2) / 3 * 4 + 1;
+}
+
+std::string BackupWriter::next() {
+  if (!cipher_) return {};
+  std::string out = written_ == 0 ? header_ + "\n" : "";
+  cipher_->encrypt(plaintext(written_), unencoded_);
+  if (written_ == snapshot_.documents.size()) {
+    cipher_->finish(unencoded_);
+    cipher_.reset();
+    return out + to_base64(unencoded_) + "\n";
+  }
+  const auto rest = unencoded_.end() - std::ssize(unencoded_) % 3;
+  out += to_base64({unencoded_.begin(), rest});
+  unencoded_.erase(unencoded_.begin(), rest);
+  return out;
+}
+
+Result<Backup> open_backup(std::string file, std::span<const ClusterKey> keys) {
   const size_t end = file.find('\n');
-  const std::string_view line = file.substr(0, end);
+  const std::string line = file.substr(0, end);
   const auto header = json_read::parse_object(line);
   if (!header || end == file.npos || !header->contains("kith_backup"))
     return fail(ErrorCode::kInvalid, "is no backup of kith's");
@@ -76,22 +181,23 @@ Result<Backup> open_backup(std::string_view file, std::span<const ClusterKey> ke
     return fail(ErrorCode::kInvalid, "is a backup of format " +
                                          json_read::write((*header)["kith_backup"]) +
                                          "; this kith reads 1: take a newer one");
-  std::string_view body = file.substr(end + 1);
+  std::string_view body = std::string_view(file).substr(end + 1);
   while (body.ends_with('\n') || body.ends_with('\r')) body.remove_suffix(1);
-  const auto sealed = from_base64(body);
+  auto sealed = from_base64(body);
+  std::string().swap(file);  // it can be hundreds of megabytes
   if (!sealed || sealed->size() < kNonce + kTag)
     return fail(ErrorCode::kUnauthentic, "is damaged: its second line is cut off, or no base64");
   const std::string id = text(*header, "key");
   for (const ClusterKey& key : keys) {
     if (id_text(key) != id) continue;
-    std::string plain(sealed->size() - kNonce - kTag, '\0');
+    const auto plain = std::span(*sealed).subspan(kNonce, sealed->size() - kNonce - kTag);
     const Secret secret = sealing_key(key);
-    if (crypto_aead_xchacha20poly1305_ietf_decrypt(reinterpret_cast<unsigned char*>(plain.data()),
-                                                   nullptr, nullptr, sealed->data() + kNonce,
-                                                   sealed->size() - kNonce, as_bytes(line).data(),
-                                                   line.size(), sealed->data(), secret.data()) != 0)
-      return fail(ErrorCode::kUnauthentic, "is damaged: it was changed since it was made");
-    return entries_of(plain,
+    if (crypto_aead_xchacha20poly1305_ietf_decrypt(
+            plain.data(), nullptr, nullptr, sealed->data() + kNonce, sealed->size() - kNonce,
+            as_bytes(line).data(), line.size(), sealed->data(), secret.data()) != 0)
+      return fail(ErrorCode::kUnauthentic,
+                  "is damaged: it was changed or cut off since it was made");
+    return entries_of(as_text(plain),
                       {text(*header, "cluster"), text(*header, "node"), text(*header, "made"), {}});
   }
   return fail(

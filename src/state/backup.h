@@ -1,5 +1,7 @@
 #pragma once
 
+#include <memory>
+#include <optional>
 #include <span>
 #include <string>
 #include <string_view>
@@ -8,10 +10,11 @@
 #include "base/hlc.h"
 #include "base/result.h"
 #include "gossip/key_ring.h"
+#include "state/document.h"
 
 namespace kith {
 
-/// What people asked for, at one moment: docs/architecture.md, "A backup".
+/// What people asked for, at one moment, as read from a backup file.
 struct Backup {
   struct Entry {
     std::string key;  ///< `service/web`
@@ -24,12 +27,49 @@ struct Backup {
   std::vector<Entry> entries;
 };
 
-/// Format 1: a line of JSON that says what it is, then one of base64: the entries sealed with a key
-/// made of the cluster's, bound to the first line.
-[[nodiscard]] std::string seal_backup(const Backup& backup, const ClusterKey& key);
+/// What a backup is written from. It shares its documents with the store.
+struct BackupSnapshot {
+  std::string cluster;
+  std::string node;
+  std::string made;  ///< RFC 3339
+  std::vector<std::shared_ptr<const Document>> documents;
+
+  /// A copy of it, as open_backup would return it.
+  [[nodiscard]] Backup contents() const;
+};
+
+/// Writes a backup in pieces of bounded size and cost.
+///
+/// Format 1 is a line of JSON that says what it is, then a line of base64: a nonce, and the JSON
+/// list of the entries encrypted with XChaCha20-Poly1305, with the first line as associated data.
+class BackupWriter {
+ public:
+  /// Each call handles this much, plus at most one document.
+  static constexpr size_t kPieceBytes = size_t{128} << 10;
+
+  BackupWriter(BackupSnapshot snapshot, const ClusterKey& key);
+  ~BackupWriter();
+
+  /// Call until it returns the size of the whole file.
+  [[nodiscard]] std::optional<size_t> measure();
+  /// The next piece of the file; empty after the last.
+  [[nodiscard]] std::string next();
+
+ private:
+  class Cipher;
+  [[nodiscard]] std::string plaintext(size_t& position) const;
+
+  BackupSnapshot snapshot_;
+  std::string header_;
+  std::unique_ptr<Cipher> cipher_;  ///< null after the last piece
+  size_t measured_ = 0;             ///< documents
+  size_t plain_bytes_ = 0;
+  size_t written_ = 0;  ///< documents
+  Bytes unencoded_;     ///< base64 takes three bytes at a time
+};
 
 /// kInvalid: no backup, or of a format to come; kUnauthentic: sealed with none of the keys, which
 /// the message names by its id, or damaged.
-[[nodiscard]] Result<Backup> open_backup(std::string_view text, std::span<const ClusterKey> keys);
+[[nodiscard]] Result<Backup> open_backup(std::string text, std::span<const ClusterKey> keys);
 
 }  // namespace kith

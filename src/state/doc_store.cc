@@ -418,6 +418,13 @@ std::vector<const Document*> DocStore::list(std::string_view prefix) const {
   return found;
 }
 
+std::vector<std::shared_ptr<const Document>> DocStore::snapshot() const {
+  std::vector<std::shared_ptr<const Document>> live;
+  for (const auto& [key, document] : documents_)
+    if (!document->deleted) live.push_back(document);
+  return live;
+}
+
 std::vector<const Conflict*> DocStore::conflicts() const {
   std::vector<const Conflict*> found;
   for (const auto& [id, conflict] : conflicts_) found.push_back(&conflict);

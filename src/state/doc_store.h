@@ -157,6 +157,8 @@ class DocStore {
   [[nodiscard]] const Document* find_any(std::string_view key) const;
   /// Live documents whose key starts with `prefix`, ordered by key.
   [[nodiscard]] std::vector<const Document*> list(std::string_view prefix) const;
+  /// Every live document, ordered by key. Copies none, and later changes do not affect it.
+  [[nodiscard]] std::vector<std::shared_ptr<const Document>> snapshot() const;
   /// Ordered by (key, version).
   [[nodiscard]] std::vector<const Conflict*> conflicts() const;
   /// kTooLarge, in words for people, if this version of its key would be beyond kMaxDocuments or

@@ -28,11 +28,21 @@ Backup backup_of(Alone& alone) {
   UpdateNode drained = alone.update({{"disk", "ssd"}});
   drained.availability = Availability::kPause;
   REQUIRE(alone.ask(drained));
-  return alone.node->backup();
+  return alone.node->backup().contents();
+}
+
+Result<std::string> outcome_of(Alone& alone, const RestoreDocuments& request) {
+  const uint64_t id = alone.node->edit(request);
+  for (int round = 0;; ++round) {
+    REQUIRE(round < 1000);
+    alone.settle();
+    const auto done = std::ranges::find(alone.out.edits, id, &EditDone::edit);
+    if (done != alone.out.edits.end()) return done->outcome;
+  }
 }
 
 Result<std::string> restore(Alone& alone, const Backup& backup, bool force = false) {
-  return alone.ask(RestoreDocuments{std::make_shared<const Backup>(backup), force});
+  return outcome_of(alone, {std::make_shared<const Backup>(backup), force});
 }
 
 std::string image_of(const Alone& alone, const std::string& name) {
@@ -48,7 +58,7 @@ TEST_CASE("restore: a fresh cluster has it all again, ids too") {
   const Backup backup = backup_of(old);
   Alone fresh;
   fresh.settle();
-  const auto looked = fresh.node->look_at_restore(backup, false, fresh.now());
+  const auto looked = outcome_of(fresh, {std::make_shared<const Backup>(backup), false, true});
   REQUIRE(looked);
   CHECK(*looked == "~ node n1\n+ secret word\n+ service web\n");
   CHECK(fresh.node->catalog().services().empty());
@@ -70,7 +80,7 @@ TEST_CASE("restore: a template is not the same as one that is none") {
   CreateData page = secret("page", "eA==");
   page.templating = "golang";
   REQUIRE(alone.ask(page));
-  const Backup backup = alone.node->backup();
+  const Backup backup = alone.node->backup().contents();
   CHECK(*restore(alone, backup) == "= node n1\n= secret page\n");
   Alone fresh;
   fresh.settle();
@@ -143,7 +153,7 @@ TEST_CASE("restore: services with ports come to the cluster's own ingress networ
   Alone old;
   old.settle();
   REQUIRE(old.ask(CreateService{publishing}));
-  const Backup backup = old.node->backup();
+  const Backup backup = old.node->backup().contents();
   Alone fresh;
   fresh.settle();
   CHECK(*restore(fresh, backup) == "+ network ingress\n= node n1\n+ service web\n");
@@ -222,4 +232,72 @@ TEST_CASE("restore: a document that cannot be read, or for which there is no roo
   CHECK(refused.error().code == ErrorCode::kTooLarge);
   CHECK(fresh.node->catalog().services().empty());
   CHECK(fresh.node->catalog().data().empty());
+}
+
+TEST_CASE("restore: unknown and undecodable documents are backed up, and skipped only on request") {
+  Alone old(loaded({{"galaxy/x", "{}"}, {"service/new", "no json"}}));
+  const Backup backup = backup_of(old);
+  CHECK(*restore(old, backup) ==
+        "= galaxy x\n= node n1\n= secret word\n= service new\n= service web\n");
+  Alone fresh;
+  fresh.settle();
+  const auto refused = restore(fresh, backup, true);
+  REQUIRE_FALSE(refused);
+  CHECK(refused.error().message.ends_with("--skip-unreadable"));
+  const auto done = outcome_of(fresh, {std::make_shared<const Backup>(backup), false, false, true});
+  REQUIRE(done);
+  CHECK(done->starts_with("  galaxy x: not restored"));
+  CHECK(done->find("  service new: not restored") != std::string::npos);
+  CHECK(image_of(fresh, "web") == "one");
+}
+
+TEST_CASE("restore: a stored document that this version cannot read is replaced only by force") {
+  Alone old;
+  const Backup backup = backup_of(old);
+  Alone newer(loaded({{"service/web", "no json"}}));
+  newer.settle();
+  const auto refused = restore(newer, backup);
+  REQUIRE_FALSE(refused);
+  CHECK(refused.error().code == ErrorCode::kConflict);
+  REQUIRE(restore(newer, backup, true));
+  CHECK(image_of(newer, "web") == "one");
+}
+
+TEST_CASE("restore: a large one takes many steps, and one transaction") {
+  constexpr size_t kSecrets = 8;
+  Alone old;
+  old.settle();
+  for (size_t i = 0; i < kSecrets; ++i)
+    REQUIRE(old.ask(secret("s" + std::to_string(i), std::string(300'000, 'A'))));
+  Alone fresh;
+  fresh.settle();
+  fresh.out = {};
+  REQUIRE(fresh.node->edit(RestoreDocuments{
+              std::make_shared<const Backup>(old.node->backup().contents())}) != 0);
+  for (size_t i = 0; i < kSecrets; ++i) {
+    REQUIRE(fresh.out.persists.empty());
+    CHECK(fresh.node->next_deadline() == fresh.now().mono);
+    fresh.step();
+  }
+  REQUIRE(fresh.out.persists.size() == 1);
+  CHECK(fresh.out.persists[0].batch.documents.size() == kSecrets);
+  const auto& secrets = fresh.node->catalog().data();
+  fresh.step();
+  CHECK(secrets.empty());
+  SUBCASE("the disk takes it") {
+    fresh.write();
+    for (size_t merged = 1; merged < kSecrets; ++merged) {
+      CHECK(secrets.size() == merged);
+      CHECK(fresh.out.edits.empty());
+      fresh.step();
+    }
+    CHECK(secrets.size() == kSecrets);
+    CHECK(fresh.out.edits.at(0).outcome);
+  }
+  SUBCASE("the disk refuses it") {
+    fresh.node->written(fresh.out.persists[0].id, fail("disk full"), fresh.now(), fresh.out);
+    fresh.step();
+    CHECK(secrets.empty());
+    CHECK_FALSE(fresh.out.edits.at(0).outcome);
+  }
 }

@@ -282,7 +282,7 @@ void FakeCluster::step() {
 std::vector<DataEntry> FakeCluster::data(DataKind kind) const {
   std::vector<DataEntry> out;
   for (const auto& [key, entry] : data_)
-    if (entry.doc.kind == kind) out.push_back(entry);
+    if (entry.doc->kind == kind) out.push_back(entry);
   return out;
 }
 
@@ -294,15 +294,15 @@ void FakeCluster::create_data(DataKind kind, std::string name,
   if (data_.contains(key))
     outcome = fail(ErrorCode::kConflict, "taken");
   else
-    data_[key] = {{kind,
-                   *outcome,
-                   std::move(name),
-                   std::move(labels),
-                   std::move(base64),
-                   std::move(templating),
-                   {},
-                   {},
-                   {}},
+    data_[key] = {std::make_shared<const DataDoc>(DataDoc{kind,
+                                                          *outcome,
+                                                          std::move(name),
+                                                          std::move(labels),
+                                                          std::move(base64),
+                                                          std::move(templating),
+                                                          {},
+                                                          {},
+                                                          {}}),
                   1};
   loop_.post([done = std::move(done), outcome] { done(outcome); });
 }
@@ -311,8 +311,10 @@ void FakeCluster::update_data(DataKind kind, std::string_view id, uint64_t expec
                               std::map<std::string, std::string> labels, Done done) {
   Status outcome = fail(ErrorCode::kConflict, "stale");
   for (auto& [key, entry] : data_)
-    if (entry.doc.kind == kind && entry.doc.id == id && entry.version_index == expected_index) {
-      entry.doc.labels = labels;
+    if (entry.doc->kind == kind && entry.doc->id == id && entry.version_index == expected_index) {
+      auto next = std::make_shared<DataDoc>(*entry.doc);
+      next->labels = labels;
+      entry.doc = next;
       ++entry.version_index;
       outcome = {};
     }
@@ -363,7 +365,7 @@ void FakeCluster::attach(std::vector<AttachWish> wishes, Attached done) {
 
 void FakeCluster::remove_data(DataKind kind, std::string_view id, Done done) {
   std::erase_if(data_, [&](const auto& item) {
-    return item.second.doc.kind == kind && item.second.doc.id == id;
+    return item.second.doc->kind == kind && item.second.doc->id == id;
   });
   loop_.post([done = std::move(done)] { done({}); });
 }
@@ -415,8 +417,8 @@ void FakeCluster::remove_node(const NodeId& node, bool ban, Done done) {
   later([=] { done({}); });
 }
 
-void FakeCluster::restore(std::string_view text, const RestoreChoice& choice, Created done) {
-  done(std::string(text) + "/" + choice.key + (choice.dry_run ? "/dry" : "") +
+void FakeCluster::restore(Backup contents, const RestoreChoice& choice, Created done) {
+  done(std::to_string(contents.entries.size()) + (choice.dry_run ? "/dry" : "") +
        (choice.force ? "/force" : ""));
 }
 

@@ -29,6 +29,7 @@ class FakeCluster : public Cluster {
   std::vector<ConflictEntry> lost;
   std::map<std::string, std::string> refused;  ///< networks and services that a rehearsal refuses
   std::optional<Explanation> explanation;      ///< of every slot
+  BackupSnapshot snapshot;
   std::vector<KeyEntry> ring;
   std::map<NodeId, std::function<void(ByteStream)>> doors;  ///< to other nodes' APIs
 
@@ -70,8 +71,9 @@ class FakeCluster : public Cluster {
   void use_key(std::string_view id, bool force, Created done) override;
   void remove_key(std::string_view id, bool force, Created done) override;
   void rotate_keys(Created done) override { add_key("rotated", std::move(done)); }
-  [[nodiscard]] std::string backup() const override { return "sealed\n"; }
-  void restore(std::string_view text, const RestoreChoice& choice, Created done) override;
+  BackupSnapshot backup() const override { return snapshot; }
+  std::vector<ClusterKey> backup_keys() const override { return {ClusterKey{}}; }
+  void restore(Backup contents, const RestoreChoice& choice, Created done) override;
   void leave(Leave how, bool force, Done done) override;
   std::unique_ptr<Subscription> subscribe(EventSink sink) override;
   std::vector<ClusterEvent> recent_events() const override { return recent_; }

@@ -43,9 +43,9 @@ TEST_CASE("filters: garbage is a 400") {
 
 TEST_CASE("filters: an unknown key is refused by name, for every kind") {
   const Filters bogus = parsed(R"({"bogus":["1"]})");
-  CHECK(filter_nodes({}, bogus).error().message == "Invalid filter 'bogus'");
-  CHECK(filter_services({}, bogus).error().message == "Invalid filter 'bogus'");
-  CHECK(filter_tasks({}, bogus, {}, {}).error().message == "Invalid filter 'bogus'");
+  CHECK(filter_nodes({}, bogus).error().message == "invalid filter 'bogus'");
+  CHECK(filter_services({}, bogus).error().message == "invalid filter 'bogus'");
+  CHECK(filter_tasks({}, bogus, {}, {}).error().message == "invalid filter 'bogus'");
 }
 
 TEST_CASE("filters: Docker's booleans") {

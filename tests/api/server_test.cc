@@ -395,7 +395,7 @@ TEST_CASE("api: what this version has not is refused by name") {
       {"POST", "/swarm/update?version=1", "{}", 501, "YAML"},
       {"GET", "/networks/nope?scope=swarm", "", 404, "network nope not found"},
       {"GET", "/v1.23/nodes", "", 400, "too old"},
-      {"GET", "/services?filters=%7B%22bogus%22:[%22x%22]%7D", "", 400, "Invalid filter 'bogus'"},
+      {"GET", "/services?filters=%7B%22bogus%22:[%22x%22]%7D", "", 400, "invalid filter 'bogus'"},
       {"PUT", "/nodes", "", 404, "page not found"},
   };
   for (const Row& row : rows) {

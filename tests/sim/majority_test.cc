@@ -329,7 +329,8 @@ TEST_CASE("sim: hosts whose disks take a second and more for each write agree on
 }
 
 TEST_CASE("sim: a majority service of another cluster's backup gets voters of this one") {
-  const auto backup = std::make_shared<const Backup>(with_db(940, 3)->host(0).node().backup());
+  const auto backup =
+      std::make_shared<const Backup>(with_db(940, 3)->host(0).node().backup().contents());
   auto world = settled(941, 3);
   CHECK(world->host(0).node().look_at_restore(*backup, false, world->host(0).now()));
   REQUIRE(world->ask(0, RestoreDocuments{backup}).result);

@@ -1,6 +1,7 @@
 #include "state/backup.h"
 
 #include <doctest/doctest.h>
+#include <algorithm>
 
 namespace kith {
 namespace {
@@ -16,6 +17,22 @@ Backup some() {
           "h1",
           "2026-01-02T03:04:05Z",
           {{"service/web", Stamp{123456789}, R"({"a":"sesame"})"}, {"secret/s", Stamp{1}, "{}"}}};
+}
+
+/// Also checks the announced size, and that no piece grows with the backup.
+std::string seal_backup(const Backup& backup, const ClusterKey& with) {
+  BackupSnapshot snapshot{backup.cluster, backup.node, backup.made, {}};
+  for (const Backup::Entry& entry : backup.entries)
+    snapshot.documents.push_back(std::make_shared<const Document>(
+        Document{entry.key, {entry.stamp, {}, 0}, {}, false, entry.body}));
+  BackupWriter writer(std::move(snapshot), with);
+  std::optional<size_t> size;
+  while (!size) size = writer.measure();
+  std::string text;
+  for (std::string piece; !(piece = writer.next()).empty(); text += piece)
+    CHECK(piece.size() < 3 * BackupWriter::kPieceBytes);
+  CHECK(text.size() == *size);
+  return text;
 }
 
 std::string refusal(const std::string& text, const ClusterKey& with) {
@@ -38,6 +55,29 @@ TEST_CASE("backup: what is sealed comes back, and shows nothing of itself") {
   CHECK(opened->entries[0].stamp == Stamp{123456789});
   CHECK(opened->entries[0].body == R"({"a":"sesame"})");
   CHECK(seal_backup(some(), key(1)) != text);
+}
+
+TEST_CASE("backup: every length of header, piece and file decrypts") {
+  const auto round_trip = [](const Backup& backup) {
+    const auto opened = open_backup(seal_backup(backup, key(1)), std::array{key(1)});
+    REQUIRE(opened);
+    CHECK(std::ranges::equal(opened->entries, backup.entries, {}, &Backup::Entry::body,
+                             &Backup::Entry::body));
+  };
+  Backup large;
+  round_trip(large);
+  for (size_t extra = 0; extra < 64; ++extra) {
+    round_trip({std::string(extra, 'c'), "", "", {{"k", Stamp{1}, std::string(extra, 'x')}}});
+    large.entries.push_back({"k", Stamp{1}, std::string(BackupWriter::kPieceBytes + extra, 'x')});
+  }
+  large.entries.push_back({"future/binary", Stamp{1}, "\xff\x01\"\\"});
+  round_trip(large);
+}
+
+TEST_CASE("backup: a file that is cut off anywhere is refused") {
+  const std::string text = seal_backup(some(), key(1));
+  for (size_t size = 0; size <= text.find_last_not_of("=\n"); ++size)
+    CHECK_FALSE(open_backup(text.substr(0, size), std::array{key(1)}));
 }
 
 TEST_CASE("backup: what cannot be opened says why") {
