@@ -114,14 +114,14 @@ Status set_bridge(const std::string& name) {
   };
   if (sees_bridged_packets())
     if (const int error = let_firewall_see(*socket, index); refused(error))
-      return fail(name + ": nf_call_iptables: " + std::strerror(error));
+      return fail(name + ": nf_call_iptables: " + socket->describe(error));
   const auto ports = bridge_ports(*socket);
   if (!ports) return fail(ports.error());
   for (const BridgePort& port : *ports) {
     if (port.bridge != index || port.kind == "vxlan" || port.sends_back)
       continue;  // tunnels must not
     if (const int error = send_back(*socket, port.index); refused(error))
-      return fail(name + ": hairpin: " + std::strerror(error));
+      return fail(name + ": hairpin: " + socket->describe(error));
   }
   return accept_from_other_networks(name);
 }

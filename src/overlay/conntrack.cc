@@ -83,12 +83,12 @@ Result<size_t> forget_connections(const std::set<Ipv4>& gone, const NewlyLed& le
     one.attribute(CTA_ID, find_attribute(connection, CTA_ID));  // not another that took its place
     deletions.push_back(std::move(one));
   };
-  if (auto listed = socket->dump(request(IPCTNL_MSG_CT_GET), list); !listed)
+  if (auto listed = socket->scan(request(IPCTNL_MSG_CT_GET), list); !listed)
     return fail(listed.error());
   const size_t count = deletions.size();
   for (const auto& [place, error] : socket->ask_all(std::move(deletions)))
     if (error != ENOENT)  // it ended by itself meanwhile
-      return fail(std::string("connections: ") + std::strerror(error));
+      return fail("connections: " + socket->describe(error));
   return count;
 }
 

@@ -83,10 +83,6 @@ NetlinkBytes new_link(const std::string& name, const HostNetwork& network, Mac m
   return request;
 }
 
-std::string words(int error) {
-  return std::strerror(error);
-}
-
 }  // namespace
 
 std::string link_name(ByteView message) {
@@ -102,12 +98,11 @@ Result<OverlayKernel> OverlayKernel::open() {
 Result<OverlayKernel::Links> OverlayKernel::links() {
   Links out;
   NetlinkBytes request = about(RTM_GETLINK, 0, 0);
-  const Status dumped =
-      netlink_.dump(std::move(request), [&](const nlmsghdr& header, ByteView bytes) {
-        if (header.nlmsg_type != RTM_NEWLINK) return;
-        KernelLink link = read_link(bytes);
-        out[link.name] = std::move(link);
-      });
+  const Status dumped = netlink_.dump(request, [&](const nlmsghdr& header, ByteView bytes) {
+    if (header.nlmsg_type != RTM_NEWLINK) return;
+    KernelLink link = read_link(bytes);
+    out[link.name] = std::move(link);
+  });
   if (!dumped) return fail(dumped.error());
   return out;
 }
@@ -121,23 +116,22 @@ Result<HostRoutes> OverlayKernel::routes(const Links& links, const std::string& 
   all.rtm_family = AF_INET;
   NetlinkBytes request(RTM_GETROUTE, 0);
   request.body(all);
-  const Status dumped =
-      netlink_.dump(std::move(request), [&](const nlmsghdr& header, ByteView bytes) {
-        const auto head = head_of<rtmsg>(bytes);
-        if (header.nlmsg_type != RTM_NEWROUTE || head.rtm_table != RT_TABLE_MAIN ||
-            head.rtm_dst_len <= kHalfOfAll)
-          return;
-        HostRoute route;
-        for_attributes(bytes, [&](uint16_t attribute, ByteView value) {
-          if (attribute == RTA_DST) route.prefix.base = ipv4_of(value);
-          if (attribute != RTA_OIF) return;
-          const auto link = by_index.find(static_cast<int>(u32_of(value)));
-          if (link == by_index.end()) return;
-          route.device = link->second->alias.starts_with(kAliasPrefix) ? "" : link->second->name;
-        });
-        route.prefix = Ipv4Prefix::around(route.prefix.base, head.rtm_dst_len);
-        if (!route.device.empty()) found.insert(std::move(route));
-      });
+  const Status dumped = netlink_.dump(request, [&](const nlmsghdr& header, ByteView bytes) {
+    const auto head = head_of<rtmsg>(bytes);
+    if (header.nlmsg_type != RTM_NEWROUTE || head.rtm_table != RT_TABLE_MAIN ||
+        head.rtm_dst_len <= kHalfOfAll)
+      return;
+    HostRoute route;
+    for_attributes(bytes, [&](uint16_t attribute, ByteView value) {
+      if (attribute == RTA_DST) route.prefix.base = ipv4_of(value);
+      if (attribute != RTA_OIF) return;
+      const auto link = by_index.find(static_cast<int>(u32_of(value)));
+      if (link == by_index.end()) return;
+      route.device = link->second->alias.starts_with(kAliasPrefix) ? "" : link->second->name;
+    });
+    route.prefix = Ipv4Prefix::around(route.prefix.base, head.rtm_dst_len);
+    if (!route.device.empty()) found.insert(std::move(route));
+  });
   if (!dumped) return fail(dumped.error());
   for (const HostRoute& route : found)  // what another of its device holds whole says nothing more
     if (std::ranges::none_of(found, [&](const HostRoute& other) {
@@ -155,17 +149,16 @@ Result<HostRoutes> OverlayKernel::routes(const Links& links, const std::string& 
   any.ifa_family = wanted.size == 16 ? AF_INET6 : AF_INET;
   NetlinkBytes addresses(RTM_GETADDR, 0);
   addresses.body(any);
-  const Status listed =
-      netlink_.dump(std::move(addresses), [&](const nlmsghdr& header, ByteView bytes) {
-        const auto head = head_of<ifaddrmsg>(bytes);
-        if (header.nlmsg_type != RTM_NEWADDR) return;
-        for_attributes(bytes, [&](uint16_t attribute, ByteView value) {
-          if (attribute != IFA_LOCAL && attribute != IFA_ADDRESS) return;
-          if (!std::ranges::equal(value, wanted.view())) return;
-          const auto link = by_index.find(static_cast<int>(head.ifa_index));
-          if (link != by_index.end()) out.mtu = link->second->mtu;
-        });
-      });
+  const Status listed = netlink_.dump(addresses, [&](const nlmsghdr& header, ByteView bytes) {
+    const auto head = head_of<ifaddrmsg>(bytes);
+    if (header.nlmsg_type != RTM_NEWADDR) return;
+    for_attributes(bytes, [&](uint16_t attribute, ByteView value) {
+      if (attribute != IFA_LOCAL && attribute != IFA_ADDRESS) return;
+      if (!std::ranges::equal(value, wanted.view())) return;
+      const auto link = by_index.find(static_cast<int>(head.ifa_index));
+      if (link != by_index.end()) out.mtu = link->second->mtu;
+    });
+  });
   if (!listed) return fail(listed.error());
   return out;
 }
@@ -179,7 +172,8 @@ Status OverlayKernel::make_bridge(const HostNetwork& network, const Links& links
     request.text(IFLA_INFO_KIND, "bridge");
     request.close(info);
     if (const int error = netlink_.ask(std::move(request)); error != 0)
-      return fail("network " + network.name + ": bridge " + network.bridge + ": " + words(error));
+      return fail("network " + network.name + ": bridge " + network.bridge + ": " +
+                  netlink_.describe(error));
     without_ipv6(network.bridge);
     const auto made = links_now(network.bridge);
     if (!made) return fail(made.error());
@@ -229,7 +223,7 @@ Status OverlayKernel::make_port(const HostNetwork& network, const HostOverlay& o
       return fail(
           "network " + network.name + ": VXLAN port " + network.port + " (VNI " +
           std::to_string(network.vni) + ", UDP port " + std::to_string(overlay.port) +
-          "): " + words(error) +
+          "): " + netlink_.describe(error) +
           (error == EEXIST ? "; another device has this VNI and port: change overlay.port" : "") +
           (error == EOPNOTSUPP
                ? "; this kernel has no vxlan: `modprobe vxlan` says why. After an update of the "
@@ -277,15 +271,14 @@ Status OverlayKernel::settle_addresses(const HostNetwork& network, const KernelL
   any.ifa_family = AF_INET;
   NetlinkBytes request(RTM_GETADDR, 0);
   request.body(any);
-  const Status dumped =
-      netlink_.dump(std::move(request), [&](const nlmsghdr& header, ByteView bytes) {
-        const auto head = head_of<ifaddrmsg>(bytes);
-        if (header.nlmsg_type != RTM_NEWADDR || static_cast<int>(head.ifa_index) != bridge.index)
-          return;
-        for_attributes(bytes, [&](uint16_t attribute, ByteView value) {
-          if (attribute == IFA_LOCAL) there.emplace_back(ipv4_of(value), head.ifa_prefixlen);
-        });
-      });
+  const Status dumped = netlink_.dump(request, [&](const nlmsghdr& header, ByteView bytes) {
+    const auto head = head_of<ifaddrmsg>(bytes);
+    if (header.nlmsg_type != RTM_NEWADDR || static_cast<int>(head.ifa_index) != bridge.index)
+      return;
+    for_attributes(bytes, [&](uint16_t attribute, ByteView value) {
+      if (attribute == IFA_LOCAL) there.emplace_back(ipv4_of(value), head.ifa_prefixlen);
+    });
+  });
   if (!dumped) return dumped;
   const Address own{bridge_address(network.slice), network.subnet.bits};
   std::set<Address> wanted;
@@ -327,12 +320,10 @@ Status OverlayKernel::settle(const HostNetwork& network, const Links& links) {
     any.ndm_family = family;
     NetlinkBytes request(RTM_GETNEIGH, 0);
     request.body(any);
-    const Status dumped =
-        netlink_.dump(std::move(request), [&](const nlmsghdr& header, ByteView bytes) {
-          if (header.nlmsg_type != RTM_NEWNEIGH) return;
-          if (auto entry = read_entry(bytes, port_index, bridge_index))
-            there.insert(std::move(*entry));
-        });
+    const Status dumped = netlink_.dump(request, [&](const nlmsghdr& header, ByteView bytes) {
+      if (header.nlmsg_type != RTM_NEWNEIGH) return;
+      if (auto entry = read_entry(bytes, port_index, bridge_index)) there.insert(std::move(*entry));
+    });
     if (!dumped) return dumped;
   }
   const KernelEntries wanted = entries_of(network);
@@ -378,7 +369,8 @@ Status OverlayKernel::send_one(NetlinkBytes request, const std::string& what) {
 /// What was to go and is gone already is no fault.
 Status OverlayKernel::send(std::vector<NetlinkBytes> requests, const std::string& what) {
   for (const auto& [place, error] : netlink_.ask_all(std::move(requests)))
-    if (error != ENOENT && error != EADDRNOTAVAIL) return fail(what + ": " + words(error));
+    if (error != ENOENT && error != EADDRNOTAVAIL)
+      return fail(what + ": " + netlink_.describe(error));
   return {};
 }
 

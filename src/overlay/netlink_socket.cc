@@ -19,13 +19,6 @@ tl::unexpected<Error> failure(int error) {
   return fail(std::string("netlink: ") + std::strerror(error));
 }
 
-int error_of(ByteView rest) {
-  int error = 0;
-  if (rest.size() < sizeof(nlmsgerr)) return EBADMSG;
-  std::memcpy(&error, rest.data() + offsetof(nlmsgerr, error), sizeof error);
-  return -error;
-}
-
 /// Reads once. 0, or an errno.
 int receive(int fd, std::vector<uint8_t>& buffer, const NetlinkSocket::Visit& visit) {
   buffer.resize(kReadSize);
@@ -44,6 +37,9 @@ Result<NetlinkSocket> NetlinkSocket::open(int protocol, const std::vector<uint32
   if (out.fd_ < 0) return failure(errno);
   (void)setsockopt(out.fd_, SOL_SOCKET, SO_RCVBUFFORCE, &kReceiveBuffer, sizeof kReceiveBuffer);
   (void)setsockopt(out.fd_, SOL_SOCKET, SO_SNDBUFFORCE, &kSendBuffer, sizeof kSendBuffer);
+  const int on = 1;
+  for (const int option : {NETLINK_EXT_ACK, NETLINK_CAP_ACK})
+    (void)setsockopt(out.fd_, SOL_NETLINK, option, &on, sizeof on);
   sockaddr_nl address{};
   address.nl_family = AF_NETLINK;
   socklen_t length = sizeof address;
@@ -71,6 +67,25 @@ NetlinkSocket::~NetlinkSocket() {
   if (fd_ >= 0) close(fd_);
 }
 
+int NetlinkSocket::take_error(const nlmsghdr& header, ByteView rest) {
+  const bool done = header.nlmsg_type == NLMSG_DONE;
+  // With NETLINK_CAP_ACK only the header of the request is echoed before the attributes.
+  const size_t fixed = done ? sizeof(int) : sizeof(nlmsgerr);
+  if (rest.size() < fixed) return done ? 0 : EBADMSG;
+  int error = 0;
+  std::memcpy(&error, rest.data(), sizeof error);
+  if (error >= 0) return 0;
+  if ((header.nlmsg_flags & NLM_F_ACK_TLVS) != 0)
+    reasons_.try_emplace(-error, text_of(find_attribute(rest.subspan(fixed), NLMSGERR_ATTR_MSG)));
+  return -error;
+}
+
+std::string NetlinkSocket::describe(int error) const {
+  const auto at = reasons_.find(error);
+  const bool explained = at != reasons_.end() && !at->second.empty();
+  return std::strerror(error) + (explained ? " (" + at->second + ")" : std::string());
+}
+
 int NetlinkSocket::ask(NetlinkBytes request) {
   std::vector<NetlinkBytes> one;
   one.push_back(std::move(request));
@@ -80,6 +95,7 @@ int NetlinkSocket::ask(NetlinkBytes request) {
 
 // The kernel answers what it refuses, and the last of a batch in any case.
 std::vector<std::pair<size_t, int>> NetlinkSocket::ask_all(std::vector<NetlinkBytes> requests) {
+  reasons_.clear();
   std::vector<std::pair<size_t, int>> refused;
   std::vector<uint8_t> answer;
   for (size_t from = 0; from < requests.size();) {
@@ -101,7 +117,7 @@ std::vector<std::pair<size_t, int>> NetlinkSocket::ask_all(std::vector<NetlinkBy
     while (!ended) {
       const int failed = receive(fd_, answer, [&](const nlmsghdr& header, ByteView rest) {
         if (header.nlmsg_type != NLMSG_ERROR || header.nlmsg_seq < first) return;
-        if (const int error = error_of(rest); error != 0)
+        if (const int error = take_error(header, rest); error != 0)
           refused.emplace_back(from + (header.nlmsg_seq - first), error);
         ended = ended || header.nlmsg_seq == sequence_;
       });
@@ -114,28 +130,47 @@ std::vector<std::pair<size_t, int>> NetlinkSocket::ask_all(std::vector<NetlinkBy
   return refused;
 }
 
-Status NetlinkSocket::dump(NetlinkBytes request, const Visit& visit) {
+Status NetlinkSocket::dump(const NetlinkBytes& request, const Visit& visit) {
+  for (int attempt = 1;; ++attempt) {
+    std::vector<std::pair<nlmsghdr, Bytes>> messages;
+    Status scanned = scan(request, [&](const nlmsghdr& header, ByteView rest) {
+      messages.emplace_back(header, Bytes(rest.begin(), rest.end()));
+    });
+    if (scanned)
+      for (const auto& [header, rest] : messages) visit(header, rest);
+    if (scanned || scanned.error().code != ErrorCode::kUnavailable || attempt == kDumpAttempts)
+      return scanned;
+  }
+}
+
+Status NetlinkSocket::scan(NetlinkBytes request, const Visit& visit) {
+  reasons_.clear();
   request.add_flags(0, NLM_F_DUMP);
   request.number(0, ++sequence_);
   const Bytes bytes = request.finish();
   if (send(fd_, bytes.data(), bytes.size(), 0) < 0) return failure(errno);
   std::vector<uint8_t> answer;
   bool done = false;
+  bool interrupted = false;
   int fault = 0;
   while (!done) {
     const int failed = receive(fd_, answer, [&](const nlmsghdr& header, ByteView rest) {
       if (header.nlmsg_seq != sequence_ || done) return;
       done = header.nlmsg_type == NLMSG_DONE || header.nlmsg_type == NLMSG_ERROR;
-      if (header.nlmsg_type == NLMSG_ERROR) fault = error_of(rest);
+      interrupted = interrupted || (header.nlmsg_flags & NLM_F_DUMP_INTR) != 0;
+      if (done) fault = take_error(header, rest);
       if (!done) visit(header, rest);
     });
     if (failed != 0) return failure(failed);
   }
-  if (fault != 0) return failure(fault);
+  if (fault != 0) return fail("netlink: " + describe(fault));
+  if (interrupted)
+    return fail(ErrorCode::kUnavailable, "netlink: the kernel's table changed while it was listed");
   return {};
 }
 
 int NetlinkSocket::transact(ByteView messages, uint32_t acknowledged) {
+  reasons_.clear();
   if (send(fd_, messages.data(), messages.size(), 0) < 0) return errno;
   std::vector<uint8_t> answer;
   int fault = 0;
@@ -143,7 +178,7 @@ int NetlinkSocket::transact(ByteView messages, uint32_t acknowledged) {
   while (!done) {
     const int failed = receive(fd_, answer, [&](const nlmsghdr& header, ByteView rest) {
       if (header.nlmsg_type != NLMSG_ERROR) return;
-      const int error = error_of(rest);
+      const int error = take_error(header, rest);
       if (error != 0 && fault == 0) fault = error;
       if (error == 0 && header.nlmsg_seq == acknowledged) done = true;
     });

@@ -2,6 +2,8 @@
 
 #include <cstdint>
 #include <functional>
+#include <map>
+#include <string>
 #include <utility>
 #include <vector>
 
@@ -30,7 +32,15 @@ class NetlinkSocket {
   [[nodiscard]] std::vector<std::pair<size_t, int>> ask_all(std::vector<NetlinkBytes> requests);
   /// Each message of the answer: its header, and what comes after it.
   using Visit = std::function<void(const nlmsghdr& header, ByteView rest)>;
-  [[nodiscard]] Status dump(NetlinkBytes request, const Visit& visit);
+  /// Visits one consistent listing. A dump that a concurrent change interrupted may lack entries,
+  /// so it is repeated; kUnavailable after kDumpAttempts.
+  [[nodiscard]] Status dump(const NetlinkBytes& request, const Visit& visit);
+  static constexpr int kDumpAttempts = 20;
+  /// One attempt that buffers nothing, for very large tables. kUnavailable if it was interrupted.
+  [[nodiscard]] Status scan(NetlinkBytes request, const Visit& visit);
+
+  /// The text of an errno that the last call returned, with the kernel's reason if it gave one.
+  [[nodiscard]] std::string describe(int error) const;
 
   /// Messages of which the kernel does all or nothing, however many: one is acknowledged, under
   /// this sequence number. 0: done.
@@ -45,6 +55,10 @@ class NetlinkSocket {
 
  private:
   explicit NetlinkSocket(int fd) : fd_(fd) {}
+  /// The errno in an NLMSG_ERROR or NLMSG_DONE message. Records its reason.
+  int take_error(const nlmsghdr& header, ByteView rest);
+
+  std::map<int, std::string> reasons_;  ///< by errno, for the last call
   int fd_ = -1;
   uint32_t port_ = 0;
   uint32_t sequence_ = 0;
