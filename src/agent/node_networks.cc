@@ -25,6 +25,13 @@ void take_reported_macs(const std::vector<HostContainer>& containers, Reconciler
   for (const auto& [id, attachments] : changed) reconciler.attached(id, attachments);
 }
 
+std::set<std::string> unreadable_networks(const Catalog& catalog) {
+  std::set<std::string> names;
+  for (const auto& [key, features] : catalog.unreadable())
+    if (key.starts_with(kNetworkPrefix)) names.insert(key.substr(kNetworkPrefix.size()));
+  return names;
+}
+
 }  // namespace
 
 /// From the engine's names to ours; other networks are not told of.
@@ -63,6 +70,7 @@ void Node::name_the_adopted() {
     reconciler_.attached(listed.task_id, attachments);
     return attachments.size() == listed.attachments.size();
   });
+  take_reported_macs(host_containers_, reconciler_);  // newer than those in `unnamed_`
 }
 
 std::set<std::string> Node::networks_needed() const {
@@ -209,7 +217,8 @@ void Node::look_at_networks(Now now) {
   const bool ready = prepare_networks(now);
   const bool named = !catalog_.networks().empty() || !names_.networks().empty();
   // Without a network the host is told so once.
-  const bool told = traffic_told_ && overlay_told_.networks.empty();
+  const bool told =
+      traffic_told_ && overlay_told_.networks.empty() && overlay_told_.unreadable.empty();
   if (named || (ready && !told)) {
     const OverlayView& view = overlay_feed_.view();
     if (overlay_feed_.update(catalog_, swim_, claim_.index(), addresses_lead_, now.mono)) {
@@ -229,12 +238,16 @@ void Node::look_at_networks(Now now) {
 
 void Node::look_at_overlay(const OverlayView& view) {
   const std::set<std::string>& needed = networks_needed_;
-  if (needed.empty() && overlay_told_.networks.empty() && !overlay_told_.local.empty()) return;
+  std::set<std::string> unreadable = unreadable_networks(catalog_);
+  if (needed.empty() && overlay_told_.networks.empty() && !overlay_told_.local.empty() &&
+      unreadable == overlay_told_.unreadable)
+    return;
   uint32_t mtu = host_routes_.mtu;
   for (const auto& [node, doc] : catalog_.roster())
     if (const NodeInfo* info = catalog_.info(node); info != nullptr && info->mtu >= kLeastMtu)
       mtu = mtu == 0 ? info->mtu : std::min(mtu, info->mtu);
   HostOverlay overlay = host_overlay(view, setup_.overlay, needed, mtu);
+  overlay.unreadable = std::move(unreadable);
   for (HostNetwork& network : overlay.networks)
     for (const auto& [key, attachment] : moves_)
       if (attachment.network == network.id)
@@ -258,6 +271,11 @@ void Node::look_at_overlay(const OverlayView& view) {
 }
 
 std::vector<NetworkEntry> Node::networks() const {
+  struct Usage {
+    size_t index = 0;  ///< in `out`
+    std::set<NodeId> peers;
+  };
+  std::map<std::string_view, Usage> by_id;
   std::vector<NetworkEntry> out;
   const auto vnis = settle_vnis(catalog_.networks());
   for (const auto& [name, doc] : catalog_.networks()) {
@@ -267,31 +285,31 @@ std::vector<NetworkEntry> Node::networks() const {
     if (const auto at = vnis.find(doc->id); at != vnis.end()) entry.vni = at->second;
     if (const auto at = network_faults_.find(doc->id); at != network_faults_.end())
       entry.fault = at->second;
-    std::set<NodeId> peers;
-    for (const auto& [node, tasks] : catalog_.tasks())
-      for (const auto& [id, task] : tasks) {
-        const Attachment* at =
-            work_.hidden(node) ? nullptr : attachment_to(task.record->attachments, doc->id);
-        if (at == nullptr) continue;
-        peers.insert(node);
-        if (node == self() && !task.record->container_id.empty())
-          entry.containers.push_back({task.record->container_id,
-                                      task.record->slot.text() + "." + id, at->address, at->mac});
-      }
-    for (const auto& [node, containers] : catalog_.containers())
-      for (const auto& [id, container] : containers) {
-        const Attachment* at = work_.hidden(node) || !container->running
-                                   ? nullptr
-                                   : attachment_to(container->attachments, doc->id);
-        if (at == nullptr) continue;
-        peers.insert(node);
-        if (node == self()) entry.containers.push_back({id, container->name, at->address, at->mac});
-      }
-    for (const NodeId& node : peers)
-      if (const NodeInfo* info = catalog_.info(node))
-        entry.peers.push_back({info->name, info->host_address});
+    by_id[doc->id].index = out.size();
     out.push_back(std::move(entry));
   }
+  const auto add = [&](const NodeId& node, const std::vector<Attachment>& attachments,
+                       const std::string& container, const std::string& name) {
+    if (work_.hidden(node)) return;
+    for (const Attachment& one : attachments) {
+      const auto at = by_id.find(one.network);
+      if (at == by_id.end()) continue;
+      at->second.peers.insert(node);
+      if (node == self() && !container.empty())
+        out[at->second.index].containers.push_back({container, name, one.address, one.mac});
+    }
+  };
+  for (const auto& [node, tasks] : catalog_.tasks())
+    for (const auto& [id, task] : tasks)
+      if (const TaskRecord& record = *task.record; !record.attachments.empty())
+        add(node, record.attachments, record.container_id, record.slot.text() + "." + id);
+  for (const auto& [node, containers] : catalog_.containers())
+    for (const auto& [id, container] : containers)
+      if (container->running) add(node, container->attachments, id, container->name);
+  for (const auto& [id, usage] : by_id)
+    for (const NodeId& node : usage.peers)
+      if (const NodeInfo* info = catalog_.info(node))
+        out[usage.index].peers.push_back({info->name, info->host_address});
   return out;
 }
 

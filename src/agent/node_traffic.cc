@@ -20,6 +20,7 @@ OwnPorts Node::own_ports() const {
 
 Drafting Node::drafting() const {
   Drafting out{self(), setup_.overlay, own_ports(), usable_voters(), {}};
+  out.containers_known = !setup_.has_engine || host_containers_listed_;
   if (out.voters != 0) return out;
   if (const auto voters = first_voters(); !voters) out.no_voters = voters.error().message;
   return out;

@@ -46,6 +46,11 @@ void read_attachments(const Json& networks, const std::vector<EngineNetwork>& ou
 
 }  // namespace
 
+bool is_obsolete(const EngineNetwork& network, const HostOverlay& wanted) {
+  return !wanted.unreadable.contains(network.name) &&
+         std::ranges::find(wanted.networks, network.id, &HostNetwork::id) == wanted.networks.end();
+}
+
 std::string create_body(const HostNetwork& network) {
   // Those that containers must not get, so that the engine never picks one of them either.
   const Ipv4 last = network.slice.at(network.slice.size() - 1);

@@ -23,6 +23,8 @@ struct EngineNetwork {
   uint32_t mtu = 0;
 };
 
+/// Whether the network is to be removed from the engine.
+[[nodiscard]] bool is_obsolete(const EngineNetwork& network, const HostOverlay& wanted);
 /// Body of POST /networks/create.
 [[nodiscard]] std::string create_body(const HostNetwork& network);
 /// From GET /networks; those without our label are left out.

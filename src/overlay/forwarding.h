@@ -66,6 +66,8 @@ struct HostOverlay {
   uint16_t port = 0;
   std::vector<HostNetwork> networks;  ///< by id
   bool evict = false;                 ///< whoever is on a network that goes is taken off it
+  /// Names of networks whose documents this agent cannot decode. They stay as they are.
+  std::set<std::string> unreadable = {};
   bool operator==(const HostOverlay&) const = default;
 };
 

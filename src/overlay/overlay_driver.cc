@@ -172,6 +172,7 @@ void OverlayDriver::tell_up(const std::string& id) {
 
 void OverlayDriver::make(HostOverlay overlay) {
   bool whole = !wanted_.has_value() || overlay.evict;  // evicted() wants a pass even of nothing
+  whole = whole || wanted_->unreadable != overlay.unreadable;
   std::set<std::string> before;
   if (wanted_)
     for (const HostNetwork& network : wanted_->networks) before.insert(network.id);
@@ -270,7 +271,7 @@ void OverlayDriver::listed(const std::string& body) {
   }
   std::erase_if(kept_out_, [&](const auto& one) { return !ids.contains(one.first); });
   for (const EngineNetwork& network : engine_networks_)
-    if (!ids.contains(network.id)) to_remove_.push_back(network);
+    if (is_obsolete(network, *wanted_)) to_remove_.push_back(network);
   next_network();
 }
 
