@@ -59,14 +59,41 @@ void remove_unused(Cluster& cluster, std::vector<NetworkEntry> networks,
       });
 }
 
+using Pruned = std::function<void(const Answer<std::vector<std::string>>& names)>;
+
+/// The engine refuses to remove a network that is in use by now.
+void remove_local(EngineMemory& engine, std::vector<LocalNetwork> networks,
+                  std::vector<std::string> removed, const Pruned& then) {
+  if (networks.empty()) return then(removed);
+  const LocalNetwork last = networks.back();
+  networks.pop_back();
+  auto next = [&engine, last, then, rest = std::move(networks),
+               names = std::move(removed)](const Result<HttpResponse>& answer) mutable {
+    if (!answer) return then(tl::unexpected(to_api_error(answer.error())));
+    if (answer->status == 204) names.push_back(last.name);
+    remove_local(engine, std::move(rest), std::move(names), then);
+  };
+  engine.ask("/networks/" + percent_encode(last.id), std::move(next), {}, "DELETE");
+}
+
+/// The engine's prune spares only networks that match every `label!` filter, so it cannot spare
+/// both the user's networks and kith's. This removes the others one by one.
+void prune_local(EngineMemory& engine, const Filters& filters,
+                 const std::vector<std::string>& removed, const Pruned& then) {
+  engine.ask("/networks?filters=" + percent_encode(R"({"dangling":{"true":true}})"),
+             [&engine, filters, removed, then](const Result<HttpResponse>& answer) {
+               if (!answer) return then(tl::unexpected(to_api_error(answer.error())));
+               if (answer->status != 200)
+                 return then(refuse(answer->status, message_in(answer->body)));
+               auto chosen = prunable_local_networks(answer->body, filters, read_now().wall);
+               if (!chosen) return then(tl::unexpected(chosen.error()));
+               remove_local(engine, std::move(*chosen), removed, then);
+             });
+}
+
 }  // namespace
 
 bool DockerApi::route_networks(const Call& call) {
-  if (call.path.size() == 1 && call.get()) return list_networks(call), true;
-  if (call.path.size() == 2 && call.method() == "POST") {
-    if (call.segment(1) == "create") return create_network(call), true;
-    if (call.segment(1) == "prune") return prune_networks(call), true;
-  }
   const bool swarm_scope = call.query("scope") == "swarm";
   const auto all = cluster_.networks();
   const auto network = find_network(all, call.segment(1));
@@ -172,20 +199,25 @@ void DockerApi::prune_networks(const Call& call) {
   const auto filters = Filters::parse(asked);
   if (!filters) return reply(call.exchange, filters.error());
   Json for_engine = asked.empty() ? Json::object() : *parse_json(asked);
-  Json& without = for_engine["label!"];
-  if (without.is_object())
-    without[std::string(kNetworkLabel)] = true;
-  else if (without.is_array())
-    without.push_back(kNetworkLabel);
-  else
-    without = Json::array({kNetworkLabel});
+  // The engine takes the values of all filters as maps or as lists, but not a mix.
+  for (auto item = for_engine.begin(); item != for_engine.end(); ++item) {
+    *item = Json::object();
+    for (const std::string& value : filters->values(item.key())) (*item)[value] = true;
+  }
+  for_engine["label!"][std::string(kNetworkLabel)] = true;
   ForwardOptions options;
   const std::string& target = call.exchange->request().target;
   options.target =
       target.substr(0, target.find('?')) + "?filters=" + percent_encode(dump(for_engine));
-  const auto removed = [this, exchange = call.exchange,
+  const auto removed = [this, exchange = call.exchange, wanted = *filters,
                         options](const std::vector<std::string>& names) mutable {
     if (cluster_.engine_socket().empty()) return reply(exchange, 200, with_pruned("{}", names));
+    if (wanted.has("label!"))
+      return prune_local(engine_, wanted, names,
+                         [this, exchange](const Answer<std::vector<std::string>>& all) {
+                           if (!all) return reply(exchange, all.error());
+                           reply(exchange, 200, with_pruned(R"({"NetworksDeleted":null})", *all));
+                         });
     options.wants_rewrite = [](const HttpResponseHead& head) { return head.status == 200; };
     options.rewrite = [names](HttpResponseHead&, std::string& body) {
       body = with_pruned(std::move(body), names);

@@ -49,6 +49,35 @@ Answer<std::map<std::string, std::string>> text_map(const Json& from, const char
   return out;
 }
 
+/// Also with an offset such as `+02:00`: the engine dates its networks in local time.
+std::optional<WallTime> parse_zoned_time(const std::string& text, WallTime now) {
+  constexpr size_t kOffsetSize = 6;
+  const size_t sign = text.find_last_of("+-");
+  if (sign == std::string::npos || text.size() - sign != kOffsetSize || text[sign + 3] != ':')
+    return parse_time(text, now);
+  const auto local = parse_time(text.substr(0, sign) + "Z", now);
+  const auto offset = parse_time("1970-01-01T" + text.substr(sign + 1) + ":00Z", now);
+  if (!local || !offset) return std::nullopt;
+  return WallTime{local->ms + (text[sign] == '-' ? offset->ms : -offset->ms)};
+}
+
+/// The time of a prune's `until` filter, if it has one. Refuses filters that a prune does not take.
+Answer<std::optional<WallTime>> prune_cutoff(const Filters& filters, WallTime now) {
+  constexpr std::array<std::string_view, 3> kKeys = {"label", "label!", "until"};
+  if (const auto known = filters.only(kKeys); !known) return tl::unexpected(known.error());
+  const std::vector<std::string>& until = filters.values("until");
+  if (until.empty()) return std::optional<WallTime>();
+  if (until.size() > 1) return refuse(400, "more than one until filter specified");
+  if (const auto time = parse_zoned_time(until.front(), now)) return time;
+  return refuse(400, "invalid filter 'until=" + until.front() +
+                         "': use a duration such as 24h, or an RFC 3339 time");
+}
+
+bool labels_allow_prune(const Filters& filters, const std::map<std::string, std::string>& labels) {
+  return filters.labels("label", labels) &&
+         !(filters.has("label!") && filters.labels("label!", labels));
+}
+
 Json network_object(const NetworkEntry& network, bool whole) {
   const NetworkDoc& doc = network.doc;
   Json options = text_map(doc.options);
@@ -193,16 +222,33 @@ std::vector<NetworkEntry> filter_networks(std::vector<NetworkEntry> networks,
 
 std::vector<NetworkEntry> prunable_networks(std::vector<NetworkEntry> networks,
                                             const Filters& filters, WallTime now) {
-  constexpr std::array<std::string_view, 3> kKeys = {"label", "label!", "until"};
-  const std::vector<std::string>& until = filters.values("until");
-  const auto before = until.empty() ? now : parse_time(until.front(), now);
-  if (!filters.only(kKeys) || until.size() > 1 || !before) return {};
+  const auto cutoff = prune_cutoff(filters, now);
+  if (!cutoff) return {};
   std::erase_if(networks, [&](const NetworkEntry& one) {
-    const bool kept = filters.has("label!") && filters.labels("label!", one.doc.labels);
-    return one.doc.id == kIngressId || kept || !filters.labels("label", one.doc.labels) ||
-           (!until.empty() && one.doc.created > *before);
+    return one.doc.id == kIngressId || !labels_allow_prune(filters, one.doc.labels) ||
+           (*cutoff && one.doc.created > **cutoff);
   });
   return networks;
+}
+
+Answer<std::vector<LocalNetwork>> prunable_local_networks(std::string_view unused,
+                                                          const Filters& filters, WallTime now) {
+  const auto cutoff = prune_cutoff(filters, now);
+  if (!cutoff) return tl::unexpected(cutoff.error());
+  const Json all = Json::parse(unused, nullptr, false);
+  if (!all.is_array()) return refuse(502, "Docker's list of networks is not a JSON array");
+  std::vector<LocalNetwork> out;
+  for (const Json& one : all) {
+    const auto labels = text_map(at(one, "Labels"), "Labels");
+    if (!labels || labels->contains(std::string(kNetworkLabel)) ||
+        !labels_allow_prune(filters, *labels))
+      continue;
+    if (is_true(at(one, "ConfigOnly")) || is_true(at(one, "Ingress"))) continue;
+    const auto created = parse_zoned_time(text_of(member(one, "Created")), now);
+    if (*cutoff && (!created || *created > **cutoff)) continue;
+    out.push_back({text_of(member(one, "Id")), text_of(member(one, "Name"))});
+  }
+  return out;
 }
 
 std::string with_pruned(std::string engine, const std::vector<std::string>& names) {

@@ -25,6 +25,14 @@ namespace kith {
 /// refuses those.
 [[nodiscard]] std::vector<NetworkEntry> prunable_networks(std::vector<NetworkEntry> networks,
                                                           const Filters& filters, WallTime now);
+struct LocalNetwork {
+  std::string id;
+  std::string name;
+};
+/// The same choice among the engine's list of unused networks. Never one behind an overlay network.
+[[nodiscard]] Answer<std::vector<LocalNetwork>> prunable_local_networks(std::string_view unused,
+                                                                        const Filters& filters,
+                                                                        WallTime now);
 /// The engine's answer to a prune, with the names of those that the cluster removed.
 [[nodiscard]] std::string with_pruned(std::string engine, const std::vector<std::string>& names);
 

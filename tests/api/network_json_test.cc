@@ -83,6 +83,24 @@ TEST_CASE("network json: from API 1.44 only the endpoint carries the MAC address
   CHECK((*body)["NetworkingConfig"]["EndpointsConfig"]["app"]["MacAddress"] == "02:00:00:00:00:07");
 }
 
+TEST_CASE("network json: a prune of local networks honours labels, age and time zones") {
+  const std::string unused = R"([
+      {"Name":"old","Created":"2024-01-01T13:00:00.123456789+02:00"},
+      {"Name":"new","Created":"2024-01-01T11:00:00-01:30"},
+      {"Name":"kept","Created":"2020-01-01T00:00:00Z","Labels":{"keep":""}},
+      {"Name":"overlay","Created":"2020-01-01T00:00:00Z","Labels":{"io.kith.network":"x"}},
+      {"Name":"template","Created":"2020-01-01T00:00:00Z","ConfigOnly":true}])";
+  const auto choose = [&](const char* filters) {
+    return prunable_local_networks(unused, *Filters::parse(filters), {});
+  };
+  const auto chosen = choose(R"({"label!":["keep"],"until":["2024-01-01T12:00:00Z"]})");
+  REQUIRE(chosen);
+  REQUIRE(chosen->size() == 1);
+  CHECK(chosen->front().name == "old");
+  CHECK_FALSE(choose(R"({"label!":["keep"],"until":["soon"]})"));
+  CHECK_FALSE(choose(R"({"label!":["keep"],"name":["old"]})"));
+}
+
 TEST_CASE("network json: a spec holds ids of overlay networks and names of others") {
   const auto named = name_networks(
       R"({"TaskTemplate":{"Networks":[{"Target":"app","Aliases":["x"]},{"Target":"mine"}]}})",

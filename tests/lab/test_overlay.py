@@ -332,6 +332,44 @@ def a_container_that_never_ran_keeps_its_network(lab):
     address_of(host, "later", "app")
 
 
+@case(hosts=1)
+def an_agent_started_without_docker_keeps_networks_that_may_be_in_use(lab):
+    (host,) = lab
+    for name in ("app", "unused"):
+        host.kith_docker("network", "create", "-d", "overlay", "--attachable", name)
+    host.kith_docker("create", "--name", "later", "--network", "app", lab.image)
+    host.stop_agent()
+    host.stop_docker()
+    host.start_agent()
+    status, answer = host.kith.raw("DELETE", "/networks/app")
+    assert status == 503 and b"start Docker" in answer, (status, answer)
+    assert host.kith.raw("POST", "/networks/prune")[0] >= 500
+    host.start_docker()
+    wait_for(lambda: host.kith_docker("network", "rm", "unused"), 20, "an unused network can be removed again")
+    assert b"in use by container later" in host.kith.raw("DELETE", "/networks/app")[1]
+    host.kith_docker("start", "later")
+
+
+@case(hosts=1)
+def network_prune_honours_filters(lab):
+    (host,) = lab
+    for driver in ("bridge", "overlay"):
+        host.kith_docker("network", "create", "-d", driver, "--label", "keep", f"kept-{driver}")
+        host.kith_docker("network", "create", "-d", driver, f"unused-{driver}")
+    host.kith_docker("network", "create", "-d", "overlay", "--attachable", "app")
+    host.kith_docker("create", "--name", "later", "--network", "app", lab.image)
+    before = ours(host)
+
+    def prune(*filters):
+        return sorted(host.kith_docker("network", "prune", "-f", *(f"--filter={one}" for one in filters)).split()[2:])
+
+    assert prune("label!=keep", "until=1h") == []
+    assert prune("label!=keep") == ["unused-bridge", "unused-overlay"]
+    assert prune("until=1h") == []
+    assert prune("label=keep") == ["kept-bridge", "kept-overlay"]
+    assert ours(host) == before
+
+
 @case(hosts=5, seconds=180)
 def what_cannot_be_is_refused_by_name(lab):
     first, second = list(lab)[:2]
