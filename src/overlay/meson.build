@@ -24,7 +24,8 @@ shortcut_programs = custom_target('shortcut_programs', input: shortcut_object, o
   command: [import('python').find_installation(), files('embed_programs.py'), '@INPUT@', '@OUTPUT@'])
 
 overlay_nft_lib = static_library('overlay_nft',
-  files('bpf.cc', 'bpf_hook.cc', 'bridge_settings.cc', 'conntrack.cc', 'host_firewall.cc', 'nft_batch.cc',
+  files('bpf.cc', 'bpf_hook.cc', 'bridge_settings.cc', 'conntrack.cc', 'docker_nftables.cc', 'dropping_chains.cc',
+        'host_firewall.cc', 'nft_batch.cc',
         'nft_expressions.cc', 'nft_frame.cc', 'nft_socket.cc', 'nft_table.cc', 'shortcut.cc',
         'traffic_driver.cc'), shortcut_programs,
   include_directories: inc, implicit_include_directories: false, override_options: small + unoptimized,

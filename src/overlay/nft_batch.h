@@ -55,12 +55,16 @@ class NftBatch {
 
   // --- Rules -----------------------------------------------------------------------------------
   void begin_rule(std::string_view chain);
+  /// A rule before all others of the chain. `comment` has at most 127 bytes.
+  void begin_first_rule(std::string_view chain, std::string_view comment);
   void end_rule();
   void meta(uint32_t key, NftRegister to = NftRegister::k0);
   void network_header(uint32_t offset, uint32_t bytes, NftRegister to = NftRegister::k0);
   void transport_header(uint32_t offset, uint32_t bytes, NftRegister to = NftRegister::k0);
   /// Of the packet's connection; `original`: of its first direction.
   void connection(uint32_t key, bool original = false, NftRegister to = NftRegister::k0);
+  /// The rule goes on only if the destination of the connection was translated.
+  void only_redirected();
   /// RTN_* of the destination.
   void destination_type(NftRegister to = NftRegister::k0);
   void mask(ByteView mask, NftRegister at = NftRegister::k0);

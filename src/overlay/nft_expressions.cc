@@ -3,6 +3,7 @@
 #include <netinet/in.h>
 
 #include <linux/netfilter.h>
+#include <linux/netfilter/nf_conntrack_common.h>
 #include <linux/netfilter/nf_nat.h>
 #include <linux/netfilter/nf_tables.h>
 #include <linux/netlink.h>
@@ -31,6 +32,22 @@ void NftBatch::begin_rule(std::string_view chain) {
   text(NFTA_RULE_TABLE, table_);
   text(NFTA_RULE_CHAIN, chain);
   rule_ = open(NFTA_RULE_EXPRESSIONS);
+}
+
+void NftBatch::begin_first_rule(std::string_view chain, std::string_view comment) {
+  message(NFT_MSG_NEWRULE, NLM_F_CREATE);
+  text(NFTA_RULE_TABLE, table_);
+  text(NFTA_RULE_CHAIN, chain);
+  // As nft stores a comment: type 0, the length, and the text with its terminator.
+  text(NFTA_RULE_USERDATA,
+       std::string{'\0', static_cast<char>(comment.size() + 1)}.append(comment));
+  rule_ = open(NFTA_RULE_EXPRESSIONS);
+}
+
+void NftBatch::only_redirected() {
+  connection(NFT_CT_STATUS);
+  mask(host_order(IPS_DST_NAT));
+  differs(host_order(0));
 }
 
 void NftBatch::end_rule() {

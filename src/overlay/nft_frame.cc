@@ -95,12 +95,6 @@ class FrameWriter {
       });
     }
   }
-  /// Ends the rule unless the connection was sent to where it goes.
-  void only_redirected() {
-    batch_.connection(NFT_CT_STATUS);
-    batch_.mask(host_order(IPS_DST_NAT));
-    batch_.differs(host_order(0));
-  }
   void port_key() {
     batch_.meta(NFT_META_L4PROTO, NftRegister::k0);
     batch_.transport_header(kToPort, sizeof(uint16_t), NftRegister::k1);
@@ -221,14 +215,14 @@ void FrameWriter::after_routing() {
   from_port();
   batch_.add_chain("postrouting", {"nat", NF_INET_POST_ROUTING, kBeforeSource});
   rule("postrouting", [&] {
-    only_redirected();
+    batch_.only_redirected();
     batch_.connection(NFT_CT_DST_IP, true);
     batch_.in(kAddressSet);
     batch_.go_to("from-service");
   });
   if (rules_.ingress.empty()) return;
   rule("postrouting", [&] {
-    only_redirected();
+    batch_.only_redirected();
     to_device(rules_.ingress);
     batch_.go_to("from-port");
   });

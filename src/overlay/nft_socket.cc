@@ -47,6 +47,22 @@ bool is_for_people(ByteView rule) {
          text_of(find_attribute(rule.subspan(kFixed), NFTA_RULE_CHAIN)) == "DOCKER-USER";
 }
 
+NetlinkBytes list_request(uint16_t what, uint8_t family) {
+  NetlinkBytes request(static_cast<uint16_t>(NFNL_SUBSYS_NFTABLES << 8 | what), 0);
+  request.body(nfgenmsg{family, NFNETLINK_V0, 0});
+  return request;
+}
+
+Result<std::vector<Bytes>> list_objects(NetlinkSocket& socket, const NetlinkBytes& request) {
+  std::vector<Bytes> out;
+  const Status listed = socket.dump(request, [&](const nlmsghdr&, ByteView rest) {
+    if (rest.size() >= sizeof(nfgenmsg))
+      out.emplace_back(rest.begin() + sizeof(nfgenmsg), rest.end());
+  });
+  if (!listed) return fail(listed.error());
+  return out;
+}
+
 }  // namespace
 
 Result<NftSocket> NftSocket::open() {
@@ -59,6 +75,17 @@ Status NftSocket::send(ByteView transaction, uint32_t acknowledged) {
   const int error = socket_.transact(transaction, acknowledged);
   if (error == 0) return {};
   return failure(error);
+}
+
+Result<std::vector<Bytes>> NftSocket::chains(uint8_t family) {
+  return list_objects(socket_, list_request(NFT_MSG_GETCHAIN, family));
+}
+
+Result<std::vector<Bytes>> NftSocket::rules(uint8_t family, std::string_view table,
+                                            std::string_view chain) {
+  NetlinkBytes request = list_request(NFT_MSG_GETRULE, family);
+  request.text(NFTA_RULE_TABLE, table).text(NFTA_RULE_CHAIN, chain);
+  return list_objects(socket_, request);
 }
 
 Result<NftNews> NftNews::open() {
@@ -74,6 +101,7 @@ NftNews::Seen NftNews::read(uint32_t port) {
     if (what == NFT_MSG_NEWGEN || header.nlmsg_pid == port) return;
     const std::string table = table_of(rest);
     if (table == kNftTable) seen.ours = true;
+    if (table == kDockerTable) seen.filters = true;
     if (table == kFilterTable &&
         (what == NFT_MSG_DELRULE || what == NFT_MSG_DELCHAIN || what == NFT_MSG_DELTABLE ||
          what == NFT_MSG_NEWCHAIN || (what == NFT_MSG_NEWRULE && is_for_people(rest))))

@@ -8,6 +8,7 @@
 
 #include "overlay/bridge_settings.h"
 #include "overlay/conntrack.h"
+#include "overlay/docker_nftables.h"
 #include "overlay/host_firewall.h"
 #include "overlay/nft_table.h"
 #include "overlay/shortcut.h"
@@ -100,6 +101,8 @@ class TrafficDriver::Kernel {
       cut_short(rules);
     }
     out.shortcut = not_as_set_;
+    if (todo.firewall && socket_ && !rules.ingress.empty())
+      note(open_docker_nftables(*socket_, rules.ingress));
     if (todo.firewall) note(set_firewall(rules));
     const Status written = write(rules, todo.whole);
     out.leads = written.has_value();
