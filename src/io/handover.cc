@@ -121,6 +121,20 @@ std::vector<BoundSocket> inherited_sockets() {
   return out;
 }
 
+BoundSocket take_unix_socket(std::vector<BoundSocket>& sockets) {
+  for (BoundSocket& one : sockets) {
+    int domain = 0;
+    socklen_t size = sizeof domain;
+    if (::getsockopt(one.fd(), SOL_SOCKET, SO_DOMAIN, &domain, &size) == 0 && domain == AF_UNIX)
+      return std::move(one);
+  }
+  return {};
+}
+
+bool can_keep_sockets() {
+  return std::getenv("NOTIFY_SOCKET") != nullptr;
+}
+
 void keep_socket(const std::string& name, int fd) {
   notify("FDSTORE=1\nFDNAME=" + name, fd);
 }

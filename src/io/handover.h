@@ -36,6 +36,11 @@ class BoundSocket {
 /// Those that this process was started with. The second call has none.
 [[nodiscard]] std::vector<BoundSocket> inherited_sockets();
 
+/// Moves the unix socket out of `sockets`. Its descriptor is -1 if there is none.
+[[nodiscard]] BoundSocket take_unix_socket(std::vector<BoundSocket>& sockets);
+
+/// Whether a service manager listens for `keep_socket`.
+[[nodiscard]] bool can_keep_sockets();
 /// Asks for a descriptor to be kept under `name`, or no longer. Best effort.
 void keep_socket(const std::string& name, int fd);
 void forget_socket(const std::string& name);

@@ -1,3 +1,4 @@
+#include <fcntl.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
 #include <sys/un.h>
@@ -8,6 +9,7 @@
 #include <cstring>
 #include <utility>
 
+#include "io/handover.h"
 #include "io/stream.h"
 #include "io/stream_impl.h"
 
@@ -74,10 +76,55 @@ int bind_local(StreamAccess::Impl* server, const std::string& path, unsigned mod
   return chmod(path.c_str(), mode) == 0 ? 0 : -errno;
 }
 
+sockaddr_un unix_address(const std::string& path) {
+  sockaddr_un address{};
+  address.sun_family = AF_UNIX;
+  path.copy(address.sun_path, sizeof address.sun_path - 1);
+  return address;
+}
+
+/// False if the file was removed or replaced, or the configured path has changed.
+bool path_leads_to_inherited(const std::string& path, const ListenOptions& options) {
+  // listen() makes this process the peer that clients see.
+  if (options.inherited < 0 || ::listen(options.inherited, options.backlog) != 0) return false;
+  const BoundSocket client(socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0));
+  const sockaddr_un address = unix_address(path);
+  if (::connect(client.fd(), reinterpret_cast<const sockaddr*>(&address), sizeof address) != 0)
+    return errno == EAGAIN;  // clients filled the backlog during the restart
+  ucred peer{};
+  socklen_t size = sizeof peer;
+  return getsockopt(client.fd(), SOL_SOCKET, SO_PEERCRED, &peer, &size) == 0 &&
+         peer.pid == getpid();
+}
+
+/// Binds without libuv, which would remove the file when the listener closes.
+Result<BoundSocket> kept_socket(const std::string& path, const ListenOptions& options) {
+  if (path_leads_to_inherited(path, options))
+    return BoundSocket(fcntl(options.inherited, F_DUPFD_CLOEXEC, 0));
+  if (auto clear = clear_path(path); !clear) return fail(clear.error());
+  BoundSocket out(socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0));
+  const sockaddr_un address = unix_address(path);
+  if (out.fd() < 0 ||
+      ::bind(out.fd(), reinterpret_cast<const sockaddr*>(&address), sizeof address) != 0 ||
+      chmod(path.c_str(), options.mode) != 0 || ::listen(out.fd(), options.backlog) != 0)
+    return fail(path + ": " + std::strerror(errno));
+  forget_socket(options.keep_as);
+  keep_socket(options.keep_as, out.fd());
+  return out;
+}
+
 }  // namespace
 
 Result<Listener> Listener::open(Loop& loop, const StreamAddress& at, ListenOptions options,
                                 Accept on_accept) {
+  if (at.is_local() && !options.keep_as.empty() && can_keep_sockets()) {
+    auto kept = kept_socket(at.path, options);
+    if (!kept) return fail(kept.error());
+    auto impl = std::make_unique<Impl>(loop, at, std::move(on_accept));
+    const int rc = uv_pipe_open(&impl->server->pipe, kept->fd());
+    if (rc == 0) (void)kept->release();
+    return start(std::move(impl), rc, options.backlog);
+  }
   sockaddr_storage address{};
   if (at.is_local()) {
     if (auto clear = clear_path(at.path); !clear) return fail(clear.error());

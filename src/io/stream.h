@@ -95,6 +95,12 @@ struct ListenOptions {
   int backlog = 128;
   /// Permissions of a unix socket's file, set before anyone can connect.
   unsigned mode = 0660;
+  /// Under systemd, a unix socket is kept under this name for the next process and its file stays,
+  /// so that bind mounts of the file keep working (handover.h). Empty: it is not kept.
+  std::string keep_as = {};
+  /// The socket that the previous process kept, or -1. Borrowed; used if the path still leads to
+  /// it.
+  int inherited = -1;
 };
 
 /// Accepts connections until destroyed, when a unix socket's file is removed too.
