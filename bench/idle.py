@@ -1,4 +1,4 @@
-"""What five idle agents cost: resident memory, share of a core, bytes to disk and on the wire.
+"""What five idle agents cost: resident and anonymous memory, share of a core, bytes to disk and on the wire.
 
     ./run bench idle [--seconds N]
 """
@@ -7,7 +7,8 @@ import sys
 import time
 
 from sides import Kith, Lab, create, number
-from linux import cpu_seconds, io_counters, resident_bytes
+from linux import cpu_seconds, io_counters
+from memory import memory_of
 
 
 def sent_bytes(host):
@@ -34,7 +35,8 @@ def main(argv):
         for host in lab:
             cpu, disk, sent = before[host.name]
             now = io_counters(host.agent.pid)
-            print(f"  {host.name}: {resident_bytes(host.agent.pid) / 2**20:.1f} MiB resident, "
+            memory = memory_of(host.agent.pid)
+            print(f"  {host.name}: {memory.resident:.1f} MB resident, {memory.anonymous:.1f} MB anonymous, "
                   f"{100 * (cpu_seconds(host.agent.pid) - cpu) / span:.2f}% of a core, "
                   f"{now['write_bytes'] - disk['write_bytes']} bytes to disk, {(sent_bytes(host) - sent) / span:.0f} bytes/s sent")
 

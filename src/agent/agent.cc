@@ -13,6 +13,7 @@
 #include "agent/host_tuning.h"
 #include "agent/identity_file.h"
 #include "agent/log.h"
+#include "engine/task_files.h"
 #include "membership/knobs.h"
 
 namespace kith {
@@ -20,17 +21,21 @@ namespace {
 
 /// A wake-up this late lets the loop read what waits before any timer of the Node fires.
 constexpr Duration kLate = std::chrono::milliseconds(20);
-/// From the start until the agent uses only what it will go on using.
-constexpr Duration kSettled = std::chrono::seconds(30);
 /// Who leaves for good waits this long for the engine to remove what has ended.
 constexpr Duration kTidy = std::chrono::seconds(30);
 constexpr Duration kTidyLook = std::chrono::milliseconds(50);
-constexpr Duration kAddressLook = std::chrono::seconds(10);
+constexpr Duration kHousekeeping = std::chrono::seconds(10);
 
 uint64_t draw() {
   uint64_t value = 0;
   randombytes_buf(&value, sizeof value);
   return value;
+}
+
+/// While DHCP is silent there may be an address that nobody else uses.
+bool can_replace(const std::string& candidate, const std::string& present) {
+  const auto is_v6 = [](const std::string& address) { return address.find(':') != address.npos; };
+  return is_v6(candidate) == is_v6(present) && !candidate.starts_with("169.254.");
 }
 
 SwimConfig swim_config(const Config& config) {
@@ -66,9 +71,14 @@ Agent::Agent(Loop& loop, const Config& config, std::string name, std::string add
                (void)wake();
                soon();
              }),
-      settled_(loop, forget_start),
       tidying_(loop, [this] { finish(); }),
-      address_look_(loop, [this] { look_at_address(); }),
+      housekeeping_(loop,
+                    [this] {
+                      look_at_address();
+                      look_for_better_address();
+                      heap_.trim_if_wasteful();
+                    }),
+      evidence_(address_evidence(address_, config.join)),
       resolver_(loop) {}
 
 Agent::~Agent() {
@@ -184,12 +194,16 @@ Status Agent::start() {
 
   node_ = std::make_unique<Node>(std::move(*setup), Rng(draw()), read_now(), effects_);
   warn_of_keys();
+  std::vector<BoundSocket> inherited = inherited_sockets();
+  const BoundSocket api_socket = take_unix_socket(inherited);
   dns_ = std::make_unique<DnsServer>(loop_, node_->names(), Rng(draw()),
-                                     DnsServer::Options{.inherited = inherited_sockets()});
+                                     DnsServer::Options{.inherited = std::move(inherited)});
   paths_ = std::make_unique<PathDriver>(loop_, Rng(draw()));
 
   ApiConfig api;
   api.socket = config_.api.socket;
+  api.socket_options.keep_as = "api";
+  api.socket_options.inherited = api_socket.fd();
   if (!config_.api.listen.empty()) {
     auto endpoint = parse_host_port(config_.api.listen, 0);
     if (!endpoint) return fail(endpoint.error());
@@ -254,8 +268,10 @@ std::string Agent::run() {
     docker_ = std::make_unique<DockerHost>(loop_, config_.engine.docker_socket,
                                            [this](const HostEvent& event) {
                                              node_->host(event, wake(), effects_);
-                                             if (const auto* up = std::get_if<EngineUp>(&event))
+                                             if (const auto* up = std::get_if<EngineUp>(&event)) {
                                                overlay_->engine_up(up->info.api_version);
+                                               host_checks_.engine_up(*up);
+                                             }
                                              if (std::holds_alternative<EngineDown>(event))
                                                overlay_->engine_down();
                                              soon();
@@ -266,16 +282,16 @@ std::string Agent::run() {
     guard_->take_over();
     docker_->guard_with(*guard_);
     // Two agents may have their sockets in one folder.
-    docker_->keep_files_in((std::filesystem::path(config_.api.socket).parent_path() /
-                            ("kith-tasks-" + self().docker_id()))
-                               .string());
+    docker_->keep_files_in(task_files_dir((std::filesystem::path(config_.api.socket).parent_path() /
+                                           ("kith-tasks-" + self().docker_id()))
+                                              .string(),
+                                          std::getenv("RUNTIME_DIRECTORY")));
     docker_->take_images_from([this](const std::string& image) { return image_peers(image); });
     docker_->start();
   }
-  settled_.start(kSettled);
   for (const HostAddress& one : host_addresses())
     if (one.address == address_) device_ = one.interface;
-  address_look_.start_repeating(kAddressLook);
+  housekeeping_.start_repeating(kHousekeeping);
   soon();
   loop_.run();
   return stop_reason_;
@@ -382,16 +398,32 @@ void Agent::look_at_address() {
   const bool for_long = std::exchange(address_gone_, gone) && gone;  // not for a moment only
   if (!for_long || stopping_ || device_.empty()) return;
   const auto now = choose_address(config_.node.address, config_.join);
-  // While DHCP is silent there may be an address that nobody else uses.
-  const auto is_v6 = [](const std::string& address) { return address.find(':') != address.npos; };
-  if (!now || is_v6(*now) != is_v6(address_) || now->starts_with("169.254.")) return;
+  if (!now || !can_replace(*now, address_)) return;
   if (std::ranges::none_of(all, [&](const HostAddress& one) {
         return one.address == *now && one.interface == device_;
       }))
     return;
+  restart_at(*now);
+}
+
+/// An agent that started before DHCP answered may have chosen another interface, such as virbr0.
+void Agent::look_for_better_address() {
+  if (config_.node.address != "auto" || stopping_ || evidence_ == AddressEvidence::kOnLinkWithSeed)
+    return;
+  evidence_ = std::max(evidence_, address_evidence(address_, config_.join));
+  const auto better = choose_address(config_.node.address, config_.join);
+  if (!better || !can_replace(*better, address_) ||
+      address_evidence(*better, config_.join) <= evidence_)
+    return;
+  for (const NodeEntry& node : nodes())
+    if (!node.self && routes_from(address_, node.address.host)) return;  // the cluster uses it
+  restart_at(*better);
+}
+
+void Agent::restart_at(const std::string& address) {
   address_changed_ = stopping_ = true;
   stop_reason_ =
-      "this host is at " + *now + " now, and no more at " + address_ + ": start kith again";
+      "this host is at " + address + " now, and no more at " + address_ + ": start kith again";
   loop_.stop();
 }
 

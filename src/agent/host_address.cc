@@ -31,11 +31,13 @@ std::optional<Bytes> to_bytes(std::string_view text) {
 
 /// The source address that the kernel would pick for a far destination. Connecting a datagram
 /// socket sends nothing.
-std::string source_towards(const std::string& far) {
+std::string source_towards(const std::string& far, bool on_link = false) {
   const auto to = to_sockaddr({far, 9});
   if (!to) return {};
   const int fd = socket(to->ss_family, SOCK_DGRAM | SOCK_CLOEXEC, 0);
   if (fd < 0) return {};
+  const int direct = on_link ? 1 : 0;
+  setsockopt(fd, SOL_SOCKET, SO_DONTROUTE, &direct, sizeof direct);
   const int lasting = IPV6_PREFER_SRC_PUBLIC;  // not one that is another tomorrow: RFC 5014
   if (to->ss_family == AF_INET6)
     setsockopt(fd, IPPROTO_IPV6, IPV6_ADDR_PREFERENCES, &lasting, sizeof lasting);
@@ -127,6 +129,21 @@ std::vector<HostAddress> host_addresses() {
   }
   freeifaddrs(list);
   return all;
+}
+
+bool routes_from(const std::string& address, const std::string& peer) {
+  return source_towards(peer) == address;
+}
+
+AddressEvidence address_evidence(const std::string& address, const std::vector<std::string>& join) {
+  bool routed = default_route_address(false) == address;
+  for (const std::string& seed : join) {
+    if (!names_ipv4(seed)) continue;
+    const std::string host = seed.substr(0, seed.find(':'));
+    if (source_towards(host, true) == address) return AddressEvidence::kOnLinkWithSeed;
+    routed = routed || routes_from(address, host);
+  }
+  return routed ? AddressEvidence::kRouted : AddressEvidence::kNone;
 }
 
 Result<std::string> choose_address(const std::string& wanted,

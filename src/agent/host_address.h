@@ -35,4 +35,12 @@ struct HostAddress {
 [[nodiscard]] Result<std::string> choose_address(const std::string& wanted,
                                                  const std::vector<std::string>& join = {});
 
+/// How well the routes support `address` as the choice of `auto`, weakest first.
+enum class AddressEvidence : uint8_t { kNone, kRouted, kOnLinkWithSeed };
+[[nodiscard]] AddressEvidence address_evidence(const std::string& address,
+                                               const std::vector<std::string>& join);
+
+/// Whether the kernel would send to `peer` from `address`.
+[[nodiscard]] bool routes_from(const std::string& address, const std::string& peer);
+
 }  // namespace kith

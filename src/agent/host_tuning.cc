@@ -1,34 +1,28 @@
 #include "agent/host_tuning.h"
 
-#include <link.h>
+#include <malloc.h>
 #include <sched.h>
 #include <sys/mman.h>
 #include <sys/resource.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <cerrno>
 #include <cstring>
+#include <fstream>
 
 namespace kith {
 namespace {
 
-/// Unmaps this program's own code and constants: what is touched again comes back from the page
-/// cache.
-void forget_code() {
-  dl_iterate_phdr(
-      [](dl_phdr_info* object, size_t, void*) {
-        const uintptr_t page = static_cast<uintptr_t>(sysconf(_SC_PAGESIZE));
-        for (size_t i = 0; i < object->dlpi_phnum; ++i) {
-          const auto& segment = object->dlpi_phdr[i];
-          if (segment.p_type != PT_LOAD || (segment.p_flags & PF_W) != 0) continue;
-          const uintptr_t from = (object->dlpi_addr + segment.p_vaddr) & ~(page - 1);
-          const uintptr_t to =
-              (object->dlpi_addr + segment.p_vaddr + segment.p_memsz + page - 1) & ~(page - 1);
-          (void)madvise(reinterpret_cast<void*>(from), to - from, MADV_DONTNEED);
-        }
-        return 1;  // the program itself comes first
-      },
-      nullptr);
+/// Resident anonymous memory that no allocation uses. Includes a constant part, such as stacks.
+int64_t wasted_bytes() {
+  int64_t mapped = 0;
+  int64_t resident = 0;
+  int64_t file_backed = 0;
+  std::ifstream("/proc/self/statm") >> mapped >> resident >> file_backed;
+  const struct mallinfo2 heap = mallinfo2();
+  return (resident - file_backed) * sysconf(_SC_PAGESIZE) -
+         static_cast<int64_t>(heap.uordblks + heap.hblkhd);
 }
 
 /// What was never touched needs no memory; what was, is not swapped out.
@@ -40,6 +34,11 @@ bool lock_memory() {
 
 std::vector<std::string> tune_host() {
   std::vector<std::string> refused;
+  // A fixed threshold: glibc would raise it after the first large free, and then keep large blocks
+  // in the arenas of worker threads, which malloc_trim() cannot shrink.
+  constexpr int kOwnMapping = 256 * 1024;
+  mallopt(M_MMAP_THRESHOLD, kOwnMapping);
+  mallopt(M_TRIM_THRESHOLD, 2 * kOwnMapping);
   sched_param low{};
   low.sched_priority = 1;
   if (sched_setscheduler(0, SCHED_RR | SCHED_RESET_ON_FORK, &low) != 0 &&
@@ -52,9 +51,14 @@ std::vector<std::string> tune_host() {
   return refused;
 }
 
-void forget_start() {
-  if (munlockall() != 0) return;
-  forget_code();
+void HeapTrimmer::trim_if_wasteful() {
+  constexpr int64_t kWorthTrimming = 1 << 20;
+  const int64_t waste = wasted_bytes();
+  least_waste_ = std::min(least_waste_, waste);
+  if (waste - least_waste_ < kWorthTrimming) return;
+  (void)munlockall();  // MADV_DONTNEED fails on locked pages
+  malloc_trim(0);
+  least_waste_ = wasted_bytes();
   (void)lock_memory();  // tune_host() said it if not
 }
 

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <cstdint>
 #include <string>
 #include <vector>
 
@@ -10,8 +11,15 @@ namespace kith {
 /// Returns one line for each thing the host does not allow; none of them is a reason to stop.
 [[nodiscard]] std::vector<std::string> tune_host();
 
-/// Gives back the code that only starting and joining needed, and locks again what is touched from
-/// here on. To be called once, when that is over: half of what is resident until then.
-void forget_start();
+/// Returns freed heap memory to the kernel. glibc does that by itself only at the top of the heap,
+/// and cannot do it for pages that tune_host() has locked.
+class HeapTrimmer {
+ public:
+  /// Call periodically. Does nothing unless 1 MiB more is wasted than after the last trim.
+  void trim_if_wasteful();
+
+ private:
+  int64_t least_waste_ = 0;  ///< in bytes, since the last trim
+};
 
 }  // namespace kith

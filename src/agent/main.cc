@@ -14,6 +14,7 @@
 #include "agent/identity_file.h"
 #include "agent/log.h"
 #include "cli/main.h"
+#include "cli/terminal.h"
 #include "engine/guard.h"
 #include "gossip/key_ring.h"
 
@@ -30,19 +31,19 @@ void keep_from_nss() {
 
 int check_config(const kith::Config& config) {
   for (const std::string& warning : config.warnings)
-    std::fprintf(stderr, "%s: warning: %s\n", config.file.c_str(), warning.c_str());
+    kith::print_err("%s: warning: %s\n", config.file.c_str(), warning.c_str());
   if (auto address = kith::choose_address(config.node.address, config.join); !address) {
-    std::fprintf(stderr, "%s: %s\n", config.file.c_str(), address.error().message.c_str());
+    kith::print_err("%s: %s\n", config.file.c_str(), address.error().message.c_str());
     return 1;
   }
-  std::printf("%s: no faults found\n", config.file.c_str());
+  kith::print_out("%s: no faults found\n", config.file.c_str());
   return 0;
 }
 
 int run_agent(const std::string& path, bool check) {
   auto config = kith::load_config(path);
   if (!config) {
-    std::fprintf(stderr, "%s\n", config.error().message.c_str());
+    kith::print_err("%s\n", config.error().message.c_str());
     return 1;
   }
   if (check) return check_config(*config);
@@ -52,7 +53,7 @@ int run_agent(const std::string& path, bool check) {
   kith::Loop loop;
   auto agent = kith::Agent::open(loop, *config);
   if (!agent) {
-    std::fprintf(stderr, "kith: %s\n", agent.error().message.c_str());
+    kith::print_err("kith: %s\n", agent.error().message.c_str());
     return 1;
   }
   for (const std::string& refused : kith::tune_host())
@@ -66,7 +67,7 @@ int run_agent(const std::string& path, bool check) {
       kith::log_line(kith::LogLevel::kError, emptied.error().message);
   }
   if (why.empty()) return 0;
-  std::fprintf(stderr, "kith: %s\n", why.c_str());
+  kith::print_err("kith: %s\n", why.c_str());
   if (start_again) return EXIT_FAILURE;
   return EX_CONFIG;  // config/kith.service does not start it again
 }

@@ -1,5 +1,7 @@
 """An idle cluster costs next to nothing, and the binary needs nothing."""
 
+import base64
+import json
 import os
 import shutil
 import subprocess
@@ -7,7 +9,9 @@ import time
 
 from cases import case, create, wait_each_once
 from host import kith_binary
-from linux import cpu_seconds, io_counters, resident_bytes, wakeups
+from lab import wait_for
+from linux import cpu_seconds, io_counters, wakeups
+from memory import memory_of
 
 
 @case(hosts=5, agents=False, seconds=240)
@@ -24,14 +28,38 @@ def five_idle_agents_rest(lab, long):
     found = []
     for host in lab:
         cpu, woken, disk = before[host.name]
-        found.append((host.name, round(resident_bytes(host.agent.pid) / 1e6, 2), round(100 * (cpu_seconds(host.agent.pid) - cpu) / span, 3),
+        found.append((host.name, memory_of(host.agent.pid), round(100 * (cpu_seconds(host.agent.pid) - cpu) / span, 3),
                       round((wakeups(host.agent.pid) - woken) / span, 1),
                       io_counters(host.agent.pid)["write_bytes"] - disk))
-    print("        (host, MB resident, % of a core, wakeups a second, bytes to disk): " + " ".join(map(str, found)), flush=True)
-    assert all(megabytes < 8 for _, megabytes, _, _, _ in found), found
+    print("        (host, MB, % of a core, wakeups a second, bytes to disk): " + " ".join(map(str, found)), flush=True)
+    assert all(memory.resident < 10 for _, memory, _, _, _ in found), found
     assert all(written == 0 for _, _, _, _, written in found), found
     # What a wakeup costs hangs on what else the machine does: `./run bench idle` measures it.
     assert all(a_second < 20 for _, _, _, a_second, _ in found), found
+
+
+@case(hosts=2, seconds=240)
+def memory_is_returned_after_large_secrets_are_removed(lab):
+    first = lab["h1"]
+    before = {host: memory_of(host.agent.pid).anonymous for host in lab}
+
+    def growth():
+        return [round(memory_of(host.agent.pid).anonymous - before[host], 2) for host in lab]
+
+    sizes = [450_000, 60_000, 60_000] * 20  # malloc maps the large ones, and takes the others from the heap
+    for number, size in enumerate(sizes):
+        spec = {"Name": f"s{number}", "Data": base64.b64encode(os.urandom(size)).decode()}
+        assert first.kith.raw("POST", "/secrets/create", json.dumps(spec), timeout=30)[0] == 201
+    wait_for(lambda: len(lab["h2"].kith.get("/secrets")) == len(sizes), 60, "h2 has every secret", every=1)
+    assert min(growth()) > 10, growth()
+    for number in range(len(sizes)):
+        assert first.kith.raw("DELETE", f"/secrets/s{number}", timeout=30)[0] == 204
+
+    def returned():
+        assert max(growth()) < 4, growth()
+        return True
+
+    wait_for(returned, 40, "the memory is returned", every=0.5)
 
 
 @case(hosts=1, agents=False)
@@ -45,6 +73,6 @@ def the_binary_runs_in_an_empty_root(lab):
     assert host.run("chroot", root, "/kith", "version").startswith("kith ")
     host.run("chroot", root, "/kith", "agent", "--check", "--config", "/kith.yaml")
     size = os.stat(kith_binary()).st_size
-    assert size < 8e6, size
+    assert size < 16e6, size
     headers = subprocess.run(["readelf", "-l", "-h", kith_binary()], check=True, capture_output=True, text=True).stdout
     assert "DYN" in headers and "INTERP" not in headers

@@ -51,7 +51,7 @@ def answered(held):
         return False
 
 
-@case(hosts=2, agents=False, seconds=180)
+@case(hosts=2, agents=False, seconds=180, br_netfilter=True)
 def what_the_firewall_let_begin_needs_it_no_more(lab):
     h1, h2 = lab
     for host in lab:

@@ -1,0 +1,66 @@
+#include "agent/host_checks.h"
+
+#include <net/if.h>
+
+#include "engine/api_version.h"
+#include "overlay/bridge_settings.h"
+#include "overlay/forwarding.h"
+#include "overlay/path_port.h"
+#include "state/ingress.h"
+
+namespace kith {
+
+void HostChecks::report(const Config& config, Instant now, StatusReport& out) const {
+  if (engine_.info.up) report_engine(out);
+  report_firewall(config, now, out);
+}
+
+void HostChecks::report_engine(StatusReport& out) const {
+  const std::string docker = "Docker " + engine_.info.version;
+  const std::string tested = "the tested versions (" + std::string(kTestedEngines) + ")";
+  const EngineSupport support = engine_support(engine_.info.version);
+  if (support == EngineSupport::kOlder)
+    out.warnings.push_back(docker + " is older than " + tested +
+                           " and may ignore options of services; upgrade Docker on this host");
+  else if (support != EngineSupport::kTested)
+    out.notes.push_back(docker +
+                        (support == EngineSupport::kNewer ? " is newer than " : " is not one of ") +
+                        tested + "; if something fails, upgrade kith or install a tested version");
+  if (engine_.apart)
+    out.notes.emplace_back(
+        "this host runs rootless Docker or Docker Desktop, where overlay networks and ingress "
+        "ports cannot work; to use them, set engine.docker to a Docker daemon that runs as root");
+  else if (!sees_bridged_packets())
+    out.notes.emplace_back(
+        "the kernel module br_netfilter is not loaded, so services see the bridge's address "
+        "instead of the client's and overlay.shortcut is off; install the current kith.service or "
+        "run `modprobe br_netfilter`, then restart kith");
+}
+
+void HostChecks::report_firewall(const Config& config, Instant now, StatusReport& out) const {
+  constexpr Duration kCacheTime = std::chrono::seconds(2);
+  const std::string ingress = bridge_name(std::string(kIngressId));
+  if (now >= chains_expire_) {
+    chains_expire_ = now + kCacheTime;
+    // TrafficDriver reports a kernel without nftables, and missing privileges.
+    if (auto chains = dropping_chains(ingress)) chains_ = std::move(*chains);
+  }
+  constexpr const char* kForwardFix =
+      "; add the rules `iifname \"kbr*\" accept` and `oifname \"kbr*\" accept` to it";
+  for (const DroppingChain& chain : chains_) {
+    const std::string subject = "the nftables chain `" + chain.name + "` has policy drop";
+    if (!chain.forward)
+      out.notes.push_back(
+          subject + "; it must accept port " + std::to_string(config.gossip.port) +
+          " (TCP and UDP) and UDP port " + std::to_string(config.overlay.port) +
+          " from the other hosts, and needs the rule `iifname \"kbr*\" th dport { 53, " +
+          std::to_string(kPathPort) + " } accept`");
+    else if (chain.blocks_ports && if_nametoindex(ingress.c_str()) != 0)
+      out.warnings.push_back(subject + " and blocks published ports" + kForwardFix);
+    else if (engine_.info.up)
+      out.notes.push_back(subject + " and may block overlay networks and published ports" +
+                          kForwardFix);
+  }
+}
+
+}  // namespace kith

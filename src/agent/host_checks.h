@@ -1,0 +1,29 @@
+#pragma once
+
+#include <vector>
+
+#include "agent/config.h"
+#include "api/cluster.h"
+#include "engine/host.h"
+#include "overlay/dropping_chains.h"
+
+namespace kith {
+
+/// Finds what limits kith on this host: Docker's version and mode, the kernel, the firewall.
+class HostChecks {
+ public:
+  void engine_up(const EngineUp& engine) { engine_ = engine; }
+  /// Adds a warning for what is broken, and a note for what is degraded or uncertain.
+  void report(const Config& config, Instant now, StatusReport& out) const;
+
+ private:
+  void report_engine(StatusReport& out) const;
+  void report_firewall(const Config& config, Instant now, StatusReport& out) const;
+
+  EngineUp engine_;
+  // Cached, so that frequent status requests do not each list the kernel's chains.
+  mutable std::vector<DroppingChain> chains_;
+  mutable Instant chains_expire_ = Instant::min();
+};
+
+}  // namespace kith
