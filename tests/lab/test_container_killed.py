@@ -2,7 +2,7 @@
 
 import time
 
-from cases import case, create, wait_each_once
+from cases import case, create, wait_each_once, wait_known
 from lab import wait_for
 
 
@@ -50,3 +50,24 @@ def a_condition_of_none_restarts_nothing(lab):
     time.sleep(5)
     assert lab.running("once") == 0
     assert sum(len(host.engine.containers("once", running=False)) for host in lab) == 1
+
+
+@case(hosts=1)
+def a_healthy_task_survives_a_pause_and_an_agent_restart(lab):
+    host = lab["h1"]
+    # A probe waits while /hold exists, so Docker keeps the status "unhealthy" that the pause sets.
+    probe = "while test -e /hold; do sleep 0.2; done; test ! -e /sick"
+    create(host, "web", 1, options=("--health-cmd", probe, "--health-interval", "500ms", "--health-timeout", "5m"))
+    wait_known(lab, "web", 30)
+    container = host.engine.containers("web")[0]["Id"]
+    host.docker("exec", container, "touch", "/hold")
+    host.docker("pause", container)
+    host.docker("unpause", container)
+    host.kill_agent()
+    host.start_agent()
+    create(host, "later", 1)  # once it runs, the agent has acted on what it found
+    wait_known(lab, "later", 30)
+    assert [(task["DesiredState"], task["Status"]["State"]) for task in host.tasks("web")] == [("running", "running")]
+    assert host.engine.get(f"/containers/{container}/json")["State"]["Health"]["Status"] == "unhealthy"
+    host.docker("exec", container, "mv", "/hold", "/sick")
+    wait_for(lambda: any(one["Id"] != container for one in host.engine.containers("web")), 60, "failed probes replace it")

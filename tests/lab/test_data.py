@@ -3,8 +3,8 @@
 import json
 import os
 
-from cases import case, secrets_in_memory, wait_each_once
-from lab import wait_for
+from cases import case, create, secrets_in_memory, wait_each_once
+from lab import image_tar, wait_for
 
 WORD = "open sesame 7f3a"
 
@@ -98,3 +98,32 @@ def templates_are_filled_in_where_a_task_runs(lab):
                                 ("jinja", "a", "unrecognized template type 'jinja'")):
         refused = first.kith_docker("config", "create", "--template-driver", driver, "bad", "-", text=text, check=False)
         assert refused.returncode == 1 and words in refused.stderr, refused
+
+
+def check_private_secret(host):
+    """A secret of mode 0400 is readable by its owner in the container."""
+    host.kith_docker("secret", "create", "word", "-", text=WORD)
+    create(host, "web", 1, options=("--secret", "source=word,uid=7,gid=8,mode=0400"))
+    container = wait_for(lambda: host.engine.containers("web"), 40, "web runs")[0]["Id"]
+    assert host.docker("exec", container, "stat", "-c", "%u %g", "/run/secrets/word").strip() == "7 8"
+    assert host.docker("exec", "--user", "7", container, "cat", "/run/secrets/word") == WORD
+
+
+@case(hosts=1, agents=False, systemd=True)
+def secrets_work_under_the_unit_with_the_socket_on_disk(lab):
+    lab["h1"].start_agent(api={"socket": "/var/lib/kith/api.sock"})
+    check_private_secret(lab["h1"])
+
+
+@case(hosts=1, agents=False, br_netfilter=True)
+def secrets_work_with_userns_remap(lab):
+    host = lab["h1"]
+    host.run("sh", "-ec", "mkdir /run/ids; echo nobody:100000:65536 > /run/ids/subuid; echo nobody:200000:65536 > /run/ids/subgid;"
+             "cp /etc/resolv.conf /run/ids/; mount -t overlay -o lowerdir=/run/ids:/etc overlay /etc")
+    for folder in (lab.dir, host.dir):
+        os.chmod(folder, 0o711)  # the remapped root must reach the engine's data
+    host.docker_options = ["--userns-remap", "nobody:nogroup"]
+    host.restart_docker()
+    host.import_image(image_tar())
+    host.start_agent()
+    check_private_secret(host)

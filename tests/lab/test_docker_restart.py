@@ -1,6 +1,6 @@
 """The engine restarts, or goes away, under a living agent."""
 
-from cases import case, create, wait_each_once, wait_settled
+from cases import case, create, wait_each_once, wait_known, wait_settled
 from lab import wait_for
 
 
@@ -47,3 +47,16 @@ def an_agent_starts_before_its_engine(lab):
     wait_for(lambda: host.nodes()["h1"] == "ready", 15)
     create(host, "web", 4)
     wait_each_once(lab, "web", 4, 15)
+
+
+@case(hosts=1)
+def a_slow_docker_shutdown_counts_as_no_failed_start(lab):
+    host = lab["h1"]
+    create(host, "web", 1)
+    create(host, "slow", 1, "/lab/stubborn", options=("--stop-grace-period", "5s"))  # keeps the event stream open
+    wait_known(lab, "web", 30)
+    wait_known(lab, "slow", 30)
+    host.restart_docker()
+    wait_known(lab, "web", 30)
+    assert not [event for event in host.recent_events() if event["action"] == "refused"]
+    assert "rejected" not in [task["Status"]["State"] for task in host.tasks()]

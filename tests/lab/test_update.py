@@ -313,3 +313,17 @@ def a_rebalance_names_what_it_has_to_leave(lab):
     lab["h1"].kith_docker("service", "scale", "web=2")
     said = lab["h1"].cli("rebalance", timeout=60)
     assert said.count("web.") == 1 and said.endswith("All is even.\n"), said
+
+
+@case(hosts=2)
+def the_client_waits_for_every_host_of_a_global_service(lab):
+    def running():
+        return {one["Id"] for host in lab for one in host.engine.containers("app")}
+
+    lab["h1"].kith_docker("service", "create", "-d", "--no-resolve-image", "--name", "app", "--mode", "global",
+                          "--update-monitor", "1s", "--update-delay", "3s", lab.image)
+    lab.wait_running("app", 2, 30)
+    wait_known(lab, "app")
+    before = running()
+    lab["h1"].kith_docker("service", "update", "--no-resolve-image", "--env-add", "A=1", "app")
+    assert len(running() - before) == 2

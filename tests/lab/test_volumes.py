@@ -1,0 +1,120 @@
+"""Anonymous volumes belong to the slot: a task that is replaced on the same host keeps its data."""
+
+import shutil
+
+import release
+from cases import case, wait_known
+from lab import image_tar, wait_for
+
+PATHS = ("/data", "/extra")  # a VOLUME of the image, and a mount without a source
+
+
+def volumes(host):
+    return {volume["Name"] for volume in host.engine.get("/volumes")["Volumes"] or []}
+
+
+class Database:
+    """The service db, with a file in each of its anonymous volumes."""
+
+    def __init__(self, host):
+        self.host = host
+        self.container = None
+        host.import_image(image_tar(), "db:1", changes=["VOLUME /data", 'CMD ["/lab/term"]'])
+        host.kith_docker("service", "create", "-d", "--no-resolve-image", "--name", "db", "--mount", "type=volume,target=/extra",
+                         "--update-order", "start-first", "--update-monitor", "100ms", "db:1")
+        self.await_replacement()
+        host.docker("exec", self.container, "sh", "-c", f"for path in {' '.join(PATHS)}; do echo $path > $path/rows; done")
+
+    def await_replacement(self):
+        def replaced():
+            running = [one["Id"] for one in self.host.engine.containers("db")]
+            return running != [self.container] and running
+
+        self.container, *others = wait_for(replaced, 60, "a new container of db")
+        assert not others, "two containers write to one volume"
+        wait_known(self.host.lab, "db", 30)
+
+    def await_no_container(self):
+        wait_for(lambda: not self.host.engine.containers("db", running=False), 60, "db has no container")
+
+    def check_replacement(self, expected=PATHS):
+        self.await_replacement()
+        found = self.host.docker("exec", self.container, "cat", *(f"{path}/rows" for path in PATHS), check=False)
+        assert tuple(found.stdout.split()) == expected, found
+
+    def update(self, *options):
+        self.host.kith_docker("service", "update", "-d", "--no-resolve-image", *options, "db")
+
+    def restart_without_container(self):
+        """Neither a container nor the agent's memory shows which volumes the slot had."""
+        self.update("--replicas", "0")
+        self.await_no_container()
+        self.host.kill_agent()
+        self.host.start_agent()
+        self.update("--replicas", "1")
+        self.check_replacement()
+
+    def check_removal(self, left=()):
+        self.host.kith_docker("service", "rm", "db")
+        wait_for(lambda: volumes(self.host) == set(left), 60, "the volumes are removed with the service")
+
+
+@case(hosts=1, seconds=240)
+def data_survives_a_crash_an_update_a_rollback_and_a_power_cut(lab):
+    host = lab["h1"]
+    db = Database(host)
+    host.docker("kill", db.container)
+    db.check_replacement()
+    db.update("--image", lab.image)  # it has no VOLUME
+    db.check_replacement(("/extra",))
+    host.kith_docker("service", "rollback", "-d", "db")
+    db.check_replacement()
+    host.power_off()
+    host.power_on()
+    host.start_agent()
+    db.check_replacement()
+    assert len(volumes(host)) == len(PATHS)
+    db.check_removal()
+
+
+@case(hosts=1, seconds=240)
+def a_slot_keeps_its_data_until_it_is_scaled_away(lab):
+    host = lab["h1"]
+    db = Database(host)
+    first = volumes(host)
+    db.restart_without_container()
+    db.update("--replicas", "2")
+    lab.wait_running("db", 2, 60)
+    assert len(volumes(host)) == 2 * len(PATHS)
+    db.update("--replicas", "1")
+    wait_for(lambda: volumes(host) == first, 60, "only the volumes of slot 2 are removed")
+
+
+@case(hosts=1, seconds=240)
+def a_lost_database_leaves_the_volumes_for_a_prune(lab):
+    host = lab["h1"]
+    db = Database(host)
+    kept = volumes(host)
+    host.kill_agent()
+    shutil.rmtree(host.data_dir)
+    host.start_agent()
+    db.await_no_container()
+    Database(host).check_removal(left=kept)
+    host.docker("volume", "prune", "-f")
+    assert not volumes(host)
+
+
+@case(hosts=1, agents=False, seconds=240, needs=(release.binary,))
+def volumes_created_by_the_first_release_are_reused(lab):
+    host = lab["h1"]
+    host.binary = release.binary()
+    host.start_agent()
+    db = Database(host)
+    host.power_off()
+    host.binary = None
+    host.power_on()
+    host.start_agent()
+    db.check_replacement()
+    host.docker("volume", "prune", "-f")
+    db.restart_without_container()
+    db.check_removal()
