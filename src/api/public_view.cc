@@ -5,7 +5,7 @@
 namespace kith {
 namespace {
 
-constexpr std::string_view kHidden = "details are hidden on this port; see `kith ps SERVICE`";
+constexpr std::string_view kHidden = "details are hidden on this port; see `kith service ps`";
 
 void hide(std::string& text) {
   if (!text.empty()) text = kHidden;

@@ -2,10 +2,12 @@
 
 import base64
 import os
+import pathlib
 import secrets
 import shutil
+import subprocess
 
-from cases import case, views_agree, wait_each_once
+from cases import Accusations, case, views_agree, wait_each_once
 from lab import wait_for
 
 WORD = "open sesame 41d9"
@@ -80,3 +82,48 @@ def a_backup_brings_a_cluster_back(lab):
     assert done.returncode == 1 and "/nosuch: No such file or directory" in done.stderr, done
     done = first.cli("backup", "/nosuch/x", check=False)
     assert done.returncode == 1 and "/nosuch/x: No such file or directory" in done.stderr, done
+
+
+@case(hosts=2, alone=True, seconds=400)
+def a_large_backup_is_made_and_restored_without_a_suspicion(lab):
+    first, second = lab["h1"], lab["h2"]
+    file = os.path.join(lab.dir, "kith.backup")
+    contents = {f"c{index}": base64.b64encode(os.urandom(500_000)).decode() for index in range(90)}
+    for name, data in contents.items():
+        first.kith.call("POST", "/configs/create", {"Name": name, "Data": data})
+    wait_for(lambda: views_agree(list(lab)), 60)
+    with Accusations(lab) as events:
+        assert "92 documents" in first.cli("backup", file, timeout=120)
+        assert os.path.getsize(file) > 64 << 20, "larger than a stream's write queue"
+        for name in contents:
+            first.kith.call("DELETE", f"/configs/{name}")
+        assert second.cli("restore", file, timeout=240).count("+ config") == len(contents)
+        wait_for(lambda: views_agree(list(lab)), 120)
+    assert not events.suspicions(), events.suspicions()
+
+    # The host that restored has it on its own disk.
+    first.stop_agent()
+    second.kill_agent()
+    second.start_agent(timeout=90)
+    assert all(second.kith.get(f"/configs/{name}")["Spec"]["Data"] == data for name, data in contents.items())
+
+
+@case(hosts=1)
+def a_backup_that_is_cut_off_fails(lab):
+    host = lab["h1"]
+    for index in range(12):
+        host.kith.call("POST", "/secrets/create", {"Name": f"s{index}", "Data": base64.b64encode(os.urandom(500_000)).decode()})
+    argv = [host.binary, "--socket", host.kith_socket, "backup", "-"]
+    with open("/dev/full", "w") as full:
+        done = subprocess.run(argv, stdout=full, stderr=subprocess.PIPE, text=True, timeout=60)
+    assert done.returncode == 1 and "No space left" in done.stderr, done
+    with subprocess.Popen(argv, stdout=subprocess.PIPE, stderr=subprocess.PIPE) as backup:
+        assert b"kith_backup" in backup.stdout.readline()
+        host.kill_agent()
+        _, error = backup.communicate(timeout=30)
+    assert backup.returncode == 1 and b"went away" in error, error
+
+    file = pathlib.Path(lab.dir, "kith.backup")
+    file.write_text("the previous backup")
+    assert host.cli("backup", str(file), check=False).returncode == 1
+    assert file.read_text() == "the previous backup" and list(file.parent.glob("kith.backup*")) == [file]
