@@ -8,6 +8,7 @@ import threading
 
 from cases import case, containers, wait_known
 from lab import wait_for
+from systemd_host import SystemdHost
 from test_overlay import ours
 from test_ports import web
 from traffic import ask_once
@@ -46,9 +47,16 @@ table inet filter {
 """
 
 
+def run_kith(host, command, socket=None):
+    """Runs inside a systemd host, whose paths differ from the machine's."""
+    if isinstance(host, SystemdHost):
+        return host.run("env", f"KITH_SOCKET={socket or host.api_socket}", "/usr/local/bin/kith", command, check=False)
+    return host.cli(command, check=False).stdout
+
+
 def doctor_says(host, verdict, *words):
     """The first line of `kith doctor` with this verdict and all the words, or None."""
-    lines = host.cli("doctor", check=False).stdout.splitlines()
+    lines = run_kith(host, "doctor").splitlines()
     return next((line for line in lines if line.startswith(verdict) and all(word in line for word in words)), None)
 
 
@@ -85,7 +93,7 @@ def published_ports_pass_the_nftables_backend_of_docker(lab):
     wait_for(lambda: all(answers()), 20, "the port answers on the existing ingress network")
     lab.each(lambda host: host.run("nft", rules))
     wait_for(lambda: all(answers()), 10, "the port answers after Docker rewrote its chain")
-    added = [line.strip() for line in first.run("nft", "list table ip docker-bridges").splitlines() if "kith" in line]
+    added = [line.strip() for line in first.run("nft", "list table ip docker-bridges").splitlines() if "kith:" in line]
     assert added == ['ct status dnat accept comment "kith: published ports"'], added
     assert (containers(lab, "web"), ours(first)) == before
     first.run("nft", f"flush chain ip docker-bridges filter-FORWARD; delete chain ip docker-bridges filter-forward-in__{bridge}")
@@ -178,7 +186,7 @@ def a_mounted_api_socket_survives_restarts_of_the_agent(lab):
 
     def connects():
         pid = host.engine.get("/containers/proxy/json")["State"]["Pid"]
-        return "h1" in host.run("env", f"KITH_SOCKET=/proc/{pid}/root/api.sock", "/usr/local/bin/kith", "status", check=False)
+        return "h1" in run_kith(host, "status", f"/proc/{pid}/root/api.sock")
 
     assert connects()
     host.systemctl("restart", "kith")
