@@ -37,7 +37,8 @@ struct Node::RestoreJob {
 };
 
 BackupSnapshot Node::backup() const {
-  BackupSnapshot out{setup_.cluster, setup_.name, {}, docs_.snapshot()};
+  BackupSnapshot out{
+      setup_.cluster, setup_.name, {}, docs_.snapshot(), !compatibility_.lacks_documents()};
   std::erase_if(out.documents,
                 [](const auto& document) { return !belongs_in_backup(document->key); });
   return out;
@@ -89,7 +90,13 @@ Status Node::plan_restore_slice(RestoreJob& job, Now now) {
         plan_restore(entry, job.request, job.names, catalog_, docs_, work_, host, now.wall, rng_);
     if (!step) return fail(step.error());
     std::string body = std::exchange(step->body, {});
-    if (step->what == RestoreStep::What::kCreate || step->what == RestoreStep::What::kUpdate) {
+    const bool writes =
+        step->what == RestoreStep::What::kCreate || step->what == RestoreStep::What::kUpdate;
+    const std::string unreadable = compatibility_.unreadable_warning(step->key);
+    if (writes && job.request.skip_unreadable && !unreadable.empty()) {
+      step->what = RestoreStep::What::kSkip;
+      step->note = "not restored, " + unreadable;
+    } else if (writes) {
       if (Status allowed = may_write(step->key, body); !allowed) return allowed;
       if (auto put = job.scratch->put(step->key, std::move(body), now, self(), effects); !put)
         return fail(put.error());

@@ -52,17 +52,6 @@ class Plan {
       same.what = What::kSame;
       return same;
     }
-    auto out = by_kind(entry);
-    if (out && out->what == What::kCreate && stored != nullptr) {  // the catalog does not list it
-      out->what = force_ ? What::kUpdate : What::kConflict;
-      out->note = "exists in a form that this version cannot read";
-      if (!force_) out->note += "; restore on an upgraded host, or overwrite it with --force";
-    }
-    return out;
-  }
-
- private:
-  Result<RestoreStep> by_kind(const Backup::Entry& entry) {
     const Features missing =
         missing_features(required_features(entry.body), own_capabilities().features);
     if (!missing.empty()) return unreadable(entry, "it requires " + features_text(missing));
@@ -73,6 +62,7 @@ class Plan {
     return unreadable(entry, "it knows no documents of this kind");
   }
 
+ private:
   Result<RestoreStep> unreadable(const Backup::Entry& entry, const std::string& why) const {
     if (!skip_unreadable_)
       return fail(ErrorCode::kInvalid,
@@ -199,6 +189,8 @@ class Plan {
   /// Taken as it is: services hold it by its id.
   Result<RestoreStep> network(const Backup::Entry& entry) const {
     RestoreStep out = begin(entry);
+    if (const auto doc = network_from_json(entry.body); !doc)
+      return unreadable(entry, doc.error().message);
     const Document* now = docs_.find(entry.key);
     if (now == nullptr) return out;
     if (entry.key == network_key(kIngressNetwork)) {  // under one id wherever it was made

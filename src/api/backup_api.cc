@@ -22,10 +22,10 @@ void send_failure(const ExchangePtr& exchange, const Error& error) {
 /// Does one piece of work per iteration of the loop.
 class BackupApi::Download {
  public:
-  Download(BackupApi& owner, ExchangePtr exchange)
+  Download(BackupApi& owner, ExchangePtr exchange, BackupSnapshot snapshot)
       : owner_(owner),
         exchange_(std::move(exchange)),
-        writer_(owner.cluster_.backup(), owner.cluster_.backup_keys().front()),
+        writer_(std::move(snapshot), owner.cluster_.backup_keys().front()),
         next_(owner.loop_, [this] { step(); }) {
     exchange_->on_drain([this] { next_.start(kPause); });
     exchange_->on_abort([this](bool gone) {
@@ -114,7 +114,12 @@ BackupApi::BackupApi(Loop& loop, Cluster& cluster) : loop_(loop), cluster_(clust
 BackupApi::~BackupApi() = default;
 
 void BackupApi::backup(const ExchangePtr& exchange) {
-  downloads_[exchange.get()] = std::make_unique<Download>(*this, exchange);
+  BackupSnapshot snapshot = cluster_.backup();
+  if (!snapshot.complete)
+    return exchange->send_error(409,
+                                "this agent lacks documents of a newer format, so its backup would "
+                                "be incomplete. Run `kith backup` on an upgraded host");
+  downloads_[exchange.get()] = std::make_unique<Download>(*this, exchange, std::move(snapshot));
 }
 
 void BackupApi::restore(const ExchangePtr& exchange, const Cluster::RestoreChoice& choice) {

@@ -33,6 +33,7 @@ struct BackupSnapshot {
   std::string node;
   std::string made;  ///< RFC 3339
   std::vector<std::shared_ptr<const Document>> documents;
+  bool complete = true;  ///< false: the cluster has documents that this agent could not store
 
   /// A copy of it, as open_backup would return it.
   [[nodiscard]] Backup contents() const;

@@ -137,10 +137,16 @@ TEST_CASE("restore: a network comes back as it was, and over no other") {
   Alone alone;
   alone.settle();
   Backup backup;
-  backup.entries.push_back({"network/app", Stamp{}, R"({"id":"n1"})"});
+  NetworkDoc app;
+  app.id = "n1";
+  app.name = "app";
+  app.subnet = *Ipv4Prefix::parse("10.192.0.0/16");
+  app.gateway = *Ipv4::parse("10.192.0.1");
+  backup.entries.push_back({"network/app", Stamp{}, to_json(app)});
   CHECK(*restore(alone, backup) == "+ network app\n");
   CHECK(*restore(alone, backup) == "= network app\n");
-  backup.entries[0].body = R"({"id":"n2"})";
+  app.id = "n2";
+  backup.entries[0].body = to_json(app);
   const auto refused = restore(alone, backup, true);
   REQUIRE_FALSE(refused);
   CHECK(refused.error().message.starts_with("network app: is there with other settings"));
@@ -212,7 +218,7 @@ TEST_CASE("restore: a document that cannot be read, or for which there is no roo
   Alone fresh;
   fresh.settle();
   for (const auto& [key, body] : std::vector<std::pair<std::string, std::string>>{
-           {"service/x", "no json"}, {"secret/x", "{"}, {"galaxy/x", "{}"}}) {
+           {"service/x", "no json"}, {"secret/x", "{"}, {"network/x", "{}"}, {"galaxy/x", "{}"}}) {
     Backup bad = good;
     bad.entries.push_back({key, Stamp{}, body});
     const auto refused = restore(fresh, bad);
@@ -235,10 +241,10 @@ TEST_CASE("restore: a document that cannot be read, or for which there is no roo
 }
 
 TEST_CASE("restore: unknown and undecodable documents are backed up, and skipped only on request") {
-  Alone old(loaded({{"galaxy/x", "{}"}, {"service/new", "no json"}}));
+  Alone old(loaded({{"galaxy/x", "{}"}, {"network/x", "{}"}, {"service/new", "no json"}}));
   const Backup backup = backup_of(old);
   CHECK(*restore(old, backup) ==
-        "= galaxy x\n= node n1\n= secret word\n= service new\n= service web\n");
+        "= galaxy x\n= network x\n= node n1\n= secret word\n= service new\n= service web\n");
   Alone fresh;
   fresh.settle();
   const auto refused = restore(fresh, backup, true);
@@ -247,20 +253,32 @@ TEST_CASE("restore: unknown and undecodable documents are backed up, and skipped
   const auto done = outcome_of(fresh, {std::make_shared<const Backup>(backup), false, false, true});
   REQUIRE(done);
   CHECK(done->starts_with("  galaxy x: not restored"));
+  CHECK(done->find("  network x: not restored") != std::string::npos);
   CHECK(done->find("  service new: not restored") != std::string::npos);
   CHECK(image_of(fresh, "web") == "one");
 }
 
-TEST_CASE("restore: a stored document that this version cannot read is replaced only by force") {
+TEST_CASE("restore: a stored document that this version cannot read is never replaced") {
   Alone old;
   const Backup backup = backup_of(old);
   Alone newer(loaded({{"service/web", "no json"}}));
   newer.settle();
-  const auto refused = restore(newer, backup);
+  const auto refused = restore(newer, backup, true);
   REQUIRE_FALSE(refused);
   CHECK(refused.error().code == ErrorCode::kConflict);
-  REQUIRE(restore(newer, backup, true));
-  CHECK(image_of(newer, "web") == "one");
+  CHECK(newer.node->catalog().data().empty());
+  const auto done = outcome_of(newer, {std::make_shared<const Backup>(backup), false, false, true});
+  REQUIRE(done);
+  CHECK(done->find("+ secret word\n  service web: not restored") != std::string::npos);
+  CHECK(newer.node->documents().find("service/web")->body == "no json");
+}
+
+TEST_CASE("restore: a backup is incomplete after a sync has skipped a document") {
+  Alone alone;
+  alone.settle();
+  CHECK(alone.node->backup().complete);
+  ((SyncSink&)*alone.node).skip_record("service/new");  // a private base needs this kind of cast
+  CHECK_FALSE(alone.node->backup().complete);
 }
 
 TEST_CASE("restore: a large one takes many steps, and one transaction") {

@@ -22,6 +22,14 @@ TEST_CASE("backup api: a backup states its length and can be posted back") {
     CHECK_MESSAGE(post(bad).status == 400, bad);
 }
 
+TEST_CASE("backup api: an agent that lacks documents makes no backup") {
+  Bench bench;
+  bench.cluster.snapshot.complete = false;
+  const HttpResponse refused = bench.ask("GET", "/kith/v1/backup");
+  CHECK(refused.status == 409);
+  CHECK(bench.words(refused).ends_with("on an upgraded host"));
+}
+
 TEST_CASE("backup api: a client that goes away releases the documents") {
   Bench bench;
   const auto document = large_document();
