@@ -304,6 +304,7 @@ void DockerHost::event_line(std::string_view line) {
 
 void DockerHost::on_end_of(Task& task, int32_t exit_code) {
   task.exit_code = exit_code;
+  task.finished_ms = read_now().wall.ms;
   task.pid = 0;
   task.generic.clear();
   if (task.phase == Task::Phase::kStarting) {
@@ -313,6 +314,7 @@ void DockerHost::on_end_of(Task& task, int32_t exit_code) {
     if (!unguard(task.id)) return look_again();
     files_.remove(task.id);  // its container may be kept
     task.phase = Task::Phase::kKnown;
+    link_volumes(task);
     tell(TaskExited{task.id, task.exit_code, task.out_of_memory, std::move(why)});
   }
 }

@@ -245,6 +245,9 @@ void DockerHost::inspected(const std::string& container, const Result<HttpRespon
     auto info = answer && answer->status == 200
                     ? container_info(answer->body)
                     : Result<ContainerInfo>(fail(ErrorCode::kInvalid, ""));
+    if (info && info->status == ContainerStatus::kExited && !info->volumes.empty())
+      listing_->finished[container] =
+          wall_time(text(at(at(Json::parse(answer->body), "State"), "FinishedAt")));
     if (info && info->container_id == container)
       listing_->found.insert_or_assign(container, std::move(*info));
     else
@@ -319,6 +322,8 @@ void DockerHost::settle(Listing& listing) {
     if (task.container == id && listing.vague.contains(id)) container.volumes = task.volumes;
     task.owner = owner_of(container);
     task.term = container.term;
+    const auto finished = listing.finished.find(id);
+    task.finished_ms = finished == listing.finished.end() ? INT64_MAX : finished->second.ms;
     task.volumes = container.volumes;
     task.has_run = container.status != ContainerStatus::kCreated;
     task.container = id;

@@ -27,8 +27,9 @@ struct DockerHost::Task {
   VolumeOwner owner;
   std::vector<AnonymousVolume> volumes;
   Term term = 0;
-  bool has_run = false;   ///< so its volumes may hold data
-  std::string gate;       ///< of a leased one: without this file it cannot start
+  int64_t finished_ms = INT64_MAX;  ///< wall time; the maximum while it runs, or if unknown
+  bool has_run = false;             ///< so its volumes may hold data
+  std::string gate;                 ///< of a leased one: without this file it cannot start
   std::string container;  ///< its id, or its name until the engine has said the id; empty: none
   uint32_t pid = 0;
   uint64_t process_start = 0;                 ///< of /proc/<pid>/stat: a pid may be given anew
@@ -62,6 +63,7 @@ struct DockerHost::Listing {
   std::set<std::string> vague;                 ///< of these, only what the list says is known
   std::map<std::string, int32_t> ended;        ///< containers and their exit codes
   std::map<std::string, Health> health;        ///< what became of it meanwhile
+  std::map<std::string, WallTime> finished;    ///< of exited containers with anonymous volumes
   std::set<std::string> removed;               ///< containers
   std::set<std::string> started;               ///< containers, by this host: `found` is newer
   HttpCall call;

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <nlohmann/json.hpp>
+#include <tuple>
 
 #include "engine/docker_task.h"
 
@@ -49,10 +50,11 @@ const DockerHost::Task* DockerHost::volume_writer(const Task& task) const {
 }
 
 /// Adopted containers of one slot may each have a volume for the same path. The slot keeps that of
-/// the running container, or else of the newest.
+/// the running container, or else of the one that ran last: a newer one may be a failed update.
 void DockerHost::link_volumes(const Task& task) {
   const auto rank = [](const Task& one) {
-    return std::pair(one.phase == Task::Phase::kRunning || one.pid != 0, one.term);
+    return std::tuple(one.phase == Task::Phase::kRunning || one.pid != 0, one.finished_ms,
+                      one.term);
   };
   if (!task.has_run) return;
   for (const AnonymousVolume& volume : task.volumes) {

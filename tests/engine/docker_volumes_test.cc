@@ -130,6 +130,29 @@ TEST_CASE_FIXTURE(Volumes, "volumes: of two adopted containers the surviving one
   CHECK(engine.volumes.rbegin()->second["io.kith.volume.link"] == name);
 }
 
+TEST_CASE_FIXTURE(Volumes, "volumes: that of a failed start-first update is not reused") {
+  const std::string name = put_old('1', "running", 1);
+  put_old('2', "running", 2);
+  auto& original = engine.containers.begin()->second;
+  auto& update = engine.containers.rbegin()->second;
+  SUBCASE("both are found exited") {
+    original.state = update.state = "exited";
+    update.more["State"]["FinishedAt"] = "2026-01-02T00:00:00Z";
+    original.more["State"]["FinishedAt"] = "2026-01-03T00:00:00Z";
+    REQUIRE(host.inventory().containers.size() == 2);
+  }
+  SUBCASE("both exit after their adoption") {
+    REQUIRE(host.inventory().containers.size() == 2);
+    engine.die(update.id, 1);
+    REQUIRE(host.sees<TaskExited>("old2"));
+    const WallTime first_exit = read_now().wall;
+    REQUIRE(host.until([&] { return read_now().wall > first_exit; }));
+    engine.die(original.id, 1);
+    REQUIRE(host.sees<TaskExited>("old1"));
+  }
+  CHECK(run_once() == name);
+}
+
 TEST_CASE("volumes: no container is created while its volume is in doubt") {
   for (const char* step : {"/images/box/json", ".link"}) {
     for (const Fault fault : kFaults) {
