@@ -7,7 +7,7 @@ services:
     ports: ["8080:80"]
     networks: [front]
     configs: [{source: proxy, target: /etc/nginx/conf.d/default.conf}]
-    healthcheck: {test: [CMD, wget, -qO-, "http://127.0.0.1/health"], interval: 2s, start_period: 60s}
+    healthcheck: {test: [CMD, wget, -qO-, "http://127.0.0.1/health"], interval: 2s, retries: 45}
     deploy:
       replicas: 2
       update_config: {order: start-first, monitor: 1s}
@@ -22,7 +22,7 @@ services:
       PGHOST: db
       PGUSER: postgres
       PGPASSWORD_FILE: /run/secrets/db_password
-    healthcheck: {test: [CMD, wget, -qO-, "http://127.0.0.1:8000/health"], interval: 2s, start_period: 60s}
+    healthcheck: {test: [CMD, wget, -qO-, "http://127.0.0.1:8000/health"], interval: 2s, retries: 45}
     deploy:
       replicas: 3
       update_config: {monitor: 1s}
