@@ -194,6 +194,7 @@ void SimHost::turn() {
 
 void SimHost::arm() {
   const Instant deadline = node_->next_deadline();
+  digest_.add_deadline(deadline, queue_->now());
   if (std::exchange(timer_runs_, true) && deadline == armed_) return;
   armed_ = deadline;
   const uint64_t timer = ++timer_;
@@ -209,7 +210,14 @@ void SimHost::arm() {
   });
 }
 
+uint64_t SimHost::digest() const {
+  EffectsDigest whole = digest_;
+  if (node_) whole.add_answers(*node_, now());
+  return whole.value();
+}
+
 void SimHost::carry_out(NodeEffects&& effects) {
+  digest_.add(effects, queue_->now());
   for (const SendDatagram& datagram : effects.datagrams)
     network_->send(index_, datagram.to, datagram.bytes);
   for (StreamCommand& command : effects.streams) {

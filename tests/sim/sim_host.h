@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "agent/node.h"
+#include "effects_digest.h"
 #include "fake_disk.h"
 #include "fake_engine.h"
 #include "network.h"
@@ -79,6 +80,8 @@ class SimHost final : private NodeWatcher {
   [[nodiscard]] uint64_t lives() const { return life_; }
   /// How many it has had.
   [[nodiscard]] size_t identities() const { return identities_; }
+  /// Of all effects and deadlines of its agents so far, and of what the present one answers.
+  [[nodiscard]] uint64_t digest() const;
   /// By timers.
   [[nodiscard]] uint64_t wakeups() const { return wakeups_; }
 
@@ -164,6 +167,7 @@ class SimHost final : private NodeWatcher {
   uint64_t timer_ = 0;
   bool timer_runs_ = false;
   uint64_t wakeups_ = 0;
+  EffectsDigest digest_{index_};
   HostOverlay overlay_;
   std::set<std::string> networks_up_;
 };

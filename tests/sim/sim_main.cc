@@ -43,6 +43,7 @@ constexpr char kHelp[] =
   --scale          in the place of faults, the life of a large cluster, and what it costs to simulate
   --history WHAT   of one seed: what happened to a node (n3) or a slot (s1.2)
   --digest HEX     what the run came to before: it says so if this version of kith takes another course
+  --against REV    of ./run sim: compares every effect with that revision's, by default on 50 small seeds
   --schedule       print the faults drawn, and do no more
   --no-shrink      leave a failing run as it is; else it is made smaller and its command line printed
   --shrink-for S   seconds for that [300]

@@ -291,8 +291,12 @@ void World::event(size_t host, const ClusterEvent& event) {
   tell(hosts_[host]->name() + ": " + event.name + ": " + event.text);
   for (const auto& checker : checkers_) checker->said(*this, host, event);
   if (said_.size() < kMaxSaid) said_.push_back({now(), host, event});
-  digest_ = hash_combine(
-      digest_, stable_hash(event.text, static_cast<uint64_t>(now().time_since_epoch().count())));
+}
+
+uint64_t World::digest() const {
+  uint64_t all = 0;
+  for (const auto& one : hosts_) all = hash_combine(all, one->digest());
+  return all;
 }
 
 void World::edit_done(size_t host, uint64_t edit, const Result<std::string>& outcome) {

@@ -130,8 +130,8 @@ class World final : private NetworkUser, private HostObserver {
   [[nodiscard]] const std::vector<Said>& said() const { return said_; }
   /// How often an agent said `action` of a node.
   [[nodiscard]] size_t count(const std::string& action) const;
-  /// Of all that was said and when: equal for equal seeds.
-  [[nodiscard]] uint64_t digest() const { return digest_; }
+  /// Of every effect of every host, and its time: equal for equal seeds.
+  [[nodiscard]] uint64_t digest() const;
   [[nodiscard]] uint64_t steps() const { return queue_.steps(); }
   /// When the last edit was acknowledged or the last fault ended; kNever while there are faults.
   [[nodiscard]] Instant settled_since() const;
@@ -192,7 +192,6 @@ class World final : private NetworkUser, private HostObserver {
   Instant calm_since_ = kNever;
   Instant last_edit_ = Instant::min();
   Instant next_check_ = Instant::min();
-  uint64_t digest_ = 0;
 };
 
 }  // namespace kith::sim

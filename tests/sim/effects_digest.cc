@@ -1,0 +1,68 @@
+#include "effects_digest.h"
+
+#include <cinttypes>
+#include <cstdio>
+#include <cstdlib>
+
+#include "hash_fields.h"
+
+namespace kith::sim {
+namespace {
+
+uint64_t hash_stream(const StreamCommand& command) {
+  const auto* write = std::get_if<StreamWrite>(&command);
+  return write != nullptr ? hash_all(write->stream, write->bytes.size()) : hash_of(command);
+}
+
+uint64_t hash_persist(const Persist& persist) {
+  const auto& [documents, purged, conflicts, settled, horizon, last_stamp, meta] = persist.batch;
+  uint64_t hash = hash_all(persist.id, documents, purged, conflicts, settled, horizon, last_stamp);
+  for (const auto& [key, bytes] : meta)
+    hash = hash_all(hash, key, key.starts_with(kAliveMeta) ? bytes.size() : hash_of(bytes));
+  return hash;
+}
+
+}  // namespace
+
+void EffectsDigest::mix(const char* kind, uint64_t hash, Instant now) {
+  static const bool kTraced = std::getenv("KITH_SIM_TRACE") != nullptr;
+  value_ = hash_all(value_, std::string_view(kind), hash, now);
+  if (kTraced)
+    std::printf("trace %.6f s n%zu %s %016" PRIx64 "\n",
+                std::chrono::duration<double>(now.time_since_epoch()).count(), host_ + 1, kind,
+                hash);
+}
+
+void EffectsDigest::add(const NodeEffects& effects, Instant now) {
+  // A new kind of effect fails to compile here.
+  const auto& [datagrams, streams, persists, tunnels, commands, overlay, names, traffic, paths,
+               edits, attached, events, stop] = effects;
+  for (const auto& one : datagrams) mix("datagram", hash_all(one.to, one.bytes.size()), now);
+  for (const auto& one : streams) mix("stream", hash_stream(one), now);
+  for (const auto& one : persists) mix("disk write", hash_persist(one), now);
+  for (const auto& one : tunnels) mix("tunnel", hash_of(one), now);
+  for (const auto& one : commands) mix("engine command", hash_of(one), now);
+  if (overlay) mix("overlay", hash_of(overlay), now);
+  if (names) mix("DNS addresses", hash_of(names), now);
+  if (traffic) mix("traffic rules", hash_of(traffic), now);
+  if (paths) mix("path tests", hash_of(paths), now);
+  for (const auto& [id, outcome] : edits) mix("edit result", hash_all(id, outcome), now);
+  for (const auto& [id, outcome] : attached) mix("attachment", hash_all(id, outcome), now);
+  for (const auto& one : events) mix("event", hash_of(one), now);
+  if (stop) mix("stop", hash_of(stop), now);
+}
+
+void EffectsDigest::add_deadline(Instant deadline, Instant now) {
+  mix("deadline", hash_of(deadline), now);
+}
+
+void EffectsDigest::add_answers(const Node& node, Now now) {
+  mix("stores", hash_all(node.documents().root(), node.observed().root()), now.mono);
+  mix("status", hash_of(node.status(now)), now.mono);
+  for (const TaskRecord& task : node.tasks()) mix("task", hash_of(encode(task)), now.mono);
+  mix("networks", hash_of(node.networks()), now.mono);
+  for (const auto& [name, service] : node.catalog().services())
+    mix("DNS answer", hash_of(node.name("tasks." + name, {})), now.mono);
+}
+
+}  // namespace kith::sim
