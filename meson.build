@@ -1,5 +1,5 @@
 project('kith', 'c', 'cpp',
-  version: '0.1.0',
+  version: '0.2.0',
   meson_version: '>= 1.0',
   default_options: [
     'cpp_std=c++20', 'c_std=c11', 'warning_level=3', 'werror=true',
@@ -17,6 +17,8 @@ add_project_arguments(
   language: 'cpp')
 # g++ 12 takes the storage of tl::expected for uninitialised once it inlines destructors.
 add_project_arguments(cxx.get_supported_arguments('-Wno-maybe-uninitialized'), language: 'cpp')
+# With _GLIBCXX_ASSERTIONS it also reports overlaps in plain string concatenation.
+add_project_arguments(cxx.get_supported_arguments('-Wno-restrict'), language: 'cpp')
 add_project_arguments('-DKITH_VERSION="@0@"'.format(meson.project_version()), language: 'cpp')
 
 add_project_arguments('-fstack-protector-strong', language: ['c', 'cpp'])
