@@ -85,6 +85,10 @@ void Compatibility::skipped(const std::string& key) {
   if (!key.empty() && skipped_keys_.size() < kMaxDocuments) skipped_keys_.insert(key);
 }
 
+void Compatibility::damaged(const std::string& key) {
+  if (key.starts_with(kServiceKeys)) damaged_keys_.insert(key);
+}
+
 std::set<std::string> Compatibility::unreadable_services() const {
   std::set<std::string> names;
   const auto add = [&](const std::string& key) {
@@ -92,6 +96,7 @@ std::set<std::string> Compatibility::unreadable_services() const {
   };
   for (const auto& [key, missing] : catalog_->unreadable()) add(key);
   for (const std::string& key : skipped_keys_) add(key);
+  for (const std::string& key : damaged_keys_) add(key);
   return names;
 }
 
@@ -122,6 +127,7 @@ Status Compatibility::check_removal(const std::string& key, const DocStore& docs
   const auto subject = catalog_->subject_of(key);
   if (!subject || key.starts_with(kServiceKeys)) return {};
   for (const std::string& name : unreadable_services()) {
+    if (damaged_keys_.contains(service_key(name))) continue;
     const Document* service = docs.find(service_key(name));
     const bool known_unrelated = service != nullptr && !skipped_keys_.contains(service->key) &&
                                  service->body.find(subject->id) == std::string::npos;
@@ -147,6 +153,10 @@ std::vector<std::string> Compatibility::warnings() const {
     if (out.size() < kMaxWarnings) out.push_back(unreadable_text(key, {}));
   if (const size_t all = catalog_->unreadable().size() + skipped_keys_.size(); all > out.size())
     out.push_back("this agent cannot read " + std::to_string(all - out.size()) + " more records");
+  for (const std::string& key : damaged_keys_)
+    out.push_back("this agent cannot decrypt service " + key.substr(kServiceKeys.size()) +
+                  " on its disk, and leaves its containers alone. If no other node has it, restore "
+                  "a backup or create it again");
   if (skipped_count_ > 0)
     out.push_back("this agent has skipped " + std::to_string(skipped_count_) +
                   " records from other nodes that it cannot read. Upgrade kith on this host");

@@ -37,7 +37,12 @@ class Compatibility {
   /// A sync skipped a record. `key` names it if it is a document of a newer format, else is empty.
   void skipped(const std::string& key);
   /// A version of this document was stored, so one that was skipped is outdated or comes again.
-  void stored(const std::string& key) { skipped_keys_.erase(key); }
+  void stored(const std::string& key) {
+    skipped_keys_.erase(key);
+    damaged_keys_.erase(key);
+  }
+  /// A row on disk could not be decrypted. Unlike a newer document, it may be written again.
+  void damaged(const std::string& key);
   [[nodiscard]] uint64_t skipped_count() const { return skipped_count_; }
   /// Peers hold documents that this node lacks. It must not collect tombstones meanwhile: peers
   /// would conclude that those documents were deleted.
@@ -68,6 +73,7 @@ class Compatibility {
   const Catalog* catalog_;
   std::map<NodeId, Other> others_;      ///< peers whose capabilities differ from own_
   std::set<std::string> skipped_keys_;  ///< at most kMaxDocuments
+  std::set<std::string> damaged_keys_;  ///< of services
   uint64_t skipped_count_ = 0;
 };
 

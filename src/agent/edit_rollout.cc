@@ -106,7 +106,7 @@ std::optional<Document> rollback_of(const Document& failed) {
   const size_t rest = std::min(failed.ancestors.size(), kMaxAncestors - 1);
   back.ancestors.insert(back.ancestors.end(), failed.ancestors.begin(),
                         failed.ancestors.begin() + static_cast<std::ptrdiff_t>(rest));
-  back.body = to_json(*doc);
+  back.body = with_required_features(failed.key, to_json(*doc), failed.body);
   back.version = {failed.version.stamp, failed.version.author, DocVersion::hash_of_step(step)};
   back.version.content_hash = content_hash_of(back);
   return back;

@@ -95,6 +95,7 @@ Node::Node(NodeSetup setup, Rng rng, Now now, NodeEffects& out)
     guard_.learn(alive->subject.short_id(), alive->epoch, alive->boot);
     swim_.restore(*alive, now.mono);
   }
+  for (const std::string& key : setup_.loaded.unreadable) compatibility_.damaged(key);
   for (std::string& warning : compatibility_.warnings())
     note("cluster", "unreadable", {}, setup_.name, std::move(warning), now);
   setup_.loaded = {};

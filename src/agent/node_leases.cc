@@ -120,6 +120,9 @@ void Node::renew_leases(Now now) {
     const auto service = catalog_.services().find(wish.slot.service);
     if (service != catalog_.services().end() && needs_lease(*service->second))
       group = service->second->voters;
+    if (const Document* unreadable =
+            group == 0 ? docs_.find(service_key(wish.slot.service)) : nullptr)
+      group = voter_group_of(unreadable->body);
     if (!leases_.contains(group)) continue;
     const bool moved = before != leased_.end() && before->second != group;
     if (moved) reconciler_.lease_void(wish.slot);

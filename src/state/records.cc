@@ -163,6 +163,13 @@ RolloutId rollout_of(std::string_view service_json) {
   return out;
 }
 
+uint64_t voter_group_of(std::string_view service_json) {
+  const std::optional<Json> json = json_read::parse_object(service_json);
+  Fault fault;
+  std::string group;
+  return json && Value(&*json, "", fault)["voters"].read(group) ? group_from(group) : 0;
+}
+
 Result<ServiceDoc> service_from_json(std::string_view text) {
   const std::optional<Json> json = json_read::parse_object(text);
   if (!json) return fail(ErrorCode::kInvalid, "service record: not a JSON object");

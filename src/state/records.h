@@ -71,6 +71,8 @@ struct RosterDoc {
 [[nodiscard]] std::string to_json(const ServiceDoc& doc);
 /// The rollout that a service's document names; none if it is not one.
 [[nodiscard]] RolloutId rollout_of(std::string_view service_json);
+/// The group of voters that a service's document names, even if the rest is unreadable; 0: none.
+[[nodiscard]] uint64_t voter_group_of(std::string_view service_json);
 [[nodiscard]] Result<ServiceDoc> service_from_json(std::string_view json);
 [[nodiscard]] std::string to_json(const RosterDoc& doc);
 [[nodiscard]] Result<RosterDoc> roster_from_json(std::string_view json);

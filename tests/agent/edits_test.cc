@@ -456,3 +456,28 @@ TEST_CASE("edits: of two services that came to one port apart, the younger is na
   CHECK(warnings[0].ends_with("--publish-add published=OTHER,target=80,mode=host own"));
   CHECK(warnings[1].starts_with("service young: port 8080/tcp is that of service old"));
 }
+
+TEST_CASE("edits: a service whose row cannot be decrypted is left alone until it is written") {
+  LoadedState disk;
+  disk.unreadable = {"service/web"};
+  Alone alone(disk);
+  alone.settle();
+  CHECK(alone.node->reconciler().situation().unreadable == std::set<std::string>{"web"});
+  REQUIRE(
+      alone.ask(CreateService{R"({"Name":"web","TaskTemplate":{"ContainerSpec":{"Image":"a"}}})"}));
+  CHECK(alone.node->reconciler().situation().unreadable.empty());
+}
+
+TEST_CASE("edits: an automatic rollback no longer requires the features of the failed spec") {
+  ServiceDoc doc;
+  doc.previous_json = R"({"Name":"web","TaskTemplate":{"ContainerSpec":{"Image":"a"}}})";
+  doc.spec_json =
+      R"({"Name":"web","TaskTemplate":{"ContainerSpec":{"Image":"a"},"Resources":{"SwapBytes":0}}})";
+  Document failed;
+  failed.key = "service/web";
+  failed.body = with_required_features(failed.key, to_json(doc), "");
+  REQUIRE_FALSE(required_features(failed.body).empty());
+  const auto back = rollback_of(failed);
+  REQUIRE(back);
+  CHECK(required_features(back->body).empty());
+}

@@ -104,6 +104,28 @@ TEST_CASE("sim: the containers of a service that cannot be read are left alone, 
   within(world, 20s, "web is gone", [&] { return containers().empty(); });
 }
 
+TEST_CASE("sim: the lease of an unreadable majority service is renewed after an agent restart") {
+  Mixed it = mixed(786);
+  World& world = *it.world;
+  REQUIRE(world
+              .ask(0, CreateService{R"({"Name":"db","Labels":{"io.kith.failover":"majority"},
+      "TaskTemplate":{"ContainerSpec":{"Image":"nginx"}}})"})
+              .result);
+  within(world, 60s, "db runs", [&] { return world.runs_exactly("db", 1); });
+  const std::string key = service_key("db");
+  const Document stands = *world.host(0).node().documents().find(key);
+  std::string body = stands.body;
+  body.insert(body.find(R"("TaskTemplate")"), R"("EndpointSpec":{"Mode":"anycast"},)");
+  it.newer->say(1, {RecordRumor{key, encode(next_of(world, stands, body, it.newer->id()))}});
+  world.run_for(10s);
+  const size_t holder = world.running().at({"db", 1, {}}).front();
+  world.host(holder).kill_agent();
+  world.start(holder);
+  world.run_for(60s);
+  CHECK(status_says(world, holder, "cannot read service db"));
+  CHECK(world.runs_exactly("db", 1));
+}
+
 TEST_CASE("sim: a node whose roster entry cannot be read keeps its tasks") {
   Mixed it = mixed(785);
   World& world = *it.world;
