@@ -45,7 +45,7 @@ if get_option('fuzz')
   add_project_arguments('-fsanitize=fuzzer-no-link', language: ['c', 'cpp'])
 endif
 
-# Under sanitizers, compiling takes longer than all the tests: docs/architecture.md, "The build".
+# Under sanitizers, compiling takes longer than all the tests: CONTRIBUTING.md, "The build".
 sanitized = get_option('b_sanitize') != 'none'
 unoptimized = sanitized ? ['optimization=0'] : []
 unity = sanitized ? ['unity=on', 'unity_size=16'] : []
@@ -54,7 +54,7 @@ if sanitized
   add_project_arguments('-g1', '-fmacro-prefix-map=@0@/='.format(meson.project_build_root()), language: 'cpp')
 endif
 
-# Debian's .pc files do not all say what a static link needs: docs/architecture.md, "The build".
+# Debian's .pc files do not all say what a static link needs: CONTRIBUTING.md, "The build".
 system = 'system'
 threads  = dependency('threads')
 uv       = dependency(static ? 'libuv-static' : 'libuv', include_type: system)

@@ -85,7 +85,8 @@ engine:
 api:
   # Docker's API for the whole cluster: DOCKER_HOST=unix:///run/kith/docker.sock
   socket: /run/kith/docker.sock
-  # Status and metrics, read-only, over HTTP. off: not at all.
+  # Read-only HTTP without authentication: metrics, status, nodes, services, tasks and events.
+  # See docs/reference/http-api.md. off: no listener.
   listen: 127.0.0.1:7118
 
 overlay:
@@ -109,7 +110,7 @@ overlay:
   shortcut: on
 
 log:
-  # trace, debug, info, warn or error
+  # info, warn or error. debug and trace are accepted, but log nothing more than info.
   level: info
   # text: for people. json: a line of JSON each.
   format: text

@@ -136,6 +136,9 @@ bool routes_from(const std::string& address, const std::string& peer) {
 }
 
 AddressEvidence address_evidence(const std::string& address, const std::vector<std::string>& join) {
+  // A Docker network may overlap the subnet of the seeds, but never leads to them.
+  for (const HostAddress& one : host_addresses())
+    if (one.address == address && of_containers(one.interface)) return AddressEvidence::kNone;
   bool routed = default_route_address(false) == address;
   for (const std::string& seed : join) {
     if (!names_ipv4(seed)) continue;

@@ -16,7 +16,7 @@
 namespace kith {
 
 // What one node does about one slot: a pure function of what it sees. The rows are those of the
-// table "Who starts, who stops" in docs/architecture.md.
+// table in docs/design/placement.md, "Start and stop rules".
 
 /// What placement says of one slot.
 struct SlotFacts {

@@ -13,7 +13,7 @@
 namespace kith {
 
 // PaxosLease (Trencseni et al., arXiv 1209.4187) with what tests/models showed to be missing:
-// docs/architecture.md, "The lease". All times are of the clock of whoever measures them.
+// docs/design/leases.md. All times are of the clock of whoever measures them.
 
 constexpr Duration kLeaseTime = std::chrono::seconds(20);  ///< L: how long a voter's grant lasts
 /// Without contact to a majority for this long, the container is told to stop.

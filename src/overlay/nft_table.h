@@ -10,7 +10,7 @@
 namespace kith {
 
 // The table `kith`, of family ip, and of family ip6 if there are members to guard for: all that
-// kith has in nf_tables. Its parts are named as in docs/architecture.md, "Service addresses".
+// kith has in nf_tables. See docs/design/overlay.md, "Load balancing".
 
 constexpr std::string_view kNftTable = "kith";
 

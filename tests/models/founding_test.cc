@@ -1,4 +1,4 @@
-// The first list of a group of voters: docs/architecture.md, "The lease".
+// The first list of a group of voters: docs/design/leases.md.
 #include "lease/founding.h"
 
 #include <doctest/doctest.h>

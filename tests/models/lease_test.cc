@@ -1,4 +1,4 @@
-// The lease of the `majority` failover: docs/architecture.md, "The lease".
+// The lease of the `majority` failover: docs/design/leases.md.
 #include "lease.h"
 
 #include <doctest/doctest.h>

@@ -18,7 +18,7 @@ void in_namespace(const std::string& name, const std::function<void()>& body);
 /// of 10.210.0.0/16, joined by VXLAN; containers a1, a2 of A (10.210.1.10, .11) and b1 of B
 /// (10.210.2.10). A has a second network, kbr1 of 10.211.0.0/16, with a container c1 (10.211.1.10).
 /// The hosts' firewalls are Docker's: FORWARD drops what no bridge's rule accepts, and DOCKER-USER
-/// lets pass what docs/architecture.md says. The service's address 10.210.255.7 is on both.
+/// lets pass what docs/design/overlay.md says. The service's address 10.210.255.7 is on both.
 class SmallNet {
  public:
   SmallNet();
