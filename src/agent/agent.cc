@@ -13,7 +13,7 @@
 #include "agent/host_tuning.h"
 #include "agent/identity_file.h"
 #include "agent/log.h"
-#include "engine/task_files.h"
+#include "engine/docker/task_files.h"
 #include "membership/knobs.h"
 
 namespace kith {

@@ -5,7 +5,7 @@
 #include "agent/agent.h"
 #include "agent/log.h"
 #include "api/time_text.h"
-#include "overlay/path_peers.h"
+#include "overlay/plan/path_peers.h"
 
 namespace kith {
 namespace {

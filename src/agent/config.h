@@ -9,7 +9,7 @@
 
 #include "base/ids.h"
 #include "base/result.h"
-#include "overlay/address_plan.h"
+#include "overlay/plan/address_plan.h"
 
 namespace kith {
 

@@ -12,7 +12,7 @@
 #include "base/result.h"
 #include "base/rng.h"
 #include "gossip/key_ring.h"
-#include "overlay/address_plan.h"
+#include "overlay/plan/address_plan.h"
 #include "state/backup.h"
 #include "state/data_doc.h"
 #include "state/doc_store.h"

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "overlay/traffic.h"
+#include "overlay/plan/traffic.h"
 #include "state/ingress.h"
 
 namespace kith {

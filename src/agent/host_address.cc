@@ -15,7 +15,7 @@
 #include <cstring>
 
 #include "io/address.h"
-#include "overlay/forwarding.h"
+#include "overlay/plan/forwarding.h"
 
 namespace kith {
 namespace {

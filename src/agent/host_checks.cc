@@ -3,9 +3,9 @@
 #include <net/if.h>
 
 #include "engine/api_version.h"
-#include "overlay/bridge_settings.h"
-#include "overlay/forwarding.h"
-#include "overlay/path_port.h"
+#include "overlay/netlink/bridge_settings.h"
+#include "overlay/plan/forwarding.h"
+#include "overlay/plan/path_port.h"
 #include "state/ingress.h"
 
 namespace kith {

@@ -5,7 +5,7 @@
 #include "agent/config.h"
 #include "api/cluster.h"
 #include "engine/host.h"
-#include "overlay/dropping_chains.h"
+#include "overlay/nat/dropping_chains.h"
 
 namespace kith {
 

@@ -15,7 +15,7 @@
 #include "agent/log.h"
 #include "cli/main.h"
 #include "cli/terminal.h"
-#include "engine/guard.h"
+#include "engine/guard/guard.h"
 #include "gossip/key_ring.h"
 
 // glibc's own, in no header: a static program must not load the host's NSS modules.

@@ -17,9 +17,9 @@
 #include "gossip/identity.h"
 #include "gossip/key_ring.h"
 #include "membership/swim.h"
-#include "overlay/forwarding.h"
-#include "overlay/nft_ruleset.h"
-#include "overlay/path_peers.h"
+#include "overlay/plan/forwarding.h"
+#include "overlay/plan/nft_ruleset.h"
+#include "overlay/plan/path_peers.h"
 #include "placement/ring.h"
 #include "state/persist.h"
 

@@ -3,7 +3,7 @@
 #include <utility>
 
 #include "agent/node.h"
-#include "overlay/address_plan.h"
+#include "overlay/plan/address_plan.h"
 
 namespace kith {
 

@@ -4,7 +4,7 @@
 #include <utility>
 
 #include "agent/node.h"
-#include "overlay/traffic.h"
+#include "overlay/plan/traffic.h"
 
 namespace kith {
 namespace {

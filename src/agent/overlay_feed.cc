@@ -3,7 +3,7 @@
 #include <utility>
 
 #include "agent/liveness.h"
-#include "overlay/index_claim.h"
+#include "overlay/plan/index_claim.h"
 
 namespace kith {
 

@@ -6,7 +6,7 @@
 
 #include "agent/catalog.h"
 #include "membership/swim.h"
-#include "overlay/overlay_view.h"
+#include "overlay/plan/overlay_view.h"
 
 namespace kith {
 

@@ -6,8 +6,8 @@
 #include <utility>
 
 #include "api/cluster.h"
-#include "api/docker_api.h"
-#include "api/native_api.h"
+#include "api/docker/docker_api.h"
+#include "api/native/native_api.h"
 #include "base/result.h"
 #include "io/http_server.h"
 #include "io/stream.h"

@@ -9,8 +9,8 @@
 #include "api/lookup.h"
 #include "api/time_text.h"
 #include "base/ipv4.h"
-#include "overlay/address_plan.h"
-#include "overlay/engine_networks.h"
+#include "overlay/plan/address_plan.h"
+#include "overlay/vxlan/engine_networks.h"
 #include "state/ingress.h"
 
 namespace kith {

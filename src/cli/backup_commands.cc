@@ -10,8 +10,8 @@
 #include <cstring>
 #include <filesystem>
 
-#include "api/backup_api.h"
 #include "api/json.h"
+#include "api/native/backup_api.h"
 #include "cli/commands.h"
 #include "cli/terminal.h"
 

@@ -4,7 +4,7 @@
 #include <map>
 #include <optional>
 
-#include "api/check_api.h"
+#include "api/native/check_api.h"
 #include "base/bytes.h"
 #include "cli/image_platforms.h"
 #include "cli/spec_diff.h"

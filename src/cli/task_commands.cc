@@ -10,7 +10,7 @@
 #include <optional>
 
 #include "api/json.h"
-#include "api/log_frames.h"
+#include "api/logs/log_frames.h"
 #include "base/escape.h"
 #include "cli/commands.h"
 #include "cli/terminal.h"

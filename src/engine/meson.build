@@ -9,9 +9,9 @@ plan = declare_dependency(link_with: plan_lib, include_directories: inc,
   dependencies: [base, state])
 
 engine_docker_lib = static_library('engine_docker',
-  files('container_spec.cc', 'docker_generic.cc', 'docker_host.cc', 'docker_lease.cc', 'docker_list.cc', 'docker_pull.cc',
-        'docker_task.cc', 'guard.cc', 'guard_link.cc', 'guard_process.cc', 'image_fetch.cc', 'task_files.cc',
-        'anonymous_volumes.cc', 'docker_volumes.cc', 'json_fields.cc', 'volume_links.cc', 'volume_remover.cc'),
+  files('docker/container_spec.cc', 'docker/docker_generic.cc', 'docker/docker_host.cc', 'docker/docker_lease.cc', 'docker/docker_list.cc', 'docker/docker_pull.cc',
+        'docker/docker_task.cc', 'guard/guard.cc', 'guard/guard_link.cc', 'guard/guard_process.cc', 'docker/image_fetch.cc', 'docker/task_files.cc',
+        'docker/anonymous_volumes.cc', 'docker/docker_volumes.cc', 'docker/json_fields.cc', 'docker/volume_links.cc', 'docker/volume_remover.cc'),
   include_directories: inc, implicit_include_directories: false, override_options: small + unoptimized,
   cpp_pch: json_pch, dependencies: [base, io, state, plan, json])
 engine_docker = declare_dependency(link_with: engine_docker_lib, include_directories: inc,

@@ -1,4 +1,4 @@
-#include "api/docker_json.h"
+#include "api/docker/docker_json.h"
 
 #include <doctest/doctest.h>
 

@@ -1,4 +1,4 @@
-#include "api/log_merge.h"
+#include "api/logs/log_merge.h"
 
 #include <doctest/doctest.h>
 

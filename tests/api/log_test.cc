@@ -5,8 +5,8 @@
 
 #include "../io/fixture.h"
 #include "api/api_server.h"
-#include "api/log_frames.h"
-#include "api/log_progress.h"
+#include "api/logs/log_frames.h"
+#include "api/logs/log_progress.h"
 #include "fake_cluster.h"
 #include "io/http_client.h"
 

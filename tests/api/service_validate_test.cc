@@ -1,11 +1,11 @@
-#include "api/service_validate.h"
+#include "api/validate/service_validate.h"
 
 #include <doctest/doctest.h>
 
-#include "api/home_check.h"
-#include "api/image_reference.h"
 #include "api/json.h"
-#include "api/spec_keys.h"
+#include "api/validate/home_check.h"
+#include "api/validate/image_reference.h"
+#include "api/validate/spec_keys.h"
 #include "fake_cluster.h"
 
 namespace kith {

@@ -1,7 +1,7 @@
-#include "engine/container_spec.h"
+#include "engine/docker/container_spec.h"
 
 #include "docker_fixture.h"
-#include "engine/docker_task.h"
+#include "engine/docker/docker_task.h"
 
 namespace kith::test {
 namespace {

@@ -8,7 +8,7 @@
 #include <string>
 #include <vector>
 
-#include "engine/docker_host.h"
+#include "engine/docker/docker_host.h"
 #include "io/loop.h"
 
 namespace kith::test {

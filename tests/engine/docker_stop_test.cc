@@ -1,6 +1,6 @@
 // A stop through an engine that is slow or unwell, and the engine's words.
 
-#include "engine/docker_task.h"
+#include "engine/docker/docker_task.h"
 #include "scripted_host.h"
 
 namespace kith::test {

@@ -6,7 +6,7 @@
 #include <filesystem>
 
 #include "../skip.h"
-#include "engine/container_spec.h"
+#include "engine/docker/container_spec.h"
 #include "scripted_host.h"
 
 namespace kith::test {

@@ -1,4 +1,4 @@
-#include "engine/guard_link.h"
+#include "engine/guard/guard_link.h"
 
 #include <doctest/doctest.h>
 #include <sys/socket.h>

@@ -1,4 +1,4 @@
-#include "engine/guard.h"
+#include "engine/guard/guard.h"
 
 /// `kith guard DATA_DIR`, and nothing else of kith.
 int main(int argc, char** argv) {

@@ -1,4 +1,4 @@
-#include "engine/image_fetch.h"
+#include "engine/docker/image_fetch.h"
 
 #include <map>
 #include <memory>

@@ -6,7 +6,7 @@
 
 #include <algorithm>
 
-#include "engine/container_spec.h"
+#include "engine/docker/container_spec.h"
 #include "io/http.h"
 #include "io/stream.h"
 

@@ -2,8 +2,8 @@
 // first byte picks what reads the rest.
 
 #include "fuzz.h"
-#include "overlay/dns_responder.h"
-#include "overlay/dns_server.h"
+#include "overlay/dns/dns_responder.h"
+#include "overlay/dns/dns_server.h"
 
 using namespace kith;
 using fuzz::must;

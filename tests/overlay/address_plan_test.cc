@@ -1,4 +1,4 @@
-#include "overlay/address_plan.h"
+#include "overlay/plan/address_plan.h"
 
 #include <doctest/doctest.h>
 

@@ -24,7 +24,7 @@
 #include <cstring>
 #include <memory>
 
-#include "overlay/dns_server.h"
+#include "overlay/dns/dns_server.h"
 
 using namespace kith;
 

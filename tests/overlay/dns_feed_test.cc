@@ -1,4 +1,4 @@
-#include "overlay/dns_feed.h"
+#include "overlay/dns/dns_feed.h"
 
 #include <algorithm>
 #include <functional>

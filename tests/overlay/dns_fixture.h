@@ -3,7 +3,7 @@
 #include <string>
 #include <string_view>
 
-#include "overlay/dns_message.h"
+#include "overlay/dns/dns_message.h"
 
 namespace kith::dns_fixture {
 

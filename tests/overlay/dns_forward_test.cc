@@ -1,4 +1,4 @@
-#include "overlay/dns_forward.h"
+#include "overlay/dns/dns_forward.h"
 
 #include <doctest/doctest.h>
 

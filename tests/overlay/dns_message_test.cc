@@ -1,4 +1,4 @@
-#include "overlay/dns_message.h"
+#include "overlay/dns/dns_message.h"
 
 #include <doctest/doctest.h>
 

@@ -1,4 +1,4 @@
-#include "overlay/dns_responder.h"
+#include "overlay/dns/dns_responder.h"
 
 #include <algorithm>
 #include <set>

@@ -1,4 +1,4 @@
-#include "overlay/dns_server.h"
+#include "overlay/dns/dns_server.h"
 
 #include <fcntl.h>
 #include <stdlib.h>

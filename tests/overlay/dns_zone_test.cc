@@ -1,4 +1,4 @@
-#include "overlay/dns_zone.h"
+#include "overlay/dns/dns_zone.h"
 
 #include <functional>
 #include <span>
@@ -7,7 +7,7 @@
 
 #include "base/rng.h"
 #include "dns_fixture.h"
-#include "overlay/dns_message.h"
+#include "overlay/dns/dns_message.h"
 
 using namespace kith;
 using namespace kith::dns_fixture;

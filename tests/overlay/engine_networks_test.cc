@@ -1,4 +1,4 @@
-#include "overlay/engine_networks.h"
+#include "overlay/vxlan/engine_networks.h"
 
 #include <doctest/doctest.h>
 

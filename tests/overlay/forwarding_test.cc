@@ -1,4 +1,4 @@
-#include "overlay/forwarding.h"
+#include "overlay/plan/forwarding.h"
 
 #include <doctest/doctest.h>
 

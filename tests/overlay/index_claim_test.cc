@@ -1,4 +1,4 @@
-#include "overlay/index_claim.h"
+#include "overlay/plan/index_claim.h"
 
 #include <doctest/doctest.h>
 

@@ -1,4 +1,4 @@
-#include "overlay/netlink_socket.h"
+#include "overlay/netlink/netlink_socket.h"
 
 #include <doctest/doctest.h>
 #include <linux/rtnetlink.h>

@@ -7,8 +7,8 @@
 #include <chrono>
 #include <optional>
 
-#include "overlay/nft_socket.h"
-#include "overlay/nft_table.h"
+#include "overlay/nat/nft_socket.h"
+#include "overlay/nat/nft_table.h"
 #include "small_net.h"
 
 namespace kith::test {

@@ -2,8 +2,8 @@
 
 #include <doctest/doctest.h>
 
-#include "overlay/nft_ruleset.h"
-#include "overlay/nft_table.h"
+#include "overlay/nat/nft_table.h"
+#include "overlay/plan/nft_ruleset.h"
 
 namespace kith::test {
 namespace {

@@ -1,4 +1,4 @@
-#include "overlay/path_peers.h"
+#include "overlay/plan/path_peers.h"
 
 #include <doctest/doctest.h>
 

@@ -1,4 +1,4 @@
-#include "overlay/path_probe.h"
+#include "overlay/plan/path_probe.h"
 
 #include <doctest/doctest.h>
 

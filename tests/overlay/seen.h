@@ -4,7 +4,7 @@
 #include <memory>
 #include <vector>
 
-#include "overlay/overlay_view.h"
+#include "overlay/plan/overlay_view.h"
 
 namespace kith {
 

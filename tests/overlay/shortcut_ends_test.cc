@@ -1,4 +1,4 @@
-#include "overlay/shortcut_ends.h"
+#include "overlay/bpf/shortcut_ends.h"
 
 #include <doctest/doctest.h>
 

@@ -15,10 +15,10 @@
 #include <optional>
 #include <utility>
 
-#include "overlay/conntrack.h"
-#include "overlay/nft_socket.h"
-#include "overlay/nft_table.h"
-#include "overlay/shortcut.h"
+#include "overlay/bpf/shortcut.h"
+#include "overlay/nat/conntrack.h"
+#include "overlay/nat/nft_socket.h"
+#include "overlay/nat/nft_table.h"
 #include "small_net.h"
 
 namespace kith::test {

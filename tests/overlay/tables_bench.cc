@@ -19,10 +19,10 @@
 #include <vector>
 
 #include "io/loop.h"
-#include "overlay/forwarding.h"
-#include "overlay/kernel.h"
-#include "overlay/traffic.h"
-#include "overlay/traffic_driver.h"
+#include "overlay/nat/traffic_driver.h"
+#include "overlay/plan/forwarding.h"
+#include "overlay/plan/traffic.h"
+#include "overlay/vxlan/kernel.h"
 
 using namespace kith;
 

@@ -8,10 +8,10 @@
 
 #include <cstdlib>
 
-#include "overlay/bridge_settings.h"
-#include "overlay/conntrack.h"
-#include "overlay/host_firewall.h"
-#include "overlay/traffic_driver.h"
+#include "overlay/nat/conntrack.h"
+#include "overlay/nat/host_firewall.h"
+#include "overlay/nat/traffic_driver.h"
+#include "overlay/netlink/bridge_settings.h"
 #include "small_net.h"
 
 namespace kith::test {

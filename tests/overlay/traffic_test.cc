@@ -2,7 +2,7 @@
 
 #include <doctest/doctest.h>
 
-#include "overlay/traffic.h"
+#include "overlay/plan/traffic.h"
 #include "seen.h"
 #include "state/ingress.h"
 

@@ -1,5 +1,5 @@
 #include "../agent/alone.h"
-#include "overlay/engine_networks.h"
+#include "overlay/vxlan/engine_networks.h"
 
 namespace kith::test {
 namespace {

@@ -6,7 +6,7 @@
 #include <utility>
 
 #include "checker.h"
-#include "overlay/address_plan.h"
+#include "overlay/plan/address_plan.h"
 #include "world.h"
 
 namespace kith::sim {

@@ -1,0 +1,260 @@
+#include "api/docker/docker_api.h"
+#include "api/docker/docker_json.h"
+#include "api/docker/versions.h"
+#include "api/filters.h"
+#include "api/json.h"
+#include "api/lookup.h"
+#include "api/names.h"
+#include "api/registry_auth.h"
+#include "api/service_view.h"
+#include "api/validate/home_check.h"
+#include "api/validate/posted_data.h"
+#include "api/validate/service_validate.h"
+
+namespace kith {
+namespace {
+
+constexpr Duration kMaxLeave = kMaxHandover + std::chrono::minutes(2);  ///< its tasks have to stop
+
+struct NodeUpdate {
+  Availability availability = Availability::kActive;
+  std::map<std::string, std::string> labels;
+};
+
+Answer<NodeUpdate> parse_node_update(const std::string& body) {
+  const auto json = parse_json(body);
+  if (!json) return refuse(400, json.error().message);
+  NodeUpdate out;
+  const std::string role = text_of(member(*json, "Role"));
+  if (role != "manager")
+    return refuse(501, "kith has no managers and no workers: every node answers for all");
+  const std::string availability = text_of(member(*json, "Availability"));
+  if (availability == "pause") {
+    out.availability = Availability::kPause;
+  } else if (availability == "drain") {
+    out.availability = Availability::kDrain;
+  } else if (availability != "active") {
+    return refuse(400, "invalid Availability: \"" + availability + "\"");
+  }
+  const Json* labels = member(*json, "Labels");
+  if (labels == nullptr || labels->is_null()) return out;
+  if (!labels->is_object()) return refuse(400, "Labels: must be a map from string to string");
+  for (const auto& [name, value] : labels->items()) {
+    if (!value.is_string()) return refuse(400, "Labels: must be a map from string to string");
+    out.labels[name] = value.get<std::string>();
+  }
+  return out;
+}
+
+/// Its containers say all by one output, without frames.
+bool has_terminal(const ServiceDoc& doc) {
+  const auto spec = parse_json(doc.spec_json);
+  const Json* at = spec ? &*spec : nullptr;
+  for (const char* key : {"TaskTemplate", "ContainerSpec", "TTY"})
+    if (at != nullptr) at = member(*at, key);
+  return at != nullptr && at->is_boolean() && at->get<bool>();
+}
+
+}  // namespace
+
+void DockerApi::list_nodes(const Call& call) {
+  const auto filters = Filters::parse(call.query("filters"));
+  if (!filters) return reply(call.exchange, filters.error());
+  const auto some = filter_nodes(cluster_.nodes(), *filters);
+  if (!some) return reply(call.exchange, some.error());
+  reply(call.exchange, 200, nodes_json(*some));
+}
+
+void DockerApi::inspect_node(const Call& call, const NodeEntry& node) {
+  reply(call.exchange, 200, node_json(node));
+}
+
+void DockerApi::update_node(const Call& call, const NodeEntry& node) {
+  const auto index = version_in(call.query("version"), "node");
+  if (!index) return reply(call.exchange, index.error());
+  collect(call, [this, exchange = call.exchange, id = node.view.id,
+                 index = *index](const std::string& body) {
+    auto update = parse_node_update(body);
+    if (!update) return reply(exchange, update.error());
+    cluster_.update_node(id, index, update->availability, std::move(update->labels),
+                         [this, exchange](const Status& status) {
+                           if (!status) return reply(exchange, update_error(status.error()));
+                           reply(exchange, 200, "");
+                         });
+  });
+}
+
+void DockerApi::remove_node(const Call& call, const NodeEntry& node) {
+  const NodeId id = node.view.id;
+  const bool force = docker_bool(call.query("force"));
+  const bool ban = docker_bool(call.query("ban"));  // only `kith node rm --force` asks for it
+  const auto remove = [this, exchange = call.exchange, id, force, ban](
+                          bool leaving, const std::string& fault = {}) {
+    cluster_.remove_node(
+        id, ban, [this, exchange, force, id, leaving, fault](const Status& status) {
+          if (status) return reply(exchange, 200, "");
+          if (status.error().code != ErrorCode::kConflict)
+            return reply(exchange, to_api_error(status.error()));
+          std::string why = "node " + id.docker_id();
+          if (leaving)
+            why += " has not left yet" +
+                   (fault.empty() ? ": its" : " (" + fault + "). If it was told to, its") +
+                   " tasks take their time to stop; repeat this later, or stop its agent";
+          else if (force)
+            why = status.error().message;
+          else
+            why += " is not down and can't be removed";
+          reply(exchange, {400, "rpc error: code = FailedPrecondition desc = " + why});
+        });
+  };
+  const bool up =
+      node.view.liveness == Liveness::kAlive || node.view.liveness == Liveness::kSuspect;
+  if (!force || ban || !up || node.self) return remove(false);
+  // It would come back by itself, so it leaves first; its answer may be lost as it goes.
+  HttpClient client(loop_, "node " + node.view.name, [this, id] { return cluster_.reach(id); });
+  leaving_[call.exchange] =
+      client.request({"POST", "/kith/v1/leave", {{"Host", "docker"}}, {}}, {.timeout = kMaxLeave},
+                     [this, exchange = call.exchange, remove](const Result<HttpResponse>& answer) {
+                       if (!answer)
+                         remove(true, answer.error().message);
+                       else if (answer->status / 100 == 2)
+                         remove(true, "");
+                       else
+                         remove(true, message_in(answer->body));
+                       leaving_.erase(exchange);
+                     });
+}
+
+void DockerApi::inspect_service(const Call& call, const ServiceEntry& service) {
+  const ServiceView view{.defaults = docker_bool(call.query("insertDefaults")), .status = false};
+  reply(call.exchange, 200, service_json(service, cluster_.tasks(), read_now().wall, view));
+}
+
+void DockerApi::remove_service(const Call& call, const ServiceEntry& service) {
+  cluster_.remove_service(service.doc.id, [this, exchange = call.exchange](const Status& status) {
+    if (!status) return reply(exchange, to_api_error(status.error()));
+    reply(exchange, 200, "");
+  });
+}
+
+void DockerApi::service_logs(const Call& call, const ServiceEntry& service) {
+  logs(call, service, {});
+}
+
+void DockerApi::list_services(const Call& call) {
+  const auto filters = Filters::parse(call.query("filters"));
+  if (!filters) return reply(call.exchange, filters.error());
+  const auto some = filter_services(cluster_.services(), *filters);
+  if (!some) return reply(call.exchange, some.error());
+  const ServiceView view{.defaults = docker_bool(call.query("insertDefaults")),
+                         .status = docker_bool(call.query("status"))};
+  reply(call.exchange, 200, services_json(*some, cluster_.tasks(), read_now().wall, view));
+}
+
+void DockerApi::create_service(const Call& call) {
+  collect(call, [this, exchange = call.exchange](const std::string& body) {
+    const std::string name =
+        generated_name(static_cast<uint64_t>(read_now().wall.ms) + generated_names_++);
+    auto checked = check_new_service(body, name);
+    if (!checked) return reply(exchange, checked.error());
+    if (auto there = check_data_of(checked->json, cluster_); !there)
+      return reply(exchange, there.error());
+    const auto auth = registry_auth_in(exchange->request().headers.get("X-Registry-Auth"));
+    if (!auth) return reply(exchange, auth.error());
+    const auto done = [this, exchange, name = checked->name](const Result<std::string>& id) {
+      if (id) return reply(exchange, 201, id_json(*id));
+      if (id.error().code != ErrorCode::kConflict) return reply(exchange, to_api_error(id.error()));
+      reply(exchange, {409,
+                       "rpc error: code = AlreadyExists desc = name conflicts with an "
+                       "existing object: service " +
+                           name + " already exists"});
+    };
+    settle_networks(exchange, checked->json, [this, done, auth = *auth](std::string spec) {
+      cluster_.create_service(with_registry_auth(std::move(spec), auth), done);
+    });
+  });
+}
+
+void DockerApi::update_service(const Call& call, const ServiceEntry& service) {
+  const auto index = version_in(call.query("version"), "service");
+  if (!index) return reply(call.exchange, index.error());
+  const std::string option = call.query("rollback");
+  const bool rollback = option == "previous";
+  if (!rollback && !option.empty() && option != "none")
+    return reply(call.exchange, {400, "unrecognized rollback option " + option});
+  if (rollback && service.doc.previous_json.empty())
+    return reply(call.exchange, {400, "rpc error: code = FailedPrecondition desc = service " +
+                                          service.doc.id + " does not have a previous spec"});
+  if (rollback) {
+    const std::string& previous = service.doc.previous_json;
+    if (auto there = check_data_of(previous, cluster_); !there)
+      return reply(call.exchange, there.error());
+    if (auto kept = check_homes(previous, service.doc, cluster_.nodes()); !kept)
+      return reply(call.exchange, kept.error());
+  }
+  const bool from_previous = call.query("registryAuthFrom") == "previous-spec";
+  collect(call, [this, exchange = call.exchange, doc = service.doc, index = *index, rollback,
+                 from_previous](const std::string& body) {
+    const auto update = [this, exchange, id = doc.id, index, rollback](std::string spec) {
+      cluster_.update_service(id, index, std::move(spec), rollback,
+                              [this, exchange](const Status& status) {
+                                if (!status) return reply(exchange, update_error(status.error()));
+                                reply(exchange, 200, R"({"Warnings":[]})");
+                              });
+    };
+    if (rollback) return update({});
+    auto checked = check_service_update(body, doc);
+    if (!checked) return reply(exchange, checked.error());
+    if (auto kept = check_homes(checked->json, doc, cluster_.nodes()); !kept)
+      return reply(exchange, kept.error());
+    if (auto there = check_data_of(checked->json, cluster_); !there)
+      return reply(exchange, there.error());
+    auto auth = registry_auth_in(exchange->request().headers.get("X-Registry-Auth"));
+    if (!auth) return reply(exchange, auth.error());
+    // Without new ones the old stay, those of which spec the client may say.
+    if (auth->empty()) *auth = registry_auth_of(from_previous ? doc.previous_json : doc.spec_json);
+    settle_networks(exchange, checked->json, [update, auth = *auth](std::string spec) {
+      update(with_registry_auth(std::move(spec), auth));
+    });
+  });
+}
+
+void DockerApi::list_tasks(const Call& call) {
+  const auto services = cluster_.services();
+  auto all = cluster_.history();
+  const auto filters = Filters::parse(call.query("filters"));
+  if (!filters) return reply(call.exchange, filters.error());
+  // Only a client that waits for a service to converge asks for what is up to date.
+  mark_surplus(all, filters->has("_up-to-date"));
+  if (std::ranges::any_of(filters->values("_up-to-date"), docker_bool))
+    show_pending_updates(all, services);
+  const auto some = filter_tasks(std::move(all), *filters, services, cluster_.nodes());
+  if (!some) return reply(call.exchange, some.error());
+  reply(call.exchange, 200, tasks_json(*some, services, cluster_.networks()));
+}
+
+void DockerApi::task_or_logs(const Call& call) {
+  const auto services = cluster_.services();
+  auto all = cluster_.history();
+  mark_surplus(all, false);
+  auto task = find_task(all, call.segment(1));
+  const auto hidden = task ? std::nullopt : cluster_.task(std::string(call.segment(1)));
+  if (hidden) task = &*hidden;
+  if (!task) return reply(call.exchange, task.error());
+  if (call.path.size() == 2)
+    return reply(call.exchange, 200, task_json(**task, services, cluster_.networks()));
+  const auto service = find_service(services, (*task)->service_id);
+  if (service) return logs(call, **service, (*task)->id);
+  not_found(call);
+}
+
+void DockerApi::logs(const Call& call, const ServiceEntry& service, const std::string& task) {
+  auto query = LogQuery::parse(call.exchange->request());
+  if (!query) return reply(call.exchange, query.error());
+  query->service = service.doc.id;
+  query->task = task;
+  query->tty = has_terminal(service.doc);
+  logs_.open(call.exchange, std::move(*query), LogStreams::Reach::kCluster);
+}
+
+}  // namespace kith

@@ -1,0 +1,308 @@
+#include "api/native/native_api.h"
+
+#include <algorithm>
+#include <charconv>
+
+#include "api/filters.h"
+#include "api/json.h"
+#include "api/lookup.h"
+#include "api/native/check_api.h"
+#include "api/native/native_json.h"
+#include "api/native/public_view.h"
+#include "api/time_text.h"
+#include "io/address.h"
+
+namespace kith {
+namespace {
+
+constexpr std::string_view kPrefix = "/kith/v1/";
+constexpr size_t kMaxChecked = 16 << 20;  // a stack, with templates of secrets and configs
+
+std::string query_of(const ExchangePtr& exchange, std::string_view key) {
+  const std::string* value = exchange->request().query_value(key);
+  return value == nullptr ? std::string() : *value;
+}
+
+void refuse_with(const ExchangePtr& exchange, const ApiError& error) {
+  exchange->send_error(error.status, error.message);
+}
+
+Cluster::Created key_reply(const ExchangePtr& exchange) {
+  return [exchange](const Result<std::string>& id) {
+    if (!id) return refuse_with(exchange, to_api_error(id.error()));
+    exchange->send_json(200, key_json(*id));
+  };
+}
+
+// By its id or the beginning of it that no other shares.
+Answer<std::string> find_key(const std::vector<KeyEntry>& keys, std::string_view text) {
+  std::vector<std::string> found;
+  for (const KeyEntry& key : keys)
+    if (!text.empty() && key.id.starts_with(text)) found.push_back(key.id);
+  if (found.size() == 1) return found.front();
+  return refuse(found.empty() ? 404 : 400, "key " + std::string(text) +
+                                               (found.empty() ? " not found" : " is ambiguous") +
+                                               "; `kith key ls` lists the ring");
+}
+
+// `[::1]:7118` -> `::1`
+std::string host_of(std::string_view authority) {
+  if (authority.starts_with('[')) return std::string(authority.substr(1, authority.find(']') - 1));
+  return std::string(authority.substr(0, authority.rfind(':')));
+}
+
+/// The slots that wait for this node once it has left.
+Json pinned_here(const Cluster& cluster) {
+  Json out = Json::array();
+  for (const ServiceEntry& service : cluster.services()) {
+    const ServiceSpec& spec = service.doc.spec;
+    if (spec.mode != ServiceMode::kReplicated || spec.failover != Failover::kPinned) continue;
+    for (const auto& [index, home] : service.doc.homes)
+      if (home == cluster.self() && index <= spec.replicas)
+        out.push_back(SlotKey{service.doc.name, index, {}}.text());
+  }
+  return out;
+}
+
+}  // namespace
+
+Answer<SlotKey> parse_slot(std::string_view text, const ClusterReader& cluster) {
+  const size_t dot = text.find('.');
+  if (dot == text.npos || dot + 1 == text.size())
+    return refuse(400, "'" + std::string(text) +
+                           "' is no slot: name one as web.2, or web.NODE of "
+                           "a global service");
+  const auto services = cluster.services();
+  const auto service = find_service(services, text.substr(0, dot));
+  if (!service) return tl::unexpected(service.error());
+  const std::string_view place = text.substr(dot + 1);
+  SlotKey out{(*service)->doc.name, 0, {}};
+  const ServiceSpec& spec = (*service)->doc.spec;
+  if (!is_global(spec)) {
+    const char* const last = place.data() + place.size();
+    const auto [end, error] = std::from_chars(place.data(), last, out.index);
+    const uint32_t first = is_job(spec) ? 0 : 1;
+    if (error != std::errc() || end != last || out.index < first)
+      return refuse(400, "'" + std::string(place) + "' is no slot of " + out.service +
+                             ": they count from " + std::to_string(first));
+    return out;
+  }
+  const auto nodes = cluster.nodes();
+  const auto node = find_node(nodes, place);
+  if (!node) return tl::unexpected(node.error());
+  out.node = (*node)->view.id;
+  return out;
+}
+
+Answer<void> check_network_request(const HttpRequestHead& request, const Cluster& cluster) {
+  if (request.method != "GET" && request.method != "HEAD")
+    return refuse(405, "this port answers GET only; changes go through the unix socket");
+  const auto allowed = [&](const std::string& host) {
+    if (host == "localhost" || to_sockaddr(Endpoint{host, 1})) return true;
+    const auto nodes = cluster.nodes();
+    return std::any_of(nodes.begin(), nodes.end(),
+                       [&](const NodeEntry& node) { return node.view.name == host; });
+  };
+  const std::string host = host_of(request.headers.get("Host"));
+  if (!allowed(host))
+    return refuse(403, "Host '" + host + "' is neither an address, localhost, nor a node's name");
+  const std::string* origin = request.headers.find("Origin");
+  if (origin == nullptr) return {};
+  const size_t scheme = origin->find("://");
+  if (scheme == origin->npos || host_of(origin->substr(scheme + 3)) != host)
+    return refuse(403, "Origin '" + *origin + "' is another site");
+  return {};
+}
+
+NativeApi::NativeApi(Loop& loop, Cluster& cluster)
+    : cluster_(cluster),
+      backups_(loop, cluster),
+      events_(loop, cluster),
+      logs_(loop, cluster),
+      peers_(loop, {}) {}
+
+bool NativeApi::owns(std::string_view path) {
+  return path.starts_with(kPrefix) || path == "/metrics";
+}
+
+void NativeApi::tasks(const Call& call, bool containers) {
+  const ExchangePtr& exchange = call.exchange;
+  const auto services = call.view.services();
+  const std::string key = query_of(exchange, "service");
+  auto tasks = key.empty() ? call.view.tasks() : call.view.history();
+  if (!key.empty()) {
+    const auto service = find_service(services, key);
+    if (!service) return refuse_with(exchange, service.error());
+    std::erase_if(tasks,
+                  [&](const TaskRecord& task) { return task.service_id != (*service)->doc.id; });
+  }
+  exchange->send_json(200, native_tasks_json(tasks, services, call.view.nodes(), containers));
+}
+
+void NativeApi::explain(const Call& call) {
+  const ExchangePtr& exchange = call.exchange;
+  const auto key = parse_slot(call.argument, call.view);
+  if (!key) return refuse_with(exchange, key.error());
+  const auto story = call.view.explain(*key);
+  if (!story) return refuse_with(exchange, to_api_error(story.error()));
+  exchange->send_json(200, explanation_json(*story));
+}
+
+void NativeApi::name(const Call& call) {
+  const ExchangePtr& exchange = call.exchange;
+  const auto report = call.view.name(call.argument, query_of(exchange, "network"));
+  if (!report) return refuse_with(exchange, to_api_error(report.error()));
+  exchange->send_json(200, name_json(*report));
+}
+
+void NativeApi::events(const Call& call) {
+  const ExchangePtr& exchange = call.exchange;
+  EventOptions options;
+  options.headers = {{"Content-Type", "application/x-ndjson"}};
+  options.format = [admin = call.access == Access::kAdmin](const ClusterEvent& event) {
+    return native_event_json(admin ? event : public_event(event));
+  };
+  options.follow = docker_bool(query_of(exchange, "follow"));
+  options.since = WallTime{0};
+  if (const std::string since = query_of(exchange, "since"); !since.empty()) {
+    options.since = parse_time(since, read_now().wall);
+    if (!options.since)
+      return refuse_with(exchange, {400, "since: '" + since +
+                                             "' is neither a time (RFC 3339, or "
+                                             "seconds since 1970) nor a span such as 10m"});
+  }
+  events_.open(exchange, std::move(options));
+}
+
+void NativeApi::logs(const Call& call) {
+  const ExchangePtr& exchange = call.exchange;
+  auto query = LogQuery::parse(exchange->request());
+  if (!query) return refuse_with(exchange, query.error());
+  query->service = query_of(exchange, "service");
+  query->task = query_of(exchange, "task");
+  query->tty = docker_bool(query_of(exchange, "tty"));
+  if (query->service.empty() && query->task.empty())
+    return refuse_with(exchange, {400, "logs: name a service or a task by its id"});
+  logs_.open(exchange, std::move(*query), LogStreams::Reach::kHost);
+}
+
+void NativeApi::add_key(const Call& call) {
+  constexpr size_t kMaxKeyText = 1024;
+  call.exchange->collect(kMaxKeyText, [this, done = key_reply(call.exchange)](const Bytes& key) {
+    cluster_.add_key(as_text(key), done);
+  });
+}
+
+void NativeApi::rotate_keys(const Call& call) {
+  cluster_.rotate_keys(key_reply(call.exchange));
+}
+
+void NativeApi::use_key(const Call& call) {
+  const auto id = find_key(cluster_.keys(), call.argument);
+  if (!id) return refuse_with(call.exchange, id.error());
+  cluster_.use_key(*id, docker_bool(query_of(call.exchange, "force")), key_reply(call.exchange));
+}
+
+void NativeApi::remove_key(const Call& call) {
+  const auto id = find_key(cluster_.keys(), call.argument);
+  if (!id) return refuse_with(call.exchange, id.error());
+  cluster_.remove_key(*id, docker_bool(query_of(call.exchange, "force")), key_reply(call.exchange));
+}
+
+void NativeApi::fetch_image(const Call& call) {
+  const ExchangePtr& exchange = call.exchange;
+  const auto nodes = cluster_.nodes();
+  const auto at = find_node(nodes, call.argument);
+  if (!at) return refuse_with(exchange, at.error());
+  const std::string image = query_of(exchange, "image");
+  const auto from = find_node(nodes, query_of(exchange, "from"));
+  if (!from) return refuse_with(exchange, from.error());
+  if (image.empty() || (*from)->view.id == (*at)->view.id)
+    return refuse_with(exchange, {400, "images: name one, and another node that has it"});
+  if (const NodeId id = (*at)->view.id; id != cluster_.self()) {
+    ForwardOptions options;
+    options.peer = "node " + (*at)->view.name;
+    options.reach = [this, id] { return cluster_.reach(id); };
+    return peers_.forward(exchange, std::move(options));
+  }
+  exchange->begin(200, {{"Content-Type", "application/x-ndjson"}});
+  auto last = std::make_shared<uint32_t>(101);
+  cluster_.fetch_image(
+      image, (*from)->view.id,
+      [exchange, last](uint32_t percent) {
+        if (std::exchange(*last, percent) != percent)
+          exchange->write("{\"percent\":" + std::to_string(percent) + "}\n");
+      },
+      [exchange](const Status& status) {
+        exchange->write((status ? std::string("{\"done\":true}")
+                                : dump(Json{{"error", status.error().message}})) +
+                        "\n");
+        exchange->end();
+      });
+}
+
+void NativeApi::check(const Call& call) {
+  const ExchangePtr& exchange = call.exchange;
+  exchange->collect(kMaxChecked, [this, exchange, what = call.argument](const Bytes& body) {
+    const auto answer = check_only(what, std::string(as_text(body)), cluster_);
+    if (!answer) return refuse_with(exchange, answer.error());
+    exchange->send_json(200, *answer);
+  });
+}
+
+void NativeApi::backup(const Call& call) {
+  backups_.backup(call.exchange);
+}
+
+void NativeApi::restore(const Call& call) {
+  const auto flag = [&](const char* key) { return docker_bool(query_of(call.exchange, key)); };
+  backups_.restore(call.exchange, {flag("dry_run"), flag("force"), flag("skip_unreadable")});
+}
+
+/// The node that is to run it takes it over; only of a pinned slot a document says where.
+void NativeApi::move(const Call& call) {
+  const ExchangePtr& exchange = call.exchange;
+  const auto slot = parse_slot(query_of(exchange, "slot"), cluster_);
+  if (!slot) return refuse_with(exchange, slot.error());
+  const auto nodes = cluster_.nodes();
+  const auto node = find_node(nodes, query_of(exchange, "to"));
+  if (!node) return refuse_with(exchange, node.error());
+  const auto services = cluster_.services();
+  const auto service = find_service(services, slot->service);
+  if (!service) return refuse_with(exchange, service.error());
+  const NodeId to = (*node)->view.id;
+  const bool pinned = (*service)->doc.spec.failover == Failover::kPinned;
+  if (!pinned && to != cluster_.self()) {
+    ForwardOptions options;
+    options.peer = "node " + (*node)->view.name;
+    options.reach = [this, to] { return cluster_.reach(to); };
+    return peers_.forward(exchange, std::move(options));
+  }
+  Json moves = {{"slot", slot->text()}, {"node", (*node)->view.name}};
+  const auto& homes = (*service)->doc.homes;
+  if (const auto home = homes.find(slot->index);
+      pinned && home != homes.end() && home->second != to)
+    for (const NodeEntry& one : nodes)
+      if (one.view.id == home->second) moves["home"] = one.view.name;
+  cluster_.move_slot(*slot, to, [exchange, moves](const Status& status) {
+    if (!status) return refuse_with(exchange, to_api_error(status.error()));
+    exchange->send_json(200, dump(moves));
+  });
+}
+
+void NativeApi::leave(const Call& call) {
+  const ExchangePtr& exchange = call.exchange;
+  const bool keep = docker_bool(query_of(exchange, "keep_running"));
+  const bool clean = docker_bool(query_of(exchange, "clean"));
+  if (keep && clean)
+    return refuse_with(exchange, {400, "clean: what kith made cannot keep running; ask for one"});
+  const Leave how = keep ? Leave::kKeepRunning : clean ? Leave::kClean : Leave::kStop;
+  const Json answer = {{"pinned", pinned_here(cluster_)}};
+  const bool force = docker_bool(query_of(exchange, "force"));
+  cluster_.leave(how, force, [exchange, answer](const Status& status) {
+    if (!status) return refuse_with(exchange, to_api_error(status.error()));
+    exchange->send_json(200, dump(answer));
+  });
+}
+
+}  // namespace kith

@@ -1,0 +1,87 @@
+#pragma once
+
+#include <string_view>
+
+#include "api/cluster.h"
+#include "api/error.h"
+#include "api/event_stream.h"
+#include "api/logs/log_stream.h"
+#include "api/native/backup_api.h"
+#include "api/route.h"
+#include "io/http_proxy.h"
+#include "io/http_server.h"
+
+namespace kith {
+
+/// kith's own API under /kith/v1/, and /metrics:
+///
+///   GET  status, nodes, services, tasks[?service=], containers, explain/{slot}, conflicts,
+///       dns/{name}[?network=]
+///   GET  events[?since=][&follow=1]    one JSON object a line, recent ones first
+///   POST check/stack, check/secrets, check/configs: check_api.h; unix socket only
+///   GET  backup; POST restore[?dry_run=1][&force=1][&skip_unreadable=1]; unix socket only
+///   GET  logs?service=ID|task=ID&...   this host's part, in Docker's frames; unix socket only
+///   GET  moves                         what would make the load even
+///   POST move?slot=web.2&to=NODE       answered by that node; a pinned slot's home by any, with
+///       the `home` it had
+///   POST leave[?keep_running=1]        `{"pinned":[SLOT]}`: what waits for this host from now on
+///   POST nodes/{id}/images?image=NAME&from=ID    that node fetches it there: a JSON object a line,
+///   `{"percent":N}` while it comes, at last `{"done":true}` or `{"error":WORDS}`; unix socket only
+///   GET  keys; POST keys (a key in base64 as body, or none for a fresh one); POST keys/rotate,
+///   keys/{id}/use[?force=1]; DELETE keys/{id}[?force=1]. No answer ever holds a secret.
+class NativeApi {
+ public:
+  NativeApi(Loop& loop, Cluster& cluster);
+
+  /// Whether `path` is this API's to answer.
+  [[nodiscard]] static bool owns(std::string_view path);
+  /// Answers `exchange`, now or later.
+  void handle(const ExchangePtr& exchange, Access access);
+  [[nodiscard]] static std::vector<Route> routes();
+
+ private:
+  struct Call {
+    ExchangePtr exchange;
+    std::string argument;  ///< the path's first `{parameter}`
+    Access access;
+    const ClusterReader& view;  ///< what this client may see; valid during the call only
+  };
+  struct Row;
+  [[nodiscard]] static std::span<const Row> table();
+
+  // Public routes are static, so that they can read only `Call::view`.
+  static void tasks(const Call& call, bool containers);
+  static void explain(const Call& call);
+  static void name(const Call& call);
+  /// Public too. It filters each event by `Call::access`.
+  void events(const Call& call);
+
+  void leave(const Call& call);
+  void move(const Call& call);
+  void logs(const Call& call);
+  void check(const Call& call);
+  void backup(const Call& call);
+  void restore(const Call& call);
+  void add_key(const Call& call);
+  void rotate_keys(const Call& call);
+  void use_key(const Call& call);
+  void remove_key(const Call& call);
+  void fetch_image(const Call& call);
+
+  Cluster& cluster_;
+  BackupApi backups_;
+  EventStreams events_;
+  LogStreams logs_;
+  HttpProxy peers_;  ///< to other nodes only
+};
+
+/// `web.2`, or `web.nas` and `web.<node id>` for a global service's slot.
+[[nodiscard]] Answer<SlotKey> parse_slot(std::string_view text, const ClusterReader& cluster);
+
+/// Nothing if a request from the network may be answered. A page of another site that a browser
+/// shows can reach this port under a name of its own, and must be told nothing: Host has to be a
+/// numeric address, `localhost` or a node's name, and Origin, if any, the same host.
+[[nodiscard]] Answer<void> check_network_request(const HttpRequestHead& request,
+                                                 const Cluster& cluster);
+
+}  // namespace kith

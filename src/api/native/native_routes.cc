@@ -1,0 +1,94 @@
+// NativeApi: the route table.
+
+#include <variant>
+
+#include "api/native/metrics.h"
+#include "api/native/native_api.h"
+#include "api/native/native_json.h"
+#include "api/native/public_view.h"
+
+namespace kith {
+
+struct NativeApi::Row {
+  using Reader = void (*)(const Call&);
+  using Method = void (NativeApi::*)(const Call&);
+  Route route;
+  std::variant<Reader, Method> handler;
+};
+
+std::span<const NativeApi::Row> NativeApi::table() {
+  using enum Access;
+  static const Row kRows[] = {
+      {{"GET", "/metrics", kPublic},
+       [](const Call& c) {
+         c.exchange->send(
+             200, {{"Content-Type", "text/plain; version=0.0.4; charset=utf-8"}},
+             metrics_text(c.view.status(), c.view.nodes(), c.view.services(), c.view.tasks()));
+       }},
+      {{"GET", "/kith/v1/status", kPublic},
+       [](const Call& c) {
+         c.exchange->send_json(
+             200, status_json(c.view.status(), c.view.nodes(), c.view.services().size()));
+       }},
+      {{"GET", "/kith/v1/nodes", kPublic},
+       [](const Call& c) { c.exchange->send_json(200, native_nodes_json(c.view.nodes())); }},
+      {{"GET", "/kith/v1/services", kPublic},
+       [](const Call& c) {
+         c.exchange->send_json(
+             200, native_services_json(c.view.services(), c.view.tasks(), read_now().wall));
+       }},
+      {{"GET", "/kith/v1/conflicts", kPublic},
+       [](const Call& c) { c.exchange->send_json(200, conflicts_json(c.view.conflicts())); }},
+      {{"GET", "/kith/v1/moves", kPublic},
+       [](const Call& c) { c.exchange->send_json(200, moves_json(c.view.planned_moves())); }},
+      {{"GET", "/kith/v1/keys", kPublic},
+       [](const Call& c) { c.exchange->send_json(200, keys_json(c.view.keys())); }},
+      {{"GET", "/kith/v1/tasks", kPublic}, [](const Call& c) { tasks(c, false); }},
+      {{"GET", "/kith/v1/containers", kPublic}, [](const Call& c) { tasks(c, true); }},
+      {{"GET", "/kith/v1/explain/{slot}", kPublic}, &explain},
+      {{"GET", "/kith/v1/dns/{name}", kPublic}, &name},
+      {{"GET", "/kith/v1/events", kPublic}, &NativeApi::events},
+
+      {{"POST", "/kith/v1/keys", kAdmin}, &NativeApi::add_key},
+      {{"POST", "/kith/v1/keys/rotate", kAdmin}, &NativeApi::rotate_keys},
+      {{"POST", "/kith/v1/keys/{id}/use", kAdmin}, &NativeApi::use_key},
+      {{"DELETE", "/kith/v1/keys/{id}", kAdmin}, &NativeApi::remove_key},
+      {{"GET", "/kith/v1/logs", kAdmin}, &NativeApi::logs},
+      {{"GET", "/kith/v1/backup", kAdmin}, &NativeApi::backup},
+      {{"POST", "/kith/v1/restore", kAdmin}, &NativeApi::restore},
+      {{"POST", "/kith/v1/check/{what}", kAdmin}, &NativeApi::check},
+      {{"POST", "/kith/v1/move", kAdmin}, &NativeApi::move},
+      {{"POST", "/kith/v1/leave", kAdmin}, &NativeApi::leave},
+      {{"POST", "/kith/v1/nodes/{id}/images", kAdmin}, &NativeApi::fetch_image},
+  };
+  return kRows;
+}
+
+std::vector<Route> NativeApi::routes() {
+  std::vector<Route> out;
+  for (const Row& row : table()) out.push_back(row.route);
+  return out;
+}
+
+void NativeApi::handle(const ExchangePtr& exchange, Access access) {
+  constexpr size_t kArgument = 3;  // /kith/v1/keys/{id}
+  const std::string& method = exchange->request().method;
+  const std::vector<std::string> path = path_segments(exchange->request().path);
+  const PublicView filtered(cluster_);
+  const ClusterReader& everything = cluster_;
+  const Call call{exchange, path.size() > kArgument ? path[kArgument] : "", access,
+                  access == Access::kAdmin ? everything : filtered};
+  std::vector<std::string> other_methods;
+  for (const Row& row : table()) {
+    if (row.route.access > access || !row.route.matches_path(path)) continue;
+    if (row.route.matches_method(method)) {
+      if (const auto* reader = std::get_if<Row::Reader>(&row.handler)) return (*reader)(call);
+      return (this->*std::get<Row::Method>(row.handler))(call);
+    }
+    other_methods.emplace_back(row.route.method);
+  }
+  if (other_methods.size() == 1) return exchange->send_error(405, "only " + other_methods.front());
+  exchange->send_error(404, "page not found");
+}
+
+}  // namespace kith

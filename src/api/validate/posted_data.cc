@@ -1,0 +1,98 @@
+#include "api/validate/posted_data.h"
+
+#include <algorithm>
+#include <cctype>
+
+#include "api/json.h"
+#include "api/validate/template_check.h"
+#include "base/bytes.h"
+#include "engine/task_data.h"
+
+namespace kith {
+namespace {
+
+tl::unexpected<ApiError> invalid(const std::string& words) {
+  return refuse(400, "rpc error: code = InvalidArgument desc = " + words);
+}
+
+Answer<void> check_name(const std::string& name) {
+  constexpr size_t kLongest = 64;
+  const auto plain = [](char c) { return std::isalnum(static_cast<unsigned char>(c)) != 0; };
+  const bool good = !name.empty() && name.size() <= kLongest && plain(name.front()) &&
+                    plain(name.back()) && std::ranges::all_of(name, [&](char c) {
+                      return plain(c) || c == '-' || c == '_' || c == '.';
+                    });
+  if (good) return {};
+  return invalid(
+      "invalid name, only 64 [a-zA-Z0-9-_.] characters allowed, and the start and end character "
+      "must be [a-zA-Z0-9]");
+}
+
+}  // namespace
+
+Answer<PostedData> parse_posted_data(const std::string& body, DataKind kind) {
+  const auto json = parse_json(body);
+  if (!json) return refuse(400, json.error().message);
+  PostedData out;
+  out.name = text_of(member(*json, "Name"));
+  if (const Json* labels = member(*json, "Labels"); labels != nullptr && labels->is_object())
+    for (const auto& [key, value] : labels->items()) {
+      if (!value.is_string()) return invalid("Labels: must be a map from string to string");
+      out.labels[key] = value.get<std::string>();
+    }
+  out.data = text_of(member(*json, "Data"));
+  if (const Json* driver = member(*json, "Driver"); driver != nullptr && !driver->is_null())
+    return refuse(501, std::string(to_string(kind)) + " " + out.name +
+                           ": kith has no Driver of secrets and configs");
+  auto templating = templating_of(*json);
+  if (!templating) return tl::unexpected(templating.error());
+  out.templating = std::move(*templating);
+  return out;
+}
+
+Answer<void> check_new_data(const PostedData& posted, DataKind kind) {
+  if (auto named = check_name(posted.name); !named) return named;
+  const auto bytes = from_base64(posted.data);
+  const std::string word(to_string(kind));
+  if (!bytes) return invalid(word + " data: must be base64");
+  if (bytes->empty() || bytes->size() > kMaxDataBytes)
+    return invalid(word + " data must be larger than 0 and at most " +
+                   std::to_string(kMaxDataBytes) + " bytes: it has " +
+                   std::to_string(bytes->size()) +
+                   "; put what is larger into an image or a volume");
+  return {};
+}
+
+const std::vector<DataEntry>& KnownData::of(DataKind kind) {
+  auto& list = kind == DataKind::kSecret ? secrets_ : configs_;
+  if (!list) list = cluster_.data(kind);
+  return *list;
+}
+
+Answer<void> check_data_of(const std::string& spec_json, KnownData& known,
+                           const std::vector<DataDoc>& coming) {
+  const auto spec = parse_service_spec(spec_json);
+  if (!spec || spec->data.empty()) return {};
+  StartTask task;
+  task.slot.service = spec->name;
+  task.spec_json = spec_json;
+  const auto data = task_data(task, *spec, [&](const DataRef& ref) -> const DataDoc* {
+    const auto is_meant = [&](const DataDoc& one) {
+      return one.kind == ref.kind && one.id == ref.id && one.name == ref.name;
+    };
+    for (const DataDoc& one : coming)
+      if (is_meant(one)) return &one;
+    for (const DataEntry& one : known.of(ref.kind))
+      if (is_meant(*one.doc)) return one.doc.get();
+    return nullptr;
+  });
+  if (!data) return invalid(data.error().message);
+  return {};
+}
+
+Answer<void> check_data_of(const std::string& spec_json, const Cluster& cluster) {
+  KnownData known(cluster);
+  return check_data_of(spec_json, known, {});
+}
+
+}  // namespace kith

@@ -1,0 +1,93 @@
+#include "api/validate/run_options_check.h"
+
+#include <initializer_list>
+
+#include "api/json.h"
+#include "base/bytes.h"
+#include "lease/lease.h"
+#include "state/run_options.h"
+
+namespace kith {
+namespace {
+
+tl::unexpected<ApiError> no_good(const std::string& field, const std::string& words) {
+  return refuse(400, field + ": " + words);
+}
+
+const Json& at(const Json& object, const char* key) {
+  static const Json kNull;
+  const Json* found = member(object, key);
+  return found == nullptr ? kNull : *found;
+}
+
+Answer<void> check_word(const std::string& field, const Json& value,
+                        std::initializer_list<std::string_view> words) {
+  if (value.is_null() || value == "") return {};
+  std::string all;
+  for (const std::string_view word : words) {
+    if (value == word) return {};
+    all += (all.empty() ? "" : ", ") + std::string(word);
+  }
+  return no_good(field, value.dump() + " is none of " + all);
+}
+
+}  // namespace
+
+Answer<void> check_privileges(const Json& privileges) {
+  const std::string path = "ContainerSpec.Privileges.";
+  if (const Json& no_new = at(privileges, "NoNewPrivileges");
+      !no_new.is_null() && !no_new.is_boolean())
+    return no_good(path + "NoNewPrivileges", no_new.dump() + " is neither true nor false");
+  const Json& seccomp = at(privileges, "Seccomp");
+  if (auto ok = check_word(path + "Seccomp.Mode", at(seccomp, "Mode"),
+                           {"default", "unconfined", "custom"});
+      !ok)
+    return ok;
+  const bool custom = at(seccomp, "Mode") == "custom";
+  const std::string profile = text_of(member(seccomp, "Profile"));
+  if (custom != !profile.empty() || !from_base64(profile))
+    return no_good(path + "Seccomp.Profile", "goes with Mode custom, and is base64");
+  return check_word(path + "AppArmor.Mode", at(at(privileges, "AppArmor"), "Mode"),
+                    {"default", "disabled"});
+}
+
+Answer<void> check_majority(const Json& spec) {
+  if (at(at(spec, "Labels"), "io.kith.failover") != "majority") return {};
+  const std::string with = " with the label io.kith.failover=majority";
+  const Json& mode = at(spec, "Mode");
+  if (member(mode, "ReplicatedJob") != nullptr || member(mode, "GlobalJob") != nullptr)
+    return no_good("Mode", "a job does not go" + with + ": leases are for what keeps running");
+  if (member(mode, "Replicated") == nullptr)
+    return no_good("Mode", "only Replicated goes" + with + ": no other slot is ever taken over");
+  const Json& grace = at(at(at(spec, "TaskTemplate"), "ContainerSpec"), "StopGracePeriod");
+  if (grace.is_number() && grace.get<double>() > static_cast<double>(kLeaseGrace.count()))
+    return no_good("ContainerSpec.StopGracePeriod",
+                   std::to_string(grace.get<int64_t>() / 1'000'000) + " ms: 10 s is the most" +
+                       with + ": after that its lease may be another host's");
+  for (const char* config : {"UpdateConfig", "RollbackConfig"})
+    if (at(at(spec, config), "Order") == "start-first")
+      return no_good(std::string(config) + ".Order",
+                     "only stop-first goes" + with + ": there is never a second copy");
+  return {};
+}
+
+Answer<void> check_kith_labels(const Json& spec) {
+  std::map<std::string, std::string> all;
+  for (const auto& [name, value] : at(spec, "Labels").items()) all[name] = value.get<std::string>();
+  const Json& memory = at(at(at(at(spec, "TaskTemplate"), "Resources"), "Limits"), "MemoryBytes");
+  const int64_t limit = memory.is_number_integer() ? memory.get<int64_t>() : 0;
+  Status checked = check_label_names(all);
+  if (checked) {
+    if (const auto options = parse_run_options(all); !options)
+      checked = fail(options.error());
+    else if (options->memswap_limit > 0 && (limit <= 0 || options->memswap_limit < limit))
+      checked = fail(ErrorCode::kInvalid,
+                     "io.kith.memswap-limit: '" + all["io.kith.memswap-limit"] +
+                         "' is memory and swap together; set --limit-memory, to no more than it");
+  }
+  if (!checked)
+    return refuse(400, "rpc error: code = InvalidArgument desc = " + checked.error().message);
+  return {};
+}
+
+}  // namespace kith

@@ -1,0 +1,345 @@
+#include "engine/docker/container_spec.h"
+
+#include <algorithm>
+#include <nlohmann/json.hpp>
+#include <set>
+#include <sstream>
+#include <utility>
+
+#include "base/bytes.h"
+#include "engine/docker/json_fields.h"
+#include "engine/task_data.h"
+#include "state/run_options.h"
+#include "state/service_spec.h"
+
+namespace kith {
+namespace {
+
+using namespace json_fields;
+
+bool filled(const Json& value) {
+  return !value.is_null() && !value.empty();
+}
+
+void copy(const Json& from, const char* key, Json& to, const char* as) {
+  if (const Json& value = at(from, key); filled(value)) to[as] = value;
+}
+
+/// Those of a task; and how they fill in a text.
+struct Templates {
+  TemplateScope scope;
+
+  /// What cannot be filled in stays as it is: it was taken before that was checked.
+  [[nodiscard]] std::string expand(std::string in) const {
+    return expand_template(in, scope, kMaxExpandedText).value_or(std::move(in));
+  }
+};
+
+Templates templates_of(const StartTask& task, const Json& spec) {
+  Templates out{template_scope(task)};
+  out.scope.labels.emplace();
+  if (const Json& labels = at(spec, "Labels"); labels.is_object())
+    for (const auto& [key, value] : labels.items()) (*out.scope.labels)[key] = text(value);
+  return out;
+}
+
+Json labels_of(const StartTask& task, const Json& container) {
+  Json labels = at(container, "Labels").is_object() ? at(container, "Labels") : Json::object();
+  labels["com.docker.swarm.service.id"] = task.service_id;
+  labels["com.docker.swarm.service.name"] = task.slot.service;
+  labels["com.docker.swarm.task"] = "";
+  labels["com.docker.swarm.task.id"] = task.task_id;
+  labels["com.docker.swarm.task.name"] = container_name(task);
+  labels["com.docker.swarm.node.id"] = task.node.docker_id();
+  labels[kTaskLabel] = task.task_id;
+  labels[kServiceLabel] = task.slot.service;
+  labels[kSlotLabel] =
+      task.slot.node.none() ? std::to_string(task.slot.index) : task.slot.node.hex();
+  labels[kServiceIdLabel] = task.service_id;
+  labels[kGenerationLabel] = std::to_string(task.generation);
+  labels[kTermLabel] = std::to_string(task.term);
+  return labels;
+}
+
+void expand_values(Json& object, const char* key, const Templates& templates) {
+  if (!object.is_object() || !object.contains(key)) return;
+  Json& value = object[key];
+  if (value.is_string()) value = templates.expand(text(value));
+  if (!value.is_object()) return;
+  for (auto& [name, of_name] : value.items())
+    if (of_name.is_string()) of_name = templates.expand(text(of_name));
+}
+
+Json mounts_of(const Json& container, const Templates& templates) {
+  Json mounts = Json::array();
+  for (Json mount : at(container, "Mounts")) {
+    if (!mount.is_object()) continue;
+    expand_values(mount, "Source", templates);
+    expand_values(mount, "Target", templates);
+    if (mount.contains("VolumeOptions")) {
+      Json& options = mount["VolumeOptions"];
+      expand_values(options, "Labels", templates);
+      if (options.is_object() && options.contains("DriverConfig"))
+        expand_values(options["DriverConfig"], "Options", templates);
+    }
+    mounts.push_back(std::move(mount));
+  }
+  return mounts;
+}
+
+/// A bind mount whose directory is made where it is missing: engines before 25 do that only for
+/// binds in this form. Empty for what cannot be said in it.
+std::string bind_of(const Json& mount) {
+  const Json& options = at(mount, "BindOptions");
+  if (text(at(mount, "Type")) != "bind" || at(options, "CreateMountpoint") != true) return {};
+  const std::string source = text(at(mount, "Source"));
+  const std::string target = text(at(mount, "Target"));
+  if ((source + target).find(':') != std::string::npos) return {};
+  const std::string propagation = text(at(options, "Propagation"));
+  return source + ":" + target + (at(mount, "ReadOnly") == true ? ":ro" : ":rw") +
+         (propagation.empty() ? "" : "," + propagation);
+}
+
+// Swarm keeps hosts as in /etc/hosts (`address name...`), the engine as `name:address`.
+void add_hosts(const Json& container, Json& host) {
+  for (const Json& line : at(container, "Hosts")) {
+    std::istringstream words(text(line));
+    std::string address;
+    words >> address;
+    for (std::string name; words >> name;) host["ExtraHosts"].push_back(name + ":" + address);
+  }
+}
+
+void add_resources(const Json& spec, Json& host) {
+  const Json& resources = at(spec, "Resources");
+  const Json& limits = at(resources, "Limits");
+  copy(limits, "NanoCPUs", host, "NanoCpus");
+  copy(limits, "MemoryBytes", host, "Memory");
+  copy(limits, "Pids", host, "PidsLimit");
+  copy(at(resources, "Reservations"), "MemoryBytes", host, "MemoryReservation");
+  copy(resources, "MemorySwappiness", host, "MemorySwappiness");
+  const Json& memory = at(limits, "MemoryBytes");
+  const Json& swap = at(resources, "SwapBytes");
+  if (!memory.is_number_integer() || !swap.is_number_integer() || memory.get<int64_t>() <= 0)
+    return;
+  // The engine limits the sum of memory and swap; -1 is unlimited.
+  int64_t sum = 0;
+  const bool unlimited = swap.get<int64_t>() < 0 ||
+                         __builtin_add_overflow(memory.get<int64_t>(), swap.get<int64_t>(), &sum);
+  host["MemorySwap"] = unlimited ? -1 : sum;
+}
+
+void add_ports(const Json& spec, Json& body, Json& host) {
+  for (const Json& port : at(at(spec, "EndpointSpec"), "Ports")) {
+    if (text(at(port, "PublishMode")) != "host" || !at(port, "TargetPort").is_number()) continue;
+    const std::string protocol = text(at(port, "Protocol"));
+    const std::string key = std::to_string(at(port, "TargetPort").get<int>()) + "/" +
+                            (protocol.empty() ? "tcp" : protocol);
+    const Json& published = at(port, "PublishedPort");
+    const int number = published.is_number() ? published.get<int>() : 0;
+    body["ExposedPorts"][key] = Json::object();
+    host["PortBindings"][key].push_back(
+        {{"HostIp", ""}, {"HostPort", number == 0 ? "" : std::to_string(number)}});
+  }
+}
+
+/// Overlay networks without aliases: the engine would answer them itself, and only for this host.
+Json endpoint_of(const Json& network, const TaskNetwork* overlay) {
+  Json endpoint = Json::object();
+  if (overlay == nullptr) {
+    copy(network, "Aliases", endpoint, "Aliases");
+    return endpoint;
+  }
+  endpoint["IPAMConfig"]["IPv4Address"] = overlay->attachment.address.text();
+  endpoint["MacAddress"] = overlay->attachment.mac.text();
+  return endpoint;
+}
+
+void add_networks(const Json& spec, const StartTask& task, ApiVersion api, Json& body,
+                  ContainerSpec& out) {
+  bool first = true;
+  const auto add = [&](const std::string& name, Json endpoint, bool is_overlay) {
+    if (std::exchange(first, false)) {
+      body["HostConfig"]["NetworkMode"] = name;
+      if (is_overlay && needs_container_wide_mac(api)) body["MacAddress"] = endpoint["MacAddress"];
+    } else if (!creates_on_several_networks(api)) {
+      out.connects.push_back({name, endpoint.dump()});
+      return;
+    }
+    body["NetworkingConfig"]["EndpointsConfig"][name] = std::move(endpoint);
+  };
+  std::set<std::string> named;
+  const Json& of_task = at(at(spec, "TaskTemplate"), "Networks");
+  for (const Json& network : filled(of_task) ? of_task : at(spec, "Networks")) {
+    const std::string target = text(at(network, "Target"));
+    const auto overlay = std::ranges::find_if(
+        task.networks, [&](const TaskNetwork& one) { return one.attachment.network == target; });
+    const bool is_overlay = overlay != task.networks.end();
+    named.insert(target);
+    add(is_overlay ? overlay->engine_name : target,
+        endpoint_of(network, is_overlay ? &*overlay : nullptr), is_overlay);
+  }
+  for (const TaskNetwork& network : task.networks)  // such as the ingress, which no spec names
+    if (!named.contains(network.attachment.network))
+      add(network.engine_name, endpoint_of(Json::object(), &network), true);
+}
+
+/// As Swarm's executor says it to the engine.
+void add_privileges(const Json& privileges, Json& host) {
+  const auto add = [&](const std::string& option) { host["SecurityOpt"].push_back(option); };
+  if (at(privileges, "NoNewPrivileges") == true) add("no-new-privileges");
+  const Json& seccomp = at(privileges, "Seccomp");
+  if (text(at(seccomp, "Mode")) == "unconfined") add("seccomp=unconfined");
+  if (text(at(seccomp, "Mode")) == "custom")
+    if (const auto profile = from_base64(text(at(seccomp, "Profile"))))
+      add("seccomp=" + std::string(as_text(*profile)));
+  if (text(at(at(privileges, "AppArmor"), "Mode")) == "disabled") add("apparmor=unconfined");
+  const Json& selinux = at(privileges, "SELinuxContext");
+  if (at(selinux, "Disable") == true) add("label=disable");
+  for (const auto& [key, word] :
+       {std::pair("User", "user"), {"Role", "role"}, {"Type", "type"}, {"Level", "level"}})
+    if (const std::string value = text(at(selinux, key)); !value.empty())
+      add("label=" + std::string(word) + ":" + value);
+}
+
+/// What Docker's ServiceSpec has no word for.
+Status add_run_options(const Json& spec, Json& host) {
+  std::map<std::string, std::string> labels;
+  if (const Json& all = at(spec, "Labels"); all.is_object())
+    for (const auto& [key, value] : all.items()) labels[key] = text(value);
+  const auto options = parse_run_options(labels);
+  if (!options) return fail(options.error());
+  if (options->privileged) host["Privileged"] = true;
+  for (const RunOptions::Device& device : options->devices)
+    host["Devices"].push_back({{"PathOnHost", device.host},
+                               {"PathInContainer", device.container},
+                               {"CgroupPermissions", device.permissions}});
+  for (const std::string& rule : options->device_cgroup_rules)
+    host["DeviceCgroupRules"].push_back(rule);
+  for (const std::string& option : options->security_opt)
+    if (option == "systempaths=unconfined")  // a word of clients, which the engine does not know
+      host["MaskedPaths"] = host["ReadonlyPaths"] = Json::array();
+    else
+      host["SecurityOpt"].push_back(option);
+  if (options->shm_size > 0) host["ShmSize"] = options->shm_size;
+  if (!options->cpuset.empty()) host["CpusetCpus"] = options->cpuset;
+  if (options->cpu_shares != 0) host["CpuShares"] = options->cpu_shares;
+  if (options->memswap_limit != 0) host["MemorySwap"] = options->memswap_limit;
+  if (options->mem_swappiness) host["MemorySwappiness"] = *options->mem_swappiness;
+  if (!options->pid.empty()) host["PidMode"] = options->pid;
+  if (!options->ipc.empty()) host["IpcMode"] = options->ipc;
+  if (!options->runtime.empty()) host["Runtime"] = options->runtime;
+  if (options->gpus != 0 || !options->gpu_ids.empty()) {
+    Json request = {{"Count", options->gpus},
+                    {"Capabilities", Json::array({Json::array({"gpu"})})}};
+    if (!options->gpu_ids.empty()) request["DeviceIDs"] = options->gpu_ids;
+    host["DeviceRequests"].push_back(std::move(request));
+  }
+  return {};
+}
+
+/// As Swarm does: DOCKER_RESOURCE_GPU=UUID1,UUID2, after the service's own variables.
+void add_generic(const GenericResources& given, Json& body) {
+  if (given.empty()) {
+    body["Labels"].erase(std::string(kGenericLabel));  // nobody else's to set
+    return;
+  }
+  body["Labels"][kGenericLabel] = Json(given).dump(-1, ' ', false, Json::error_handler_t::replace);
+  std::map<std::string, std::string> variables;
+  for (const std::string& written : given) {
+    const GenericResource one = parse_generic_resource(written);
+    std::string& value = variables[one.kind];
+    value += (value.empty() ? "" : ",") + one.value;
+  }
+  for (const auto& [kind, value] : variables) {
+    std::string name = "DOCKER_RESOURCE_" + kind;
+    for (char& c : name) c = c >= 'a' && c <= 'z' ? static_cast<char>(c - 'a' + 'A') : c;
+    body["Env"].push_back(name + "=" + value);
+  }
+}
+
+/// The engine's own resolver in the container asks there for what it does not know. Whoever answers
+/// on one network knows all that the container is on.
+void add_resolver(const StartTask& task, Json& host) {
+  if (task.networks.empty()) return;
+  Json servers = Json::array({task.networks.front().resolver.text()});
+  for (const Json& other : at(host, "Dns")) servers.push_back(other);
+  host["Dns"] = std::move(servers);
+}
+
+Json host_config(const Json& spec, const Json& container, const Templates& templates) {
+  const Json& task = at(spec, "TaskTemplate");
+  Json host = {{"RestartPolicy", {{"Name", "no"}}}};
+  for (Json& mount : mounts_of(container, templates)) {
+    if (const std::string bind = bind_of(mount); !bind.empty())
+      host["Binds"].push_back(bind);
+    else
+      host["Mounts"].push_back(std::move(mount));
+  }
+  copy(container, "ReadOnly", host, "ReadonlyRootfs");
+  copy(container, "Groups", host, "GroupAdd");
+  copy(container, "CapabilityAdd", host, "CapAdd");
+  copy(container, "CapabilityDrop", host, "CapDrop");
+  copy(container, "Sysctls", host, "Sysctls");
+  copy(container, "Ulimits", host, "Ulimits");
+  copy(container, "Init", host, "Init");
+  copy(container, "OomScoreAdj", host, "OomScoreAdj");
+  copy(task, "LogDriver", host, "LogConfig");
+  if (host.contains("LogConfig")) {  // the same two fields under other names
+    const Json driver = host["LogConfig"];
+    host["LogConfig"] = {{"Type", text(at(driver, "Name"))}};
+    copy(driver, "Options", host["LogConfig"], "Config");
+  }
+  add_hosts(container, host);
+  const Json& dns = at(container, "DNSConfig");
+  copy(dns, "Nameservers", host, "Dns");
+  copy(dns, "Search", host, "DnsSearch");
+  copy(dns, "Options", host, "DnsOptions");
+  add_resources(task, host);
+  add_privileges(at(container, "Privileges"), host);
+  return host;
+}
+
+}  // namespace
+
+Result<ContainerSpec> container_spec(const StartTask& task, const std::vector<PlacedFile>& files,
+                                     const GenericResources& given, ApiVersion api) {
+  const Json spec = Json::parse(task.spec_json, nullptr, false);
+  if (!spec.is_object()) return fail(ErrorCode::kInvalid, "the service's spec is not JSON");
+  const Json& container = at(at(spec, "TaskTemplate"), "ContainerSpec");
+  ContainerSpec out;
+  out.image = text(at(container, "Image"));
+  if (out.image.empty()) return fail(ErrorCode::kInvalid, "the service's spec names no image");
+  out.registry_auth = text(at(spec, kRegistryAuthField.data()));
+  out.pull_always = text(at(at(spec, "Labels"), kPullLabel.data())) == "always";
+
+  const Templates templates = templates_of(task, spec);
+  Json body = {{"Image", out.image}, {"Labels", labels_of(task, container)}};
+  copy(container, "Command", body, "Entrypoint");
+  copy(container, "Args", body, "Cmd");
+  for (const Json& variable : at(container, "Env"))
+    body["Env"].push_back(templates.expand(text(variable)));
+  add_generic(given, body);
+  if (const std::string name = text(at(container, "Hostname")); !name.empty())
+    body["Hostname"] = templates.expand(name);
+  copy(container, "User", body, "User");
+  copy(container, "Dir", body, "WorkingDir");
+  copy(container, "TTY", body, "Tty");
+  copy(container, "OpenStdin", body, "OpenStdin");
+  copy(container, "StopSignal", body, "StopSignal");
+  copy(container, "Healthcheck", body, "Healthcheck");
+  if (const Json& grace = at(container, "StopGracePeriod"); grace.is_number_integer())
+    body["StopTimeout"] = (grace.get<int64_t>() + 999'999'999) / 1'000'000'000;
+  body["HostConfig"] = host_config(spec, container, templates);
+  if (auto added = add_run_options(spec, body["HostConfig"]); !added) return fail(added.error());
+  for (const PlacedFile& file : files)
+    body["HostConfig"]["Mounts"].push_back(
+        {{"Type", "bind"}, {"Source", file.source}, {"Target", file.target}, {"ReadOnly", true}});
+  add_ports(spec, body, body["HostConfig"]);
+  add_networks(spec, task, api, body, out);
+  add_resolver(task, body["HostConfig"]);
+  out.body = body.dump(-1, ' ', false, Json::error_handler_t::replace);
+  return out;
+}
+
+}  // namespace kith

@@ -1,0 +1,93 @@
+// DockerHost: tasks that run under a lease, and may not outlive it.
+
+#include <algorithm>
+
+#include "engine/docker/docker_task.h"
+
+namespace kith {
+namespace {
+
+/// Where the container sees its gate.
+constexpr std::string_view kGatePath = "/run/kith-lease";
+
+}  // namespace
+
+bool DockerHost::leased(const Task& task) const {
+  return task.start.run_until != kNever ||
+         (guard_ != nullptr && guard_->guarded().contains(task.id));
+}
+
+/// One file more. An engine that was asked to start the container, and does so only when the lease
+/// is another's, does not find it.
+void DockerHost::add_gate(StartTask& start) const {
+  if (start.run_until == kNever) return;
+  start.files.push_back({std::string(kGatePath), 0, 0, 0444, {}});
+  if (guard_ == nullptr) start.fault = "its lease cannot be guarded on this host";
+}
+
+void DockerHost::start_guarded(Task& task) {
+  const Guarded one{task.id, task.container, task.gate, 0, task.start.run_until};
+  guard_->watch(one, [this, id = task.id](const Status& guarded) {
+    const auto at = tasks_.find(id);
+    if (at == tasks_.end() || at->second->phase != Task::Phase::kStarting) return;
+    if (stop_instead(*at->second)) return;
+    if (!guarded) return failed(*at->second, TaskState::kStarting, guarded.error().message);
+    start_container(*at->second);
+  });
+}
+
+void DockerHost::keep(const KeepTask& command) {
+  if (guard_ == nullptr) return;
+  if (const auto at = tasks_.find(command.task_id); at != tasks_.end())
+    at->second->start.run_until = command.run_until;
+  guard_->renew(command.task_id, command.run_until);
+}
+
+/// Without an engine to say so.
+bool DockerHost::shut(Task& task) {
+  files_.remove(task.id);
+  return unguard(task.id);
+}
+
+/// Whatever the engine says or does: it does not run, and cannot start any more. False: something
+/// of it runs yet, and is being ended. Once its end is told, another host may start the next copy.
+bool DockerHost::unguard(const std::string& id) {
+  if (guard_ == nullptr) return true;
+  const auto at = guard_->guarded().find(id);
+  if (at == guard_->guarded().end()) return true;
+  if (!end_without_engine(at->second)) return false;
+  files_.remove(id);
+  guard_->drop(id);
+  return true;
+}
+
+/// Beyond its exit code; empty: nothing is known.
+std::string DockerHost::why_ended(const Task& task) const {
+  constexpr int32_t kExitKilled = 137;
+  if (guard_ == nullptr || task.exit_code != kExitKilled || !leased(task)) return {};
+  return guard_->fault();
+}
+
+/// Into the inventory: until when each may run, as the guard knows it. What is not there any more
+/// needs none. False: one that the engine says is over is not.
+bool DockerHost::tell_deadlines(std::vector<ContainerInfo>& containers) {
+  if (guard_ == nullptr) return true;
+  std::vector<std::string> over;
+  for (const auto& [id, one] : guard_->guarded()) {
+    const auto at = std::find_if(containers.begin(), containers.end(),
+                                 [&](const ContainerInfo& c) { return c.task_id == one.task; });
+    const bool runs = at != containers.end() && at->status != ContainerStatus::kExited;
+    if (runs)
+      at->run_until = one.deadline;
+    else if (!tasks_.contains(id) || tasks_.at(id)->phase == Task::Phase::kKnown)
+      over.push_back(id);
+  }
+  bool ended = true;
+  for (const std::string& id : over) ended = unguard(id) && ended;
+  for (const ContainerInfo& container : containers)
+    if (container.run_until != kNever && container.pid != 0)
+      guard_->found(container.task_id, container.pid);
+  return ended;
+}
+
+}  // namespace kith

@@ -1,0 +1,184 @@
+#include "engine/docker/image_fetch.h"
+
+#include <algorithm>
+#include <nlohmann/json.hpp>
+#include <utility>
+
+#include "engine/docker/docker_task.h"
+#include "engine/docker/json_fields.h"
+#include "io/http.h"
+
+namespace kith {
+namespace {
+
+using Json = nlohmann::json;
+
+ImageFacts image_facts(const std::string& body) {
+  const Json json = Json::parse(body, nullptr, false);
+  ImageFacts out;
+  if (!json.is_object()) return out;
+  const auto text = [&](const char* key) {
+    const auto at = json.find(key);
+    return at != json.end() && at->is_string() ? at->get<std::string>() : std::string();
+  };
+  out.id = text("Id");
+  if (const auto size = json.find("Size"); size != json.end() && size->is_number_unsigned())
+    out.size = size->get<uint64_t>();
+  const std::string made = text("Created");
+  const auto layers = json.find("RootFS");
+  if (!made.empty() && !made.starts_with("0001") && layers != json.end() && layers->is_object() &&
+      layers->contains("Layers")) {
+    out.content = made + text("Os") + text("Architecture") + (*layers)["Layers"].dump();
+    // Some builds have the same time always.
+    const Json config = json.value("Config", Json::object());
+    for (const char* key : {"Env", "Cmd", "Entrypoint", "WorkingDir", "User"})
+      if (config.is_object() && config.contains(key) && !config[key].empty())
+        out.content += key + config[key].dump();
+  }
+  return out;
+}
+
+/// A load fails with 200, and in words within the answer.
+std::string load_error(const HttpResponse& answer) {
+  if (answer.status != 200) return engine_words(answer);
+  std::string_view rest = answer.body;
+  while (!rest.empty()) {
+    const size_t end = std::min(rest.find('\n'), rest.size());
+    const Json line = Json::parse(rest.substr(0, end), nullptr, false);
+    if (std::string error = json_fields::progress_error(line); !error.empty())
+      return one_line(std::move(error));
+    rest.remove_prefix(std::min(end + 1, rest.size()));
+  }
+  return {};
+}
+
+}  // namespace
+
+std::pair<std::string, std::string> image_parts(const std::string& image) {
+  if (image.find('@') != std::string::npos) return {image, ""};
+  const size_t slash = image.rfind('/');
+  const size_t colon = image.find(':', slash == std::string::npos ? 0 : slash);
+  if (colon == std::string::npos) return {image, "latest"};
+  return {image.substr(0, colon), image.substr(colon + 1)};
+}
+
+ImageFetch::ImageFetch(Loop& loop, HttpClient engine, std::string prefix, std::string image,
+                       std::vector<ImagePeer> peers, const Patience& patience, Progress progress,
+                       Done done)
+    : loop_(loop),
+      engine_(std::move(engine)),
+      prefix_(std::move(prefix)),
+      image_(std::move(image)),
+      peers_(std::move(peers)),
+      patience_(patience),
+      progress_(std::move(progress)),
+      done_(std::move(done)) {
+  // Without a tag an archive would hold all that bear the name.
+  if (const auto [name, tag] = image_parts(image_); !tag.empty()) image_ = name + ":" + tag;
+  if (peers_.size() > kMaxAsked) peers_.resize(kMaxAsked);
+  if (peers_.empty())
+    peers_.push_back({"", []() -> Result<ByteStream> { return fail(ErrorCode::kNotFound, ""); }});
+  ask_next();
+}
+
+HttpClient ImageFetch::peer_client() const {
+  return HttpClient(loop_, "node " + peer(), peers_[next_ - 1].reach);
+}
+
+void ImageFetch::ask_next() {
+  if (next_ == peers_.size()) {
+    const Done done = std::move(done_);
+    return done(fault_.empty() ? fail(ErrorCode::kNotFound, "no other host has " + image_)
+                               : fail(ErrorCode::kUnavailable, fault_));
+  }
+  ++next_;
+  HttpLimits limits;
+  limits.timeout = patience_.answer;
+  call_ = peer_client().request(
+      {"GET", "/images/" + percent_encode(image_) + "/json", {{"Host", "docker"}}, {}}, limits,
+      [this](const Result<HttpResponse>& answer) {
+        if (answer && answer->status == 200) return asked(*answer);
+        ask_next();
+      });
+}
+
+void ImageFetch::asked(const HttpResponse& answer) {
+  has_ = image_facts(answer.body);
+  if (has_.id.empty()) return ask_next();
+  look_here([this](bool same) {
+    if (!same) return transfer();
+    const Done done = std::move(done_);
+    done(peer());
+  });
+}
+
+/// Whether this host's engine has under that name what the peer has.
+void ImageFetch::look_here(std::function<void(bool)> then) {
+  HttpLimits limits;
+  limits.timeout = patience_.answer;
+  call_ = engine_.request(
+      {"GET", prefix_ + "/images/" + percent_encode(image_) + "/json", {{"Host", "docker"}}, {}},
+      limits, [this, then = std::move(then)](const Result<HttpResponse>& answer) {
+        then(answer && answer->status == 200 && image_facts(answer->body).same(has_));
+      });
+}
+
+void ImageFetch::transfer() {
+  received_ = 0;
+  archive_status_ = 0;
+  progress_(peer(), 0);
+  HttpLimits limits;
+  limits.timeout = limits.silence = patience_.silence;
+  load_ = engine_.upload(
+      {"POST", prefix_ + "/images/load?quiet=1", {{"Content-Type", "application/x-tar"}}, {}},
+      limits, [this] { archive_.resume(); },
+      [this](const Result<HttpResponse>& loaded_as) { loaded(loaded_as); });
+  HttpClient::StreamCallbacks callbacks;
+  callbacks.on_head = [this](const HttpResponseHead& head) { archive_status_ = head.status; };
+  callbacks.on_data = [this](ByteView bytes) { piece(bytes); };
+  callbacks.on_end = [this](const Status& status) { archive_ended(status); };
+  archive_ = peer_client().stream(
+      {"GET", "/images/get?names=" + percent_encode(image_), {{"Host", "docker"}}, {}}, limits,
+      std::move(callbacks));
+}
+
+void ImageFetch::piece(ByteView bytes) {
+  if (archive_status_ != 200) return;
+  received_ += bytes.size();
+  if (received_ > has_.size + has_.size / 2 + kMaxOver)
+    return next_after("it sends more than the " + std::to_string(has_.size) + " bytes it has");
+  if (!load_.write(bytes)) archive_.pause();
+  const uint64_t percent = has_.size == 0 ? 0 : std::min<uint64_t>(99, received_ * 100 / has_.size);
+  progress_(peer(), static_cast<uint32_t>(percent));
+}
+
+void ImageFetch::archive_ended(const Status& status) {
+  if (!status) return next_after(status.error().message);
+  if (archive_status_ != 200) return next_after("HTTP " + std::to_string(archive_status_));
+  load_.end();
+}
+
+void ImageFetch::loaded(const Result<HttpResponse>& answer) {
+  archive_.cancel();
+  const std::string error = answer ? load_error(*answer) : answer.error().message;
+  if (!error.empty()) return next_after(error);
+  verify();
+}
+
+void ImageFetch::verify() {
+  look_here([this](bool same) {
+    if (!same) return next_after("what came is not the " + has_.id + " that it has");
+    const Done done = std::move(done_);
+    done(peer());
+  });
+}
+
+/// This one has it, but it does not get here.
+void ImageFetch::next_after(const std::string& fault) {
+  fault_ = image_ + " from node " + peer() + ": " + fault;
+  archive_.cancel();
+  load_.cancel();
+  ask_next();
+}
+
+}  // namespace kith

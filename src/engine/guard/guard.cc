@@ -1,0 +1,112 @@
+#include "engine/guard/guard.h"
+
+#include <dirent.h>
+#include <fcntl.h>
+#include <sys/socket.h>
+#include <sys/stat.h>
+#include <sys/un.h>
+#include <unistd.h>
+
+#include <array>
+#include <cerrno>
+#include <charconv>
+#include <csignal>
+#include <cstdio>
+#include <cstdlib>
+#include <cstring>
+
+namespace kith {
+namespace {
+
+/// A container's control group is named after it, whatever driver the engine uses.
+bool is_of(const char* pid, const std::string& container) {
+  std::array<char, 64> path{};
+  std::snprintf(path.data(), path.size(), "/proc/%s/cgroup", pid);
+  const int fd = open(path.data(), O_RDONLY | O_CLOEXEC);
+  if (fd < 0) return false;
+  std::array<char, 4096> text;
+  const ssize_t size = read(fd, text.data(), text.size());
+  close(fd);
+  return size > 0 && std::string_view(text.data(), static_cast<size_t>(size)).find(container) !=
+                         std::string::npos;
+}
+
+std::string_view next_word(std::string_view& rest) {
+  const size_t space = rest.find(' ');
+  const std::string_view word = rest.substr(0, space);
+  rest = space == std::string_view::npos ? std::string_view() : rest.substr(space + 1);
+  return word;
+}
+
+template <class Number>
+bool read_number(std::string_view word, Number& out) {
+  const auto [end, error] = std::from_chars(word.data(), word.data() + word.size(), out);
+  return error == std::errc() && end == word.data() + word.size();
+}
+
+}  // namespace
+
+std::string guard_line(std::string_view verb, const Guarded& one) {
+  return std::string(verb) + " " + one.task + " " +
+         std::to_string(one.deadline.time_since_epoch().count()) + " " + std::to_string(one.pid) +
+         " " + one.container + " " + one.gate;
+}
+
+std::optional<Guarded> guarded_of(std::string_view line) {
+  (void)next_word(line);
+  Guarded out;
+  out.task = next_word(line);
+  int64_t deadline = 0;
+  const bool good = read_number(next_word(line), deadline) && read_number(next_word(line), out.pid);
+  out.deadline = Instant(Duration(deadline));
+  out.container = next_word(line);
+  out.gate = line;
+  // Of a short id more than the container would be ended.
+  constexpr size_t kIdLength = 64;
+  if (!good || out.task.empty() || out.container.size() != kIdLength || !out.gate.starts_with('/'))
+    return std::nullopt;
+  return out;
+}
+
+int guard_socket(const std::string& data_dir, bool bound) {
+  const int dir = open(data_dir.c_str(), O_PATH | O_DIRECTORY | O_CLOEXEC);
+  if (dir < 0) return -1;
+  const int fd = socket(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
+  sockaddr_un address{};
+  address.sun_family = AF_UNIX;
+  std::snprintf(address.sun_path, sizeof address.sun_path, "/proc/self/fd/%d/%s", dir,
+                kGuardSocket.data());
+  const auto* to = reinterpret_cast<const sockaddr*>(&address);
+  if (bound) (void)unlink(address.sun_path);
+  const int done = fd < 0  ? -1
+                   : bound ? bind(fd, to, sizeof address)
+                           : connect(fd, to, sizeof address);
+  const int error = errno;
+  close(dir);
+  if (done == 0) return fd;
+  if (fd >= 0) close(fd);
+  errno = error;
+  return -1;
+}
+
+bool runs_in(uint32_t pid, const std::string& container) {
+  return is_of(std::to_string(pid).c_str(), container);
+}
+
+// The gate first: a start that has passed it has processes by now.
+bool end_without_engine(const Guarded& one) {
+  (void)unlink(one.gate.c_str());
+  DIR* all = opendir("/proc");
+  if (all == nullptr) return false;
+  bool left = false;
+  while (const dirent* entry = readdir(all)) {
+    if (entry->d_name[0] < '1' || entry->d_name[0] > '9' || !is_of(entry->d_name, one.container))
+      continue;
+    left = true;
+    kill(static_cast<pid_t>(std::strtol(entry->d_name, nullptr, 10)), SIGKILL);
+  }
+  closedir(all);
+  return !left;
+}
+
+}  // namespace kith

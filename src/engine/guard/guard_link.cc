@@ -1,0 +1,259 @@
+#include "engine/guard/guard_link.h"
+
+#include <fcntl.h>
+#include <poll.h>
+#include <spawn.h>
+#include <sys/socket.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <array>
+#include <cerrno>
+#include <csignal>
+#include <cstring>
+#include <utility>
+
+extern char** environ;
+
+namespace kith {
+namespace {
+
+constexpr Duration kRetry = std::chrono::milliseconds(20);
+constexpr Duration kStartPause = std::chrono::seconds(1);
+/// Between tries while there is no guard and nothing to guard: so that the fault does not outlive
+/// its cause.
+constexpr Duration kMended = std::chrono::seconds(30);
+constexpr int kAnswerMs = 1'000;
+
+}  // namespace
+
+GuardLink::GuardLink(Loop& loop, std::string data_dir, std::function<void(const std::string&)> log,
+                     std::string program)
+    : loop_(loop),
+      data_dir_(std::move(data_dir)),
+      log_(std::move(log)),
+      program_(std::move(program)),
+      timer_(loop, [this] { tick(); }) {}
+
+GuardLink::~GuardLink() {
+  readable_.reset();
+  if (fd_ >= 0) close(fd_);
+  close_words();
+}
+
+void GuardLink::take_over() {
+  const int fd = guard_socket(data_dir_, false);
+  if (fd < 0) return;
+  constexpr std::string_view kList = "list";
+  (void)!send(fd, kList.data(), kList.size(), MSG_NOSIGNAL);
+  std::array<char, kMaxGuardLine> text;
+  pollfd answer{fd, POLLIN, 0};
+  while (poll(&answer, 1, kAnswerMs) > 0) {
+    const ssize_t size = recv(fd, text.data(), text.size(), 0);
+    const std::string_view line(text.data(), static_cast<size_t>(std::max<ssize_t>(size, 0)));
+    if (!line.starts_with("have ")) break;
+    if (auto one = guarded_of(line)) guarded_[one->task] = std::move(*one);
+  }
+  close(fd);
+  if (!guarded_.empty()) reach();
+}
+
+void GuardLink::watch(const Guarded& one, Done done) {
+  guarded_[one.task] = one;
+  waiting_[one.task] = std::move(done);
+  tell(one);
+}
+
+void GuardLink::renew(const std::string& task, Instant deadline) {
+  const auto at = guarded_.find(task);
+  if (at == guarded_.end() || deadline <= at->second.deadline) return;
+  at->second.deadline = deadline;
+  tell(at->second);
+}
+
+void GuardLink::found(const std::string& task, uint32_t pid) {
+  const auto at = guarded_.find(task);
+  if (at == guarded_.end() || at->second.pid == pid) return;
+  at->second.pid = pid;
+  tell(at->second);
+}
+
+void GuardLink::drop(const std::string& task) {
+  if (guarded_.erase(task) == 0) return;
+  if (auto node = waiting_.extract(task))
+    loop_.post([here = std::weak_ptr(here_), done = std::move(node.mapped())] {
+      if (!here.expired()) done(fail(ErrorCode::kUnavailable, "its guard was given up"));
+    });
+  say("drop " + task);
+  if (guarded_.empty()) rest();
+}
+
+/// Nothing is guarded: it ends once nobody is connected.
+void GuardLink::rest() {
+  readable_.reset();
+  if (fd_ >= 0) close(std::exchange(fd_, -1));
+  since_ = kNever;
+  if (fault_.empty())
+    timer_.stop();
+  else
+    timer_.start(kMended);
+}
+
+// --- Reaching it -------------------------------------------------------------------------------
+
+void GuardLink::tick() {
+  if (fd_ >= 0) {
+    hear();  // after a stall of this agent its answer may have been there for long
+    if (fd_ < 0 || since_ == kNever) return;
+    ucred guard{};
+    socklen_t size = sizeof guard;
+    if (getsockopt(fd_, SOL_SOCKET, SO_PEERCRED, &guard, &size) == 0 && guard.pid > 0)
+      kill(guard.pid, SIGKILL);
+    cause_ = "it does not answer";
+    return lost();
+  }
+  reach();
+}
+
+void GuardLink::reach() {
+  const Instant now = read_now().mono;
+  if (since_ == kNever) since_ = now;
+  see_child();
+  fd_ = guard_socket(data_dir_, false);
+  if (fd_ >= 0) {
+    if (guarded_.empty()) {
+      fault_.clear();
+      return rest();
+    }
+    readable_ = std::make_unique<Readable>(loop_, fd_, [this] { hear(); });
+    for (const auto& [task, one] : guarded_) say(guard_line("watch", one));
+    return timer_.start(kSilence);
+  }
+  if (child_ == 0 && now >= not_before_) {
+    not_before_ = now + kStartPause;
+    start_guard();
+  }
+  if (now >= since_ + kPatience) return give_up(now);
+  end_overdue(now);
+  timer_.start(kRetry);
+}
+
+/// In a session of its own: it goes on when the agent ends.
+void GuardLink::start_guard() {
+  std::array<int, 2> words{-1, -1};
+  (void)!pipe2(words.data(), O_CLOEXEC | O_NONBLOCK);
+  posix_spawn_file_actions_t files;
+  posix_spawn_file_actions_init(&files);
+  if (words[1] >= 0) posix_spawn_file_actions_adddup2(&files, words[1], STDERR_FILENO);
+  posix_spawnattr_t attributes;
+  posix_spawnattr_init(&attributes);
+  sigset_t none;
+  sigemptyset(&none);
+  posix_spawnattr_setsigmask(&attributes, &none);
+  posix_spawnattr_setflags(&attributes, POSIX_SPAWN_SETSIGMASK | POSIX_SPAWN_SETSID);
+  std::array<std::string, 3> arguments = {"kith", "guard", data_dir_};
+  std::array<char*, 4> argv = {arguments[0].data(), arguments[1].data(), arguments[2].data(),
+                               nullptr};
+  const int error =
+      posix_spawn(&child_, program_.c_str(), &files, &attributes, argv.data(), environ);
+  posix_spawnattr_destroy(&attributes);
+  posix_spawn_file_actions_destroy(&files);
+  if (words[1] >= 0) close(words[1]);
+  close_words();
+  words_ = words[0];
+  if (error == 0) return;
+  child_ = 0;
+  cause_ = program_ + ": " + std::strerror(error);
+}
+
+void GuardLink::see_child() {
+  if (child_ == 0 || waitpid(child_, nullptr, WNOHANG) != child_) return;
+  child_ = 0;
+  std::array<char, 512> text;
+  const ssize_t size = words_ < 0 ? 0 : read(words_, text.data(), text.size());
+  if (size > 0) cause_.assign(text.data(), static_cast<size_t>(size));
+  while (cause_.ends_with('\n')) cause_.pop_back();
+  close_words();
+}
+
+void GuardLink::close_words() {
+  if (words_ >= 0) close(std::exchange(words_, -1));
+}
+
+/// As the guard would.
+void GuardLink::end_overdue(Instant now) {
+  std::erase_if(guarded_, [&](const auto& item) {
+    return item.second.deadline <= now && !waiting_.contains(item.first) &&
+           end_without_engine(item.second);
+  });
+}
+
+void GuardLink::give_up(Instant now) {
+  const std::string before =
+      std::exchange(fault_, "no guard can be started for its lease: " +
+                                (cause_.empty() ? std::string("it does not come up") : cause_));
+  if (fault_ != before) log_(fault_);
+  since_ = kNever;
+  const Status status = fail(ErrorCode::kUnavailable, fault_);
+  for (const auto& [task, done] : std::exchange(waiting_, {})) {
+    guarded_.erase(task);
+    done(status);
+  }
+  // This agent may be gone the next moment, and nobody would end them then.
+  for (auto& [task, one] : guarded_) one.deadline = std::min(one.deadline, now);
+  end_overdue(now);
+  timer_.start(guarded_.empty() ? kMended : kRetry);
+}
+
+// --- Talking -----------------------------------------------------------------------------------
+
+void GuardLink::tell(const Guarded& one) {
+  say(guard_line("watch", one));
+  if (since_ != kNever) return;
+  since_ = read_now().mono;
+  timer_.start(fd_ >= 0 ? kSilence : Duration{});
+}
+
+void GuardLink::say(std::string_view line) {
+  // What is not taken is said again at the next renewal, or to the next guard.
+  if (fd_ >= 0) (void)!send(fd_, line.data(), line.size(), MSG_NOSIGNAL | MSG_DONTWAIT);
+}
+
+void GuardLink::hear() {
+  std::array<char, kMaxGuardLine> text;
+  ssize_t size = 0;
+  while (fd_ >= 0 && (size = recv(fd_, text.data(), text.size(), MSG_DONTWAIT)) > 0)
+    hear(std::string_view(text.data(), static_cast<size_t>(size)));
+  if (fd_ < 0 || (size < 0 && (errno == EAGAIN || errno == EINTR))) return;
+  lost();
+}
+
+void GuardLink::hear(std::string_view line) {
+  if (!line.starts_with("ok ")) return;
+  fault_.clear();
+  cause_.clear();
+  Done done;
+  if (const auto at = waiting_.find(std::string(line.substr(3))); at != waiting_.end()) {
+    done = std::move(at->second);
+    waiting_.erase(at);
+  }
+  since_ = waiting_.empty() ? kNever : read_now().mono;
+  if (waiting_.empty())
+    timer_.stop();
+  else
+    timer_.start(kSilence);
+  if (done) done({});
+}
+
+void GuardLink::lost() {
+  readable_.reset();
+  close(std::exchange(fd_, -1));
+  if (guarded_.empty()) return rest();
+  ++lost_guards_;
+  log_("the guard of leased containers was lost, and is started anew");
+  if (since_ == kNever) since_ = read_now().mono;
+  timer_.start(kRetry);
+}
+
+}  // namespace kith

@@ -1,0 +1,203 @@
+// `kith guard`: as little as can be, since it has to work when nothing else does.
+
+#include <fcntl.h>
+#include <poll.h>
+#include <sched.h>
+#include <sys/file.h>
+#include <sys/mman.h>
+#include <sys/socket.h>
+#include <sys/syscall.h>
+#include <sys/timerfd.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <array>
+#include <cerrno>
+#include <csignal>
+#include <cstdio>
+#include <cstring>
+#include <ctime>
+#include <map>
+#include <utility>
+#include <vector>
+
+#include "engine/guard/guard.h"
+
+namespace kith {
+namespace {
+
+constexpr Duration kFirstClient = std::chrono::seconds(10);
+/// What was killed may take a moment to be gone, and what hangs in the kernel much longer.
+constexpr Duration kAgain = std::chrono::milliseconds(20);
+constexpr Duration kLongestPause = std::chrono::seconds(1);
+constexpr int kAnswerRoom = 4 * 1024 * 1024;  ///< for all that is guarded, while nobody reads
+constexpr int kMaxClients = 4;
+
+Instant boot_time() {
+  timespec now{};
+  clock_gettime(CLOCK_BOOTTIME, &now);
+  return Instant(std::chrono::seconds(now.tv_sec) + Duration(now.tv_nsec));
+}
+
+class Guard {
+ public:
+  Guard(int listener, int timer) : listener_(listener), timer_(timer) {}
+
+  void run() {
+    const Instant begun = boot_time();
+    while (!entries_.empty() || !clients_.empty() || boot_time() < begun + kFirstClient) {
+      arm(clients_.empty() && entries_.empty() ? begun + kFirstClient : kNever);
+      wait();
+      fire();
+    }
+  }
+
+ private:
+  struct Entry {
+    Guarded what;
+    int process = -1;  ///< pidfd of the first process
+    Instant next;      ///< when it is to be ended, or looked at again
+    Duration pause = kAgain;
+  };
+
+  void arm(Instant at) {
+    for (const auto& [task, entry] : entries_) at = std::min(at, entry.next);
+    itimerspec when{};
+    if (at != kNever) {
+      const int64_t ns = std::max<int64_t>(at.time_since_epoch().count(), 1);
+      when.it_value = {ns / 1'000'000'000, ns % 1'000'000'000};
+    }
+    timerfd_settime(timer_, TFD_TIMER_ABSTIME, &when, nullptr);
+  }
+
+  void wait() {
+    std::vector<pollfd> fds{{timer_, POLLIN, 0}, {listener_, POLLIN, 0}};
+    for (const int client : clients_) fds.push_back({client, POLLIN, 0});
+    if (poll(fds.data(), fds.size(), -1) <= 0) return;
+    uint64_t fired = 0;
+    (void)!read(timer_, &fired, sizeof fired);
+    for (size_t i = 2; i < fds.size(); ++i)
+      if (fds[i].revents != 0) hear(fds[i].fd);
+    if (fds[1].revents == 0) return;
+    const int client = accept4(listener_, nullptr, nullptr, SOCK_CLOEXEC | SOCK_NONBLOCK);
+    (void)setsockopt(client, SOL_SOCKET, SO_SNDBUFFORCE, &kAnswerRoom, sizeof kAnswerRoom);
+    if (client >= 0 && clients_.size() < kMaxClients)
+      clients_.push_back(client);
+    else if (client >= 0)
+      close(client);
+  }
+
+  void hear(int client) {
+    std::array<char, kMaxGuardLine> text;
+    ssize_t size = 0;
+    while ((size = recv(client, text.data(), text.size(), 0)) > 0)
+      obey(client, std::string_view(text.data(), static_cast<size_t>(size)));
+    if (size < 0 && (errno == EAGAIN || errno == EINTR)) return;
+    close(client);
+    std::erase(clients_, client);
+  }
+
+  static void say(int client, const std::string& line) {
+    (void)!send(client, line.data(), line.size(), MSG_NOSIGNAL);
+  }
+
+  void obey(int client, std::string_view line) {
+    if (line.starts_with("watch ")) {
+      if (const auto one = guarded_of(line)) {
+        watch(*one);
+        say(client, "ok " + one->task);
+      }
+    } else if (line.starts_with("drop ")) {
+      const auto at = entries_.find(std::string(line.substr(5)));
+      if (at == entries_.end()) return;
+      if (at->second.process >= 0) close(at->second.process);
+      entries_.erase(at);
+    } else if (line == "list") {
+      for (const auto& [task, entry] : entries_) say(client, guard_line("have", entry.what));
+      say(client, "end");
+    }
+  }
+
+  void watch(const Guarded& one) {
+    Entry& entry = entries_[one.task];
+    if (one.pid != 0 && one.pid != entry.what.pid) {
+      if (entry.process >= 0) close(entry.process);
+      entry.process = static_cast<int>(syscall(SYS_pidfd_open, one.pid, 0));
+      // Its number may be another's by now.
+      if (entry.process >= 0 && !runs_in(one.pid, one.container))
+        close(std::exchange(entry.process, -1));
+    }
+    entry.what = one;
+    entry.next = one.deadline;
+    entry.pause = kAgain;
+  }
+
+  void fire() {
+    const Instant now = boot_time();
+    // All first processes at once: to look for the others takes time.
+    for (const auto& [task, entry] : entries_)
+      if (now >= entry.next && entry.process >= 0)
+        (void)syscall(SYS_pidfd_send_signal, entry.process, SIGKILL, nullptr, 0);
+    for (auto at = entries_.begin(); at != entries_.end();) {
+      Entry& entry = at->second;
+      if (now < entry.next) {
+        ++at;
+        continue;
+      }
+      if (!end_without_engine(entry.what)) {
+        entry.next = now + entry.pause;
+        entry.pause = std::min(2 * entry.pause, kLongestPause);
+        ++at;
+        continue;
+      }
+      if (entry.process >= 0) close(entry.process);
+      at = entries_.erase(at);
+    }
+  }
+
+  int listener_;
+  int timer_;
+  std::vector<int> clients_;
+  std::map<std::string, Entry> entries_;
+};
+
+void put_first() {
+  sched_param low{};
+  low.sched_priority = 1;
+  (void)sched_setscheduler(0, SCHED_FIFO, &low);
+  const int fd = open("/proc/self/oom_score_adj", O_WRONLY | O_CLOEXEC);
+  if (fd < 0) return;
+  (void)!write(fd, "-1000", 5);
+  close(fd);
+}
+
+}  // namespace
+
+int run_guard(const std::string& data_dir) {
+  // Whatever the agent had open is its own, and what ends the agent is not meant for this.
+  (void)syscall(SYS_close_range, 3, ~0U, 0);
+  for (const int number : {SIGTERM, SIGINT, SIGHUP, SIGPIPE}) std::signal(number, SIG_IGN);
+  const int dir = open(data_dir.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+  if (dir < 0 || flock(dir, LOCK_EX | LOCK_NB) != 0) {
+    std::fprintf(stderr, "kith guard: %s: %s\n", data_dir.c_str(),
+                 errno == EWOULDBLOCK ? "has a guard already" : std::strerror(errno));
+    return 1;
+  }
+  const int listener = guard_socket(data_dir, true);
+  const int timer = timerfd_create(CLOCK_BOOTTIME, TFD_CLOEXEC | TFD_NONBLOCK);
+  if (listener < 0 || timer < 0 || listen(listener, kMaxClients) != 0) {
+    std::fprintf(stderr, "kith guard: %s/%s: %s\n", data_dir.c_str(), kGuardSocket.data(),
+                 std::strerror(errno));
+    return 1;
+  }
+  put_first();
+  // What is touched stays in memory, so all that it will need is touched now.
+  (void)mlockall(MCL_CURRENT | MCL_FUTURE | MCL_ONFAULT);
+  (void)end_without_engine({.task = "none", .container = std::string(64, '-'), .gate = "/-"});
+  Guard(listener, timer).run();
+  // The lock is held until the end, so this is nobody else's.
+  (void)unlinkat(dir, kGuardSocket.data(), 0);
+  return 0;
+}
+
+}  // namespace kith

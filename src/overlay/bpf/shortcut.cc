@@ -1,0 +1,176 @@
+#include "overlay/bpf/shortcut.h"
+
+#include <net/if.h>
+
+#include <linux/bpf.h>
+#include <linux/rtnetlink.h>
+
+#include <time.h>
+#include <algorithm>
+#include <cerrno>
+#include <cstring>
+#include <fstream>
+#include <map>
+#include <set>
+
+#include "overlay/bpf/bpf_hook.h"
+#include "overlay/bpf/shortcut_ends.h"
+#include "overlay/shortcut_programs.h"
+
+namespace kith {
+namespace {
+
+constexpr std::string_view kTunnel = "vxlan";
+
+constexpr uint32_t kMostEntries = 65'536;  // two a connection; what finds no room goes the long way
+constexpr uint32_t kMostDevices = 4096;
+constexpr BpfMapShape kConnections{SHORTCUT_MAP,           BPF_MAP_TYPE_HASH, sizeof(shortcut_key),
+                                   sizeof(shortcut_value), kMostEntries,      BPF_F_NO_PREALLOC};
+// The kernel takes out what is gone.
+constexpr BpfMapShape kDevices{"kith_devices", BPF_MAP_TYPE_DEVMAP_HASH, 4, 4, kMostDevices, 0};
+constexpr BpfMapShape kInHand{
+    "kith_in_hand", BPF_MAP_TYPE_PERCPU_ARRAY, 4, sizeof(shortcut_syn), 1, 0};
+
+/// How long the host keeps a connection in mind that is silent.
+std::chrono::seconds longest_silence() {
+  int64_t seconds = 432'000;
+  std::ifstream("/proc/sys/net/netfilter/nf_conntrack_tcp_timeout_established") >> seconds;
+  return std::chrono::seconds(seconds);
+}
+
+std::chrono::nanoseconds monotonic_clock() {
+  timespec now{};
+  clock_gettime(CLOCK_MONOTONIC, &now);  // the programs' clock too
+  return std::chrono::seconds(now.tv_sec) + std::chrono::nanoseconds(now.tv_nsec);
+}
+
+}  // namespace
+
+Status Shortcut::open(const std::vector<std::string>& bridges) {
+  if (bridges.empty()) return {};
+  if (!refused_.empty()) return fail(refused_);
+  auto socket = NetlinkSocket::open(NETLINK_ROUTE);
+  if (!socket) return fail(socket.error());
+  const auto ports = bridge_ports(*socket);
+  if (!ports) return fail(ports.error());
+  if (!programs_) {
+    auto loaded = load(*socket, *ports);
+    if (!loaded) {
+      refused_ = loaded.error().message;
+      (void)close();  // nobody looks after what is there
+      return fail(refused_);
+    }
+    programs_ = std::move(*loaded);
+  }
+  std::set<int> among;
+  for (const std::string& bridge : bridges)
+    among.insert(static_cast<int>(if_nametoindex(bridge.c_str())));
+  Status all;
+  for (const BridgePort& port : *ports)
+    if (among.contains(port.bridge))
+      if (auto done = attach(*socket, port); !done) all = done;
+  if (auto done = look_after_connections(*ports); !done) return done;
+  return all;
+}
+
+Status Shortcut::close() {
+  auto socket = NetlinkSocket::open(NETLINK_ROUTE);
+  if (!socket) return fail(socket.error());
+  const auto ports = bridge_ports(*socket);
+  if (!ports) return fail(ports.error());
+  int error = 0;
+  for (const BpfSide side : {BpfSide::kOut, BpfSide::kIn})
+    for (const BridgePort& port : *ports)
+      if (const int refused = BpfHook(*socket, port.index, side).detach();
+          refused != 0 && refused != ENODEV)
+        error = refused;
+  if (error == 0) return {};
+  return fail(std::string("BPF programs stay on the devices, which CAP_SYS_ADMIN can take off: ") +
+              std::strerror(error));
+}
+
+/// Connections that another agent's programs know go on.
+Result<Shortcut::Programs> Shortcut::load(NetlinkSocket& socket,
+                                          const std::vector<BridgePort>& ports) {
+  // Without this each agent would put its own beside those of the one before.
+  if (auto may = BpfObject::may_find(); !may) return fail(may.error());
+  uint32_t id = 0;
+  for (const BridgePort& port : ports)
+    if (id == 0) id = BpfHook(socket, port.index, BpfSide::kIn).program_id();
+  const BpfObject before = id == 0 ? BpfObject::none() : BpfObject::program(id);
+  const auto map = [&](const BpfMapShape& shape) -> Result<BpfObject> {
+    if (id != 0) {
+      auto there = BpfObject::map_of(before, shape);
+      if (there || there.error().code != ErrorCode::kNotFound) return there;
+    }
+    return BpfObject::make_map(shape);
+  };
+  auto connections = map(kConnections);
+  if (!connections) return fail(connections.error());
+  auto devices = map(kDevices);
+  if (!devices) return fail(devices.error());
+  auto in_hand = map(kInHand);
+  if (!in_hand) return fail(in_hand.error());
+  const BpfObject::Maps maps = {
+      {"connections", &*connections}, {"devices", &*devices}, {"in_hand", &*in_hand}};
+  auto from_container = BpfObject::load("kith_container", kFromContainer, kFromContainerMaps, maps);
+  if (!from_container) return fail(from_container.error());
+  auto to_tunnel = BpfObject::load("kith_to_tunnel", kToTunnel, kToTunnelMaps, maps);
+  if (!to_tunnel) return fail(to_tunnel.error());
+  auto from_tunnel = BpfObject::load("kith_tunnel", kFromTunnel, kFromTunnelMaps, maps);
+  if (!from_tunnel) return fail(from_tunnel.error());
+  return Programs{std::move(*connections),    std::move(*devices),   std::move(*in_hand),
+                  std::move(*from_container), std::move(*to_tunnel), std::move(*from_tunnel)};
+}
+
+Status Shortcut::attach(NetlinkSocket& socket, const BridgePort& port) const {
+  const bool tunnel = port.kind == kTunnel;
+  if (!tunnel && port.kind != "veth") return {};  // a virtual machine's, say, has no other end
+  const auto index = static_cast<uint32_t>(port.index);
+  int error = programs_->devices.set(bytes_of(index), bytes_of(index));
+  if (error == EINVAL) return {};  // it went meanwhile
+  const auto put = [&](BpfSide side, const BpfObject& program) {
+    const BpfHook hook(socket, port.index, side);
+    if (error == 0 && hook.program_id() != program.program_id()) error = hook.attach(program);
+  };
+  put(BpfSide::kIn, tunnel ? programs_->from_tunnel : programs_->from_container);
+  // Last, and only where answers will be understood: with it connections begin to go by it.
+  if (tunnel) put(BpfSide::kOut, programs_->to_tunnel);
+  if (error == 0 || error == ENODEV) return {};
+  return fail(std::string("devices take no BPF programs (tc's cls_bpf): ") + std::strerror(error));
+}
+
+/// Forgets those that are over, and has the others go by the tunnel that is there now.
+Status Shortcut::look_after_connections(const std::vector<BridgePort>& ports) const {
+  Bytes keys;
+  Bytes values;
+  const auto& map = programs_->connections;
+  if (auto read = map.read(sizeof(shortcut_key), sizeof(shortcut_value), keys, values); !read)
+    return read;
+  std::vector<ShortcutEntry> all(keys.size() / sizeof(shortcut_key));
+  for (size_t number = 0; number < all.size(); ++number) {
+    std::memcpy(&all[number].key, &keys[number * sizeof(shortcut_key)], sizeof(shortcut_key));
+    std::memcpy(&all[number].value, &values[number * sizeof(shortcut_value)],
+                sizeof(shortcut_value));
+  }
+  std::set<uint32_t> devices;
+  std::map<int, uint32_t> tunnels;  // by bridge
+  for (const BridgePort& port : ports) {
+    devices.insert(static_cast<uint32_t>(port.index));
+    if (port.kind == kTunnel) tunnels[port.bridge] = static_cast<uint32_t>(port.index);
+  }
+  for (ShortcutEntry& one : all) {
+    if (devices.contains(one.value.tunnel)) continue;
+    const auto container =
+        std::ranges::find(ports, static_cast<int>(one.value.container), &BridgePort::index);
+    if (container == ports.end() || !tunnels.contains(container->bridge)) continue;
+    one.value.tunnel = tunnels[container->bridge];
+    (void)map.set(bytes_of(one.key), bytes_of(one.value));
+  }
+  for (const shortcut_key& key :
+       ended_shortcuts(all, devices, monotonic_clock(), longest_silence()))
+    (void)map.erase(bytes_of(key));  // gone already
+  return {};
+}
+
+}  // namespace kith

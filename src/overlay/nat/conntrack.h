@@ -1,0 +1,30 @@
+#pragma once
+
+#include <cstdint>
+#include <set>
+#include <vector>
+
+#include "base/ipv4.h"
+#include "base/result.h"
+#include "overlay/plan/nft_ruleset.h"
+
+namespace kith {
+
+/// What is sent on from now on, and was not before.
+struct NewlyLed {
+  std::set<Ipv4> addresses;
+  std::set<PortKey> ports;
+  [[nodiscard]] bool empty() const { return addresses.empty() && ports.empty(); }
+};
+
+/// Has the kernel forget which replica it sent connections to, where that replica is one of `gone`
+/// and the choice can be made anew: all UDP, and TCP and SCTP that was never answered. The next
+/// packet then finds another. Answered connections stay: they may be ending in peace. Likewise that
+/// it sent to no replica what goes to one now, and what nobody answered: of UDP that never pauses,
+/// the kernel asks the rules only once. Of `doubted`, in ascending order, answered UDP stays, too.
+/// How many were forgotten.
+[[nodiscard]] Result<size_t> forget_connections(const std::set<Ipv4>& gone,
+                                                const NewlyLed& led = {},
+                                                const std::vector<Ipv4>& doubted = {});
+
+}  // namespace kith

@@ -1,0 +1,362 @@
+#include "overlay/nat/nft_frame.h"
+
+#include <net/if.h>
+#include <netinet/in.h>
+
+#include <linux/netfilter.h>
+#include <linux/netfilter/nf_conntrack_common.h>
+#include <linux/netfilter/nf_tables.h>
+#include <linux/rtnetlink.h>
+
+#include <array>
+
+#include "overlay/nat/nft_table.h"
+
+namespace kith {
+namespace {
+
+// Before Docker's, which turn the same packets to where docker-proxy listens.
+constexpr int32_t kBeforeDestination = -105;  // NF_IP_PRI_NAT_DST - 5
+constexpr int32_t kBeforeSource = 95;         // NF_IP_PRI_NAT_SRC - 5
+constexpr int32_t kBeforeFilters = -5;
+
+constexpr uint32_t kAddressType = 7;  // nft's datatype.h, for who lists the table by hand
+constexpr uint32_t kAddress6Type = 8;
+constexpr uint32_t kProtocolAndPort = 12 << 6 | 13;
+constexpr uint32_t kTwoAddresses = kAddressType << 6 | kAddressType;
+
+constexpr uint32_t kSource = 12;  // of the IPv4 header
+constexpr uint32_t kDestination = 16;
+constexpr uint32_t kSource6 = 8;
+constexpr uint32_t kToPort = 2;  // of TCP's, UDP's and SCTP's
+
+constexpr Ipv4Prefix kLoopback{{0x7f000000}, 8};
+// systemd-resolved's, 127.0.0.53 and .54: a service that publishes port 53 asks it in the end.
+constexpr std::array<uint32_t, 2> kHostResolvers = {0x7f000035, 0x7f000036};
+
+// NF_CT_STATE_BIT of linux/netfilter/nf_conntrack_common.h, which is written for C.
+constexpr uint32_t kInvalid = 1;
+constexpr uint32_t kEstablishedOrRelated =
+    1U << (IP_CT_ESTABLISHED + 1) | 1U << (IP_CT_RELATED + 1);
+
+Bytes device(const std::string& name) {
+  Bytes out(name.begin(), name.end());
+  out.resize(IFNAMSIZ);
+  return out;
+}
+
+/// What comes by a tunnel is decided here, and asked nothing else: of all packets these are most.
+void guard_tunnels(NftBatch& batch, const TunnelGuard& guard, uint32_t source, uint32_t bytes) {
+  batch.add_chain("tunnels");
+  batch.begin_rule("tunnels");
+  batch.network_header(source, bytes);
+  batch.in(kMemberSet);
+  batch.accept();
+  batch.end_rule();
+  batch.begin_rule("tunnels");
+  batch.drop();
+  batch.end_rule();
+  const uint8_t udp = IPPROTO_UDP;
+  batch.begin_rule("input");
+  batch.meta(NFT_META_L4PROTO);
+  batch.equals({&udp, 1});
+  batch.transport_header(kToPort, sizeof(uint16_t));
+  batch.equals(big_endian16(guard.port));
+  batch.go_to("tunnels");
+  batch.end_rule();
+}
+
+class FrameWriter {
+ public:
+  FrameWriter(NftBatch& batch, const Ruleset& rules) : batch_(batch), rules_(rules) {}
+  void sets();
+  void before_routing();
+  void after_routing();
+  void no_loopback();
+  void to_loopback(std::string_view chain);
+  void to_this_host();
+
+ private:
+  void from_service();
+  void from_port();
+  void refuse();
+  /// Addresses of this host that a network or a resolver has for itself.
+  void never_published(std::string_view chain) {
+    for (const OverlayBridge& bridge : rules_.bridges) {
+      rule(chain, [&] {
+        within(bridge.subnet, kDestination);
+        batch_.accept();
+      });
+    }
+    for (const uint32_t resolver : kHostResolvers) {
+      rule(chain, [&] {
+        within({{resolver}, 32}, kDestination);
+        batch_.accept();
+      });
+    }
+  }
+  void port_key() {
+    batch_.meta(NFT_META_L4PROTO, NftRegister::k0);
+    batch_.transport_header(kToPort, sizeof(uint16_t), NftRegister::k1);
+  }
+  void within(const Ipv4Prefix& prefix, uint32_t offset) {
+    batch_.network_header(offset, sizeof(uint32_t));
+    batch_.mask(big_endian(prefix.mask()));
+    batch_.equals(big_endian(prefix.base.value));
+  }
+  void from_device(const std::string& name) {
+    batch_.meta(NFT_META_IIFNAME);
+    batch_.equals(device(name));
+  }
+  void to_device(const std::string& name) {
+    batch_.meta(NFT_META_OIFNAME);
+    batch_.equals(device(name));
+  }
+  void state(uint32_t bits) {
+    batch_.connection(NFT_CT_STATE);
+    batch_.mask(host_order(bits));
+    batch_.differs(host_order(0));
+  }
+  template <class Body>
+  void rule(std::string_view chain, Body body) {
+    batch_.begin_rule(chain);
+    body();
+    batch_.end_rule();
+  }
+  void masquerade_if_self(std::string_view chain) {
+    rule(chain, [&] {
+      batch_.network_header(kSource, sizeof(uint32_t), NftRegister::k0);
+      batch_.network_header(kDestination, sizeof(uint32_t), NftRegister::k1);
+      batch_.in(kSelfSet);
+      batch_.masquerade();
+    });
+  }
+
+  NftBatch& batch_;
+  const Ruleset& rules_;
+};
+
+void FrameWriter::sets() {
+  batch_.add_set({kAddressSet, kAddressType, 4});
+  batch_.add_set({kPublishedSet, kProtocolAndPort, 8});
+  batch_.add_set({kVacantSet, kAddressType, 4});
+  batch_.add_set({kVacantPortSet, kProtocolAndPort, 8});
+  batch_.add_set({kOwnSet, kAddressType, 4});
+  batch_.add_set({kSelfSet, kTwoAddresses, 8});
+  batch_.add_set({kMemberSet, kAddressType, 4});
+  batch_.add_set({kServiceMap, kAddressType, 4, true});
+  batch_.add_set({kPortMap, kProtocolAndPort, 8, true});
+}
+
+void FrameWriter::before_routing() {
+  batch_.add_chain("published-ports");
+  rule("published-ports", [&] {
+    batch_.destination_type();
+    batch_.equals(host_order(RTN_LOCAL));
+    port_key();
+    batch_.verdict_of(kPortMap);
+  });
+
+  batch_.add_chain("prerouting", {"nat", NF_INET_PRE_ROUTING, kBeforeDestination});
+  to_loopback("prerouting");
+  for (const OverlayBridge& bridge : rules_.bridges) {
+    // Of its own network's services only: networks are isolated from each other.
+    rule("prerouting", [&] {
+      from_device(bridge.name);
+      within(bridge.subnet, kDestination);
+      batch_.network_header(kDestination, sizeof(uint32_t));
+      batch_.verdict_of(kServiceMap);
+    });
+    // What else is of that network is nobody's published port: an address whose service has no
+    // replica, the resolver, the bridge itself. From an internal one, nothing is.
+    rule("prerouting", [&] {
+      from_device(bridge.name);
+      if (!bridge.internal) within(bridge.subnet, kDestination);
+      batch_.accept();
+    });
+  }
+  rule("prerouting", [&] { batch_.jump("published-ports"); });
+
+  batch_.add_chain("output", {"nat", NF_INET_LOCAL_OUT, kBeforeDestination});
+  rule("output", [&] {
+    batch_.network_header(kDestination, sizeof(uint32_t));
+    batch_.verdict_of(kServiceMap);
+  });
+  never_published("output");
+  rule("output", [&] { batch_.jump("published-ports"); });
+}
+
+// The ingress' bridge routes 127.0.0.0/8, for who uses a port from this host, to whom answers come
+// back. Containers may send nothing else there: what is new is dropped before anybody redirects it,
+// the rest where it would be heard. A chain that every packet passes would cost 3% of throughput.
+void FrameWriter::no_loopback() {
+  batch_.add_chain("no-loopback");
+  rule("no-loopback", [&] {
+    state(kEstablishedOrRelated);
+    batch_.accept();
+  });
+  for (const OverlayBridge& bridge : rules_.bridges) {
+    rule("no-loopback", [&] {
+      from_device(bridge.name);
+      batch_.drop();
+    });
+  }
+}
+
+void FrameWriter::to_loopback(std::string_view chain) {
+  rule(chain, [&] {
+    within(kLoopback, kDestination);
+    batch_.jump("no-loopback");
+  });
+}
+
+void FrameWriter::after_routing() {
+  from_service();
+  from_port();
+  batch_.add_chain("postrouting", {"nat", NF_INET_POST_ROUTING, kBeforeSource});
+  rule("postrouting", [&] {
+    batch_.only_redirected();
+    batch_.connection(NFT_CT_DST_IP, true);
+    batch_.in(kAddressSet);
+    batch_.go_to("from-service");
+  });
+  if (rules_.ingress.empty()) return;
+  rule("postrouting", [&] {
+    batch_.only_redirected();
+    to_device(rules_.ingress);
+    batch_.go_to("from-port");
+  });
+}
+
+// Where the answer would not come back to this host by itself, the connection is made its own.
+void FrameWriter::from_service() {
+  batch_.add_chain("from-service");
+  masquerade_if_self("from-service");
+  rule("from-service", [&] {  // this host's own, from the service's address
+    batch_.network_header(kSource, sizeof(uint32_t));
+    batch_.in(kAddressSet);
+    batch_.masquerade();
+  });
+  for (const OverlayBridge& bridge : rules_.bridges) {
+    if (bridge.tracked) continue;
+    rule("from-service", [&] {
+      to_device(bridge.name);
+      batch_.masquerade();
+    });
+  }
+}
+
+void FrameWriter::from_port() {
+  batch_.add_chain("from-port");
+  masquerade_if_self("from-port");
+  for (const OverlayBridge& bridge : rules_.bridges) {
+    rule("from-port", [&] {
+      within(bridge.subnet, kSource);
+      if (bridge.name == rules_.ingress && bridge.tracked)
+        batch_.accept();
+      else
+        batch_.masquerade();
+    });
+  }
+  rule("from-port", [&] {
+    within(kLoopback, kSource);
+    batch_.masquerade();
+  });
+  rule("from-port", [&] {  // a replica here sees who calls
+    batch_.network_header(kDestination, sizeof(uint32_t));
+    batch_.in(kOwnSet);
+    batch_.accept();
+  });
+  rule("from-port", [&] { batch_.masquerade(); });
+}
+
+void FrameWriter::to_this_host() {
+  refuse();
+  batch_.add_chain("input", {"filter", NF_INET_LOCAL_IN, kBeforeFilters});
+  if (rules_.guard) guard_tunnels(batch_, *rules_.guard, kSource, sizeof(uint32_t));
+  to_loopback("input");
+  rule("input", [&] {
+    batch_.network_header(kDestination, sizeof(uint32_t));
+    batch_.in(kAddressSet);
+    batch_.go_to("not-sent-on");
+  });
+  never_published("input");
+  rule("input", [&] {
+    port_key();
+    batch_.in(kPublishedSet);
+    batch_.destination_type();  // costs more than all else here
+    batch_.equals(host_order(RTN_LOCAL));
+    batch_.go_to("not-sent-on");
+  });
+}
+
+// What comes here of what should have been sent on. If there is nobody to send it to, it is
+// refused. Else it came while the rules were changing, and will be sent again; or it is late news
+// of a connection that is over, to which an answer would do harm.
+void FrameWriter::refuse() {
+  batch_.add_chain("refuse");
+  rule("refuse", [&] {
+    const uint8_t tcp = IPPROTO_TCP;
+    batch_.meta(NFT_META_L4PROTO);
+    batch_.equals({&tcp, 1});
+    batch_.reject_with_reset();
+  });
+  rule("refuse", [&] { batch_.reject_port_unreachable(); });
+
+  batch_.add_chain("not-sent-on");
+  rule("not-sent-on", [&] {
+    state(kEstablishedOrRelated);
+    batch_.accept();
+  });
+  rule("not-sent-on", [&] {
+    const uint8_t icmp = IPPROTO_ICMP;
+    batch_.meta(NFT_META_L4PROTO);
+    batch_.equals({&icmp, 1});
+    batch_.accept();
+  });
+  rule("not-sent-on", [&] {
+    state(kInvalid);
+    batch_.drop();
+  });
+  rule("not-sent-on", [&] {
+    batch_.network_header(kDestination, sizeof(uint32_t));
+    batch_.in(kVacantSet);
+    batch_.go_to("refuse");
+  });
+  rule("not-sent-on", [&] {
+    port_key();
+    batch_.in(kVacantPortSet);
+    batch_.go_to("refuse");
+  });
+  rule("not-sent-on", [&] { batch_.drop(); });
+}
+
+}  // namespace
+
+void write_frame(NftBatch& batch, const Ruleset& rules) {
+  FrameWriter writer(batch, rules);
+  writer.sets();
+  writer.no_loopback();
+  writer.before_routing();
+  writer.after_routing();
+  writer.to_this_host();
+}
+
+NftBatch guard6(const std::optional<TunnelGuard>& guard) {
+  NftBatch batch(NFPROTO_IPV6, kNftTable);
+  batch.add_table();
+  batch.delete_table();
+  if (guard && !guard->members6.empty()) {
+    batch.add_table();
+    batch.add_set({kMemberSet, kAddress6Type, sizeof(Ipv6Bytes)});
+    std::vector<NftBatch::Element> members;
+    for (const Ipv6Bytes& member : guard->members6)
+      members.emplace_back(Bytes(member.begin(), member.end()), "");
+    batch.add_elements(kMemberSet, members);
+    batch.add_chain("input", {"filter", NF_INET_LOCAL_IN, kBeforeFilters});
+    guard_tunnels(batch, *guard, kSource6, sizeof(Ipv6Bytes));
+  }
+  return batch;
+}
+
+}  // namespace kith

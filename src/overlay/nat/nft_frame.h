@@ -1,0 +1,30 @@
+#pragma once
+
+#include <optional>
+#include <string_view>
+
+#include "overlay/nat/nft_batch.h"
+#include "overlay/plan/nft_ruleset.h"
+
+namespace kith {
+
+// What the table consists of whatever the services: sets and maps, still empty, and the rules that
+// read them.
+
+constexpr std::string_view kAddressSet = "addresses";    ///< of services
+constexpr std::string_view kPublishedSet = "published";  ///< protocol and port
+constexpr std::string_view kVacantSet = "vacant";        ///< addresses that lead to nobody
+constexpr std::string_view kVacantPortSet = "vacant-ports";
+constexpr std::string_view kOwnSet = "own";           ///< replicas on this host
+constexpr std::string_view kSelfSet = "self";         ///< the same, as source and destination
+constexpr std::string_view kMemberSet = "members";    ///< who may send to the VXLAN port
+constexpr std::string_view kServiceMap = "services";  ///< address -> chain
+constexpr std::string_view kPortMap = "ports";        ///< protocol and port -> chain
+
+/// Into a table that was just made.
+void write_frame(NftBatch& batch, const Ruleset& rules);
+
+/// The whole of the IPv6 table, which carries tunnels only; removes it if no member is of IPv6.
+[[nodiscard]] NftBatch guard6(const std::optional<TunnelGuard>& guard);
+
+}  // namespace kith

@@ -1,0 +1,177 @@
+#include "overlay/nat/nft_table.h"
+
+#include <netinet/in.h>
+
+#include <linux/netfilter.h>
+
+#include <string>
+
+#include "overlay/nat/nft_batch.h"
+#include "overlay/nat/nft_frame.h"
+
+namespace kith {
+namespace {
+
+/// Both in cells of four bytes, as registers have them.
+Bytes key_of(const PortKey& key) {
+  const Bytes port = big_endian16(key.port);
+  return {static_cast<uint8_t>(key.protocol), 0, 0, 0, port[0], port[1], 0, 0};
+}
+
+Bytes twice(Ipv4 address) {
+  Bytes out = big_endian(address.value);
+  const Bytes again = out;
+  out.insert(out.end(), again.begin(), again.end());
+  return out;
+}
+
+std::string chain_of(Ipv4 address) {
+  return "to-" + address.text();
+}
+
+std::string chain_of(const PortKey& key) {
+  const char* protocol = key.protocol == PortProtocol::kTcp   ? "tcp"
+                         : key.protocol == PortProtocol::kUdp ? "udp"
+                                                              : "sctp";
+  return "to-" + std::string(protocol) + "-" + std::to_string(key.port);
+}
+
+NftTransaction finished(NftBatch& batch, bool optional) {
+  const uint32_t last = batch.last_sequence();
+  return {batch.finish(), last, optional};
+}
+
+class Writer {
+ public:
+  Writer() : batch_(NFPROTO_IPV4, kNftTable) {}
+
+  void whole(const Ruleset& rules);
+  void change(const Ruleset& before, const Ruleset& after);
+  [[nodiscard]] bool idle() const { return batch_.last_sequence() == 0; }
+  [[nodiscard]] NftTransaction finish() { return finished(batch_, false); }
+
+ private:
+  /// Of services, or of ports.
+  struct Names {
+    std::string_view map;
+    std::string_view all;
+    std::string_view vacant;
+  };
+  static constexpr Names kServices{kServiceMap, kAddressSet, kVacantSet};
+  static constexpr Names kPorts{kPortMap, kPublishedSet, kVacantPortSet};
+
+  /// Null: not there before, or not any more.
+  void chain(const std::string& name, const Names& names, const Bytes& key, const Target* before,
+             const Target* after);
+  void members(std::string_view set, const std::set<Ipv4>& before, const std::set<Ipv4>& after,
+               Bytes (*key)(Ipv4));
+
+  NftBatch batch_;
+};
+
+void Writer::whole(const Ruleset& rules) {
+  batch_.add_table();  // so that there is one to delete
+  batch_.delete_table();
+  if (rules.empty()) return;
+  batch_.add_table();
+  write_frame(batch_, rules);
+  change({}, rules);
+}
+
+void Writer::chain(const std::string& name, const Names& names, const Bytes& key,
+                   const Target* before, const Target* after) {
+  const bool led = before != nullptr && !before->backends.empty();
+  const bool leads = after != nullptr && !after->backends.empty();
+  const std::vector<NftBatch::Element> element = {{key, {}}};
+  if (led && !leads) {
+    batch_.delete_elements(names.map, element);
+    batch_.flush_chain(name);
+    batch_.delete_chain(name);
+  } else if (leads) {
+    if (led)
+      batch_.flush_chain(name);
+    else
+      batch_.add_chain(name);
+    batch_.to_one_of(name, after->backends, after->port);
+    if (!led) batch_.add_elements(names.map, {{key, name}});
+  }
+  const bool was_vacant = before != nullptr && !led;
+  const bool is_vacant = after != nullptr && !leads;
+  if (was_vacant && !is_vacant) batch_.delete_elements(names.vacant, element);
+  if (is_vacant && !was_vacant) batch_.add_elements(names.vacant, element);
+  if (before == nullptr) batch_.add_elements(names.all, element);
+  if (after == nullptr) batch_.delete_elements(names.all, element);
+}
+
+void Writer::members(std::string_view set, const std::set<Ipv4>& before,
+                     const std::set<Ipv4>& after, Bytes (*key)(Ipv4)) {
+  std::vector<NftBatch::Element> gone;
+  std::vector<NftBatch::Element> come;
+  for (const Ipv4 address : before)
+    if (!after.contains(address)) gone.emplace_back(key(address), "");
+  for (const Ipv4 address : after)
+    if (!before.contains(address)) come.emplace_back(key(address), "");
+  batch_.delete_elements(set, gone);
+  batch_.add_elements(set, come);
+}
+
+/// Calls `visit(key, before, after)` for each key whose values differ, null where there is none.
+template <class Map, class Visit>
+void for_differences(const Map& before, const Map& after, Visit visit) {
+  const typename Map::mapped_type* const none = nullptr;
+  for (const auto& [key, value] : before)
+    if (!after.contains(key)) visit(key, &value, none);
+  for (const auto& [key, value] : after) {
+    const auto at = before.find(key);
+    const auto* was = at == before.end() ? none : &at->second;
+    if (was == nullptr || *was != value) visit(key, was, &value);
+  }
+}
+
+void Writer::change(const Ruleset& before, const Ruleset& after) {
+  for_differences(before.services, after.services, [&](Ipv4 address, auto* was, auto* is) {
+    chain(chain_of(address), kServices, big_endian(address.value), was, is);
+  });
+  for_differences(before.ports, after.ports, [&](const PortKey& key, auto* was, auto* is) {
+    chain(chain_of(key), kPorts, key_of(key), was, is);
+  });
+  const auto as_key = [](Ipv4 address) { return big_endian(address.value); };
+  members(kOwnSet, before.own, after.own, as_key);
+  members(kSelfSet, before.own, after.own, twice);
+  const TunnelGuard none;
+  members(kMemberSet, (before.guard ? *before.guard : none).members,
+          (after.guard ? *after.guard : none).members, as_key);
+}
+
+NftTransaction six(const std::optional<TunnelGuard>& guard) {
+  NftBatch batch = guard6(guard);
+  return finished(batch, !guard || guard->members6.empty());
+}
+
+}  // namespace
+
+std::vector<NftTransaction> write_whole(const Ruleset& after) {
+  Writer writer;
+  writer.whole(after);
+  std::vector<NftTransaction> out;
+  out.push_back(writer.finish());
+  out.push_back(six(after.guard));
+  return out;
+}
+
+std::vector<NftTransaction> write_change(const Ruleset& before, const Ruleset& after) {
+  if (before == after) return {};
+  const auto port = [](const Ruleset& rules) { return rules.guard ? rules.guard->port : 0; };
+  if (before.empty() || after.empty() || before.bridges != after.bridges ||
+      before.ingress != after.ingress || port(before) != port(after))
+    return write_whole(after);
+  std::vector<NftTransaction> out;
+  if (before.guard && before.guard->members6 != after.guard->members6)
+    out.push_back(six(after.guard));
+  Writer writer;
+  writer.change(before, after);
+  if (!writer.idle()) out.push_back(writer.finish());
+  return out;
+}
+
+}  // namespace kith

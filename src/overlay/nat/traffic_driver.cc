@@ -1,0 +1,323 @@
+#include "overlay/nat/traffic_driver.h"
+
+#include <algorithm>
+#include <iterator>
+#include <set>
+#include <tuple>
+#include <utility>
+
+#include "overlay/bpf/shortcut.h"
+#include "overlay/nat/conntrack.h"
+#include "overlay/nat/docker_nftables.h"
+#include "overlay/nat/host_firewall.h"
+#include "overlay/nat/nft_table.h"
+#include "overlay/netlink/bridge_settings.h"
+
+namespace kith {
+namespace {
+
+/// Of `some`, those that the rules lead to. Few are asked for, of thousands.
+std::set<Ipv4> led_to(const Ruleset& rules, const std::set<Ipv4>& some) {
+  std::set<Ipv4> out;
+  if (some.empty()) return out;
+  const auto look = [&](const Target& target) {
+    for (const Ipv4 backend : target.backends)
+      if (some.contains(backend)) out.insert(backend);
+  };
+  for (const auto& [address, target] : rules.services) look(target);
+  for (const auto& [key, target] : rules.ports) look(target);
+  return out;
+}
+
+/// Whom `before` led to, and `after` does not.
+std::set<Ipv4> no_longer_led_to(const Ruleset& before, const Ruleset& after) {
+  std::set<Ipv4> out;
+  const auto look = [&](const auto& targets, const auto& targets_after) {
+    for (const auto& [key, target] : targets) {
+      const auto at = targets_after.find(key);
+      if (at == targets_after.end() || at->second.backends != target.backends)
+        out.insert(target.backends.begin(), target.backends.end());
+    }
+  };
+  look(before.services, after.services);
+  look(before.ports, after.ports);
+  for (const Ipv4 kept : led_to(after, out)) out.erase(kept);
+  return out;
+}
+
+NewlyLed newly_led(const std::optional<Ruleset>& before, const Ruleset& rules) {
+  NewlyLed out;
+  const auto led = [](const auto& targets, const auto& key) {
+    const auto at = targets.find(key);
+    return at != targets.end() && !at->second.backends.empty();
+  };
+  for (const auto& [address, target] : rules.services)
+    if (!target.backends.empty() && !(before && led(before->services, address)))
+      out.addresses.insert(address);
+  for (const auto& [key, target] : rules.ports)
+    if (!target.backends.empty() && !(before && led(before->ports, key))) out.ports.insert(key);
+  return out;
+}
+
+Passage passage_of(const Ruleset& rules) {
+  Passage out;
+  for (const OverlayBridge& bridge : rules.bridges)
+    out.bridges.emplace_back(bridge.name, bridge.subnet);
+  out.ingress = rules.ingress;
+  return out;
+}
+
+}  // namespace
+
+/// What waits for the kernel and for programs.
+class TrafficDriver::Kernel {
+ public:
+  Kernel(Result<NftSocket> socket, bool shortcut) : socket_(std::move(socket)) {
+    if (shortcut)
+      shortcut_.emplace();
+    else if (auto closed = Shortcut::close(); !closed)  // an agent before may have opened it
+      not_as_set_ =
+          "TCP between containers still goes past this host's firewall: " + closed.error().message;
+  }
+  [[nodiscard]] uint32_t port() const { return socket_ ? socket_->port() : 0; }
+
+  State carry_out(const Ruleset& rules, Todo todo) {
+    State out;
+    const auto note = [&](const Status& status) {
+      if (!status && out.fault.empty()) out.fault = status.error().message;
+    };
+    const Ruleset before = rules_.value_or(Ruleset{});
+    if (!rules_ || passage_of(before) != passage_of(rules)) todo.firewall = true;
+    if (todo.unnoticed && firewall_.changed()) todo.firewall = true;
+    const bool newcomer =
+        !std::ranges::includes(led_to(before, rules.own), led_to(rules, rules.own));
+    if (!rules_ || before.bridges != rules.bridges || newcomer) todo.bridges = true;
+    NewlyLed led = newly_led(rules_, rules);
+    // What is only to be as it was needs nothing else first, and programs take their time.
+    if (todo.whole && rules_ == rules && write(rules, true)) todo.whole = false;
+    // Before anything is sent over it.
+    if (todo.bridges) {
+      note(set_bridges(rules));
+      cut_short(rules);
+    }
+    out.shortcut = not_as_set_;
+    if (todo.firewall && socket_ && !rules.ingress.empty())
+      note(open_docker_nftables(*socket_, rules.ingress));
+    if (todo.firewall) note(set_firewall(rules));
+    const Status written = write(rules, todo.whole);
+    out.leads = written.has_value();
+    if (!written) out.fault = written.error().message;  // before all else: nothing leads anywhere
+    if (before.ingress != rules.ingress) note(route_loopback(before.ingress, false));
+    note(route_loopback(rules.ingress, out.leads));
+    if (!out.leads) return out;
+    look_who_is_gone(before, rules);
+    led_.addresses.merge(led.addresses);
+    led_.ports.merge(led.ports);
+    if (forget_failed_) note(forget());
+    return out;
+  }
+  /// Besides what the next round does by itself.
+  [[nodiscard]] bool has_to_forget() const {
+    return !forget_failed_ && (!gone_.empty() || !led_.empty());
+  }
+  Status forget() {
+    const auto forgotten =
+        forget_connections(gone_, led_, rules_ ? rules_->doubted : std::vector<Ipv4>());
+    forget_failed_ = !forgotten;
+    if (!forgotten) return fail(forgotten.error());
+    gone_.clear();
+    led_ = {};
+    return {};
+  }
+  [[nodiscard]] bool firewall_tells() const { return firewall_.tells(); }
+
+ private:
+  void look_who_is_gone(const Ruleset& before, const Ruleset& after) {
+    const auto add = std::inserter(gone_, gone_.end());
+    gone_.merge(no_longer_led_to(before, after));
+    std::ranges::set_difference(before.spared, after.spared, add);
+    std::ranges::set_difference(after.doubted, before.doubted, add);
+    if (gone_.empty()) return;
+    std::vector<Ipv4> stay;
+    std::ranges::set_difference(after.spared, after.doubted, std::back_inserter(stay));
+    for (const Ipv4 replica : stay) gone_.erase(replica);
+    for (const Ipv4 replica : led_to(after, gone_)) gone_.erase(replica);
+  }
+  Status set_bridges(const Ruleset& rules) {
+    for (const OverlayBridge& bridge : rules.bridges)
+      if (auto set = set_bridge(bridge.name); !set && set.error().code != ErrorCode::kNotFound)
+        return set;
+    return {};
+  }
+  /// Not on the ingress: what comes there is translated on other hosts, or comes from them.
+  void cut_short(const Ruleset& rules) {
+    if (!shortcut_) return;
+    std::vector<std::string> names;
+    for (const OverlayBridge& bridge : rules.bridges)
+      if (bridge.tracked && bridge.name != rules.ingress) names.push_back(bridge.name);
+    const Status opened = shortcut_->open(names);
+    not_as_set_ = opened
+                      ? ""
+                      : "packets between containers pass this host's firewall, which is slower: " +
+                            opened.error().message;
+  }
+  Status set_firewall(const Ruleset& rules) {
+    if (!rules.bridges.empty()) return firewall_.ensure(passage_of(rules));
+    return firewall_.remove();
+  }
+  Status write(const Ruleset& rules, bool whole) {
+    if (!socket_) return rules.empty() ? Status{} : Status{fail(socket_.error())};
+    if (rules_ && !whole) {
+      const Status changed = send(write_change(*rules_, rules));
+      if (changed) rules_ = rules;
+      if (changed || changed.error().code != ErrorCode::kNotFound) return changed;
+    }
+    const Status written = send(write_whole(rules));
+    if (written) {
+      rules_ = rules;
+    } else if (rules.empty()) {
+      rules_ = rules;
+      return {};  // there is nothing of it where there are no nf_tables
+    } else {
+      rules_.reset();
+    }
+    return written;
+  }
+  Status send(const std::vector<NftTransaction>& transactions) {
+    for (const NftTransaction& one : transactions)
+      if (auto sent = socket_->send(one.bytes, one.acknowledged); !sent && !one.optional)
+        return sent;
+    return {};
+  }
+
+  Result<NftSocket> socket_;
+  HostFirewall firewall_;
+  std::optional<Shortcut> shortcut_;
+  std::string not_as_set_;        ///< the shortcut
+  std::optional<Ruleset> rules_;  ///< as written last; none: not known
+  std::set<Ipv4> gone_;           ///< whose connections are to be forgotten
+  NewlyLed led_;                  ///< likewise
+  bool forget_failed_ = false;    ///< so it is tried with all the rest
+};
+
+TrafficDriver::TrafficDriver(Loop& loop, bool shortcut, std::function<void(const State&)> on_state)
+    : loop_(loop),
+      on_state_(std::move(on_state)),
+      kernel_(std::make_unique<Kernel>(NftSocket::open(), shortcut)),
+      port_(kernel_->port()),
+      gather_(loop, [this] { go(); }),
+      tick_(loop, [this] { tick(); }),
+      forget_pause_(loop,
+                    [this] {
+                      if (state_.fault.empty()) go();
+                    }),
+      worker_(loop) {}
+
+TrafficDriver::~TrafficDriver() = default;
+
+void TrafficDriver::want(Ruleset rules) {
+  for (OverlayBridge& bridge : rules.bridges)
+    bridge.tracked = bridge.tracked && sees_bridged_packets();
+  if (wanted_ == rules) return;
+  wanted_ = std::move(rules);
+  watch();
+  go();
+}
+
+void TrafficDriver::look_at_bridges() {
+  if (!wanted_ || wanted_->bridges.empty()) return;
+  todo_.bridges = true;
+  if (!gather_.active()) gather_.start(kGather);
+}
+
+bool TrafficDriver::settled() const {
+  return written() && !busy_ && !forget_;
+}
+
+bool TrafficDriver::written() const {
+  return !todo_.any() && wanted_ == done_;
+}
+
+void TrafficDriver::go() {
+  if (busy_) return;
+  if (forget_ && !forget_pause_.active()) return forget();
+  if (!wanted_ || written()) return;
+  const Todo todo = std::exchange(todo_, {});
+  busy_ = worker_.submit(
+      [kernel = kernel_.get(), rules = *wanted_, todo] {
+        State state = kernel->carry_out(rules, todo);
+        return std::tuple(rules, std::move(state), kernel->firewall_tells(),
+                          kernel->has_to_forget());
+      },
+      [this](const std::tuple<Ruleset, State, bool, bool>& end) {
+        firewall_tells_ = std::get<2>(end);
+        forget_ = std::get<3>(end);
+        done_ = std::get<0>(end);
+        done(std::get<1>(end));
+      });
+  if (busy_) return;
+  todo_ = todo;
+  gather_.start(kRetry);
+}
+
+/// All connections of the host are looked through, which takes longer than a change of the rules.
+void TrafficDriver::forget() {
+  busy_ = worker_.submit([kernel = kernel_.get()] { return kernel->forget(); },
+                         [this](const Status& end) {
+                           forget_ = false;
+                           if (!end) return done({end.error().message, state_.leads});
+                           busy_ = false;
+                           go();
+                         });
+  forget_pause_.start(kForgetPause);
+}
+
+void TrafficDriver::done(const State& state) {
+  busy_ = false;
+  if (state != state_) {
+    state_ = state;
+    on_state_(state_);
+  }
+  if (state_.fault.empty()) {
+    pause_ = kRetry;
+    return go();
+  }
+  done_.reset();
+  todo_.whole = todo_.firewall = todo_.bridges = true;
+  gather_.start(pause_);
+  pause_ = std::min<Duration>(2 * pause_, kLongestRetry);
+}
+
+// --- What others change ------------------------------------------------------------------------
+
+void TrafficDriver::watch() {
+  if (wanted_->empty()) {
+    watch_.reset();
+    news_.reset();
+    tick_.stop();
+    return;
+  }
+  if (!tick_.active()) tick_.start_repeating(kTick);
+  if (news_) return;
+  auto opened = NftNews::open();
+  if (!opened) return;  // the socket's fault is told of, and the slow timer looks
+  news_.emplace(std::move(*opened));
+  watch_.emplace(loop_, news_->fd(), [this] { read_news(); });
+}
+
+void TrafficDriver::read_news() {
+  const NftNews::Seen seen = news_->read(port_);
+  if (seen.ours || seen.missed) todo_.whole = true;
+  if (seen.filters || seen.missed) todo_.firewall = true;
+  if (todo_.any() && !gather_.active()) gather_.start(kGather);
+}
+
+void TrafficDriver::tick() {
+  ++ticks_;
+  if (!firewall_tells_) todo_.unnoticed = true;
+  if (ticks_ % kTicksToBridges == 0) todo_.bridges = true;
+  if (ticks_ % kTicksToFirewall == 0) todo_.firewall = true;
+  if (state_.fault.empty()) go();  // else it waits for its next try
+}
+
+}  // namespace kith

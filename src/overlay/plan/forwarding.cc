@@ -1,0 +1,198 @@
+#include "overlay/plan/forwarding.h"
+
+#include <arpa/inet.h>
+
+#include <algorithm>
+#include <charconv>
+#include <string_view>
+#include <tuple>
+#include <utility>
+
+#include "base/hash.h"
+
+namespace kith {
+namespace {
+
+constexpr uint32_t kDefaultMtu = 1500;
+constexpr size_t kIdInName = 10;
+
+bool usable(const Mac& mac) {
+  return !mac.none() && (mac.bytes[0] & 1) == 0;  // the low bit: a group, not one
+}
+
+std::optional<Ipv4Prefix> slice_in(const NetworkDoc& network, const OverlayHost& host) {
+  return host.index ? slice_of(network, *host.index) : std::nullopt;
+}
+
+/// Another host that packets can go to.
+struct Peer {
+  const OverlayHost* host;
+  UnderlayAddress address;
+  const HostRecords* records;  ///< null: it runs nothing
+};
+
+/// In the order of their slices. What a host says of itself is not checked before, and the kernel
+/// refuses a whole network for one entry: only addresses of the family of `local`.
+std::vector<Peer> peers_of(const OverlayView& view, const UnderlayAddress& local) {
+  std::vector<Peer> out;
+  for (const auto& [node, host] : view.hosts) {
+    const UnderlayAddress address = UnderlayAddress::parse(host.address);
+    if (node == view.self || address.size == 0 || address.size != local.size) continue;
+    const auto records = view.records.find(node);
+    out.push_back(
+        {&host, address, records == view.records.end() ? nullptr : records->second.get()});
+  }
+  std::ranges::sort(out, {},
+                    [](const Peer& peer) { return std::tie(peer.host->index, peer.address); });
+  return out;
+}
+
+/// Somebody who says to have an address. Of those that say it of one, the first of these counts.
+struct Claim {
+  /// The loser of an index goes on using its addresses until it has others, and whoever owns that
+  /// slice now goes before.
+  enum Kind : uint8_t { kBridge, kInSlice, kElsewhere };
+  RemoteEntry entry;
+  Kind kind;
+  bool operator<(const Claim& other) const {
+    return std::tie(entry.address, kind, entry.peer, entry.mac) <
+           std::tie(other.entry.address, other.kind, other.entry.peer, other.entry.mac);
+  }
+};
+
+std::vector<Claim> claims_in(const NetworkDoc& network, const OverlayHost& self,
+                             const std::vector<Peer>& peers) {
+  std::vector<Claim> out;
+  const uint64_t id = stable_hash(network.id);
+  const auto own = slice_in(network, self);
+  for (const Peer& peer : peers) {
+    const auto slice = slice_in(network, *peer.host);
+    if (slice && peer.host->liveness != Liveness::kLeft) {
+      const Ipv4 bridge = bridge_address(*slice);
+      out.push_back({{bridge, Mac::of(bridge), peer.address}, Claim::kBridge});
+    }
+    if (peer.records == nullptr) continue;
+    for (const Attached& one : peer.records->attached) {
+      if (one.network != id || !network.subnet.contains(one.address) || !usable(one.mac)) continue;
+      // What the loser of our index still uses may be given to a container of ours.
+      if (own && own->contains(one.address)) continue;
+      const bool in_slice = slice && slice->contains(one.address);
+      out.push_back(
+          {{one.address, one.mac, peer.address}, in_slice ? Claim::kInSlice : Claim::kElsewhere});
+    }
+  }
+  return out;
+}
+
+/// By address, each once.
+std::vector<RemoteEntry> entries_of(std::vector<Claim> claims) {
+  // They mostly come in order.
+  if (!std::is_sorted(claims.begin(), claims.end())) std::sort(claims.begin(), claims.end());
+  std::vector<RemoteEntry> out;
+  out.reserve(claims.size());
+  for (const Claim& claim : claims)
+    if (out.empty() || out.back().address != claim.entry.address) out.push_back(claim.entry);
+  return out;
+}
+
+std::string device(std::string_view prefix, const std::string& network_id) {
+  return std::string(prefix) + network_id.substr(0, kIdInName);
+}
+
+}  // namespace
+
+UnderlayAddress UnderlayAddress::of(ByteView bytes) {
+  UnderlayAddress out;
+  if (bytes.size() != 4 && bytes.size() != 16) return out;
+  std::ranges::copy(bytes, out.bytes.begin());
+  out.size = static_cast<uint8_t>(bytes.size());
+  return out;
+}
+
+UnderlayAddress UnderlayAddress::parse(const std::string& text) {
+  UnderlayAddress out;
+  if (inet_pton(AF_INET, text.c_str(), out.bytes.data()) == 1)
+    out.size = 4;
+  else if (inet_pton(AF_INET6, text.c_str(), out.bytes.data()) == 1)
+    out.size = 16;
+  return out;
+}
+
+std::string UnderlayAddress::text() const {
+  char text[INET6_ADDRSTRLEN] = {};
+  if (size != 0) inet_ntop(size == 4 ? AF_INET : AF_INET6, bytes.data(), text, sizeof text);
+  return text;
+}
+
+std::string bridge_name(const std::string& network_id) {
+  return device(kBridgePrefix, network_id);
+}
+std::string port_name(const std::string& network_id) {
+  return device(kPortPrefix, network_id);
+}
+
+uint32_t vxlan_overhead(const std::string& underlay_address) {
+  return underlay_address.find(':') == std::string::npos ? 50 : 70;
+}
+
+uint32_t network_mtu(const NetworkDoc& network, const OverlayConfig& config, uint32_t underlay_mtu,
+                     const std::string& underlay_address) {
+  const auto asked = network.options.find(std::string(kMtuOption));
+  uint32_t mtu = 0;
+  if (asked != network.options.end()) {
+    const std::string& text = asked->second;
+    std::from_chars(text.data(), text.data() + text.size(), mtu);
+  }
+  if (mtu != 0) return mtu;
+  const uint32_t found = underlay_mtu != 0 ? underlay_mtu : kDefaultMtu;
+  return (config.mtu != 0 ? config.mtu : found) - vxlan_overhead(underlay_address);
+}
+
+HostOverlay host_overlay(const OverlayView& view, const OverlayConfig& config,
+                         const std::set<std::string>& needed, uint32_t underlay_mtu) {
+  HostOverlay out;
+  const auto found = view.hosts.find(view.self);
+  if (found == view.hosts.end() || found->second.address.empty()) return out;
+  const OverlayHost& self = found->second;
+  out.local = self.address;
+  out.port = config.port;
+  if (!self.index) return out;
+  const std::vector<Peer> peers = peers_of(view, UnderlayAddress::parse(out.local));
+  const auto vnis = settle_vnis(view.networks);
+  for (const std::string& id : needed) {
+    const auto known = network_by_id(view.networks, id);
+    const auto vni = vnis.find(id);
+    if (!known || vni == vnis.end()) continue;
+    const NetworkDoc& doc = *known;
+    HostNetwork network;
+    network.id = doc.id;
+    network.name = doc.name;
+    network.bridge = bridge_name(doc.id);
+    network.port = port_name(doc.id);
+    network.vni = vni->second;
+    network.subnet = doc.subnet;
+    network.internal = doc.internal;
+    network.mtu = network_mtu(doc, config, underlay_mtu, out.local);
+    network.addresses = {doc.gateway, resolver_address(doc)};
+    for (const auto& [service, address] : service_addresses(doc, view.services))
+      network.addresses.push_back(address);
+    if (const auto slice = slice_of(doc, *self.index))
+      network.slice = *slice;
+    else
+      network.fault = "network " + doc.name + ": its subnet " + doc.subnet.text() +
+                      " has no slice for node index " + std::to_string(*self.index) +
+                      ": only for up to " + std::to_string(last_index(doc)) +
+                      "; recreate it with a larger --subnet";
+    for (const Peer& peer : peers)
+      if (peer.host->liveness != Liveness::kLeft && slice_in(doc, *peer.host))
+        network.flood.push_back(peer.address);
+    std::ranges::sort(network.flood);
+    const auto [first, last] = std::ranges::unique(network.flood);
+    network.flood.erase(first, last);
+    network.remotes = entries_of(claims_in(doc, self, peers));
+    out.networks.push_back(std::move(network));
+  }
+  return out;
+}
+
+}  // namespace kith

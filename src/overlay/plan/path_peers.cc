@@ -1,0 +1,76 @@
+#include "overlay/plan/path_peers.h"
+
+#include <algorithm>
+#include <set>
+
+#include "base/hash.h"
+#include "overlay/plan/address_plan.h"
+
+namespace kith {
+namespace {
+
+/// Nodes with running containers, by the network that these are on, as Attached has it.
+std::map<uint64_t, std::set<NodeId>> users(const OverlayView& view) {
+  std::map<uint64_t, std::set<NodeId>> out;
+  for (const auto& [node, records] : view.records)
+    for (const Attached& attached : records->attached)
+      if (attached.running) out[attached.network].insert(node);
+  return out;
+}
+
+}  // namespace
+
+std::vector<PathPeer> path_peers(const OverlayView& view, const HostOverlay& overlay,
+                                 const std::map<std::string, uint32_t>& mtus) {
+  std::map<NodeId, PathPeer> out;
+  const auto used = users(view);
+  for (const HostNetwork& network : overlay.networks) {
+    const auto mtu = mtus.find(network.id);
+    const auto nodes = used.find(stable_hash(network.id));
+    const auto doc = network_by_id(view.networks, network.id);
+    if (mtu == mtus.end() || nodes == used.end() || !doc || !network.fault.empty()) continue;
+    for (const NodeId& node : nodes->second) {
+      const auto host = view.hosts.find(node);
+      if (node == view.self || host == view.hosts.end()) continue;
+      if (host->second.liveness != Liveness::kAlive || !host->second.index) continue;
+      const auto slice = slice_of(*doc, *host->second.index);
+      if (!slice) continue;
+      out.try_emplace(node,
+                      PathPeer{node, host->second.name, network.name, bridge_address(network.slice),
+                               bridge_address(*slice), mtu->second});
+    }
+  }
+  std::vector<PathPeer> list;
+  for (auto& [node, peer] : out) list.push_back(std::move(peer));
+  return list;
+}
+
+PathSites path_sites(const HostOverlay& overlay, const std::map<std::string, uint32_t>& mtus) {
+  PathSites out;
+  for (const HostNetwork& network : overlay.networks)
+    if (network.fault.empty() && mtus.contains(network.id))
+      out[bridge_address(network.slice)] = network.subnet;
+  return out;
+}
+
+std::string path_fault_text(const PathState& fault, uint16_t vxlan_port,
+                            const std::string& underlay_address) {
+  const PathPeer& peer = fault.peer;
+  const std::string what = "the path to " + peer.name + " on network " + peer.network;
+  if (fault.passes != 0)
+    return what + " carries packets of up to " + std::to_string(fault.passes) +
+           " bytes, and its containers send up to " + std::to_string(peer.mtu) +
+           ": set overlay.mtu: " + std::to_string(fault.passes + vxlan_overhead(underlay_address)) +
+           " (or its own MTU option) on every host, and create the network anew";
+  if (fault.spoiled)
+    return what +
+           " carries only what has no checksum: a network card spoils them; on both hosts, for the "
+           "device that leads to the other: ethtool -K DEVICE tx-checksum-ip-generic off";
+  const std::string port = "UDP port " + std::to_string(vxlan_port);
+  if (fault.hears)
+    return what + " is one-way: what that host sends arrives here, and nothing comes back; open " +
+           port + " on " + peer.name;
+  return what + " carries nothing: open " + port + " between the two hosts, for VXLAN";
+}
+
+}  // namespace kith

@@ -1,0 +1,34 @@
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <string>
+#include <vector>
+
+#include "overlay/plan/forwarding.h"
+#include "overlay/plan/overlay_view.h"
+#include "overlay/plan/path_probe.h"
+
+namespace kith {
+
+/// Each host that is here with containers on a network that is up on this host too: on the first
+/// of these networks. `mtus`: by id of the networks that are up, what the kernel has.
+[[nodiscard]] std::vector<PathPeer> path_peers(const OverlayView& view, const HostOverlay& overlay,
+                                               const std::map<std::string, uint32_t>& mtus);
+
+/// Where this host answers.
+[[nodiscard]] PathSites path_sites(const HostOverlay& overlay,
+                                   const std::map<std::string, uint32_t>& mtus);
+
+/// What to test and where to answer.
+struct PathPlan {
+  std::vector<PathPeer> peers;
+  PathSites sites;
+  bool operator==(const PathPlan&) const = default;
+};
+
+/// What a fault means and how to mend it, in one line.
+[[nodiscard]] std::string path_fault_text(const PathState& fault, uint16_t vxlan_port,
+                                          const std::string& underlay_address);
+
+}  // namespace kith

@@ -1,0 +1,43 @@
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "base/instant.h"
+#include "overlay/plan/nft_ruleset.h"
+#include "overlay/plan/overlay_view.h"
+#include "state/ingress.h"
+
+namespace kith {
+
+// What this host is to do with connections to service addresses and published ports: a pure
+// function of the records.
+
+/// An overlay network that this host has a bridge of.
+struct BridgedNetwork {
+  std::string id;
+  OverlayBridge bridge;
+};
+
+/// The tunnel's port is guarded as long as there is any bridge. What has no health check and is
+/// healthy since after `grown` is young. Ports of `own` are never sent on. Of two services that
+/// publish one port the elder has it.
+[[nodiscard]] TrafficFacts traffic_of(const OverlayView& view,
+                                      const std::vector<BridgedNetwork>& here, const OwnPorts& own,
+                                      Instant grown);
+
+struct PortOwner {
+  std::string service;     ///< its name
+  bool host_mode = false;  ///< only where its tasks are, which may be many services' at once
+  bool operator==(const PortOwner&) const = default;
+};
+/// Who has which port: the elder of those that ask for it, by (created, id).
+[[nodiscard]] std::map<PortKey, PortOwner> port_owners(const Services& services);
+
+/// Nothing if the protocol is not one of tcp, udp, sctp.
+[[nodiscard]] std::optional<PortKey> port_key(const PortSpec& port);
+
+}  // namespace kith
