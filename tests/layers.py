@@ -30,8 +30,10 @@ SINGLE = {("engine", '#include "placement/view.h"'), ("overlay", '#include "plac
 SINGLE |= {(folder, '#include "engine/api_version.h"') for folder in ("overlay", "cli")}
 
 # A core takes (input, now) and returns effects: no sockets, clocks, files, threads, chance of its own.
-CORES = ("gossip", "lease", "membership", "placement")
+# Subfolders count by themselves: engine/docker is a driver.
+CORES = ("gossip", "lease", "membership", "placement", "engine", "overlay/plan")
 WORLD = re.compile(r'#include <(uv\.h|thread|mutex|fstream|iostream|random|filesystem|spdlog/.*|sys/socket\.h|unistd\.h)>'
+                   r'|#include "(io|engine/(docker|guard)|overlay/(?!plan))/?'
                    r"|_clock::now\(|\brand\(\)|\bgetenv\(")
 INCLUDE = re.compile(r'^\s*#include "([^"/]+)/')
 
@@ -61,7 +63,7 @@ def main():
                         if include and include[1] in MAY_INCLUDE and include[1] not in MAY_INCLUDE[folder] | {folder}:
                             print(f"{at}: {folder} may not include {include[1]}")
                             wrong += 1
-                        if folder in CORES and WORLD.search(line.split("//")[0]):
+                        if os.path.relpath(where, SRC) in CORES and WORLD.search(line.split("//")[0]):
                             print(f"{at}: a core knows nothing of the world: {line.strip()}")
                             wrong += 1
     print(f"{checked} files")
