@@ -23,7 +23,7 @@ def main(source, target):
     sections = [struct.unpack_from("<IIQQQQIIQQ", elf, start + number * size) for number in range(count)]
     content = lambda section: elf[section[4]:section[4] + section[5]]
     name_of = lambda section: text(content(sections[names]), section[0])
-    lines = ["#pragma once", "", '#include "overlay/bpf.h"', "", "namespace kith {"]
+    lines = ["#pragma once", "", '#include "overlay/bpf/bpf.h"', "", "namespace kith {"]
     for number, section in enumerate(sections):
         if not name_of(section).startswith("tc/"):
             continue
