@@ -332,7 +332,7 @@ TEST_CASE("sim: a majority service of another cluster's backup gets voters of th
   const auto backup =
       std::make_shared<const Backup>(with_db(940, 3)->host(0).node().backup().contents());
   auto world = settled(941, 3);
-  CHECK(world->host(0).node().look_at_restore(*backup, false, world->host(0).now()));
+  CHECK(world->ask(0, RestoreDocuments{backup, false, true}).result);
   REQUIRE(world->ask(0, RestoreDocuments{backup}).result);
   within(*world, kBack, "db runs", [&] { return world->runs_exactly("db", 1); });
   sound(*world);

@@ -216,13 +216,13 @@ TEST_CASE("rollout: two stores that know different things each want what the oth
 
 TEST_CASE("rollout: the text of a failure is cut when it is written, between two characters") {
   RolloutDoc doc = knows(id_at(5), {}, {1});
-  doc.failure.error = std::string(511, 'x') + "\u00e9" + std::string(300, 'y');
+  doc.failure.error = std::string(511, 'x').append("\u00e9").append(300, 'y');
   const Document written = to_document("web", doc);
   const auto back = rollout_from(written);
   REQUIRE(back);
   CHECK(back->failure.error == std::string(511, 'x'));
   CHECK(to_document("web", *back).body == written.body);
-  doc.failure.error = std::string(510, 'x') + "\u00e9" + std::string(300, 'y');
+  doc.failure.error = std::string(510, 'x').append("\u00e9").append(300, 'y');
   CHECK(rollout_from(to_document("web", doc))->failure.error.size() == 512);
 }
 
