@@ -1,0 +1,149 @@
+"""Upgrades from the released binary, and the files that it stored."""
+
+import contextlib
+import json
+import os
+import shutil
+import time
+
+import release
+from cases import case, containers, views_agree, wait_each_once, wait_known, wait_settled
+from lab import wait_for
+from traffic import Client, ask_once
+
+VOTER_SILENCE_S = 20  # a restarted agent grants no lease for this long
+
+
+def all_containers(lab):
+    return {service: containers(lab, service) for service in release.REPLICAS}
+
+
+def inside(host, service, script):
+    return host.docker("exec", host.engine.containers(service)[0]["Id"], "sh", "-c", script).strip()
+
+
+def warnings(host):
+    return "\n".join(host.kith.get("/kith/v1/status")["warnings"])
+
+
+def switch(host, binary):
+    assert host.stop_agent() == 0
+    host.binary = binary
+    host.start_agent()
+
+
+def restore_on_a_new_node(host, backup, expected):
+    host.stop_agent()
+    shutil.rmtree(host.data_dir)
+    host.start_agent(join=[])
+    wait_for(lambda: host.workers() == [host.name], 20, "the new node is ready")
+    assert host.services() == []
+    for witness in host.lab.others(host.name):  # the majority service needs three voters
+        shutil.rmtree(witness.data_dir, ignore_errors=True)
+        witness.start_agent()
+    wait_for(lambda: len(host.workers()) == 3, 30, "three nodes are ready")
+    host.cli("restore", str(backup))
+    assert release.objects(host) == expected
+    assert host.kith.get(f"/nodes/{host.name}")["Spec"]["Labels"]["disk"] == "ssd"
+
+
+@case(hosts=3, agents=False, engine="26", client="26", needs=(release.binary,), seconds=400)
+def a_released_cluster_is_upgraded_host_by_host_under_traffic(lab):
+    release.start_cluster(lab)
+    hosts = list(lab)
+    first = hosts[0]
+    wait_settled(lab, "web", 3, 60)
+    wait_known(lab, "web")
+    wait_for(lambda: all(ask_once(first, host.address, release.PORT) for host in hosts), 20, "every host answers")
+    inside(first, "notes", "echo named > /data/f; echo anonymous > /scratch/f")
+    backup = os.path.join(lab.dir, "backup")
+    first.cli("backup", backup)
+    objects, keys, running = release.objects(first), release.key_ids(first), all_containers(lab)
+
+    with contextlib.ExitStack() as stack:
+        clients = [stack.enter_context(Client(hosts[index - 1], host.address, release.PORT, every=0.1)) for index, host in enumerate(hosts)]
+        caller = first.engine.containers("web")[0]["Id"]
+        address = first.kith.get("/services/web")["Endpoint"]["VirtualIPs"]
+        app = next(one["Addr"] for one in address if objects["networks"][one["NetworkID"]][0] == "app")
+        clients.append(stack.enter_context(Client(first, app.split("/")[0], 80, inside=caller, every=0.1)))
+        for host in hosts:
+            switch(host, None)
+            assert os.readlink(f"/proc/{host.agent.pid}/exe") != str(release.binary())
+            for writer in hosts:  # both versions take changes, and pass them on
+                writer.kith_docker("config", "create", "probe", "-", text=writer.name)
+                wait_for(lambda: views_agree(hosts), 30, f"a change on {writer.name} reaches every host")
+                writer.kith_docker("config", "rm", "probe")
+                wait_for(lambda: views_agree(hosts), 30, "and so does its removal")
+            # Longer than a lease lasts: the container runs on only if the lease is renewed.
+            wait_for(lambda: all_containers(lab) != running or time.monotonic() > host.agent_started + VOTER_SILENCE_S + 3, 60, every=1)
+            assert all_containers(lab) == running, f"after upgrading {host.name}"
+    for client in clients:
+        assert client.attempts and not client.failures, client.summary()
+    for host in hosts:
+        assert release.objects(host) == objects and release.key_ids(host) == keys
+        assert inside(host, "web", "cat /run/secrets/word") == release.SECRET
+
+    first.kith_docker("service", "update", "-d", "--force", "notes")
+    wait_for(lambda: containers(lab, "notes").keys() - running["notes"].keys(), 60, "notes is replaced")
+    assert inside(first, "notes", "cat /data/f /scratch/f /run/secrets/word") == f"named\nanonymous\n{release.SECRET}"
+
+    lab.each(lambda host: host.stop_agent(), hosts[1:])
+    restore_on_a_new_node(first, backup, objects)
+    wait_each_once(lab, "web", 3, 60)
+
+
+@case(hosts=2, agents=False, needs=(release.binary,), seconds=180)
+def a_new_feature_waits_for_the_last_upgrade_and_then_keeps_the_release_out(lab):
+    new, old = lab
+    old.binary = release.binary()
+    lab.start_agents()
+    spec = {"Name": "swap", "TaskTemplate": {"ContainerSpec": {"Image": lab.image}, "Placement": {"Constraints": ["node.hostname==h1"]},
+                                             "Resources": {"Limits": {"MemoryBytes": 64 << 20}, "SwapBytes": 0}}}
+
+    def create():
+        status, answer = new.kith.raw("POST", "/services/create", json.dumps(spec).encode(), {"Content-Type": "application/json"})
+        return status, answer.decode()
+
+    status, answer = create()
+    assert status >= 400 and "feature memory-swap" in answer and "Upgrade kith on h2" in answer, answer
+    assert new.services() == []
+    switch(old, None)
+    wait_for(lambda: create()[0] == 201, 20, "the service is accepted")
+    wait_for(lambda: old.services() == ["swap"], 20, "it reaches the upgraded host")
+
+    old.stop_agent()
+    shutil.rmtree(old.data_dir)
+    old.binary = release.binary()
+    old.start_agent(node={"name": "late", "address": old.address})
+    wait_for(lambda: "node late cannot join: the cluster uses feature memory-swap" in warnings(new), 30, "status names the host")
+    assert "Upgrade kith on late" in new.cli("status", check=False).stdout
+    wait_for(lambda: old.workers() == ["late"], 30, "the released agent stays alone")
+    assert old.services() == [] and "late" not in new.nodes()
+
+    switch(old, None)
+    wait_for(lambda: old.services() == ["swap"] and "late" in new.workers(), 30, "it joins once upgraded")
+    assert "cannot join" not in warnings(new)
+
+
+@case(hosts=3, agents=False, seconds=180)
+def the_sample_files_of_the_release_open(lab):
+    samples = release.SAMPLES / "0.1.0"
+    expected = json.loads((samples / "expected.json").read_text())
+    host = lab["h1"]
+    lab.key = expected["key"]
+    shutil.copytree(samples / "data_dir", host.data_dir)
+    labels = [f"--label={name}={value}" for name, value in expected["container"]["labels"].items()]
+    container = host.docker("run", "-d", "--name", expected["container"]["name"], *labels, lab.image).strip()
+    host.start_agent()
+
+    assert host.kith.get("/info")["Swarm"]["NodeID"] == expected["node"]
+    assert host.kith.get("/kith/v1/status")["epoch"] > int((samples / "data_dir" / "epoch").read_text())
+    assert release.objects(host) == expected["objects"]
+    assert release.key_ids(host) == expected["key_ids"]
+    wait_each_once(lab, "web", 3, 60)
+    assert inside(host, "web", "cat /run/secrets/word") == release.SECRET
+    assert [task["Status"]["ContainerStatus"]["ContainerID"] for task in host.tasks("notes")] == [container]
+    for fault in ("cannot read", "cannot be read", "damaged"):
+        assert fault not in warnings(host) + host.log()
+
+    restore_on_a_new_node(host, samples / "backup", expected["objects"])
