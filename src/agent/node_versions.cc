@@ -17,8 +17,11 @@ bool Node::screen_frame(uint64_t stream, ByteView frame, Now now) {
   compatibility_.learn(peer, *said, now.mono);
   if (!compatibility_.refuses(peer)) return !greeting;
 
-  // kith 0.1.0 gives its name in the message that follows its keyring digest.
-  if (frame[0] == kRingFrame && links_.purpose(stream) == LinkPurpose::kServe) return false;
+  // A caller that reads greetings hangs up by itself: a reset from here would discard our greeting,
+  // and with it the reason. kith 0.1.0 gives its name only after its keyring digest.
+  const bool just_called = links_.purpose(stream) == LinkPurpose::kServe && !talks_[stream].session;
+  const bool reads_greetings = said->capabilities.max_protocol >= kProtocolWithFeatures;
+  if (just_called && (reads_greetings || frame[0] == kRingFrame)) return false;
   if (const auto message = decode_message(frame.subspan(1)); frame[0] == kMessageFrame && message)
     for (const Rumor& rumor : message->rumors)
       if (const auto* alive = std::get_if<MemberRumor>(&rumor); alive && alive->subject == peer)
