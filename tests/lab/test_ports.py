@@ -221,6 +221,10 @@ def networks_that_come_and_go_fail_no_connection(lab):
             h2.docker("network", "create", "mine")
             h2.docker("network", "rm", "mine")
     no_failure(*clients, slowest=0.9)
+    # The same moment, made to last: no agent puts the jump back.
+    h2.kill_agent()
+    h2.run("sh", "-c", "while iptables -D FORWARD -j DOCKER-USER; do :; done")
+    assert ask_once(h1, h2.address, 8080), h2.run("iptables", "-S", "FORWARD")
 
 
 def missed(clients, since):

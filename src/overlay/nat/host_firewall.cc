@@ -102,14 +102,21 @@ bool jump_stands_last(const std::vector<std::string>& lines, const std::string& 
 }
 
 /// Behind all rules of FORWARD. Whenever Docker makes a network it takes the jump to DOCKER-USER
-/// away for a moment: what is begun then would be dropped without this.
+/// away for a moment: what is begun then would be dropped without this. From Docker 28 it must
+/// precede DOCKER-FORWARD, which drops what Docker has not published.
 bool jump_stands_behind_dockers(const std::vector<std::string>& lines) {
   const std::string wanted = "-A " + jump(kForward, kChain);
   const auto ours = std::ranges::find(lines, wanted);
   const auto theirs = std::ranges::find(lines, "-A " + jump(kForward, kDockers));
-  if (ours != lines.end() && (theirs == lines.end() || theirs < ours)) return true;
+  const auto drops = std::find(theirs, lines.end(), "-A " + jump(kForward, "DOCKER-FORWARD"));
+  if (ours < drops && (theirs == lines.end() || theirs < ours)) return true;
   if (ours != lines.end() && !succeeds("-D " + jump(kForward, kChain))) return false;
-  return succeeds(wanted);
+  if (drops == lines.end()) return succeeds(wanted);
+  const auto before = std::count_if(lines.begin(), drops, [&](const std::string& line) {
+    return line != wanted && line.starts_with(std::string("-A ") + kForward + " ");
+  });
+  return succeeds(std::string("-I ") + kForward + " " + std::to_string(before + 1) + " -j " +
+                  kChain);
 }
 
 /// Entries and bytes of the legacy table `filter`.
