@@ -103,10 +103,10 @@ std::set<std::string> Compatibility::unreadable_services() const {
 Status Compatibility::check_write(const std::string& key, std::string_view body,
                                   const std::set<NodeId>& members) const {
   if (std::string why = unreadable_warning(key); !why.empty())
-    return fail(ErrorCode::kConflict, std::move(why));
+    return fail(ErrorCode::kInvalid, std::move(why));
   const Features required = required_features(body);
   if (const Features missing = missing_features(required, own_.features); !missing.empty())
-    return fail(ErrorCode::kConflict, unreadable_text(key, missing));
+    return fail(ErrorCode::kInvalid, unreadable_text(key, missing));
   const Features first_used = missing_features(required, catalog_->features_in_use());
   if (first_used.empty()) return {};
   std::string hosts;
@@ -118,9 +118,9 @@ Status Compatibility::check_write(const std::string& key, std::string_view body,
     if (info == nullptr) hosts += " (unreachable, version unknown)";
   }
   if (hosts.empty()) return {};
-  return fail(ErrorCode::kConflict, key + " needs " + features_text(first_used) +
-                                        " on every node. Upgrade kith on " + hosts +
-                                        ", or remove a node that is gone with `kith node rm`");
+  return fail(ErrorCode::kInvalid, key + " needs " + features_text(first_used) +
+                                       " on every node. Upgrade kith on " + hosts +
+                                       ", or remove a node that is gone with `kith node rm`");
 }
 
 Status Compatibility::check_removal(const std::string& key, const DocStore& docs) const {
@@ -132,7 +132,7 @@ Status Compatibility::check_removal(const std::string& key, const DocStore& docs
     const bool known_unrelated = service != nullptr && !skipped_keys_.contains(service->key) &&
                                  service->body.find(subject->id) == std::string::npos;
     if (!known_unrelated)
-      return fail(ErrorCode::kConflict,
+      return fail(ErrorCode::kInvalid,
                   subject->type + " " + subject->name + " may be in use by service " + name +
                       ", which this agent cannot read. Upgrade kith on this host");
   }

@@ -51,11 +51,11 @@ class Compatibility {
   /// By name. Their containers are left as they are.
   [[nodiscard]] std::set<std::string> unreadable_services() const;
 
-  /// kConflict if writing `body` would overwrite an unreadable document, or be the first use of a
+  /// kInvalid if writing `body` would overwrite an unreadable document, or be the first use of a
   /// feature that one of `members` lacks.
   [[nodiscard]] Status check_write(const std::string& key, std::string_view body,
                                    const std::set<NodeId>& members) const;
-  /// kConflict if an unreadable service refers to the secret, config or network under `key`.
+  /// kInvalid if an unreadable service refers to the secret, config or network under `key`.
   [[nodiscard]] Status check_removal(const std::string& key, const DocStore& docs) const;
 
   /// Empty unless the record under `key` is unreadable.
