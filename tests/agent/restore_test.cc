@@ -265,7 +265,7 @@ TEST_CASE("restore: a stored document that this version cannot read is never rep
   newer.settle();
   const auto refused = restore(newer, backup, true);
   REQUIRE_FALSE(refused);
-  CHECK(refused.error().code == ErrorCode::kConflict);
+  CHECK(refused.error().code == ErrorCode::kInvalid);
   CHECK(newer.node->catalog().data().empty());
   const auto done = outcome_of(newer, {std::make_shared<const Backup>(backup), false, false, true});
   REQUIRE(done);
