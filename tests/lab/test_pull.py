@@ -112,7 +112,8 @@ def images_come_from_the_registry_when_they_are_not_there(lab):
     for host in lab:
         host.docker("rmi", "-f", image, check=False)
     first.kith_docker("service", "create", "-d", "--with-registry-auth", "--no-resolve-image", "--name", "none", f"{AT}/far:none")
-    wait_for(lambda: "manifest for 127.0.0.1:5000/far:none not found" in errors(lab["h2"], "none"), 30, "the registry's words")
+    not_found = f"{AT}/far:none: not found" if lab.daemon.containerd_store else f"manifest for {AT}/far:none not found"
+    wait_for(lambda: not_found in errors(lab["h2"], "none"), 30, "the registry's words")
     registry.push(first, f"{AT}/closed:1")
     lab["h2"].kith_docker("service", "create", "-d", "--no-resolve-image", "--name", "closed", f"{AT}/closed:1")
     wait_for(lambda: "no basic auth credentials" in errors(first, "closed"), 30, "the registry's words")
