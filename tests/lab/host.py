@@ -9,6 +9,7 @@ import time
 import urllib.parse
 
 import images
+import versions
 from docker_http import Engine
 from linux import spawn_in
 
@@ -209,6 +210,11 @@ class Host:
     def kith_docker(self, *args, timeout=60, check=True, text=None):
         """The stock client at this host's kith agent."""
         return self._client(self.kith_socket, args, timeout, check, text)
+
+    def compose(self, *args, timeout=120, check=True, text=None):
+        """`docker compose` at this host's own engine. The test declares `needs=(versions.compose,)`."""
+        self.lab.add_plugin(versions.compose())
+        return self.docker("compose", *args, timeout=timeout, check=check, text=text)
 
     # kith
 

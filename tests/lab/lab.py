@@ -14,6 +14,7 @@ import argparse
 import atexit
 import base64
 import concurrent.futures
+import contextlib
 import functools
 import io
 import json
@@ -208,6 +209,13 @@ class Lab(Faults):
         start = time.monotonic()
         wait_for(lambda: self.running(service, hosts) == count, timeout, f"{count} containers of {service}", every)
         return time.monotonic() - start
+
+    def add_plugin(self, program):
+        """Gives the stock client of every host a plugin, such as `versions.compose()`."""
+        plugins = os.path.join(self.dir, "docker-config", "cli-plugins")
+        os.makedirs(plugins, exist_ok=True)
+        with contextlib.suppress(FileExistsError):
+            os.symlink(program, os.path.join(plugins, os.path.basename(program)))
 
     def others(self, *names):
         return [host for host in self if host.name not in names]

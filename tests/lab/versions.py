@@ -21,6 +21,7 @@ ENGINES = ("20.10", "26", "28", "28-containerd", "system")
 CLIENTS = ("20.10", "26", "28", "29", "system")
 DEFAULT_ENGINE = "28"
 DEFAULT_CLIENT = "29"
+COMPOSE = "5"
 DEBIAN_SUITES = {"20.10": "bookworm", "26": "trixie", "28": "forky"}
 ENGINE_PROGRAMS = ("dockerd", "docker-proxy", "containerd", "containerd-shim-runc-v2", "runc")
 
@@ -111,6 +112,16 @@ def client(name: str) -> Path:
     if name in DEBIAN_SUITES:
         return _from_debian(name, ("docker.io" if name == "20.10" else "docker-cli",), ("docker",))
     return conda_program(f"docker-cli={name}", "docker")
+
+
+def compose() -> Path:
+    """Docker Compose, which also runs on its own as `docker-compose`, or Unavailable."""
+    return conda_program(f"docker-compose={COMPOSE}", "docker-compose")
+
+
+def buildx() -> Path:
+    """The client's plugin for BuildKit, or Unavailable."""
+    return conda_program("docker-buildx", "docker-buildx")
 
 
 def _or_system(find: Callable[[str], Choice], name: str) -> Choice:
