@@ -139,7 +139,7 @@ uint64_t Node::edit(Edit edit) {
 void Node::answer(uint64_t edit, Result<std::string> outcome) {
   if (edit == enrolling_) enrolling_ = 0;
   if (edit == writing_homes_) writing_homes_ = 0;
-  if (edit == claiming_) {
+  if (edit != 0 && edit == claiming_) {
     claiming_ = 0;
     claims_dirty_ = true;
     if (!outcome) claim_not_before_ = now_.mono + kClaimRetry;

@@ -119,6 +119,7 @@ void Node::tell(const ObservedEffects& effects, Now now) {
 // --- In ----------------------------------------------------------------------------------------
 
 void Node::datagram(const Endpoint& from, ByteView bytes, Now now, NodeEffects& out) {
+  now_ = now;
   auto opened = sealer_.open(bytes);
   if (!opened) return;
   if (!opened->plain.empty() && opened->plain.front() == kLeaseDatagram) {
