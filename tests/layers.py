@@ -7,7 +7,7 @@ import sys
 
 SRC = os.path.join(os.path.dirname(os.path.dirname(os.path.abspath(__file__))), "src")
 
-EVERYTHING = {"base", "io", "gossip", "lease", "membership", "state", "placement", "engine", "overlay", "api"}
+EVERYTHING = {"base", "io", "gossip", "lease", "membership", "state", "placement", "engine", "overlay", "report", "api"}
 MAY_INCLUDE = {
     "base": set(),
     "io": {"base"},
@@ -18,10 +18,12 @@ MAY_INCLUDE = {
     "placement": {"base", "state"},
     "engine": {"base", "io", "lease", "state"},
     "overlay": {"base", "io", "state"},
+    "report": {"base", "state", "placement"},
+    "node": EVERYTHING - {"io", "api"},
     "api": EVERYTHING - {"api"},
     "compose": {"base"},
     "cli": {"base", "io", "api", "compose"},
-    "agent": EVERYTHING | {"cli"},
+    "agent": EVERYTHING | {"cli", "node"},
 }
 
 # The words that placement shares with both.

@@ -4,7 +4,7 @@
 
 #include "base/hash.h"
 #include "gossip/message.h"
-#include "state/data_doc.h"
+#include "state/kinds.h"
 #include "state/wire.h"
 
 namespace kith {
@@ -59,7 +59,7 @@ Descent descent(const Document& older, const Document& newer) {
 }
 
 size_t max_document_size(std::string_view key) {
-  return data_of_key(key) ? kMaxDataDocument : kMaxRecordSize;
+  return kind_of(key).max_size;
 }
 
 Bytes encode(const Document& document) {

@@ -25,7 +25,7 @@ uint64_t completions(const ServiceDoc& job) {
 }
 
 uint64_t iteration_of(Generation generation) {
-  constexpr unsigned kHashBits = 32;  // as next_generation of agent/edit_rollout.cc makes them
+  constexpr unsigned kHashBits = 32;  // as next_generation of node/edits/edit_rollout.cc makes them
   return generation >> kHashBits;
 }
 

@@ -14,6 +14,7 @@
 #include <sqlite3.h>
 
 #include "state/data_doc.h"
+#include "state/kinds.h"
 #include "state/service_spec.h"
 
 namespace kith {
@@ -315,9 +316,8 @@ namespace {
 
 /// A secret, or a service with its registry's credentials: in its spec, or in the one before.
 bool secret(std::string_view key, ByteView row) {
-  const auto data = data_of_key(key);
-  return data ? data->first == DataKind::kSecret
-              : as_text(row).find(kRegistryAuthField) != std::string_view::npos;
+  if (kind_of(key).encrypted_at_rest) return true;
+  return !data_of_key(key) && as_text(row).find(kRegistryAuthField) != std::string_view::npos;
 }
 
 }  // namespace

@@ -5,8 +5,8 @@
 
 #include <memory>
 
-#include "agent/node.h"
 #include "fuzz.h"
+#include "node/node.h"
 
 using namespace kith;
 using fuzz::must;

@@ -1,4 +1,4 @@
-#include "../agent/alone.h"
+#include "../node/alone.h"
 #include "overlay/vxlan/engine_networks.h"
 
 namespace kith::test {

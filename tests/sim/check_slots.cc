@@ -5,9 +5,9 @@
 #include <map>
 #include <set>
 
-#include "agent/edit_rollout.h"
 #include "checker.h"
 #include "engine/rollout.h"
+#include "node/edits/edit_rollout.h"
 #include "rollout_bound.h"
 #include "state/voters_doc.h"
 #include "world.h"

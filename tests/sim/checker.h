@@ -10,8 +10,8 @@
 #include <utility>
 #include <vector>
 
-#include "agent/node_io.h"
 #include "engine/host.h"
+#include "node/node_io.h"
 #include "state/document.h"
 #include "state/persist.h"
 

@@ -3,7 +3,7 @@
 #include <cstdint>
 #include <string_view>
 
-#include "agent/node.h"
+#include "node/node.h"
 
 namespace kith::sim {
 

@@ -10,9 +10,9 @@
 #include <unordered_map>
 #include <utility>
 
-#include "agent/node.h"
 #include "base/rng.h"
 #include "event_queue.h"
+#include "node/node.h"
 
 namespace kith::sim {
 

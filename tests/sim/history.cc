@@ -3,9 +3,9 @@
 #include <cctype>
 #include <string_view>
 
-#include "agent/edit_rollout.h"
 #include "engine/rollout.h"
 #include "engine/task.h"
+#include "node/edits/edit_rollout.h"
 #include "world.h"
 
 namespace kith::sim {

@@ -1,4 +1,4 @@
-#include "agent/liveness.h"
+#include "node/store/liveness.h"
 #include "scenario.h"
 
 namespace kith::sim {

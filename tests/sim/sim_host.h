@@ -9,11 +9,11 @@
 #include <string>
 #include <vector>
 
-#include "agent/node.h"
 #include "effects_digest.h"
 #include "fake_disk.h"
 #include "fake_engine.h"
 #include "network.h"
+#include "node/node.h"
 
 namespace kith::sim {
 

@@ -1,0 +1,448 @@
+#include "node/edits/edit.h"
+
+#include <algorithm>
+#include <functional>
+#include <utility>
+
+#include "engine/plan.h"
+#include "node/edits/edit_ports.h"
+#include "node/edits/edit_rollout.h"
+#include "node/store/homes.h"
+#include "state/ingress.h"
+
+namespace kith {
+namespace {
+
+constexpr std::string_view kOutOfSequence = "update out of sequence";
+
+std::string fresh_id(Rng& rng) {
+  Bytes seed;
+  for (int i = 0; i < 4; ++i) {
+    const uint64_t word = rng.next();
+    for (int shift = 0; shift < 64; shift += 8) seed.push_back(static_cast<uint8_t>(word >> shift));
+  }
+  return docker_id_from(seed);
+}
+
+/// Both halves of a partition that make a network of one name make the same one: what uses either
+/// goes on once they meet. Another than the one that was removed before; and one that leads nowhere
+/// is another than one that does.
+std::string network_id(const NewNetwork& asked, const DocStore& docs) {
+  if (asked.name == kIngressNetwork) return std::string(kIngressId);
+  const std::string key = network_key(asked.name);
+  const Document* removed = docs.find_any(key);
+  const uint64_t before = removed == nullptr ? 0 : version_index(removed->version);
+  return docker_id_from(
+      as_bytes(key + (asked.internal ? "/internal/" : "/") + std::to_string(before)));
+}
+
+std::shared_ptr<const ServiceDoc> by_id(const Catalog& catalog, const std::string& id) {
+  for (const auto& [name, doc] : catalog.services())
+    if (doc->id == id) return doc;
+  return nullptr;
+}
+
+Drafted drafted(const ServiceDoc& doc, Drafted out = {}) {
+  out.key = service_key(doc.name);
+  out.body = to_json(doc);
+  out.result = doc.id;
+  return out;
+}
+
+/// Those that are to be had are as they were.
+void wish_addresses(ServiceDoc& doc, const Catalog& catalog) {
+  Services services = catalog.services();
+  services[doc.name] = std::make_shared<const ServiceDoc>(doc);
+  doc.addresses.clear();
+  for (const NetworkRef& ref : doc.spec.networks) {
+    const auto network = network_by_id(catalog.networks(), ref.target);
+    if (!network) continue;
+    const auto addresses = service_addresses(*network, services);
+    if (const auto at = addresses.find(doc.id); at != addresses.end())
+      doc.addresses[network->id] = at->second;
+  }
+}
+
+Status check_networks(const ServiceSpec& spec, const Catalog& catalog) {
+  for (const NetworkRef& ref : spec.networks)
+    if (is_docker_id(ref.target) && !network_by_id(catalog.networks(), ref.target))
+      return fail(ErrorCode::kInvalid, "network " + ref.target + " not found");
+  return {};
+}
+
+/// What was started without a lease cannot be told from what needs none, nor the other way round.
+Status check_failover(const ServiceSpec& before, const ServiceSpec& after) {
+  const bool needs = after.failover == Failover::kMajority;
+  if (needs == (before.failover == Failover::kMajority)) return {};
+  return fail(ErrorCode::kInvalid, "label io.kith.failover: service " + after.name +
+                                       (needs ? " cannot become" : " is") + " a majority service" +
+                                       (needs ? "" : " for good") +
+                                       "; remove it and create it anew");
+}
+
+Result<Drafted> make(const CreateService& edit, const Catalog& catalog, const DocStore& docs,
+                     const Work& work, const Drafting& host, WallTime now, Rng& rng) {
+  auto spec_json = with_free_ports(edit.spec_json, catalog, host.ports);
+  if (!spec_json) return fail(spec_json.error());
+  auto spec = parse_service_spec(*spec_json);
+  if (!spec) return fail(spec.error());
+  if (const auto at = catalog.services().find(spec->name); at != catalog.services().end())
+    return fail(ErrorCode::kConflict, "name conflicts with an existing object: service " +
+                                          spec->name + " already exists");
+  ServiceDoc doc;
+  doc.id = fresh_id(rng);
+  doc.name = spec->name;
+  doc.spec_json = std::move(*spec_json);
+  doc.created = now;
+  doc.updated = now;
+  doc.spec = std::move(*spec);
+  if (is_job(doc.spec)) doc.rollout = fresh_rollout(doc.name, docs, host.self, now);
+  if (auto free = check_ports(doc, nullptr, catalog, host.ports); !free) return fail(free.error());
+  if (auto known = check_networks(doc.spec, catalog); !known) return fail(known.error());
+  if (doc.spec.failover == Failover::kMajority) {
+    if (host.voters == 0) return fail(ErrorCode::kInvalid, host.no_voters);
+    doc.voters = host.voters;
+  }
+  wish_addresses(doc, catalog);
+  settle_homes(doc, work);
+  return drafted(doc);
+}
+
+Result<Drafted> make(const UpdateService& edit, const Catalog& catalog, const DocStore& docs,
+                     const Work& work, const Drafting& host, WallTime now) {
+  const auto old = by_id(catalog, edit.id);
+  if (!old) return fail(ErrorCode::kNotFound, "service " + edit.id + " not found");
+  const std::string key = service_key(old->name);
+  if (index_of(docs, key) != edit.expected_index)
+    return fail(ErrorCode::kConflict, std::string(kOutOfSequence));
+  if (edit.rollback && old->previous_json.empty())
+    return fail(ErrorCode::kInvalid, "service " + old->id + " does not have a previous spec");
+  auto next =
+      with_free_ports(edit.rollback ? old->previous_json : edit.spec_json, catalog, host.ports);
+  if (!next) return fail(next.error());
+  auto spec = parse_service_spec(*next);
+  if (!spec) return fail(spec.error());
+  if (auto same = check_failover(old->spec, *spec); !same) return fail(same.error());
+  ServiceDoc doc = *old;
+  doc.spec_json = std::move(*next);
+  doc.spec = std::move(*spec);
+  doc.updated = now;
+  if (auto free = check_ports(doc, old.get(), catalog, host.ports); !free)
+    return fail(free.error());
+  Drafted out;
+  const Rolling rolling(*old, catalog, docs, work, host.self, now);
+  const Status settled = rolling.settle(*old, edit.rollback, doc, out);
+  if (!settled) return fail(settled.error());
+  if (auto known = check_networks(doc.spec, catalog); !known) return fail(known.error());
+  wish_addresses(doc, catalog);
+  drop_lost_homes(doc, docs);
+  if (old->spec.failover != Failover::kPinned) doc.homes.clear();  // it has lived elsewhere since
+  settle_homes(doc, work);
+  return drafted(doc, std::move(out));
+}
+
+std::shared_ptr<const DataDoc> data_by_id(const Catalog& catalog, DataKind kind,
+                                          const std::string& id) {
+  for (const auto& [key, doc] : catalog.data())
+    if (doc->kind == kind && doc->id == id) return doc;
+  return nullptr;
+}
+
+Error no_such_data(DataKind kind, const std::string& id) {
+  return {ErrorCode::kNotFound, std::string(to_string(kind)) + " " + id + " not found"};
+}
+
+Result<Drafted> make(const CreateData& edit, const Catalog& catalog, WallTime now, Rng& rng) {
+  const std::string key = data_key(edit.kind, edit.name);
+  if (catalog.data().contains(key))
+    return fail(ErrorCode::kConflict,
+                "name conflicts with an existing object: " + std::string(to_string(edit.kind)) +
+                    " " + edit.name + " already exists");
+  DataDoc doc;
+  doc.kind = edit.kind;
+  doc.id = fresh_id(rng);
+  doc.name = edit.name;
+  doc.labels = edit.labels;
+  doc.data = edit.data;
+  doc.templating = edit.templating;
+  doc.created = doc.updated = now;
+  return Drafted{key, false, to_json(doc), doc.id};
+}
+
+Result<Drafted> make(const UpdateData& edit, const Catalog& catalog, const DocStore& docs,
+                     WallTime now) {
+  const auto old = data_by_id(catalog, edit.kind, edit.id);
+  if (!old) return fail(no_such_data(edit.kind, edit.id));
+  const std::string key = data_key(edit.kind, old->name);
+  if (index_of(docs, key) != edit.expected_index)
+    return fail(ErrorCode::kConflict, std::string(kOutOfSequence));
+  DataDoc doc = *old;
+  doc.labels = edit.labels;
+  doc.updated = now;
+  return Drafted{key, false, to_json(doc), {}};
+}
+
+/// While copies of the spec before an update run, one of them may be started once more.
+bool runs_of_old(const ServiceDoc& service, const Catalog& catalog,
+                 const std::function<bool(const ServiceSpec&)>& uses) {
+  const auto old = parse_service_spec(service.previous_json);
+  if (!old || !uses(*old)) return false;
+  for (const auto& [node, tasks] : catalog.tasks())
+    for (const auto& [id, task] : tasks)
+      if (task.record->service_id == service.id && present(*task.record) &&
+          task.record->generation == service.previous_generation)
+        return true;
+  return false;
+}
+
+Result<Drafted> make(const RemoveData& edit, const Catalog& catalog) {
+  const auto old = data_by_id(catalog, edit.kind, edit.id);
+  if (!old) return fail(no_such_data(edit.kind, edit.id));
+  std::string users;
+  size_t count = 0;
+  for (const auto& [name, service] : catalog.services()) {
+    const auto uses = [&](const ServiceSpec& spec) {
+      return std::ranges::any_of(spec.data, [&](const DataRef& ref) {
+        return ref.kind == edit.kind && ref.id == edit.id;
+      });
+    };
+    if (!uses(service->spec) && !runs_of_old(*service, catalog, uses)) continue;
+    users += (count++ == 0 ? "" : ", ") + name;
+  }
+  if (count != 0)
+    return fail(ErrorCode::kInvalid, std::string(to_string(edit.kind)) + " '" + old->name +
+                                         "' is in use by the following service" +
+                                         (count == 1 ? "" : "s") + ": " + users);
+  return Drafted{data_key(edit.kind, old->name), true, {}, {}};
+}
+
+/// What everybody here has routes to, and the other networks have.
+std::vector<TakenPrefix> taken_prefixes(const Catalog& catalog) {
+  std::vector<const NodeInfo*> members;
+  for (const auto& [node, doc] : catalog.roster())
+    if (const NodeInfo* info = catalog.info(node)) members.push_back(info);
+  return kith::taken_prefixes(catalog.networks(), members);
+}
+
+Status check_subnet(const NetworkDoc& doc, const Catalog& catalog) {
+  const auto taken = taken_prefixes(catalog);
+  const std::string subnet = "subnet " + doc.subnet.text();
+  if (const TakenPrefix* other = overlapped(doc.subnet, taken))
+    return fail(ErrorCode::kInvalid,
+                subnet + " overlaps " + other->name + "; name another --subnet, or leave it out");
+  for (const auto& [node, claim] : catalog.claims())
+    if (catalog.roster().contains(node) && claim.index > last_index(doc))
+      return fail(ErrorCode::kInvalid,
+                  subnet + " has slices for node indexes up to " + std::to_string(last_index(doc)) +
+                      ", and node " + catalog.name_of(node) + " has index " +
+                      std::to_string(claim.index) + "; name a larger --subnet, or leave it out");
+  if (const auto first = Ipv4Prefix{doc.subnet.base, doc.slice_bits};
+      !first.contains(doc.gateway) || doc.gateway == first.base)
+    return fail(ErrorCode::kInvalid, "gateway " + doc.gateway.text() + " is not in " +
+                                         first.text() +
+                                         ", the part of the subnet that no host has; "
+                                         "name another --gateway, or leave it out");
+  return {};
+}
+
+Result<Drafted> make(const CreateNetwork& edit, const Catalog& catalog, const DocStore& docs,
+                     const OverlayConfig& config, WallTime now) {
+  const NewNetwork& asked = edit.network;
+  if (catalog.networks().contains(asked.name))
+    return fail(ErrorCode::kConflict, "network with name " + asked.name + " already exists");
+  NetworkDoc doc;
+  doc.id = network_id(asked, docs);
+  doc.name = asked.name;
+  doc.attachable = asked.attachable;
+  doc.internal = asked.internal;
+  doc.labels = asked.labels;
+  doc.options = asked.options;
+  doc.created = now;
+  if (asked.subnet) {
+    doc.subnet = *asked.subnet;
+  } else {
+    auto chosen = choose_subnet(config, doc.id, taken_prefixes(catalog));
+    if (!chosen) return fail(chosen.error());
+    doc.subnet = *chosen;
+  }
+  const auto bits = slice_bits_of(config, doc.subnet);
+  if (!bits)
+    return fail(ErrorCode::kInvalid, "subnet " + doc.subnet.text() +
+                                         " is too small to give each host a slice of it; name a /" +
+                                         std::to_string(kSmallSlice - kFewestSliceBits) +
+                                         " or larger, or leave it out");
+  doc.slice_bits = *bits;
+  doc.gateway = asked.gateway.value_or(doc.subnet.at(1));
+  if (auto good = check_subnet(doc, catalog); !good) return fail(good.error());
+  doc.vni = free_vni(catalog.networks(), doc.id);
+  return Drafted{network_key(doc.name), false, to_json(doc), doc.id};
+}
+
+Result<Drafted> make(const MoveNetwork& edit, const Catalog& catalog, const OverlayConfig& config) {
+  const NetworkDoc* old = displaced(catalog.networks());
+  if (old == nullptr || old->id != edit.id)
+    return fail(ErrorCode::kConflict, "network " + edit.id + " has its subnet for itself");
+  NetworkDoc doc = *old;
+  const auto subnet = choose_subnet(config, doc.id, taken_prefixes(catalog));
+  if (!subnet) return fail(subnet.error());
+  doc.subnet = *subnet;
+  doc.slice_bits = slice_bits_of(config, doc.subnet).value_or(doc.slice_bits);
+  doc.gateway = doc.subnet.at(1);
+  return Drafted{network_key(doc.name), false, to_json(doc), {}, true};
+}
+
+Result<Drafted> make(const RemoveNetwork& edit, const Catalog& catalog, const Drafting& host) {
+  const auto old = network_by_id(catalog.networks(), edit.id);
+  if (!old) return fail(ErrorCode::kNotFound, "network " + edit.id + " not found");
+  const std::string what = "network " + old->name + " (" + old->id + ") is in use by ";
+  const auto uses = [&](const ServiceSpec& spec) {
+    return std::ranges::any_of(spec.networks,
+                               [&](const NetworkRef& ref) { return ref.target == edit.id; });
+  };
+  for (const auto& [name, service] : catalog.services())
+    if (uses(service->spec) || runs_of_old(*service, catalog, uses))
+      return fail(ErrorCode::kInvalid, what + "service " + name + " (" + service->id + ")");
+  for (const auto& [node, containers] : catalog.containers())
+    for (const auto& [id, container] : containers)
+      for (const Attachment& attachment : container->attachments)
+        if (attachment.network == edit.id)
+          return fail(ErrorCode::kInvalid,
+                      what + "container " + container->name + " on node " + catalog.name_of(node));
+  if (old->attachable && !host.containers_known)
+    return fail(ErrorCode::kUnavailable,
+                "network " + old->name + " may be in use: Docker on node " +
+                    catalog.name_of(host.self) +
+                    " has not listed its containers yet; start Docker and try again");
+  return Drafted{network_key(old->name), true, {}, {}};
+}
+
+/// An operator's labels of those that a client sends back, which are all that it was shown: the
+/// node's own configuration's among them.
+Result<std::map<std::string, std::string>> operators_labels(const UpdateNode& edit,
+                                                            const RosterDoc& before,
+                                                            const Catalog& catalog) {
+  std::map<std::string, std::string> labels = edit.labels;
+  const NodeInfo* info = catalog.info(edit.node);
+  if (info == nullptr) return labels;
+  labels.erase(std::string(kVotesLabel));  // the node's to say, whatever is sent back
+  for (const auto& [name, value] : info->labels) {
+    if (before.labels.contains(name) || name == kVotesLabel) continue;
+    const auto at = labels.find(name);
+    if (at == labels.end())
+      return fail(ErrorCode::kInvalid, "label " + name + " stands in node " + info->name +
+                                           "'s own configuration: remove it under node.labels "
+                                           "there and restart its agent, or give it another "
+                                           "value here");
+    if (at->second == value) labels.erase(at);
+  }
+  return labels;
+}
+
+Result<Drafted> make(const UpdateNode& edit, const Catalog& catalog, const DocStore& docs) {
+  const auto at = catalog.roster().find(edit.node);
+  if (at == catalog.roster().end())
+    return fail(ErrorCode::kNotFound, "node " + edit.node.docker_id() + " not found");
+  const std::string key = roster_key(edit.node);
+  if (index_of(docs, key) != edit.expected_index)
+    return fail(ErrorCode::kConflict, std::string(kOutOfSequence));
+  RosterDoc doc = at->second;
+  auto labels = operators_labels(edit, doc, catalog);
+  if (!labels) return fail(labels.error());
+  doc.availability = edit.availability;
+  doc.labels = std::move(*labels);
+  return Drafted{key, false, to_json(doc), {}};
+}
+
+Result<Drafted> make(const RemoveNode& edit, const Catalog& catalog, const Work& work) {
+  if (!catalog.roster().contains(edit.node))
+    return fail(ErrorCode::kNotFound, "node " + edit.node.docker_id() + " not found");
+  if (!work.hidden(edit.node))
+    return fail(ErrorCode::kConflict,
+                "node " + edit.node.docker_id() +
+                    " is not down and can't be removed; stop its agent first");
+  return Drafted{roster_key(edit.node), true, {}, {}};
+}
+
+/// Nobody asked for it: what somebody asks for of the same version goes before it.
+Result<Drafted> make(const WriteHomes& edit, const Catalog& catalog, const Work& work) {
+  const auto at = catalog.services().find(edit.service);
+  if (at == catalog.services().end())
+    return fail(ErrorCode::kNotFound, "service " + edit.service + " not found");
+  ServiceDoc doc = *at->second;
+  const size_t before = doc.homes.size();
+  doc.homes.merge(unwritten_homes(doc, catalog, work));
+  if (doc.homes.size() == before)
+    return fail(ErrorCode::kConflict, "service " + edit.service + ": no home to write any more");
+  Drafted out = drafted(doc);
+  out.yields = true;
+  return out;
+}
+
+Result<Drafted> make(const MoveHome& edit, const Catalog& catalog, const DocStore& docs,
+                     const Work& work, const NodeId& self, WallTime now) {
+  const auto at = catalog.services().find(edit.slot.service);
+  if (at == catalog.services().end() || !wants(*at->second, edit.slot))
+    return fail(ErrorCode::kNotFound, "slot " + edit.slot.text() + " not found");
+  if (!catalog.roster().contains(edit.to) || work.hidden(edit.to))
+    return fail(ErrorCode::kConflict, "node " + catalog.name_of(edit.to) +
+                                          " is not here: nothing can be moved to it now");
+  ServiceDoc doc = *at->second;
+  doc.homes[edit.slot.index] = edit.to;
+  Drafted out;
+  const Rolling rolling(doc, catalog, docs, work, self, now);
+  if (!rolling.over(doc)) rolling.go_on(doc, out);
+  return drafted(doc, std::move(out));
+}
+
+Drafted make(const Enrol& edit, const Catalog& catalog, const DocStore& docs, WallTime now) {
+  const auto at = catalog.roster().find(edit.node);
+  RosterDoc doc;
+  if (at != catalog.roster().end())
+    doc = at->second;
+  else
+    doc.enrolled = docs.next_stamp(roster_key(edit.node), now);
+  doc.node = edit.node;
+  doc.name = edit.name;
+  doc.address = edit.address;
+  if (edit.admission) doc.admission = *edit.admission;
+  return {roster_key(doc.node), false, to_json(doc), {}};
+}
+
+}  // namespace
+
+uint64_t index_of(const DocStore& docs, std::string_view key) {
+  const Document* document = docs.find(key);
+  return document == nullptr ? 1 : version_index(document->version);
+}
+
+Result<Drafted> draft(const Edit& edit, const Catalog& catalog, const DocStore& docs,
+                      const Work& work, const Drafting& host, WallTime now, Rng& rng) {
+  if (const auto* create = std::get_if<CreateService>(&edit))
+    return make(*create, catalog, docs, work, host, now, rng);
+  if (const auto* update = std::get_if<UpdateService>(&edit))
+    return make(*update, catalog, docs, work, host, now);
+  if (const auto* remove = std::get_if<RemoveService>(&edit)) {
+    const auto old = by_id(catalog, remove->id);
+    if (!old) return fail(ErrorCode::kNotFound, "service " + remove->id + " not found");
+    return Drafted{service_key(old->name), true, {}, {}};
+  }
+  if (const auto* create = std::get_if<CreateData>(&edit)) return make(*create, catalog, now, rng);
+  if (const auto* update = std::get_if<UpdateData>(&edit)) return make(*update, catalog, docs, now);
+  if (const auto* remove = std::get_if<RemoveData>(&edit)) return make(*remove, catalog);
+  if (const auto* create = std::get_if<CreateNetwork>(&edit))
+    return make(*create, catalog, docs, host.overlay, now);
+  if (const auto* remove = std::get_if<RemoveNetwork>(&edit)) return make(*remove, catalog, host);
+  if (const auto* move = std::get_if<MoveNetwork>(&edit)) return make(*move, catalog, host.overlay);
+  if (const auto* claim = std::get_if<ClaimIndex>(&edit))
+    return Drafted{claim_key(claim->claim.node), false, to_json(claim->claim), {}};
+  if (const auto* update = std::get_if<UpdateNode>(&edit)) return make(*update, catalog, docs);
+  if (const auto* remove = std::get_if<RemoveNode>(&edit)) return make(*remove, catalog, work);
+  if (const auto* move = std::get_if<MoveHome>(&edit))
+    return make(*move, catalog, docs, work, host.self, now);
+  if (const auto* homes = std::get_if<WriteHomes>(&edit)) return make(*homes, catalog, work);
+  if (const auto* group = std::get_if<WriteVoters>(&edit))
+    return Drafted{voters_key(group->voters.group), false, to_json(group->voters), {}};
+  return make(std::get<Enrol>(edit), catalog, docs, now);
+}
+
+}  // namespace kith

@@ -1,0 +1,152 @@
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <memory>
+#include <optional>
+#include <string>
+#include <variant>
+
+#include "base/result.h"
+#include "base/rng.h"
+#include "gossip/key_ring.h"
+#include "node/store/catalog.h"
+#include "node/store/work.h"
+#include "overlay/plan/address_plan.h"
+#include "state/backup.h"
+#include "state/data_doc.h"
+#include "state/doc_store.h"
+#include "state/ingress.h"
+#include "state/voters_doc.h"
+
+namespace kith {
+
+// What people ask for through an API.
+struct CreateService {
+  std::string spec_json;
+};
+struct UpdateService {
+  std::string id;
+  uint64_t expected_index = 0;
+  std::string spec_json;
+  bool rollback = false;
+};
+struct RemoveService {
+  std::string id;
+};
+/// A secret or a config.
+struct CreateData {
+  DataKind kind = DataKind::kSecret;
+  std::string name;
+  std::map<std::string, std::string> labels;
+  std::string data;  ///< base64
+  std::string templating = {};
+};
+struct UpdateData {
+  DataKind kind = DataKind::kSecret;
+  std::string id;
+  uint64_t expected_index = 0;
+  std::map<std::string, std::string> labels;
+};
+struct RemoveData {
+  DataKind kind = DataKind::kSecret;
+  std::string id;
+};
+struct CreateNetwork {
+  NewNetwork network;
+};
+struct RemoveNetwork {
+  std::string id;
+};
+struct UpdateNode {
+  NodeId node;
+  uint64_t expected_index = 0;
+  Availability availability = Availability::kActive;
+  std::map<std::string, std::string> labels;
+};
+struct RemoveNode {
+  NodeId node;
+};
+/// Of the key ring; a ban also removes the node. What is random is the driver's to draw.
+struct KeyEdit {
+  enum What : uint8_t { kAdd, kUse, kRemove, kRotate, kBan };
+  What what = kAdd;
+  uint64_t key_id = 0;  ///< use, remove
+  ClusterKey fresh;     ///< add, rotate, ban
+  NodeId node;          ///< ban
+  bool force = false;
+};
+/// This node's own entry in the roster: what an operator says in it stays.
+struct Enrol {
+  NodeId node;
+  std::string name;
+  std::string address;
+  std::optional<Admission> admission;
+};
+/// This node's own claim to an index.
+struct ClaimIndex {
+  ClaimDoc claim;
+};
+/// Another subnet for the one that is displaced (address_plan.h).
+struct MoveNetwork {
+  std::string id;
+};
+/// The homes of pinned slots that came to run without one.
+struct WriteHomes {
+  std::string service;
+};
+/// All of a backup, or nothing.
+struct RestoreDocuments {
+  std::shared_ptr<const Backup> backup;
+  bool force = false;  ///< over what was edited since
+  bool dry_run = false;
+  bool skip_unreadable = false;
+};
+/// Another home of a pinned slot.
+struct MoveHome {
+  SlotKey slot;
+  NodeId to;
+};
+/// A group of voters: the first list of a new one, or what its voters chose.
+struct WriteVoters {
+  VotersDoc voters;
+};
+using Edit =
+    std::variant<CreateService, UpdateService, RemoveService, CreateData, UpdateData, RemoveData,
+                 CreateNetwork, RemoveNetwork, UpdateNode, RemoveNode, KeyEdit, Enrol, ClaimIndex,
+                 MoveNetwork, WriteHomes, RestoreDocuments, MoveHome, WriteVoters>;
+
+/// The document an edit comes to.
+struct Drafted {
+  std::string key;
+  bool remove = false;
+  std::string body;
+  std::string result;   ///< what the asker is told: a new service's id
+  bool yields = false;  ///< loses against any other edit of the version that it is made from
+  std::optional<Document> record = {};  ///< what is known of the rollout that it begins
+};
+
+/// The host that drafts.
+struct Drafting {
+  NodeId self;
+  OverlayConfig overlay;
+  OwnPorts ports;
+  uint64_t voters = 0;         ///< the group for new majority services; 0: there is none
+  std::string no_voters = {};  ///< why not, and the mend
+  /// False until Docker has listed the containers of this host once since the agent started.
+  bool containers_known = true;
+};
+
+/// Checks an edit of one document against what is known and drafts its document. Writes nothing.
+/// kNotFound, kConflict (name taken, stale index) and kInvalid carry Docker's words.
+[[nodiscard]] Result<Drafted> draft(const Edit& edit, const Catalog& catalog, const DocStore& docs,
+                                    const Work& work, const Drafting& host, WallTime now, Rng& rng);
+
+/// What an update that is to be rolled back comes to, the same whoever works it out: its stamp and
+/// author, and the next step. Nothing if there is nothing to go back to.
+[[nodiscard]] std::optional<Document> rollback_of(const Document& failed);
+
+/// Docker's Version.Index of a node that nobody wrote a document of yet is 1.
+[[nodiscard]] uint64_t index_of(const DocStore& docs, std::string_view key);
+
+}  // namespace kith

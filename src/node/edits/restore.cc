@@ -1,0 +1,279 @@
+#include "node/edits/restore.h"
+
+#include <algorithm>
+#include <array>
+#include <cstdio>
+#include <ctime>
+#include <map>
+
+#include "engine/plan.h"
+#include "node/edits/edit.h"
+#include "node/edits/edit_rollout.h"
+#include "node/store/homes.h"
+#include "state/features.h"
+#include "state/ingress.h"
+#include "state/kinds.h"
+
+namespace kith {
+namespace {
+
+using What = RestoreStep::What;
+
+std::string time_text(Stamp stamp) {
+  const auto seconds = static_cast<std::time_t>(stamp.wall().ms / 1000);
+  std::tm broken{};
+  gmtime_r(&seconds, &broken);
+  char out[32];
+  std::strftime(out, sizeof out, "%Y-%m-%dT%H:%M:%SZ", &broken);
+  return out;
+}
+
+class Plan {
+ public:
+  Plan(const RestoreDocuments& request, const std::map<NodeId, std::string>& names,
+       const Catalog& catalog, const DocStore& docs, const Work& work, const Drafting& host,
+       WallTime now, Rng& rng)
+      : force_(request.force),
+        skip_unreadable_(request.skip_unreadable),
+        catalog_(catalog),
+        docs_(docs),
+        work_(work),
+        host_(host),
+        now_(now),
+        rng_(rng),
+        names_(names) {}
+
+  Result<RestoreStep> step(const Backup::Entry& entry) {
+    const Document* stored = docs_.find(entry.key);
+    const bool is_node = entry.key.starts_with("roster/");
+    if (stored != nullptr && stored->body == entry.body && !is_node) {
+      RestoreStep same = begin(entry);
+      same.what = What::kSame;
+      return same;
+    }
+    const Features missing =
+        missing_features(required_features(entry.body), own_capabilities().features);
+    if (!missing.empty()) return unreadable(entry, "it requires " + features_text(missing));
+    if (entry.key.starts_with("service/")) return service(entry);
+    if (entry.key.starts_with("roster/")) return node(entry);
+    if (const auto data = data_of_key(entry.key)) return datum(entry, data->first);
+    if (entry.key.starts_with("network/")) return network(entry);
+    return unreadable(entry, "it knows no documents of this kind");
+  }
+
+ private:
+  Result<RestoreStep> unreadable(const Backup::Entry& entry, const std::string& why) const {
+    if (!skip_unreadable_)
+      return fail(ErrorCode::kInvalid,
+                  entry.key + " in it cannot be read by this version: " + why +
+                      "; upgrade kith, or restore the rest with --skip-unreadable");
+    RestoreStep out = begin(entry);
+    out.what = What::kSkip;
+    out.note = "not restored, this version cannot read it: " + why;
+    return out;
+  }
+
+  RestoreStep begin(const Backup::Entry& entry) const {
+    std::string name = entry.key;
+    std::ranges::replace(name, '/', ' ');
+    return {What::kCreate, entry.key, std::move(name), entry.body, {}};
+  }
+
+  /// It is there with another content: who says so last.
+  void settle(const Backup::Entry& entry, RestoreStep& step) const {
+    const Document* now = docs_.find(step.key);
+    const bool newer = now != nullptr && now->version.stamp > entry.stamp;
+    step.what = newer && !force_ ? What::kConflict : What::kUpdate;
+    if (newer)
+      step.note = "edited after the backup, " + time_text(now->version.stamp) + ", by " +
+                  catalog_.name_of(now->version.author);
+    if (step.what == What::kConflict) step.note += "; --force puts the backup's in its place";
+  }
+
+  /// A new cluster has new identities: its nodes are the backup's by their names.
+  const RosterDoc* node_named(const std::string& name) const {
+    const auto found = std::ranges::find_if(
+        catalog_.roster(), [&](const auto& one) { return one.second.name == name; });
+    return found == catalog_.roster().end() ? nullptr : &found->second;
+  }
+
+  /// Of a host that is still to join the home stays as it is, and the slot waits: its data is
+  /// there.
+  void find_homes(ServiceDoc& doc, std::string& note) const {
+    for (auto& [index, home] : doc.homes) {
+      const auto name = names_.find(home);
+      if (catalog_.roster().contains(home) || name == names_.end()) continue;
+      if (const RosterDoc* node = node_named(name->second)) home = node->node;
+    }
+    std::erase_if(doc.homes, [&](const auto& home) {
+      const Document* entry = docs_.find_any(roster_key(home.second));
+      return entry != nullptr && entry->deleted;
+    });
+    if (doc.spec.failover != Failover::kPinned) return;
+    for (const auto& [index, home] : doc.homes) {
+      const SlotKey slot{doc.name, index, {}};
+      if (!wants(doc, slot) || catalog_.roster().contains(home)) continue;
+      const auto name = names_.find(home);
+      const std::string host = name == names_.end() ? home.docker_id() : name->second;
+      note = "the data of " + slot.text() + " is on " + host + ", which is not here: `kith move " +
+             slot.text() + " " + host + "` once it has joined";
+      return;  // `kith explain` tells of the others
+    }
+  }
+
+  Result<RestoreStep> service(const Backup::Entry& entry) {
+    RestoreStep out = begin(entry);
+    auto doc = service_from_json(entry.body);
+    if (!doc) return unreadable(entry, doc.error().message);
+    const auto found = catalog_.services().find(doc->name);
+    if (found == catalog_.services().end()) {
+      // What is known of its last rollout stays behind: it starts as it is, as one just created.
+      doc->rollout = {};
+      if (is_job(doc->spec)) doc->rollout = fresh_rollout(doc->name, docs_, host_.self, now_);
+      doc->rolled_back = false;
+      find_homes(*doc, out.note);
+      settle_homes(*doc, work_);
+      // Those that it had may be of another cluster, or given up.
+      if (doc->spec.failover == Failover::kMajority) {
+        if (host_.voters == 0)
+          return fail(ErrorCode::kInvalid, out.name + " cannot be restored: " + host_.no_voters);
+        doc->voters = host_.voters;
+      }
+      out.body = to_json(*doc);
+      return out;
+    }
+    const ServiceDoc& now = *found->second;
+    if (now.spec_json == doc->spec_json) {
+      out.what = What::kSame;
+      return out;
+    }
+    settle(entry, out);
+    if (out.what != What::kUpdate) return out;
+    const auto drafted =
+        draft(UpdateService{now.id, index_of(docs_, entry.key), doc->spec_json, false}, catalog_,
+              docs_, work_, host_, now_, rng_);
+    if (!drafted) return fail(drafted.error());
+    out.body = with_required_features(entry.key, drafted->body, docs_.find(entry.key)->body);
+    return out;
+  }
+
+  Result<RestoreStep> datum(const Backup::Entry& entry, DataKind kind) const {
+    RestoreStep out = begin(entry);
+    const auto doc = data_from_json(kind, entry.body);
+    if (!doc) return unreadable(entry, doc.error().message);
+    const auto found = catalog_.data().find(entry.key);
+    if (found == catalog_.data().end()) return out;
+    if (found->second->data != doc->data || found->second->templating != doc->templating) {
+      out.what = What::kConflict;
+      out.note = "is there with another content, which never changes; remove that one first";
+      return out;
+    }
+    if (found->second->id != doc->id) {  // by which services hold it
+      out.what = What::kConflict;
+      out.note =
+          "is there under another id, which services of the backup do not find; remove that "
+          "one first";
+      return out;
+    }
+    out.what = What::kSame;
+    if (found->second->labels == doc->labels) return out;
+    settle(entry, out);
+    DataDoc next = *found->second;
+    next.labels = doc->labels;
+    next.updated = now_;
+    out.body = to_json(next);
+    return out;
+  }
+
+  /// Taken as it is: services hold it by its id.
+  Result<RestoreStep> network(const Backup::Entry& entry) const {
+    RestoreStep out = begin(entry);
+    if (const auto doc = network_from_json(entry.body); !doc)
+      return unreadable(entry, doc.error().message);
+    const Document* now = docs_.find(entry.key);
+    if (now == nullptr) return out;
+    if (entry.key == network_key(kIngressNetwork)) {  // under one id wherever it was made
+      out.what = What::kSame;
+      return out;
+    }
+    out.what = now->body == entry.body ? What::kSame : What::kConflict;
+    if (out.what == What::kConflict)
+      out.note = "is there with other settings, which never change; remove that one first";
+    return out;
+  }
+
+  Result<RestoreStep> node(const Backup::Entry& entry) const {
+    RestoreStep out = begin(entry);
+    const auto doc = roster_from_json(entry.body);
+    if (!doc) return unreadable(entry, doc.error().message);
+    out.name = "node " + doc->name;
+    const RosterDoc* found = node_named(doc->name);
+    if (found == nullptr) {
+      out.what = What::kSkip;
+      out.note = "is not here: its labels and availability are left out";
+      return out;
+    }
+    RosterDoc next = *found;
+    out.key = roster_key(next.node);
+    out.what = What::kSame;
+    if (next.labels == doc->labels && next.availability == doc->availability) return out;
+    const bool untouched = next.labels.empty() && next.availability == Availability::kActive;
+    settle(entry, out);
+    if (untouched) out.what = What::kUpdate, out.note.clear();
+    next.labels = doc->labels;
+    next.availability = doc->availability;
+    out.body = to_json(next);
+    return out;
+  }
+
+  bool force_;
+  bool skip_unreadable_;
+  const Catalog& catalog_;
+  const DocStore& docs_;
+  const Work& work_;
+  const Drafting& host_;
+  WallTime now_;
+  Rng& rng_;
+  const std::map<NodeId, std::string>& names_;  ///< of the backup's nodes
+};
+
+}  // namespace
+
+bool belongs_in_backup(std::string_view key) {
+  return kind_of(key).in_backups;
+}
+
+std::map<NodeId, std::string> node_names(const Backup& backup) {
+  std::map<NodeId, std::string> names;
+  for (const Backup::Entry& entry : backup.entries)
+    if (entry.key.starts_with("roster/"))
+      if (auto doc = roster_from_json(entry.body)) names.emplace(doc->node, doc->name);
+  return names;
+}
+
+Result<RestoreStep> plan_restore(const Backup::Entry& entry, const RestoreDocuments& request,
+                                 const std::map<NodeId, std::string>& names, const Catalog& catalog,
+                                 const DocStore& docs, const Work& work, const Drafting& host,
+                                 WallTime now, Rng& rng) {
+  return Plan(request, names, catalog, docs, work, host, now, rng).step(entry);
+}
+
+std::string conflicts_in(const std::vector<RestoreStep>& steps) {
+  std::string out;
+  for (const RestoreStep& step : steps)
+    if (step.what == What::kConflict)
+      out += (out.empty() ? "" : "\n") + step.name + ": " + step.note;
+  return out;
+}
+
+std::string text_of(const std::vector<RestoreStep>& steps) {
+  std::string out;
+  for (const RestoreStep& step : steps) {
+    constexpr std::array<std::string_view, 5> kSigns = {"+ ", "~ ", "= ", "  ", "! "};
+    out += kSigns[static_cast<size_t>(step.what)];
+    out += step.name + (step.note.empty() ? "" : ": " + step.note) + "\n";
+  }
+  return out;
+}
+
+}  // namespace kith

@@ -1,0 +1,72 @@
+#include "node/networks/overlay_feed.h"
+
+#include <utility>
+
+#include "node/store/liveness.h"
+#include "overlay/plan/index_claim.h"
+
+namespace kith {
+
+OverlayFeed::OverlayFeed(const NodeId& self, OverlayHost own) : own_(std::move(own)) {
+  view_.self = self;
+}
+
+bool OverlayFeed::update(const Catalog& catalog, const Swim& swim, std::optional<uint32_t> index,
+                         bool addresses_lead, Instant now) {
+  const Layout layout{catalog.layout_changes(), swim.changes(), index, addresses_lead};
+  const bool other_layout = std::exchange(layout_, layout) != layout;
+  const uint64_t seen = std::exchange(attached_changes_, catalog.attached_changes());
+  if (!other_layout && seen == attached_changes_) return false;
+  if (other_layout) {
+    view_.addresses_lead = addresses_lead;
+    view_.networks = catalog.networks();
+    view_.services = catalog.services();
+    own_.index = index;
+    update_hosts(catalog, swim);
+  }
+  for (const auto& [node, changed] : catalog.attached()) {
+    if (!other_layout && changed <= seen) continue;
+    // What a host says once it is back may be of before its death: all of it is as new.
+    const bool back = !gone(node) && gone_.erase(node) > 0;
+    if (gone(node)) gone_.insert(node);
+    if (back) view_.records.erase(node);
+    if (back || changed > seen) update_records(node, catalog, now);
+  }
+  return true;
+}
+
+void OverlayFeed::update_hosts(const Catalog& catalog, const Swim& swim) {
+  const auto rostered = [&](const NodeId& node) { return catalog.roster().contains(node); };
+  const auto owners = index_owners(catalog.claims(), rostered);
+  view_.hosts.clear();
+  for (const auto& [node, doc] : catalog.roster()) {
+    OverlayHost& host = view_.hosts.try_emplace(view_.hosts.end(), node)->second;
+    host.name = catalog.name_of(node);
+    if (const NodeInfo* info = catalog.info(node)) host.address = info->host_address;
+    if (const auto claim = catalog.claims().find(node); claim != catalog.claims().end())
+      if (owners.at(claim->second.index) == node) host.index = claim->second.index;
+    host.liveness = liveness_of(swim.find(node), view_.self);
+  }
+  view_.hosts[view_.self] = own_;
+}
+
+void OverlayFeed::update_records(const NodeId& node, const Catalog& catalog, Instant now) {
+  HostRecords::Tasks tasks;
+  if (const auto at = catalog.tasks().find(node); at != catalog.tasks().end())
+    for (const auto& [id, task] : at->second)
+      if (!task.record->attachments.empty()) tasks.push_back(task.record);
+  HostRecords::Containers containers;
+  if (const auto at = catalog.containers().find(node); at != catalog.containers().end())
+    for (const auto& [id, container] : at->second) containers.push_back(container);
+  auto& records = view_.records[node];
+  records = host_records(std::move(tasks), std::move(containers), records.get(), now);
+  if (records->empty()) view_.records.erase(node);
+}
+
+bool OverlayFeed::gone(const NodeId& node) const {
+  const auto at = view_.hosts.find(node);
+  return at == view_.hosts.end() || at->second.liveness == Liveness::kDead ||
+         at->second.liveness == Liveness::kLeft;
+}
+
+}  // namespace kith

@@ -1,0 +1,126 @@
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <memory>
+#include <optional>
+#include <set>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "base/ids.h"
+#include "base/pool.h"
+#include "engine/host.h"
+#include "gossip/identity.h"
+#include "gossip/key_ring.h"
+#include "membership/swim.h"
+#include "node/peers/links.h"
+#include "overlay/plan/forwarding.h"
+#include "overlay/plan/nft_ruleset.h"
+#include "overlay/plan/path_peers.h"
+#include "placement/ring.h"
+#include "report/entries.h"
+#include "state/persist.h"
+
+namespace kith {
+
+// What goes into a Node and comes out of it; the outside world is the driver's.
+
+/// Told of each change as it is made, from within the call that makes it: the simulator's checkers.
+class NodeWatcher {
+ public:
+  virtual ~NodeWatcher() = default;
+  virtual void document_stored(const Document& document) = 0;
+  /// Nothing was known of it until now.
+  virtual void task_heard(const TaskRecord& task) = 0;
+};
+
+/// What a node is made of at a start.
+struct NodeSetup {
+  std::string cluster;
+  Identity identity;
+  KeyRing keys;
+  std::string name;
+  Endpoint address;  ///< what the others reach it by
+  std::map<std::string, std::string> labels;
+  uint32_t weight = 0;  ///< 0: from processors and memory
+  bool has_engine = true;
+  std::vector<Endpoint> seeds;  ///< `host` may be a name
+  SwimConfig swim;
+  Epoch epoch = 1;    ///< greater than at any start before; on disk already
+  uint64_t boot = 0;  ///< drawn from the operating system at this start
+  LoadedState loaded;
+  /// Null: of its own. The simulator's nodes share these: a signature that one of them has checked,
+  /// a ring of equal nodes, and a record that it has decoded or keeps, cost no other anything.
+  std::shared_ptr<VerifyCache> verified{};
+  std::shared_ptr<RingMemory> rings{};
+  std::shared_ptr<Pool> pool{};
+  NodeWatcher* watcher = nullptr;
+  OverlayConfig overlay{};
+  Capabilities capabilities = own_capabilities();
+};
+
+/// Before the node id in hex: meta keys under which each member's last signed alive is kept.
+constexpr std::string_view kAliveMeta = "alive/";
+
+struct SendDatagram {
+  Endpoint to;
+  Bytes bytes;
+};
+/// One transaction; answered by Node::written with its number.
+struct Persist {
+  uint64_t id = 0;
+  StoreBatch batch;
+};
+struct EditDone {
+  uint64_t edit = 0;
+  Result<std::string> outcome;
+};
+
+/// Of a tunnel: bytes between the drivers of two nodes, over a link of theirs.
+struct TunnelNews {
+  enum What : uint8_t {
+    kAsked,  ///< a peer opened it
+    kOpen,   ///< the one opened here stands: bytes can be sent
+    kData,
+    kEnd,   ///< the other side sends no more
+    kGone,  ///< for good; `why` tells
+  };
+  What what;
+  uint64_t stream = 0;
+  Bytes bytes;
+  std::string why;
+};
+
+/// Of Node::attach.
+struct AttachDone {
+  uint64_t attach = 0;
+  Result<std::vector<Attachment>> outcome;
+};
+
+/// Where containers ask for names.
+struct NamesServed {
+  std::set<Ipv4> addresses;
+  bool known = false;  ///< else what is asked waits: the others' records are not here yet
+  bool operator==(const NamesServed&) const = default;
+};
+
+/// What the driver does after each call, in this order.
+struct NodeEffects {
+  std::vector<SendDatagram> datagrams;
+  std::vector<StreamCommand> streams;
+  std::vector<Persist> persists;
+  std::vector<TunnelNews> tunnels;
+  std::vector<HostCommand> commands;
+  std::optional<HostOverlay> overlay;  ///< what is to be there from now on
+  std::optional<NamesServed> names;
+  std::optional<Ruleset> traffic;  ///< where connections go, from now on
+  std::optional<PathPlan> paths;   ///< to be tested from now on
+  std::vector<EditDone> edits;
+  std::vector<AttachDone> attached;
+  std::vector<ClusterEvent> events;
+  std::optional<std::string> stop;  ///< end the agent; why, and the mend
+};
+
+}  // namespace kith

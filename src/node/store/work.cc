@@ -1,0 +1,307 @@
+#include "node/store/work.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "base/defects.h"
+#include "base/hash.h"
+#include "node/store/liveness.h"
+#include "placement/eligibility.h"
+
+namespace kith {
+namespace {
+
+/// Where so many that are alive do not start a slot, one more would not either; and every node that
+/// has a place watches the slot.
+constexpr uint32_t kLastPlace = 16;
+
+/// Whether a copy that `node` has may go on there, though none would be placed there now.
+bool may_keep(const NodeView& node, const ServiceSpec& spec) {
+  PlacementView alone;
+  alone.nodes = {node};
+  return Eligibility(alone).of(spec).holds.front() != 0 && !too_small(node, spec.reservations);
+}
+
+}  // namespace
+
+NodeView node_view(const RosterDoc& doc, const NodeInfo* info, Liveness liveness) {
+  NodeView node;
+  node.id = doc.node;
+  node.name = info != nullptr ? info->name : doc.name;
+  node.liveness = liveness;
+  node.address = info != nullptr ? info->host_address : std::string();
+  node.availability = doc.availability;
+  node.enrolled = doc.enrolled;
+  if (info == nullptr) {
+    node.ready = false;
+    node.runs_tasks = false;
+    node.labels = doc.labels;
+    return node;
+  }
+  node.ready = info->ready;
+  node.held_down = info->held_down;
+  if (info->hands_over) node.availability = Availability::kDrain;
+  node.runs_tasks = info->engine.present && info->engine.up;
+  node.labels = info->labels;
+  for (const auto& [key, value] : doc.labels) node.labels[key] = value;
+  node.engine = info->engine;
+  node.nano_cpus = info->nano_cpus;
+  node.memory_bytes = info->memory_bytes;
+  node.generic = count_by_kind(info->generic);
+  node.weight = info->weight;
+  return node;
+}
+
+std::set<NodeId> seen_nodes_of(const ServiceDoc& service, const Catalog& catalog,
+                               const Work& work) {
+  return nodes_of(service, *catalog.tasks_by_slot(),
+                  [&](const TaskIndex::Entry& copy) { return !work.hidden(copy.record->node); });
+}
+
+bool Work::hidden(const NodeId& node) const {
+  const auto at = liveness_->find(node);
+  return at == liveness_->end() || at->second == Liveness::kDead || at->second == Liveness::kLeft;
+}
+
+const TaskRecord* Work::awaited(const ServiceDoc& service, const SlotKey& slot,
+                                const Catalog& catalog) const {
+  if (service.spec.failover != Failover::kManual) return nullptr;
+  const TaskRecord* last = nullptr;
+  for (const TaskIndex::Entry& entry : catalog.tasks_by_slot()->of(slot)) {
+    const TaskRecord& copy = *entry.record;
+    if (copy.service_id != service.id || !present(copy)) continue;
+    if (!hidden(copy.node)) return nullptr;
+    if (last == nullptr || outranks(copy, *last)) last = &copy;
+  }
+  return last;
+}
+
+Work::Work(const NodeId& self, std::shared_ptr<RingMemory> rings)
+    : self_(self), placer_({}, std::move(rings)), assignment_(&placer_.assignment()) {}
+
+/// Adds to `touched` those whose liveness is another.
+void Work::settle_liveness(const Catalog& catalog, const Swim& swim, std::set<NodeId>& touched) {
+  const auto differs = [&](const NodeId& id) {
+    if (!catalog.roster().contains(id)) return liveness_->erase(id);
+    const Liveness liveness = liveness_of(swim.find(id), self_);
+    return std::exchange((*liveness_)[id], liveness) != liveness;
+  };
+  for (const NodeId& id : touched) differs(id);
+  swim.each_changed(std::exchange(swim_changes_, swim.changes()), [&](const Member& member) {
+    if (differs(member.id)) touched.insert(member.id);
+  });
+}
+
+void Work::tell_of_nodes(const std::set<NodeId>& ids, const Catalog& catalog) {
+  std::vector<NodeView> nodes;
+  nodes.reserve(ids.size());
+  for (const NodeId& id : ids) {
+    const auto entry = catalog.roster().find(id);
+    if (entry == catalog.roster().end()) {
+      placer_.remove_node(id);
+      continue;
+    }
+    nodes.push_back(node_view(entry->second, catalog.info(id), liveness_->at(id)));
+    if (defective(Defect::kPlacementOfSelf) && id == self_) nodes.back().weight *= 2;
+  }
+  placer_.set_nodes(std::move(nodes));
+}
+
+void Work::tell_of_tasks(const NodeId& id, const Catalog& catalog) {
+  std::vector<std::shared_ptr<const TaskRecord>> seated;  // ordered by task id, as those before
+  const auto tasks = catalog.tasks().find(id);
+  const bool any = tasks != catalog.tasks().end() && !tasks->second.empty();
+  lost_.erase(id);
+  if (any && hidden(id))
+    lost_.insert(id);
+  else if (any)
+    for (const auto& [task, said] : tasks->second)
+      if (present(*said.record)) seated.push_back(said.record);
+  auto& before = seated_[id];
+  const auto at = [](const auto& records, const TaskRecord& task) {
+    const auto found = std::ranges::lower_bound(
+        records, task.id, {}, [](const auto& record) -> const std::string& { return record->id; });
+    return found != records.end() && (*found)->id == task.id ? found->get() : nullptr;
+  };
+  for (const auto& task : before)
+    if (const TaskRecord* now = at(seated, *task); now == nullptr || now->slot != task->slot)
+      placer_.remove_seat(task->slot, id, stable_hash(task->id));
+  for (const auto& task : seated)
+    if (at(before, *task) != task.get())
+      placer_.set_seat({task->slot, id, task->service_id, task->generation, task->term,
+                        healthy(*task), task->moving, task->created, stable_hash(task->id)});
+  before = std::move(seated);
+  if (before.empty()) seated_.erase(id);
+
+  const auto refusals = catalog.refusals().find(id);
+  if (const auto refused = refused_.extract(id))
+    for (const SlotKey& slot : refused.mapped())
+      if (refusals == catalog.refusals().end() || !refusals->second.contains(slot))
+        placer_.remove_refusal(slot, id);
+  if (refusals == catalog.refusals().end()) return;
+  for (const auto& [slot, refusal] : refusals->second) {
+    placer_.set_refusal({slot, id, refusal.generation, refusal.reason});
+    refused_[id].push_back(slot);
+  }
+}
+
+void Work::tell_of_service(const std::string& name, const Catalog& catalog) {
+  const auto at = catalog.services().find(name);
+  const auto before = services_.find(name);
+  const bool gone = at == catalog.services().end();
+  if (before != services_.end() && (gone || at->second->id != before->second)) {
+    placer_.remove_service(before->second);
+    services_.erase(before);
+  }
+  if (gone) return;
+  placer_.set_service(*at->second);
+  services_[name] = at->second->id;
+}
+
+void Work::update(const Catalog& catalog, Catalog::News news, const Swim& swim, bool calm) {
+  settle_liveness(catalog, swim, news.nodes);
+  tell_of_nodes(news.nodes, catalog);
+  for (const NodeId& node : news.nodes) tell_of_tasks(node, catalog);
+  for (const std::string& service : news.services) tell_of_service(service, catalog);
+  const bool same = std::exchange(placed_, placer_.changes()) == placer_.changes();
+  if (same && calm == calm_) return;
+  ++changes_;
+  calm_ = calm;
+  assignment_ = &placer_.assignment();
+  mine_.clear();
+  unseated_.clear();
+  for (const auto& [name, targets] : assignment_->services)
+    for (const SlotTarget& slot : targets.slots) {
+      if (slot.target == self_) mine_.push_back(&slot);
+      if (!slot.seated && !slot.move) unseated_.push_back(&slot);
+    }
+  moves_.clear();
+  if (calm && !assignment_->services.empty()) moves_ = rebalance(view(), *assignment_);
+}
+
+std::vector<Move> Work::planned_moves() const {
+  constexpr uint32_t kMost = 100;
+  return rebalance(view(), assignment(), {kMost, kMost, true});
+}
+
+/// Of what a host cannot have twice: its ports and devices.
+bool Work::has_room_for_another(const ServiceSpec& spec, uint32_t node) const {
+  Demand demand(spec);
+  if (demand.ports.empty() && demand.resources.generic.empty()) return true;
+  demand.resources.nano_cpus = demand.resources.memory_bytes = 0;
+  return lacks(nodes()[node], assignment().use[node], demand, {}) == Lack::kNothing;
+}
+
+/// Some host would fit that only boots, or whose engine does; what is moved by hand waits for the
+/// dead, too.
+bool Work::waits_for_others(const ServiceSpec& spec) const {
+  PlacementView later;
+  later.nodes = nodes();
+  std::vector<uint32_t> coming;
+  for (uint32_t i = 0; i < later.nodes.size(); ++i) {
+    NodeView& node = later.nodes[i];
+    const bool away = node.liveness == Liveness::kDead && spec.failover == Failover::kManual;
+    if ((node.ready && node.runs_tasks && !away) || too_small(node, spec.reservations)) continue;
+    if (away) node.liveness = Liveness::kAlive;
+    node.ready = true;
+    node.runs_tasks = node.engine.present;
+    coming.push_back(i);
+  }
+  Eligibility eligibility(later);
+  const Candidates& candidates = eligibility.of(spec);
+  return std::ranges::any_of(coming, [&](uint32_t i) { return candidates.bar[i] == Bar::kNone; });
+}
+
+/// A copy under a lease ends before the next begins. Of those that new constraints send away, only
+/// as many go at a time as an update would take, the first slots first.
+bool Work::may_make_way(const SlotKey& slot, const ServiceDoc& doc, const TaskIndex& tasks) const {
+  const auto served = [&](const SlotKey& key) {
+    return std::ranges::any_of(tasks.of(key), [&](const TaskIndex::Entry& copy) {
+      return copy.record->service_id == doc.id && healthy(*copy.record) &&
+             !hidden(copy.record->node);
+    });
+  };
+  const auto under_way = [&](const SlotTarget& other) {
+    if (other.target.none()) return false;
+    if (served(other.slot)) return other.move && other.slot < slot;
+    std::vector<const TaskRecord*> records;
+    for (const TaskIndex::Entry& copy : tasks.of(other.slot)) records.push_back(copy.record.get());
+    return !finished(doc, other.slot, doc.generation, records);
+  };
+  if (!served(slot)) return true;
+  const uint64_t most = rollout_config(doc).parallelism;
+  const auto& slots = assignment().services.at(doc.name).slots;
+  return most == 0 || std::cmp_less(std::ranges::count_if(slots, under_way), most);
+}
+
+SlotFacts Work::facts_of(const SlotTarget& slot, const ServiceDoc& doc, const TaskIndex& tasks) {
+  const ServiceSpec& spec = doc.spec;
+  SlotFacts facts;
+  facts.target = slot.target;
+  // Who comes next matters only while no copy is present: the search is dear.
+  if (slot.target == self_)
+    facts.place = 0;
+  else if (!slot.seated && !slot.move)
+    facts.place = placer_.place(slot.slot, self_, kLastPlace);
+  facts.pinned = spec.failover == Failover::kPinned || spec.failover == Failover::kManual;
+  facts.all_refused = slot.all_refused;
+  const bool nowhere = slot.waiting == Waiting::kNoSuitableNode;
+  const bool outgrew_home = slot.outgrown && slot.waits_for == self_;
+  facts.elsewhere = nowhere || outgrew_home || (!slot.target.none() && slot.target != self_);
+  facts.outgrown = slot.outgrown;
+  // What may run nowhere else ends with its node's drain; of a pinned one the home must be known
+  // without it.
+  const bool at_home = slot.waiting == Waiting::kHomeAway && slot.waits_for == self_ &&
+                       doc.homes.contains(slot.slot.index);
+  const auto node = placer_.find(self_);
+  const bool drained = node && nodes()[*node].availability == Availability::kDrain;
+  if (drained && (nowhere || at_home)) facts.evicted = at_home || !waits_for_others(spec);
+  facts.alone = node && (spec.update.start_first || spec.rollback.start_first) &&
+                !has_room_for_another(spec, *node);
+  // What a drained node runs of a job ends before it starts elsewhere: not the two at one time.
+  if (slot.move && is_job(spec))
+    facts.evicted = true;
+  else if (slot.move &&
+           (!needs_lease(doc) || drained || slot.outgrown || may_make_way(slot.slot, doc, tasks)))
+    facts.move_to = slot.target;
+  return facts;
+}
+
+Situation Work::situation(const Catalog& catalog, Epoch epoch,
+                          const std::vector<SlotKey>& concerns) {
+  Situation out;
+  out.services = catalog.services();
+  out.rollouts = catalog.rollouts();
+  out.nodes = liveness_;
+  out.tasks = catalog.tasks_by_slot();
+  out.epoch = epoch;
+  const auto speak_of = [&](const SlotTarget* slot) {
+    if (slot == nullptr || (!slot->slot.node.none() && slot->slot.node != self_)) return;
+    const auto doc = catalog.services().find(slot->slot.service);
+    if (doc == catalog.services().end()) return;
+    const auto [at, fresh] = out.slots.try_emplace(slot->slot);
+    if (fresh) at->second = facts_of(*slot, *doc->second, *out.tasks);
+  };
+  for (const SlotTarget* slot : mine_) speak_of(slot);
+  for (const SlotTarget* slot : unseated_) speak_of(slot);
+  for (const SlotKey& slot : concerns) speak_of(assignment().find(slot));
+  for (const Move& move : moves_) {
+    speak_of(assignment().find(move.slot));
+    if (const auto at = out.slots.find(move.slot); at != out.slots.end())
+      at->second.move_to = move.to;
+  }
+  // A node that is not enrolled, or not any more, enrols first and is judged then.
+  const auto me = placer_.find(self_);
+  for (const auto& [name, doc] : out.services) {
+    if (!is_global(doc->spec)) continue;
+    const SlotKey slot{name, 0, self_};
+    speak_of(assignment().find(slot));
+    // Not asked for any more: this node is drained, or does not fit. One that boots or is paused
+    // has no slot either, until the copy that it is about to adopt is on record.
+    if (me && !out.slots.contains(slot) && !may_keep(nodes()[*me], doc->spec))
+      out.slots[slot].evicted = true;
+  }
+  return out;
+}
+
+}  // namespace kith

@@ -1,0 +1,101 @@
+#pragma once
+
+#include <map>
+#include <memory>
+#include <set>
+#include <span>
+#include <string>
+#include <vector>
+
+#include "engine/reconcile.h"
+#include "membership/swim.h"
+#include "node/store/catalog.h"
+#include "placement/placer.h"
+#include "placement/rebalance.h"
+
+namespace kith {
+
+/// One node of the roster with what it says of itself; `info` may be null.
+[[nodiscard]] NodeView node_view(const RosterDoc& doc, const NodeInfo* info, Liveness liveness);
+
+/// Who should run what, worked out from the records and one's own view of who is alive: what is
+/// between the stores and the Reconciler.
+class Work {
+ public:
+  /// `rings`: null: it makes its own.
+  Work(const NodeId& self, std::shared_ptr<RingMemory> rings);
+  Work(const Work&) = delete;
+  Work& operator=(const Work&) = delete;
+
+  /// `news`: of `catalog`, since the last time. `calm`: membership has not changed for a while, so
+  /// that healthy replicas may be moved. Works out again only what follows from what has changed.
+  void update(const Catalog& catalog, Catalog::News news, const Swim& swim, bool calm);
+
+  // As of the last update.
+  [[nodiscard]] const std::vector<NodeView>& nodes() const { return placer_.nodes(); }
+  [[nodiscard]] const PlacementView& view() const { return placer_.view(); }
+  [[nodiscard]] const Assignment& assignment() const { return *assignment_; }
+  [[nodiscard]] const Ring& ring() const { return placer_.ring(); }
+  /// Whether this node could, wherever the slot is to go.
+  [[nodiscard]] bool can_run(const SlotKey& slot) {
+    return placer_.place(slot, self_, UINT32_MAX).has_value();
+  }
+  /// Slots of `assignment` that are to run on this node.
+  [[nodiscard]] std::span<const SlotTarget* const> mine() const { return mine_; }
+  /// Grows with each change of the answers.
+  [[nodiscard]] uint64_t changes() const { return changes_; }
+  /// All but `synced`. `epoch`: of this start of the agent; own records before it are hidden.
+  /// `concerns`: slots to speak of although others run them.
+  [[nodiscard]] Situation situation(const Catalog& catalog, Epoch epoch,
+                                    const std::vector<SlotKey>& concerns);
+  /// All that would make it even, one after the other, of services that are left alone too.
+  [[nodiscard]] std::vector<Move> planned_moves() const;
+  /// Moves that wait for calm, or are under way.
+  [[nodiscard]] bool unbalanced() const { return !moves_.empty(); }
+
+  /// The records of a node that is dead, has left, or is not in the roster.
+  [[nodiscard]] bool hidden(const NodeId& node) const;
+  /// The hidden that have tasks on record.
+  [[nodiscard]] const std::set<NodeId>& lost() const { return lost_; }
+  /// The copy that a slot of a manual service waits for until somebody moves it: its node is
+  /// hidden. Null: it waits for none, or has another.
+  [[nodiscard]] const TaskRecord* awaited(const ServiceDoc& service, const SlotKey& slot,
+                                          const Catalog& catalog) const;
+
+ private:
+  void settle_liveness(const Catalog& catalog, const Swim& swim, std::set<NodeId>& touched);
+  void tell_of_nodes(const std::set<NodeId>& ids, const Catalog& catalog);
+  void tell_of_tasks(const NodeId& id, const Catalog& catalog);
+  void tell_of_service(const std::string& name, const Catalog& catalog);
+  [[nodiscard]] SlotFacts facts_of(const SlotTarget& slot, const ServiceDoc& doc,
+                                   const TaskIndex& tasks);
+  [[nodiscard]] bool may_make_way(const SlotKey& slot, const ServiceDoc& doc,
+                                  const TaskIndex& tasks) const;
+  [[nodiscard]] bool has_room_for_another(const ServiceSpec& spec, uint32_t node) const;
+  [[nodiscard]] bool waits_for_others(const ServiceSpec& spec) const;
+
+  NodeId self_;
+  Placer placer_;
+  const Assignment* assignment_;
+  std::vector<const SlotTarget*> mine_;
+  std::vector<const SlotTarget*> unseated_;  ///< no copy is present anywhere
+  std::set<NodeId> lost_;
+  std::vector<Move> moves_;
+  bool calm_ = false;
+  uint64_t changes_ = 0;
+  uint64_t placed_ = 0;  ///< the placer's changes by then
+
+  // What the placer was told.
+  std::map<std::string, std::string> services_;  ///< ids by name
+  std::map<NodeId, std::vector<std::shared_ptr<const TaskRecord>>> seated_;
+  std::map<NodeId, std::vector<SlotKey>> refused_;
+  using Living = NodeMap<Liveness>;
+  std::shared_ptr<Living> liveness_ = std::make_shared<Living>();  ///< changes with an update alone
+  uint64_t swim_changes_ = 0;                                      ///< of which `liveness_` is
+};
+
+/// Of a global service: where its copies are, as far as this node sees.
+[[nodiscard]] std::set<NodeId> seen_nodes_of(const ServiceDoc& service, const Catalog& catalog,
+                                             const Work& work);
+
+}  // namespace kith

@@ -1,0 +1,195 @@
+#pragma once
+
+// What a node reports to the APIs: plain data, shared by node/ and api/.
+
+#include <cstdint>
+#include <map>
+#include <memory>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "base/ids.h"
+#include "base/instant.h"
+#include "placement/view.h"
+#include "state/data_doc.h"
+#include "state/network_doc.h"
+#include "state/records.h"
+
+namespace kith {
+
+/// A rostered node, as this node sees it.
+struct NodeEntry {
+  NodeView view;
+  std::optional<NodeInfo> info;  ///< nothing as long as it never said anything of itself
+  Endpoint address;              ///< of its gossip
+  WallTime since;                ///< of the last change of `view.liveness`
+  WallTime created;              ///< when it was first admitted
+  uint64_t version_index = 0;    ///< Docker's Version.Index
+  bool self = false;
+};
+
+struct ServiceEntry {
+  ServiceDoc doc;
+  uint64_t version_index = 0;
+  std::map<std::string, std::string> addresses = {};  ///< by network id: `10.192.255.7/16`
+  std::shared_ptr<const RolloutDoc> rollout = {};     ///< what is known of the present one
+};
+
+/// An overlay network.
+struct NetworkEntry {
+  NetworkDoc doc;
+  uint64_t version_index = 0;
+  uint32_t vni = 0;
+  std::string fault;  ///< why it cannot be on this host; empty: nothing is known of that
+  /// A host with containers on it.
+  struct Peer {
+    std::string name;
+    std::string address;
+  };
+  std::vector<Peer> peers;
+  /// A container of this host.
+  struct Container {
+    std::string id;
+    std::string name;
+    Ipv4 address;
+    Mac mac;
+  };
+  std::vector<Container> containers;
+};
+
+/// What a container is to have of one overlay network.
+struct AttachWish {
+  std::string network;            ///< id
+  std::optional<Ipv4> address{};  ///< of this host's slice
+  std::optional<Mac> mac{};
+  std::vector<std::string> aliases{};
+};
+
+/// What a stack would write: a network, or a service; or the removal of one, without a spec.
+struct StackEdit {
+  std::optional<NewNetwork> network = {};
+  std::string service = {};  ///< id of the one that it would update; empty: a new one
+  uint64_t expected_index = 0;
+  std::string spec_json = {};
+};
+
+/// A secret or a config.
+struct DataEntry {
+  std::shared_ptr<const DataDoc> doc;  ///< shared, so that a listing copies no contents
+  uint64_t version_index = 0;
+};
+
+/// One slot's story, as `kith explain` tells it.
+struct Explanation {
+  std::string slot;     ///< `web.2`
+  std::string verdict;  ///< one line: where it runs, or what it waits for
+  struct Seat {
+    std::string node;
+    std::string state;
+    std::string note;  ///< term, health, asking, moving
+  };
+  std::vector<Seat> seats;
+  struct Step {
+    std::string node;
+    bool chosen = false;
+    std::string reason;  ///< why it was passed over, or `chosen`
+  };
+  std::vector<Step> walk;  ///< clockwise from the slot's hash
+};
+
+/// The losing side of two edits that did not know each other.
+struct ConflictEntry {
+  std::string key;  ///< `service/web`
+  WallTime lost_at;
+  std::string lost_author;  ///< node name, or its id
+  WallTime won_at;
+  std::string won_author;
+  std::string lost_body;  ///< JSON
+  std::string reason;     ///< `edited on both sides`, `from the far future`, ...
+};
+
+/// One key of the cluster's ring.
+struct KeyEntry {
+  std::string id;      ///< 16 hexadecimal digits
+  WallTime created{};  ///< zero: it came with the configuration
+  WallTime used{};     ///< when it was last made the primary; zero: never, or by the configuration
+  bool primary = false;
+  bool configured = false;  ///< it stands in this node's configuration
+  bool next = false;        ///< becomes the primary once all who are present have it
+  bool leaving = false;     ///< of before the last rotation: goes once nobody needs it
+  std::vector<std::string>
+      lacking;  ///< nodes that never said to have it; of the primary, to use it
+  std::vector<std::string> needed_by;  ///< of one that is leaving: nodes that may have no newer one
+};
+
+/// Something happened in the cluster, as this node came to know it.
+struct ClusterEvent {
+  WallTime at;
+  std::string type;    ///< node, service, task, cluster
+  std::string action;  ///< node: join, suspect, dead, return, left, ...; service: create, update,
+                       ///< remove; task: its state
+  std::string id;      ///< Docker id of the subject
+  std::string name;    ///< node name, service name, or `web.2`
+  std::string text;    ///< one readable line, without the time
+  std::map<std::string, std::string> attributes;
+};
+
+/// What one name stands for on the overlay networks, as `kith dns` tells it.
+struct NameReport {
+  struct Candidate {
+    std::string name;  ///< `web.2`, or the container's
+    std::string node;
+    std::string address;
+    bool answered = false;
+    std::string why;
+  };
+  struct Meaning {
+    std::string network;
+    std::string meaning;
+    std::vector<std::string> answer;
+    std::vector<Candidate> candidates;
+  };
+  std::string name;
+  std::vector<Meaning> meanings;       ///< by network; none: it is a name like any other
+  std::vector<std::string> resolvers;  ///< which other names are asked for at
+};
+
+/// What the overlay carries to another host and back.
+struct PathEntry {
+  std::string node;
+  std::string network;
+  uint32_t mtu = 0;
+  bool tested = false;
+  uint32_t passes = 0;  ///< bytes of the largest packet; 0: none
+};
+
+/// What `kith status` shows beside the nodes.
+struct StatusReport {
+  std::string cluster;
+  std::string cluster_id;  ///< 25 characters, equal on every node
+  std::string node_name;
+  NodeId node;
+  uint64_t epoch = 0;
+  WallTime started;
+  uint64_t docs_root = 0;
+  uint32_t health_multiplier = 0;            ///< Lifeguard's local health; 0 is well
+  std::map<std::string, uint64_t> counters;  ///< datagrams_unauthentic, ...
+  std::vector<PathEntry> paths;
+  std::vector<std::string> warnings;    ///< one line each, with the mend
+  std::vector<std::string> notes = {};  ///< advice for `kith doctor`; not faults
+};
+
+/// A slot that would run better elsewhere.
+struct MoveEntry {
+  std::string slot;
+  std::string from;  ///< names of nodes
+  std::string to;
+  bool by_itself = false;  ///< its service is kept even without being asked
+};
+
+/// The message of the pending task that stands for a slot without a copy.
+constexpr std::string_view kUnscheduledMessage = "pending task scheduling";
+
+}  // namespace kith

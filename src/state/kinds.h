@@ -1,0 +1,38 @@
+#pragma once
+
+#include <array>
+#include <cstddef>
+#include <string_view>
+
+#include "gossip/message.h"
+#include "state/document.h"
+
+namespace kith {
+
+/// How the stores treat the documents whose keys begin with `prefix`.
+struct DocumentKind {
+  std::string_view prefix;
+  size_t max_size = kMaxRecordSize;  ///< encoded
+  bool in_backups = true;            ///< false: the agents derive it again
+  bool encrypted_at_rest = false;
+};
+
+inline constexpr std::array kDocumentKinds = {
+    DocumentKind{.prefix = "service/"},
+    DocumentKind{.prefix = "roster/"},
+    DocumentKind{.prefix = "network/"},
+    DocumentKind{.prefix = "secret/", .max_size = kMaxDataDocument, .encrypted_at_rest = true},
+    DocumentKind{.prefix = "config/", .max_size = kMaxDataDocument},
+    DocumentKind{.prefix = "claim/", .in_backups = false},
+    DocumentKind{.prefix = "rollout/", .in_backups = false},
+    DocumentKind{.prefix = "voters/", .in_backups = false},
+};
+
+/// A kind that only a newer kith knows gets the defaults, so it is replicated and backed up.
+[[nodiscard]] constexpr DocumentKind kind_of(std::string_view key) {
+  for (const DocumentKind& kind : kDocumentKinds)
+    if (key.starts_with(kind.prefix)) return kind;
+  return {};
+}
+
+}  // namespace kith
