@@ -33,11 +33,37 @@ SINGLE |= {(folder, '#include "engine/api_version.h"') for folder in ("overlay",
 
 # A core takes (input, now) and returns effects: no sockets, clocks, files, threads, chance of its own.
 # Subfolders count by themselves: engine/docker is a driver.
-CORES = ("gossip", "lease", "membership", "placement", "engine", "overlay/plan")
+CORES = ("gossip", "lease", "membership", "placement", "engine", "overlay/plan", "report", "state")
+# All of node/ is a core too. The exception in state/ is the SQLite driver.
+DRIVERS = {"state/persist.cc", "state/persist.h"}
 WORLD = re.compile(r'#include <(uv\.h|thread|mutex|fstream|iostream|random|filesystem|spdlog/.*|sys/socket\.h|unistd\.h)>'
-                   r'|#include "(io|engine/(docker|guard)|overlay/(?!plan))/?'
+                   r'|#include "(io|engine/(docker|guard)|overlay/(?!plan|dns/dns_(feed|zone)))/?'
                    r"|_clock::now\(|\brand\(\)|\bgetenv\(")
 INCLUDE = re.compile(r'^\s*#include "([^"/]+)/')
+NODE_INCLUDE = re.compile(r'^\s*#include "node/(.+)"')
+NODE_FRIEND = re.compile(r"\bfriend\b.*\bNode\b|\b(class|struct) Node;")
+
+# The subfolders of node/ that each may include. Any other subfolder is a controller.
+NODE_PARTS = {"store": set(), "edits": {"store"}, "peers": {"store", "edits"}}
+CONTROLLER_PARTS = {"store", "edits"}
+
+
+def node_fault(path, line):
+    """What is wrong with this line of a file below node/, whose path is relative to node/."""
+    if path in ("node.h", "node.cc"):
+        return None
+    if NODE_FRIEND.search(line):
+        return "a component knows nothing of Node"
+    include = NODE_INCLUDE.match(line)
+    if not include:
+        return None
+    own, other = os.path.dirname(path), os.path.dirname(include[1])
+    if include[1] == "node.h" or (own and include[1] in ("core.h", "queries.h")):
+        return f"a component may not include node/{include[1]}"
+    allowed = NODE_PARTS.get(own, CONTROLLER_PARTS) if own else set(NODE_PARTS)
+    if other and other != own and other not in allowed:
+        return f"node/{own} may not include node/{other}"
+    return None
 
 
 def main():
@@ -65,7 +91,11 @@ def main():
                         if include and include[1] in MAY_INCLUDE and include[1] not in MAY_INCLUDE[folder] | {folder}:
                             print(f"{at}: {folder} may not include {include[1]}")
                             wrong += 1
-                        if os.path.relpath(where, SRC) in CORES and WORLD.search(line.split("//")[0]):
+                        if folder == "node" and (fault := node_fault(os.path.relpath(path, top), line.split("//")[0])):
+                            print(f"{at}: {fault}")
+                            wrong += 1
+                        core = folder == "node" or os.path.relpath(where, SRC) in CORES
+                        if core and os.path.relpath(path, SRC) not in DRIVERS and WORLD.search(line.split("//")[0]):
                             print(f"{at}: a core knows nothing of the world: {line.strip()}")
                             wrong += 1
     print(f"{checked} files")

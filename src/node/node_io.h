@@ -64,6 +64,11 @@ struct NodeSetup {
 /// Before the node id in hex: meta keys under which each member's last signed alive is kept.
 constexpr std::string_view kAliveMeta = "alive/";
 
+/// Begins a datagram about leases. No other message does, so that an earlier version drops it.
+constexpr uint8_t kLeaseDatagram = 0xC1;
+/// Between two anti-entropy syncs of a small cluster.
+constexpr Duration kSyncInterval = std::chrono::seconds(30);
+
 struct SendDatagram {
   Endpoint to;
   Bytes bytes;

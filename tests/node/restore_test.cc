@@ -2,6 +2,8 @@
 
 #include "node/edits/restore.h"
 #include "alone.h"
+#include "bench.h"
+#include "node/queries.h"
 
 using namespace kith;
 using namespace kith::test;
@@ -274,11 +276,10 @@ TEST_CASE("restore: a stored document that this version cannot read is never rep
 }
 
 TEST_CASE("restore: a backup is incomplete after a sync has skipped a document") {
-  Alone alone;
-  alone.settle();
-  CHECK(alone.node->backup().complete);
-  ((SyncSink&)*alone.node).skip_record("service/new");  // a private base needs this kind of cast
-  CHECK_FALSE(alone.node->backup().complete);
+  Bench bench;
+  CHECK(query::backup(bench.ctx).complete);
+  bench.core.store.compatibility().skipped("service/new");
+  CHECK_FALSE(query::backup(bench.ctx).complete);
 }
 
 TEST_CASE("restore: a large one takes many steps, and one transaction") {

@@ -85,7 +85,7 @@ void Adversary::say(size_t to, std::vector<Rumor> rumors) {
 
 void Adversary::say(size_t to, const LeaseMessage& message) {
   Bytes plain = encode(message);
-  plain.insert(plain.begin(), Node::kLeaseDatagram);
+  plain.insert(plain.begin(), kLeaseDatagram);
   raw(to, sealer_.seal(plain, world_->host(to).id().short_id()));
 }
 

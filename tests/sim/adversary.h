@@ -6,6 +6,7 @@
 #include <string>
 #include <vector>
 
+#include "lease/wire.h"
 #include "world.h"
 
 namespace kith::sim {

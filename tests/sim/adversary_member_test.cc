@@ -3,6 +3,7 @@
 #include <msgpack.hpp>
 
 #include "adversary.h"
+#include "lease/founding.h"
 #include "scenario.h"
 
 namespace kith::sim {

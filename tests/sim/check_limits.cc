@@ -44,7 +44,7 @@ class LimitChecker final : public Checker {
     // One more is being written, and what was a moment ago may wait for a peer's receipt.
     const auto written = std::ranges::count_if(
         written_[host], [&](Instant at) { return world.now() - at <= kReceipt; });
-    expect(world, "edits that wait", waiting <= Node::kMaxQueuedEdits + 1 + written, [&] {
+    expect(world, "edits that wait", waiting <= EditQueue::kMaxQueuedEdits + 1 + written, [&] {
       return world.host(host).name() + " lets " + std::to_string(waiting) + " edits wait";
     });
   }

@@ -26,7 +26,7 @@ Duration find_dead(const World& world) {
   const size_t members = world.size();
   const Duration round =
       SwimConfig::lan().interval(members) * static_cast<int64_t>(2 * members - 1);
-  return kSuspicion + std::min<Duration>(round, Node::kSyncInterval);
+  return kSuspicion + std::min<Duration>(round, kSyncInterval);
 }
 
 class MembershipChecker final : public Checker {

@@ -10,7 +10,7 @@ namespace kith::sim::people {
 namespace {
 
 constexpr size_t kMostReplicas = 9;  ///< or as many as there are hosts
-constexpr size_t kFlood = Node::kMaxQueuedEdits + 100;
+constexpr size_t kFlood = EditQueue::kMaxQueuedEdits + 100;
 constexpr std::array kServices = {"s0",  "s1",   "s2",     "s3",     "s4",      "s5",
                                   "job", "each", "stored", "linked", "by-hand", "chore"};
 

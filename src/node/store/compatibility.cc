@@ -26,6 +26,12 @@ std::string unreadable_text(std::string key, const Features& missing) {
 
 }  // namespace
 
+bool streams_only(ByteView envelope) {
+  if (as_text(envelope).find("\"requires\"") == std::string_view::npos) return false;
+  const auto document = decode_document(envelope);
+  return document && !required_features(document->body).empty();
+}
+
 Compatibility::Compatibility(Capabilities own, const Catalog& catalog)
     : own_(std::move(own)), catalog_(&catalog) {}
 

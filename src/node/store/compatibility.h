@@ -77,4 +77,8 @@ class Compatibility {
   uint64_t skipped_count_ = 0;
 };
 
+/// Datagrams reach peers whose version is not known yet. A document that requires a feature is
+/// therefore only offered, and fetched over a stream after the greetings.
+[[nodiscard]] bool streams_only(ByteView envelope);
+
 }  // namespace kith

@@ -33,6 +33,12 @@ std::vector<ClusterKey> Keys::candidates() const {
   return out;
 }
 
+bool Keys::lets_in(uint64_t key_id) const {
+  const KeyStanding standing = ring().standing(key_id);
+  return standing == KeyStanding::kPrimary || standing == KeyStanding::kNewer ||
+         (key_id == configured().id() && !ring().gone(key_id) && wire().find(key_id) == nullptr);
+}
+
 KeyRing Keys::to_dial(const Endpoint& to) const {
   const auto turn = turns_.find(to);
   if (turn == turns_.end()) return KeyRing(wire_.primary());

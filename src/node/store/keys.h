@@ -29,6 +29,9 @@ class Keys {
   [[nodiscard]] const KeyRing& wire() const { return wire_; }
   [[nodiscard]] uint64_t digest() const { return digest_; }
   [[nodiscard]] bool banned(const NodeId& node) const { return ring_.banned(node); }
+  /// Whether who has this key of the ring may be new: it is as good as the primary, or better. The
+  /// configuration's other key is only ever dialled with: who answers to that has it too.
+  [[nodiscard]] bool lets_in(uint64_t key_id) const;
   [[nodiscard]] const ClusterKey& configured() const { return configured_; }
   /// Why what was on disk could not be read; empty if all is well.
   [[nodiscard]] const std::string& damage() const { return damage_; }

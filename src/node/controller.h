@@ -1,0 +1,75 @@
+#pragma once
+
+#include <functional>
+#include <span>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "engine/reconcile.h"
+#include "node/context.h"
+
+namespace kith {
+
+struct Drafting;
+
+/// How long a task or a container waits for an overlay network to come up on its host.
+constexpr Duration kNetworkOnItsWay = std::chrono::seconds(15);
+
+/// One feature of a node, with the state that it owns. Every hook is optional. Node calls each hook
+/// on all controllers, in the order of its list. Controllers do not include each other.
+class Controller {
+ public:
+  virtual ~Controller() = default;
+
+  /// The catalog already shows the change. `before`: the service that the key named, if any.
+  virtual void document_changed(const std::string& /*key*/, const ServiceDoc* /*before*/, Now) {}
+  /// An event of the engine, before the reconciler gets it. The controller may amend it.
+  virtual void host_event(HostEvent&, Now) {}
+
+  // At each wake-up, in this order. `reconcile` runs only if a pass was requested.
+  virtual void before_pass(Now) {}
+  virtual void reconcile(Now) {}
+  virtual void advance(Now) {}
+  /// A time in the past means now.
+  [[nodiscard]] virtual Instant next_deadline() const { return kNever; }
+
+  /// Adds what a task needs to its start. False, with `start.fault` set: it is not here yet, and
+  /// the start is held for a while. An error fails the task.
+  [[nodiscard]] virtual Result<bool> prepare_start(StartTask&) { return true; }
+  /// Why a slot waits or may run, for people; empty if this controller has no say in it.
+  [[nodiscard]] virtual std::string explain(const ServiceDoc&, bool /*waits*/) const { return {}; }
+
+  /// False until this controller has published all that the host had before this start.
+  [[nodiscard]] virtual bool inventory_listed(Now) const { return true; }
+  /// Adds to the record that this node is about to publish.
+  virtual void describe(NodeInfo&) {}
+  /// Adds to what edits are checked against.
+  virtual void describe_drafting(Drafting&) const {}
+  /// Adds its warnings and counters.
+  virtual void report(StatusReport&) const {}
+};
+
+/// The tasks of this host, as other controllers may use them. TaskController implements it.
+class LocalTasks {
+ public:
+  struct Lease {
+    SlotKey slot;
+    Instant contact;
+    bool taken = false;  ///< by another host
+  };
+
+  virtual ~LocalTasks() = default;
+  // These mean what Reconciler's methods of the same names do.
+  virtual void each_task(const std::function<void(const TaskRecord&)>& visit) const = 0;
+  [[nodiscard]] virtual uint64_t changes() const = 0;
+  [[nodiscard]] virtual bool listed() const = 0;
+  [[nodiscard]] virtual std::vector<RolloutNote> rollout_notes() const = 0;
+  virtual void replace(std::span<const std::string> task_ids, std::string_view why, Now now) = 0;
+  virtual void attached(const std::string& task_id, const std::vector<Attachment>& attachments) = 0;
+  [[nodiscard]] virtual std::vector<LeaseWish> lease_wishes() const = 0;
+  virtual void renewed(std::span<const Lease> leases, Now now) = 0;
+  virtual void lease_void(const SlotKey& slot) = 0;
+};
+
+}  // namespace kith

@@ -1,0 +1,284 @@
+#include "node/leases/lease_controller.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "engine/plan.h"
+#include "lease/wire.h"
+#include "node/leases/voters.h"
+#include "node/self_record.h"
+#include "node/store/disk_queue.h"
+#include "node/store/replica.h"
+
+namespace kith {
+namespace {
+
+/// Beyond these, who asks about a list of voters gets no answer, and asks again.
+constexpr size_t kMaxVotesBeingSaved = 16;
+constexpr Duration kVotersPause = std::chrono::seconds(10);
+
+bool asks_for_majority(std::string_view json) {
+  if (json.find("io.kith.failover") == std::string_view::npos) return false;
+  const auto spec = parse_service_spec(json);
+  return spec && spec->failover == Failover::kMajority;
+}
+
+bool makes_majority_service(const Edit& edit) {
+  if (const auto* create = std::get_if<CreateService>(&edit))
+    return asks_for_majority(create->spec_json);
+  const auto* restore = std::get_if<RestoreDocuments>(&edit);
+  if (restore == nullptr || restore->dry_run) return false;
+  return std::ranges::any_of(restore->backup->entries, [](const Backup::Entry& entry) {
+    if (!entry.key.starts_with("service/")) return false;
+    // Decoding every service of a large backup would stall the agent.
+    if (entry.body.find("majority") == std::string::npos) return false;
+    const auto doc = service_from_json(entry.body);
+    return doc && doc->spec.failover == Failover::kMajority;
+  });
+}
+
+}  // namespace
+
+LeaseController::LeaseController(Context& ctx, LocalTasks& tasks, Now now)
+    : ctx_(ctx), tasks_(tasks) {
+  for (const auto& [key, bytes] : ctx_.setup.loaded.meta)
+    if (const uint64_t group = group_of_voters_key(key); group != 0) votes_kept_[group] = bytes;
+  for (const Document* document : ctx_.store.docs().list(kVotersPrefix))
+    voters_changed(document->key, now);
+  ctx_.edits.set_gate(*this);
+}
+
+Instant LeaseController::next_deadline() const {
+  Instant next = kNever;
+  for (const auto& [group, leases] : leases_) next = std::min(next, leases.next_deadline());
+  return next;
+}
+
+void LeaseController::describe(NodeInfo& info) {
+  votes_ = votes();
+  if (votes_) info.labels[std::string(kVotesLabel)] = "yes";
+}
+
+void LeaseController::describe_drafting(Drafting& host) const {
+  host.voters = usable_voters();
+  if (host.voters != 0) return;
+  if (const auto voters = first_voters(ctx_); !voters) host.no_voters = voters.error().message;
+}
+
+/// For people; `waits`: no copy runs.
+std::string LeaseController::explain(const ServiceDoc& service, bool waits) const {
+  if (!needs_lease(service)) return {};
+  const auto at = leases_.find(service.voters);
+  if (at == leases_.end()) return "waits for its lease: its voters are not known here yet";
+  const VoterList& list = at->second.list();
+  const std::string names = names_of(ctx_, list);
+  if (!can_vote(ctx_, list))
+    return "needs a lease from " + std::to_string(list.majority()) + " of its voters (" + names +
+           "), and fewer are in reach; if they are gone for good, `kith node rm` them, then remove "
+           "the service and create it anew";
+  if (waits)
+    return "waits for its lease from its voters (" + names +
+           "): whoever had it before may run it for 20 s more";
+  return "it has a lease from its voters (" + names + ")";
+}
+
+/// A new group, or the next list of one that is known.
+void LeaseController::voters_changed(const std::string& key, Now now) {
+  const Document* document = key.starts_with(kVotersPrefix) ? ctx_.store.docs().find(key) : nullptr;
+  const auto doc = document == nullptr ? std::nullopt : voters_from(key, document->body);
+  if (!doc) return;
+  leases_tended_.reset();
+  voters_on_record_[doc->group] = doc->number;
+  const VoterList list{doc->number, doc->voters};
+  if (const auto at = leases_.find(doc->group); at != leases_.end())
+    return at->second.adopt(list, now.mono);
+  // It may have voted before its last crash, and the document not have been on disk then.
+  const Leases::Voter self{doc->group, ctx_.self(), ctx_.setup.boot, ctx_.life.started};
+  leases_.try_emplace(doc->group, self, list, votes_kept_[doc->group], ctx_.rng.split(), now.mono);
+}
+
+// --- Datagrams ---------------------------------------------------------------------------------
+
+void LeaseController::receive(const NodeId& from, ByteView bytes, Now now) {
+  const auto message = decode_lease_message(bytes);
+  if (!message) return;
+  leases_tended_.reset();
+  hear_lease(from, *message, now);
+}
+
+/// Where the two know of different groups a document is on its way, and who asks asks again.
+void LeaseController::hear_lease(const NodeId& from, const LeaseMessage& message, Now now) {
+  LeaseEffects effects;
+  if (const auto at = leases_.find(message.group); at != leases_.end())
+    at->second.hear(from, message, now.mono, effects);
+  else if (message.succession && usable_voters() == 0)
+    founding().hear(from, message, now.mono, effects);
+  carry_out(effects, message.group, now);
+}
+
+void LeaseController::send_lease(const LeaseSend& sending, Now now) {
+  if (sending.to == ctx_.self()) return hear_lease(ctx_.self(), sending.message, now);
+  ctx_.peers->send_lease(sending.to, encode(sending.message));
+}
+
+void LeaseController::carry_out(const LeaseEffects& effects, uint64_t group, Now now) {
+  for (const LeaseSend& sending : effects.sends) send_lease(sending, now);
+  for (const LeaseEffects::Keep& keep : effects.keeps) keep_vote(keep, group, now);
+  if (!effects.proposed || !*effects.proposed) return;
+  ctx_.events.note("cluster", "voters", voters_key(group), "voters",
+                   "leases are granted by " + names_of(ctx_, leases_.at(group).list()) + " now",
+                   now);
+}
+
+/// A voter answers only with what it cannot forget. A question that comes again, or is refused,
+/// changes nothing: a write for each would keep a slow disk behind for ever.
+void LeaseController::keep_vote(const LeaseEffects::Keep& keep, uint64_t group, Now now) {
+  if (votes_kept_[group] == keep.state) {
+    for (const LeaseSend& sending : keep.then) send_lease(sending, now);
+    return;
+  }
+  const bool under_way = std::ranges::any_of(votes_being_saved_, [&](const auto& write) {
+    return write.second.group == group && write.second.keep.state == keep.state;
+  });
+  const bool asked_for = !keep.then.empty();
+  if (under_way || (asked_for && votes_being_saved_.size() >= kMaxVotesBeingSaved)) return;
+  StoreBatch batch;
+  batch.meta[voters_key(group)] = keep.state;
+  const uint64_t persist =
+      ctx_.disk.commit(std::move(batch), std::bind_front(&LeaseController::lease_written, this));
+  votes_being_saved_[persist] = {group, keep};
+}
+
+void LeaseController::lease_written(uint64_t persist, const Status& status, Now now) {
+  const auto at = votes_being_saved_.find(persist);
+  const VoteWrite vote = std::move(at->second);
+  votes_being_saved_.erase(at);
+  if (!status) return;
+  votes_kept_[vote.group] = vote.keep.state;
+  for (const LeaseSend& sending : vote.keep.then) send_lease(sending, now);
+}
+
+// --- Slots -------------------------------------------------------------------------------------
+
+void LeaseController::advance(Now now) {
+  if (leases_.empty()) return;
+  const auto due = [&](const auto& one) { return one.second.next_deadline() <= now.mono; };
+  // Most wake-ups are for gossip, and change nothing of what is wanted or granted.
+  if (std::exchange(leases_tended_, tasks_.changes()) != tasks_.changes() ||
+      ctx_.pass.requested() || std::ranges::any_of(leases_, due))
+    renew_leases(now);
+  tend_voters(now);
+}
+
+void LeaseController::renew_leases(Now now) {
+  std::map<uint64_t, std::map<LeaseKey, Instant>> wanted;
+  std::map<SlotKey, uint64_t> leased;
+  for (const LeaseWish& wish : tasks_.lease_wishes()) {
+    const auto before = leased_.find(wish.slot);
+    uint64_t group = before == leased_.end() ? 0 : before->second;
+    // What still runs of a service that is no more keeps its lease until it has ended.
+    const auto service = ctx_.catalog.services().find(wish.slot.service);
+    if (service != ctx_.catalog.services().end() && needs_lease(*service->second))
+      group = service->second->voters;
+    if (const Document* unreadable =
+            group == 0 ? ctx_.store.docs().find(service_key(wish.slot.service)) : nullptr)
+      group = voter_group_of(unreadable->body);
+    if (!leases_.contains(group)) continue;
+    const bool moved = before != leased_.end() && before->second != group;
+    if (moved) tasks_.lease_void(wish.slot);
+    wanted[group][wish.slot.hash()] = moved ? Instant::min() : wish.contact;
+    leased[wish.slot] = group;
+  }
+  leased_ = std::move(leased);
+  for (auto& [group, leases] : leases_) {
+    LeaseEffects effects;
+    leases.want(wanted[group], effects);
+    leases.advance(now.mono, effects);
+    carry_out(effects, group, now);
+  }
+  std::vector<LocalTasks::Lease> renewed;
+  for (const auto& [slot, group] : leased_) {
+    const Leases& leases = leases_.at(group);
+    renewed.push_back({slot, leases.contact(slot.hash()), leases.taken(slot.hash())});
+  }
+  tasks_.renewed(renewed, now);
+}
+
+// --- Voters ------------------------------------------------------------------------------------
+
+bool LeaseController::votes() const {
+  return std::any_of(leases_.begin(), leases_.end(),
+                     [this](const auto& one) { return one.second.list().has(ctx_.self()); });
+}
+
+/// The group that a new service gets; 0: one has to be made first. The same on both sides of a cut,
+/// since another service of its name may run on the other.
+uint64_t LeaseController::usable_voters() const {
+  if (leases_.empty() || given_up(ctx_, leases_.begin()->second.list())) return 0;
+  return leases_.begin()->first;
+}
+
+/// The first of the voters that are here sees to the list, and to its document.
+void LeaseController::tend_voters(Now now) {
+  if (!ctx_.life.synced || ctx_.life.leaving || now.mono < voters_not_before_) return;
+  voters_not_before_ = now.mono + kVotersPause;
+  if (votes_ != votes()) ctx_.self_record.publish(now);
+  for (auto& [group, leases] : leases_) {
+    const VoterList& list = leases.list();
+    const auto first =
+        std::find_if(list.voters.begin(), list.voters.end(),
+                     [this](const NodeId& node) { return present_voter(ctx_, node); });
+    if (first == list.voters.end() || *first != ctx_.self()) continue;
+    if (voters_on_record_[group] < list.number)
+      (void)ctx_.edits.submit(WriteVoters{{group, list.number, list.voters}});
+    const std::vector<NodeId> next = next_voters(ctx_, list, now);
+    if (next.empty() || leases.proposing()) continue;
+    LeaseEffects effects;
+    (void)leases.propose(next, now.mono, effects);
+    carry_out(effects, group, now);
+  }
+}
+
+/// Where no voters can be proposed the edit itself is refused, with why.
+bool LeaseController::blocks(const Edit& edit) const {
+  return makes_majority_service(edit) && usable_voters() == 0 && first_voters(ctx_);
+}
+
+/// Of the group after the newest that is known here.
+Founding& LeaseController::founding() {
+  const uint64_t id =
+      Founding::after(leases_.empty() ? Founding::kNoGroup : leases_.begin()->first);
+  if (!founding_ || founding_->id() != id)
+    founding_.emplace(id, ctx_.self(), ctx_.setup.boot, votes_kept_[id], ctx_.rng.split());
+  return *founding_;
+}
+
+void LeaseController::begin_opening(Now now) {
+  std::vector<NodeId> hosts;
+  for (const NodeView& node : ctx_.work.nodes()) hosts.push_back(node.id);
+  std::ranges::sort(hosts);
+  LeaseEffects effects;
+  founding().propose(std::move(hosts), *first_voters(ctx_), now.mono, effects);
+  carry_out(effects, founding_->id(), now);
+}
+
+/// Lets what waited go on once there is a group, whoever founded it.
+std::optional<Result<EditGate::Opened>> LeaseController::poll(Now now) {
+  std::optional<Founded> founded;
+  if (usable_voters() == 0) {
+    LeaseEffects effects;
+    founding().advance(now.mono, effects);
+    carry_out(effects, founding_->id(), now);
+    founded = founding_->founded();
+    if (!founded && founding_->proposing()) return std::nullopt;
+  }
+  if (founded) return Opened{WriteVoters{{founded->group, 0, founded->voters}}};
+  if (usable_voters() != 0) return Opened{};
+  return Result<Opened>(fail(ErrorCode::kUnavailable,
+                             "io.kith.failover=majority: more than half of the " +
+                                 std::to_string(ctx_.work.nodes().size()) +
+                                 " hosts have to agree on the first voters, and too few did in "
+                                 "time; nothing was changed. See `kith status`, and try again"));
+}
+
+}  // namespace kith

@@ -1,0 +1,69 @@
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <optional>
+#include <string>
+
+#include "lease/founding.h"
+#include "lease/leases.h"
+#include "node/controller.h"
+#include "node/edits/edit_queue.h"
+
+namespace kith {
+
+/// The leases of majority services, as a voter and as a host that runs them. The first such service
+/// waits at its gate until the hosts have agreed on the voters.
+class LeaseController final : public Controller, private EditGate {
+ public:
+  /// Reads the votes in `ctx.setup.loaded`.
+  LeaseController(Context& ctx, LocalTasks& tasks, Now now);
+
+  /// The body of a lease datagram that is fresh and authentic.
+  void receive(const NodeId& from, ByteView bytes, Now now);
+
+  void document_changed(const std::string& key, const ServiceDoc*, Now now) override {
+    voters_changed(key, now);
+  }
+  void advance(Now now) override;
+  [[nodiscard]] Instant next_deadline() const override;
+  [[nodiscard]] std::string explain(const ServiceDoc& service, bool waits) const override;
+  void describe(NodeInfo& info) override;
+  void describe_drafting(Drafting& host) const override;
+
+ private:
+  [[nodiscard]] bool blocks(const Edit& edit) const override;
+  void begin_opening(Now now) override;
+  [[nodiscard]] std::optional<Result<Opened>> poll(Now now) override;
+  [[nodiscard]] Instant next_poll() const override { return founding_->next_deadline(); }
+  Founding& founding();
+
+  void voters_changed(const std::string& key, Now now);
+  void hear_lease(const NodeId& from, const LeaseMessage& message, Now now);
+  void renew_leases(Now now);
+  void tend_voters(Now now);
+  void carry_out(const LeaseEffects& effects, uint64_t group, Now now);
+  void send_lease(const LeaseSend& sending, Now now);
+  void keep_vote(const LeaseEffects::Keep& keep, uint64_t group, Now now);
+  void lease_written(uint64_t persist, const Status& status, Now now);
+  [[nodiscard]] bool votes() const;
+  [[nodiscard]] uint64_t usable_voters() const;
+
+  Context& ctx_;
+  LocalTasks& tasks_;
+  std::map<uint64_t, Leases> leases_;      ///< by group of voters
+  std::map<uint64_t, Bytes> votes_kept_;   ///< by group or founding, as on disk
+  std::map<SlotKey, uint64_t> leased_;     ///< whose lease each slot is to have
+  std::optional<uint64_t> leases_tended_;  ///< the reconciler's changes then; none: news came
+  std::map<uint64_t, uint64_t> voters_on_record_;  ///< the number of each group's document
+  struct VoteWrite {
+    uint64_t group = 0;
+    LeaseEffects::Keep keep;
+  };
+  std::map<uint64_t, VoteWrite> votes_being_saved_;
+  std::optional<Founding> founding_;  ///< of the next group, once anybody asked for one
+  Instant voters_not_before_ = Instant::min();
+  bool votes_ = false;  ///< as its info says
+};
+
+}  // namespace kith

@@ -1,0 +1,118 @@
+#include "node/leases/voters.h"
+
+#include <algorithm>
+#include <set>
+
+#include "node/store/work.h"
+
+namespace kith {
+namespace {
+
+/// A voter that is away for longer is replaced, if there is anybody else.
+constexpr Duration kVoterGone = std::chrono::minutes(10);
+constexpr size_t kUsualVoters = 5;
+constexpr const char* kVoterLabel = "io.kith.voter";  ///< of a node: yes, or no
+
+std::string label_of(const NodeView& node) {
+  const auto at = node.labels.find(kVoterLabel);
+  return at == node.labels.end() ? std::string() : at->second;
+}
+
+}  // namespace
+
+std::string names_of(const Context& ctx, const VoterList& list) {
+  std::string out;
+  for (const NodeId& voter : list.voters)
+    out += (out.empty() ? "" : ", ") +
+           (voter == ctx.self() ? ctx.setup.name : ctx.catalog.name_of(voter));
+  return out;
+}
+
+bool present_voter(const Context& ctx, const NodeId& node) {
+  const Member* member = ctx.members.find(node);
+  return node == ctx.self() || (member != nullptr && member->present());
+}
+
+bool can_vote(const Context& ctx, const VoterList& list) {
+  const auto here = std::count_if(list.voters.begin(), list.voters.end(),
+                                  [&](const NodeId& node) { return present_voter(ctx, node); });
+  return static_cast<size_t>(here) >= list.majority();
+}
+
+/// So many of them were removed from the cluster that the rest is no majority. To be out of reach
+/// is not enough: beyond a cut they go on granting leases.
+bool given_up(const Context& ctx, const VoterList& list) {
+  const auto left = std::ranges::count_if(list.voters, [&](const NodeId& node) {
+    return present_voter(ctx, node) || ctx.catalog.roster().contains(node);
+  });
+  return static_cast<size_t>(left) < list.majority();
+}
+
+/// What this host would propose as the first list of a group; refused at once where a `Founding`
+/// could be seen to come to nothing.
+Result<std::vector<NodeId>> first_voters(const Context& ctx) {
+  const std::vector<NodeView>& nodes = ctx.work.nodes();
+  std::vector<NodeId> here;
+  for (const NodeView& node : nodes)
+    if (present_voter(ctx, node.id) && label_of(node) != "no") here.push_back(node.id);
+  const std::string label = "io.kith.failover=majority: ";
+  if (!ctx.life.synced)
+    return fail(ErrorCode::kConflict,
+                label + "this host does not know yet what the others know; try again in a moment");
+  if (nodes.size() < kFewestVoters)
+    return fail(ErrorCode::kConflict,
+                label + "three hosts have to vote, and this cluster has " +
+                    std::to_string(nodes.size()) +
+                    ": of two, neither can tell whether the other is dead or cut off. Add a "
+                    "witness: any machine that runs kith with `engine: {docker: none}`");
+  if (here.size() < kFewestVoters || here.size() * 2 <= nodes.size())
+    return fail(ErrorCode::kConflict,
+                label +
+                    "the first voters are chosen by more than half of the hosts, at least three, "
+                    "and in reach are " +
+                    std::to_string(here.size()) + " of " + std::to_string(nodes.size()) +
+                    "; `kith node rm` those that are gone for good");
+  std::sort(here.begin(), here.end());
+  here.resize(here.size() >= kUsualVoters ? kUsualVoters : kFewestVoters);
+  return here;
+}
+
+/// One voter more or less, where somebody asked for it by a node's label, a voter is gone, or there
+/// are enough hosts for the usual number; empty: all is well. Who is lost goes after another came.
+std::vector<NodeId> next_voters(const Context& ctx, const VoterList& list, Now now) {
+  std::vector<NodeId> spare;
+  bool asked = false;
+  std::set<NodeId> stays;
+  for (const NodeView& node : ctx.work.nodes()) {
+    const std::string label = label_of(node);
+    if (label == "no") continue;
+    const Member* member = ctx.members.find(node.id);
+    if (!list.has(node.id)) {
+      // Who has just started grants nothing yet: with a voter away nobody would have a majority.
+      if (member == nullptr || member->state != MemberState::kAlive ||
+          now.mono - member->since < 2 * kLeaseTime)
+        continue;
+      spare.insert(label == "yes" ? spare.begin() : spare.end(), node.id);
+      asked = asked || label == "yes";
+      continue;
+    }
+    const bool gone = !present_voter(ctx, node.id) &&
+                      (member == nullptr || now.mono - member->since >= kVoterGone);
+    if (!gone) stays.insert(node.id);
+  }
+  std::vector<NodeId> next = list.voters;
+  const auto lost = std::find_if(next.begin(), next.end(),
+                                 [&](const NodeId& voter) { return !stays.contains(voter); });
+  const bool too_few = next.size() < kUsualVoters && next.size() + spare.size() >= kUsualVoters;
+  const bool replaced = lost != next.end() && next.size() <= kUsualVoters;
+  if (!spare.empty() && (asked || too_few || replaced) && next.size() < kMostVoters)
+    next.push_back(spare.front());
+  else if (lost != next.end() && next.size() > kFewestVoters)
+    next.erase(lost);
+  else
+    return {};
+  std::sort(next.begin(), next.end());
+  return next;
+}
+
+}  // namespace kith

@@ -1,0 +1,36 @@
+#pragma once
+
+#include <chrono>
+#include <optional>
+
+#include "base/instant.h"
+#include "state/leave.h"
+
+namespace kith {
+
+/// Where a node stands between its start and its goodbye. Every component reads it; only Node
+/// changes it.
+struct Lifecycle {
+  /// How long a node waits for peers that it has not heard from.
+  static constexpr Duration kLonely = std::chrono::seconds(3);
+
+  Instant started;
+  WallTime started_wall;
+  Instant unsynced_since;
+  bool synced = false;
+  bool booted = false;        ///< after this start all have said what they run, or had their time
+  bool others_known = false;  ///< after this start, once
+
+  struct Handover {
+    Leave then;
+    Instant until;
+  };
+  std::optional<Handover> handover = {};  ///< meanwhile it is a member as any other
+  std::optional<Leave> leaving = {};
+  Instant leave_at = kNever;
+
+  /// It has said goodbye, and nothing of this host's is to stay.
+  [[nodiscard]] bool left_clean() const { return leaving == Leave::kClean && leave_at != kNever; }
+};
+
+}  // namespace kith

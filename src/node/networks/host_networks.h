@@ -1,0 +1,28 @@
+#pragma once
+
+#include <algorithm>
+#include <cstdint>
+#include <map>
+#include <string>
+#include <vector>
+
+#include "overlay/plan/host_events.h"
+
+namespace kith {
+
+/// What the overlay driver has reported of this host.
+struct HostNetworks {
+  std::map<std::string, uint32_t> up;         ///< by id: its MTU here
+  std::map<std::string, std::string> faults;  ///< by id
+  std::vector<HostContainer> containers;
+  bool containers_listed = false;
+  HostRoutes routes;
+};
+
+[[nodiscard]] inline const Attachment* attachment_to(const std::vector<Attachment>& attachments,
+                                                     const std::string& network) {
+  const auto at = std::ranges::find(attachments, network, &Attachment::network);
+  return at == attachments.end() ? nullptr : &*at;
+}
+
+}  // namespace kith

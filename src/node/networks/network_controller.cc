@@ -1,0 +1,307 @@
+#include "node/networks/network_controller.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "node/edits/edit.h"
+#include "node/engine_state.h"
+#include "node/self_record.h"
+#include "node/store/replica.h"
+#include "state/ingress.h"
+
+namespace kith {
+namespace {
+
+/// From Docker 28 a container that is reconnected to a network gets a random MAC address.
+void take_reported_macs(const std::vector<HostContainer>& containers, LocalTasks& tasks) {
+  std::map<std::string, std::vector<Attachment>> changed;
+  tasks.each_task([&](const TaskRecord& task) {
+    const auto at = std::ranges::lower_bound(containers, task.container_id, {}, &HostContainer::id);
+    if (at == containers.end() || at->id != task.container_id || !at->running) return;
+    std::vector<Attachment> attachments = task.attachments;
+    for (Attachment& published : attachments)
+      for (const Attachment& reported : at->attachments)
+        if (reported.network == published.network && reported.address == published.address)
+          published.mac = reported.mac;
+    if (attachments != task.attachments) changed[task.id] = std::move(attachments);
+  });
+  for (const auto& [id, attachments] : changed) tasks.attached(id, attachments);
+}
+
+std::set<std::string> unreadable_networks(const Catalog& catalog) {
+  std::set<std::string> names;
+  for (const auto& [key, features] : catalog.unreadable())
+    if (key.starts_with(kNetworkPrefix)) names.insert(key.substr(kNetworkPrefix.size()));
+  return names;
+}
+
+}  // namespace
+
+NetworkController::NetworkController(Context& ctx, LocalTasks& tasks)
+    : ctx_(ctx),
+      tasks_(tasks),
+      addresses_(ctx, tasks, host_),
+      traffic_(ctx, host_, overlay_told_),
+      names_(ctx),
+      overlay_feed_(ctx_.self(), {ctx_.setup.name, ctx_.setup.address.host, {}, Liveness::kAlive}) {
+}
+
+void NetworkController::document_changed(const std::string& key, const ServiceDoc*, Now) {
+  addresses_.document_changed(key);
+  if (key.starts_with(kNetworkPrefix)) name_the_adopted();
+}
+
+void NetworkController::before_pass(Now now) {
+  addresses_.claim_index(now);
+  addresses_.move_displaced_network(now);
+  if (!traffic_.expire(now)) return;
+  ctx_.pass.request();
+  overlay_dirty_ = true;
+}
+
+Instant NetworkController::next_deadline() const {
+  return std::min(addresses_.next_deadline(), traffic_.next_deadline());
+}
+
+bool NetworkController::inventory_listed(Now now) const {
+  return host_.containers_listed || now.mono >= ctx_.engine.grace_until();
+}
+
+void NetworkController::describe(NodeInfo& info) {
+  info.routes = host_.routes.routes;
+  info.mtu = host_.routes.mtu;
+}
+
+void NetworkController::describe_drafting(Drafting& host) const {
+  host.containers_known = !ctx_.setup.has_engine || host_.containers_listed;
+}
+
+void NetworkController::report(StatusReport& report) const {
+  for (const auto& [id, fault] : host_.faults) report.warnings.push_back(fault);
+  if (addresses_.none_free())
+    report.warnings.push_back(
+        "no node index is free for this host, so it has no part of any overlay network: "
+        "`kith node rm` hosts that are gone for good; for up to " +
+        std::to_string(kMaxIndex) + " hosts, raise overlay.node_prefix on every host");
+}
+
+/// From the engine's names to ours; other networks are not told of.
+void NetworkController::name_attachments(std::vector<Attachment>& attachments,
+                                         const std::string& service) const {
+  const auto doc = ctx_.catalog.services().find(service);
+  std::erase_if(attachments, [&](Attachment& attachment) {
+    const auto network = ctx_.catalog.networks().find(attachment.network);
+    if (network == ctx_.catalog.networks().end()) return true;
+    attachment.network = network->second->id;
+    if (doc == ctx_.catalog.services().end()) return false;
+    for (const NetworkRef& ref : doc->second->spec.networks)
+      if (ref.target == attachment.network) attachment.aliases = ref.aliases;
+    return false;
+  });
+}
+
+void NetworkController::host_event(HostEvent& event, Now) {
+  if (std::holds_alternative<EngineUp>(event)) overlay_dirty_ = true;
+  auto* inventory = std::get_if<Inventory>(&event);
+  if (inventory == nullptr) return;
+  unnamed_.clear();
+  for (ContainerInfo& container : inventory->containers) {
+    ContainerInfo listed = container;
+    name_attachments(container.attachments, container.slot.service);
+    if (container.attachments.size() < listed.attachments.size())
+      unnamed_.push_back(std::move(listed));
+  }
+}
+
+/// After a lost or full disk containers are adopted before their networks are heard of.
+void NetworkController::name_the_adopted() {
+  std::erase_if(unnamed_, [this](const ContainerInfo& listed) {
+    std::vector<Attachment> attachments = listed.attachments;
+    name_attachments(attachments, listed.slot.service);
+    tasks_.attached(listed.task_id, attachments);
+    return attachments.size() == listed.attachments.size();
+  });
+  take_reported_macs(host_.containers, tasks_);  // newer than those in `unnamed_`
+}
+
+/// The engine could not tell them this time.
+void NetworkController::keep_names(ContainerRecord& record) const {
+  const auto mine = ctx_.catalog.containers().find(ctx_.self());
+  if (mine == ctx_.catalog.containers().end()) return;
+  const auto before = mine->second.find(record.id);
+  if (before == mine->second.end()) return;
+  record.hostname = before->second->hostname;
+  for (Attachment& attachment : record.attachments)
+    if (const Attachment* was = attachment_to(before->second->attachments, attachment.network))
+      attachment.aliases = was->aliases;
+}
+
+void NetworkController::publish_containers(Now now) {
+  ctx_.store.change_records(now, [&](ObservedStore& observed, ObservedEffects& said) {
+    std::set<std::string> ids;
+    for (const HostContainer& one : host_.containers) {
+      if (!one.task_id.empty()) continue;
+      ids.insert(one.id);
+      ContainerRecord record{ctx_.self(),  one.id,      one.name,
+                             one.hostname, one.running, one.attachments};
+      if (one.hostname.empty()) keep_names(record);
+      observed.publish(container_key(ctx_.self(), one.id), encode(record), now.mono, said);
+    }
+    if (const auto mine = ctx_.catalog.containers().find(ctx_.self());
+        mine != ctx_.catalog.containers().end())
+      for (const auto& [id, record] : mine->second)
+        if (!ids.contains(id)) observed.retract(container_key(ctx_.self(), id), now.mono, said);
+  });
+}
+
+void NetworkController::handle(const OverlayEvent& event, Now now) {
+  if (const auto* up = std::get_if<NetworkUp>(&event)) {
+    host_.up.insert_or_assign(up->id, up->mtu);
+    host_.faults.erase(up->id);
+  } else if (const auto* down = std::get_if<NetworkDown>(&event)) {
+    host_.up.erase(down->id);
+    if (down->error.empty())
+      host_.faults.erase(down->id);
+    else
+      host_.faults[down->id] = down->error;
+  } else if (const auto* trouble = std::get_if<NetworkTrouble>(&event)) {
+    host_.faults[trouble->id] = trouble->error;
+  } else if (const auto* listed = std::get_if<HostContainers>(&event)) {
+    host_.containers = listed->containers;
+    host_.containers_listed = true;
+    take_reported_macs(host_.containers, tasks_);
+    addresses_.containers_listed();
+    publish_containers(now);
+    ctx_.self_record.publish(now);
+  } else if (const auto* routes = std::get_if<HostRoutes>(&event)) {
+    host_.routes = *routes;
+    ctx_.self_record.publish(now);
+  } else if (const auto* addresses = std::get_if<AddressesLead>(&event)) {
+    addresses_lead_ = addresses->lead;
+  }
+  ctx_.pass.request();
+  overlay_dirty_ = true;
+}
+
+/// False: what is there stays as it is. Before all that runs is known, what it needs would be taken
+/// away.
+bool NetworkController::prepare_networks(Now now) {
+  if (!ctx_.setup.has_engine) return false;
+  if (ctx_.life.left_clean()) {
+    ctx_.out.overlay = HostOverlay{.local = ctx_.setup.address.host,
+                                   .port = ctx_.setup.overlay.port,
+                                   .networks = {},
+                                   .evict = true};
+    return false;
+  }
+  addresses_.forget_allotted();
+  addresses_.settle_attaching(now);
+  if (!host_.containers_listed || !tasks_.listed() || !ctx_.life.synced ||
+      !ctx_.life.others_known || !addresses_.index())
+    return false;
+  if (addresses_.leave_lost_slices(now)) overlay_dirty_ = true;
+  return true;
+}
+
+void NetworkController::reconcile(Now now) {
+  const bool ready = prepare_networks(now);
+  const bool named = !ctx_.catalog.networks().empty() || !names_.zone().networks().empty();
+  // Without a network the host is told so once.
+  const bool told =
+      traffic_.told() && overlay_told_.networks.empty() && overlay_told_.unreadable.empty();
+  if (named || (ready && !told)) {
+    const OverlayView& view = overlay_feed_.view();
+    if (overlay_feed_.update(ctx_.catalog, ctx_.members, addresses_.index(), addresses_lead_,
+                             now.mono)) {
+      names_.update(view);
+      overlay_dirty_ = true;
+    }
+    const auto needed_before = std::exchange(networks_needed_, addresses_.networks_needed());
+    if (networks_needed_ != needed_before) overlay_dirty_ = true;
+    if (ready && std::exchange(overlay_dirty_, false)) {
+      look_at_overlay(view);
+      traffic_.look_at_paths(view);
+      traffic_.look_at_traffic(view, now);
+    }
+  }
+  names_.serve_names();
+}
+
+void NetworkController::look_at_overlay(const OverlayView& view) {
+  const std::set<std::string>& needed = networks_needed_;
+  std::set<std::string> unreadable = unreadable_networks(ctx_.catalog);
+  if (needed.empty() && overlay_told_.networks.empty() && !overlay_told_.local.empty() &&
+      unreadable == overlay_told_.unreadable)
+    return;
+  uint32_t mtu = host_.routes.mtu;
+  for (const auto& [node, doc] : ctx_.catalog.roster())
+    if (const NodeInfo* info = ctx_.catalog.info(node); info != nullptr && info->mtu >= kLeastMtu)
+      mtu = mtu == 0 ? info->mtu : std::min(mtu, info->mtu);
+  HostOverlay overlay = host_overlay(view, ctx_.setup.overlay, needed, mtu);
+  overlay.unreadable = std::move(unreadable);
+  for (HostNetwork& network : overlay.networks)
+    for (const auto& [key, attachment] : addresses_.moves())
+      if (attachment.network == network.id)
+        network.moves.push_back(
+            {key.first, attachment.address, attachment.mac, attachment.aliases});
+  if (ctx_.engine.facts().apart)
+    for (HostNetwork& network : overlay.networks)
+      network.fault =
+          "network " + network.name +
+          ": this host's Docker is rootless, or Docker Desktop: its containers are in a "
+          "network namespace of their own, and overlay networks and published ports "
+          "need a Docker that root runs";
+  if (overlay == overlay_told_) return;
+  for (const HostNetwork& network : overlay_told_.networks)
+    if (!needed.contains(network.id)) {
+      host_.up.erase(network.id);
+      host_.faults.erase(network.id);  // whoever wants it next has it tried again
+    }
+  overlay_told_ = overlay;
+  ctx_.out.overlay = std::move(overlay);
+}
+
+std::vector<NetworkEntry> NetworkController::networks() const {
+  struct Usage {
+    size_t index = 0;  ///< in `out`
+    std::set<NodeId> peers;
+  };
+  std::map<std::string_view, Usage> by_id;
+  std::vector<NetworkEntry> out;
+  const auto vnis = settle_vnis(ctx_.catalog.networks());
+  for (const auto& [name, doc] : ctx_.catalog.networks()) {
+    NetworkEntry entry;
+    entry.doc = *doc;
+    entry.version_index = index_of(ctx_.store.docs(), network_key(name));
+    if (const auto at = vnis.find(doc->id); at != vnis.end()) entry.vni = at->second;
+    if (const auto at = host_.faults.find(doc->id); at != host_.faults.end())
+      entry.fault = at->second;
+    by_id[doc->id].index = out.size();
+    out.push_back(std::move(entry));
+  }
+  const auto add = [&](const NodeId& node, const std::vector<Attachment>& attachments,
+                       const std::string& container, const std::string& name) {
+    if (ctx_.work.hidden(node)) return;
+    for (const Attachment& one : attachments) {
+      const auto at = by_id.find(one.network);
+      if (at == by_id.end()) continue;
+      at->second.peers.insert(node);
+      if (node == ctx_.self() && !container.empty())
+        out[at->second.index].containers.push_back({container, name, one.address, one.mac});
+    }
+  };
+  for (const auto& [node, tasks] : ctx_.catalog.tasks())
+    for (const auto& [id, task] : tasks)
+      if (const TaskRecord& record = *task.record; !record.attachments.empty())
+        add(node, record.attachments, record.container_id, record.slot.text() + "." + id);
+  for (const auto& [node, containers] : ctx_.catalog.containers())
+    for (const auto& [id, container] : containers)
+      if (container->running) add(node, container->attachments, id, container->name);
+  for (const auto& [id, usage] : by_id)
+    for (const NodeId& node : usage.peers)
+      if (const NodeInfo* info = ctx_.catalog.info(node))
+        out[usage.index].peers.push_back({info->name, info->host_address});
+  return out;
+}
+
+}  // namespace kith

@@ -1,0 +1,58 @@
+#include "node/networks/traffic_planner.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "overlay/plan/traffic.h"
+
+namespace kith {
+namespace {
+
+/// After a start; then what is up has to do without the others.
+constexpr Duration kNetworksComeUp = std::chrono::seconds(30);
+
+}  // namespace
+
+/// What is not known to be here yet leads nowhere; what was told before goes on meanwhile.
+void TrafficPlanner::look_at_traffic(const OverlayView& view, Now now) {
+  // After a start, what an earlier agent wrote stays until all of it can be worked out anew.
+  const auto is_settled = [&](const HostNetwork& network) {
+    return host_.up.contains(network.id) || host_.faults.contains(network.id);
+  };
+  if (!traffic_told_ && !std::ranges::all_of(overlay_told_.networks, is_settled)) {
+    if (traffic_due_ == kNever) traffic_due_ = now.mono + kNetworksComeUp;
+    grown_at_ = traffic_due_;
+    if (now.mono < traffic_due_) return;
+  }
+  std::vector<BridgedNetwork> here;
+  for (const HostNetwork& network : overlay_told_.networks)
+    if (host_.up.contains(network.id))
+      here.push_back({network.id, {network.bridge, network.subnet, network.internal, true}});
+  const Instant grown = now.mono - kYoung;
+  grown_at_ = kNever;
+  if (!here.empty())
+    for (const auto& [node, records] : view.records)
+      for (const Attached& attached : records->attached)
+        if (attached.healthy && !attached.checked && attached.since > grown)
+          grown_at_ = std::min(grown_at_, attached.since + kYoung);
+  Ruleset rules =
+      ruleset_of(traffic_of(view, here, {ctx_.setup.address.port, ctx_.setup.overlay.port}, grown));
+  if (traffic_told_ == rules) return;
+  traffic_told_ = rules;
+  ctx_.out.traffic = std::move(rules);
+}
+
+void TrafficPlanner::look_at_paths(const OverlayView& view) {
+  PathPlan paths{path_peers(view, overlay_told_, host_.up), path_sites(overlay_told_, host_.up)};
+  if (paths == paths_told_) return;
+  paths_told_ = paths;
+  ctx_.out.paths = std::move(paths);
+}
+
+bool TrafficPlanner::expire(Now now) {
+  if (now.mono < grown_at_) return false;
+  grown_at_ = kNever;
+  return true;
+}
+
+}  // namespace kith

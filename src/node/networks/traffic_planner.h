@@ -1,0 +1,40 @@
+#pragma once
+
+#include <chrono>
+#include <optional>
+
+#include "node/context.h"
+#include "node/networks/host_networks.h"
+#include "overlay/plan/overlay_view.h"
+
+namespace kith {
+
+/// Where connections to service addresses and published ports go, and which paths are tested.
+class TrafficPlanner {
+ public:
+  /// What runs without a health check may not listen yet.
+  static constexpr Duration kYoung = std::chrono::seconds(1);
+
+  /// `told`: the networks that the driver was last asked for.
+  TrafficPlanner(Context& ctx, const HostNetworks& host, const HostOverlay& told)
+      : ctx_(ctx), host_(host), overlay_told_(told) {}
+
+  void look_at_paths(const OverlayView& view);
+  void look_at_traffic(const OverlayView& view, Now now);
+  /// The driver has had rules since this start.
+  [[nodiscard]] bool told() const { return traffic_told_.has_value(); }
+  /// True once when `next_deadline` has come: the rules may be outdated.
+  bool expire(Now now);
+  [[nodiscard]] Instant next_deadline() const { return grown_at_; }
+
+ private:
+  Context& ctx_;
+  const HostNetworks& host_;
+  const HostOverlay& overlay_told_;
+  Instant traffic_due_ = kNever;  ///< after a start
+  std::optional<Ruleset> traffic_told_;
+  Instant grown_at_ = kNever;  ///< when the next task is young no more
+  PathPlan paths_told_;
+};
+
+}  // namespace kith

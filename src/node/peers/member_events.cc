@@ -1,0 +1,68 @@
+#include "node/peers/member_events.h"
+
+#include <utility>
+
+namespace kith {
+
+std::string member_name(const Context& ctx, const NodeId& node) {
+  if (node == ctx.self()) return ctx.setup.name;
+  const Member* member = ctx.members.find(node);
+  return member == nullptr ? ctx.catalog.name_of(node) : member->name;
+}
+
+void note_member_event(const Context& ctx, const MemberEvent& event, Now now) {
+  const std::string name = member_name(ctx, event.node);
+  const std::string by = event.by.none() ? std::string() : ctx.catalog.name_of(event.by);
+  const auto say = [&](const char* action, const std::string& text) {
+    std::map<std::string, std::string> attributes;
+    if (!by.empty()) attributes["by"] = by;
+    ctx.events.note("node", action, event.node.docker_id(), name, text, now, std::move(attributes));
+  };
+  switch (event.kind) {
+    case MemberEventKind::kJoined:
+    case MemberEventKind::kReturned: {
+      const bool joined = event.kind == MemberEventKind::kJoined;
+      say(joined ? "join" : "return", "node " + name + (joined ? " joined" : " is back"));
+      break;
+    }
+    case MemberEventKind::kRestarted:
+      say("restart", "the agent of node " + name + " restarted");
+      break;
+    case MemberEventKind::kSuspect:
+      say("suspect", "node " + name + " is suspect" + (by.empty() ? "" : ", says " + by));
+      break;
+    case MemberEventKind::kRefuted:
+      say("alive", "node " + name + " is alive after all");
+      break;
+    case MemberEventKind::kDead:
+      say("dead", "node " + name + " is dead" + (by.empty() ? "" : ", says " + by));
+      break;
+    case MemberEventKind::kLeft:
+      say("left", "node " + name + " has left");
+      break;
+    case MemberEventKind::kRenamed:
+      say("renamed", "node " + event.node.docker_id() + " is named " + name + " now");
+      break;
+    case MemberEventKind::kMoved:
+      say("moved", "node " + name + " has another address now");
+      break;
+    case MemberEventKind::kNameClash:
+      say("name clash", "two nodes are named " + name + ": " + event.node.docker_id() + " and " +
+                            event.by.docker_id() + "; both are kept, give one another node.name");
+      break;
+    case MemberEventKind::kIdentityClash:
+      say("identity clash", "two agents run with the identity of " + name +
+                                ": one data_dir was copied or restored beside the other");
+      break;
+    case MemberEventKind::kEpochRaised:
+      break;
+    case MemberEventKind::kIsolated:
+      say("isolated", "most of the cluster vanished at once: this host may be cut off");
+      break;
+    case MemberEventKind::kReunited:
+      say("reunited", "this host sees most of the cluster again");
+      break;
+  }
+}
+
+}  // namespace kith

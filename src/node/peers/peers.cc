@@ -1,0 +1,287 @@
+#include "node/peers/peers.h"
+
+#include <algorithm>
+#include <functional>
+#include <utility>
+
+#include "node/peers/member_events.h"
+#include "node/store/disk_queue.h"
+#include "node/store/replica.h"
+
+namespace kith {
+
+Peers::Peers(Context& ctx, Swim& swim, Keys& keys, Peers::Listener& listener, Now now)
+    : ctx_(ctx),
+      swim_(swim),
+      listener_(listener),
+      streams_(ctx, *this, std::bind_front(&Peers::stream_ended, this)),
+      transport_(ctx, swim, streams_, *this, now),
+      inventories_(ctx),
+      anti_entropy_(
+          ctx, streams_, transport_, inventories_, [&listener] { listener.exchange_completed(); },
+          now),
+      key_manager_(ctx, keys, streams_, transport_, std::bind_front(&Peers::part_with, this)),
+      tunnels_(ctx, streams_) {}
+
+void Peers::announce(Now now) {
+  SwimEffects announced;
+  swim_.announce(now.mono, announced);
+  transport_.carry_out(announced, now);
+}
+
+void Peers::say_goodbye(Now now) {
+  SwimEffects farewell;
+  swim_.leave(now.mono, farewell);
+  transport_.carry_out(farewell, now);
+}
+
+void Peers::run_timers(Now now) {
+  SwimEffects members;
+  swim_.advance(now.mono, members);
+  transport_.carry_out(members, now);
+  streams_.links().advance(now, ctx_.out.streams);
+}
+
+void Peers::housekeep() {
+  // Datagrams do not reach these: all that they carry has to come by stream.
+  for (const auto& [id, member] : swim_.members())
+    if (member.stream_only && member.present()) anti_entropy_.request(id);
+}
+
+void Peers::supersede(Now now) {
+  for (const NodeId& node : inventories_.supersede(now)) anti_entropy_.request(node);
+}
+
+Instant Peers::next_deadline() const {
+  return std::min({swim_.next_deadline(), streams_.links().next_deadline(),
+                   transport_.next_deadline(), anti_entropy_.next_deadline(),
+                   key_manager_.next_deadline(), inventories_.next_deadline()});
+}
+
+void Peers::report(StatusReport& report) const {
+  transport_.report(report);
+  for (const auto& [node, other] : name_clashes_) {
+    const Member* a = swim_.find(node);
+    const Member* b = swim_.find(other);
+    if (a == nullptr || b == nullptr || a->name != b->name || !a->present() || !b->present())
+      continue;
+    report.warnings.push_back("two nodes are named " + a->name + ": " + node.docker_id() + " and " +
+                              other.docker_id() + "; give one another node.name");
+  }
+}
+
+// --- Members -----------------------------------------------------------------------------------
+
+void Peers::member_event(const MemberEvent& event, Now now) {
+  ctx_.pass.request();
+  note_member_event(ctx_, event, now);
+  const std::string name = member_name(ctx_, event.node);
+  switch (event.kind) {
+    case MemberEventKind::kJoined:
+    case MemberEventKind::kReturned: {
+      ctx_.pass.disturb(now);
+      remember_alive(event.node);
+      key_manager_.member_came(event.node);
+      if (ctx_.life.synced) {  // at once: what each side did while they were apart
+        anti_entropy_.request(event.node);
+        anti_entropy_.sync_by(now.mono + std::chrono::milliseconds(ctx_.rng.below(50)));
+      }
+      break;
+    }
+    case MemberEventKind::kRestarted:
+      transport_.greet_again(event.node);
+      remember_alive(event.node);
+      break;
+    case MemberEventKind::kSuspect:
+    case MemberEventKind::kRefuted:
+      ctx_.pass.disturb(now);
+      break;
+    case MemberEventKind::kDead:
+      ctx_.pass.disturb(now);
+      transport_.greet_again(event.node);
+      anti_entropy_.forget_root(event.node);
+      tunnels_.end_tunnels_with(event.node, "node " + name + " is dead");
+      if (ctx_.store.was_removed(event.node)) part_with(event.node, now);
+      break;
+    case MemberEventKind::kLeft:
+      ctx_.pass.disturb(now);
+      transport_.greet_again(event.node);
+      tunnels_.end_tunnels_with(event.node, "node " + name + " has left");
+      break;
+    case MemberEventKind::kRenamed:
+    case MemberEventKind::kMoved:
+      remember_alive(event.node);
+      break;
+    case MemberEventKind::kNameClash:
+      name_clashes_[event.node] = event.by;
+      break;
+    case MemberEventKind::kIdentityClash:
+      if (event.node == ctx_.self() && event.by == ctx_.self())
+        ctx_.out.stop = "another agent that runs longer has this node's identity (" +
+                        ctx_.self().docker_id() +
+                        "): this data_dir is a copy; empty it, and this host joins as a new node";
+      break;
+    case MemberEventKind::kEpochRaised:
+      if (ctx_.setup.epoch != swim_.self().epoch) listener_.epoch_raised(swim_.self().epoch, now);
+      break;
+    case MemberEventKind::kIsolated:
+    case MemberEventKind::kReunited:
+      break;
+  }
+}
+
+/// Keeps the last alive a member signed, to find it again after a restart.
+void Peers::remember_alive(const NodeId& node) {
+  const Member* member = swim_.find(node);
+  if (member == nullptr || node == ctx_.self()) return;
+  ctx_.disk.stage_meta(std::string(kAliveMeta) + node.hex(), encode(Rumor(member->alive)));
+}
+
+void Peers::part_with(const NodeId& node, Now now) {
+  streams_.links().drop_peer(node, now, ctx_.out.streams);
+  swim_.forget(node);
+  transport_.forget(node);
+  anti_entropy_.forget(node);
+  inventories_.forget(node);
+  name_clashes_.erase(node);
+  key_manager_.forget(node);
+  ctx_.store.drop_node(node, now);
+  ctx_.pass.disturb(now);
+  ctx_.pass.request();
+}
+
+void Peers::node_removed(const NodeId& node) {
+  swim_.forget(node);
+  transport_.invalidate(node);
+}
+
+void Peers::info_changed(const NodeInfo& info, Now now) {
+  key_manager_.info_changed(info);
+  inventories_.info_changed(info, now);
+}
+
+void Peers::rumor(const Rumor& rumor, const NodeId& from, Now now) {
+  if (const auto* record = std::get_if<RecordRumor>(&rumor))
+    anti_entropy_.take_record(*record, from, now);
+  else if (const auto* offer = std::get_if<OfferRumor>(&rumor))
+    anti_entropy_.take_offer(*offer, from);
+}
+
+// --- Streams -----------------------------------------------------------------------------------
+
+/// One's own address among the seeds; or a second agent with this identity, of which nobody else
+/// may be there to tell.
+void Peers::greet_self(uint64_t stream) {
+  Message message;
+  message.body = Gossip{};
+  message.rumors = transport_.as_rumors({swim_.self_rumor()});
+  streams_.send_frame(stream, kMessageFrame, encode(message));
+}
+
+void Peers::hear_self(uint64_t stream, ByteView frame, Now now) {
+  const auto of_another = [&](const Rumor& rumor) {
+    const auto* member = std::get_if<MemberRumor>(&rumor);
+    return member != nullptr && member->boot != ctx_.setup.boot;
+  };
+  const auto message = decode_message(frame.subspan(1));
+  if (frame[0] == kMessageFrame && message &&
+      std::any_of(message->rumors.begin(), message->rumors.end(), of_another)) {
+    anti_entropy_.seed_is_twin(stream);
+    transport_.hear(*message, ctx_.self(), streams_.links().key_id(stream), false, now);
+  }
+  streams_.close(stream);
+}
+
+void Peers::link_established(uint64_t stream, Now) {
+  const NodeId peer = streams_.links().peer(stream);
+  const LinkPurpose purpose = streams_.links().purpose(stream);
+  anti_entropy_.seed_answered(stream, peer);
+  if (peer == ctx_.self()) return greet_self(stream);
+  streams_.send_frame(stream, kGreetingFrame,
+                      encode(ctx_.store.compatibility().greeting(ctx_.setup.name)));
+  if (purpose != LinkPurpose::kServe) key_manager_.stream_established(stream);
+  switch (purpose) {
+    case LinkPurpose::kServe:
+    case LinkPurpose::kKeys:
+      return;
+    case LinkPurpose::kTunnel:
+      return tunnels_.tunnel_established(stream);
+    case LinkPurpose::kPing:
+      return transport_.send_ping(stream);
+    case LinkPurpose::kSync:
+    case LinkPurpose::kFetch:
+      return anti_entropy_.begin(stream, purpose);
+  }
+}
+
+/// False if the frame is used up: it was a greeting, or its sender is refused.
+bool Peers::screen_frame(uint64_t stream, ByteView frame, Now now) {
+  const NodeId peer = streams_.links().peer(stream);
+  const bool greeting = frame[0] == kGreetingFrame;
+  // A peer that begins with any other frame is kith 0.1.0.
+  std::optional<Greeting>& said = streams_.greeting(stream);
+  if (!said) said = greeting ? decode_greeting(frame.subspan(1)).value_or(Greeting{}) : Greeting{};
+  // For every frame: what the peer said on this stream outranks gossip about an earlier start.
+  ctx_.store.compatibility().learn(peer, *said, now.mono);
+  if (!ctx_.store.compatibility().refuses(peer)) return !greeting;
+
+  // A caller that reads greetings hangs up by itself: a reset from here would discard our greeting,
+  // and with it the reason. kith 0.1.0 gives its name only after its keyring digest.
+  const bool just_called =
+      streams_.links().purpose(stream) == LinkPurpose::kServe && !anti_entropy_.in_session(stream);
+  const bool reads_greetings = said->capabilities.max_protocol >= kProtocolWithFeatures;
+  if (just_called && (reads_greetings || frame[0] == kRingFrame)) return false;
+  if (const auto message = decode_message(frame.subspan(1)); frame[0] == kMessageFrame && message)
+    for (const Rumor& rumor : message->rumors)
+      if (const auto* alive = std::get_if<MemberRumor>(&rumor); alive && alive->subject == peer)
+        ctx_.store.compatibility().learn(peer, {alive->name, said->capabilities, said->in_use},
+                                         now.mono);
+  tunnels_.end_tunnels_with(peer, ctx_.store.compatibility().refusal(peer));
+  streams_.links().drop_peer(peer, now, ctx_.out.streams);
+  return false;
+}
+
+void Peers::link_frame(uint64_t stream, ByteView frame, Now now) {
+  const NodeId peer = streams_.links().peer(stream);
+  if (frame.empty()) return;
+  if (peer == ctx_.self()) return hear_self(stream, frame, now);
+  if (!screen_frame(stream, frame, now)) return;
+  const ByteView payload = frame.subspan(1);
+  if (streams_.links().purpose(stream) == LinkPurpose::kTunnel && frame[0] != kTunnelFrame &&
+      frame[0] != kRingFrame)
+    return;
+  if (frame[0] == kMessageFrame) {
+    const auto message = decode_message(payload);
+    if (!message) return;
+    if (std::holds_alternative<Gossip>(message->body))
+      return anti_entropy_.take_roster(stream, *message, now);
+    return transport_.stream_message(stream, *message, now);
+  }
+  if (frame[0] == kRingFrame) return key_manager_.take_ring(stream, payload, now);
+  if (frame[0] == kTunnelFrame) return tunnels_.tunnel_frame(stream, payload);
+  if (frame[0] == kSyncFrame) anti_entropy_.sync_frame(stream, payload, now);
+}
+
+void Peers::link_lost(uint64_t stream, const Error& why, bool established, Now now) {
+  const LinkPurpose purpose = streams_.links().purpose(stream);
+  const bool another_key = key_manager_.stream_lost(stream, why, established, now);
+  const NodeId expected = streams_.expected(stream);
+  anti_entropy_.seed_lost(stream, why, established, another_key, now);
+  tunnels_.stream_lost(stream, why);
+  const std::optional<StreamPing> ping = transport_.take_ping(stream);
+  if (purpose == LinkPurpose::kServe) anti_entropy_.served(stream);
+  streams_.forget(stream);
+  if (another_key && !expected.none() && purpose == LinkPurpose::kSync)
+    streams_.dial(streams_.links().address(stream), expected, purpose, now);
+  if (!ping || why.code != ErrorCode::kRefused) return;
+  SwimEffects effects;
+  swim_.stream_refused(ping->to, ping->nonce, now.mono, effects);
+  transport_.carry_out(effects, now);
+}
+
+void Peers::stream_ended(uint64_t stream) {
+  transport_.take_ping(stream);
+  anti_entropy_.stream_ended(stream);
+}
+
+}  // namespace kith

@@ -1,0 +1,398 @@
+#include "node/queries.h"
+
+#include <algorithm>
+#include <tuple>
+#include <unordered_map>
+
+#include "base/hash.h"
+#include "engine/plan.h"
+#include "engine/rollout.h"
+#include "node/controller.h"
+#include "node/edits/edit_ports.h"
+#include "node/edits/restore.h"
+#include "node/peers/peers.h"
+#include "node/store/disk_queue.h"
+#include "node/store/keys.h"
+#include "node/store/replica.h"
+#include "placement/explain.h"
+#include "state/job.h"
+
+namespace kith {
+namespace {
+
+constexpr uint64_t kUnwrittenIndex = 1;
+
+TaskRecord pending_task(const ServiceDoc& doc, const SlotKey& slot, std::string error) {
+  TaskRecord task;
+  // The same id in every answer of every node, until the slot gets a copy.
+  const std::string seed = doc.id + slot.text() + std::to_string(doc.generation);
+  task.id = docker_id_from(as_bytes(seed));
+  task.slot = slot;
+  task.node = slot.node;
+  task.service_id = doc.id;
+  task.generation = doc.generation;
+  task.state = TaskState::kPending;
+  task.image = doc.spec.image;
+  task.message = kUnscheduledMessage;
+  task.error = std::move(error);
+  task.created = doc.updated;
+  task.since = doc.updated;
+  return task;
+}
+
+/// Slots of a job that have completed, of which no record is left: their hosts were removed, or
+/// have lost what they knew. A client that counts them is to see them all.
+void add_completed(const Catalog& catalog, std::vector<TaskRecord>& tasks) {
+  std::set<std::pair<std::string, SlotKey>> shown;
+  for (const TaskRecord& task : tasks)
+    if (task.state == TaskState::kComplete)
+      shown.emplace(task.service_id + std::to_string(task.generation), task.slot);
+  for (const auto& [name, doc] : catalog.services()) {
+    if (!is_job(doc->spec) || !doc->run) continue;
+    const auto add = [&](const SlotKey& slot) {
+      if (!completed(*doc, slot) || !wants(*doc, slot) ||
+          shown.contains({doc->id + std::to_string(doc->generation), slot}))
+        return;
+      TaskRecord task = pending_task(*doc, slot, {});
+      task.state = TaskState::kComplete;
+      task.desired = TaskState::kShutdown;
+      task.message = "finished";
+      task.created = task.since = doc->run->last;
+      tasks.push_back(std::move(task));
+    };
+    for (const uint32_t index : doc->run->stable.indexes) add({name, index, {}});
+    if (doc->run->stable.nodes.empty()) continue;
+    for (const auto& [node, entry] : catalog.roster()) add({name, 0, node});
+  }
+}
+
+/// Short ones first: the stock client shows no more than 30 letters of it.
+std::string waiting_words(const Catalog& catalog, const SlotTarget& slot, const TaskRecord& last) {
+  const std::string to = slot.target.none() ? "NODE" : catalog.name_of(slot.target);
+  return "waits for " + catalog.name_of(last.node) + "; `kith move " + slot.slot.text() + " " + to +
+         "` runs it elsewhere (its failover is manual)";
+}
+
+/// The last copy of a slot that has ended for good; null: it has not.
+const TaskRecord* ended_copy(const Catalog& catalog, const ServiceDoc& service, const SlotKey& slot,
+                             const std::set<NodeId>& nodes) {
+  std::vector<const TaskRecord*> records;
+  const TaskRecord* last = nullptr;
+  for (const TaskIndex::Entry& entry : catalog.tasks_by_slot()->of(slot)) {
+    const TaskRecord* copy = entry.record.get();
+    records.push_back(copy);
+    if (copy->service_id == service.id && (last == nullptr || outranks(*copy, *last))) last = copy;
+  }
+  const bool as_new = finished(service, slot, service.generation, records);
+  const bool as_old = finished(service, slot, settled_generation(service), records);
+  // slot_open takes time linear in the replicas, so it is asked only where it decides.
+  if (as_new == as_old) return as_new ? last : nullptr;
+  return slot_open(service, catalog.rollout_of(service), slot, nodes) == as_new ? last : nullptr;
+}
+
+std::string ended_words(const Catalog& catalog, const TaskRecord& last) {
+  const std::string where = catalog.name_of(last.node);
+  if (last.state == TaskState::kComplete) return "has completed on " + where;
+  return "has failed on " + where + ", and its restart policy does not start it again";
+}
+
+std::string seat_note(const TaskRecord& task) {
+  std::string note = "term " + std::to_string(task.term);
+  if (healthy(task)) note += ", healthy";
+  if (task.moving) note += ", moving here";
+  if (task.ask != 0) note += ", asks to stop";
+  if (task.backing_off) note += ", " + task.message;
+  return note;
+}
+
+bool is_ipv6(const std::string& address) {
+  return address.find(':') != std::string::npos;
+}
+
+/// In Swarm's words a container whose health is not known yet is still starting.
+TaskRecord as_shown(TaskRecord task) {
+  if (task.state == TaskState::kRunning && task.health == Health::kStarting)
+    task.state = TaskState::kStarting;
+  return task;
+}
+
+/// By slot, the newest first. `pending` is in that order already.
+std::vector<TaskRecord> in_listing_order(std::vector<TaskRecord> recorded,
+                                         std::vector<TaskRecord> pending) {
+  const auto before = [](const TaskRecord& a, const TaskRecord& b) {
+    return std::tie(a.slot, b.created, a.id) < std::tie(b.slot, a.created, b.id);
+  };
+  // Records are large: order their addresses, and move each once.
+  std::vector<TaskRecord*> order;
+  for (TaskRecord& task : recorded) order.push_back(&task);
+  std::ranges::sort(order,
+                    [&](const TaskRecord* a, const TaskRecord* b) { return before(*a, *b); });
+  std::vector<TaskRecord> merged;
+  merged.reserve(recorded.size() + pending.size());
+  auto next = pending.begin();
+  for (TaskRecord* task : order) {
+    while (next != pending.end() && before(*next, *task)) merged.push_back(std::move(*next++));
+    merged.push_back(std::move(*task));
+  }
+  std::move(next, pending.end(), std::back_inserter(merged));
+  return merged;
+}
+
+std::string controllers_words(const Context& ctx, const ServiceDoc& service, bool waits) {
+  for (const auto& controller : ctx.controllers)
+    if (std::string words = controller->explain(service, waits); !words.empty()) return words;
+  return {};
+}
+
+}  // namespace
+
+namespace query {
+
+StatusReport status(const Context& ctx, const Peers& peers, Now now) {
+  StatusReport report;
+  report.cluster = ctx.setup.cluster;
+  report.cluster_id = docker_id_from(as_bytes("cluster/" + ctx.setup.cluster));
+  report.node_name = ctx.setup.name;
+  report.node = ctx.self();
+  report.epoch = ctx.setup.epoch;
+  report.started = ctx.life.started_wall;
+  report.docs_root = ctx.store.docs().root();
+  report.health_multiplier = ctx.members.health_multiplier() - 1;
+  report.counters = {
+      {"documents", ctx.store.docs().size()},
+      {"conflicts", ctx.store.docs().conflicts().size()},
+      {"records_skipped", ctx.store.compatibility().skipped_count()},
+      {"records_unreadable", ctx.catalog.unreadable().size()},
+  };
+  const auto warn = [&](std::string text) { report.warnings.push_back(std::move(text)); };
+  for (std::string& lost : lost_ports(ctx.catalog)) warn(std::move(lost));
+  for (std::string& text : ctx.store.compatibility().warnings()) warn(std::move(text));
+  if (!ctx.life.synced)
+    warn("not in step with the cluster yet: nothing is started or stopped here");
+  if (ctx.members.present_count() <= 1)
+    for (std::string& fault : peers.seed_faults()) warn(std::move(fault));
+  if (ctx.keys.configured().id() != ctx.keys.ring().primary_id())
+    warn("the key in this host's configuration is not the cluster's key of today (" +
+         key_id_text(ctx.keys.ring().primary_id()) +
+         "): the ring in data_dir goes before it. Put the new one into the configuration: hosts "
+         "that are still to come need it");
+  if (!ctx.keys.damage().empty())
+    warn("the key ring in data_dir was damaged (" + ctx.keys.damage() +
+         "): the configuration's key is used until another host hands out the ring");
+  for (const auto& controller : ctx.controllers) controller->report(report);
+  if (!ctx.disk.fault().empty())
+    warn("edits are refused, the disk does not take them: " + ctx.disk.fault());
+  if (ctx.members.isolated())
+    warn("most of the cluster vanished at once: this host may be cut off");
+  peers.report(report);
+  for (const auto& [id, member] : ctx.members.members()) {
+    if (!member.present()) continue;
+    if (is_ipv6(member.address.host) != is_ipv6(ctx.setup.address.host))
+      warn(member.name + " is at " + member.address.host + " and this host at " +
+           ctx.setup.address.host +
+           ": neither UDP nor overlay networks lead from one to the other; give every host an "
+           "address of one family, IPv4 or IPv6, by node.address");
+    else if (member.stream_only)
+      warn("UDP between this host and " + member.name + " seems to be blocked: open port " +
+           std::to_string(member.address.port) + " for UDP too");
+  }
+  if (const size_t lost = ctx.store.docs().conflicts().size(); lost > 0)
+    warn(std::to_string(lost) + " edits lost against others: `kith conflicts` shows them");
+  if (!ctx.members.ready_allowed(now.mono))
+    warn("this node flapped: for now it gets only new work that no other can take");
+  return report;
+}
+
+std::vector<NodeEntry> nodes(const Context& ctx, Now now) {
+  std::vector<NodeEntry> out;
+  std::vector<NodeView> views = ctx.work.nodes();
+  if (!ctx.catalog.roster().contains(ctx.self())) {  // not enrolled yet: here all the same
+    RosterDoc doc;
+    doc.node = ctx.self();
+    doc.name = ctx.setup.name;
+    views.push_back(node_view(doc, ctx.catalog.info(ctx.self()), Liveness::kAlive));
+  }
+  for (const NodeView& view : views) {
+    NodeEntry entry;
+    entry.view = view;
+    entry.self = view.id == ctx.self();
+    if (const NodeInfo* info = ctx.catalog.info(view.id)) entry.info = *info;
+    const std::string key = roster_key(view.id);
+    const Document* document = ctx.store.docs().find(key);
+    entry.version_index = document == nullptr ? kUnwrittenIndex : version_index(document->version);
+    entry.since = ctx.life.started_wall;
+    if (document != nullptr) {
+      entry.created = document->version.stamp.wall();
+      if (!document->ancestors.empty()) entry.created = document->ancestors.back().stamp.wall();
+    }
+    if (const Member* member = ctx.members.find(view.id)) {
+      entry.address = member->address;
+      const auto ago =
+          std::chrono::duration_cast<std::chrono::milliseconds>(now.mono - member->since);
+      entry.since = {now.wall.ms - ago.count()};
+    }
+    out.push_back(std::move(entry));
+  }
+  std::sort(out.begin(), out.end(), [](const NodeEntry& a, const NodeEntry& b) {
+    return std::tie(a.view.name, a.view.id) < std::tie(b.view.name, b.view.id);
+  });
+  return out;
+}
+
+std::vector<ServiceEntry> services(const Context& ctx) {
+  std::vector<ServiceEntry> out;
+  out.reserve(ctx.catalog.services().size());
+  std::unordered_map<std::string, Services> attached;  // by network id
+  for (const auto& service : ctx.catalog.services())
+    for (const NetworkRef& network : service.second->spec.networks)
+      attached[network.target].insert(service);
+  // By service, then network.
+  std::unordered_map<std::string, std::map<std::string, std::string>> addresses;
+  for (const auto& [name, network] : ctx.catalog.networks())
+    for (const auto& [service, address] : service_addresses(*network, attached[network->id]))
+      addresses[service][network->id] = address.text() + "/" + std::to_string(network->subnet.bits);
+  for (const auto& [name, doc] : ctx.catalog.services()) {
+    out.push_back({*doc, index_of(ctx.store.docs(), service_key(name)), addresses[doc->id],
+                   present_rollout(ctx.catalog.rollouts(), *doc)});
+  }
+  return out;
+}
+
+std::vector<DataEntry> data(const Context& ctx, DataKind kind) {
+  std::vector<DataEntry> out;
+  for (const auto& [key, doc] : ctx.catalog.data())
+    if (doc->kind == kind) out.push_back({doc, index_of(ctx.store.docs(), key)});
+  return out;
+}
+
+std::optional<TaskRecord> task(const Context& ctx, const std::string& id) {
+  for (const auto& [node, tasks] : ctx.catalog.tasks())
+    if (const auto found = tasks.find(id); found != tasks.end())
+      return as_shown(*found->second.record);
+  return std::nullopt;
+}
+
+std::vector<TaskRecord> tasks(const Context& ctx, bool lost) {
+  std::vector<TaskRecord> out;
+  std::set<SlotKey> held;
+  for (const auto& [node, tasks] : ctx.catalog.tasks()) {
+    const bool hidden = ctx.work.hidden(node);
+    for (const auto& [id, task] : tasks) {
+      const bool here = present(*task.record);
+      if (hidden && here && !lost) continue;
+      if (!hidden && here) held.insert(task.record->slot);
+      out.push_back(as_shown(*task.record));
+      if (hidden && here) out.back().desired = TaskState::kShutdown;
+    }
+  }
+  size_t slots = 0;
+  for (const auto& [name, targets] : ctx.work.assignment().services) slots += targets.slots.size();
+  std::vector<TaskRecord> pending;
+  pending.reserve(slots - std::min(slots, held.size()));
+  std::optional<SlotExplainer> explainer;
+  for (const auto& [name, targets] : ctx.work.assignment().services) {
+    const auto doc = ctx.catalog.services().find(name);
+    if (doc == ctx.catalog.services().end()) continue;
+    const ServiceDoc& service = *doc->second;
+    const std::set<NodeId> hosts = seen_nodes_of(service, ctx.catalog, ctx.work);
+    for (const SlotTarget& slot : targets.slots) {
+      if (held.contains(slot.slot)) continue;
+      if (ended_copy(ctx.catalog, service, slot.slot, hosts) != nullptr) continue;
+      std::string error;
+      if (const TaskRecord* last = ctx.work.awaited(service, slot.slot, ctx.catalog)) {
+        error = waiting_words(ctx.catalog, slot, *last);
+      } else if (slot.target.none() || slot.all_refused) {
+        if (!explainer) explainer.emplace(ctx.work.view(), ctx.work.ring(), ctx.work.assignment());
+        if (auto why = explainer->explain(slot.slot)) error = std::move(why->error);
+      } else {
+        error = controllers_words(ctx, service, true);
+      }
+      pending.push_back(pending_task(*doc->second, slot.slot, std::move(error)));
+    }
+  }
+  add_completed(ctx.catalog, out);
+  return in_listing_order(std::move(out), std::move(pending));
+}
+
+std::vector<TaskRecord> history(const Context& ctx) {
+  std::vector<TaskRecord> out = tasks(ctx, true);
+  SlotKey slot;
+  size_t count = 0;  // of the tasks of `slot`, which are adjacent
+  const auto kept = std::remove_if(out.rbegin(), out.rend(), [&](const TaskRecord& task) {
+    if (task.slot != slot) {
+      slot = task.slot;
+      const auto last = static_cast<size_t>(&task - out.data());
+      for (count = 1; count <= last && out[last - count].slot == slot;) ++count;
+    }
+    const bool surplus = count > kMaxHistory && task.state > TaskState::kRunning;
+    if (surplus) --count;
+    return surplus;
+  });
+  out.erase(out.begin(), kept.base());
+  return out;
+}
+
+Result<Explanation> explain(const Context& ctx, const SlotKey& slot) {
+  auto why = kith::explain(ctx.work.view(), ctx.work.ring(), ctx.work.assignment(), slot);
+  if (!why) return fail(why.error());
+  Explanation out;
+  out.slot = slot.text();
+  const auto service = ctx.catalog.services().find(slot.service);
+  const bool there = service != ctx.catalog.services().end();
+  const TaskRecord* ended = there
+                                ? ended_copy(ctx.catalog, *service->second, slot,
+                                             seen_nodes_of(*service->second, ctx.catalog, ctx.work))
+                                : nullptr;
+  if (ended != nullptr) {
+    out.verdict = slot.text() + " " + ended_words(ctx.catalog, *ended);
+    return out;
+  }
+  out.verdict = why->verdict;
+  for (const auto& [node, tasks] : ctx.catalog.tasks()) {
+    for (const auto& [id, task] : tasks) {
+      if (task.record->slot != slot || !present(*task.record)) continue;
+      std::string note = seat_note(*task.record);
+      if (ctx.work.hidden(node)) note += ", hidden: its node is away";
+      out.seats.push_back(
+          {ctx.catalog.name_of(node), std::string(to_string(task.record->state)), std::move(note)});
+    }
+  }
+  if (there)
+    if (const auto words = controllers_words(ctx, *service->second, out.seats.empty());
+        !words.empty())
+      out.verdict += "; " + words;
+  const TaskRecord* last = there ? ctx.work.awaited(*service->second, slot, ctx.catalog) : nullptr;
+  if (last != nullptr)
+    out.verdict = slot.text() + " " + waiting_words(ctx.catalog, why->slot, *last);
+  const char* chosen = last != nullptr ? "the first that can run it" : "chosen";
+  for (const NodeVerdict& step : why->walk)
+    out.walk.push_back({step.name, step.target, step.target ? chosen : step.reason});
+  return out;
+}
+
+std::vector<ConflictEntry> conflicts(const Context& ctx) {
+  std::vector<ConflictEntry> out;
+  for (const Conflict* conflict : ctx.store.docs().conflicts()) {
+    out.push_back(
+        {conflict->lost.key, conflict->lost.version.stamp.wall(),
+         ctx.catalog.name_of(conflict->lost.version.author), conflict->won.stamp.wall(),
+         conflict->won.author.none() ? std::string() : ctx.catalog.name_of(conflict->won.author),
+         conflict->lost.body, std::string(to_string(conflict->reason))});
+  }
+  return out;
+}
+
+BackupSnapshot backup(const Context& ctx) {
+  BackupSnapshot out{ctx.setup.cluster,
+                     ctx.setup.name,
+                     {},
+                     ctx.store.docs().snapshot(),
+                     !ctx.store.compatibility().lacks_documents()};
+  std::erase_if(out.documents,
+                [](const auto& document) { return !belongs_in_backup(document->key); });
+  return out;
+}
+
+}  // namespace query
+
+}  // namespace kith

@@ -1,0 +1,191 @@
+#include "node/store/replica.h"
+
+#include <utility>
+
+#include "base/hash.h"
+#include "engine/rollout.h"
+#include "gossip/seal.h"
+#include "node/controller.h"
+#include "node/store/disk_queue.h"
+#include "node/store/keys.h"
+#include "node/store/work.h"
+
+namespace kith {
+namespace {
+
+/// Not of a key: keys come and go while digests are kept, and no two members may differ.
+uint64_t digest_seed(uint64_t cluster_id) {
+  return hash_combine(stable_hash("kith digests 1"), cluster_id);
+}
+
+}  // namespace
+
+Replica::Replica(Context& ctx, NodeSetup& setup, const Keys& keys)
+    : ctx_(ctx),
+      docs_({.digest_seed = digest_seed(cluster_id_of(setup.cluster)), .pool = setup.pool.get()},
+            setup.loaded.last_stamp),
+      observed_(
+          setup.identity.id(), setup.epoch, cluster_id_of(setup.cluster),
+          [&setup](ByteView bytes) { return setup.identity.sign(bytes); }, setup.pool.get()),
+      catalog_(setup.pool.get(), setup.capabilities.features),
+      compatibility_(setup.capabilities, catalog_) {
+  for (const NodeId& node : keys.ring().banned()) catalog_.hide(node);
+  catalog_.filter_roster(
+      [&keys](const RosterDoc& doc) { return keys.ring().admitted(doc.node, doc.admission); });
+  catalog_.on_node_update([this](const RosterDoc& doc) {
+    ctx_.events.note("node", "update", doc.node.docker_id(), doc.name,
+                     "node " + doc.name + " updated", ctx_.now);
+  });
+  docs_.restore(std::move(setup.loaded.documents), std::move(setup.loaded.conflicts),
+                setup.loaded.horizon);
+  for (const Document* document : docs_.list("")) catalog_.document_changed(docs_, document->key);
+  for (const std::string& key : setup.loaded.unreadable) compatibility_.damaged(key);
+}
+
+void Replica::merge(Document document, Now now) {
+  DocEffects effects;
+  docs_.merge(std::move(document), now, effects);
+  apply(effects, now);
+}
+
+void Replica::publish(const std::string& key, Bytes body, Now now) {
+  ObservedEffects effects;
+  observed_.publish(key, std::move(body), now.mono, effects);
+  apply(effects, now);
+}
+
+void Replica::document_changed(const std::string& key, Now now) {
+  ctx_.pass.request();
+  compatibility_.stored(key);
+  if (const Document* stored = ctx_.setup.watcher ? docs_.find_any(key) : nullptr)
+    ctx_.setup.watcher->document_stored(*stored);
+  if (const std::string_view name = service_of_rollout(key); !name.empty())
+    return rollout_changed(key, std::string(name), now);
+  const auto was_about = catalog_.subject_of(key);
+  const auto node = node_of_roster_key(key);
+  const auto before = node ? catalog_.roster().find(*node) : catalog_.roster().end();
+  const std::optional<std::string> was =
+      before == catalog_.roster().end() ? std::nullopt : std::optional(before->second.name);
+  const auto service_before =
+      was_about && was_about->type == "service" ? catalog_.services().at(was_about->name) : nullptr;
+  catalog_.document_changed(docs_, key);
+  for (const auto& controller : ctx_.controllers)
+    controller->document_changed(key, service_before.get(), now);
+  if (was && !catalog_.roster().contains(*node)) removed(*node, *was, now);
+  if (catalog_.unreadable().contains(key))
+    return ctx_.events.note("cluster", "unreadable", {}, key,
+                            compatibility_.unreadable_warning(key), now);
+  const auto is_about = catalog_.subject_of(key);
+  if (!was_about && !is_about) return;
+  const Catalog::Subject& about = is_about ? *is_about : *was_about;
+  const char* verb = !was_about ? "create" : is_about ? "update" : "remove";
+  ctx_.events.note(about.type, verb, about.id, about.name,
+                   about.type + " " + about.name + " " + verb + "d", now);
+}
+
+/// Clients follow an update by the service's events.
+void Replica::rollout_changed(const std::string& key, const std::string& name, Now now) {
+  ctx_.pass.request();
+  const auto state = [&]() -> std::string {
+    const auto at = catalog_.services().find(name);
+    if (at == catalog_.services().end()) return {};
+    const ServiceDoc& service = *at->second;
+    const RolloutDoc* known = catalog_.rollout_of(service);
+    return std::string(
+        to_string(rollout_state(service, known, seen_nodes_of(service, catalog_, ctx_.work))));
+  };
+  const std::string before = state();
+  catalog_.document_changed(docs_, key);
+  const std::string after = state();
+  if (before == after || after.empty()) return;
+  const ServiceDoc& service = *catalog_.services().at(name);
+  ctx_.events.note("service", "update", service.id, name, "service " + name + ": " + after, now,
+                   {{"updatestate.new", after}, {"updatestate.old", before}});
+}
+
+/// It is not in the roster any more.
+void Replica::removed(const NodeId& node, const std::string& name, Now now) {
+  ctx_.events.note("node", "remove", node.docker_id(), name, "node " + name + " removed", now);
+  const Member* member = ctx_.members.find(node);
+  if (node == ctx_.self() || (member != nullptr && member->present())) return;
+  ctx_.peers->node_removed(node);
+  compatibility_.forget(node);
+  drop_node(node, now);
+}
+
+void Replica::drop_node(const NodeId& node, Now now) {
+  ctx_.disk.stage_meta(std::string(kAliveMeta) + node.hex(), {});
+  ObservedEffects effects;
+  observed_.drop_node(node, effects);
+  apply(effects, now);
+}
+
+/// From who has not heard yet: nothing would take away again what it said.
+bool Replica::was_removed(const NodeId& node) const {
+  const Member* member = ctx_.members.find(node);
+  if (member != nullptr && member->present()) return false;
+  const Document* entry = docs_.find_any(roster_key(node));
+  return entry != nullptr && entry->deleted;
+}
+
+void Replica::apply(DocEffects& effects, Now now) {
+  ctx_.disk.stage(std::move(effects.batch));
+  effects.batch = {};
+  for (const DocNews& news : effects.news)
+    ctx_.peers->spread(news.key, news.version, news.envelope, now);
+  for (const std::string& key : effects.changed) document_changed(key, now);
+}
+
+void Replica::apply(const ObservedEffects& effects, Now now) {
+  for (const ObservedNews& news : effects.news)
+    ctx_.peers->spread(news.key, news.version, news.envelope, now);
+  if (!ctx_.life.others_known && !effects.news.empty())
+    ctx_.pass.request();  // a tombstone may be what it lacked
+  for (const ObservedChange& change : effects.changed) {
+    ctx_.pass.request();
+    const auto before = catalog_.task(change.node, change.key);
+    catalog_.observed_changed(observed_, change.node, change.key);
+    if (const auto after = catalog_.task(change.node, change.key)) {
+      if (ctx_.setup.watcher && !before) ctx_.setup.watcher->task_heard(*after);
+      note_task(before.get(), *after, now);
+      continue;
+    }
+    if (change.key != node_info_key(change.node)) continue;
+    const NodeInfo* info = catalog_.info(change.node);
+    if (info == nullptr) continue;
+    if (change.node != ctx_.self())
+      compatibility_.learn(change.node, {info->name, info->capabilities, {}}, now.mono);
+    ctx_.peers->info_changed(*info, now);
+  }
+}
+
+/// Tells what became of a task on any node; `before` is what its record said until now.
+void Replica::note_task(const TaskRecord* before, const TaskRecord& after, Now now) {
+  const bool worth = after.state >= TaskState::kStarting || !after.error.empty();
+  const bool news = before == nullptr || before->state != after.state;
+  if (!ctx_.life.synced || !worth || !news) return;
+  const std::string state(to_string(after.state));
+  const std::string node =
+      after.node == ctx_.self() ? ctx_.setup.name : catalog_.name_of(after.node);
+  std::string text = after.slot.text() + " " + state + " on " + node;
+  if (!after.error.empty()) text += ": " + after.error;
+  if (after.backing_off) text += ", " + after.message;
+  ctx_.events.note("task", state, after.id, after.slot.text(), std::move(text), now,
+                   {{"node", node}});
+}
+
+void Replica::collect_garbage(Now now) {
+  compatibility_.expire(now.mono);
+  ObservedEffects said;
+  observed_.advance(now.mono, said);
+  apply(said, now);
+  // Of two halves that are apart for long, the smaller must not hold what the other made meanwhile
+  // for deleted.
+  if (2 * ctx_.members.present_count() <= catalog_.roster().size()) return;
+  if (compatibility_.lacks_documents()) return;
+  DocEffects effects;
+  docs_.purge(now, effects);
+  apply(effects, now);
+}
+
+}  // namespace kith

@@ -1,0 +1,66 @@
+#pragma once
+
+#include <string>
+
+#include "node/context.h"
+#include "node/store/catalog.h"
+#include "node/store/compatibility.h"
+#include "state/doc_store.h"
+#include "state/observed_store.h"
+
+namespace kith {
+
+/// This node's copy of the replicated state. Every change goes through it, and is then staged for
+/// the disk, gossiped, decoded into the catalog, and told to the controllers.
+class Replica {
+ public:
+  /// Takes the documents out of `setup.loaded`. `ctx` is not used before the first change.
+  Replica(Context& ctx, NodeSetup& setup, const Keys& keys);
+
+  [[nodiscard]] const DocStore& docs() const { return docs_; }
+  [[nodiscard]] const ObservedStore& observed() const { return observed_; }
+  [[nodiscard]] const Catalog& catalog() const { return catalog_; }
+  [[nodiscard]] Compatibility& compatibility() { return compatibility_; }
+  [[nodiscard]] Catalog::News take_news() { return catalog_.take_news(); }
+
+  /// Calls `change(DocStore&, DocEffects&)` and carries out its effects.
+  template <class Change>
+  void change_documents(Now now, Change change) {
+    DocEffects effects;
+    change(docs_, effects);
+    apply(effects, now);
+  }
+  /// Calls `change(ObservedStore&, ObservedEffects&)` and carries out its effects.
+  template <class Change>
+  void change_records(Now now, Change change) {
+    ObservedEffects effects;
+    change(observed_, effects);
+    apply(effects, now);
+  }
+  void merge(Document document, Now now);
+  /// A record of this node.
+  void publish(const std::string& key, Bytes body, Now now);
+  /// Decodes a document again, since the keyring decides which roster entries count.
+  void document_changed(const std::string& key, Now now);
+  /// Forgets a node's records and its last signed alive.
+  void drop_node(const NodeId& node, Now now);
+  void hide(const NodeId& node) { catalog_.hide(node); }
+  void collect_garbage(Now now);
+
+  [[nodiscard]] bool was_removed(const NodeId& node) const;
+
+ private:
+  void apply(DocEffects& effects, Now now);
+  void apply(const ObservedEffects& effects, Now now);
+  void removed(const NodeId& node, const std::string& name, Now now);
+  void rollout_changed(const std::string& key, const std::string& name, Now now);
+  void note_task(const TaskRecord* before, const TaskRecord& after, Now now);
+
+  Context& ctx_;
+  DocStore docs_;
+  ObservedStore observed_;
+  Catalog catalog_;
+  Compatibility compatibility_;
+};
+
+}  // namespace kith

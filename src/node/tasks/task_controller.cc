@@ -1,0 +1,167 @@
+#include "node/tasks/task_controller.h"
+
+#include <algorithm>
+#include <array>
+#include <utility>
+
+#include "engine/plan.h"
+#include "engine/volume_retention.h"
+#include "node/engine_state.h"
+#include "node/store/replica.h"
+#include "node/store/work.h"
+
+namespace kith {
+
+TaskController::TaskController(Context& ctx, Work& work)
+    : ctx_(ctx),
+      work_(work),
+      reconciler_(ctx.self(), ctx.setup.name, {}, ctx.rng.split()),
+      starts_(ctx, reconciler_) {}
+
+void TaskController::reconcile(Now now) {
+  std::vector<SlotKey> concerns = reconciler_.concerns();
+  for (const auto& [slot, until] : takeovers_) concerns.push_back(slot);
+  Situation situation = work_.situation(ctx_.catalog, ctx_.setup.epoch, concerns);
+  add_takeovers(situation, now);
+  situation.synced = ctx_.life.synced && ctx_.life.booted;
+  situation.unreadable = ctx_.store.compatibility().unreadable_services();
+  ReconcileEffects effects;
+  reconciler_.update(std::move(situation), now, effects);
+  carry_out(effects, now);
+}
+
+void TaskController::handle(const HostEvent& event, Now now) {
+  ReconcileEffects effects;
+  reconciler_.handle(event, now, effects);
+  carry_out(effects, now);
+}
+
+void TaskController::run_timers(Now now) {
+  ReconcileEffects effects;
+  reconciler_.advance(now, effects);
+  carry_out(effects, now);
+}
+
+void TaskController::leave(Now now) {
+  ReconcileEffects effects;
+  reconciler_.leave(now, effects);
+  carry_out(effects, now);
+}
+
+void TaskController::replace(std::span<const std::string> task_ids, std::string_view why, Now now) {
+  ReconcileEffects effects;
+  for (const std::string& id : task_ids) reconciler_.replace(id, why, now, effects);
+  carry_out(effects, now);
+}
+
+void TaskController::renewed(std::span<const Lease> leases, Now now) {
+  ReconcileEffects effects;
+  for (const Lease& lease : leases) {
+    if (lease.taken) reconciler_.lease_void(lease.slot);
+    reconciler_.renewed(lease.slot, lease.contact, now, effects);
+  }
+  carry_out(effects, now);
+}
+
+void TaskController::carry_out(ReconcileEffects& effects, Now now) {
+  ctx_.store.change_records(now, [&](ObservedStore& observed, ObservedEffects& said) {
+    for (const TaskRecord& task : effects.publish) {
+      observed.publish(task_key(ctx_.self(), task.id), encode(task), now.mono, said);
+    }
+    for (const std::string& id : effects.retract)
+      observed.retract(task_key(ctx_.self(), id), now.mono, said);
+    for (const RefusedRecord& refused : effects.refuse)
+      observed.publish(refused_key(ctx_.self(), refused.slot), encode(refused), now.mono, said);
+    for (const SlotKey& slot : effects.unrefuse)
+      observed.retract(refused_key(ctx_.self(), slot), now.mono, said);
+  });
+  for (HostCommand& command : effects.commands) {
+    if (auto* start = std::get_if<StartTask>(&command))
+      starts_.start_when_it_can(std::move(*start), now);
+    else
+      starts_.command_behind_starts(std::move(command));
+  }
+  for (const SlotEvent& event : effects.events) {
+    // Changes of state are told from the records, of every node alike.
+    constexpr std::array<std::string_view, 4> kSteps = {"ask", "stop", "refused", "adopted"};
+    if (std::find(kSteps.begin(), kSteps.end(), event.action) == kSteps.end()) continue;
+    std::string text = event.slot.text() + " on " + ctx_.setup.name + ": " + event.action;
+    if (!event.text.empty()) text += ", " + event.text;
+    ctx_.events.note("task", event.action, event.task_id, event.slot.text(), std::move(text), now,
+                     {{"node", ctx_.setup.name}});
+  }
+}
+
+void TaskController::document_changed(const std::string& key, const ServiceDoc* before, Now) {
+  const std::string prefix = service_key({});
+  if (!ctx_.setup.has_engine || !key.starts_with(prefix) || ctx_.catalog.unreadable().contains(key))
+    return;
+  const std::string name = key.substr(prefix.size());
+  if (before == nullptr && !ctx_.catalog.services().contains(name)) return;
+  if (auto command = volume_retention(name, before, ctx_.catalog.services(), ctx_.store.docs()))
+    ctx_.out.commands.push_back(std::move(*command));
+}
+
+Instant TaskController::next_deadline() const {
+  return std::min(reconciler_.next_deadline(), starts_.next_deadline());
+}
+
+void TaskController::report(StatusReport& report) const {
+  if (ctx_.setup.has_engine && !ctx_.engine.up())
+    report.warnings.push_back(
+        "Docker does not answer on this host: " +
+        (ctx_.engine.fault().empty() ? std::string("not reached yet") : ctx_.engine.fault()));
+}
+
+/// Why a copy that is there may not be moved here; empty: it may.
+std::string TaskController::stays(const ServiceDoc& service, const SlotKey& slot) const {
+  const ServiceSpec& spec = service.spec;
+  if (spec.mode != ServiceMode::kReplicated)
+    return "its service has a slot on each node, and one that ends";
+  const bool manual = spec.failover == Failover::kManual;
+  if (spec.failover != Failover::kEager && !manual)
+    return "its service's failover is neither eager nor manual";
+  if (spec.rebalanced && !manual)
+    return "its service is kept even by itself, which would move it back; give the service the "
+           "label io.kith.rebalance=manual first";
+  if (!rollout_over(service, ctx_.catalog.rollout_of(service), {}))
+    return "its service is being updated";
+  const SlotTarget* target = work_.assignment().find(slot);
+  if (target == nullptr || !target->seated) return "it does not run anywhere now";
+  return target->target == ctx_.self() ? "it runs here" : "";
+}
+
+Status TaskController::take_over(const SlotKey& slot, Now now) {
+  const auto no = [&](const std::string& why) {
+    return fail(ErrorCode::kConflict,
+                slot.text() + " cannot be moved to " + ctx_.setup.name + ": " + why);
+  };
+  const auto at = ctx_.catalog.services().find(slot.service);
+  if (at == ctx_.catalog.services().end() || !wants(*at->second, slot))
+    return fail(ErrorCode::kNotFound, "slot " + slot.text() + " not found");
+  if (work_.awaited(*at->second, slot, ctx_.catalog) == nullptr)
+    if (const std::string why = stays(*at->second, slot); !why.empty()) return no(why);
+  if (!work_.can_run(slot))
+    return no("this node cannot run it, as `kith explain " + slot.text() + "` says");
+  if (takeovers_.size() >= kMaxTakeovers) return no("too many are on their way here");
+  takeovers_[slot] = now.mono + kTakeover;
+  ctx_.pass.request();
+  return {};
+}
+
+/// As row 4: the copy here starts, and once it is healthy the other one asks and ends. One that a
+/// manual slot waits for does so when its node is back.
+void TaskController::add_takeovers(Situation& situation, Now now) {
+  std::erase_if(takeovers_, [&](const auto& item) {
+    const auto& [slot, until] = item;
+    const auto copies = ctx_.catalog.tasks_by_slot()->of(slot);
+    const bool here = std::any_of(copies.begin(), copies.end(), [&](const auto& entry) {
+      return entry.record->node == ctx_.self() && entry.epoch == ctx_.setup.epoch &&
+             healthy(*entry.record);
+    });
+    return here || now.mono >= until || !situation.slots.contains(slot);
+  });
+  for (const auto& [slot, until] : takeovers_) situation.slots[slot].move_to = ctx_.self();
+}
+
+}  // namespace kith
