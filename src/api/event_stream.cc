@@ -54,7 +54,8 @@ class EventStreams::Stream {
     else
       head_wait_.start(kEngineHeadWait);
     if (options_.since)
-      for (const ClusterEvent& event : owner_.cluster_.recent_events())
+      for (const ClusterEvent& event :
+           options_.source ? options_.source->recent_events() : owner_.cluster_.recent_events())
         if (event.at >= *options_.since) offer(event);
     const int64_t left = options_.until ? options_.until->ms - read_now().wall.ms : 0;
     const bool past = !options_.follow || (options_.until && left <= 0);
@@ -65,7 +66,9 @@ class EventStreams::Stream {
       return;
     }
     if (options_.until) deadline_.start(std::chrono::milliseconds(left));
-    subscription_ = owner_.cluster_.subscribe([this](const ClusterEvent& event) { offer(event); });
+    const auto sink = [this](const ClusterEvent& event) { offer(event); };
+    subscription_ =
+        options_.source ? options_.source->subscribe(sink) : owner_.cluster_.subscribe(sink);
   }
 
  private:

@@ -14,6 +14,16 @@
 
 namespace kith {
 
+/// Events other than the cluster's own.
+class EventSource {
+ public:
+  virtual ~EventSource() = default;
+  [[nodiscard]] virtual std::unique_ptr<Cluster::Subscription> subscribe(
+      Cluster::EventSink sink) = 0;
+  /// Oldest first.
+  [[nodiscard]] virtual std::vector<ClusterEvent> recent_events() const = 0;
+};
+
 /// What one reader of events gets.
 struct EventOptions {
   HttpHeaders headers;
@@ -23,6 +33,7 @@ struct EventOptions {
   std::optional<WallTime> until;  ///< ends the answer then; may be in the past
   bool follow = true;             ///< false: ends after the recent ones
   std::string engine_target;      ///< if not empty, the engine's own answer is merged in by lines
+  std::shared_ptr<EventSource> source;  ///< null: the cluster
 };
 
 /// Answers that go on for as long as something happens. A reader that falls kMaxBehind events

@@ -6,12 +6,15 @@
 #include <string_view>
 #include <vector>
 
+#include "api/error.h"
+
 namespace kith {
 
-/// What a route requires, and what a client has. kAdmin includes kPublic.
+/// What a route requires, and what a client has. Each level includes those before it.
 enum class Access : uint8_t {
-  kPublic,  ///< anyone who can connect to `api.listen`
-  kAdmin,   ///< clients of the unix socket, and other agents
+  kPublic,     ///< anyone who can connect to `api.listen`
+  kDiscovery,  ///< containers that mount the cluster socket
+  kAdmin,      ///< clients of the unix socket, and other agents
 };
 
 /// One row of an API's route table. The first row that matches a request handles it.
@@ -30,5 +33,7 @@ struct Route {
 
 /// `/nodes/x` -> {nodes, x}
 [[nodiscard]] std::vector<std::string> path_segments(std::string_view path);
+/// `/v1.41/nodes/x` -> {nodes, x}. An Error for versions before 1.24.
+[[nodiscard]] Answer<std::vector<std::string>> docker_path_segments(std::string_view path);
 
 }  // namespace kith

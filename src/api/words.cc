@@ -28,4 +28,18 @@ std::string_view mode_word(ServiceMode mode) {
   return "replicated";
 }
 
+std::string_view health_word(Health health) {
+  switch (health) {
+    case Health::kStarting:
+      return "starting";
+    case Health::kHealthy:
+      return "healthy";
+    case Health::kUnhealthy:
+      return "unhealthy";
+    case Health::kNone:
+      break;
+  }
+  return "none";
+}
+
 }  // namespace kith

@@ -1,33 +1,8 @@
-#include <charconv>
-
 #include "api/docker/docker_api.h"
 #include "api/docker/docker_json.h"
 #include "api/lookup.h"
 
 namespace kith {
-namespace {
-
-// `/v1.41/nodes/x` -> {nodes, x}. An Error for versions before 1.24.
-Answer<std::vector<std::string>> split_path(std::string_view path) {
-  std::vector<std::string> out = path_segments(path);
-  if (out.empty() || out.front().size() < 2 || out.front()[0] != 'v') return out;
-  const std::string_view version = std::string_view(out.front()).substr(1);
-  unsigned major = 0;
-  unsigned minor = 0;
-  const char* const last = version.data() + version.size();
-  const auto [dot, bad_major] = std::from_chars(version.data(), last, major);
-  if (bad_major != std::errc() || dot == last || *dot != '.') return out;
-  const auto [end, bad_minor] = std::from_chars(dot + 1, last, minor);
-  if (bad_minor != std::errc() || end != last) return out;
-  if (major != 1 || minor < 24)
-    return refuse(400, "client version " + std::string(version) +
-                           " is too old. Minimum supported API version is 1.24, please upgrade "
-                           "your client to a newer version");
-  out.erase(out.begin());
-  return out;
-}
-
-}  // namespace
 
 std::string DockerApi::Call::query(std::string_view key) const {
   const std::string* value = exchange->request().query_value(key);
@@ -135,7 +110,7 @@ std::vector<Route> DockerApi::routes() {
 }
 
 void DockerApi::handle(const ExchangePtr& exchange, Access access) {
-  auto path = split_path(exchange->request().path);
+  auto path = docker_path_segments(exchange->request().path);
   if (!path) return reply(exchange, path.error());
   const Call call{exchange, std::move(*path)};
   for (const Row& row : table())

@@ -19,20 +19,6 @@ Json map_of(const std::map<std::string, std::string>& values) {
   return out;
 }
 
-const char* health_of(Health health) {
-  switch (health) {
-    case Health::kNone:
-      return "";
-    case Health::kStarting:
-      return "starting";
-    case Health::kHealthy:
-      return "healthy";
-    case Health::kUnhealthy:
-      return "unhealthy";
-  }
-  return "";
-}
-
 std::string ports_text(const std::vector<PortSpec>& ports) {
   std::string out;
   for (const PortSpec& port : ports) {
@@ -191,7 +177,7 @@ std::string native_tasks_json(std::span<const TaskRecord> tasks,
              {"image", task.image},
              {"state", to_string(task.state)},
              {"desired", to_string(desired)},
-             {"health", health_of(task.health)},
+             {"health", task.health == Health::kNone ? "" : health_word(task.health)},
              {"since", rfc3339(task.since)},
              {"created", rfc3339(task.created)},
              {"message", task.message},
