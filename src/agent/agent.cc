@@ -9,6 +9,7 @@
 #include <filesystem>
 #include <utility>
 
+#include "agent/cluster_socket.h"
 #include "agent/host_address.h"
 #include "agent/host_tuning.h"
 #include "agent/identity_file.h"
@@ -82,6 +83,7 @@ Agent::Agent(Loop& loop, const Config& config, std::string name, std::string add
       resolver_(loop) {}
 
 Agent::~Agent() {
+  cluster_socket_.reset();
   api_.reset();
   docker_.reset();
   guard_.reset();
@@ -221,6 +223,7 @@ Status Agent::start() {
                                        });
     if (!overlay) return fail(overlay.error());
     overlay_ = std::move(*overlay);
+    open_cluster_socket();
     traffic_ = std::make_unique<TrafficDriver>(
         loop_, config_.overlay.shortcut,
         [this, known = TrafficDriver::State{}](const TrafficDriver::State& state) mutable {
@@ -239,6 +242,22 @@ Status Agent::start() {
   }
   disk_ = std::make_unique<Worker>(loop_);
   return {};
+}
+
+void Agent::open_cluster_socket() {
+  DiscoveryFeed feed;
+  feed.synced = [this] { return others_known_; };
+  feed.standalone = [this] {
+    std::vector<ContainerRecord> all;
+    for (const auto& [node, containers] : node_->catalog().containers())
+      for (const auto& [id, container] : containers) all.push_back(*container);
+    return all;
+  };
+  cluster_socket_ = std::make_unique<ClusterSocket>(
+      loop_, *this, config_.api.socket + ".d", std::move(feed), [this](const std::string& task) {
+        node_->host(TaskHealth{task, Health::kUnhealthy}, wake(), effects_);
+        soon();
+      });
 }
 
 void Agent::warn_of_keys() const {
@@ -268,6 +287,7 @@ std::string Agent::run() {
     docker_ = std::make_unique<DockerHost>(loop_, config_.engine.docker_socket,
                                            [this](const HostEvent& event) {
                                              node_->host(event, wake(), effects_);
+                                             cluster_socket_->observe(event);
                                              if (const auto* up = std::get_if<EngineUp>(&event)) {
                                                overlay_->engine_up(up->info.api_version);
                                                host_checks_.engine_up(*up);
@@ -346,10 +366,15 @@ void Agent::carry_out() {
   for (TunnelNews& news : effects.tunnels) carry_out(news);
   for (Persist& persist : effects.persists) save(std::move(persist));
   if (docker_)
-    for (HostCommand& command : effects.commands) docker_->run(std::move(command));
+    for (HostCommand& command : effects.commands) {
+      if (auto* task = std::get_if<StartTask>(&command)) cluster_socket_->mount_into(*task);
+      docker_->run(std::move(command));
+    }
   if (overlay_ && effects.overlay) overlay_->make(std::move(*effects.overlay));
   if (effects.paths) paths_->set(std::move(*effects.paths));
   if (effects.names) dns_->serve(effects.names->addresses, effects.names->known);
+  if (effects.names) others_known_ = effects.names->known;
+  if (cluster_socket_) cluster_socket_->records_at({node_->observed().root(), others_known_});
   if (traffic_ && effects.traffic && !stopping_) traffic_->want(std::move(*effects.traffic));
   for (const ClusterEvent& event : effects.events) publish(event);
   for (EditDone& done : effects.edits) {
@@ -370,6 +395,7 @@ void Agent::carry_out() {
   stopping_ = true;
   stop_reason_ = *effects.stop;
   if (traffic_ && stop_reason_.empty()) traffic_->want({});  // it left: nobody keeps it right
+  if (cluster_socket_ && stop_reason_.empty()) cluster_socket_->abandon();
   tidy_until_ = read_now().mono + (stop_reason_.empty() ? kTidy : Duration{});
   finish();
 }

@@ -29,6 +29,8 @@
 
 namespace kith {
 
+class ClusterSocket;
+
 /// The one place where a Node meets sockets, clocks, disk and Docker, all on one loop.
 class Agent final : public Cluster {
  public:
@@ -122,6 +124,7 @@ class Agent final : public Cluster {
   Agent(Loop& loop, const Config& config, std::string name, std::string address);
   Status start();
   Result<NodeSetup> set_up();
+  void open_cluster_socket();
 
   /// The time of this wake-up, the Node told first if it comes late.
   Now wake();
@@ -192,6 +195,7 @@ class Agent final : public Cluster {
   std::unique_ptr<TrafficDriver> traffic_;
   std::unique_ptr<PathDriver> paths_;
   std::unique_ptr<ApiServer> api_;
+  std::unique_ptr<ClusterSocket> cluster_socket_;  ///< null on a witness
   std::map<uint64_t, Created> waiting_edits_;
   std::map<uint64_t, Attached> waiting_attached_;
   std::deque<ClusterEvent> recent_;
@@ -201,6 +205,7 @@ class Agent final : public Cluster {
   std::vector<Done> farewells_;
   Instant armed_ = kNever;
   bool turn_due_ = false;
+  bool others_known_ = false;  ///< what the other hosts run has arrived since this start
   std::string stop_reason_;
   bool stopping_ = false;
   bool tidied_ = false;  ///< it left, and what could be removed is

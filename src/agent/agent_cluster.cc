@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "agent/agent.h"
+#include "agent/cluster_socket.h"
 #include "agent/log.h"
 #include "api/time_text.h"
 #include "overlay/plan/path_peers.h"
@@ -56,6 +57,7 @@ StatusReport Agent::status() const {
   report_names(report);
   report_paths(report);
   host_checks_.report(config_, read_now().mono, report);
+  if (cluster_socket_) cluster_socket_->report(report);
   if (guard_) {
     report.counters["guards_lost"] = guard_->lost_guards();
     if (!guard_->fault().empty())

@@ -17,6 +17,7 @@
 #include "cli/terminal.h"
 #include "engine/guard/guard.h"
 #include "gossip/key_ring.h"
+#include "io/kept_socket.h"
 
 // glibc's own, in no header: a static program must not load the host's NSS modules.
 extern "C" int __nss_configure_lookup(const char* database, const char* services);
@@ -82,6 +83,8 @@ int print_initial_config(const std::string& cluster) {
 int main(int argc, char** argv) {
   // Before all else: what it never touches needs no memory.
   if (argc == 3 && std::string_view(argv[1]) == "guard") return kith::run_guard(argv[2]);
+  if (argc == 3 && std::string_view(argv[1]) == kith::KeptSocket::kKeeperCommand)
+    return kith::run_socket_keeper(argv[2]);
   keep_from_nss();
   std::signal(SIGPIPE, SIG_IGN);
   if (sodium_init() < 0) {

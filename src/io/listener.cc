@@ -142,8 +142,14 @@ Result<Listener> Listener::open(Loop& loop, const StreamAddress& at, ListenOptio
 }
 
 Result<Listener> Listener::adopt(Loop& loop, int fd, Accept on_accept) {
-  auto impl = std::make_unique<Impl>(loop, StreamAddress{}, std::move(on_accept));
-  const int rc = uv_tcp_open(&impl->server->tcp, fd);
+  sockaddr_un bound{};
+  socklen_t size = sizeof bound - 1;  // the path stays terminated
+  const bool local = getsockname(fd, reinterpret_cast<sockaddr*>(&bound), &size) == 0 &&
+                     bound.sun_family == AF_UNIX;
+  auto impl = std::make_unique<Impl>(
+      loop, local ? StreamAddress::local(bound.sun_path) : StreamAddress{}, std::move(on_accept));
+  const int rc =
+      local ? uv_pipe_open(&impl->server->pipe, fd) : uv_tcp_open(&impl->server->tcp, fd);
   if (rc != 0) ::close(fd);
   return start(std::move(impl), rc, ListenOptions{}.backlog);
 }

@@ -112,7 +112,7 @@ class Listener {
   /// that is no socket, is refused by name (kConflict). TCP port 0 takes any.
   static Result<Listener> open(Loop& loop, const StreamAddress& at, ListenOptions options,
                                Accept on_accept);
-  /// Takes a bound TCP descriptor, which is closed if this fails.
+  /// Takes a bound TCP or unix descriptor, which is closed if this fails.
   static Result<Listener> adopt(Loop& loop, int fd, Accept on_accept);
   Listener(Listener&& other) noexcept;
   Listener& operator=(Listener&& other) noexcept;

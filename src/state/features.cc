@@ -5,6 +5,7 @@
 
 #include <nlohmann/json.hpp>
 
+#include "state/cluster_socket.h"
 #include "state/json_read.h"
 
 namespace kith {
@@ -28,10 +29,15 @@ bool sets_swap(const Value& service) {
   });
 }
 
+bool mounts_cluster_socket(const Value& service) {
+  return wants_cluster_socket(service["spec"]) || wants_cluster_socket(service["previous"]);
+}
+
 // Add a row for every field, label, option or document kind that an older agent would ignore or
 // misread. Released names are never changed or removed.
 constexpr std::array kFeatures = {
     Feature{"memory-swap", "service/", sets_swap},
+    Feature{"cluster-socket", "service/", mounts_cluster_socket},
 };
 
 Features used_features(std::string_view key, std::string_view body) {

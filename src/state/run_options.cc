@@ -207,7 +207,14 @@ Status read_gpus(const std::string& value, RunOptions& out) {
   return {};
 }
 
-constexpr std::array<Known, 17> kKnown = {{{"failover", nullptr},
+Status read_docker_socket(const std::string& value, RunOptions& out) {
+  if (value != "cluster")
+    return bad("docker-socket", value, "cluster; remove the label to use the host's own socket");
+  out.cluster_socket = true;
+  return {};
+}
+
+constexpr std::array<Known, 18> kKnown = {{{"failover", nullptr},
                                            {"progress-deadline", nullptr},
                                            {"rebalance", nullptr},
                                            {"pull", nullptr},
@@ -223,6 +230,7 @@ constexpr std::array<Known, 17> kKnown = {{{"failover", nullptr},
                                            {"pid", read_pid},
                                            {"ipc", read_ipc},
                                            {"runtime", read_runtime},
+                                           {"docker-socket", read_docker_socket},
                                            {"gpus", read_gpus}}};
 
 const Known* known(std::string_view label) {

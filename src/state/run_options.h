@@ -33,6 +33,7 @@ struct RunOptions {
   std::string runtime;                           ///< runtime: nvidia
   int64_t gpus = 0;                              ///< gpus: a number, or all, which is -1
   std::vector<std::string> gpu_ids;              ///< gpus: device=0,GPU-3a23c669
+  bool cluster_socket = false;                   ///< docker-socket: cluster; see cluster_socket.h
 };
 
 /// Of a service's labels; others are passed over. kInvalid names the label, its value and what it

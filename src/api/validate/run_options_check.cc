@@ -4,7 +4,9 @@
 
 #include "api/json.h"
 #include "base/bytes.h"
+#include "base/suggest.h"
 #include "lease/lease.h"
+#include "state/cluster_socket.h"
 #include "state/run_options.h"
 
 namespace kith {
@@ -29,6 +31,24 @@ Answer<void> check_word(const std::string& field, const Json& value,
     all += (all.empty() ? "" : ", ") + std::string(word);
   }
   return no_good(field, value.dump() + " is none of " + all);
+}
+
+/// The one label of kith's that may also be a container label. A misspelling is refused, because
+/// it would leave the container with the host's own socket.
+Status check_socket_label(const Json& spec) {
+  const Json& labels = at(at(at(spec, "TaskTemplate"), "ContainerSpec"), "Labels");
+  if (!labels.is_object()) return {};
+  const std::string label(kClusterSocketLabel);
+  for (const auto& [name, value] : labels.items()) {
+    if (nearest(name, {label}).empty()) continue;
+    const std::map<std::string, std::string> one = {{name, text_of(&value)}};
+    if (name != label)
+      return fail(ErrorCode::kInvalid,
+                  "ContainerSpec.Labels: " + name + ": no such label; did you mean " + label + "?");
+    if (const auto options = parse_run_options(one); !options)
+      return fail(ErrorCode::kInvalid, "ContainerSpec." + options.error().message);
+  }
+  return {};
 }
 
 }  // namespace
@@ -77,6 +97,7 @@ Answer<void> check_kith_labels(const Json& spec) {
   const Json& memory = at(at(at(at(spec, "TaskTemplate"), "Resources"), "Limits"), "MemoryBytes");
   const int64_t limit = memory.is_number_integer() ? memory.get<int64_t>() : 0;
   Status checked = check_label_names(all);
+  if (checked) checked = check_socket_label(spec);
   if (checked) {
     if (const auto options = parse_run_options(all); !options)
       checked = fail(options.error());
