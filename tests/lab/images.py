@@ -1,6 +1,6 @@
-"""Images of real applications, built from Debian's packages and cached. `host.add_image("nginx")` loads lab/nginx:1.
+"""Images of real applications, built from Debian's and conda-forge's packages and cached. `host.add_image("nginx")` loads lab/nginx:1.
 
-Each holds busybox, the application's files and the libraries that they link. Paths, ports, volumes and stop signals follow the
+Each of Debian's holds busybox, the application's files and the libraries that they link. Paths, ports, volumes and stop signals follow the
 official images.
 """
 
@@ -15,7 +15,7 @@ import tarfile
 import tempfile
 from pathlib import Path
 
-from downloads import cached, output_of, unpack_debian
+from downloads import cached, conda_program, output_of, unpack_debian
 
 APPS = Path(__file__).parent / "apps"
 SUITE = "bookworm"
@@ -63,6 +63,11 @@ RECIPES = {
         folders=("var/run",)),
     "webapp": Recipe(programs=("usr/bin/webapp",), config={"Cmd": ["webapp"], "ExposedPorts": {"8000/tcp": {}}}),
 }
+# Programs from conda-forge that need only the machine's dynamic loader, each with the configuration of its image.
+CONDA_IMAGES: dict[str, dict[str, object]] = {
+    "traefik": {"Entrypoint": ["/traefik", "--global.checknewversion=false", "--global.sendanonymoususage=false"],
+                "ExposedPorts": {"80/tcp": {}}},
+}
 
 
 def tag(name: str) -> str:
@@ -105,13 +110,13 @@ def _normalized(entry: tarfile.TarInfo) -> tarfile.TarInfo:
     return entry
 
 
-def _save(name: str, image: Path, target: Path) -> None:
+def _save(name: str, settings: dict[str, object], image: Path, target: Path) -> None:
     """Writes the format of `docker save`. Unlike an import, it gives the image the same ID on every host."""
     layer = io.BytesIO()
     with tarfile.open(fileobj=layer, mode="w") as tar:
         tar.add(image, ".", filter=_normalized)
     config = {"architecture": output_of("dpkg", "--print-architecture").strip(), "os": "linux", "created": "2024-01-01T00:00:00Z",
-              "config": RECIPES[name].config,
+              "config": settings,
               "rootfs": {"type": "layers", "diff_ids": [f"sha256:{hashlib.sha256(layer.getvalue()).hexdigest()}"]}}
     manifest = [{"Config": "config.json", "RepoTags": [tag(name)], "Layers": ["layer.tar"]}]
     members = {"layer.tar": layer.getvalue(), "config.json": json.dumps(config).encode(), "manifest.json": json.dumps(manifest).encode()}
@@ -130,12 +135,22 @@ def _build_all(folder: Path) -> None:
                         next(root.glob("usr/lib/*/libpq.so")), "-Wl,--allow-shlib-undefined"], check=True)
         for name, recipe in RECIPES.items():
             _assemble(recipe, root, Path(scratch, name))
-            _save(name, Path(scratch, name), folder / f"{name}.tar")
+            _save(name, recipe.config, Path(scratch, name), folder / f"{name}.tar")
+
+
+def _build_conda(name: str, folder: Path) -> None:
+    with tempfile.TemporaryDirectory(dir=folder) as image:
+        output_of("strip", "-o", Path(image, name), conda_program(name, name))
+        loader = output_of("patchelf", "--print-interpreter", Path(image, name)).strip()
+        _copy(Path(loader), Path(image + loader))
+        _save(name, CONDA_IMAGES[name], Path(image), folder / f"{name}.tar")
 
 
 def archive(name: str) -> Path:
     """The image as a file for `docker load`, or Unavailable."""
+    if name in CONDA_IMAGES:
+        return cached(f"image-{name}", Path(__file__).read_bytes(), lambda folder: _build_conda(name, folder)) / f"{name}.tar"
     if name not in RECIPES:
-        raise ValueError(f"the lab has no image '{name}'; choose from {', '.join(RECIPES)}")
+        raise ValueError(f"the lab has no image '{name}'; choose from {', '.join([*RECIPES, *CONDA_IMAGES])}")
     sources = [path.read_bytes() for path in (Path(__file__), *sorted(APPS.iterdir()))]
     return cached("images", sources, _build_all) / f"{name}.tar"

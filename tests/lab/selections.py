@@ -16,6 +16,8 @@ QUICK = (
     "clients: kiths own commands",
     "clients: run exec logs and build",
     "clients: the stock client shows what happens",
+    "cluster_socket: the mount works",
+    "cluster_socket: traefik routes",
     "container_killed: a crash loop",
     "data: secrets and configs reach the containers",
     "data: secrets work under the unit",
