@@ -1,27 +1,29 @@
-# A reverse proxy that finds its routes in the labels of services, and a service behind it.
+# A reverse proxy on every host that finds its routes in the labels of the cluster's containers, and a service behind it.
 services:
   traefik:
-    image: ${TRAEFIK_IMAGE:-traefik:v3.1}
-    command: --providers.swarm=true --providers.swarm.exposedByDefault=false --entrypoints.web.address=:80 --ping=true --api=true
+    image: ${TRAEFIK_IMAGE:-traefik:v3.7}
+    command:
+      - --providers.docker.exposedByDefault=false
+      # A task leaves the container list one second before it is stopped. The default of 2s would react too late.
+      - --providers.providersThrottleDuration=100ms
+      - --entrypoints.web.address=:80
+      - --ping=true
+      - --api=true
     ports:
       - {target: 80, published: 80, mode: host}
       - {target: 443, published: 443, mode: host}
-    volumes:
-      - ${ROOT:-}/run/kith/docker.sock:/var/run/docker.sock:ro
+    labels:
+      # Mounts the read-only cluster socket on /var/run/docker.sock.
+      - io.kith.docker-socket=cluster
+      - traefik.enable=true
+      - traefik.http.routers.dashboard.rule=Host(`proxy.${DOMAIN:-home.lan}`)
+      - traefik.http.routers.dashboard.service=api@internal
     deploy:
       mode: global
-      placement:
-        constraints: [node.role == manager]
-      labels:
-        - traefik.enable=true
-        - traefik.http.routers.dashboard.rule=Host(`proxy.${DOMAIN:-home.lan}`)
-        - traefik.http.routers.dashboard.service=api@internal
-        - traefik.http.services.dashboard.loadbalancer.server.port=8080
   whoami:
     image: ${WHOAMI_IMAGE:-traefik/whoami:v1.10}
+    labels:
+      traefik.enable: "true"
+      traefik.http.routers.whoami.rule: Host(`whoami.${DOMAIN:-home.lan}`)
     deploy:
       replicas: 2
-      labels:
-        traefik.enable: "true"
-        traefik.http.routers.whoami.rule: Host(`whoami.${DOMAIN:-home.lan}`)
-        traefik.http.services.whoami.loadbalancer.server.port: "80"
