@@ -7,6 +7,7 @@
 #include "api/native/check_api.h"
 #include "base/bytes.h"
 #include "cli/image_platforms.h"
+#include "cli/socket_hint.h"
 #include "cli/spec_diff.h"
 #include "io/http.h"
 
@@ -55,6 +56,7 @@ class Planner {
     if (auto done = check_whole(); !done) return fail(done.error());
     if (!wrong_.empty()) return fail(ErrorCode::kInvalid, wrong_);
     plan_.warnings.insert(plan_.warnings.begin(), stack_.warnings.begin(), stack_.warnings.end());
+    std::ranges::move(cluster_socket_hints(stack_), std::back_inserter(plan_.warnings));
     return std::move(plan_);
   }
 

@@ -103,6 +103,13 @@ constexpr const char* kStack =
 
 }  // namespace
 
+TEST_CASE("deploy: a proxy that mounts the Docker socket is told of the cluster socket") {
+  Agent agent;
+  const Said said = agent.deploy(
+      "services: {p: {image: traefik, volumes: ['/var/run/docker.sock:/var/run/docker.sock']}}");
+  CHECK(said.error.find("add the label io.kith.docker-socket=cluster") != std::string::npos);
+}
+
 TEST_CASE(
     "deploy: what cannot stand with the rest is said with its line, and "
     "nothing is made") {
