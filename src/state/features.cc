@@ -6,6 +6,7 @@
 #include <nlohmann/json.hpp>
 
 #include "state/cluster_socket.h"
+#include "state/image_pin.h"
 #include "state/json_read.h"
 
 namespace kith {
@@ -33,11 +34,16 @@ bool mounts_cluster_socket(const Value& service) {
   return wants_cluster_socket(service["spec"]) || wants_cluster_socket(service["previous"]);
 }
 
+bool pins_image(const Value& service) {
+  return service["spec"][kImagePinField].present() || service["previous"][kImagePinField].present();
+}
+
 // Add a row for every field, label, option or document kind that an older agent would ignore or
 // misread. Released names are never changed or removed.
 constexpr std::array kFeatures = {
     Feature{"memory-swap", "service/", sets_swap},
     Feature{"cluster-socket", "service/", mounts_cluster_socket},
+    Feature{kImagePinFeature, "service/", pins_image},
 };
 
 Features used_features(std::string_view key, std::string_view body) {

@@ -8,6 +8,7 @@
 
 #include <nlohmann/json.hpp>
 
+#include "state/image_pin.h"
 #include "state/ingress.h"
 #include "state/json_read.h"
 #include "state/run_options.h"
@@ -401,6 +402,9 @@ Result<std::string> task_template_of(std::string_view spec_json) {
   result["HostPorts"] = std::move(host_ports);
   for (const auto& [name, value] : labels)
     if (shapes_container(name)) result["RunOptions"][name] = value;
+  if (const auto pin = image_pin_of(spec_json);
+      pin && !pin->pending() && !pin->adopted && root[kImagePinField].present())
+    result["Image"] = pin->key;
   prune(result);
   return json_read::write(result);
 }
