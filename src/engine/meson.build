@@ -11,6 +11,7 @@ plan = declare_dependency(link_with: plan_lib, include_directories: inc,
 engine_docker_lib = static_library('engine_docker',
   files('docker/container_spec.cc', 'docker/docker_generic.cc', 'docker/docker_host.cc', 'docker/docker_lease.cc', 'docker/docker_list.cc', 'docker/docker_pull.cc',
         'docker/docker_task.cc', 'guard/guard.cc', 'guard/guard_link.cc', 'guard/guard_process.cc', 'docker/image_fetch.cc', 'docker/task_files.cc',
+        'docker/docker_images.cc', 'docker/image_pull.cc', 'docker/image_search.cc', 'docker/image_supply.cc',
         'docker/anonymous_volumes.cc', 'docker/docker_volumes.cc', 'docker/json_fields.cc', 'docker/volume_links.cc', 'docker/volume_remover.cc'),
   include_directories: inc, implicit_include_directories: false, override_options: small + unoptimized,
   cpp_pch: json_pch, dependencies: [base, io, state, plan, json])

@@ -310,6 +310,7 @@ Result<ContainerSpec> container_spec(const StartTask& task, const std::vector<Pl
   ContainerSpec out;
   out.image = text(at(container, "Image"));
   if (out.image.empty()) return fail(ErrorCode::kInvalid, "the service's spec names no image");
+  out.reference = out.image;
   out.registry_auth = text(at(spec, kRegistryAuthField.data()));
   out.pull_always = text(at(at(spec, "Labels"), kPullLabel.data())) == "always";
 
@@ -340,6 +341,14 @@ Result<ContainerSpec> container_spec(const StartTask& task, const std::vector<Pl
   add_resolver(task, body["HostConfig"]);
   out.body = body.dump(-1, ' ', false, Json::error_handler_t::replace);
   return out;
+}
+
+void use_image(ContainerSpec& spec, std::string reference) {
+  Json body = Json::parse(spec.body, nullptr, false);
+  spec.reference = std::move(reference);
+  body["Image"] = spec.reference;
+  body["Labels"][kImageNameLabel] = spec.image;
+  spec.body = dump(body);
 }
 
 }  // namespace kith

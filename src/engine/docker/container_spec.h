@@ -18,6 +18,8 @@ constexpr std::string_view kGenerationLabel = "io.kith.generation";
 constexpr std::string_view kTermLabel = "io.kith.term";
 /// The generic resources that the task was given: a list in JSON. None if it asked for none.
 constexpr std::string_view kGenericLabel = "io.kith.generic";
+/// The image as the spec names it, on a container that was created from a pinned image.
+constexpr std::string_view kImageNameLabel = "io.kith.image";
 /// Of the service: `always` pulls before each start; otherwise only an absent image is pulled.
 constexpr std::string_view kPullLabel = "io.kith.pull";
 
@@ -29,6 +31,7 @@ struct NetworkConnect {
 
 struct ContainerSpec {
   std::string image;
+  std::string reference;  ///< the engine's name for the image; `body` has it too
   bool pull_always = false;
   std::string registry_auth;  ///< for a pull; empty for none
   std::string body;           ///< of POST /containers/create
@@ -42,5 +45,7 @@ struct ContainerSpec {
                                                    const std::vector<PlacedFile>& files = {},
                                                    const GenericResources& given = {},
                                                    ApiVersion api = kOldestApi);
+/// Creates the container from `reference` instead of the spec's image name.
+void use_image(ContainerSpec& spec, std::string reference);
 
 }  // namespace kith

@@ -80,6 +80,7 @@ DockerHost::DockerHost(Loop& loop, std::string socket, OnEvent on_event,
       watch_(loop, [this] { watch_processes(); }),
       pulse_(loop, [this] { check_pulse(); }),
       restock_(loop, [this] { restock(); }),
+      images_({loop, client_, {}, {patience.answer, patience.pull_silence}}),
       second_look_(loop, [this] { list(); }),
       links_(loop, requester(), patience.volume_retry),
       remover_(
@@ -173,6 +174,8 @@ void DockerHost::take_info(const std::string& body) {
   up.apart = string_at(info, "OperatingSystem") == "Docker Desktop" ||
              has_security_option(info, "name=rootless");
   file_access_ = file_access_of(info);
+  images_.engines().prefix = api_.path_prefix();
+  images_.set_root_dir(string_at(info, "DockerRootDir"));
   follow_events(std::move(up));
 }
 

@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "engine/api_version.h"
+#include "engine/docker/docker_images.h"
 #include "engine/docker/image_fetch.h"
 #include "engine/docker/task_files.h"
 #include "engine/docker/volume_remover.h"
@@ -74,7 +75,8 @@ class DockerHost {
   void keep_no_files() const { files_.dismantle(); }
   /// Where an image is looked for that no registry gives: the other hosts, in order.
   using Peers = std::function<std::vector<ImagePeer>(const std::string& image)>;
-  void take_images_from(Peers peers) { peers_ = std::move(peers); }
+  void take_images_from(Peers peers) { images_.engines().peers = std::move(peers); }
+  [[nodiscard]] DockerImages& images() { return images_; }
   /// Who ends leased tasks in time; it outlives this. Without it none is started.
   void guard_with(GuardLink& guard) { guard_ = &guard; }
   /// Somebody wants that one here, as `from` has it.
@@ -158,9 +160,11 @@ class DockerHost {
   [[nodiscard]] bool release_volumes(const RemoveVolumes& removal);
 
   // docker_pull.cc
+  void find_image(Task& task);
+  void image_missing(Task& task);
+  void obtain_pinned(Task& task);
   void pull(Task& task);
-  void pull_line(Task& task, std::string_view line);
-  void tell_progress(Task& task, bool at_once);
+  void tell_progress(Task& task, std::string message, bool at_once);
   void fetch(Task& task);
   void fetching(const std::string& image, const std::string& peer, uint32_t percent);
   void fetched(const std::string& image, const Result<std::string>& from);
@@ -198,8 +202,8 @@ class DockerHost {
   GenericResources generic_;        ///< that this host has
   std::vector<std::string> short_;  ///< task ids that wait for some
   Timer restock_;
+  DockerImages images_;  ///< outlives the tasks that wait for it
   std::map<std::string, std::unique_ptr<Task>> tasks_;
-  Peers peers_;
   std::map<std::string, std::unique_ptr<ImageFetch>> fetches_;  ///< by image
   std::list<std::unique_ptr<ImageFetch>> wanted_;
   std::deque<std::string> waiting_;  ///< task ids whose start waits for a place

@@ -103,6 +103,7 @@ Result<ContainerInfo> labelled_info(std::string container, const Json& labels) {
   else
     info.slot.index = number<uint32_t>(slot);
   info.service_id = text(at(labels, kServiceIdLabel.data()));
+  info.image = text(at(labels, kImageNameLabel));
   info.generation = number<Generation>(text(at(labels, kGenerationLabel.data())));
   info.term = number<Term>(text(at(labels, kTermLabel.data())));
   for (const Json& one : Json::parse(text(at(labels, kGenericLabel.data())), nullptr, false))
@@ -136,7 +137,7 @@ bool has_name_of(const std::string& task, const Json& names) {
 Result<ContainerInfo> summary_info(const Json& one) {
   auto info = labelled_info(text(at(one, "Id")), at(one, "Labels"));
   if (!info) return info;
-  info->image = text(at(one, "Image"));
+  if (info->image.empty()) info->image = text(at(one, "Image"));
   info->volumes = mounted_volumes(owner_of(*info), one);
   info->status = status_of(text(at(one, "State")));
   if (const Json& created = at(one, "Created"); created.is_number())
@@ -175,7 +176,7 @@ Result<ContainerInfo> container_info(const std::string& inspected) {
   const Json& state = at(json, "State");
   auto info = labelled_info(text(at(json, "Id")), at(config, "Labels"));
   if (!info) return info;
-  info->image = text(at(config, "Image"));
+  if (info->image.empty()) info->image = text(at(config, "Image"));
   info->status = status_of(text(at(state, "Status")));
   info->health = health_of(text(at(at(state, "Health"), "Status")));
   if (info->health == Health::kUnhealthy && info->status != ContainerStatus::kExited) {

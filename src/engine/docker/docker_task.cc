@@ -136,10 +136,7 @@ void DockerHost::prepare(Task& task) {
   if (!spec) return refuse(task, spec.error().message);
   task.spec = std::move(*spec);
   tell_preparing(task, "preparing");
-  if (task.spec.pull_always)
-    pull(task);
-  else
-    wait_for_place(task);
+  find_image(task);
 }
 
 void DockerHost::tell_preparing(const Task& task, std::string message) {
@@ -204,7 +201,7 @@ void DockerHost::created(Task& task, bool retried, Result<HttpResponse> answer) 
   const std::string words = engine_words(*answer);
   if (answer->status == 404 && !task.image_pulled &&
       words.find("o such image") != std::string::npos)
-    return pull(task);
+    return image_missing(task);
   if (answer->status != 409 || retried) return failed(task, TaskState::kPreparing, words);
   // Left by a start that was cut off.
   task.call = ask("DELETE", container_path(task.container) + "?force=1", "", patience_.answer,
@@ -337,6 +334,8 @@ void DockerHost::begin_stop(Task& task, Duration grace) {
   task.phase = Task::Phase::kStopping;
   task.grace = grace;
   task.call.cancel();
+  task.pull.reset();
+  task.image_wait.reset();
   if (!again) link_volumes(task);
   start_waiting();
   if (task.container.empty()) return unguard(task.id) ? gone(task.id) : retry_stop(task);

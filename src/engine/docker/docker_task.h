@@ -48,10 +48,11 @@ struct DockerHost::Task {
   Timer retry;
 
   // A pull.
-  std::string line;
+  std::optional<ImageRequest> pinned;  ///< nothing: it runs by its tag
+  DockerImages::Ticket image_wait;
+  std::unique_ptr<ImagePull> pull;
   std::string pull_error;
-  bool fetching = false;                   ///< from another host, since no registry gave it
-  std::map<std::string, uint32_t> layers;  ///< percent done
+  bool fetching = false;  ///< from another host, since no registry gave it
   Instant progress_told;
 };
 

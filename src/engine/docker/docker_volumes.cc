@@ -13,7 +13,7 @@ void DockerHost::find_volumes(Task& task) {
   const auto on_image = [this, &task](const Result<HttpResponse>& answer) {
     if (stop_instead(task)) return;
     if (!answer) return failed(task, TaskState::kPreparing, answer.error().message);
-    if (answer->status == 404 && !task.image_pulled) return pull(task);
+    if (answer->status == 404 && !task.image_pulled) return image_missing(task);
     if (answer->status / 100 == 3)  // the engine redirects paths with `..` or `//`
       return failed(task, TaskState::kPreparing, "invalid reference format: " + task.spec.image);
     if (answer->status != 200) return failed(task, TaskState::kPreparing, engine_words(*answer));
@@ -24,7 +24,7 @@ void DockerHost::find_volumes(Task& task) {
     task.volumes = needed_volumes(task.owner, task.spec.body, image);
     resolve_volumes(task, 0);
   };
-  task.call = ask("GET", "/images/" + percent_encode(task.spec.image) + "/json", "",
+  task.call = ask("GET", "/images/" + percent_encode(task.spec.reference) + "/json", "",
                   patience_.answer, on_image);
 }
 

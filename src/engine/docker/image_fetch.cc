@@ -52,6 +52,15 @@ std::string load_error(const HttpResponse& answer) {
   return {};
 }
 
+/// What the engine calls the image of an archive that had no tags; empty if it had some.
+std::string loaded_id(std::string_view answer) {
+  constexpr std::string_view kLoaded = "Loaded image ID: ";
+  const size_t at = answer.find(kLoaded);
+  if (at == std::string_view::npos) return {};
+  answer.remove_prefix(at + kLoaded.size());
+  return std::string(answer.substr(0, answer.find_first_of("\\\"")));
+}
+
 }  // namespace
 
 std::pair<std::string, std::string> image_parts(const std::string& image) {
@@ -104,6 +113,7 @@ void ImageFetch::ask_next() {
 
 void ImageFetch::asked(const HttpResponse& answer) {
   has_ = image_facts(answer.body);
+  local_name_ = image_;
   if (has_.id.empty()) return ask_next();
   look_here([this](bool same) {
     if (!same) return transfer();
@@ -117,7 +127,10 @@ void ImageFetch::look_here(std::function<void(bool)> then) {
   HttpLimits limits;
   limits.timeout = patience_.answer;
   call_ = engine_.request(
-      {"GET", prefix_ + "/images/" + percent_encode(image_) + "/json", {{"Host", "docker"}}, {}},
+      {"GET",
+       prefix_ + "/images/" + percent_encode(local_name_) + "/json",
+       {{"Host", "docker"}},
+       {}},
       limits, [this, then = std::move(then)](const Result<HttpResponse>& answer) {
         then(answer && answer->status == 200 && image_facts(answer->body).same(has_));
       });
@@ -162,6 +175,7 @@ void ImageFetch::loaded(const Result<HttpResponse>& answer) {
   archive_.cancel();
   const std::string error = answer ? load_error(*answer) : answer.error().message;
   if (!error.empty()) return next_after(error);
+  if (std::string id = loaded_id(answer->body); !id.empty()) local_name_ = std::move(id);
   verify();
 }
 

@@ -57,6 +57,9 @@ class ImageFetch {
   ImageFetch(const ImageFetch&) = delete;
   ImageFetch& operator=(const ImageFetch&) = delete;
 
+  /// Within `done`: what this host's engine calls the image. An ID may differ from the peer's.
+  [[nodiscard]] const std::string& local_name() const { return local_name_; }
+
  private:
   void ask_next();
   void asked(const HttpResponse& answer);
@@ -74,6 +77,7 @@ class ImageFetch {
   HttpClient engine_;
   std::string prefix_;
   std::string image_;
+  std::string local_name_;
   std::vector<ImagePeer> peers_;
   Patience patience_;
   Progress progress_;

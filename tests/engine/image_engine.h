@@ -1,0 +1,152 @@
+#pragma once
+
+#include <algorithm>
+#include <map>
+#include <nlohmann/json.hpp>
+#include <string>
+#include <vector>
+
+#include "../io/fixture.h"
+#include "state/image_pin.h"
+
+namespace kith::test {
+
+inline std::string sha(char digit) {
+  return "sha256:" + std::string(64, digit);
+}
+
+/// An image whose ID and layer consist of one digit.
+struct FakeImage {
+  char digit = '1';
+  std::vector<std::string> tags = {};
+  std::vector<std::string> digests = {};
+  std::string created = "2020-01-01T00:00:00Z";
+  std::string id = sha(digit);
+  uint64_t size = 1000;
+
+  [[nodiscard]] nlohmann::json inspection() const {
+    return {{"Id", id},
+            {"RepoTags", tags},
+            {"RepoDigests", digests},
+            {"Created", created},
+            {"Size", size},
+            {"RootFS", {{"Layers", {sha(digit)}}}},
+            {"Config", {{"Volumes", {{"/data", nlohmann::json::object()}}}}}};
+  }
+  [[nodiscard]] ImageInfo info() const { return parse_image_info(inspection().dump()).value(); }
+  [[nodiscard]] bool has_name(const std::string& name) const {
+    const ImageName parts = ImageName::parse(name);
+    if (parts.digest.empty()) return name == id || std::ranges::count(tags, parts.tagged()) != 0;
+    return std::ranges::count(digests, parts.repository + "@" + parts.digest) != 0;
+  }
+};
+
+/// The image routes of an engine, and the registry behind it.
+class ImageEngine {
+ public:
+  ImageEngine(Loop& loop, const std::string& path)
+      : loop_(loop),
+        server_(loop, [this](const ExchangePtr& exchange) { answer(exchange); }),
+        listener_(listen(loop, StreamAddress::local(path),
+                         [this](ByteStream stream) { serve(std::move(stream)); })) {}
+
+  std::vector<FakeImage> images;
+  std::vector<FakeImage> registry;
+  std::map<std::string, std::string> containers;  ///< image IDs by container
+  std::string password;                           ///< the X-Registry-Auth that the registry wants
+  bool registry_silent = false;
+  bool broken = false;
+  std::string loaded_id;  ///< what it calls a loaded image, if not what the sender did
+  std::vector<std::string> asked;
+
+  void serve(ByteStream stream) { server_.serve(std::move(stream)); }
+  [[nodiscard]] Result<ByteStream> reach() {
+    auto ends = stream_pair(loop_);
+    if (!ends) return fail(ends.error());
+    serve(std::move(ends->second));
+    return std::move(ends->first);
+  }
+  [[nodiscard]] FakeImage* find(const std::string& name) { return find_in(images, name); }
+  [[nodiscard]] size_t count(const std::string& part) const {
+    return static_cast<size_t>(std::ranges::count_if(
+        asked, [&](const std::string& line) { return line.find(part) != std::string::npos; }));
+  }
+
+ private:
+  using Reply = nlohmann::json;
+
+  static FakeImage* find_in(std::vector<FakeImage>& all, const std::string& name) {
+    const auto at = std::ranges::find_if(all, [&](const auto& one) { return one.has_name(name); });
+    return at == all.end() ? nullptr : &*at;
+  }
+
+  void answer(const ExchangePtr& exchange) {
+    const HttpRequestHead& request = exchange->request();
+    const std::string& path = request.path;
+    asked.push_back(request.method + " " + percent_decode(request.target));
+    const auto between = [&](size_t from, size_t rest) {
+      return path.substr(from, path.size() - from - rest);
+    };
+    if (broken) return exchange->send_error(500, "the engine is unwell");
+    if (path == "/events") return held_.push_back(exchange);
+    if (path == "/images/create") return use_registry(exchange, *request.query_value("fromImage"));
+    if (path.starts_with("/distribution/")) return use_registry(exchange, between(14, 5));
+    if (path == "/images/load") return load(exchange);
+    if (path == "/images/get")
+      return exchange->send(200, {}, find(*request.query_value("names"))->inspection().dump());
+    if (path == "/images/json" || path == "/containers/json") return list(exchange);
+    if (path.starts_with("/containers/") && containers.contains(between(12, 5)))
+      return exchange->send_json(200, Reply{{"Image", containers[between(12, 5)]}}.dump());
+    const bool tags = path.ends_with("/tag");
+    const bool removes = request.method == "DELETE";
+    const std::string name = between(8, tags ? 4 : removes ? 0 : 5);
+    FakeImage* image = find(name);
+    if (image == nullptr) return exchange->send_error(404, "No such image: " + name);
+    if (tags)
+      image->tags.push_back(*request.query_value("repo") + ":" + *request.query_value("tag"));
+    if (removes) std::erase(image->tags, name);
+    exchange->send_json(200, image->inspection().dump());
+  }
+
+  void list(const ExchangePtr& exchange) {
+    Reply out = Reply::array();
+    const bool filtered = exchange->request().query_value("filters") != nullptr;
+    if (exchange->request().path == "/containers/json")
+      for (const auto& [container, id] : containers) out.push_back({{"ImageID", id}});
+    else
+      for (const FakeImage& image : images)
+        if (!filtered || (!image.tags.empty() && !key_of_fetched_tag(image.tags[0]).empty()))
+          out.push_back(image.inspection());
+    exchange->send_json(200, out.dump());
+  }
+
+  void use_registry(const ExchangePtr& exchange, const std::string& name) {
+    if (registry_silent) return held_.push_back(exchange);
+    if (exchange->request().headers.get("X-Registry-Auth") != password)
+      return exchange->send_error(401, "no basic auth credentials");
+    const FakeImage* image = find_in(registry, name);
+    if (image == nullptr) return exchange->send_error(404, "manifest unknown");
+    if (exchange->request().method == "POST") images.emplace_back(*image).tags.clear();
+    const Reply known = {{"Descriptor", {{"digest", ImageName::parse(image->digests[0]).digest}}},
+                         {"Platforms", {{{"os", "linux"}, {"architecture", "amd64"}}}}};
+    exchange->send_json(200, known.dump());
+  }
+
+  void load(const ExchangePtr& exchange) {
+    exchange->collect(1 << 20, [this, exchange](const Bytes& archive) {
+      const Reply sent = Reply::parse(as_text(archive));
+      FakeImage& image =
+          images.emplace_back(FakeImage{sent["RootFS"]["Layers"][0].get<std::string>().back()});
+      image.created = sent["Created"];
+      image.id = loaded_id.empty() ? sent["Id"].get<std::string>() : loaded_id;
+      exchange->send_json(200, Reply{{"stream", "Loaded image ID: " + image.id + "\n"}}.dump());
+    });
+  }
+
+  Loop& loop_;
+  HttpServer server_;
+  Listener listener_;
+  std::vector<ExchangePtr> held_;
+};
+
+}  // namespace kith::test
