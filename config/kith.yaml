@@ -82,6 +82,14 @@ engine:
   # The host's own Docker. none: a witness, which keeps the cluster's records and runs nothing.
   docker: unix:///var/run/docker.sock
 
+images:
+  # This host fetches the images that it would need if another host failed. It fetches none that
+  # would take its unused fetched images above this many MiB. 0: no background fetches.
+  standby_mb: 10240
+  # on: images that kith fetched are removed once no service or rollback needs them. Images that you
+  # pulled or built always stay.
+  cleanup: on
+
 api:
   # Docker's API for the whole cluster: DOCKER_HOST=unix:///run/kith/docker.sock
   socket: /run/kith/docker.sock

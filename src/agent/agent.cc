@@ -166,6 +166,7 @@ Result<NodeSetup> Agent::set_up() {
                   draw(),
                   std::move(*loaded)};
   setup.overlay = config_.overlay;
+  setup.images = config_.images;
   for (const std::string& seed : config_.join) {
     auto endpoint = parse_host_port(seed, config_.gossip.port);
     if (!endpoint) return fail(endpoint.error());
@@ -307,6 +308,10 @@ std::string Agent::run() {
                                               .string(),
                                           std::getenv("RUNTIME_DIRECTORY")));
     docker_->take_images_from([this](const std::string& image) { return image_peers(image); });
+    docker_->images().report_to([this](const ImageEvent& event) {
+      node_->images(event, wake(), effects_);
+      soon();
+    });
     docker_->start();
   }
   for (const HostAddress& one : host_addresses())
@@ -370,6 +375,8 @@ void Agent::carry_out() {
       if (auto* task = std::get_if<StartTask>(&command)) cluster_socket_->mount_into(*task);
       docker_->run(std::move(command));
     }
+  if (docker_)
+    for (const ImageCommand& command : effects.images) docker_->images().run(command);
   if (overlay_ && effects.overlay) overlay_->make(std::move(*effects.overlay));
   if (effects.paths) paths_->set(std::move(*effects.paths));
   if (effects.names) dns_->serve(effects.names->addresses, effects.names->known);

@@ -125,6 +125,10 @@ std::vector<ImagePeer> Agent::image_peers(const std::string& image) {
   std::set<NodeId> running;
   for (const TaskRecord& task : tasks())
     if (task.image == image && task.state == TaskState::kRunning) running.insert(task.node);
+  for (const auto& [name, service] : node_->catalog().services())  // or built it
+    if (const auto pin =
+            service->spec.image == image ? image_pin_of(service->spec_json) : std::nullopt)
+      running.insert(pin->node);
   const std::vector<NodeEntry> all = nodes();
   const auto own = std::ranges::find_if(all, [](const NodeEntry& node) { return node.self; });
   if (own == all.end() || !own->info) return {};

@@ -272,6 +272,12 @@ std::vector<Entry> schema() {
         [name = knob.name](Config& config, uint64_t value) { config.gossip.knobs[name] = value; }));
   }
   all.push_back({"engine.docker", "unix:///var/run/docker.sock", apply_engine});
+  all.push_back(
+      numeric("images.standby_mb", ImageConfig{}.standby_bytes >> 20, 0, 1u << 30,
+              [](Config& config, uint64_t value) { config.images.standby_bytes = value << 20; }));
+  all.push_back(choice("images.cleanup", {"on", "off"}, [](Config& config, const std::string& v) {
+    config.images.cleanup = v == "on";
+  }));
   all.push_back({"api.socket", "/run/kith/docker.sock", [](const YAML::Node& node, Config& config) {
                    return apply_path(node, config.api.socket, 107);
                  }});

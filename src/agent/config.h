@@ -9,6 +9,7 @@
 
 #include "base/ids.h"
 #include "base/result.h"
+#include "engine/images.h"
 #include "overlay/plan/address_plan.h"
 
 namespace kith {
@@ -45,6 +46,7 @@ struct Config {
   } api;
 
   OverlayConfig overlay;
+  ImageConfig images;
 
   struct Log {
     std::string level = "info";

@@ -4,6 +4,8 @@
 #include <utility>
 
 #include "engine/plan.h"
+#include "node/edits/drafts.h"
+#include "node/images/image_controller.h"
 #include "node/leases/lease_controller.h"
 #include "node/networks/network_controller.h"
 #include "node/queries.h"
@@ -25,6 +27,7 @@ Node::Node(NodeSetup setup, Rng rng, Now now, NodeEffects& out)
       tasks_(std::make_shared<TaskController>(core_.context, core_.work)),
       leases_(std::make_shared<LeaseController>(core_.context, *tasks_, now)),
       networks_(std::make_shared<NetworkController>(core_.context, *tasks_)),
+      images_(std::make_shared<ImageController>(core_.context)),
       next_housekeeping_(now.mono + kHousekeeping) {
   Context& ctx = core_.context;
   ctx.peers = &peers_;
@@ -34,6 +37,7 @@ Node::Node(NodeSetup setup, Rng rng, Now now, NodeEffects& out)
       std::make_shared<RolloutController>(ctx, *tasks_),
       tasks_,
       networks_,
+      images_,
   };
   for (std::string& warning : core_.store.compatibility().warnings())
     core_.events.note("cluster", "unreadable", {}, core_.setup.name, std::move(warning), now);
@@ -56,6 +60,7 @@ void Node::drain(NodeEffects& out) {
   move_to(core_.out.persists, out.persists);
   move_to(core_.out.tunnels, out.tunnels);
   move_to(core_.out.commands, out.commands);
+  move_to(core_.out.images, out.images);
   if (core_.out.overlay) out.overlay = std::exchange(core_.out.overlay, std::nullopt);
   if (core_.out.names) out.names = std::exchange(core_.out.names, std::nullopt);
   if (core_.out.traffic) out.traffic = std::exchange(core_.out.traffic, std::nullopt);
@@ -119,6 +124,16 @@ void Node::overlay(const OverlayEvent& event, Now now, NodeEffects& out) {
   core_.now = now;
   networks_->handle(event, now);
   drain(out);
+}
+
+void Node::images(const ImageEvent& event, Now now, NodeEffects& out) {
+  core_.now = now;
+  images_->handle(event, now);
+  drain(out);
+}
+
+bool Node::may_use(std::string_view feature) const {
+  return kith::may_use(core_.context, feature, {}).has_value();
 }
 
 uint64_t Node::edit(Edit edit) {

@@ -13,6 +13,7 @@
 
 namespace kith {
 
+class ImageController;
 class LeaseController;
 class NetworkController;
 class TaskController;
@@ -42,6 +43,7 @@ class Node final : private Peers::Listener {
   void written(uint64_t persist, const Status& status, Now now, NodeEffects& out);
   void host(const HostEvent& event, Now now, NodeEffects& out);
   void overlay(const OverlayEvent& event, Now now, NodeEffects& out);
+  void images(const ImageEvent& event, Now now, NodeEffects& out);
   /// The loop woke this much later than it should have.
   void stalled(Duration lag, Now now);
   void advance(Now now, NodeEffects& out);
@@ -50,6 +52,8 @@ class Node final : private Peers::Listener {
   /// Queues an edit; EditDone follows once it is on disk and known to a peer, if any is in reach,
   /// or was refused. Zero: too many wait.
   uint64_t edit(Edit edit);
+  /// Whether an edit that needs this feature would be accepted now.
+  [[nodiscard]] bool may_use(std::string_view feature) const;
   /// Every document that people asked for; `made` is the driver's.
   [[nodiscard]] BackupSnapshot backup() const;
   /// What would become of each if all were made now, one after the other. Nothing changes.
@@ -126,6 +130,7 @@ class Node final : private Peers::Listener {
   std::shared_ptr<TaskController> tasks_;
   std::shared_ptr<LeaseController> leases_;
   std::shared_ptr<NetworkController> networks_;
+  std::shared_ptr<ImageController> images_;
   Instant next_housekeeping_;
 };
 

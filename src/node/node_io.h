@@ -12,6 +12,7 @@
 #include "base/ids.h"
 #include "base/pool.h"
 #include "engine/host.h"
+#include "engine/images.h"
 #include "gossip/identity.h"
 #include "gossip/key_ring.h"
 #include "membership/swim.h"
@@ -59,6 +60,7 @@ struct NodeSetup {
   NodeWatcher* watcher = nullptr;
   OverlayConfig overlay{};
   Capabilities capabilities = own_capabilities();
+  ImageConfig images{};
 };
 
 /// Before the node id in hex: meta keys under which each member's last signed alive is kept.
@@ -118,6 +120,7 @@ struct NodeEffects {
   std::vector<Persist> persists;
   std::vector<TunnelNews> tunnels;
   std::vector<HostCommand> commands;
+  std::vector<ImageCommand> images;
   std::optional<HostOverlay> overlay;  ///< what is to be there from now on
   std::optional<NamesServed> names;
   std::optional<Ruleset> traffic;  ///< where connections go, from now on

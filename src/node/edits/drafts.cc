@@ -16,7 +16,7 @@ Drafting drafting(const Context& ctx) {
 
 Status may_write(const Context& ctx, const std::string& key, std::string_view body) {
   std::set<NodeId> others;
-  if (!required_features(body).empty()) {
+  if (!missing_features(required_features(body), ctx.catalog.features_in_use()).empty()) {
     if (!ctx.life.synced)
       return fail(ErrorCode::kUnavailable,
                   "this agent does not know the versions of the other nodes yet. Try again in a "
@@ -26,6 +26,10 @@ Status may_write(const Context& ctx, const std::string& key, std::string_view bo
     others.erase(ctx.self());
   }
   return ctx.store.compatibility().check_write(key, body, others);
+}
+
+Status may_use(const Context& ctx, std::string_view feature, const std::string& purpose) {
+  return may_write(ctx, purpose, R"({"requires":[")" + std::string(feature) + R"("]})");
 }
 
 Result<Drafted> compatible(const Context& ctx, Result<Drafted> drafted, const DocStore& docs) {

@@ -378,6 +378,22 @@ Result<Drafted> make(const WriteHomes& edit, const Catalog& catalog, const Work&
   return out;
 }
 
+/// Like WriteHomes, it yields to any user's change.
+Result<Drafted> make(const PinImage& edit, const Catalog& catalog) {
+  const auto at = catalog.services().find(edit.service);
+  const bool current = at != catalog.services().end() && at->second->generation == edit.generation;
+  const auto before = current ? image_pin_of(at->second->spec_json) : std::nullopt;
+  if (!before || !before->pending() || before->name != edit.pin.name)
+    return fail(ErrorCode::kConflict, "service " + edit.service + " needs no image pin any more");
+  ServiceDoc doc = *at->second;
+  ImagePin pin = edit.pin;
+  pin.adopted = true;
+  doc.spec_json = with_image_pin(std::move(doc.spec_json), pin);
+  Drafted out = drafted(doc);
+  out.yields = true;
+  return out;
+}
+
 Result<Drafted> make(const MoveHome& edit, const Catalog& catalog, const DocStore& docs,
                      const Work& work, const NodeId& self, WallTime now) {
   const auto at = catalog.services().find(edit.slot.service);
@@ -440,6 +456,7 @@ Result<Drafted> draft(const Edit& edit, const Catalog& catalog, const DocStore& 
   if (const auto* move = std::get_if<MoveHome>(&edit))
     return make(*move, catalog, docs, work, host.self, now);
   if (const auto* homes = std::get_if<WriteHomes>(&edit)) return make(*homes, catalog, work);
+  if (const auto* pin = std::get_if<PinImage>(&edit)) return make(*pin, catalog);
   if (const auto* group = std::get_if<WriteVoters>(&edit))
     return Drafted{voters_key(group->voters.group), false, to_json(group->voters), {}};
   return make(std::get<Enrol>(edit), catalog, docs, now);

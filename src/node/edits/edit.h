@@ -16,6 +16,7 @@
 #include "state/backup.h"
 #include "state/data_doc.h"
 #include "state/doc_store.h"
+#include "state/image_pin.h"
 #include "state/ingress.h"
 #include "state/voters_doc.h"
 
@@ -95,6 +96,12 @@ struct MoveNetwork {
 struct WriteHomes {
   std::string service;
 };
+/// The image that a version runs whose pin is still pending.
+struct PinImage {
+  std::string service;
+  Generation generation = 0;
+  ImagePin pin;
+};
 /// All of a backup, or nothing.
 struct RestoreDocuments {
   std::shared_ptr<const Backup> backup;
@@ -114,7 +121,7 @@ struct WriteVoters {
 using Edit =
     std::variant<CreateService, UpdateService, RemoveService, CreateData, UpdateData, RemoveData,
                  CreateNetwork, RemoveNetwork, UpdateNode, RemoveNode, KeyEdit, Enrol, ClaimIndex,
-                 MoveNetwork, WriteHomes, RestoreDocuments, MoveHome, WriteVoters>;
+                 MoveNetwork, WriteHomes, RestoreDocuments, MoveHome, WriteVoters, PinImage>;
 
 /// The document an edit comes to.
 struct Drafted {

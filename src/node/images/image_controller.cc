@@ -1,0 +1,323 @@
+#include "node/images/image_controller.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "engine/plan.h"
+#include "engine/rollout.h"
+#include "node/edits/drafts.h"
+#include "node/edits/edit_queue.h"
+#include "node/engine_state.h"
+#include "node/store/replica.h"
+#include "node/store/work.h"
+
+namespace kith {
+namespace {
+
+constexpr Duration kBetweenPlanSteps = std::chrono::milliseconds(5);
+
+bool runs_current_version(const TaskRecord& task, const ServiceDoc& service) {
+  return task.service_id == service.id && task.generation == service.generation &&
+         task.state == TaskState::kRunning && present(task);
+}
+
+}  // namespace
+
+ImageController::ImageController(Context& ctx) : ctx_(ctx) {
+  for (const auto& [name, service] : ctx.catalog.services()) read_service(name, ctx.now.mono);
+  list_by(ctx.now.mono);
+}
+
+bool ImageController::active() const {
+  return ctx_.engine.up() && ctx_.life.synced && ctx_.life.booted && !ctx_.life.leaving;
+}
+
+bool ImageController::may_remove() const {
+  // An unreadable service may need any image.
+  return ctx_.setup.images.cleanup && ctx_.store.compatibility().unreadable_services().empty();
+}
+
+uint64_t ImageController::room() const {
+  const uint64_t limit = ctx_.setup.images.standby_bytes;
+  return limit - std::min(limit, stock_.unused_bytes());
+}
+
+// --- What is needed ------------------------------------------------------------------------------
+
+void ImageController::document_changed(const std::string& key, const ServiceDoc*, Now now) {
+  const std::string prefix = service_key({});
+  if (key.starts_with(prefix)) read_service(key.substr(prefix.size()), now.mono);
+}
+
+void ImageController::read_service(const std::string& name, Instant now) {
+  const auto service = ctx_.catalog.services().find(name);
+  const bool exists = service != ctx_.catalog.services().end();
+  ServiceImages pins;
+  if (exists)
+    pins = {image_request_of(service->second->spec_json),
+            image_pin_of(service->second->previous_json)};
+  const auto known = services_.extract(name);
+  const ServiceImages before = known ? known.mapped() : ServiceImages{};
+  if (pins != ServiceImages{}) services_[name] = pins;
+  if (pins == before) return;
+  if (exists && before.current) stock_.replaced(before.current->pin);
+  if (exists && before.previous) stock_.replaced(*before.previous);
+  plan_outdated_ = true;
+  list_by(now + kSettle);
+}
+
+void ImageController::host_event(HostEvent& event, Now now) {
+  if (!std::holds_alternative<EngineUp>(event)) return;
+  for (auto& [key, attempt] : attempts_) attempt = {};
+  list_by(now.mono);
+}
+
+void ImageController::reconcile(Now now) {
+  const bool moved = std::exchange(planned_changes_, ctx_.work.changes()) != ctx_.work.changes();
+  if (moved && !services_.empty()) plan_outdated_ = true;
+  if (plan_outdated_ && ctx_.setup.images.standby_bytes != 0)
+    plan_at_ = std::min(plan_at_, now.mono + kSettle);
+  if (!pinning_ && find_unpinned()) list_by(std::max(now.mono, pin_not_before_));
+}
+
+bool ImageController::runs_somewhere(const ServiceDoc& service) const {
+  const auto targets = ctx_.work.assignment().services.find(service.name);
+  if (targets == ctx_.work.assignment().services.end()) return false;
+  for (const SlotTarget& slot : targets->second.slots)
+    for (const TaskIndex::Entry& task : ctx_.catalog.tasks_by_slot()->of(slot.slot))
+      if (task.record->service_id == service.id && task.record->generation == service.generation &&
+          task.record->state >= TaskState::kStarting && task.record->state <= TaskState::kComplete)
+        return true;
+  return false;
+}
+
+void ImageController::plan(Instant now) {
+  if (!plan_) {
+    std::map<std::string, ImagePin> pins;
+    for (const auto& [name, service] : services_)
+      if (service.current && !service.current->pin.pending()) pins[name] = service.current->pin;
+    plan_.emplace(ctx_.work.view(), ctx_.work.assignment(), std::move(pins));
+    plan_outdated_ = false;
+  } else {
+    plan_->step();
+  }
+  plan_at_ = now + kBetweenPlanSteps;
+  if (!plan_->done()) return;
+  want(plan_->services_of(ctx_.self()), now);
+  plan_.reset();
+  plan_at_ = plan_outdated_ ? now + kSettle : kNever;
+}
+
+void ImageController::want(const std::set<std::string>& services, Instant now) {
+  std::vector<ImageRequest> wanted;
+  std::map<std::string, Attempt> attempts;
+  for (const std::string& name : services) {
+    const auto known = services_.find(name);
+    if (known == services_.end()) continue;
+    const std::optional<ImageRequest>& request = known->second.current;
+    if (!request || request->pin.pending()) continue;
+    const ImagePin& pin = request->pin;
+    // The host that needs it now has the uplink first, and shows that the image can be pulled.
+    if (!pin.built && !attempts_.contains(pin.key) &&
+        !runs_somewhere(*ctx_.catalog.services().at(name)))
+      continue;
+    if (attempts.try_emplace(pin.key, attempts_[pin.key]).second)
+      wanted.push_back({pin, request->registry_auth});
+  }
+  std::ranges::stable_partition(wanted, [](const ImageRequest& one) { return one.pin.built; });
+  attempts_ = std::move(attempts);
+  if (wanted == wanted_) return;
+  wanted_ = std::move(wanted);
+  list_by(now);
+  const auto* fetch = under_way_ ? std::get_if<FetchImage>(&*under_way_) : nullptr;
+  if (fetch == nullptr || attempts_.contains(fetch->request.pin.key)) return;
+  ctx_.out.images.emplace_back(CancelFetch{});
+  under_way_.reset();
+}
+
+/// The host of the first running slot writes the pin. It waits for the end of an update, because
+/// its edit would override a rollback.
+std::optional<ImageController::Unpinned> ImageController::find_unpinned() const {
+  for (const auto& [name, pins] : services_) {
+    if (!pins.current || !pins.current->pin.pending()) continue;
+    const ServiceDoc& service = *ctx_.catalog.services().at(name);
+    const auto targets = ctx_.work.assignment().services.find(name);
+    if (is_job(service.spec) || targets == ctx_.work.assignment().services.end() ||
+        !rollout_over(service, ctx_.catalog.rollout_of(service), {}))
+      continue;
+    const TaskRecord* first = nullptr;
+    for (const SlotTarget& slot : targets->second.slots)
+      for (const TaskIndex::Entry& task : ctx_.catalog.tasks_by_slot()->of(slot.slot))
+        if (first == nullptr && task.record->node == slot.target &&
+            runs_current_version(*task.record, service))
+          first = task.record.get();
+    if (first != nullptr && first->node == ctx_.self())
+      return Unpinned{name, service.generation, first->container_id};
+  }
+  return std::nullopt;
+}
+
+// --- Commands ------------------------------------------------------------------------------------
+
+void ImageController::advance(Now now) {
+  if (!active()) return;
+  if (now.mono >= plan_at_) plan(now.mono);
+  if (under_way_ || now.mono < list_at_) return;
+  list_at_ = kNever;
+  send(ListImages{});
+}
+
+Instant ImageController::next_deadline() const {
+  if (!active()) return kNever;
+  return std::min(plan_at_, under_way_ ? kNever : list_at_);
+}
+
+void ImageController::send(ImageCommand command) {
+  under_way_ = command;
+  ctx_.out.images.push_back(std::move(command));
+}
+
+/// Takes the next step on the basis of the last list, or sets the time of the next list.
+void ImageController::act(Instant now) {
+  if (!active()) return list_by(now);
+  if (const auto unpinned = pinning_ ? std::nullopt : find_unpinned()) {
+    if (now >= pin_not_before_) {
+      pinning_ = unpinned;
+      return send(IdentifyImage{unpinned->container_id});
+    }
+    list_by(pin_not_before_);
+  }
+  if (may_remove()) {
+    if (std::string tag = stock_.expired(now); !tag.empty()) return send(RemoveImage{tag});
+    list_by(stock_.next_expiry(now));
+  }
+  fetch_next(now);
+}
+
+void ImageController::fetch_next(Instant now) {
+  for (const ImageRequest& request : wanted_) {
+    const Attempt& attempt = attempts_.at(request.pin.key);
+    if (attempt.present) continue;
+    if (now < attempt.not_before) {
+      list_by(attempt.not_before);
+      continue;
+    }
+    const uint64_t size = attempt.over_limit ? std::max<uint64_t>(*attempt.over_limit, 1) : 0;
+    if (size <= room()) return send(FetchImage{request, room()});
+    const uint64_t excess = stock_.unused_bytes() + size - ctx_.setup.images.standby_bytes;
+    if (std::string tag = stock_.evictable(excess, wanted_, now); !tag.empty() && may_remove())
+      return send(RemoveImage{tag});
+  }
+}
+
+// --- Answers -------------------------------------------------------------------------------------
+
+void ImageController::handle(const ImageEvent& event, Now now) {
+  std::visit([&](const auto& one) { on(one, now); }, event);
+}
+
+void ImageController::on(const ImageList& list, Now now) {
+  under_way_.reset();
+  if (!list.images) return list_by(now.mono + kFirstRetry);
+  stock_.listed(*list.images, services_, now.mono);
+  act(now.mono);
+}
+
+void ImageController::on(const ImageFetched& fetched, Now now) {
+  const auto* command = under_way_ ? std::get_if<FetchImage>(&*under_way_) : nullptr;
+  if (command == nullptr) return;  // it crossed its CancelFetch
+  const ImagePin pin = command->request.pin;
+  under_way_.reset();
+  const auto tell = [&](const char* action, const std::string& text) {
+    ctx_.events.note("image", action, pin.key, pin.name, text, now, {{"node", ctx_.setup.name}});
+  };
+  Attempt& attempt = attempts_.at(pin.key);
+  const uint32_t failures = std::exchange(attempt, {}).failures;
+  switch (fetched.outcome) {
+    case ImageFetched::Outcome::kPresent:
+      attempt.present = true;
+      return fetch_next(now.mono);
+    case ImageFetched::Outcome::kFetched:
+      attempt.present = true;
+      tell("fetch", "image " + pin.name + " is ready on " + ctx_.setup.name);
+      break;
+    case ImageFetched::Outcome::kOverLimit:
+      attempt.over_limit = fetched.size;
+      break;
+    case ImageFetched::Outcome::kFailed:
+      attempt.failures = failures + 1;
+      attempt.not_before =
+          now.mono +
+          std::min<Duration>(kFirstRetry * (1U << std::min(failures, 8U)), kLongestRetry);
+      tell("fetch failed",
+           "cannot fetch image " + pin.name + " to " + ctx_.setup.name + ": " + fetched.error);
+      break;
+  }
+  list_by(now.mono);
+}
+
+void ImageController::on(const ImageRemoved& removal, Now now) {
+  const auto* command = under_way_ ? std::get_if<RemoveImage>(&*under_way_) : nullptr;
+  if (command == nullptr) return;
+  if (removal.removed)
+    ctx_.events.note("image", "remove", key_of_fetched_tag(command->tag), command->tag,
+                     "image " + command->tag + " removed from " + ctx_.setup.name, now,
+                     {{"node", ctx_.setup.name}});
+  else
+    stock_.refused(command->tag, now.mono);
+  under_way_.reset();
+  list_by(now.mono);
+}
+
+void ImageController::on(const ContainerImage& answer, Now now) {
+  under_way_.reset();
+  list_by(now.mono);
+  pin_not_before_ = now.mono + kFirstRetry;
+  const std::optional<Unpinned> task = std::exchange(pinning_, std::nullopt);
+  const auto service =
+      task ? ctx_.catalog.services().find(task->service) : ctx_.catalog.services().end();
+  if (!task || !answer.image || service == ctx_.catalog.services().end()) return;
+  const EngineInfo& engine = ctx_.engine.facts().info;
+  ImagePin pin = pin_to_image(service->second->spec.image, *answer.image, ctx_.self(),
+                              platform_text(engine.os, engine.architecture));
+  pin.resolved = now.wall;
+  const auto written = [this](bool stored) {
+    pinning_.reset();
+    if (stored) pin_not_before_ = Instant::min();
+    list_by(pin_not_before_);
+  };
+  if (ctx_.edits.submit(PinImage{task->service, task->generation, std::move(pin)}, written) != 0)
+    pinning_ = task;
+}
+
+void ImageController::on(const ImagesChanged& change, Now now) {
+  if (change.what == ImagesChanged::What::kContainerRemoved && !stock_.any_used() &&
+      services_.empty())
+    return;
+  for (auto& [key, attempt] : attempts_) {
+    if (change.what == ImagesChanged::What::kImageRemoved) attempt.present = false;
+    if (change.what == ImagesChanged::What::kTagAdded) attempt.over_limit.reset();
+  }
+  list_by(now.mono + kSettle);
+}
+
+void ImageController::report(StatusReport& report) const {
+  if (ctx_.life.synced && !ctx_.catalog.services().empty())
+    if (const Status usable =
+            may_use(ctx_, kImagePinFeature, "running one image per service version");
+        !usable)
+      report.notes.push_back(usable.error().message);
+  for (const ImageRequest& request : wanted_) {
+    const Attempt& attempt = attempts_.at(request.pin.key);
+    const std::string what =
+        "image " + request.pin.name + " is not ready for a failover to this host";
+    if (attempt.failures >= kFailuresBeforeWarning)
+      report.warnings.push_back(what + ": it cannot be fetched. `kith events` shows why");
+    else if (attempt.over_limit)
+      report.notes.push_back(what + ": it does not fit into images.standby_mb (" +
+                             std::to_string(ctx_.setup.images.standby_bytes >> 20) +
+                             "). Raise that limit");
+  }
+}
+
+}  // namespace kith

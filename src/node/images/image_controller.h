@@ -1,0 +1,86 @@
+#pragma once
+
+#include <chrono>
+#include <map>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "node/controller.h"
+#include "node/images/image_stock.h"
+#include "node/images/standby_plan.h"
+
+namespace kith {
+
+/// Fetches the images that this host would need after a failover, removes those that kith fetched
+/// and no spec needs, and pins services whose image could not be resolved when they were deployed.
+/// It stores nothing: the tags in the engine say which images kith fetched.
+class ImageController final : public Controller {
+ public:
+  /// Changes are gathered for this long. It also lets the tasks of a failover start first.
+  static constexpr Duration kSettle = std::chrono::seconds(2);
+  static constexpr Duration kFirstRetry = std::chrono::seconds(5);
+  static constexpr Duration kLongestRetry = std::chrono::minutes(5);
+  static constexpr uint32_t kFailuresBeforeWarning = 3;
+
+  explicit ImageController(Context& ctx);
+
+  void handle(const ImageEvent& event, Now now);
+
+  void document_changed(const std::string& key, const ServiceDoc* before, Now now) override;
+  void host_event(HostEvent& event, Now now) override;
+  void reconcile(Now now) override;
+  void advance(Now now) override;
+  [[nodiscard]] Instant next_deadline() const override;
+  void report(StatusReport& report) const override;
+
+ private:
+  /// What is known of a wanted image.
+  struct Attempt {
+    bool present = false;
+    std::optional<uint64_t> over_limit;  ///< its size
+    uint32_t failures = 0;
+    Instant not_before = Instant::min();
+  };
+  /// A task of this host whose image is to become its service's pin.
+  struct Unpinned {
+    std::string service;
+    Generation generation = 0;
+    std::string container_id;
+  };
+
+  [[nodiscard]] bool active() const;
+  [[nodiscard]] bool may_remove() const;
+  [[nodiscard]] uint64_t room() const;
+  [[nodiscard]] bool runs_somewhere(const ServiceDoc& service) const;
+  [[nodiscard]] std::optional<Unpinned> find_unpinned() const;
+  void read_service(const std::string& name, Instant now);
+  void plan(Instant now);
+  void want(const std::set<std::string>& services, Instant now);
+  void list_by(Instant at) { list_at_ = std::min(list_at_, at); }
+  void send(ImageCommand command);
+  void act(Instant now);
+  void fetch_next(Instant now);
+
+  void on(const ImageList& list, Now now);
+  void on(const ImageFetched& fetched, Now now);
+  void on(const ImageRemoved& removal, Now now);
+  void on(const ContainerImage& answer, Now now);
+  void on(const ImagesChanged& change, Now now);
+
+  Context& ctx_;
+  ImagesByService services_;  ///< those with a pin
+  ImageStock stock_;
+  std::optional<StandbyPlan> plan_;
+  Instant plan_at_ = kNever;  ///< of the next step, or of the next plan
+  bool plan_outdated_ = false;
+  uint64_t planned_changes_ = 0;             ///< Work::changes, as of the last pass
+  std::vector<ImageRequest> wanted_;         ///< builds first
+  std::map<std::string, Attempt> attempts_;  ///< of `wanted_`, by key
+  Instant list_at_ = kNever;
+  std::optional<ImageCommand> under_way_;
+  std::optional<Unpinned> pinning_;
+  Instant pin_not_before_ = Instant::min();
+};
+
+}  // namespace kith
