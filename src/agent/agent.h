@@ -76,6 +76,9 @@ class Agent final : public Cluster {
   void look_at_networks(std::function<void()> done) override;
   void remove_network(std::string_view id, Done done) override;
   [[nodiscard]] std::vector<Status> rehearse(std::vector<StackEdit> edits) override;
+  [[nodiscard]] bool may_use(std::string_view feature) const override {
+    return node_->may_use(feature);
+  }
   void attach(std::vector<AttachWish> wishes, Attached done) override;
   void update_node(const NodeId& node, uint64_t expected_index, Availability availability,
                    std::map<std::string, std::string> labels, Done done) override;

@@ -1,10 +1,6 @@
 #pragma once
 
-#include <map>
-#include <string>
-
 #include "api/json.h"
-#include "cli/client.h"
 
 namespace kith {
 
@@ -12,18 +8,11 @@ namespace kith {
 /// placed on a host that can never run it, and stay there with its volume.
 class ImagePlatforms {
  public:
-  explicit ImagePlatforms(const AgentClient& agent) : agent_(agent) {}
-  /// `Placement.Platforms` of a service's spec; empty: nobody knows.
-  const Json& of(const std::string& image);
+  /// `Placement.Platforms` of a service's spec, from the list that an engine gives for a registry's
+  /// image; empty: nobody knows.
+  [[nodiscard]] static Json of(const Json& platforms);
   /// Both say the same, whatever the order and however often.
   [[nodiscard]] static bool alike(const Json& a, const Json& b);
-
- private:
-  [[nodiscard]] Json ask(const std::string& image);
-
-  const AgentClient& agent_;
-  std::map<std::string, Json> known_;
-  bool silent_ = false;  ///< one registry did not answer: the others are not waited for
 };
 
 }  // namespace kith

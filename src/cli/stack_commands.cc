@@ -273,7 +273,7 @@ int deploy_stack(const AgentClient& agent, const StackChoice& choice) {
   std::setvbuf(stdout, nullptr, _IOLBF, 0);
   const auto stack = read_stack(choice);
   if (!stack) return fail_with(stack.error(), stack.error().code == ErrorCode::kInvalid);
-  auto plan = plan_stack(agent, *stack, choice.prune);
+  auto plan = plan_stack(agent, *stack, choice.prune, choice.with_registry_auth);
   if (!plan) {
     warn(stack->warnings);
     return fail_with(plan.error(), plan.error().code == ErrorCode::kInvalid);
@@ -302,7 +302,7 @@ int deploy_stack(const AgentClient& agent, const StackChoice& choice) {
 int diff_stack(const AgentClient& agent, const StackChoice& choice) {
   const auto stack = read_stack(choice);
   if (!stack) return fail_with(stack.error(), stack.error().code == ErrorCode::kInvalid), 2;
-  const auto plan = plan_stack(agent, *stack, choice.prune);
+  const auto plan = plan_stack(agent, *stack, choice.prune, choice.with_registry_auth);
   if (!plan) return fail_with(plan.error(), plan.error().code == ErrorCode::kInvalid), 2;
   warn(plan->warnings);
   print_plan(*plan);

@@ -6,9 +6,9 @@
 
 #include "api/native/check_api.h"
 #include "base/bytes.h"
-#include "cli/image_platforms.h"
 #include "cli/socket_hint.h"
 #include "cli/spec_diff.h"
+#include "cli/stack_images.h"
 #include "io/http.h"
 
 namespace kith {
@@ -35,8 +35,8 @@ const Json& inside(const Json& object, std::initializer_list<const char*> path) 
 
 class Planner {
  public:
-  Planner(const AgentClient& agent, const Stack& stack, bool prune)
-      : agent_(agent), stack_(stack), prune_(prune), platforms_(agent) {}
+  Planner(const AgentClient& agent, const Stack& stack, bool prune, bool with_registry_auth)
+      : agent_(agent), stack_(stack), prune_(prune), images_(agent, with_registry_auth) {}
 
   Result<StackPlan> plan() {
     auto services = ask_list(agent_, "/services");
@@ -55,6 +55,7 @@ class Planner {
     for (const StackService& service : stack_.services) service_change(service);
     if (auto done = check_whole(); !done) return fail(done.error());
     if (!wrong_.empty()) return fail(ErrorCode::kInvalid, wrong_);
+    images_.finish(plan_);
     plan_.warnings.insert(plan_.warnings.begin(), stack_.warnings.begin(), stack_.warnings.end());
     std::ranges::move(cluster_socket_hints(stack_), std::back_inserter(plan_.warnings));
     return std::move(plan_);
@@ -231,7 +232,8 @@ class Planner {
       change.version = version_of(*now);
     }
     if (now == services_.end()) warn_of_folders(service);
-    add_platforms(now == services_.end() ? Json() : *now, change.body);
+    if (auto known = images_.resolve(now == services_.end() ? Json() : *now, change); !known)
+      wrong(service.at, known.error().message);
     to_check(change);
     plan_.changes.push_back(std::move(change));
   }
@@ -258,20 +260,6 @@ class Planner {
   static bool same_image(const Json& now, const Json& spec) {
     return inside(now, {"Spec", "Labels", compose::kImageLabel}) ==
            inside(spec, {"Labels", compose::kImageLabel});
-  }
-
-  /// What the file says goes first. An image that is pinned to a digest is what it was, and where
-  /// no registry answers it is taken to be.
-  void add_platforms(const Json& now, Json& spec) {
-    if (!inside(spec, {"TaskTemplate", "Placement", "Platforms"}).empty()) return;
-    const std::string image = text(inside(spec, {"TaskTemplate", "ContainerSpec"}), "Image");
-    const bool same = !now.is_null() && same_image(now, spec);
-    const Json& before = inside(now, {"Spec", "TaskTemplate", "Placement", "Platforms"});
-    const bool pinned = same && image.find("@sha256:") != image.npos;
-    const Json& asked = pinned ? before : platforms_.of(image);
-    const bool keeps = same && (asked.empty() || ImagePlatforms::alike(before, asked));
-    const Json& platforms = keeps ? before : asked;
-    if (!platforms.empty()) spec["TaskTemplate"]["Placement"]["Platforms"] = platforms;
   }
 
   /// The change that is about to be put into the plan.
@@ -357,7 +345,7 @@ class Planner {
   const AgentClient& agent_;
   const Stack& stack_;
   bool prune_;
-  ImagePlatforms platforms_;
+  StackImages images_;
   std::optional<size_t> hosts_;  ///< how many there are, once somebody asked
   Json services_;
   std::map<std::string, std::string> ids_;  ///< `secret/shop_word`
@@ -376,8 +364,9 @@ bool StackPlan::anything() const {
   });
 }
 
-Result<StackPlan> plan_stack(const AgentClient& agent, const Stack& stack, bool prune) {
-  return Planner(agent, stack, prune).plan();
+Result<StackPlan> plan_stack(const AgentClient& agent, const Stack& stack, bool prune,
+                             bool with_registry_auth) {
+  return Planner(agent, stack, prune, with_registry_auth).plan();
 }
 
 }  // namespace kith

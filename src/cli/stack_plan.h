@@ -1,5 +1,6 @@
 #pragma once
 
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -23,6 +24,8 @@ struct Change {
   std::string registry_auth = {};                  ///< goes with the request
   std::string at = {};                             ///< `compose.yaml:12: services.web`
   const compose::StackService* service = nullptr;  ///< of the stack that the plan is of
+  /// Of a service: the VOLUME paths of its image. Nothing if no host has the image yet.
+  std::optional<std::vector<std::string>> image_volumes = {};
 };
 
 /// Everything that deploying a stack would do, in its order: networks, secrets, configs, services
@@ -36,6 +39,6 @@ struct StackPlan {
 /// Looks, and has the agent check, but writes nothing. `prune`: services that the file has no more
 /// are removed; else they are kStray. An Error's message is one line for each thing that is wrong.
 [[nodiscard]] Result<StackPlan> plan_stack(const AgentClient& agent, const compose::Stack& stack,
-                                           bool prune);
+                                           bool prune, bool with_registry_auth);
 
 }  // namespace kith

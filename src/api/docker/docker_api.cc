@@ -72,7 +72,8 @@ DockerApi::DockerApi(Loop& loop, Cluster& cluster)
       engine_(loop, cluster),
       events_(loop, cluster),
       logs_(loop, cluster),
-      proxy_(loop, cluster.engine_socket()) {}
+      proxy_(loop, cluster.engine_socket()),
+      images_(loop, cluster) {}
 
 std::string DockerApi::announced_version(std::string_view of_engine) const {
   if (cluster_.engine_socket().empty()) return kNewestApi.text();

@@ -13,6 +13,7 @@
 #include "api/docker/engine_memory.h"
 #include "api/error.h"
 #include "api/event_stream.h"
+#include "api/images/spec_pinner.h"
 #include "api/logs/log_stream.h"
 #include "api/route.h"
 #include "io/http_client.h"
@@ -117,6 +118,10 @@ class DockerApi {
   void inspect_node(const Call& call, const NodeEntry& node);
   void update_node(const Call& call, const NodeEntry& node);
   void remove_node(const Call& call, const NodeEntry& node);
+  /// Completes a checked spec: network ids, credentials and the image pin. On failure it answers
+  /// `exchange` itself.
+  void settle_spec(const ExchangePtr& exchange, const std::string& spec_json, std::string auth,
+                   std::optional<ServiceDoc> before, Body then);
   void list_services(const Call& call);
   void create_service(const Call& call);
   void update_service(const Call& call, const ServiceEntry& service);
@@ -138,6 +143,7 @@ class DockerApi {
   EventStreams events_;
   LogStreams logs_;
   HttpProxy proxy_;
+  SpecPinner images_;
   /// What is executed in containers of other hosts, the newest last.
   std::deque<std::pair<std::string, NodeId>> execs_;
   /// Nodes that were asked to leave, by who wants them removed.

@@ -151,6 +151,19 @@ void DockerApi::list_services(const Call& call) {
   reply(call.exchange, 200, services_json(*some, cluster_.tasks(), read_now().wall, view));
 }
 
+void DockerApi::settle_spec(const ExchangePtr& exchange, const std::string& spec_json,
+                            std::string auth, std::optional<ServiceDoc> before, Body then) {
+  const auto pinned = [this, exchange, then = std::move(then)](Answer<std::string> spec) {
+    if (!spec) return reply(exchange, spec.error());
+    then(std::move(*spec));
+  };
+  settle_networks(
+      exchange, spec_json,
+      [this, auth = std::move(auth), before = std::move(before), pinned](std::string spec) {
+        images_.pin(with_registry_auth(std::move(spec), auth), before, pinned);
+      });
+}
+
 void DockerApi::create_service(const Call& call) {
   collect(call, [this, exchange = call.exchange](const std::string& body) {
     const std::string name =
@@ -169,9 +182,8 @@ void DockerApi::create_service(const Call& call) {
                        "existing object: service " +
                            name + " already exists"});
     };
-    settle_networks(exchange, checked->json, [this, done, auth = *auth](std::string spec) {
-      cluster_.create_service(with_registry_auth(std::move(spec), auth), done);
-    });
+    settle_spec(exchange, checked->json, *auth, std::nullopt,
+                [this, done](std::string spec) { cluster_.create_service(std::move(spec), done); });
   });
 }
 
@@ -213,9 +225,7 @@ void DockerApi::update_service(const Call& call, const ServiceEntry& service) {
     if (!auth) return reply(exchange, auth.error());
     // Without new ones the old stay, those of which spec the client may say.
     if (auth->empty()) *auth = registry_auth_of(from_previous ? doc.previous_json : doc.spec_json);
-    settle_networks(exchange, checked->json, [update, auth = *auth](std::string spec) {
-      update(with_registry_auth(std::move(spec), auth));
-    });
+    settle_spec(exchange, checked->json, *auth, doc, update);
   });
 }
 

@@ -2,7 +2,8 @@
 //
 // An image that was built or loaded on this host gets no digest, so that the service runs it and
 // not the registry's image of the same tag. A pulled image gets the registry's current digest. If
-// the registry does not answer soon, the service runs by its tag.
+// the registry does not answer soon, the tag is resolved when the spec is posted.
+// With `?registry=1`, another agent gets the engine's own answer.
 
 #include "api/docker/docker_api.h"
 #include "api/json.h"
@@ -40,9 +41,11 @@ std::string encode_path(std::string_view reference) {
 }  // namespace
 
 void DockerApi::distribution(const Call& call) {
-  if (call.path.size() < 3 || call.path.back() != "json") return forward(call.exchange);
+  if (call.path.size() < 3 || call.path.back() != "json" || call.query("registry") == "1")
+    return forward(call.exchange);
   std::string image = call.path[1];
   for (size_t i = 2; i + 1 < call.path.size(); ++i) image += "/" + call.path[i];
+  images_.looked_up(image);
   engine_.ask("/images/" + encode_path(image) + "/json",
               [this, image, exchange = call.exchange](const Result<HttpResponse>& answer) {
                 if (!succeeded(answer)) return forward(exchange);

@@ -9,6 +9,7 @@
 #include "api/time_text.h"
 #include "api/words.h"
 #include "base/escape.h"
+#include "state/image_pin.h"
 #include "state/job.h"
 
 namespace kith {
@@ -160,6 +161,7 @@ Json service_object(const ServiceEntry& service, std::span<const TaskRecord> tas
   out["UpdatedAt"] = rfc3339(doc.updated.ms == 0 ? doc.created : doc.updated);
   Json spec = object_of(doc.spec_json);
   hide_registry_auth(spec);
+  spec.erase(std::string(kImagePinField));
   Json endpoint = {{"Spec", Json::object()}};
   // Swarm allocates no endpoint where nothing is published and no network has it.
   if (!doc.spec.ports.empty() || !service.addresses.empty()) {
@@ -176,6 +178,7 @@ Json service_object(const ServiceEntry& service, std::span<const TaskRecord> tas
   if (!doc.previous_json.empty()) {
     out["PreviousSpec"] = object_of(doc.previous_json);
     hide_registry_auth(out["PreviousSpec"]);
+    out["PreviousSpec"].erase(std::string(kImagePinField));
   }
   out["Endpoint"] = std::move(endpoint);
   if (const auto report = update_report(service, tasks, now)) {

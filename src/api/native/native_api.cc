@@ -4,6 +4,7 @@
 #include <charconv>
 
 #include "api/filters.h"
+#include "api/images/resolve_api.h"
 #include "api/json.h"
 #include "api/lookup.h"
 #include "api/native/check_api.h"
@@ -119,6 +120,7 @@ NativeApi::NativeApi(Loop& loop, Cluster& cluster)
       backups_(loop, cluster),
       events_(loop, cluster),
       logs_(loop, cluster),
+      images_(loop, cluster),
       peers_(loop, {}) {}
 
 bool NativeApi::owns(std::string_view path) {
@@ -239,6 +241,10 @@ void NativeApi::fetch_image(const Call& call) {
                         "\n");
         exchange->end();
       });
+}
+
+void NativeApi::resolve_image(const Call& call) {
+  answer_resolve(call.exchange, cluster_, images_);
 }
 
 void NativeApi::check(const Call& call) {

@@ -5,6 +5,7 @@
 #include "api/cluster.h"
 #include "api/error.h"
 #include "api/event_stream.h"
+#include "api/images/image_resolver.h"
 #include "api/logs/log_stream.h"
 #include "api/native/backup_api.h"
 #include "api/route.h"
@@ -27,6 +28,7 @@ namespace kith {
 ///   POST leave[?keep_running=1]        `{"pinned":[SLOT]}`: what waits for this host from now on
 ///   POST nodes/{id}/images?image=NAME&from=ID    that node fetches it there: a JSON object a line,
 ///   `{"percent":N}` while it comes, at last `{"done":true}` or `{"error":WORDS}`; unix socket only
+///   POST images/resolve                images/resolve_api.h; unix socket only
 ///   GET  keys; POST keys (a key in base64 as body, or none for a fresh one); POST keys/rotate,
 ///   keys/{id}/use[?force=1]; DELETE keys/{id}[?force=1]. No answer ever holds a secret.
 class NativeApi {
@@ -67,11 +69,13 @@ class NativeApi {
   void use_key(const Call& call);
   void remove_key(const Call& call);
   void fetch_image(const Call& call);
+  void resolve_image(const Call& call);
 
   Cluster& cluster_;
   BackupApi backups_;
   EventStreams events_;
   LogStreams logs_;
+  ImageResolver images_;
   HttpProxy peers_;  ///< to other nodes only
 };
 

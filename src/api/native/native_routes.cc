@@ -60,6 +60,7 @@ std::span<const NativeApi::Row> NativeApi::table() {
       {{"POST", "/kith/v1/move", kAdmin}, &NativeApi::move},
       {{"POST", "/kith/v1/leave", kAdmin}, &NativeApi::leave},
       {{"POST", "/kith/v1/nodes/{id}/images", kAdmin}, &NativeApi::fetch_image},
+      {{"POST", "/kith/v1/images/resolve", kAdmin}, &NativeApi::resolve_image},
   };
   return kRows;
 }

@@ -14,6 +14,7 @@
 #include "api/validate/run_options_check.h"
 #include "api/validate/spec_keys.h"
 #include "api/validate/template_check.h"
+#include "state/image_pin.h"
 #include "state/ingress.h"
 #include "state/service_spec.h"
 
@@ -347,7 +348,8 @@ Answer<CheckedSpec> check_posted(std::string_view body, std::string_view default
   normalise(spec);
   if (auto ok = check(spec); !ok) return tl::unexpected(ok.error());
   CheckedSpec out{spec["Name"].get<std::string>(), dump(spec)};
-  if (out.json.size() > kMaxSpecBytes)
+  spec.erase(std::string(kImagePinField));  // it has a limit of its own
+  if (dump(spec).size() > kMaxSpecBytes)
     return refuse(400, "the spec is " + std::to_string(out.json.size()) + " bytes long; at most " +
                            std::to_string(kMaxSpecBytes) + " can be kept");
   // What the rest of the cluster will read of it; also the types of all that was not looked at.

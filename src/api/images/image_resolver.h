@@ -1,0 +1,73 @@
+#pragma once
+
+#include <chrono>
+#include <functional>
+#include <list>
+#include <memory>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "api/cluster.h"
+#include "api/images/image_choice.h"
+#include "io/loop.h"
+
+namespace kith {
+
+struct ImageQuery {
+  enum class Occasion : uint8_t {
+    /// A client waits for a new service. A local image asks no registry, and after kCreateBudget
+    /// the pin is left pending.
+    kCreate,
+    kUpdate,
+    kForcedUpdate,
+    kDeploy,  ///< `kith deploy`, which also wants the image's platforms and volumes
+  };
+  Occasion occasion = Occasion::kCreate;
+  std::string name;                        ///< without a digest, except for kDeploy
+  std::optional<ServiceDoc> service = {};  ///< the one that is being updated
+  bool always = false;                     ///< the label io.kith.pull
+  std::string registry_auth = {};          ///< that the service will have
+  std::string login = {};  ///< the user's, to learn the platforms if the service has none
+  bool ask_registry = true;
+};
+
+struct ResolvedImage {
+  /// Nothing: the service is to run by its tag, or by the digest in its name.
+  std::optional<ImagePin> pin;
+  std::optional<ImagePin> before;  ///< what the service runs under this tag, if that is known
+  std::optional<RegistryAnswer> registry;           ///< if it was asked
+  std::optional<std::vector<std::string>> volumes;  ///< if a host has the image
+  bool unpinned = false;  ///< `before` is from a container, since the service has no pin
+
+  [[nodiscard]] bool moved() const { return before && pin && !pin->same_image(*before); }
+};
+
+/// Resolves tags by asking this host's engine, the registry and the other hosts.
+class ImageResolver {
+ public:
+  static constexpr Duration kCreateBudget = std::chrono::milliseconds(150);
+  static constexpr size_t kMaxResolutions = 64;  ///< at one time; any more are refused
+  static constexpr size_t kMaxHostsAsked = 64;
+
+  using Done = std::function<void(const Result<ResolvedImage>&)>;
+
+  ImageResolver(Loop& loop, Cluster& cluster);
+  ~ImageResolver();
+  ImageResolver(const ImageResolver&) = delete;
+  ImageResolver& operator=(const ImageResolver&) = delete;
+
+  /// Whether every agent honours pins. While some may not, services run by their tags.
+  [[nodiscard]] bool may_pin() const;
+  /// May call `done` before it returns.
+  void resolve(ImageQuery query, Done done);
+
+ private:
+  class Resolution;
+
+  Loop& loop_;
+  Cluster& cluster_;
+  std::list<std::unique_ptr<Resolution>> resolutions_;
+};
+
+}  // namespace kith

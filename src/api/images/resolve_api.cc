@@ -1,0 +1,75 @@
+#include "api/images/resolve_api.h"
+
+#include <utility>
+
+#include "api/filters.h"
+#include "api/json.h"
+#include "api/lookup.h"
+#include "api/registry_auth.h"
+#include "api/validate/image_reference.h"
+
+namespace kith {
+namespace {
+
+Answer<ImageQuery> query_of(const HttpRequestHead& request, const Cluster& cluster) {
+  const auto parameter = [&](std::string_view key) {
+    const std::string* value = request.query_value(key);
+    return value == nullptr ? std::string() : *value;
+  };
+  ImageQuery query{ImageQuery::Occasion::kDeploy, parameter("image")};
+  if (!valid_image_reference(query.name))
+    return refuse(400, "image: \"" + query.name + "\" is not a valid repository/tag");
+  const auto login = registry_auth_in(request.headers.get("X-Registry-Auth"));
+  if (!login) return tl::unexpected(login.error());
+  query.login = *login;
+  if (const std::string id = parameter("service"); !id.empty()) {
+    const auto services = cluster.services();
+    const auto service = find_service(services, id);
+    if (!service) return tl::unexpected(service.error());
+    query.service = (*service)->doc;
+    query.registry_auth = registry_auth_of((*service)->doc.spec_json);
+  }
+  if (docker_bool(parameter("with_registry_auth")) && !login->empty()) query.registry_auth = *login;
+  query.always = parameter("pull") == "always";
+  query.ask_registry = parameter("registry") != "0";
+  return query;
+}
+
+Json pin_json(const std::optional<ImagePin>& pin) {
+  return pin ? parse_json(to_json(*pin)).value_or(Json()) : Json();
+}
+
+Json answer_of(const ResolvedImage& image) {
+  Json out = {{"pin", pin_json(image.pin)},
+              {"before", pin_json(image.before)},
+              {"moved", image.moved()},
+              {"unpinned", image.unpinned},
+              {"volumes", image.volumes ? Json(*image.volumes) : Json()},
+              {"registry", nullptr}};
+  if (!image.registry) return out;
+  // The registry's image of a local build's name has nothing to do with it.
+  const bool built = image.pin && image.pin->built;
+  out["registry"] = {
+      {"digest", image.registry->digest},
+      {"platforms", built ? Json() : parse_json(image.registry->platforms).value_or(Json())},
+      {"error", image.registry->error},
+      {"silent", image.registry->silent}};
+  return out;
+}
+
+}  // namespace
+
+void answer_resolve(const ExchangePtr& exchange, Cluster& cluster, ImageResolver& resolver) {
+  auto query = query_of(exchange->request(), cluster);
+  if (!query) return exchange->send_error(query.error().status, query.error().message);
+  resolver.resolve(std::move(*query), [exchange, may_pin = resolver.may_pin()](
+                                          const Result<ResolvedImage>& resolved) {
+    if (!resolved)
+      return exchange->send_error(to_api_error(resolved.error()).status, resolved.error().message);
+    Json answer = answer_of(*resolved);
+    if (!may_pin) answer.update({{"pin", nullptr}, {"moved", false}});
+    exchange->send_json(200, dump(answer));
+  });
+}
+
+}  // namespace kith
