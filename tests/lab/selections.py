@@ -32,6 +32,7 @@ QUICK = (
     "idle: memory is returned",
     "idle: the binary runs in an empty root",
     "image_store: ",
+    "images: a failover runs the deployed image",
     "ipv6: hosts of ipv6 addresses only",
     "jobs: stacks have jobs",
     "keys: the key is rotated",
@@ -71,5 +72,6 @@ ON_EVERY_ENGINE = (
 OTHER_ENGINES = {
     "20.10": ON_EVERY_ENGINE,
     "26": ON_EVERY_ENGINE,
-    "28-containerd": (*ON_EVERY_ENGINE, "pull: an image that no registry gives", "clients: the stock client shows what happens"),
+    "28-containerd": (*ON_EVERY_ENGINE, "pull: an image that no registry gives", "images: only unneeded images",
+                      "clients: the stock client shows what happens"),
 }

@@ -46,8 +46,11 @@ class Registry:
 
     def asked(self, host, what="/v2/"):
         """Whether the host's registry was asked for anything like that."""
+        return self.count(host, what) > 0
+
+    def count(self, host, what):
         with open(self.log(host), errors="replace") as log:
-            return what in log.read()
+            return log.read().count(what)
 
     def push(self, host, name):
         """Puts an image that no engine has."""
@@ -88,7 +91,7 @@ def images_come_from_the_registry_when_they_are_not_there(lab):
     first.kith_docker("service", "create", "-d", "--with-registry-auth", "--no-resolve-image", "--name", "far", "--replicas", "3", image)
     wait_each_once(lab, "far", 3, 40)
     for host in lab:
-        assert registry.asked(host, "/v2/far/manifests/1"), host.name
+        assert registry.asked(host, "/v2/far/manifests/sha256:"), host.name
         shown = json.dumps([host.kith.get("/services"), host.kith.get("/tasks"), host.kith.get("/kith/v1/tasks")])
         assert "Auth" not in shown, shown
         assert PASSWORD not in host.log()
@@ -97,7 +100,7 @@ def images_come_from_the_registry_when_they_are_not_there(lab):
     first.kith_docker("service", "scale", "-d", "far=0")
     wait_for(lambda: lab.running("far") == 0, 30, "none of far")
     for host in lab:
-        wait_for(lambda: host.docker("rmi", "-f", image) or True, 20, "the image can go")
+        wait_for(lambda: host.docker("rmi", "-f", *host.docker("images", "-q", f"{AT}/far").split()), 20, "the image can go")
     first.kith_docker("service", "scale", "-d", "far=3")
     wait_each_once(lab, "far", 3, 40)
 
@@ -129,7 +132,7 @@ def an_image_that_no_registry_gives_comes_from_another_host(lab):
     lab["h2"].kith_docker("service", "create", "-d", "--no-resolve-image", "--name", "own", "--replicas", "6", image, "/lab/term")
     wait_each_once(lab, "own", 6, 60)
     for host in lab:
-        assert host.docker("image", "inspect", "--format", "{{.Id}}", image) == identity, host.name
+        assert {one["ImageID"] for one in host.engine.containers("own")} == {identity.strip()}, host.name
     # It can go on from whoever has it.
     lab.cut("h1")
     wait_each_once(lab, "own", 6, 30, lab.others("h1"))

@@ -115,7 +115,8 @@ def a_new_feature_waits_for_the_last_upgrade_and_then_keeps_the_release_out(lab)
     shutil.rmtree(old.data_dir)
     old.binary = release.binary()
     old.start_agent(node={"name": "late", "address": old.address})
-    wait_for(lambda: "node late cannot join: the cluster uses feature memory-swap" in warnings(new), 30, "status names the host")
+    refusal = "node late cannot join: the cluster uses features image-pin, memory-swap"
+    wait_for(lambda: refusal in warnings(new), 30, "status names the host")
     assert "Upgrade kith on late" in new.cli("status", check=False).stdout
     wait_for(lambda: old.workers() == ["late"], 30, "the released agent stays alone")
     assert old.services() == [] and "late" not in new.nodes()
