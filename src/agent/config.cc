@@ -16,6 +16,7 @@
 
 #include "agent/host_address.h"
 #include "base/bytes.h"
+#include "base/odd_blanks.h"
 #include "base/suggest.h"
 #include "membership/knobs.h"
 
@@ -454,7 +455,16 @@ Result<Config> load_config(const std::string& path) {
 }
 
 Result<Config> parse_config(const std::string& text, const std::string& file) {
-  return Reader(file).read(text);
+  auto config = Reader(file).read(text);
+  // They cannot be seen, and what the parser says of them misleads. So they come first.
+  std::string blanks;
+  for (const OddBlank& blank : find_odd_blanks(text)) {
+    std::string line = file + ":" + std::to_string(blank.line) + ": " + blank.advice;
+    blanks += line + "\n";
+    if (config) config->warnings.push_back(std::move(line));
+  }
+  if (!config) return fail(config.error().code, blanks + config.error().message);
+  return config;
 }
 
 Result<Endpoint> parse_host_port(std::string_view text, uint16_t fallback_port) {

@@ -171,3 +171,19 @@ TEST_CASE("address: one that is not on this host is refused with those that are"
   const auto chosen_of_all = choose_address("auto", {"10.0.0.1:7117", "nas"});
   CHECK((!chosen_of_all || chosen_of_all->find(':') == std::string::npos));
 }
+
+TEST_CASE("config: a tab or a no-break space is named as such") {
+  for (const auto& [more, words] : std::vector<std::pair<std::string, std::string>>{
+           {"node:\n\tname: pi\n", "kith.yaml:4: line 4 is indented with a tab"},
+           {"node:\n  name: pi\n \tweight: 1\n", "kith.yaml:5: line 5 is indented with a tab"},
+           {"node:\n\xC2\xA0\xC2\xA0name: pi\n",
+            "kith.yaml:4: line 4 has a no-break space (U+00A0)"},
+           {"data_dir:\xC2\xA0/srv\n", "kith.yaml:3: line 3 has a no-break space (U+00A0)"},
+           {"log: {level: info\xC2\xA0}\n", "kith.yaml:3: line 3 has a no-break space (U+00A0)"}})
+    CHECK_MESSAGE(fault_of(with(more)).starts_with(words), fault_of(with(more)));
+  // kith 0.1.0 started with this, so it is only a warning.
+  const auto config = parse_config(with("data_dir: /srv\xC2\xA0\n# a\xC2\xA0note\n"), "kith.yaml");
+  REQUIRE(config);
+  REQUIRE(config->warnings.size() == 1);
+  CHECK(config->warnings[0].starts_with("kith.yaml:3: line 3 has a no-break space"));
+}
