@@ -74,6 +74,13 @@ struct RemoveTask {
   std::string task_id;
 };
 
+/// Records in the engine that the task exited by itself, so that a later Inventory can tell it from
+/// one that was stopped with its host. No answer.
+struct MarkCompleted {
+  std::string task_id;
+  SlotKey slot;
+};
+
 /// Asks for an Inventory.
 struct ListTasks {};
 
@@ -89,8 +96,8 @@ struct KeepVolumes {
   std::string service_id;
 };
 
-using HostCommand =
-    std::variant<StartTask, StopTask, RemoveTask, ListTasks, KeepTask, RemoveVolumes, KeepVolumes>;
+using HostCommand = std::variant<StartTask, StopTask, RemoveTask, ListTasks, KeepTask,
+                                 RemoveVolumes, KeepVolumes, MarkCompleted>;
 
 /// See engine/anonymous_volumes.h.
 struct AnonymousVolume {
@@ -130,6 +137,7 @@ struct ContainerInfo {
   std::vector<AnonymousVolume> volumes = {};
   /// `health` is worked out from the probes, and the engine will send no event if they fail.
   bool health_inferred = false;
+  bool marked_completed = false;  ///< by MarkCompleted
 };
 
 struct TaskProgress {
@@ -159,6 +167,7 @@ struct TaskExited {
   int32_t exit_code = 0;
   bool out_of_memory = false;
   std::string error;
+  bool signalled = false;  ///< by the engine: it shuts down, or somebody ran `docker stop`
 };
 
 struct TaskHealth {

@@ -369,7 +369,8 @@ void Reconciler::apply(const Action& action, const SlotView& view, LocalSlot& lo
 
 void Reconciler::restart(Task& task, LocalSlot& local, Now now, ReconcileEffects& out) {
   const ServiceDoc* service = service_of(task.record.slot);
-  if (task.after_success && service &&
+  const bool resumes = service && service->spec.restart.resumes && task.after_interruption;
+  if (task.after_success && service && !resumes &&
       !local.restarts.allowed(service->spec.restart, *task.after_success)) {
     const std::string id = task.record.id;
     return end(local, id, TaskState::kShutdown, now, out);

@@ -223,9 +223,9 @@ class Reconciler {
   /// the slot's tasks.
   void end(LocalSlot& local, const std::string& task_id, TaskState state, Now now,
            ReconcileEffects& out);
-  /// False if its container is to be kept.
+  /// False if its container is to be kept. `interrupted`: it may not have exited by itself.
   bool exited(LocalSlot& local, Task& task, int32_t exit_code, std::string error, Now now,
-              ReconcileEffects& out);
+              ReconcileEffects& out, bool interrupted = false);
   void start_failed(LocalSlot& local, Task& task, const TaskFailed& event, Now now,
                     ReconcileEffects& out);
   void runs(LocalSlot& local, Task& task, Now now, ReconcileEffects& out);

@@ -101,7 +101,8 @@ void Reconciler::meet_again(const ContainerInfo& container, Now now, ReconcileEf
   task.dirty = true;
   if (container.status == ContainerStatus::kExited) {
     const std::string words = exit_words(container.exit_code, false, {});
-    if (exited(*found.local, task, container.exit_code, words, now, out))
+    if (exited(*found.local, task, container.exit_code, words, now, out,
+               !container.marked_completed))
       out.commands.push_back(RemoveTask{.task_id = container.task_id});
     return;
   }
@@ -198,7 +199,7 @@ void Reconciler::adopt_unknown(const ContainerInfo& container, Now now, Reconcil
   say(adopted.record, "adopted", "term " + std::to_string(container.term), out);
   if (exit) {
     const std::string words = exit_words(container.exit_code, false, {});
-    if (exited(local, adopted, container.exit_code, words, now, out))
+    if (exited(local, adopted, container.exit_code, words, now, out, !container.marked_completed))
       out.commands.push_back(RemoveTask{.task_id = container.task_id});
     return;
   }

@@ -187,7 +187,7 @@ void Reconciler::end(LocalSlot& local, const std::string& task_id, TaskState sta
 }
 
 bool Reconciler::exited(LocalSlot& local, Task& task, int32_t exit_code, std::string error, Now now,
-                        ReconcileEffects& out) {
+                        ReconcileEffects& out, bool interrupted) {
   task.record.exit_code = exit_code;
   task.record.error = std::move(error);
   const std::string id = task.record.id;
@@ -202,7 +202,8 @@ bool Reconciler::exited(LocalSlot& local, Task& task, int32_t exit_code, std::st
   const RestartPolicy policy = service ? service->spec.restart : RestartPolicy{};
   const Duration wait = local.restarts.failed(policy, ran, rng_);
   const bool overlaps = task.overlaps;
-  const bool again = !service || local.restarts.allowed(policy, success);
+  const bool cut_short = success && interrupted && policy.resumes;
+  const bool again = !service || local.restarts.allowed(policy, success && !cut_short);
   set_failures(task.record, local.restarts.failures, policy, again);
   task.record.message = success ? "finished" : "failed";
   // What is found ended fell with its engine or its host, as far as one can tell. If it is the
@@ -210,6 +211,7 @@ bool Reconciler::exited(LocalSlot& local, Task& task, int32_t exit_code, std::st
   if (listed_ && (!success || local.restarts.allowed(policy, true))) note_failure(local, task, now);
   TaskRecord before = task.record;
   before.state = success ? TaskState::kComplete : TaskState::kFailed;
+  if (cut_short) before.state = TaskState::kShutdown;
   end(local, id, before.state, now, out);
   KeptTask kept = {.id = id, .service_id = before.service_id, .term = before.term};
   kept.for_good = !again;
@@ -220,6 +222,8 @@ bool Reconciler::exited(LocalSlot& local, Task& task, int32_t exit_code, std::st
   local.back_off(now.mono + wait, service);
   if (leaving_ || (service == nullptr && !paused(before.slot))) return true;
   succeed(before, local, wait, overlaps, now);
+  for (Task& next : local.tasks)
+    if (next.after_success) next.after_interruption = interrupted;
   local.kept.push_back(std::move(kept));
   return false;
 }
@@ -346,9 +350,13 @@ void Reconciler::on(const TaskExited& event, Now now, ReconcileEffects& out) {
   }
   const SlotKey slot = found.task->record.slot;
   if (found.task->phase == TaskPhase::kStopping) return;  // TaskGone follows
-  const bool remove =
-      exited(*found.local, *found.task, event.exit_code,
-             exit_words(event.exit_code, event.out_of_memory, event.error), now, out);
+  const bool remove = exited(*found.local, *found.task, event.exit_code,
+                             exit_words(event.exit_code, event.out_of_memory, event.error), now,
+                             out, event.signalled);
+  const ServiceDoc* service = service_of(slot);
+  if (!remove && event.exit_code == 0 && !event.signalled && service &&
+      service->spec.restart.resumes && found.local->kept.back().for_good)
+    out.commands.push_back(MarkCompleted{.task_id = event.task_id, .slot = slot});
   look(slot, now, out);
   // After the start of its successor, which does not wait for it.
   if (remove) out.commands.push_back(RemoveTask{.task_id = event.task_id});

@@ -38,7 +38,8 @@ struct Task {
   bool again = false;              ///< in the place of one of the same generation
   /// kBackingOff after an exit whose service was not known yet: the policy is asked when it is.
   std::optional<bool> after_success;
-  bool dirty = true;  ///< the record is not published as it stands
+  bool after_interruption = false;  ///< that exit may not have been the task's own doing
+  bool dirty = true;                ///< the record is not published as it stands
 };
 
 /// Ended, and its container is still there: for its log, and if it ended for good, as the proof of

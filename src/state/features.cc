@@ -6,8 +6,10 @@
 #include <nlohmann/json.hpp>
 
 #include "state/cluster_socket.h"
+#include "state/engine_options.h"
 #include "state/image_pin.h"
 #include "state/json_read.h"
+#include "state/run_options.h"
 
 namespace kith {
 namespace {
@@ -38,12 +40,24 @@ bool pins_image(const Value& service) {
   return service["spec"][kImagePinField].present() || service["previous"][kImagePinField].present();
 }
 
+bool sets_service_options(const Value& service) {
+  return std::ranges::any_of(std::array{"spec", "previous"}, [&](const char* spec) {
+    std::map<std::string, std::string> labels;
+    service[spec]["Labels"].read(labels);
+    return std::ranges::any_of(labels, [](const auto& label) {
+      return label.first == kContainerNameLabel || label.first == kRestartLabel ||
+             is_engine_option(label.first);
+    });
+  });
+}
+
 // Add a row for every field, label, option or document kind that an older agent would ignore or
 // misread. Released names are never changed or removed.
 constexpr std::array kFeatures = {
     Feature{"memory-swap", "service/", sets_swap},
     Feature{"cluster-socket", "service/", mounts_cluster_socket},
     Feature{kImagePinFeature, "service/", pins_image},
+    Feature{"service-options", "service/", sets_service_options},
 };
 
 Features used_features(std::string_view key, std::string_view body) {

@@ -8,6 +8,7 @@
 #include <optional>
 
 #include "base/suggest.h"
+#include "state/engine_options.h"
 
 namespace kith {
 namespace {
@@ -214,7 +215,9 @@ Status read_docker_socket(const std::string& value, RunOptions& out) {
   return {};
 }
 
-constexpr std::array<Known, 18> kKnown = {{{"failover", nullptr},
+constexpr std::array<Known, 20> kKnown = {{{"container-name", nullptr},
+                                           {"restart", nullptr},
+                                           {"failover", nullptr},
                                            {"progress-deadline", nullptr},
                                            {"rebalance", nullptr},
                                            {"pull", nullptr},
@@ -249,13 +252,14 @@ Result<RunOptions> parse_run_options(const std::map<std::string, std::string>& l
     if (label == nullptr || label->read == nullptr) continue;
     if (auto read = label->read(value, out); !read) return fail(read.error());
   }
+  if (auto good = check_engine_options(labels); !good) return fail(good.error());
   return out;
 }
 
 Status check_label_names(const std::map<std::string, std::string>& labels) {
   for (const auto& [name, value] : labels) {
-    if (!name.starts_with(kPrefix) || known(name) != nullptr) continue;
-    std::vector<std::string> names;
+    if (!name.starts_with(kPrefix) || known(name) != nullptr || is_engine_option(name)) continue;
+    std::vector<std::string> names = engine_option_labels();
     for (const Known& one : kKnown) names.push_back(std::string(kPrefix) + std::string(one.name));
     const std::string meant = nearest(name, names);
     return fail(ErrorCode::kInvalid, "Labels: " + name + ": no such label of kith's" +
@@ -267,7 +271,7 @@ Status check_label_names(const std::map<std::string, std::string>& labels) {
 
 bool shapes_container(std::string_view label) {
   const Known* found = known(label);
-  return found != nullptr && found->read != nullptr;
+  return (found != nullptr && found->read != nullptr) || is_engine_option(label);
 }
 
 }  // namespace kith

@@ -11,6 +11,11 @@
 
 namespace kith {
 
+/// The name by which Docker's client also reaches the service's container.
+constexpr const char* kContainerNameLabel = "io.kith.container-name";
+/// `unless-completed`: see RestartPolicy::resumes.
+constexpr const char* kRestartLabel = "io.kith.restart";
+
 /// What a container may have that Docker's ServiceSpec has no word for. It stands in labels of the
 /// service, `io.kith.NAME`, since of all that a client does not know it gives back only labels.
 struct RunOptions {

@@ -280,6 +280,13 @@ void read_own_labels(const Value& labels, ServiceSpec& spec) {
   }
   if (labels.json()->contains(kRebalance))
     read_word<bool, 2>(labels[kRebalance], spec.rebalanced, {{{"auto", true}, {"manual", false}}});
+  bool unless_completed = false;
+  if (labels.json()->contains(kRestartLabel))
+    read_word<bool, 1>(labels[kRestartLabel], unless_completed, {{{"unless-completed", true}}});
+  if (unless_completed && spec.restart.condition != RestartCondition::kNone) {
+    spec.restart.condition = RestartCondition::kOnFailure;
+    spec.restart.resumes = true;
+  }
   bool always = false;  // the engine's part of the spec says it again
   if (labels.json()->contains(kPull))
     read_word<bool, 2>(labels[kPull], always, {{{"always", true}, {"missing", false}}});

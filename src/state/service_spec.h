@@ -29,6 +29,9 @@ struct RestartPolicy {
   Duration delay = std::chrono::seconds(5);
   uint64_t max_attempts = 0;  ///< 0: no limit
   Duration window{};          ///< 0: attempts count for ever
+  /// With kOnFailure: only a task that exits with 0 by itself has completed. One that does so
+  /// because its host or engine shuts down is restarted.
+  bool resumes = false;
 };
 
 /// Docker's UpdateConfig with swarmkit's defaults.

@@ -231,5 +231,32 @@ TEST_CASE("container spec: labels give what Docker's spec has no word for") {
   CHECK_FALSE(container_spec(start_of("task1", spec)));
 }
 
+TEST_CASE("container spec: engine options add to what the spec says, and bad ones are named") {
+  Json spec = Json::parse(R"({
+    "TaskTemplate": {"ContainerSpec": {"Image": "i", "Mounts": [
+      {"Type": "bind", "Source": "/a", "Target": "/b", "BindOptions": {"CreateMountpoint": true}}]}},
+    "EndpointSpec": {"Ports": [{"PublishMode": "host", "TargetPort": 80}]},
+    "Labels": {"io.kith.relabel": "{\"/b\":\"Z\"}", "io.kith.expose": "53/udp", "io.kith.gpus": "1",
+               "io.kith.device-requests": "[{\"Driver\":\"cdi\"}]",
+               "io.kith.device-write-iops": "/dev/a:5"}})");
+  const Json body = body_of(spec);
+  CHECK(body["HostConfig"]["Binds"].dump() == R"(["/a:/b:rw,Z"])");
+  CHECK(body["ExposedPorts"].dump() == R"({"53/udp":{},"80/tcp":{}})");
+  CHECK(body["HostConfig"]["DeviceRequests"].size() == 2);
+  CHECK(body["HostConfig"]["BlkioDeviceWriteIOps"].dump() == R"([{"Path":"/dev/a","Rate":5}])");
+  for (const auto& [label, value] :
+       std::vector<std::pair<std::string, std::string>>{{"io.kith.expose", "80-"},
+                                                        {"io.kith.tmpfs", R"({"run":""})"},
+                                                        {"io.kith.annotations", R"(1,"a":2)"},
+                                                        {"io.kith.relabel", R"({"/b":"rw"})"},
+                                                        {"io.kith.uts", "mine"},
+                                                        {"io.kith.cpu-quota", "1s"}}) {
+    spec["Labels"] = {{label, value}};
+    const auto made = container_spec(start_of("task1", spec));
+    REQUIRE_FALSE(made);
+    CHECK(made.error().message.starts_with("Labels: " + label + ": '" + value + "' is not "));
+  }
+}
+
 }  // namespace
 }  // namespace kith::test

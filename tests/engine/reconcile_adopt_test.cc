@@ -207,3 +207,35 @@ TEST_CASE("reconciler: of what has ended for good, the newest of a slot is kept"
   next.update();
   CHECK(removed(next) == std::vector<std::string>{second});
 }
+
+TEST_CASE("reconciler: unless-completed restarts an exit with 0 that the task did not choose") {
+  const auto fresh = [] {
+    Bench bench;
+    bench.doc.spec.restart = {.condition = RestartCondition::kOnFailure, .resumes = true};
+    bench.facts.target = Bench::me();
+    return bench;
+  };
+  ContainerInfo found = Bench::container("old", 4, ContainerStatus::kExited);
+  found.exit_code = 0;
+  for (const bool by_itself : {true, false}) {
+    CAPTURE(by_itself);
+    found.marked_completed = by_itself;
+    Bench live = fresh();
+    live.tell(TaskExited{live.run(), 0, false, {}, !by_itself});
+    CHECK(live.sent<MarkCompleted>().size() == (by_itself ? 1 : 0));
+    CHECK(live.sent<StartTask>().size() == (by_itself ? 0 : 1));
+    // Other hosts take over what is not complete.
+    CHECK(live.reconciler.history().at(0).state ==
+          (by_itself ? TaskState::kComplete : TaskState::kShutdown));
+
+    Bench rebooted = fresh();
+    rebooted.update();
+    rebooted.up({found});
+    CHECK(rebooted.sent<StartTask>().size() == (by_itself ? 0 : 1));
+
+    Bench without_documents = fresh();
+    without_documents.up({found});
+    without_documents.update();
+    CHECK(without_documents.sent<StartTask>().size() == (by_itself ? 0 : 1));
+  }
+}

@@ -25,6 +25,13 @@ TEST_CASE("features: a service requires a feature while its spec or previous spe
   CHECK(with_required_features("config/a", kSwap, "") == kSwap);
 }
 
+TEST_CASE("features: labels that kith 0.1.0 does not know require service-options") {
+  for (const std::string name : {"restart", "container-name", "tmpfs"})
+    CHECK(required_after((R"({"spec":{"Labels":{"io.kith.)" + name + R"(":"x"}}})").c_str(), "") ==
+          Features{"service-options"});
+  CHECK(required_after(R"({"spec":{"Labels":{"io.kith.pid":"host"}}})", "").empty());
+}
+
 TEST_CASE("features: a use that kith 0.1.0 stored stays editable beside its agents") {
   CHECK(required_after(kSwap, kSwap).empty());
 }

@@ -9,6 +9,7 @@
 #include "base/bytes.h"
 #include "engine/docker/json_fields.h"
 #include "engine/task_data.h"
+#include "state/engine_options.h"
 #include "state/run_options.h"
 #include "state/service_spec.h"
 
@@ -339,6 +340,8 @@ Result<ContainerSpec> container_spec(const StartTask& task, const std::vector<Pl
   add_ports(spec, body, body["HostConfig"]);
   add_networks(spec, task, api, body, out);
   add_resolver(task, body["HostConfig"]);
+  if (auto set = apply_engine_options(*templates.scope.labels, body); !set)
+    return fail(set.error());
   out.body = body.dump(-1, ' ', false, Json::error_handler_t::replace);
   return out;
 }

@@ -182,7 +182,7 @@ void DockerHost::take_info(const std::string& body) {
 void DockerHost::follow_events(EngineUp up) {
   HttpRequest request;
   const std::string filters =
-      R"({"type":["container"],"event":["start","die","oom","destroy","health_status","unpause"],"label":[")" +
+      R"({"type":["container"],"event":["start","kill","die","oom","destroy","health_status","unpause"],"label":[")" +
       std::string(kTaskLabel) + R"("]})";
   request.target = api_.path_prefix() + "/events?filters=" + percent_encode(filters);
   request.headers.add("Host", "docker");
@@ -287,6 +287,8 @@ void DockerHost::event_line(std::string_view line) {
   if (container != task.container) return;  // one before it
   if (action == "oom") {
     task.out_of_memory = true;
+  } else if (action == "kill") {
+    task.signalled = true;
   } else if (action == "die") {
     on_end_of(task, exit_code_of(string_at(*attributes, "exitCode")));
   } else if (health != Health::kNone) {
@@ -318,11 +320,23 @@ void DockerHost::on_end_of(Task& task, int32_t exit_code) {
     files_.remove(task.id);  // its container may be kept
     task.phase = Task::Phase::kKnown;
     link_volumes(task);
-    tell(TaskExited{task.id, task.exit_code, task.out_of_memory, std::move(why)});
+    tell(TaskExited{task.id, task.exit_code, task.out_of_memory, std::move(why),
+                    std::exchange(task.signalled, false)});
   }
 }
 
 // --- Commands ----------------------------------------------------------------------------------
+
+// A container's name is all that can be changed of it. If this fails, the task runs once more after
+// the agent's next start.
+void DockerHost::mark(const MarkCompleted& completed) {
+  const auto at = tasks_.find(completed.task_id);
+  if (at == tasks_.end() || at->second->phase != Task::Phase::kKnown) return;
+  Task& task = *at->second;
+  const std::string name = completed.slot.text() + std::string(kCompletedMark) + task.id;
+  task.call = ask("POST", "/containers/" + task.container + "/rename?name=" + percent_encode(name),
+                  "", patience_.answer, [](const Result<HttpResponse>&) {});
+}
 
 void DockerHost::run(HostCommand command) {
   if (auto* start = std::get_if<StartTask>(&command)) {
@@ -334,6 +348,8 @@ void DockerHost::run(HostCommand command) {
     stop(task_of(ended->task_id), Duration::zero());
   } else if (const auto* kept = std::get_if<KeepTask>(&command)) {
     keep(*kept);
+  } else if (const auto* completed = std::get_if<MarkCompleted>(&command)) {
+    mark(*completed);
   } else if (const auto* removal = std::get_if<RemoveVolumes>(&command)) {
     remover_.add(*removal);
   } else if (const auto* retained = std::get_if<KeepVolumes>(&command)) {

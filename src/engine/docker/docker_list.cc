@@ -132,12 +132,17 @@ bool has_name_of(const std::string& task, const Json& names) {
   });
 }
 
+bool marks_completion(const Json& name) {
+  return text(name).find(kCompletedMark) != std::string::npos;
+}
+
 /// What the list says of a container: no pid, and no moment of its start. `Status` is prose:
 /// `Up 2 minutes (unhealthy)`, `Up 1 second (health: starting)`, `Exited (3) 5 days ago`.
 Result<ContainerInfo> summary_info(const Json& one) {
   auto info = labelled_info(text(at(one, "Id")), at(one, "Labels"));
   if (!info) return info;
   if (info->image.empty()) info->image = text(at(one, "Image"));
+  info->marked_completed = std::ranges::any_of(at(one, "Names"), marks_completion);
   info->volumes = mounted_volumes(owner_of(*info), one);
   info->status = status_of(text(at(one, "State")));
   if (const Json& created = at(one, "Created"); created.is_number())
@@ -177,6 +182,7 @@ Result<ContainerInfo> container_info(const std::string& inspected) {
   auto info = labelled_info(text(at(json, "Id")), at(config, "Labels"));
   if (!info) return info;
   if (info->image.empty()) info->image = text(at(config, "Image"));
+  info->marked_completed = marks_completion(at(json, "Name"));
   info->status = status_of(text(at(state, "Status")));
   info->health = health_of(text(at(at(state, "Health"), "Status")));
   if (info->health == Health::kUnhealthy && info->status != ContainerStatus::kExited) {

@@ -39,6 +39,7 @@ struct DockerHost::Task {
   int32_t exit_code = 0;
   std::optional<Health> health;  ///< by the last event: an inspection under way may be older
   bool out_of_memory = false;
+  bool signalled = false;
   bool exited_early = false;  ///< ended before its start was answered
   bool image_pulled = false;
   bool told_gone = false;    ///< by TaskGone; its container is still to be removed
@@ -69,6 +70,9 @@ struct DockerHost::Listing {
   std::set<std::string> started;               ///< containers, by this host: `found` is newer
   HttpCall call;
 };
+
+/// In the name of a container, between its slot and its task's id: see MarkCompleted.
+constexpr std::string_view kCompletedMark = ".completed.";
 
 /// In ticks since boot; 0 if there is no such process, or only its zombie.
 [[nodiscard]] uint64_t process_start_time(uint32_t pid);
