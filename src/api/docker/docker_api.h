@@ -98,7 +98,9 @@ class DockerApi {
                     std::function<void(std::string)> then);
   // docker_elsewhere.cc: containers of other hosts.
   bool route_elsewhere(const Call& call);
-  void forward_to(const NodeId& node, const Call& call);
+  bool route_by_compose_name(const Call& call);
+  /// `container` replaces the name in the request, unless it is empty.
+  void forward_to(const NodeId& node, const Call& call, const std::string& container = {});
   void forward(const ExchangePtr& exchange, ForwardOptions options = {});
 
   // docker_api.cc: the host's own answers.

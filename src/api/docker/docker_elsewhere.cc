@@ -2,9 +2,11 @@
 
 #include <algorithm>
 
+#include "api/container_names.h"
 #include "api/docker/docker_api.h"
 #include "api/json.h"
 #include "api/lookup.h"
+#include "api/network_json.h"
 #include "engine/api_version.h"
 
 namespace kith {
@@ -16,6 +18,14 @@ constexpr size_t kMaxExecs = 1024;  // remembered; who starts one asks for it at
 NodeView view_of(const std::vector<NodeEntry>& nodes, const NodeId& node) {
   const auto entry = std::ranges::find(nodes, node, [](const NodeEntry& n) { return n.view.id; });
   return entry == nodes.end() ? NodeView() : entry->view;
+}
+
+/// `target` with another container's name or id.
+std::string with_container(const std::string& target, const std::string& container) {
+  constexpr std::string_view kBefore = "/containers/";
+  const size_t begin = target.find(kBefore) + kBefore.size();
+  const size_t end = target.find('/', begin);
+  return target.substr(0, begin) + container + (end == target.npos ? "" : target.substr(end));
 }
 
 }  // namespace
@@ -36,15 +46,57 @@ bool DockerApi::route_elsewhere(const Call& call) {
   return true;
 }
 
+// A container of this host may have the name too. It takes precedence while it runs. Once it has
+// stopped it is most likely the one that Compose left behind, and the name means the task. It can
+// still be started, renamed and removed by that name.
+bool DockerApi::route_by_compose_name(const Call& call) {
+  constexpr size_t kIdLength = 64;
+  const std::string name(call.segment(1));
+  if (call.path.size() < 3 || name.size() == kIdLength || call.segment(2) == "rename") return false;
+  const auto tasks = cluster_.tasks();
+  const auto found = find_compose_container(cluster_.services(), tasks, name, cluster_.self());
+  if (found && *found == nullptr) return false;
+  const Answer<TaskRecord> task = found.map([](const TaskRecord* one) { return *one; });
+  const auto route = [this, call, task](const Result<HttpResponse>& answer) {
+    const bool exists = answer && answer->status == 200;
+    const Json own = exists ? Json::parse(answer->body, nullptr, false) : Json();
+    const Json* state = member(own, "State");
+    const Json* running = state == nullptr ? nullptr : member(*state, "Running");
+    if (exists && (call.segment(2) == "start" || (running != nullptr && *running == true))) {
+      if (!show_containers(call)) forward(call.exchange);
+    } else if (!task) {
+      reply(call.exchange, task.error());
+    } else if (task->node != cluster_.self()) {
+      forward_to(task->node, call, task->container_id);
+    } else {
+      ForwardOptions options;
+      options.target = with_container(call.exchange->request().target, task->container_id);
+      options.wants_rewrite = [shows = call.segment(2) == "json"](const HttpResponseHead& head) {
+        return shows && head.status == 200;
+      };
+      options.rewrite = [this](HttpResponseHead&, std::string& body) {
+        body = with_network_ids(std::move(body), cluster_.networks());
+      };
+      forward(call.exchange, std::move(options));
+    }
+  };
+  if (cluster_.engine_socket().empty())
+    route(fail("no engine"));
+  else
+    engine_.ask("/containers/" + percent_encode(name) + "/json", route);
+  return true;
+}
+
 /// By a tunnel, to that node's API: what it passes to its engine comes back as it is.
-void DockerApi::forward_to(const NodeId& node, const Call& call) {
+void DockerApi::forward_to(const NodeId& node, const Call& call, const std::string& container) {
   const auto nodes = cluster_.nodes();
   const NodeView there = view_of(nodes, node);
   ForwardOptions options;
   options.peer = "node " + (there.name.empty() ? node.docker_id() : there.name);
   options.reach = [this, node] { return cluster_.reach(node); };
   // The client agreed on a version with this host's engine: another may not know it.
-  const std::string& target = call.exchange->request().target;
+  std::string target = call.exchange->request().target;
+  if (!container.empty()) options.target = target = with_container(target, container);
   const std::string& version = there.engine.api_version;
   const ApiVersion asked = ApiVersion::parse(target.substr(1, target.find('/', 1) - 1));
   const bool differs = version != view_of(nodes, cluster_.self()).engine.api_version;

@@ -96,7 +96,7 @@ std::span<const DockerApi::Row> DockerApi::table() {
 
       {{"POST", "/containers/create", kAdmin}, &Api::or_engine<&Api::create_container>},
       {{"*", "/containers/{rest...}", kAdmin},
-       &Api::or_engine<&Api::route_elsewhere, &Api::show_containers>},
+       &Api::or_engine<&Api::route_elsewhere, &Api::route_by_compose_name, &Api::show_containers>},
       {{"*", "/exec/{rest...}", kAdmin}, &Api::or_engine<&Api::route_elsewhere>},
       {{"*", "/{rest...}", kAdmin}, &Api::or_engine<>},
   };
