@@ -198,11 +198,19 @@ class CommandLine {
           ->add_option("-f,--file", o.stack.files,
                        "A Compose file, and what goes over it; else compose.yaml here; - is stdin")
           ->allow_extra_args(false);
+      command
+          ->add_option("--env-file", o.stack.env_files, "Read variables from this file, not .env")
+          ->allow_extra_args(false);
+      command->add_option("--project-directory", o.stack.project_directory,
+                          "Where relative paths begin; else the first file's folder");
       command->add_option("--profile", o.stack.profiles, "Services of this profile too; * for all")
           ->allow_extra_args(false);
       command->add_flag("--prune", o.stack.prune, "Remove services that the file has no more");
       command->add_option("NAME", o.stack.name, "The stack; else the file's name, or its folder's");
     }
+    CLI::Option* build = deploy->add_flag("--build", o.stack.build,
+                                          "Also build images that exist here or in a registry");
+    deploy->add_flag("--no-build", o.stack.no_build, "Build no image")->excludes(build);
     deploy->add_flag("--dry-run", o.stack.dry_run, "Only show what would change");
     deploy->add_flag("-d,--detach", o.stack.detach, "Do not wait until it runs");
     deploy->add_flag("--with-registry-auth", o.stack.with_registry_auth,

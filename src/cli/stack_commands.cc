@@ -1,23 +1,17 @@
 #include "cli/stack_commands.h"
 
-#include <unistd.h>
-
-#include <cerrno>
+#include <algorithm>
 #include <cstdio>
-#include <cstring>
-#include <filesystem>
 #include <map>
-#include <sstream>
 
 #include "cli/registry_login.h"
+#include "cli/stack_build.h"
+#include "cli/stack_data.h"
+#include "cli/stack_input.h"
 #include "cli/stack_plan.h"
 #include "cli/stack_wait.h"
 #include "cli/terminal.h"
 #include "compose/stack.h"
-#include "compose/variables.h"
-#include "io/http.h"
-
-extern "C" char** environ;
 
 namespace kith {
 namespace {
@@ -25,85 +19,46 @@ namespace {
 using compose::Condition;
 using compose::Stack;
 
-constexpr size_t kMaxRead = 4u << 20;
-
 /// Lines that name a file stand alone; others begin with who says them.
 int fail_with(const Error& error, bool of_file = false) {
   print_err("%s%s\n", of_file ? "" : "kith: ", error.message.c_str());
   return 1;
 }
 
-Result<std::string> read_file(const std::string& path) {
-  const bool standard = path == "-" || path.ends_with("/-");
-  std::FILE* file = standard ? stdin : std::fopen(path.c_str(), "rb");
-  if (file == nullptr)
-    return fail(errno == ENOENT ? ErrorCode::kNotFound : ErrorCode::kFailed, std::strerror(errno));
-  std::string out;
-  char chunk[8192];
-  size_t got = 0;
-  while (out.size() <= kMaxRead && (got = std::fread(chunk, 1, sizeof chunk, file)) > 0)
-    out.append(chunk, got);
-  const bool broken = std::ferror(file) != 0;
-  const std::string why = broken ? std::strerror(errno) : "";
-  if (!standard) std::fclose(file);
-  if (broken) return fail(why);
-  if (out.size() > kMaxRead) return fail("larger than 4 MiB");
-  return out;
+/// The stack as the files, this host's images and the cluster's secrets and configs make it.
+Result<Stack> prepare_stack(const AgentClient& agent, const StackChoice& choice) {
+  auto stack = read_stack(agent, choice);
+  if (!stack) return stack;
+  if (auto done = choose_data_versions(agent, *stack); !done) return fail(done.error());
+  if (auto done = add_built_platforms(agent, *stack); !done) return fail(done.error());
+  return stack;
 }
 
-using Environment = std::map<std::string, std::string>;
-
-/// COMPOSE_FILE names them, in the environment or in the `.env` of this folder.
-std::vector<std::string> named_files(const Environment& environment) {
-  compose::Variables variables(environment);
-  if (const auto text = read_file(".env"))
-    if (const auto lines = compose::parse_env_file(*text, variables))
-      for (const compose::EnvLine& line : *lines)
-        if (line.value) variables.add({{line.name, *line.value}});
-  const std::string* files = variables.find("COMPOSE_FILE");
-  const std::string* separator = variables.find("COMPOSE_PATH_SEPARATOR");
-  std::vector<std::string> out;
-  if (files == nullptr) return out;
-  std::istringstream all(*files);
-  for (std::string one;
-       std::getline(all, one, separator != nullptr && !separator->empty() ? (*separator)[0] : ':');)
-    if (!one.empty()) out.push_back(one);
-  return out;
+/// Builds, and plans again with the new images.
+Result<StackPlan> build_images(const AgentClient& agent, const StackChoice& choice,
+                               const std::vector<const compose::StackBuild*>& builds,
+                               Stack& stack) {
+  for (const compose::StackBuild* build : builds)
+    if (auto built = run_build(agent, *build); !built) return fail(built.error());
+  if (auto done = add_built_platforms(agent, stack); !done) return fail(done.error());
+  return plan_stack(agent, stack, choice.prune, choice.with_registry_auth);
 }
 
-/// The files that Compose looks for when none is named.
-std::vector<std::string> usual_files() {
-  for (const char* name :
-       {"compose.yaml", "compose.yml", "docker-compose.yaml", "docker-compose.yml"}) {
-    if (access(name, F_OK) != 0) continue;
-    std::string over = name;
-    over.insert(over.rfind('.'), ".override");
-    if (access(over.c_str(), F_OK) == 0) return {name, over};
-    return {name};
-  }
-  return {};
+/// The agent refuses to remove a version that a task still has. The next deployment removes it.
+void remove_unused_versions(const AgentClient& agent, const Stack& stack) {
+  const auto unused = unused_data_versions(agent, stack);
+  if (!unused)
+    return print_err("warning: old secrets and configs stay: %s\n", unused.error().message.c_str());
+  for (const OldVersion& old : *unused)
+    if (agent.ask("DELETE", "/" + old.kind + "s/" + old.id))
+      print_out("Removing %s %s\n", old.kind.c_str(), old.name.c_str());
 }
 
-Result<Stack> read_stack(const StackChoice& choice) {
-  compose::StackInput input;
-  input.name = choice.name;
-  input.profiles = {choice.profiles.begin(), choice.profiles.end()};
-  for (char** at = environ; *at != nullptr; ++at) {
-    const std::string_view pair = *at;
-    const size_t equals = pair.find('=');
-    if (equals != pair.npos)
-      input.environment[std::string(pair.substr(0, equals))] = pair.substr(equals + 1);
-  }
-  input.files = choice.files;
-  input.by_hand = !input.files.empty();
-  if (input.files.empty()) input.files = named_files(input.environment);
-  if (input.files.empty()) input.files = usual_files();
-  if (input.files.empty()) return fail("no compose.yaml is here; name a file with -f");
-  std::error_code error;
-  input.directory = std::filesystem::current_path(error).string();
-  if (error) return fail("the working directory is gone: " + error.message());
-  input.read = read_file;
-  return compose::load_stack(input);
+bool waits_for_conditions(const Stack& stack) {
+  return std::ranges::any_of(stack.services, [](const compose::StackService& service) {
+    return std::ranges::any_of(service.depends_on,
+                               [](const auto& on) { return on.second != Condition::kStarted; });
+  });
 }
 
 void warn(const std::vector<std::string>& warnings) {
@@ -179,6 +134,7 @@ class Deployment {
         return 1;
       }
     }
+    remove_unused_versions(agent_, stack_);
     if (choice_.detach) return 0;
     for (const auto& service : stack_.services)
       if (auto runs = wait_for(service, Condition::kStarted, true); !runs)
@@ -271,7 +227,7 @@ class Deployment {
 
 int deploy_stack(const AgentClient& agent, const StackChoice& choice) {
   std::setvbuf(stdout, nullptr, _IOLBF, 0);
-  const auto stack = read_stack(choice);
+  auto stack = prepare_stack(agent, choice);
   if (!stack) return fail_with(stack.error(), stack.error().code == ErrorCode::kInvalid);
   auto plan = plan_stack(agent, *stack, choice.prune, choice.with_registry_auth);
   if (!plan) {
@@ -279,28 +235,36 @@ int deploy_stack(const AgentClient& agent, const StackChoice& choice) {
     return fail_with(plan.error(), plan.error().code == ErrorCode::kInvalid);
   }
   warn(plan->warnings);
+  const BuildMode mode = choice.build      ? BuildMode::kAlways
+                         : choice.no_build ? BuildMode::kNone
+                                           : BuildMode::kAuto;
+  const auto builds = builds_to_run(agent, *stack, mode);
+  if (!builds) return fail_with(builds.error(), true);
+  for (const compose::StackBuild& build : stack->builds)
+    if (mode == BuildMode::kAuto &&
+        std::ranges::count(*builds, build.image, &compose::StackBuild::image) == 0)
+      print_out("Using image %s as it is; --build builds it\n", build.image.c_str());
+  if (!builds->empty() && !choice.dry_run) plan = build_images(agent, choice, *builds, *stack);
+  if (!plan) return fail_with(plan.error(), true);
   if (choice.with_registry_auth)
     if (auto known = add_logins(*plan); !known) return fail_with(known.error());
   if (choice.dry_run) {
+    for (const compose::StackBuild* build : *builds)
+      print_out("? image %s is built; if it changes, its services are updated\n",
+                build->image.c_str());
     print_plan(*plan);
-    print_out("%s\n", plan->anything() ? "Nothing was changed: this was a dry run."
-                                       : "Nothing would change.");
+    print_out("%s\n", plan->anything() || !builds->empty()
+                          ? "Nothing was changed: this was a dry run."
+                          : "Nothing would change.");
     return 0;
   }
-  if (choice.detach)
-    for (const auto& service : stack->services)
-      if (!service.depends_on.empty()) {
-        print_err(
-            "%s",
-            "warning: with --detach nothing waits for what depends_on asks; only the order is "
-            "kept\n");
-        break;
-      }
+  if (choice.detach && waits_for_conditions(*stack))
+    warn({"with --detach nothing waits for what depends_on asks; only the order is kept"});
   return Deployment(agent, choice, *stack).run(*plan);
 }
 
 int diff_stack(const AgentClient& agent, const StackChoice& choice) {
-  const auto stack = read_stack(choice);
+  const auto stack = prepare_stack(agent, choice);
   if (!stack) return fail_with(stack.error(), stack.error().code == ErrorCode::kInvalid), 2;
   const auto plan = plan_stack(agent, *stack, choice.prune, choice.with_registry_auth);
   if (!plan) return fail_with(plan.error(), plan.error().code == ErrorCode::kInvalid), 2;

@@ -11,8 +11,12 @@ namespace kith {
 /// Of `kith deploy` and `kith diff`.
 struct StackChoice {
   std::vector<std::string> files;  ///< `-` is stdin
+  std::vector<std::string> env_files;
+  std::string project_directory;
   std::string name;
   std::vector<std::string> profiles;
+  bool build = false;
+  bool no_build = false;
   bool prune = false;
   bool dry_run = false;
   bool detach = false;

@@ -64,8 +64,9 @@ Result<Json> StackImages::ask(const std::string& image, const Change& change) {
   if (with_registry_auth_) target += "&with_registry_auth=1";
   if (const auto known = asked_.find(target); known != asked_.end()) return known->second;
   const auto login = registry_login(image);
-  const auto body = agent_.ask("POST", target + (silent_ ? "&registry=0" : ""), {},
-                               AgentClient::kPatience, login ? *login : "");
+  const auto body =
+      agent_.ask("POST", target + (silent_ || change.service->only_built ? "&registry=0" : ""), {},
+                 AgentClient::kPatience, login ? *login : "");
   if (!body) {
     // An agent of 0.1.0 has no such route. A bad name is reported by the check of the whole stack.
     const std::string& why = body.error().message;
@@ -106,6 +107,11 @@ void StackImages::finish(StackPlan& plan) const {
     const Json& answer = found->second;
     const Json& pin = field(answer, {"pin"});
     const std::string image = image_in(change.body);
+    if (pin.is_null() && change.service->only_built && change.kind != ChangeKind::kCreate)
+      plan.warnings.push_back(change.at +
+                              ": a rebuilt image does not roll out until every host is upgraded; "
+                              "run `kith images push " +
+                              image + "` and `docker service update --force " + change.name + "`");
     if (pin.is_null() || has_digest(image)) continue;
     change.body[kPinField] = pin;
     if (change.kind == ChangeKind::kCreate) continue;

@@ -5,9 +5,9 @@
 #include <optional>
 
 #include "api/native/check_api.h"
-#include "base/bytes.h"
 #include "cli/socket_hint.h"
 #include "cli/spec_diff.h"
+#include "cli/stack_data.h"
 #include "cli/stack_images.h"
 #include "io/http.h"
 
@@ -151,9 +151,7 @@ class Planner {
     if (!data.external && ids_.contains(kind + "/" + data.name))
       return wrong(data.at, kind + " " + data.name + " stands twice; give one another name"),
              Status{};
-    Json asked = {{"Name", data.name}};
-    if (!data.external) asked["Data"] = to_base64(as_bytes(data.content));
-    if (!data.template_driver.empty()) asked["Templating"]["Name"] = data.template_driver;
+    const Json asked = data_body(data);
     const auto body = agent_.ask("POST", "/kith/v1/check/" + kind + "s", dump(asked));
     if (!body && body.error().code == ErrorCode::kUnavailable) return fail(body.error());
     const Json answer = body ? Json::parse(*body, nullptr, false) : Json();
@@ -180,9 +178,7 @@ class Planner {
       change.kind = ChangeKind::kCreate;
     } else if (inside(answer, {"same"}) != true) {
       wrong(data.at, kind + " " + data.name +
-                         " is there with another content, which never changes; give this one "
-                         "another name: name: " +
-                         data.name + "_2");
+                         " was created meanwhile, with another content; run this again");
       return {};
     } else if (auto done = labels_change(change); !done) {
       return done;

@@ -84,6 +84,8 @@ Result<Progress> look(const AgentClient& agent, const std::string& name,
   const Json* desired = member(*service, all ? "total" : "desired");
   out.wanted = desired != nullptr && desired->is_number() ? desired->get<uint64_t>() : 0;
   for (const Json& task : *tasks) count(task, text(*service, "generation"), lasts, out);
+  // A slot that is started again has not completed.
+  std::erase_if(out.ended, [&](const std::string& slot) { return out.tried.contains(slot); });
   if (text(*service, "update").ends_with("paused")) out.paused = text(*service, "update_message");
   return out;
 }

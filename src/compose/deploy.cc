@@ -20,7 +20,7 @@ void read_mode(const Field& deploy, const Field& scale, Json& spec) {
   const Field& replicas_at = deploy["replicas"].present() ? deploy["replicas"] : scale;
   const auto replicas = replicas_at.integer(0, kMaxReplicas);
   if (mode.starts_with("global") && replicas_at.present())
-    return replicas_at.refuse("a " + mode + " service runs once on each host; leave replicas out");
+    replicas_at.warn("is ignored, because a " + mode + " service runs once on each host");
   if (mode == "global") {
     spec["Mode"]["Global"] = Json::object();
   } else if (mode == "global-job") {
@@ -53,8 +53,9 @@ void read_restart(const Field& policy, const Field& restart, Json& task) {
   if (policy.present()) {
     policy.only({"condition", "delay", "max_attempts", "window"});
     Json out = Json::object();
-    if (auto when = policy["condition"].word({"any", "on-failure", "none"}))
-      out["Condition"] = *when;
+    if (auto when = policy["condition"].word(
+            {"any", "on-failure", "none", "always", "unless-stopped", "no"}))
+      out["Condition"] = when->starts_with("no") ? "none" : *when == "on-failure" ? *when : "any";
     if (auto delay = policy["delay"].duration()) out["Delay"] = *delay;
     if (auto most = policy["max_attempts"].integer(0, kMost)) out["MaxAttempts"] = *most;
     if (auto window = policy["window"].duration()) out["Window"] = *window;
@@ -62,7 +63,7 @@ void read_restart(const Field& policy, const Field& restart, Json& task) {
     return;
   }
   auto text = restart.text();
-  if (!text) return;
+  if (!text || text->empty()) return;
   std::string attempts;
   if (text->starts_with("on-failure:")) {
     attempts = text->substr(11);
@@ -113,7 +114,6 @@ void read_resources(const Field& from, Json& spec) {
   if (auto memory = from["mem_reservation"].size()) reservations["MemoryBytes"] = *memory;
   read_resource(resources["limits"], true, limits);
   read_resource(resources["reservations"], false, reservations);
-  read_gpus(resources["reservations"]["devices"], true, spec["Labels"]);
   if (!limits.empty()) spec["TaskTemplate"]["Resources"]["Limits"] = std::move(limits);
   if (!reservations.empty())
     spec["TaskTemplate"]["Resources"]["Reservations"] = std::move(reservations);
@@ -154,7 +154,8 @@ void read_placement(const Field& from, const Field& platform, Json& task) {
   }
   if (auto most = from["max_replicas_per_node"].integer(0, kMaxReplicas))
     out["MaxReplicas"] = *most;
-  if (auto text = platform.text()) {
+  if (auto text = platform.text(); text && !text->empty() && *text != "linux") {
+    if (text->find('/') == text->npos && *text != "windows") text->insert(0, "linux/");
     const size_t slash = text->find('/');
     const size_t variant = slash == text->npos ? slash : text->find('/', slash + 1);
     if (slash == text->npos || text->substr(0, slash) != "linux")

@@ -5,7 +5,9 @@
 #include <charconv>
 #include <cmath>
 
+#include "base/odd_blanks.h"
 #include "base/suggest.h"
+#include "compose/scalars.h"
 
 namespace kith::compose {
 namespace {
@@ -34,39 +36,6 @@ std::string_view letters_in(std::string_view& text) {
   while (end < text.size() && std::isalpha(static_cast<unsigned char>(text[end])) != 0) ++end;
   const std::string_view out = text.substr(0, end);
   text.remove_prefix(end);
-  return out;
-}
-
-/// The words of a command line, or nothing if a quote is not closed.
-std::optional<std::vector<std::string>> split_words(std::string_view text) {
-  std::vector<std::string> out;
-  std::string word;
-  bool in_word = false;
-  char quote = 0;
-  for (size_t i = 0; i < text.size(); ++i) {
-    const char c = text[i];
-    const bool escapes = c == '\\' && quote != '\'' && i + 1 < text.size();
-    if (quote != 0 && c == quote) {
-      quote = 0;
-    } else if (escapes) {
-      const char next = text[++i];
-      if (quote == '"' && next != '"' && next != '\\' && next != '$') word += c;
-      word += next;
-      in_word = true;
-    } else if (quote == 0 && (c == '"' || c == '\'')) {
-      quote = c;
-      in_word = true;
-    } else if (quote == 0 && (c == ' ' || c == '\t' || c == '\n')) {
-      if (in_word) out.push_back(std::move(word));
-      word.clear();
-      in_word = false;
-    } else {
-      word += c;
-      in_word = true;
-    }
-  }
-  if (quote != 0) return std::nullopt;
-  if (in_word) out.push_back(std::move(word));
   return out;
 }
 
@@ -167,8 +136,9 @@ std::optional<int64_t> Field::integer(int64_t least, int64_t most) const {
   const Node* one = scalar(what.c_str());
   if (one == nullptr) return std::nullopt;
   int64_t out = 0;
-  const char* const last = one->text.data() + one->text.size();
-  const auto [end, error] = std::from_chars(one->text.data(), last, out);
+  const std::string digits = one->quoted ? one->text : respelled(one->text);
+  const char* const last = digits.data() + digits.size();
+  const auto [end, error] = std::from_chars(digits.data(), last, out);
   if (error == std::errc() && end == last && out >= least && out <= most) return out;
   refuse_value(what);
   return std::nullopt;
@@ -247,10 +217,15 @@ std::vector<std::string> Field::texts() const {
 
 std::vector<std::string> Field::words() const {
   if (!is(Node::Kind::kScalar)) return texts();
-  auto out = split_words(node_->text);
-  if (out) return std::move(*out);
-  refuse(shown(*node_) + ": a quote is not closed");
-  return {};
+  auto line = split_command(node_->text);
+  if (!line) {
+    refuse(shown(*node_) + ": " + line.error().message);
+    return {};
+  }
+  if (line->dropped.find_first_not_of(";& \t\r\n") != std::string::npos)
+    warn("everything from the first " + line->dropped.substr(0, 1) +
+         " on is dropped, as in Compose; to run it in a shell, write sh -c '...'");
+  return std::move(line->words);
 }
 
 std::map<std::string, std::optional<std::string>> Field::pairs() const {
@@ -259,6 +234,7 @@ std::map<std::string, std::optional<std::string>> Field::pairs() const {
     for (const Field& one : list()) {
       const std::string text = one.text_or("");
       const size_t equals = text.find('=');
+      if (text.empty() && one.present()) continue;  // an unset variable
       if (text.empty() || equals == 0) {
         one.refuse_value("NAME=VALUE");
         continue;
@@ -270,7 +246,11 @@ std::map<std::string, std::optional<std::string>> Field::pairs() const {
   }
   for (const auto& [name, value] : members()) {
     if (name.empty()) value.refuse("a name is empty");
-    out[name] = value.text();
+    auto& text = out[name] = value.text();
+    if (!text || value.node()->quoted) continue;
+    const std::string written = std::exchange(*text, respelled(*text));
+    if (*text != written && *text != "true" && *text != "false")
+      value.warn("is read as a number and changes, as in Compose; quote it to keep it as written");
   }
   return out;
 }
@@ -292,8 +272,11 @@ void Field::only(const std::vector<std::string>& keys) const {
   for (const Member& member : node_->members) {
     if (member.key.starts_with("x-") || std::ranges::find(keys, member.key) != keys.end()) continue;
     const std::string meant = nearest(member.key, keys);
-    faults_->add(member.place, path_.empty() ? member.key : path_ + "." + member.key,
-                 meant.empty() ? "no such key here" : "no such key; did you mean `" + meant + "`?");
+    std::string why =
+        meant.empty() ? "no such key here" : "no such key; did you mean `" + meant + "`?";
+    if (member.key.find(kNoBreakSpace) != std::string::npos)
+      why = "has a no-break space (U+00A0); replace it with an ordinary space";
+    faults_->add(member.place, path_.empty() ? member.key : path_ + "." + member.key, why);
   }
 }
 

@@ -50,7 +50,7 @@ class Field {
       std::initializer_list<std::string_view> words) const;
   /// One text or a list of them.
   [[nodiscard]] std::vector<std::string> texts() const;
-  /// A command: a list of words, or a text that is taken apart as a shell would.
+  /// A command: a list of words, or a text that is split as Compose splits it.
   [[nodiscard]] std::vector<std::string> words() const;
   /// A map of texts, or a list of `NAME=VALUE`; no value where none is given.
   [[nodiscard]] std::map<std::string, std::optional<std::string>> pairs() const;

@@ -4,6 +4,7 @@
 #include <array>
 #include <optional>
 #include <string_view>
+#include <utility>
 
 namespace kith::compose {
 namespace {
@@ -22,18 +23,26 @@ bool replaced(const std::string& pattern) {
   return is_one(pattern, kKeys);
 }
 
-/// May be written as a map or as a list of `NAME=VALUE`, `NAME:VALUE` or names.
+/// May be written as a map or as a list of `NAME=VALUE` or names.
 bool named(const std::string& pattern) {
-  constexpr std::array<std::string_view, 8> kKeys = {"environment", "labels",     "deploy.labels",
-                                                     "annotations", "sysctls",    "depends_on",
-                                                     "networks",    "extra_hosts"};
+  constexpr std::array<std::string_view, 11> kKeys = {"environment",
+                                                      "labels",
+                                                      "deploy.labels",
+                                                      "annotations",
+                                                      "sysctls",
+                                                      "depends_on",
+                                                      "networks",
+                                                      "build.args",
+                                                      "build.labels",
+                                                      "build.ssh",
+                                                      "build.additional_contexts"};
   return is_one(pattern, kKeys) || (pattern.ends_with(".labels") && !pattern.starts_with(kService));
 }
 
 /// May be written as one value or as a list.
 bool listable(const std::string& pattern) {
-  constexpr std::array<std::string_view, 6> kKeys = {"env_file", "dns",   "dns_search",
-                                                     "dns_opt",  "tmpfs", "profiles"};
+  constexpr std::array<std::string_view, 7> kKeys = {
+      "env_file", "label_file", "dns", "dns_search", "dns_opt", "tmpfs", "profiles"};
   return is_one(pattern, kKeys);
 }
 
@@ -56,8 +65,7 @@ void as_map(Node& node, const std::string& pattern) {
   map.tag = node.tag;
   for (Node& item : node.items) {
     if (item.kind != Kind::kScalar) return;  // whoever reads it says what is wrong
-    size_t end = only_names ? std::string::npos : item.text.find('=');
-    if (end == std::string::npos && pattern.ends_with(".extra_hosts")) end = item.text.find(':');
+    const size_t end = only_names ? std::string::npos : item.text.find('=');
     Node value;
     value.place = item.place;
     if (end != std::string::npos) {
@@ -70,6 +78,40 @@ void as_map(Node& node, const std::string& pattern) {
     map.members.push_back({key, std::move(value), item.place});
   }
   node = std::move(map);
+}
+
+Node scalar_at(const Place& place, std::string text) {
+  Node node;
+  node.kind = Kind::kScalar;
+  node.text = std::move(text);
+  node.place = place;
+  return node;
+}
+
+/// `build: ./app`
+void as_build(Node& node) {
+  if (node.kind != Kind::kScalar) return;
+  node.kind = Kind::kMap;
+  node.at("context") = scalar_at(node.place, std::exchange(node.text, {}));
+}
+
+/// A host may have several addresses, so an override adds to them.
+void as_hosts(Node& node) {
+  if (node.kind != Kind::kMap) return;
+  node.kind = Kind::kList;
+  for (Member& host : std::exchange(node.members, {})) {
+    as_list(host.value);
+    for (const Node& address : host.value.items)
+      node.items.push_back(scalar_at(host.place, host.key + "=" + address.text));
+  }
+}
+
+/// Gives a value the form in which it is merged.
+void canonicalize(Node& node, const std::string& pattern) {
+  if (named(pattern)) as_map(node, pattern);
+  if (listable(pattern)) as_list(node);
+  if (pattern == "services.*.build") as_build(node);
+  if (pattern.starts_with(kService) && pattern.ends_with(".extra_hosts")) as_hosts(node);
 }
 
 std::string member_text(const Node& node, std::string_view key) {
@@ -99,16 +141,20 @@ std::string identity(const Node& item, const std::string& pattern) {
   }
   std::string out = map ? "" : item.text;
   if (key == "ports" && out.ends_with("/tcp")) out.resize(out.size() - 4);
+  if (key.ends_with("extra_hosts") && out.find('=') == out.npos && out.find(':') != out.npos)
+    out[out.find(':')] = '=';
   return out;
 }
 
 void merge_lists(Node& base, const Node& over, const std::string& pattern) {
-  const bool of_service = pattern.starts_with(kService);
+  const auto identity_of = [&](const Node& item) {
+    if (pattern.starts_with(kService)) return identity(item, pattern);
+    return item.kind == Kind::kMap ? member_text(item, "subnet") : item.text;
+  };
   for (const Node& item : over.items) {
-    const std::string same = of_service ? identity(item, pattern) : item.text;
-    const auto found = std::ranges::find_if(base.items, [&](const Node& one) {
-      return !same.empty() && (of_service ? identity(one, pattern) : one.text) == same;
-    });
+    const std::string same = identity_of(item);
+    const auto found = std::ranges::find_if(
+        base.items, [&](const Node& one) { return !same.empty() && identity_of(one) == same; });
     if (found == base.items.end())
       base.items.push_back(item);
     else
@@ -116,41 +162,64 @@ void merge_lists(Node& base, const Node& over, const std::string& pattern) {
   }
 }
 
+/// The options of one logging driver mean nothing to another.
+bool changes_log_driver(const Node& base, const Node& over, const std::string& pattern) {
+  return pattern == "services.*.logging" && base.find("driver") != nullptr &&
+         over.find("driver") != nullptr &&
+         member_text(base, "driver") != member_text(over, "driver");
+}
+
+void merge_maps(Node& base, Node& over, const std::string& pattern) {
+  // A name without a value asks for the variable of the environment.
+  const bool null_replaces = pattern.ends_with(".environment") || pattern.ends_with(".args");
+  for (Member& member : over.members) {
+    const std::string inner =
+        pattern.empty() ? member.key : pattern + "." + (pattern == "services" ? "*" : member.key);
+    Node* mine = base.find(member.key);
+    if (mine == nullptr)
+      base.members.push_back(std::move(member));
+    else if (null_replaces && pattern != "services")
+      *mine = std::move(member.value);
+    else
+      merge(*mine, member.value, inner);
+  }
+}
+
 }  // namespace
 
 void merge(Node& base, const Node& over, const std::string& pattern) {
-  if (over.kind == Kind::kNull) return;
-  if (base.kind == Kind::kNull || over.tag == Node::Tag::kOverride || replaced(pattern)) {
+  const bool replaces =
+      over.tag != Node::Tag::kNone || replaced(pattern) || changes_log_driver(base, over, pattern);
+  if (over.kind == Kind::kNull && !replaces) return;
+  if (replaces || base.kind == Kind::kNull || base.tag == Node::Tag::kReset) {
     base = over;
     return;
   }
   Node other = over;
-  if (named(pattern)) {
-    as_map(base, pattern);
-    as_map(other, pattern);
-  }
-  if (listable(pattern)) {
-    as_list(base);
-    as_list(other);
-  }
-  if (base.kind == Kind::kList && other.kind == Kind::kList) {
+  canonicalize(base, pattern);
+  canonicalize(other, pattern);
+  if (base.kind == Kind::kList && other.kind == Kind::kList)
     merge_lists(base, other, pattern);
-  } else if (base.kind == Kind::kMap && other.kind == Kind::kMap) {
-    for (Member& member : other.members) {
-      if (member.value.tag == Node::Tag::kReset) {
-        base.erase(member.key);
-        continue;
-      }
-      const std::string inner =
-          pattern.empty() ? member.key : pattern + "." + (pattern == "services" ? "*" : member.key);
-      Node* mine = base.find(member.key);
-      if (mine == nullptr)
-        base.members.push_back(std::move(member));
-      else
-        merge(*mine, member.value, inner);
-    }
-  } else {
+  else if (base.kind == Kind::kMap && other.kind == Kind::kMap)
+    merge_maps(base, other, pattern);
+  else
     base = std::move(other);
+}
+
+void drop_resets(Node& node) {
+  std::erase_if(node.members, [](const Member& one) { return one.value.tag == Node::Tag::kReset; });
+  std::erase_if(node.items, [](const Node& one) { return one.tag == Node::Tag::kReset; });
+  for (Member& member : node.members) drop_resets(member.value);
+  for (Node& item : node.items) drop_resets(item);
+}
+
+void make_dependencies_optional(Node& service) {
+  Node* dependencies = service.find("depends_on");
+  if (dependencies == nullptr) return;
+  as_map(*dependencies, "services.*.depends_on");
+  for (Member& one : dependencies->members) {
+    if (one.value.kind == Kind::kNull) one.value.kind = Kind::kMap;
+    if (one.value.kind == Kind::kMap) one.value.at("required") = scalar_at(one.place, "false");
   }
 }
 

@@ -12,4 +12,10 @@ namespace kith::compose {
 /// service's name: empty for whole files, `services.*` for services.
 void merge(Node& base, const Node& over, const std::string& pattern);
 
+/// Removes the values tagged `!reset`, which `merge` keeps so that they apply to later merges too.
+void drop_resets(Node& node);
+
+/// For a service that is extended: what it depends on may not be part of the extending project.
+void make_dependencies_optional(Node& service);
+
 }  // namespace kith::compose

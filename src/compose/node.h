@@ -9,10 +9,13 @@
 
 namespace kith::compose {
 
+class Variables;
+
 /// Where relative paths of a file begin, and what it is called in messages.
 struct Source {
   std::string name;
   std::string directory;
+  std::shared_ptr<const Variables> variables;  ///< an included file has more than the project
 };
 
 /// `compose.yaml:12`

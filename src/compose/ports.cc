@@ -26,6 +26,7 @@ struct Port {
   int published = 0;
   std::string protocol = "tcp";
   std::string mode = "ingress";
+  bool operator==(const Port&) const = default;
 };
 
 std::optional<int> port_number(std::string_view text) {
@@ -55,6 +56,7 @@ void read_short(const Field& from, std::vector<Port>& out) {
   std::string protocol = "tcp";
   if (const size_t slash = text.find('/'); slash != text.npos) {
     protocol = text.substr(slash + 1);
+    for (char& c : protocol) c = static_cast<char>(std::tolower(static_cast<unsigned char>(c)));
     text.resize(slash);
   }
   if (protocol != "tcp" && protocol != "udp" && protocol != "sctp")
@@ -99,7 +101,7 @@ void read_long(const Field& from, std::vector<Port>& out) {
   const Field published = from["published"];
   if (const auto text = published.text()) {
     const auto range = port_range(*text);
-    if (*text != "0" && (!range || range->count() != 1))
+    if (*text != "0" && !text->empty() && (!range || range->count() != 1))
       published.refuse_value("a port number from 0 to 65535");
     else if (range)
       port.published = range->first;
@@ -125,6 +127,11 @@ void read_ports(const Field& from, Json& spec) {
       read_short(one, ports);
     else
       one.refuse_value(kShort);
+    const auto earlier = ports.begin() + static_cast<ptrdiff_t>(before);
+    const auto repeated = [&](const Port& port) {
+      return port.published != 0 && std::find(ports.begin(), earlier, port) != earlier;
+    };
+    ports.erase(std::remove_if(earlier, ports.end(), repeated), ports.end());
     for (size_t i = before; i < ports.size(); ++i)
       if (ports[i].published != 0 &&
           !published.insert(std::to_string(ports[i].published) + "/" + ports[i].protocol).second)
@@ -135,9 +142,11 @@ void read_ports(const Field& from, Json& spec) {
       std::ranges::any_of(spec["TaskTemplate"]["Networks"], [](const Json& network) {
         return network["Target"] == "host" || network["Target"] == "none";
       });
-  if (of_host && std::erase_if(ports, [](const Port& one) { return one.mode == "ingress"; }) != 0)
-    from["ports"].warn(
-        "is passed over: on the host's own network the program itself listens there");
+  if (of_host && std::ranges::any_of(ports, [](const Port& one) {
+        return one.mode == "ingress" && one.published != 0 && one.published != one.target;
+      }))
+    from["ports"].warn("is ignored with this network_mode, so the port is not mapped to another");
+  if (of_host) std::erase_if(ports, [](const Port& one) { return one.mode == "ingress"; });
   std::multimap<int, Port> sorted;  // as Docker's client sorts them
   for (Port& port : ports) sorted.emplace(port.published, std::move(port));
   Json list = Json::array();

@@ -4,6 +4,7 @@
 #include <array>
 #include <set>
 
+#include "base/hash.h"
 #include "compose/parts.h"
 
 namespace kith::compose {
@@ -12,65 +13,18 @@ namespace {
 constexpr size_t kMaxName = 63;  // what Docker takes for a service
 
 const std::vector<std::string>& taken_keys() {
-  static const std::vector<std::string> kKeys = {"cap_add",
-                                                 "cap_drop",
-                                                 "command",
-                                                 "configs",
-                                                 "cpu_shares",
-                                                 "cpus",
-                                                 "cpuset",
-                                                 "depends_on",
-                                                 "deploy",
-                                                 "devices",
-                                                 "dns",
-                                                 "dns_opt",
-                                                 "dns_search",
-                                                 "entrypoint",
-                                                 "env_file",
-                                                 "environment",
-                                                 "extends",
-                                                 "extra_hosts",
-                                                 "gpus",
-                                                 "group_add",
-                                                 "healthcheck",
-                                                 "hostname",
-                                                 "image",
-                                                 "init",
-                                                 "ipc",
-                                                 "labels",
-                                                 "logging",
-                                                 "mem_limit",
-                                                 "mem_swappiness",
-                                                 "memswap_limit",
-                                                 "networks",
-                                                 "mem_reservation",
-                                                 "network_mode",
-                                                 "oom_score_adj",
-                                                 "pid",
-                                                 "pids_limit",
-                                                 "platform",
-                                                 "ports",
-                                                 "privileged",
-                                                 "profiles",
-                                                 "pull_policy",
-                                                 "read_only",
-                                                 "restart",
-                                                 "runtime",
-                                                 "scale",
-                                                 "secrets",
-                                                 "security_opt",
-                                                 "shm_size",
-                                                 "stdin_open",
-                                                 "stop_signal",
-                                                 "sysctls",
-                                                 "stop_grace_period",
-                                                 "tmpfs",
-                                                 "tty",
-                                                 "ulimits",
-                                                 "user",
-                                                 "volumes",
-                                                 "working_dir",
-                                                 "device_cgroup_rules"};
+  static const std::vector<std::string> kKeys = split_list(
+      "annotations attach blkio_config build cap_add cap_drop cgroup cgroup_parent command "
+      "configs container_name cpu_period cpu_quota cpu_rt_period cpu_rt_runtime cpu_shares cpus "
+      "cpuset depends_on deploy develop device_cgroup_rules devices dns dns_opt dns_search "
+      "domainname entrypoint env_file environment expose extends extra_hosts gpus group_add "
+      "healthcheck hostname image init ipc label_file labels links logging mem_limit "
+      "mem_reservation mem_swappiness memswap_limit network_mode networks oom_kill_disable "
+      "oom_score_adj pid pids_limit platform ports privileged profiles pull_policy read_only "
+      "restart runtime scale secrets security_opt shm_size stdin_open stop_grace_period "
+      "stop_signal storage_opt sysctls tmpfs tty ulimits use_api_socket user userns_mode uts "
+      "volumes volumes_from working_dir ",
+      ' ');
   return kKeys;
 }
 
@@ -78,45 +32,22 @@ struct Untaken {
   const char* key;
   const char* words;
 };
-/// Harmless: files made for one host have them everywhere.
-constexpr std::array<Untaken, 8> kPassedOver = {{
-    {"container_name", "is an alias on its networks; containers are named SERVICE.SLOT.ID"},
-    {"build", "is not taken over: the image must be there, or in a registry"},
-    {"links",
-     "is not taken over: services of one network know each other's names, and more of them are "
-     "given under networks, as aliases"},
-    {"expose", ""},
-    {"attach", ""},
-    {"develop", ""},
-    {"annotations", "is not taken over"},
-    {"domainname", "is not taken over"},
+constexpr const char* kWindows = "is ignored, because it applies only to Windows containers";
+constexpr std::array<Untaken, 6> kPassedOver = {{
+    {"cpu_count", "is ignored, because it applies only to Windows containers; use cpus"},
+    {"cpu_percent", "is ignored, because it applies only to Windows containers; use cpus"},
+    {"credential_spec", kWindows},
+    {"isolation", kWindows},
+    {"external_links", "is ignored; put both services on one network, and use their names"},
+    {"pull_refresh_after", "is ignored, because a tag is resolved once per deployment"},
 }};
-constexpr const char* kCannot = "is not something that kith can do for a service; leave it out";
-constexpr std::array<Untaken, 25> kRefused = {{
-    {"blkio_config", kCannot},
-    {"cgroup", kCannot},
-    {"cgroup_parent", kCannot},
-    {"cpu_count", "is for Windows; use cpus"},
-    {"cpu_percent", "is for Windows; use cpus"},
-    {"cpu_period", "is not taken over; use cpus"},
-    {"cpu_quota", "is not taken over; use cpus"},
-    {"cpu_rt_period", kCannot},
-    {"cpu_rt_runtime", kCannot},
-    {"credential_spec", "is for Windows, which kith is not"},
-    {"external_links", "needs one host for all; put both on one network"},
-    {"isolation", "is for Windows, which kith is not"},
-    {"label_file", "is not read; write labels here"},
-    {"mac_address", kCannot},
-    {"models", kCannot},
-    {"oom_kill_disable", kCannot},
-    {"post_start", kCannot},
-    {"pre_stop", kCannot},
-    {"provider", kCannot},
-    {"storage_opt", kCannot},
-    {"use_api_socket", "is not taken over; mount the socket: /run/kith/docker.sock"},
-    {"userns_mode", kCannot},
-    {"uts", kCannot},
-    {"volumes_from", "needs one host for all; name the volumes in both services"},
+constexpr std::array<Untaken, 7> kRefused = {{
+    {"mac_address", "addresses of tasks are given by the cluster; leave it out"},
+    {"models", "kith does not run Docker Model Runner; run the model server as a service"},
+    {"post_start", "kith runs no hooks; put the command into the entrypoint"},
+    {"pre_start", "kith runs no hooks; make it a service, and wait for it with depends_on"},
+    {"pre_stop", "kith runs no hooks; handle the stop signal in the entrypoint"},
+    {"provider", "kith runs only containers; give the service an image"},
     {"volume_driver", "stands under the top-level volumes, as driver"},
 }};
 
@@ -124,7 +55,7 @@ void check_keys(const Field& from) {
   std::vector<std::string> known = taken_keys();
   for (const Untaken& one : kPassedOver) {
     known.emplace_back(one.key);
-    if (from[one.key].present() && *one.words != '\0') from[one.key].warn(one.words);
+    if (from[one.key].present()) from[one.key].warn(one.words);
   }
   for (const Untaken& one : kRefused) {
     known.emplace_back(one.key);
@@ -148,6 +79,29 @@ void read_depends(const Field& from, StackService& out) {
                           : *condition == "service_healthy"             ? Condition::kHealthy
                                                                         : Condition::kCompleted;
   }
+}
+
+/// `links` and `volumes_from` order the deployment too.
+void read_implied_depends(const Field& from, StackService& out) {
+  for (const char* key : {"links", "volumes_from"})
+    for (const Field& one : from[key].list()) {
+      const std::vector<std::string> parts = split_list(one.text_or(""), ':');
+      if (parts.empty()) continue;
+      out.depends_on.emplace(parts.front(), Condition::kStarted);
+      if (key == std::string_view("links") && parts.back() != parts.front())
+        one.warn("the alias " + parts.back() + " is ignored; add it to the aliases of " +
+                 parts.front() + " under networks");
+    }
+}
+
+/// Docker's names of services have no dots, end in a letter or digit, and are short. On its
+/// networks the service is known by its key all the same.
+std::string service_name(const std::string& key, const Surroundings& around) {
+  std::string name = around.scoped(key);
+  std::ranges::replace(name, '.', '-');
+  if (name.size() <= kMaxName && !name.ends_with('-') && !name.ends_with('_')) return name;
+  const std::string suffix = "-" + std::to_string(stable_hash(std::string_view(key)) % 1'000'000);
+  return name.substr(0, kMaxName - suffix.size()) + suffix;
 }
 
 Json attachment(const std::string& target, const std::vector<std::string>& aliases) {
@@ -177,16 +131,23 @@ Json attach(const std::vector<std::string>& names, const std::string& network, c
     for (const char* fixed : {"ipv4_address", "ipv6_address", "mac_address", "link_local_ips"})
       if (at[fixed].present())
         at[fixed].refuse("addresses of tasks are given by the cluster; use the service's name");
-    for (const char* none : {"driver_opts", "interface_name"})
-      if (at[none].present())
-        at[none].refuse("the cluster's networks have none of a single service; leave it out");
-    for (const char* unheard : {"priority", "gw_priority"})
-      if (at[unheard].present()) at[unheard].warn("is not looked at");
+    for (const char* ignored : {"driver_opts", "interface_name", "gw_priority", "priority"})
+      if (at[ignored].present())
+        at[ignored].warn("is ignored, because the cluster sets up the interfaces of tasks");
   }
   if (!of_the_host(found->second.name))
     for (const std::string& name : names)
       if (std::ranges::find(aliases, name) == aliases.end()) aliases.push_back(name);
   return attachment(found->second.name, aliases);
+}
+
+/// The key of the network that `network_mode` names: one of the file's, or else an external one.
+std::string network_named(const std::string& name, const Field& at, Surroundings& around) {
+  for (const auto& [key, network] : around.networks)
+    if (network.name == name) return key;
+  const std::string key = "network_mode " + name;  // no key of a file has a space
+  around.networks[key] = {.key = key, .name = name, .external = true, .body = {}, .at = where(at)};
+  return key;
 }
 
 }  // namespace
@@ -201,53 +162,57 @@ void sort_by(const char* key, Json& list) {
 void read_networks(const std::string& key, const Field& from, Surroundings& around, Json& spec) {
   Json& out = spec["TaskTemplate"]["Networks"];
   out = Json::array();
-  if (const Field mode = from["network_mode"]; mode.present()) {
-    if (from["networks"].present())
-      from["networks"].refuse("stands beside network_mode; keep one of them");
-    const std::string text = mode.text_or("host");
-    if (text.starts_with("service:") || text.starts_with("container:"))
-      mode.refuse_value(
-          "host, none or bridge: another container may be on another host; run what has to share a "
-          "network with `docker compose` on one host");
-    else if (!of_the_host(text))
-      mode.refuse_value("host, none or bridge; another network is named under `networks`");
-    out.push_back(attachment(text, {}));
+  const Field networks = from["networks"];
+  const Node* const listed = networks.node();
+  const bool has_networks =
+      listed != nullptr &&
+      (networks.is(Node::Kind::kScalar) || !listed->items.empty() || !listed->members.empty());
+  const Field mode = from["network_mode"];
+  const std::string text = mode.text_or("");
+  if (!text.empty() && has_networks)
+    networks.refuse("stands beside network_mode; keep one of them");
+  if (text.starts_with("service:") || text.starts_with("container:"))
+    return mode.refuse_value(
+        "host, none or bridge: another container may be on another host; run what has to share a "
+        "network with `docker compose` on one host");
+  if (of_the_host(text) || text == "default") {
+    out.push_back(attachment(text == "default" ? "bridge" : text, {}));
     return;
   }
   const auto add = [&](Json one) {
     if (!one.is_null()) out.push_back(std::move(one));
   };
   std::vector<std::string> names = {key};
-  if (const auto also = from["container_name"].text()) names.push_back(*also);
-  const Field networks = from["networks"];
+  if (const auto also = from["container_name"].text(); also && !also->empty())
+    names.push_back(*also);
+  if (!text.empty()) return add(attach(names, network_named(text, mode, around), mode, around));
   if (networks.is(Node::Kind::kList)) {
     for (const Field& one : networks.list())
       if (auto name = one.text()) add(attach(names, *name, one, around));
   } else {
     for (const auto& [name, one] : networks.members()) add(attach(names, name, one, around));
   }
-  if (!networks.present()) add(attach(names, "default", networks, around));
+  if (!has_networks) add(attach(names, "default", networks, around));
   sort_by("Target", out);
 }
 
-StackService read_service(const std::string& key, const Field& from, Surroundings& around) {
+StackService read_service(const std::string& key, const Field& services, Surroundings& around) {
+  const Field from = services[key];
   StackService out;
   out.key = key;
-  out.name = around.scoped(key);
+  out.name = service_name(key, around);
   out.at = from.place().text() + ": " + from.path();
   if (!from.is(Node::Kind::kMap)) {
     from.refuse_value("a group of keys; write `image: ...` below it");
     return out;
   }
   check_keys(from);
-  if (key.find_first_not_of("abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_") !=
-          key.npos ||
-      key.ends_with('-') || key.ends_with('_') || out.name.size() > kMaxName)
-    from.refuse("\"" + out.name + "\" is no name of a service: letters, digits, - and _, at most " +
-                std::to_string(kMaxName) + ", a letter or digit at the end");
+  if (key.find_first_not_of("abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789.-_") !=
+      key.npos)
+    from.refuse("\"" + key + "\" is not the name of a service; use letters, digits and . - _");
   out.spec = {{"Name", out.name}, {"Labels", Json::object()}, {"TaskTemplate", Json::object()}};
-  read_image_and_process(from, around, out.spec);
-  read_mounts(from, around, out.spec);
+  read_image_and_process(key, from, around, out.spec);
+  read_mounts(key, services, around, out.spec);
   for (const Json& mount : out.spec["TaskTemplate"]["ContainerSpec"].value("Mounts", Json::array()))
     if (mount["Type"] == "bind" && from.place().source != nullptr &&
         mount.value("Source", "").starts_with(from.place().source->directory + "/"))
@@ -256,10 +221,17 @@ StackService read_service(const std::string& key, const Field& from, Surrounding
   read_networks(key, from, around, out.spec);
   read_deploy(from, out.spec);
   read_ports(from, out.spec);
-  read_run_options(from, out.spec);
+  read_run_options(from, around, out.spec);
+  read_devices(from, around, out.spec);
+  read_engine_options(from, around, out.spec);
+  if (const Field name = from["container_name"];
+      !name.text_or("").empty() && around.supported(name))
+    out.spec["Labels"]["io.kith.container-name"] = name.text_or("");
   out.spec["Labels"][kNamespaceLabel] = around.stack;
-  if (auto image = from["image"].text()) out.spec["Labels"][kImageLabel] = *image;
+  out.spec["Labels"][kImageLabel] = image_of(key, from, around);
+  out.only_built = from["build"].present() && from["image"].text_or("").empty();
   read_depends(from, out);
+  read_implied_depends(from, out);
   return out;
 }
 

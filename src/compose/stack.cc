@@ -1,195 +1,43 @@
 #include "compose/stack.h"
 
 #include <algorithm>
-#include <filesystem>
-#include <sstream>
 
-#include "base/suggest.h"
-#include "compose/merge.h"
 #include "compose/parts.h"
-#include "compose/yaml.h"
+#include "compose/project.h"
 
 namespace kith::compose {
 namespace {
 
-namespace fs = std::filesystem;
-constexpr size_t kMaxExtends = 16;
 constexpr size_t kMaxServices = 500;
-
-std::string stack_name(std::string_view from) {
-  std::string out;
-  for (const char c : from) {
-    const char low = static_cast<char>(std::tolower(static_cast<unsigned char>(c)));
-    if (std::isalnum(static_cast<unsigned char>(low)) != 0 || low == '-' || low == '_') out += low;
-  }
-  while (!out.empty() && (out.front() == '-' || out.front() == '_')) out.erase(0, 1);
-  return out;
-}
-
-bool is_stack_name(const std::string& name) {
-  return !name.empty() && name.size() <= 50 &&
-         name.find_first_not_of(
-             "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_") == name.npos &&
-         std::isalnum(static_cast<unsigned char>(name.front())) != 0;
-}
 
 class Loader {
  public:
-  explicit Loader(const StackInput& input) : input_(input) {
-    around_.input = &input;
-    around_.variables = Variables(input.environment);
-  }
+  explicit Loader(const StackInput& input) : input_(input) { around_.input = &input; }
 
   Result<Stack> load() {
-    Node root;
-    read_dot_envs();
-    read_profiles();
-    for (const std::string& file : input_.files) {
-      Node one = read_file(absolute_path(file), file, directory());
-      if (faults_.any()) return failed();
-      extend_all(one);
-      if (faults_.any()) return failed();
-      if (root.kind == Node::Kind::kNull)
-        root = std::move(one);
-      else
-        merge(root, one, "");
+    const std::optional<Project> project = read_project(input_, faults_);
+    if (project) {
+      stack_.name = around_.stack = project->name;
+      around_.variables = project->variables.get();
+      read_profiles();
+      read_all(Field(&project->root, project->root.place, "", faults_));
     }
-    const Field top(&root, root.place, "", faults_);
-    name_stack(top);
-    if (!faults_.any()) read_all(top);
-    if (faults_.any()) return failed();
+    if (faults_.any()) return fail(ErrorCode::kInvalid, faults_.text());
     stack_.warnings = faults_.warnings();
     return std::move(stack_);
   }
 
  private:
-  [[nodiscard]] tl::unexpected<Error> failed() const {
-    return fail(ErrorCode::kInvalid, faults_.text());
-  }
-  [[nodiscard]] std::string absolute_path(const std::string& file) const {
-    return (fs::path(input_.directory) / file).lexically_normal().string();
-  }
-  /// Of the first file: where `.env` and relative paths are.
-  [[nodiscard]] std::string directory() const {
-    return fs::path(absolute_path(input_.files.front())).parent_path().string();
-  }
-
-  /// That of the working directory goes first, as with Compose, unless files were named by hand.
-  void read_dot_envs() {
-    const bool elsewhere = directory() != fs::path(input_.directory).lexically_normal();
-    if (elsewhere && !input_.by_hand) read_dot_env(input_.directory);
-    read_dot_env(directory());
-  }
-
-  void read_dot_env(const std::string& folder) {
-    const std::string path = (fs::path(folder) / ".env").string();
-    const auto text = input_.read(path);
-    if (!text) {
-      if (text.error().code != ErrorCode::kNotFound)
-        faults_.add({}, path, "cannot be read: " + text.error().message);
-      return;
-    }
-    const auto lines = parse_env_file(*text, around_.variables);
-    if (!lines) return faults_.add({}, "", path + lines.error().message);
-    std::map<std::string, std::string> more;
-    for (const EnvLine& line : *lines) {
-      if (line.value) more[line.name] = *line.value;
-      for (const std::string& warning : line.warnings) faults_.warn({}, "", path + warning);
-    }
-    around_.variables.add(more);
-  }
-
   void read_profiles() {
     profiles_ = input_.profiles;
-    const std::string* named = around_.variables.find("COMPOSE_PROFILES");
+    const std::string* named = around_.variables->find("COMPOSE_PROFILES");
     if (!profiles_.empty() || named == nullptr) return;
-    std::istringstream all(*named);
-    for (std::string one; std::getline(all, one, ',');) profiles_.insert(one);
-  }
-
-  Node read_file(const std::string& path, const std::string& name, const std::string& base) {
-    auto source = std::make_shared<const Source>(Source{name == "-" ? "stdin" : name, base});
-    const auto text = input_.read(path);
-    if (!text) {
-      faults_.add({source, 0}, "", "cannot be read: " + text.error().message);
-      return {};
-    }
-    return read_yaml(*text, std::move(source), around_.variables, budget_, faults_);
-  }
-
-  // extends
-
-  void extend_all(Node& file) {
-    Node* services = file.find("services");
-    if (services == nullptr || services->kind != Node::Kind::kMap) return;
-    const Node before = *services;
-    for (Member& service : services->members)
-      service.value = extended(service.key, before, kMaxExtends);
-  }
-
-  /// The service with all it extends under it.
-  Node extended(const std::string& key, const Node& services, size_t left) {
-    Node own = *services.find(key);
-    const Node* extends = own.find("extends");
-    if (extends == nullptr) return own;
-    const Field at(extends, extends->place, "services." + key + ".extends", faults_);
-    const bool map = at.is(Node::Kind::kMap);
-    if (map) at.only({"service", "file"});
-    const std::string name = map ? at["service"].text_or("") : at.text_or("");
-    if (left == 0) {
-      at.refuse("services extend each other without an end, or more than " +
-                std::to_string(kMaxExtends) + " deep");
-      return own;
-    }
-    Node base;
-    if (const Field file = at["file"]; map && file.present()) {
-      const std::string path = absolute(file.text_or(""), file, around_);
-      const Node other = read_file(path, file.text_or(""), fs::path(path).parent_path().string());
-      const Node* theirs = other.find("services");
-      if (theirs == nullptr || theirs->find(name) == nullptr) {
-        if (other.kind == Node::Kind::kMap) at.refuse(path + " has no service \"" + name + "\"");
-        return own;
-      }
-      base = extended(name, *theirs, left - 1);
-    } else if (services.find(name) == nullptr) {
-      std::vector<std::string> names;
-      for (const Member& one : services.members) names.push_back(one.key);
-      refuse_undeclared(at, name, "services", names);
-      return own;
-    } else {
-      base = extended(name, services, left - 1);
-    }
-    own.erase("extends");
-    base.erase("depends_on");
-    merge(base, own, "services.*");
-    base.place = own.place;
-    return base;
-  }
-
-  // the whole
-
-  void name_stack(const Field& top) {
-    stack_.name = input_.name;
-    const std::string* of_environment = around_.variables.find("COMPOSE_PROJECT_NAME");
-    if (stack_.name.empty() && of_environment != nullptr) stack_.name = *of_environment;
-    if (stack_.name.empty()) stack_.name = top["name"].text_or("");
-    if (stack_.name.empty()) stack_.name = stack_name(fs::path(directory()).filename().string());
-    if (!is_stack_name(stack_.name))
-      faults_.add(
-          {}, "",
-          "\"" + stack_.name +
-              "\" is no name of a stack: give it one of letters, "
-              "digits, - and _, at most 50, behind the files: kith deploy -f compose.yaml NAME");
-    around_.stack = stack_.name;
+    for (std::string& one : split_list(*named, ',')) profiles_.insert(std::move(one));
   }
 
   void read_all(const Field& top) {
-    if (top["include"].present())
-      top["include"].refuse(
-          "is not read; name the other files with further -f, and note that their relative paths "
-          "then begin at the first file's folder");
-    top.only(
-        {"version", "name", "include", "services", "networks", "volumes", "secrets", "configs"});
+    top.only({"version", "name", "include", "services", "networks", "volumes", "secrets", "configs",
+              "models"});
     for (const char* group : {"services", "networks", "volumes", "secrets", "configs"})
       if (top[group].present()) top[group].only(names_in(top[group]));
     read_top(top, around_);
@@ -201,13 +49,20 @@ class Loader {
       return top["services"].refuse("more than " + std::to_string(kMaxServices) + " services");
     for (const auto& [key, from] : services) {
       (enabled(from) ? here_ : off_).insert(key);
-      if (enabled(from)) stack_.services.push_back(read_service(key, from, around_));
+      if (enabled(from)) stack_.services.push_back(read_service(key, top["services"], around_));
     }
+    if (here_.empty() && !off_.empty())
+      top["services"].refuse("each has a profile, and none is active; add --profile");
     if (faults_.any()) return;  // what is broken cannot be looked into
-    for (const StackService& service : stack_.services) end_what_completes(service);
+    for (StackService& service : stack_.services) default_restart(service, top["services"]);
     for (const StackService& service : stack_.services) check_depends(service, top["services"]);
+    check_names(top["services"]);
     if (faults_.any()) return;
     sort_services(top["services"]);
+    for (const StackService& service : stack_.services)
+      if (const Field from = top["services"][service.key]; from["build"].present())
+        stack_.builds.push_back(read_build(service.key, from, around_));
+    sort_builds(top["services"], stack_.builds);
     take_rest();
   }
 
@@ -225,21 +80,60 @@ class Loader {
            std::ranges::any_of(profiles, [&](const auto& one) { return profiles_.contains(one); });
   }
 
-  /// Others wait for its end, and nothing is said of a restart: it runs until it succeeds.
-  void end_what_completes(const StackService& service) {
-    for (const auto& [key, condition] : service.depends_on) {
-      const auto found = std::ranges::find(stack_.services, key, &StackService::key);
-      if (condition != Condition::kCompleted || found == stack_.services.end() || ends(key))
-        continue;
-      Json& task = found->spec["TaskTemplate"];
-      if (!task.contains("RestartPolicy")) task["RestartPolicy"]["Condition"] = "on-failure";
+  /// A service that says nothing of restarts runs until it exits with 0 by itself. That is a label,
+  /// because a RestartPolicy would replace the containers that kith 0.1.0 started.
+  void default_restart(StackService& service, const Field& services) {
+    Json& task = service.spec["TaskTemplate"];
+    if (ends(service.key) || task.contains("RestartPolicy")) return;
+    const bool awaited = std::ranges::any_of(stack_.services, [&](const StackService& other) {
+      const auto on = other.depends_on.find(service.key);
+      return on != other.depends_on.end() && on->second == Condition::kCompleted;
+    });
+    if (awaited) task["RestartPolicy"]["Condition"] = "on-failure";
+    if (input_.service_options)
+      service.spec["Labels"].emplace(kRestartLabel, "unless-completed");
+    else if (!awaited)
+      services[service.key].warn(
+          "is restarted even if it exits with 0, until every host is upgraded and reachable; "
+          "deploy again then");
+  }
+
+  /// Keys that differ may give one name.
+  void check_names(const Field& services) {
+    std::map<std::string, std::string> keys;
+    for (const StackService& service : stack_.services) {
+      const auto [first, fresh] = keys.emplace(service.name, service.key);
+      if (!fresh)
+        services[service.key].refuse("this service and " + first->second + " would both be named " +
+                                     service.name + "; rename one of them");
     }
+  }
+
+  /// Not named under `depends_on`, or not required there.
+  static bool is_optional(const Field& depends_on, const std::string& key) {
+    if (!depends_on.is(Node::Kind::kMap)) {
+      const auto named = depends_on.texts();
+      return std::ranges::find(named, key) == named.end();
+    }
+    return depends_on.node()->find(key) == nullptr ||
+           !depends_on[key]["required"].boolean().value_or(true);
+  }
+
+  /// Breaks a cycle. False if the unplaced services have no optional dependency on each other.
+  bool drop_optional_dependency(const Field& services, const std::set<std::string>& placed) {
+    for (StackService& service : stack_.services)
+      if (std::erase_if(service.depends_on, [&](const auto& on) {
+            return !placed.contains(on.first) &&
+                   is_optional(services[service.key]["depends_on"], on.first);
+          }) > 0)
+        return true;
+    return false;
   }
 
   void check_depends(const StackService& service, const Field& services) {
     for (const auto& [key, condition] : service.depends_on) {
       const Field at = services[service.key]["depends_on"];
-      const bool optional = at[key]["required"].text_or("true") == "false";
+      const bool optional = is_optional(at, key);
       if (here_.contains(key)) {
         if (condition == Condition::kCompleted && !ends(key))
           at.refuse("waits until " + key +
@@ -278,6 +172,7 @@ class Loader {
       };
       const auto next = std::ranges::find_if(stack_.services, ready);
       if (next == stack_.services.end()) {
+        if (drop_optional_dependency(services, placed)) continue;
         std::string round;
         for (const StackService& one : stack_.services)
           round += (round.empty() ? "" : ", ") + one.key;
@@ -296,15 +191,14 @@ class Loader {
     for (auto& [key, network] : around_.networks)
       if (around_.used_networks.contains(key)) stack_.networks.push_back(std::move(network));
     for (auto& [key, one] : around_.secrets)
-      if (around_.used_secrets.contains(key)) stack_.secrets.push_back(std::move(one));
+      if (one.used && one.host_path.empty()) stack_.secrets.push_back(std::move(one.data));
     for (auto& [key, one] : around_.configs)
-      if (around_.used_configs.contains(key)) stack_.configs.push_back(std::move(one));
+      if (one.used && one.host_path.empty()) stack_.configs.push_back(std::move(one.data));
   }
 
   const StackInput& input_;
   std::set<std::string> profiles_;  ///< that are on
   Faults faults_;
-  Budget budget_;
   Surroundings around_;
   Stack stack_;
   std::set<std::string> here_;
@@ -314,7 +208,6 @@ class Loader {
 }  // namespace
 
 Result<Stack> load_stack(const StackInput& input) {
-  if (input.files.empty()) return fail(ErrorCode::kInvalid, "no Compose file is named");
   return Loader(input).load();
 }
 

@@ -18,6 +18,9 @@ using Json = nlohmann::ordered_json;
 constexpr const char* kNamespaceLabel = "com.docker.stack.namespace";
 constexpr const char* kImageLabel = "com.docker.stack.image";
 
+/// Of a service: a task that exits with 0 by itself is not restarted.
+constexpr const char* kRestartLabel = "io.kith.restart";
+
 enum class Condition : uint8_t { kStarted, kHealthy, kCompleted };
 
 struct StackService {
@@ -26,6 +29,7 @@ struct StackService {
   Json spec;         ///< Docker's ServiceSpec; references to secrets and configs lack their ids
   std::map<std::string, Condition> depends_on;  ///< by key
   std::string at;                               ///< `compose.yaml:12: services.web`
+  bool only_built = false;                      ///< no registry has its image
   std::vector<std::string> beside;              ///< bind mounts from below the file's folder
 };
 
@@ -49,6 +53,21 @@ struct StackNetwork {
   std::string at;
 };
 
+/// The `build` section of a service.
+struct StackBuild {
+  std::string service;                                  ///< its key
+  std::string image;                                    ///< the service's `image`, else `shop-web`
+  std::string context;                                  ///< an absolute path, or a URL
+  std::vector<std::string> options;                     ///< of `docker build`, without the tag
+  std::string dockerfile;                               ///< of `dockerfile_inline`, for stdin
+  std::map<std::string, std::string> environment;       ///< that the options name
+  std::map<std::string, std::string> service_contexts;  ///< keys of services, by context name
+  bool may_pull = false;  ///< the image may come from a registry instead
+  bool always = false;    ///< `pull_policy: build`
+  bool uncached = false;  ///< each build would give another image
+  std::string at;
+};
+
 /// What a Compose file asks for, in Docker's words, as `docker stack deploy` makes it.
 struct Stack {
   std::string name;
@@ -56,18 +75,31 @@ struct Stack {
   std::vector<StackData> secrets;      ///< those that a service uses
   std::vector<StackData> configs;
   std::vector<StackNetwork> networks;
+  std::vector<StackBuild> builds;     ///< in the order to build them
   std::vector<std::string> warnings;  ///< one line each
 };
 
+/// What StackInput::read fails with for a folder.
+constexpr ErrorCode kIsFolder = ErrorCode::kInvalid;
+
 struct StackInput {
-  std::vector<std::string> files;  ///< the first, and what goes over it
-  bool by_hand = false;            ///< not found, nor named by COMPOSE_FILE
+  /// The first, and what goes over it. Empty: those of COMPOSE_FILE, or Compose's default names.
+  std::vector<std::string> files;
   std::string name;                ///< empty: the file's, or that of its folder
   std::set<std::string> profiles;  ///< `*` for all
   std::map<std::string, std::string> environment;
   std::string directory;  ///< absolute: where relative names of `files` begin
-  /// A whole file by its absolute path. kNotFound if there is none; the message says only why.
+  /// A whole file by its absolute path. Fails with kNotFound, kIsFolder, kTooLarge or kFailed; the
+  /// message says only why.
   std::function<Result<std::string>(const std::string& path)> read;
+  std::vector<std::string> env_files = {};  ///< instead of `.env`
+  std::string project_directory = {};       ///< empty: the folder of the first file
+  /// Every agent has the feature `service-options`. If not, the keys that kith 0.1.0 ignored are
+  /// ignored with a warning.
+  bool service_options = true;
+  bool selinux = false;  ///< this host's engine uses it
+  /// Whether a stack of this name has services or volumes. May be empty.
+  std::function<bool(const std::string& name)> stack_exists = {};
 };
 
 /// Reads everything, or says everything that is wrong with it, one line each:

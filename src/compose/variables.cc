@@ -20,6 +20,22 @@ std::string_view name_at(std::string_view text) {
   return text.substr(0, end);
 }
 
+/// `text` begins at the opening brace. As in Compose, every brace counts, except one that directly
+/// follows an opening brace. If they do not balance, the last one on the line closes.
+size_t closing_brace(std::string_view text) {
+  const size_t first = text.find('}');
+  if (first == text.npos) return first;
+  const size_t last = text.rfind('}', text.find('\n', first));
+  int open = 0;
+  for (size_t at = 0; at < last; ++at) {
+    if (text[at] == '}' && --open == 0) return at;
+    if (text[at] != '{') continue;
+    ++open;
+    ++at;
+  }
+  return last;
+}
+
 class Interpolation {
  public:
   Interpolation(const Variables& variables, std::set<std::string>& unset)
@@ -46,8 +62,7 @@ class Interpolation {
         out += plain(std::string(name));
         text.remove_prefix(name.size());
       } else {
-        return fail(ErrorCode::kInvalid,
-                    "a $ before no name; write $$ for a dollar sign of its own");
+        out += '$';
       }
       if (out.size() > kMaxExpanded)
         return fail(ErrorCode::kInvalid, "with its variables it is longer than 256 KiB");
@@ -64,12 +79,8 @@ class Interpolation {
 
   /// `text` begins at the brace, and afterwards behind the closing one.
   Result<std::string> braces(std::string_view& text, int depth) {
-    size_t end = 1;
-    for (int open = 1; end < text.size(); ++end) {
-      if (text[end] == '{' && text[end - 1] == '$') ++open;
-      if (text[end] == '}' && --open == 0) break;
-    }
-    if (end >= text.size())
+    const size_t end = closing_brace(text);
+    if (end == text.npos)
       return fail(ErrorCode::kInvalid, "${ is not closed; write $$ for a dollar sign of its own");
     const std::string_view inside = text.substr(1, end - 1);
     text.remove_prefix(end + 1);
@@ -103,135 +114,13 @@ class Interpolation {
   std::set<std::string>& unset_;
 };
 
-std::string_view trimmed(std::string_view text) {
-  while (!text.empty() && (text.front() == ' ' || text.front() == '\t')) text.remove_prefix(1);
-  while (!text.empty() && (text.back() == ' ' || text.back() == '\t' || text.back() == '\r'))
-    text.remove_suffix(1);
-  return text;
-}
-
-/// A value in double quotes, with its escapes.
-std::string unescaped(std::string_view text) {
-  std::string out;
-  for (size_t i = 0; i < text.size(); ++i) {
-    if (text[i] != '\\' || i + 1 == text.size()) {
-      out += text[i];
-      continue;
-    }
-    const char c = text[++i];
-    if (c == 'n')
-      out += '\n';
-    else if (c == 't')
-      out += '\t';
-    else if (c == 'r')
-      out += '\r';
-    else if (c == '"' || c == '\\' || c == '$')
-      out += c == '$' ? "$$" : std::string(1, c);
-    else
-      out += std::string("\\") + c;
-  }
-  return out;
-}
-
-size_t closing_quote(std::string_view text, char quote) {
-  for (size_t i = 1; i < text.size(); ++i) {
-    if (quote == '"' && text[i] == '\\')
-      ++i;
-    else if (text[i] == quote)
-      return i;
-  }
-  return text.npos;
-}
-
-class EnvReader {
- public:
-  EnvReader(std::string_view text, const Variables& variables, bool raw)
-      : rest_(text), known_(variables), raw_(raw) {}
-
-  Result<std::vector<EnvLine>> read() {
-    if (rest_.starts_with("\xEF\xBB\xBF")) rest_.remove_prefix(3);
-    while (!rest_.empty()) {
-      ++line_;
-      std::string_view text = trimmed(take_line());
-      if (text.empty() || text.starts_with('#')) continue;
-      if (text.starts_with("export ")) text = trimmed(text.substr(7));
-      const size_t equals = text.find('=');
-      const std::string name(trimmed(text.substr(0, equals)));
-      if (name.empty() || name.find_first_of(" \t\"'") != std::string::npos)
-        return wrong("not NAME=VALUE");  // it may be a part of a password
-      if (equals == text.npos) {
-        out_.push_back({name, std::nullopt});
-        continue;
-      }
-      const int line = line_;
-      unset_.clear();
-      auto value = value_of(trimmed(text.substr(equals + 1)));
-      if (!value) return fail(value.error());
-      known_.add({{name, *value}});
-      out_.push_back({name, std::move(*value)});
-      for (const std::string& of : unset_)  // it may have been meant for no variable
-        out_.back().warnings.push_back(":" + std::to_string(line) + ": " + name + ": " +
-                                       unset_words(of) + "; in single quotes a $ is kept");
-    }
-    return std::move(out_);
-  }
-
- private:
-  tl::unexpected<Error> wrong(const std::string& why) const {
-    return fail(ErrorCode::kInvalid, ":" + std::to_string(line_) + ": " + why);
-  }
-  std::string_view take_line() {
-    const size_t end = rest_.find('\n');
-    const std::string_view out = rest_.substr(0, end);
-    rest_.remove_prefix(end == rest_.npos ? rest_.size() : end + 1);
-    return out;
-  }
-
-  Result<std::string> value_of(std::string_view text) {
-    if (raw_ || text.empty()) return std::string(text);
-    const char quote = text.front();
-    if (quote != '"' && quote != '\'') {
-      const size_t comment = text.starts_with('#') ? 0 : text.find(" #");
-      return expanded(trimmed(text.substr(0, comment)));
-    }
-    std::string all(text);  // a quoted value may go over lines
-    size_t close = closing_quote(all, quote);
-    const int begun = line_;
-    while (close == all.npos && !rest_.empty()) {
-      ++line_;
-      all += "\n" + std::string(take_line());
-      close = closing_quote(all, quote);
-    }
-    if (close == all.npos) {
-      line_ = begun;
-      return wrong("a quote is not closed");
-    }
-    const std::string inside = all.substr(1, close - 1);
-    const std::string_view behind = trimmed(std::string_view(all).substr(close + 1));
-    if (!behind.empty() && !behind.starts_with('#'))
-      return wrong("something stands behind the closing quote");
-    return quote == '\'' ? Result<std::string>(inside) : expanded(unescaped(inside));
-  }
-
-  Result<std::string> expanded(std::string_view text) {
-    auto value = interpolate(text, known_, unset_);
-    if (!value) return wrong(value.error().message);
-    return value;
-  }
-
-  std::string_view rest_;
-  Variables known_;  ///< and the lines before
-  bool raw_;
-  int line_ = 0;
-  std::set<std::string> unset_;  ///< of this line's value
-  std::vector<EnvLine> out_;
-};
-
 }  // namespace
 
 const std::string* Variables::find(const std::string& name) const {
-  const auto found = values_.find(name);
-  return found == values_.end() ? nullptr : &found->second;
+  if (const std::string* value = outer_ == nullptr ? nullptr : outer_->find(name)) return value;
+  const Values& own = inner_ == nullptr ? values_ : *inner_;
+  const auto found = own.find(name);
+  return found == own.end() ? nullptr : &found->second;
 }
 
 Result<std::string> interpolate(std::string_view text, const Variables& variables,
@@ -240,12 +129,7 @@ Result<std::string> interpolate(std::string_view text, const Variables& variable
 }
 
 std::string unset_words(const std::string& name) {
-  return "variable " + name + " is not set: nothing stands for it";
-}
-
-Result<std::vector<EnvLine>> parse_env_file(std::string_view text, const Variables& variables,
-                                            bool raw) {
-  return EnvReader(text, variables, raw).read();
+  return "variable " + name + " is not set, so it is replaced with an empty string";
 }
 
 }  // namespace kith::compose

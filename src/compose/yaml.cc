@@ -7,57 +7,45 @@
 #include <yaml-cpp/eventhandler.h>
 #include <yaml-cpp/yaml.h>
 
+#include "base/odd_blanks.h"
+
 namespace kith::compose {
 namespace {
 
 /// Thrown once, when it makes no sense to go on.
 struct Stop {};
 
-/// Where anything begins that is not null.
-class Begins final : public YAML::EventHandler {
+class Ignoring final : public YAML::EventHandler {
  public:
-  int line = 0;  ///< from 1; 0: nothing
   void OnDocumentStart(const YAML::Mark&) override {}
   void OnDocumentEnd() override {}
   void OnNull(const YAML::Mark&, YAML::anchor_t) override {}
-  void OnAlias(const YAML::Mark& at, YAML::anchor_t) override { note(at); }
-  void OnScalar(const YAML::Mark& at, const std::string&, YAML::anchor_t,
-                const std::string&) override {
-    note(at);
-  }
-  void OnSequenceStart(const YAML::Mark& at, const std::string&, YAML::anchor_t,
-                       YAML::EmitterStyle::value) override {
-    note(at);
-  }
+  void OnAlias(const YAML::Mark&, YAML::anchor_t) override {}
+  void OnScalar(const YAML::Mark&, const std::string&, YAML::anchor_t,
+                const std::string&) override {}
+  void OnSequenceStart(const YAML::Mark&, const std::string&, YAML::anchor_t,
+                       YAML::EmitterStyle::value) override {}
   void OnSequenceEnd() override {}
-  void OnMapStart(const YAML::Mark& at, const std::string&, YAML::anchor_t,
-                  YAML::EmitterStyle::value) override {
-    note(at);
-  }
+  void OnMapStart(const YAML::Mark&, const std::string&, YAML::anchor_t,
+                  YAML::EmitterStyle::value) override {}
   void OnMapEnd() override {}
-
- private:
-  void note(const YAML::Mark& at) {
-    if (line == 0) line = at.line + 1;
-  }
 };
 
-/// The line of what follows the first document; 0: nothing. Not by YAML::LoadAll, which reads some
-/// broken files for ever: a comma at the start is one.
-int line_of_second(const std::string& text) {
+/// YAML::LoadAll reads some broken files for ever: a comma at the start is one.
+bool has_too_many_documents(const std::string& text) {
+  constexpr int kMaxDocuments = 100;
   std::istringstream in(text);
   YAML::Parser parser(in);
-  Begins first;
-  Begins second;
-  if (parser.HandleNextDocument(first)) (void)parser.HandleNextDocument(second);
-  return second.line;
+  Ignoring events;
+  for (int count = 0; count <= kMaxDocuments; ++count)
+    if (!parser.HandleNextDocument(events)) return false;
+  return true;
 }
 
 class Reader {
  public:
-  Reader(std::shared_ptr<const Source> source, const Variables& variables, Budget& budget,
-         Faults& faults)
-      : source_(std::move(source)), variables_(variables), budget_(budget), faults_(faults) {}
+  Reader(std::shared_ptr<const Source> source, Budget& budget, Faults& faults)
+      : source_(std::move(source)), budget_(budget), faults_(faults) {}
 
   Node node(const YAML::Node& from, const std::string& path, size_t depth) {
     Node out;
@@ -100,7 +88,7 @@ class Reader {
 
   void scalar(const YAML::Node& from, const std::string& path, Node& out) {
     std::set<std::string> unset;
-    auto text = interpolate(from.Scalar(), variables_, unset);
+    auto text = interpolate(from.Scalar(), *source_->variables, unset);
     if (!text) {
       faults_.add(out.place, path, text.error().message);  // the text may be a password
       return;
@@ -108,7 +96,8 @@ class Reader {
     for (const std::string& name : unset) faults_.warn(out.place, path, unset_words(name));
     charge(out.place, path, text->size());
     out.text = std::move(*text);
-    out.quoted = from.Tag() == "!" || from.Tag() == "tag:yaml.org,2002:str";
+    out.quoted = from.Tag() == "!" || from.Tag() == "tag:yaml.org,2002:str" ||
+                 from.Scalar().find('$') != std::string::npos;
     out.kind = Node::Kind::kScalar;
   }
 
@@ -157,47 +146,46 @@ class Reader {
   }
 
   std::shared_ptr<const Source> source_;
-  const Variables& variables_;
   Budget& budget_;
   Faults& faults_;
 };
 
-/// What to look at, where the parser only says what it expected.
-std::string mend_at(const std::string& text, int line) {
-  std::istringstream lines(text);
-  std::string now;
-  for (int i = 0; i <= line && std::getline(lines, now); ++i)
-    if (i >= line - 1 && now.substr(0, now.find_first_not_of(" \t")).find('\t') != now.npos)
-      return "indent line " + std::to_string(i + 1) + " with spaces: YAML takes no tabs";
+/// Where the parser only says what it expected.
+std::string advice_at(const std::string& text, int line) {
+  for (const OddBlank& blank : find_odd_blanks(text))
+    if (blank.line >= line - 1 && blank.line <= line) return blank.advice;
   return "look here and at the line before for its indentation, a quote or bracket that is not "
          "closed, and a `key: value` without its space";
 }
 
 }  // namespace
 
-Node read_yaml(const std::string& text, std::shared_ptr<const Source> source,
-               const Variables& variables, Budget& budget, Faults& faults) {
+std::vector<Node> read_yaml(const std::string& text, const std::shared_ptr<const Source>& source,
+                            Budget& budget, Faults& faults) {
   if (text.size() > kMaxFile) {
     faults.add({source, 0}, "", "larger than 1 MiB");
     return {};
   }
+  constexpr const char* kNoKeys = "holds no keys; a Compose file begins with `services:`";
   try {
-    if (const int line = line_of_second(text); line > 0) {
-      faults.add({source, line}, "",
-                 "a second document begins; put each in a file of its own, with -f");
+    if (has_too_many_documents(text)) {
+      faults.add({source, 0}, "",
+                 "not YAML, or more than 100 documents; look for a stray , ] or }");
       return {};
     }
-    const YAML::Node root = YAML::Load(text);
-    if (!root.IsMap()) {
-      faults.add({source, 0}, "", "holds no keys; a Compose file begins with `services:`");
-      return {};
+    std::vector<Node> documents;
+    for (const YAML::Node& root : YAML::LoadAll(text)) {
+      if (root.IsMap())
+        documents.push_back(Reader(source, budget, faults).node(root, "", 0));
+      else if (!root.IsNull())
+        faults.add({source, documents.empty() ? 0 : root.Mark().line + 1}, "", kNoKeys);
     }
-    return Reader(source, variables, budget, faults).node(root, "", 0);
+    return documents;
   } catch (const YAML::DeepRecursion&) {
     faults.add({source, 0}, "", "nested too deep to be read");
   } catch (const YAML::Exception& wrong) {
     faults.add({source, wrong.mark.line + 1}, "",
-               "not YAML: " + wrong.msg + "; " + mend_at(text, wrong.mark.line));
+               "not YAML: " + wrong.msg + "; " + advice_at(text, wrong.mark.line + 1));
   } catch (const Stop&) {
   }
   return {};

@@ -2,6 +2,7 @@
 
 #include <memory>
 #include <string>
+#include <vector>
 
 #include "compose/node.h"
 #include "compose/variables.h"
@@ -20,9 +21,10 @@ struct Budget {
   size_t text = kMaxText;
 };
 
-/// Reads one file with its aliases and merge keys followed and its variables put in. What is wrong
-/// goes to `faults`; then the Node is good for nothing.
-[[nodiscard]] Node read_yaml(const std::string& text, std::shared_ptr<const Source> source,
-                             const Variables& variables, Budget& budget, Faults& faults);
+/// Reads the documents of one file, with aliases and merge keys followed and variables put in. What
+/// is wrong goes to `faults`; then the result is good for nothing.
+[[nodiscard]] std::vector<Node> read_yaml(const std::string& text,
+                                          const std::shared_ptr<const Source>& source,
+                                          Budget& budget, Faults& faults);
 
 }  // namespace kith::compose

@@ -170,6 +170,28 @@ TEST_CASE(
   unlink(home.path("config.json").c_str());
 }
 
+TEST_CASE("deploy: an edited secret gets a new version, and only the one before it is kept") {
+  Agent agent;
+  const auto after = [&](const char* word) {
+    setenv("KITH_TEST_WORD", word, 1);
+    const Said said = agent.deploy(
+        "services: {a: {image: 'a:1', secrets: [w]}}\nsecrets: {w: {environment: KITH_TEST_WORD}}");
+    CHECK_MESSAGE(said.status == 0, said.error);
+    return agent.with([](FakeCluster& cluster) {
+      std::string names = cluster.service("s_a").doc.spec.data.at(0).name + " of";
+      for (const DataEntry& one : cluster.data(DataKind::kSecret)) names += " " + one.doc->name;
+      return names;
+    });
+  };
+  CHECK(after("one") == "s_w of s_w");
+  CHECK(after("two") == "s_w.v2 of s_w s_w.v2");
+  CHECK(after("two") == "s_w.v2 of s_w s_w.v2");
+  CHECK(after("three") == "s_w.v3 of s_w.v2 s_w.v3");
+  CHECK(after("two") == "s_w.v2 of s_w.v2 s_w.v3");
+  CHECK(after("one") == "s_w.v4 of s_w.v2 s_w.v4");
+  unsetenv("KITH_TEST_WORD");
+}
+
 TEST_CASE("deploy: a service goes only where its image can run") {
   Agent agent;
   const auto platforms = [&](const char* name) {

@@ -25,11 +25,20 @@ TEST_CASE("compose: process, environment and rights stand in the ContainerSpec")
   for (
       const Row& row : {
           Row{"", "/Name", R"("s_web")"},
-          {"", "/Labels", R"({"com.docker.stack.namespace":"s","com.docker.stack.image":"nginx"})"},
+          {"    restart: always\n", "/Labels",
+           R"({"com.docker.stack.namespace":"s","com.docker.stack.image":"nginx"})"},
           {"", CONTAINER "/Labels", R"({"com.docker.stack.namespace":"s"})"},
           {"    command: run \"two words\" 'a b' c\\ d\n", CONTAINER "/Args",
            R"(["run","two words","a b","c d"])"},
           {"    command: [a, \"b c\"]\n", CONTAINER "/Args", R"(["a","b c"])"},
+          {"    command: sleep 600 &\n", CONTAINER "/Args", R"(["sleep","600"])"},
+          {"    environment: {A: 1.10, B: '1.10', C: 010, D: True}\n", CONTAINER "/Env",
+           R"(["A=1.1","B=1.10","C=8","D=true"])"},
+          {"    environment: ['A={{ year }}', 'B={{ .Task.Slot }}{{\"{{\"}}', "
+           "'C={{.Task.Slot}}{{x}}']\n",
+           CONTAINER "/Env",
+           R"(["A={{\"{{\"}} year }}","B={{ .Task.Slot }}{{\"{{\"}}","C={{\"{{\"}}.Task.Slot}}{{\"{{\"}}x}}"])"},
+          {"    volumes: ['/a:/b', '/c:/b/']\n", CONTAINER "/Mounts/0/Source", R"("/c")"},
           {"    entrypoint: /bin/sh -c\n", CONTAINER "/Command", R"(["/bin/sh","-c"])"},
           {"    entrypoint: \"\"\n", CONTAINER "/Command", R"([""])"},
           {"    environment: {B: 2, A: true, C: \"x=y\", HOME:, NONE: }\n", CONTAINER "/Env",
@@ -128,39 +137,52 @@ TEST_CASE("compose: deploy, and what older files write in its place") {
 }
 
 TEST_CASE("compose: what Swarm has no word for is in labels of the service") {
-  for (const Row& row : {
-           Row{"    privileged: true\n", "/Labels/io.kith.privileged", R"("true")"},
-           {"    devices: [/dev/dri, \"/dev/a:/dev/b:r\", {source: /dev/c, target: /dev/d}]\n",
-            "/Labels/io.kith.devices", R"("/dev/dri,/dev/a:/dev/b:r,/dev/c:/dev/d:rwm")"},
-           {"    device_cgroup_rules: [\"c 13:* rmw\"]\n", "/Labels/io.kith.device-cgroup-rules",
-            R"("c 13:* rmw")"},
-           {"    security_opt: [\"seccomp=unconfined\", \"no-new-privileges:true\"]\n",
-            "/Labels/io.kith.security-opt", R"("seccomp=unconfined,no-new-privileges:true")"},
-           {"    shm_size: 64mb\n", "/Labels/io.kith.shm-size", R"("67108864")"},
-           {"    cpuset: 0,2-3\n", "/Labels/io.kith.cpuset", R"("0,2-3")"},
-           {"    cpu_shares: 512\n", "/Labels/io.kith.cpu-shares", R"("512")"},
-           {"    mem_limit: 1k\n    memswap_limit: 2k\n", "/Labels/io.kith.memswap-limit",
-            R"("2048")"},
-           {"    memswap_limit: -1\n", "/Labels/io.kith.memswap-limit", R"("-1")"},
-           {"    mem_swappiness: 0\n", "/Labels/io.kith.mem-swappiness", R"("0")"},
-           {"    pid: host\n", "/Labels/io.kith.pid", R"("host")"},
-           {"    ipc: host\n", "/Labels/io.kith.ipc", R"("host")"},
-           {"    runtime: nvidia\n", "/Labels/io.kith.runtime", R"("nvidia")"},
-           {"    gpus: all\n", "/Labels/io.kith.gpus", R"("all")"},
-           {"    gpus: [{device_ids: [\"0\", GPU-3a]}]\n", "/Labels/io.kith.gpus",
-            R"("device=0,GPU-3a")"},
-           {"    deploy: {resources: {reservations: {devices: [{device_ids: [\"0\"], capabilities: "
-            "[gpu]}]}}}\n",
-            "/Labels/io.kith.gpus", R"("device=0")"},
-           {"    deploy: {resources: {reservations: {devices: [{driver: nvidia, count: 1, "
-            "capabilities: [gpu]}]}}}\n",
-            "/Labels/io.kith.gpus", R"("1")"},
-           {"    network_mode: host\n", "/TaskTemplate/Networks", R"([{"Target":"host"}])"},
-           {"    network_mode: none\n", "/TaskTemplate/Networks", R"([{"Target":"none"}])"},
-           {"    network_mode: host\n    ports: [\"80:80\"]\n", "/EndpointSpec", "{}"},
-           {"    container_name: gitea\n", "/TaskTemplate/Networks",
-            R"([{"Target":"s_default","Aliases":["web","gitea"]}])"},
-       })
+  for (
+      const Row& row : {
+          Row{"    privileged: true\n", "/Labels/io.kith.privileged", R"("true")"},
+          {"    devices: [/dev/dri, \"/dev/a:/dev/b:r\", {source: /dev/c, target: /dev/d}]\n",
+           "/Labels/io.kith.devices", R"("/dev/dri,/dev/a:/dev/b:r,/dev/c:/dev/d:rwm")"},
+          {"    device_cgroup_rules: [\"c 13:* rmw\"]\n", "/Labels/io.kith.device-cgroup-rules",
+           R"("c 13:* rmw")"},
+          {"    security_opt: [\"seccomp=unconfined\", \"no-new-privileges:true\"]\n",
+           "/Labels/io.kith.security-opt", R"("seccomp=unconfined,no-new-privileges:true")"},
+          {"    shm_size: 64mb\n", "/Labels/io.kith.shm-size", R"("67108864")"},
+          {"    cpuset: 0,2-3\n", "/Labels/io.kith.cpuset", R"("0,2-3")"},
+          {"    cpu_shares: 512\n", "/Labels/io.kith.cpu-shares", R"("512")"},
+          {"    mem_limit: 1k\n    memswap_limit: 2k\n", "/Labels/io.kith.memswap-limit",
+           R"("2048")"},
+          {"    memswap_limit: -1\n", "/Labels/io.kith.memswap-limit", R"("-1")"},
+          {"    mem_swappiness: 0\n", "/Labels/io.kith.mem-swappiness", R"("0")"},
+          {"    pid: host\n", "/Labels/io.kith.pid", R"("host")"},
+          {"    ipc: host\n", "/Labels/io.kith.ipc", R"("host")"},
+          {"    runtime: nvidia\n", "/Labels/io.kith.runtime", R"("nvidia")"},
+          {"    gpus: all\n", "/Labels/io.kith.gpus", R"("all")"},
+          {"    gpus: [{device_ids: [\"0\", GPU-3a]}]\n", "/Labels/io.kith.gpus",
+           R"("device=0,GPU-3a")"},
+          {"    deploy: {resources: {reservations: {devices: [{device_ids: [\"0\"], capabilities: "
+           "[gpu]}]}}}\n",
+           "/Labels/io.kith.gpus", R"("device=0")"},
+          {"    deploy: {resources: {reservations: {devices: [{driver: nvidia, count: 1, "
+           "capabilities: [gpu]}]}}}\n",
+           "/Labels/io.kith.gpus", R"("1")"},
+          {"", "/Labels/io.kith.restart", R"("unless-completed")"},
+          {"    container_name: gitea\n", "/Labels/io.kith.container-name", R"("gitea")"},
+          {"    tmpfs: ['/t:uid=1,exec']\n", "/Labels/io.kith.tmpfs",
+           R"("{\"/t\":\"uid=1,exec\"}")"},
+          {"    cpu_rt_runtime: 2ms\n", "/Labels/io.kith.cpu-rt-runtime", R"("2000")"},
+          {"    blkio_config: {device_read_bps: [{path: /dev/a, rate: 1k}]}\n",
+           "/Labels/io.kith.device-read-bps", R"("/dev/a:1024")"},
+          {"    devices: [nvidia.com/gpu=all]\n", "/Labels/io.kith.device-requests",
+           R"("[{\"Driver\":\"cdi\",\"DeviceIDs\":[\"nvidia.com/gpu=all\"],\"Capabilities\":[[]]}]")"},
+          {"    network_mode: proxy\n", "/TaskTemplate/Networks",
+           R"([{"Target":"proxy","Aliases":["web"]}])"},
+          {"    networks: []\n", "/TaskTemplate/Networks/0/Target", R"("s_default")"},
+          {"    network_mode: host\n", "/TaskTemplate/Networks", R"([{"Target":"host"}])"},
+          {"    network_mode: none\n", "/TaskTemplate/Networks", R"([{"Target":"none"}])"},
+          {"    network_mode: host\n    ports: [\"80:80\"]\n", "/EndpointSpec", "{}"},
+          {"    container_name: gitea\n", "/TaskTemplate/Networks",
+           R"([{"Target":"s_default","Aliases":["web","gitea"]}])"},
+      })
     check(row);
 }
 
@@ -179,6 +201,7 @@ TEST_CASE("compose: ports in both forms") {
            {"[8080:80]", port("80", "8080")},
            {"[\"53:53/udp\"]", port("53", "53", "udp")},
            {"[\"0.0.0.0:8080:80\"]", port("80", "8080")},
+           {"[53:53/UDP, 53:53/udp]", port("53", "53", "udp")},
            {"[22:22]", port("22", "22")},
            {"[\"3001-3002:4001-4002\"]", port("4001", "3001") + "," + port("4002", "3002")},
            {"[\"90:90\", \"80:80\"]", port("80", "80") + "," + port("90", "90")},
@@ -292,10 +315,6 @@ TEST_CASE("compose: networks of a stack, and the default one") {
   CHECK(stack.services[0].spec["TaskTemplate"]["Networks"].dump() == R"([{"Target":"host"}])");
   stack = stack_of(web("    networks: [n]\n") + "networks: {n: {driver: bridge}}\n");
   CHECK(stack.networks[0].body["Driver"] == "overlay");
-  REQUIRE(stack.warnings.size() == 1);
-  CHECK(stack.warnings[0] ==
-        "compose.yaml:5: networks.n.driver: a bridge is of one host: an overlay network stands for "
-        "it");
 }
 
 }  // namespace

@@ -30,7 +30,16 @@ TEST_CASE("override: values are replaced, groups joined, names put over names") 
             .dump() == R"({"Test":["CMD","b"],"Retries":2})");
   CHECK(container(merged("    extra_hosts: [\"a:1.1.1.1\"]\n",
                          "    extra_hosts: {a: 2.2.2.2}\n"))["Hosts"]
-            .dump() == R"(["2.2.2.2 a"])");
+            .dump() == R"(["1.1.1.1 a","2.2.2.2 a"])");
+  CHECK(container(merged("    environment: {HOME: x}\n", "    environment: [HOME]\n"))["Env"]
+            .dump() == R"(["HOME=/home/me"])");
+  CHECK(merged("    logging: {driver: a, options: {b: c}}\n", "    logging: {driver: d}\n")
+            .services[0]
+            .spec["TaskTemplate"]["LogDriver"]
+            .dump() == R"({"Name":"d"})");
+  const StackBuild build = merged("    build: ./a\n", "    build: {args: [A=1]}\n").builds.at(0);
+  CHECK(build.context == "/s/a");
+  CHECK(build.options == std::vector<std::string>{"--build-arg=A=1"});
   CHECK(container(merged("    dns: 1.1.1.1\n", "    dns: [2.2.2.2]\n"))["DNSConfig"]["Nameservers"]
             .size() == 2);
   const Stack deploy = merged("    deploy: {replicas: 2, labels: [a=1]}\n",

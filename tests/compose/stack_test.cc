@@ -98,6 +98,7 @@ TEST_CASE("compose: what one depends on stands before it") {
   CHECK(stack.services[2].depends_on.at("c") == Condition::kHealthy);
   CHECK(stack.services[2].depends_on.at("d") == Condition::kCompleted);
   CHECK(stack.services[1].spec["TaskTemplate"]["RestartPolicy"]["Condition"] == "on-failure");
+  CHECK(stack.services[1].spec["Labels"][kRestartLabel] == "unless-completed");
   CHECK_FALSE(stack.services[0].spec["TaskTemplate"].contains("RestartPolicy"));
   CHECK(stack.services[3].depends_on.at("b") == Condition::kStarted);
 }
@@ -123,7 +124,8 @@ TEST_CASE(
   const Stack stack = stack_of(web("    hostname: x$NO\n"));
   REQUIRE(stack.warnings.size() == 1);
   CHECK(stack.warnings[0] ==
-        "compose.yaml:4: services.web.hostname: variable NO is not set: nothing stands for it");
+        "compose.yaml:4: services.web.hostname: variable NO is not set, so it is replaced with an "
+        "empty string");
   CHECK(Folder(web("    hostname: ${NO:?who}\n")).wrong() ==
         "compose.yaml:4: services.web.hostname: variable NO is missing: who; set it "
         "in the environment or in .env");
@@ -157,11 +159,64 @@ TEST_CASE("compose: a service extends another, of this file or another") {
             "mean base?"));
 }
 
-TEST_CASE("compose: what is made for one host is passed over with a word") {
-  const Stack stack =
-      stack_of(web("    container_name: c\n    build: .\n    links: [db]\n    expose: [80]\n"));
-  REQUIRE(stack.warnings.size() == 3);
-  CHECK(has(stack.warnings[0], "compose.yaml:4: services.web.container_name: is an alias"));
+TEST_CASE("compose: only what needs action is warned of") {
+  const std::string bridge = "networks: {default: {driver: bridge}}\n";
+  CHECK(
+      stack_of(web("    container_name: c\n    build: .\n    links: [db]\n    expose: [80]\n"
+                   "    mem_swappiness: 1\n    volumes: ['/a:/a:z']\n    command: sleep 600 &\n") +
+               bridge)
+          .warnings.empty());
+  for (const auto& [lines, words] : std::vector<std::pair<std::string, std::string>>{
+           {"    links: ['db:sql']\n", "links[0]: the alias sql is ignored"},
+           {"    command: a && b\n", "command: everything from the first & on is dropped"},
+           {"    environment: {UMASK: 022}\n", "UMASK: is read as a number and changes"},
+           {"    volumes: ['/a:/b:rx']\n", "mode rx is ignored"},
+           {"    volumes: [{type: bind, source: /a, target: /b, tmpfs: {size: 1}}]\n",
+            "tmpfs: is ignored"},
+           {"    deploy: {mode: global, replicas: 2}\n", "replicas: is ignored"},
+           {"    network_mode: host\n    ports: ['81:80']\n", "ports: is ignored"},
+           {"networks: {default: {driver_opts: {com.docker.network.bridge.name: b}}}\n",
+            "bridge.name: is ignored"}}) {
+    const Stack stack = stack_of(web(lines));
+    REQUIRE_MESSAGE(stack.warnings.size() == 1, lines);
+    CHECK_MESSAGE(has(stack.warnings[0], words), stack.warnings[0]);
+  }
+}
+
+TEST_CASE("compose: a key that is no name in Docker is an alias, and the name is made from it") {
+  const std::string lengthy(70, 'x');
+  const Stack stack = stack_of("services: {search.node: {image: i}, " + lengthy + ": {image: i}}");
+  CHECK(stack.services[0].name == "s_search-node");
+  CHECK(stack.services[0].spec["TaskTemplate"]["Networks"][0]["Aliases"][0] == "search.node");
+  CHECK(stack.services[1].name.size() == 63);
+  CHECK(has(Folder("services: {a.b: {image: i}, a-b: {image: i}}").wrong(),
+            "would both be named s_a-b"));
+}
+
+TEST_CASE("compose: volumes_from mounts the other service's volumes, unless they have no name") {
+  const std::string taker =
+      "services:\n  a: {image: i, volumes_from: ['b:ro'], volumes: [/own:/y]}\n";
+  const Stack stack = stack_of(taker + "  b: {image: i, volumes: [d:/x, /h:/y]}\nvolumes: {d: }\n");
+  REQUIRE(names(stack) == Names{"b", "a"});
+  const Json& mounts = stack.services[1].spec["TaskTemplate"]["ContainerSpec"]["Mounts"];
+  REQUIRE(mounts.size() == 2);
+  CHECK(mounts[0]["Source"] == "s_d");
+  CHECK(mounts[0]["ReadOnly"] == true);
+  CHECK(mounts[1]["Source"] == "/own");
+  CHECK(
+      has(Folder(taker + "  b: {image: i, volumes: [/x]}\n").wrong(), "anonymous volumes cannot"));
+  CHECK(has(Folder(taker + "  b: {image: i, volumes_from: [a]}\n").wrong(), "from each other"));
+}
+
+TEST_CASE("compose: only used secrets are read, and one too large to replicate is mounted") {
+  Folder folder(web("    secrets: [big]\n") +
+                "secrets: {big: {file: big}, unused: {file: gone}}\n");
+  folder.files["/s/big"] = std::string(600'000, 'x');
+  const Stack stack = folder.good();
+  CHECK(stack.secrets.empty());
+  CHECK(stack.services[0].spec["TaskTemplate"]["ContainerSpec"]["Mounts"].dump() ==
+        R"([{"Type":"bind","Source":"/s/big","Target":"/run/secrets/big","ReadOnly":true}])");
+  CHECK(has(stack.warnings.at(0), "/s/big is larger than 500 KiB"));
 }
 
 }  // namespace

@@ -2,6 +2,8 @@
 
 #include <doctest/doctest.h>
 
+#include "compose/env_file.h"
+
 namespace kith::compose {
 namespace {
 
@@ -28,6 +30,8 @@ TEST_CASE("variables: each form of Compose's") {
            {"${NO:-${NO2:-${A}}}", "a"},
            {"${NO:-{}}", "{}"},
            {"${NO:-}", ""},
+           {"^a+$ $5 $- $", "^a+$ $5 $- $"},
+           {"${A:-{x}y}z", "az"},
            {"$NO|", "|"},
            {"{{.Node.Hostname}}", "{{.Node.Hostname}}"},
        })
@@ -44,8 +48,6 @@ TEST_CASE("variables: what cannot be is said") {
            {"${}", "!${} names no variable"},
            {"${1X}", "!${1X} names no variable"},
            {"${A!x}", "!${A!x} is not understood"},
-           {"5$", "!a $ before no name; write $$"},
-           {"$-", "!a $ before no name"},
        }) {
     INFO(put_in(in));
     CHECK(put_in(in).starts_with(words));
@@ -62,39 +64,56 @@ TEST_CASE("variables: those without a value are named") {
 }
 
 TEST_CASE("env file: comments, quotes, export and variables") {
-  const auto lines = parse_env_file(
+  Values values;
+  const auto warnings = parse_env_file(
       "# comment\n\nONE=1\nexport TWO = two words # and a comment\nTHREE='$A # kept'\n"
       "FOUR=\"$A\\n\\$A \\\"x\\\"\" # "
-      "gone\nFIVE=${ONE}5\nALONE\nHASH=a#b\nMORE=\"two\nlines\"\nEMPTY=\r\n",
-      some());
-  REQUIRE(lines);
-  std::map<std::string, std::string> values;
-  for (const EnvLine& line : *lines) values[line.name] = line.value.value_or("(none)");
-  CHECK(values == std::map<std::string, std::string>{{"ONE", "1"},
-                                                     {"TWO", "two words"},
-                                                     {"THREE", "$A # kept"},
-                                                     {"FOUR", "a\n$A \"x\""},
-                                                     {"FIVE", "15"},
-                                                     {"ALONE", "(none)"},
-                                                     {"HASH", "a#b"},
-                                                     {"MORE", "two\nlines"},
-                                                     {"EMPTY", ""}});
-  CHECK((*parse_env_file("A='$x'", some(), true))[0].value == "'$x'");
-  const auto cut = parse_env_file("\nPASSWORD=pa$word1", some());
-  CHECK((*cut)[0].value == "pa");
-  CHECK((*cut)[0].warnings ==
-        std::vector<std::string>{":2: PASSWORD: variable word1 is not set: nothing stands for it; "
-                                 "in single quotes a $ is kept"});
+      "gone\nFIVE=${ONE}5\nALONE\nHASH=a#b\nMORE=\"two\nlines\"\nEMPTY=\r\n"
+      "COLOUR=#ff8800\nZONE: UTC\nTITLE='it\\'s'\nWORD=pa$5word$\nA",
+      some(), values);
+  REQUIRE(warnings);
+  CHECK(warnings->empty());
+  CHECK(values == Values{{"ONE", "1"},
+                         {"TWO", "two words"},
+                         {"THREE", "$A # kept"},
+                         {"FOUR", "a\n$A \"x\""},
+                         {"FIVE", "15"},
+                         {"HASH", "a#b"},
+                         {"MORE", "two\nlines"},
+                         {"EMPTY", ""},
+                         {"COLOUR", "#ff8800"},
+                         {"ZONE", "UTC"},
+                         {"TITLE", "it's"},
+                         {"WORD", "pa$5word$"},
+                         {"A", "a"}});
+  REQUIRE(parse_env_file("A='$x' ", some(), values, EnvFormat::kRaw));
+  CHECK(values["A"] == "'$x' ");
+}
+
+TEST_CASE("env file: a value that is probably not the intended one is warned of") {
+  for (const auto& [in, value, words] : std::vector<std::array<std::string, 3>>{
+           {"\nP=pa$word1", "pa", ":2: P: variable word1 is not set"},
+           {"P='x'y\n", "x", ":1: P: the text after the closing quote"},
+           {"P= # none\n", "# none", ":1: P: Compose reads the comment as the value"},
+           {"P=caf\xE9\n", "caf\xE9", ":1: P: the value is not UTF-8"},
+           {"=x\n", "", ":1: the line has no name"}}) {
+    Values values;
+    const auto warnings = parse_env_file(in, some(), values);
+    REQUIRE(warnings);
+    REQUIRE(warnings->size() == 1);
+    CHECK_MESSAGE(warnings->front().starts_with(words), warnings->front());
+    CHECK(values["P"] == value);
+  }
 }
 
 TEST_CASE("env file: what cannot be is said with its line") {
   for (const auto& [in, words] : std::vector<std::pair<std::string, std::string>>{
            {"A=1\ntwo words\n", ":2: not NAME=VALUE"},
-           {"=x\n", ":1: not NAME=VALUE"},
            {"\nA=\"x\nB=2\n", ":2: a quote is not closed"},
-           {"A='x'y\n", ":1: something stands behind the closing quote"},
+           {std::string("A\0=\0", 4), ":1: the file is not UTF-8"},
            {"A=${B\n", ":1: ${ is not closed"}}) {
-    const auto lines = parse_env_file(in, some());
+    Values values;
+    const auto lines = parse_env_file(in, some(), values);
     REQUIRE_FALSE(lines);
     INFO(lines.error().message);
     CHECK(lines.error().message.starts_with(words));

@@ -54,17 +54,12 @@ TEST_CASE("wrong: each value that cannot be") {
            "volumes[0]: \"data\" is not declared under volumes; add it there"},
           {"    volumes: [\"/a:b\"]\n",
            "volumes[0]: \"/a:b\" is not a mount: its target is no absolute path"},
-          {"    volumes: [\"/a:/b:rx\"]\n", "volumes[0]: \"/a:/b:rx\": mode rx is none of ro, rw"},
           {"    volumes: [\"/a:/b:ro:x\"]\n",
            "volumes[0]: \"/a:/b:ro:x\" is not a mount; write SOURCE:TARGET"},
-          {"    volumes: [\"/a:/b\", \"/c:/b/\"]\n",
-           "volumes[1]: something else is mounted at /b/"},
           {"    volumes: [{type: bnd, target: /b}]\n",
            "volumes[0].type: \"bnd\" is none of bind, volume, tmpfs; did you mean bind?"},
           {"    volumes: [{type: bind, target: /b}]\n",
            "volumes[0]: a bind mount needs its source"},
-          {"    volumes: [{type: bind, source: /a, target: /b, tmpfs: {size: 1}}]\n",
-           "volumes[0].tmpfs: says nothing of a mount of type bind"},
           {"    secrets: [word]\n",
            "secrets[0]: \"word\" is not declared under secrets; add it there"},
           {"    configs: [{target: /x}]\n", "configs[0]: says not which of the configs it is"},
@@ -78,8 +73,6 @@ TEST_CASE("wrong: each value that cannot be") {
            "restart: \"sometimes\" is not no, always, unless-stopped, on-failure"},
           {"    deploy: {replicas: -1}\n",
            "deploy.replicas: \"-1\" is not a whole number from 0 to 10000"},
-          {"    deploy: {mode: global, replicas: 2}\n",
-           "deploy.replicas: a global service runs once on each host; leave replicas out"},
           {"    deploy: {mode: globl}\n", "deploy.mode: \"globl\" is none of replicated, global"},
           {"    deploy: {replica: 2}\n", "deploy.replica: no such key; did you mean `replicas`?"},
           {"    deploy: {update_config: {order: sideways}}\n",
@@ -116,14 +109,10 @@ TEST_CASE("wrong: each value that cannot be") {
           {"    depends_on: {web: {condition: service_completed_successfully}}\n"
            "    restart: always\n",
            "depends_on: waits until web has completed, but that is started again"},
-          {"    networks: {default: {driver_opts: {a: b}}}\n",
-           "networks.default.driver_opts: the cluster's networks have none of a single service"},
-          {"    volumes_from: [x]\n", "volumes_from: needs one host for all"},
-          {"    cpu_quota: 5\n", "cpu_quota: is not taken over; use cpus"},
+          {"    volumes_from: [x]\n", "volumes_from[0]: \"x\" is not declared under services"},
           {"    cpuset: all\n", "cpuset: \"all\" is not a list of CPUs; write it as 0-3 or 0,2"},
-          {"    cpu_shares: 1\n", "cpu_shares: \"1\" is not a whole number from 2 to 262144"},
           {"    mem_swappiness: 101\n",
-           "mem_swappiness: \"101\" is not a whole number from 0 to 100"},
+           "mem_swappiness: \"101\" is not a whole number from -1 to 100"},
           {"    memswap_limit: 1g\n",
            "memswap_limit: limits memory and swap together, and needs one of memory alone; add "
            "mem_limit"},
@@ -131,6 +120,11 @@ TEST_CASE("wrong: each value that cannot be") {
            "memswap_limit: \"1m\" is not mem_limit or more"},
           {"    gpus: [{count: 1, device_ids: [a]}]\n",
            "gpus[0].device_ids: stands beside count; keep one of them"},
+          {"    tmpfs: [/a]\n    volumes: [/a]\n", "tmpfs: something else is mounted at /a"},
+          {"    security_opt: [seccomp=gone.json]\n",
+           "security_opt[0]: /s/gone.json cannot be read"},
+          {"    build: {dockerfile: a, dockerfile_inline: b}\n", "build.dockerfile: stands beside"},
+          {"    tty\xC2\xA0: true\n", "tty\xC2\xA0: has a no-break space"},
           {"    <<: 5\n", "<< takes a group of keys"},
       }) {
     INFO(std::string(row.yaml));
@@ -145,11 +139,10 @@ TEST_CASE("wrong: each value that cannot be") {
 
 TEST_CASE("wrong: each file that cannot be") {
   for (const auto& [yaml, words] : std::vector<std::pair<std::string, std::string>>{
-           {"", "compose.yaml: holds no keys; a Compose file begins with `services:`"},
+           {"", "compose.yaml: holds no services; a Compose file begins with `services:`"},
            {"just text", "compose.yaml: holds no keys"},
            {"services:\n  web: {image: [}\n", "compose.yaml:2: not YAML: "},
            {"services:\n\tweb: x\n", "compose.yaml:2: not YAML: "},
-           {web("") + "---\nservices: {}\n", "compose.yaml:5: a second document begins"},
            {", x\n" + web(""), "compose.yaml"},
            {web("") + "]\n", "compose.yaml"},
            {"services: {}\n", "compose.yaml:1: services: there are none"},
@@ -161,25 +154,19 @@ TEST_CASE("wrong: each file that cannot be") {
             "below it"},
            {"services:\n  web: {}\n",
             "compose.yaml:2: services.web: needs an image; add `image: ...`"},
-           {"services:\n  web:\n    build: .\n",
-            "compose.yaml:2: services.web: is to be built, which kith does not"},
            {"services:\n  \"a b\": {image: i}\n",
-            "compose.yaml:2: services.a b: \"s_a b\" is no name of a service"},
-           {web("") + "include: [x]\n",
-            "compose.yaml:4: include: is not read; name the other files with further -f"},
+            "compose.yaml:2: services.a b: \"a b\" is not the name of a service"},
            {web("") + "volumes: {d: {driver_opt: {}}}\n",
             "compose.yaml:4: volumes.d.driver_opt: no such key; did you mean `driver_opts`?"},
            {web("") + "volumes: {d: {external: true, driver: x}}\n",
             "compose.yaml:4: volumes.d: it is external"},
-           {web("") + "secrets: {w: {file: gone}}\n",
-            "compose.yaml:4: secrets.w.file: /s/gone cannot be read: no such file"},
+           {web("    secrets: [w]\n") + "secrets: {w: {file: gone}}\n",
+            "compose.yaml:5: secrets.w.file: /s/gone cannot be read: no such file"},
            {web("") + "secrets: {w: }\n", "compose.yaml:4: secrets.w: nothing says what is in it"},
-           {web("") + "secrets: {w: {environment: NO}}\n",
-            "compose.yaml:4: secrets.w.environment: variable NO is not set"},
+           {web("    secrets: [w]\n") + "secrets: {w: {environment: NO}}\n",
+            "compose.yaml:5: secrets.w.environment: variable NO is not set"},
            {web("") + "configs: {w: {content: a, file: b}}\n",
             "compose.yaml:4: configs.w: more than one thing says what is in it"},
-           {web("") + "configs: {w: {content: \"\"}}\n",
-            "compose.yaml:4: configs.w: holds 0 bytes, which must be from 1 to 512000"},
            {web("  db:\n    image: d\n    profiles: [x]\n  app:\n    image: a\n    depends_on: "
                 "[db]\n"),
             "compose.yaml:9: services.app.depends_on: depends on db, whose profile is not active; "
@@ -201,7 +188,7 @@ TEST_CASE("wrong: each file that cannot be") {
 
 TEST_CASE("wrong: what is no YAML is told where to look") {
   for (const auto& [yaml, words] : std::vector<std::pair<std::string, std::string>>{
-           {"services:\n\tweb: x\n", "; indent line 2 with spaces: YAML takes no tabs"},
+           {"services:\n\tweb: x\n", "; line 2 is indented with a tab"},
            {web("    tty: [true\n"), "; look here and at the line before for its indentation"}}) {
     const std::string wrong = Folder(yaml).wrong();
     INFO(wrong);

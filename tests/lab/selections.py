@@ -18,6 +18,8 @@ QUICK = (
     "clients: the stock client shows what happens",
     "cluster_socket: the mount works",
     "cluster_socket: traefik routes",
+    "compose: a project keeps its names",
+    "compose: a service without restart completes once",
     "container_killed: a crash loop",
     "data: secrets and configs reach the containers",
     "data: secrets work under the unit",

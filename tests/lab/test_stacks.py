@@ -168,7 +168,7 @@ services:
   agent:
     image: lab:1
     networks: [hostnet]
-    deploy: {mode: global}
+    deploy: {mode: global, restart_policy: {condition: any}}
 networks: {hostnet: {external: true, name: host}}
 volumes: {data: {driver: local, labels: {c: d}}}
 secrets: {word: {file: ./word.txt}}
@@ -274,15 +274,6 @@ def a_stack_is_refused_whole(lab):
     first.kith_docker("service", "create", "-d", "--name", "s_a", "--replicas", "0", lab.image)
     done = kith(lab, first, "deploy", "-f", "-", "s", text=good, check=False)
     assert done.returncode == 1 and "stdin:2: services.a: service s_a is there already, and not of this stack" in done.stderr, done
-    # A secret's content never changes; nothing else of that file is done either.
-    secret = good + "    secrets: [w]\nsecrets: {w: {environment: WORD}}\n"
-    env = environment(lab, first)
-    for word, status in (("one", 0), ("two", 1)):
-        done = subprocess.run([kith_binary(), "deploy", "-f", "-", "t"], input=secret.replace("lab:1", "lab:1" if word == "one" else "lab:2"),
-                              capture_output=True, text=True, env=env | {"WORD": word}, timeout=60)
-        assert done.returncode == status, done
-    assert "stdin:5: secrets.w: secret t_w is there with another content" in done.stderr, done
-    assert first.kith.get("/services/t_a")["Spec"]["TaskTemplate"]["ContainerSpec"]["Image"] == "lab:1"
 
 
 @case(hosts=2)

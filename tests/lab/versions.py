@@ -21,7 +21,7 @@ ENGINES = ("20.10", "26", "28", "28-containerd", "system")
 CLIENTS = ("20.10", "26", "28", "29", "system")
 DEFAULT_ENGINE = "28"
 DEFAULT_CLIENT = "29"
-COMPOSE = "5"
+COMPOSE = "5.5"  # tests/compose compares with it, so a new version is a deliberate change
 DEBIAN_SUITES = {"20.10": "bookworm", "26": "trixie", "28": "forky"}
 ENGINE_PROGRAMS = ("dockerd", "docker-proxy", "containerd", "containerd-shim-runc-v2", "runc")
 
