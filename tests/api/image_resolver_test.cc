@@ -222,6 +222,18 @@ TEST_CASE("images: the registry's image never replaces a local build") {
   CHECK(t.resolve().dump().find("amd64") == std::string::npos);
 }
 
+TEST_CASE("images: a pull that first looked like a build does not follow the registry either") {
+  Hosts t;
+  FakeImage pulled = pushed('1');
+  pulled.id = sha('a');  // as in the containerd image store
+  t.own.images = {pulled};
+  t.deploy();
+  pulled.tags.clear();
+  t.own.registry = {pulled, pushed('2')};
+  CHECK_FALSE(t.deploy());
+  CHECK((t.pin().held && !t.pin().built));
+}
+
 TEST_CASE("images: a digest is pinned only if the service's own credentials can pull it") {
   Hosts t;
   t.own.registry = {pushed('1')};

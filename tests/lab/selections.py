@@ -75,5 +75,5 @@ OTHER_ENGINES = {
     "20.10": ON_EVERY_ENGINE,
     "26": ON_EVERY_ENGINE,
     "28-containerd": (*ON_EVERY_ENGINE, "pull: an image that no registry gives", "images: only unneeded images",
-                      "clients: the stock client shows what happens"),
+                      "images: a project that moves in", "clients: the stock client shows what happens"),
 }

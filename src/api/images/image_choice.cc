@@ -59,7 +59,11 @@ ImagePin choose_with_registry(const std::string& name, const std::optional<Image
     return chosen;
   }
   if (always) return answered ? pushed : running.value_or(pushed);
-  if (chosen.built) return chosen;
+  if (chosen.built) {
+    // With the containerd image store it may yet turn out to be a pulled image.
+    if (!kept && !chosen.digest.empty()) chosen.held = true;
+    return chosen;
+  }
   const bool follows = running && !running->held && (kept || !running->built);
   if (follows && answered && (kept || !running->same_image(pushed))) return pushed;
   if (!kept) chosen.held = true;
