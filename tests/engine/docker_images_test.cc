@@ -63,6 +63,7 @@ TEST_CASE("docker images: a pull by digest leaves the user's older tag alone") {
   t.here.password = "secret";
   CHECK(t.obtain({t.digest_pin}).error().message == "no basic auth credentials");
   CHECK(t.obtain({t.digest_pin, "secret"}) == "app:1@" + sha('d'));
+  CHECK(t.here.count("fromImage=app@") == 2);
   CHECK(t.here.find("app:1")->id == sha('1'));
   CHECK(t.here.find(sha('2'))->tags == std::vector<std::string>{"app:1-kith-dddddddddddddddd"});
 }

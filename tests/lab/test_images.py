@@ -148,10 +148,11 @@ def a_build_reaches_every_replica_and_survives_its_host(lab):
 @case(hosts=2, seconds=180)
 def only_unneeded_images_that_kith_fetched_are_removed(lab):
     h1, h2 = lab
+    Registry(lab)
 
-    def update(version):
-        build(h1, version, f"{AT}/app:{version}")
-        h1.kith_docker("service", "update", "-d", "--image", f"{AT}/app:{version}", "app")
+    def update(version, make=build):
+        make(h1, version, f"{AT}/app:{version}")
+        h1.kith_docker("service", "update", "-d", "--with-registry-auth", "--image", f"{AT}/app:{version}", "app")
         wait_version([h2], "app", version)
         wait_for(lambda: h1.kith.get("/services/app")["UpdateStatus"]["State"] == "completed", 30, "the update completes")
 
@@ -161,12 +162,13 @@ def only_unneeded_images_that_kith_fetched_are_removed(lab):
     h2.docker("create", "--name", "users", h2.engine.containers("app")[0]["ImageID"])
     update("2")
     h2.docker("tag", h2.engine.containers("app")[0]["ImageID"], f"{AT}/app:mine")
-    update("3")
+    update("3", push)
+    pulled = h2.engine.containers("app")[0]["ImageID"]
     assert h2.stop_agent() == 0
     h2.start_agent()
     update("4")
     update("5")
-    wait_for(lambda: "3-kith" not in tags(h2), 20, "the image that was fetched before the restart goes")
+    wait_for(lambda: pulled not in h2.docker("images", "-aq", "--no-trunc"), 20, "the image that was pulled before the restart goes")
     assert {"1-kith", "4-kith", "5-kith", "mine"} <= set(tags(h2)), tags(h2)
     assert tags(h1) == list("12345")
 

@@ -61,7 +61,8 @@ void ImageSupply::try_next_source() {
 
 void ImageSupply::pull() {
   may_pull_ = false;
-  const std::string by_digest = pin_.name.substr(0, pin_.name.find('@')) + "@" + pin_.digest;
+  // Without the tag, which the containerd image store would keep as part of the image's name.
+  const std::string by_digest = ImageName::parse(pin_.name).repository + "@" + pin_.digest;
   progress_("pulling " + pin_.name, true);
   pull_ = std::make_unique<ImagePull>(
       engines_.client, engines_.prefix, by_digest, registry_auth_, engines_.patience.silence,
@@ -69,7 +70,8 @@ void ImageSupply::pull() {
         progress_("pulling " + pin_.name + ", " + how_far, layer_done);
       },
       [this, by_digest](const Status& pulled) {
-        if (pulled) return tag(by_digest, by_digest);
+        if (pulled)
+          return tag(by_digest, pin_.name.substr(0, pin_.name.find('@')) + "@" + pin_.digest);
         pull_error_ = pulled.error().message;
         try_next_source();
       });
