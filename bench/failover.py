@@ -1,14 +1,22 @@
 """A host's link is cut: seconds until all 10 replicas run on the others, Swarm and kith on the same five hosts.
 
-    ./run bench failover [swarm] [kith] [--cuts N]
+    ./run bench failover [swarm] [kith] [--cuts N] [--image-mb N]
+
+`--image-mb` adds a second measurement, in which one of the replicas has an image of that size that only the lost host pulled to run it.
 """
 
+import contextlib
+import os
+import statistics
 import sys
 import time
 
 from sides import Lab, balance, create, number, ratio, sides, summary, wait_for
+from test_pull import AT, Registry, big_image
 
 REPLICAS = 10
+LARGE = f"{AT}/large"
+QUIET_S = 60  # the longest wait between a deploy and the cut
 
 
 def spread(lab, service, hosts=None):
@@ -38,16 +46,61 @@ def measure(side, cuts):
     return times
 
 
+def measure_large(side, cuts, megabytes):
+    lab, times = side.lab, []
+    Registry(lab)
+    lab[0].import_image(big_image(megabytes << 20), LARGE)
+    wait_for(lambda: lab[0].docker("push", LARGE, timeout=600), 600, "the push", every=1)
+    side.client("service", "scale", "-d", f"web={REPLICAS - 1}")
+    lab.wait_running("web", REPLICAS - 1, 60)
+
+    def copies(host):
+        return host.docker("images", "-aq", LARGE).split()
+
+    for round_ in range(cuts):
+        lab.each(lambda host: [host.docker("rmi", "-f", image) for image in set(copies(host))])
+        name = f"large{round_}"  # another name is placed elsewhere
+        spared = [f"--constraint=node.hostname!={host}" for host in lab.names if host not in side.victims()]
+        side.client("service", "create", "-d", "--with-registry-auth", "--name", name, *spared, LARGE)
+        lab.wait_running(name, 1, 600)
+        deployed = time.monotonic()
+        with contextlib.suppress(AssertionError):
+            wait_for(lambda: sum(map(bool, lab.each(copies))) > 1, QUIET_S, every=0.5)
+        quiet = time.monotonic() - deployed
+        os.sync()  # all hosts share one disk, and creating a container waits until what was just pulled is written
+        wait_for(lambda: side.at_rest() and lab.running() == REPLICAS, 120, "no replica is moving", every=0.2)
+        victim = next(host.name for host in lab if host.engine.running(name))
+        survivors = lab.others(victim)
+        begun = time.monotonic()
+        lab.cut(victim)
+        wait_for(lambda: lab.running(None, survivors) >= REPLICAS, 600, f"{REPLICAS} replicas without {victim}", every=0.02)
+        times.append(time.monotonic() - begun)
+        print(f"  {side.name}: cut {victim} (waited {quiet:.0f} s for a second copy): {times[-1]:.2f} s", flush=True)
+        side.client("service", "rm", name, host=survivors[0].name)
+        lab.heal(victim)
+        wait_for(side.whole, 60, "all hosts back")
+        lab.wait_running(name, 0, 60)
+        balance(side, "web", REPLICAS - 1)
+    return times
+
+
 def main(argv):
     cuts = number(argv, "cuts", 5)
-    results = {}
+    megabytes = number(argv, "image-mb", 0)
+    results, large = {}, {}
     for kind in sides(argv):
         with Lab(5) as lab:
-            results[kind.name] = measure(kind(lab), cuts)
+            side = kind(lab)
+            results[kind.name] = measure(side, cuts)
+            if megabytes:
+                large[kind.name] = measure_large(side, cuts, megabytes)
     print(f"failover: link of one of 5 hosts cut -> {REPLICAS} replicas running on the others")
     for name, times in results.items():
         print(f"  {name:6} {summary(times)}")
     ratio(results)
+    for name, times in large.items():
+        factor = statistics.median(times) / statistics.median(results[name])
+        print(f"  {name:6} with a {megabytes} MB image: {summary(times)}; {factor:.2f} times the small image's median")
 
 
 if __name__ == "__main__":

@@ -36,6 +36,9 @@ class Swarm:
         nodes = self.lab[0].engine.get("/nodes")
         return len(nodes) == len(self.lab.names) and all(node["Status"]["State"] == "ready" for node in nodes)
 
+    def at_rest(self):
+        return True
+
     def victims(self):
         """Hosts whose loss is measured: workers, the single manager must stay."""
         return self.lab.names[1:]
@@ -57,6 +60,10 @@ class Kith:
 
     def whole(self):
         return all(len(host.ready_nodes()) == len(self.lab.names) for host in self.lab)
+
+    def at_rest(self):
+        """No rebalancing is due. A move that is under way at a cut would pass for a fast failover."""
+        return not self.lab[0].kith.get("/kith/v1/moves")
 
     def victims(self):
         return self.lab.names
