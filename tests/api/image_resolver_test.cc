@@ -184,7 +184,10 @@ TEST_CASE("images: a deploy on another host ignores the copy that was lying ther
   Hosts t;
   t.other.images = {built('2', "2021-01-01T00:00:00Z")};
   t.deploy();
-  for (const FakeImage& stale : {built('1'), pushed('3', "2022-01-01T00:00:00Z")}) {
+  const FakeImage pulled = pushed('3', "2022-01-01T00:00:00Z");
+  FakeImage in_containerd = pulled;
+  in_containerd.id = sha('c');
+  for (const FakeImage& stale : {built('1'), pulled, in_containerd}) {
     t.own.images = {stale};
     CHECK_FALSE(t.deploy());
     t.update(Hosts::spec("app:1", 1));

@@ -10,7 +10,7 @@ namespace {
 bool is_newer(const HostImage& image, const ImagePin& running, bool has_origin) {
   if (std::max(image.info.tagged, image.info.created) > running.resolved) return true;
   // `docker pull` and `docker load` leave no time in the classic image store.
-  return (image.pin.built || !has_origin) && running.created != WallTime{} &&
+  return (image.pin.digest.empty() || !has_origin) && running.created != WallTime{} &&
          image.info.created > running.created;
 }
 
