@@ -128,9 +128,10 @@ void StackImages::finish(StackPlan& plan) const {
     // Any update would run a job again.
     const bool job = !field(change.body, {"Mode", "ReplicatedJob"}).is_null() ||
                      !field(change.body, {"Mode", "GlobalJob"}).is_null();
-    if (field(answer, {"unpinned"}) == true && change.kind == ChangeKind::kKeep && !job) {
+    if (field(answer, {"unpinned"}) == true && (change.kind == ChangeKind::kUpdate || !job)) {
       change.kind = ChangeKind::kUpdate;
-      change.lines = {"  image " + image + ": pinned to the one that runs; nothing restarts"};
+      change.lines.push_back("  image " + image +
+                             ": pinned to the one that runs, without a restart");
     }
   }
 }

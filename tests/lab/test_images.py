@@ -185,7 +185,7 @@ def services_are_pinned_once_every_host_is_upgraded_and_nothing_restarts(lab):
     before = containers(lab, "own_app")
     assert "Upgrade kith on h2" in new.cli("doctor", check=False).stdout
     switch(old, None)
-    wait_for(lambda: "nothing restarts" in deploy(new, path, "--dry-run"), 30, "the cluster can pin")
+    wait_for(lambda: "pinned to the one that runs" in deploy(new, path, "--dry-run"), 30, "the cluster can pin")
     deploy(new, path)
     assert "Updating" not in deploy(old, path)
     assert containers(lab, "own_app") == before
