@@ -21,11 +21,12 @@ constexpr std::array kFields = {"id",      "name",    "attachable", "internal",
 template <class T>
 void read_as(const Value& from, T& out, const char* what) {
   std::string text;
-  if (!from.read(text)) return from.refuse(std::string("must be ") + what);
+  const auto refuse = [&] { from.refuse(std::string("must be ").append(what)); };
+  if (!from.read(text)) return refuse();
   if (const auto parsed = T::parse(text))
     out = *parsed;
   else
-    from.refuse(std::string("must be ") + what);
+    refuse();
 }
 
 }  // namespace
