@@ -28,6 +28,7 @@ MAY_INCLUDE = {
 
 # The words that placement shares with both.
 SINGLE = {("engine", '#include "placement/view.h"'), ("overlay", '#include "placement/view.h"')}
+SINGLE |= {("cli", '#include "placement/storage.h"')}
 # Differences between versions of Docker's API are kept in one header.
 SINGLE |= {(folder, '#include "engine/api_version.h"') for folder in ("overlay", "cli")}
 

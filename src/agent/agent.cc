@@ -85,6 +85,7 @@ Agent::Agent(Loop& loop, const Config& config, std::string name, std::string add
 Agent::~Agent() {
   cluster_socket_.reset();
   api_.reset();
+  storage_.reset();
   docker_.reset();
   guard_.reset();
   traffic_.reset();
@@ -197,6 +198,17 @@ Status Agent::start() {
 
   node_ = std::make_unique<Node>(std::move(*setup), Rng(draw()), read_now(), effects_);
   warn_of_keys();
+  storage_ = std::make_unique<AgentStorage>(
+      loop_, *node_, config_.engine.docker_socket,
+      [this](const HostEvent& event) {
+        node_->host(event, wake(), effects_);
+        soon();
+      },
+      [this](Edit one, Done done) {
+        edit(std::move(one), [done = std::move(done)](const Result<std::string>& outcome) {
+          done(outcome ? Status{} : fail(outcome.error()));
+        });
+      });
   std::vector<BoundSocket> inherited = inherited_sockets();
   const BoundSocket api_socket = take_unix_socket(inherited);
   dns_ = std::make_unique<DnsServer>(loop_, node_->names(), Rng(draw()),
@@ -292,6 +304,7 @@ std::string Agent::run() {
                                              if (const auto* up = std::get_if<EngineUp>(&event)) {
                                                overlay_->engine_up(up->info.api_version);
                                                host_checks_.engine_up(*up);
+                                               storage_->engine_up(*up);
                                              }
                                              if (std::holds_alternative<EngineDown>(event))
                                                overlay_->engine_down();
@@ -373,7 +386,10 @@ void Agent::carry_out() {
   if (docker_)
     for (HostCommand& command : effects.commands) {
       if (auto* task = std::get_if<StartTask>(&command)) cluster_socket_->mount_into(*task);
-      docker_->run(std::move(command));
+      if (auto* probe = std::get_if<ProbeStorage>(&command))
+        storage_->run(std::move(*probe));
+      else
+        docker_->run(std::move(command));
     }
   if (docker_)
     for (const ImageCommand& command : effects.images) docker_->images().run(command);

@@ -7,6 +7,7 @@
 #include <optional>
 #include <string>
 
+#include "agent/agent_storage.h"
 #include "agent/config.h"
 #include "agent/host_address.h"
 #include "agent/host_checks.h"
@@ -94,6 +95,7 @@ class Agent final : public Cluster {
   void leave(Leave how, bool force, Done done) override;
   [[nodiscard]] std::unique_ptr<Subscription> subscribe(EventSink sink) override;
   [[nodiscard]] std::vector<ClusterEvent> recent_events() const override;
+  [[nodiscard]] ClusterStorage* storage() override { return storage_.get(); }
   [[nodiscard]] std::string engine_socket() const override;
   [[nodiscard]] Result<ByteStream> reach(const NodeId& node) override;
   void fetch_image(const std::string& image, const NodeId& from,
@@ -193,6 +195,7 @@ class Agent final : public Cluster {
   uint64_t next_accepted_ = 2;
   std::unique_ptr<GuardLink> guard_;
   std::unique_ptr<DockerHost> docker_;
+  std::unique_ptr<AgentStorage> storage_;
   std::unique_ptr<OverlayDriver> overlay_;
   std::unique_ptr<DnsServer> dns_;
   std::unique_ptr<TrafficDriver> traffic_;

@@ -220,10 +220,8 @@ std::vector<MoveEntry> Agent::planned_moves() const {
 }
 
 void Agent::move_slot(const SlotKey& slot, const NodeId& to, Done done) {
-  const auto service = node_->catalog().services().find(slot.service);
-  const bool pinned = service != node_->catalog().services().end() &&
-                      service->second->spec.failover == Failover::kPinned;
-  if (pinned) return edit(MoveHome{slot, to}, then_done(std::move(done)));
+  if (moves_by_home(slot, node_->catalog(), node_->work()))
+    return edit(MoveHome{slot, to}, then_done(std::move(done)));
   const Status status = node_->take_over(slot, read_now());
   loop_.post([done = std::move(done), status] { done(status); });
   soon();

@@ -24,6 +24,8 @@
 
 namespace kith {
 
+class ClusterStorage;
+
 /// All that a public route may read. An unauthenticated client gets it through PublicView.
 class ClusterReader {
  public:
@@ -73,7 +75,7 @@ class Cluster : public ClusterReader {
   virtual void update_service(std::string_view id, uint64_t expected_index, std::string spec_json,
                               bool rollback, Done done) = 0;
   virtual void remove_service(std::string_view id, Done done) = 0;
-  /// Another home of a pinned slot; a slot that is not pinned is taken over by this node, `to`.
+  /// Another home of a slot with storage; any other slot is taken over by this node, `to`.
   virtual void move_slot(const SlotKey& slot, const NodeId& to, Done done) = 0;
   /// Ordered by name.
   [[nodiscard]] virtual std::vector<DataEntry> data(DataKind kind) const = 0;
@@ -142,6 +144,9 @@ class Cluster : public ClusterReader {
   [[nodiscard]] virtual std::unique_ptr<Subscription> subscribe(EventSink sink) = 0;
   /// The newest kMaxRecentEvents, oldest first.
   [[nodiscard]] virtual std::vector<ClusterEvent> recent_events() const = 0;
+
+  /// Null: there is none to ask.
+  [[nodiscard]] virtual ClusterStorage* storage() { return nullptr; }
 
   /// Path of the local engine's socket; empty for a witness.
   [[nodiscard]] virtual std::string engine_socket() const = 0;

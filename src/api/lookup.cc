@@ -1,5 +1,6 @@
 #include "api/lookup.h"
 
+#include <algorithm>
 #include <string>
 
 namespace kith {
@@ -35,10 +36,17 @@ Answer<const ServiceEntry*> find_service(const std::vector<ServiceEntry>& servic
       [](const ServiceEntry& s) { return s.doc.name; });
 }
 
-Answer<const NodeEntry*> find_node(const std::vector<NodeEntry>& nodes, std::string_view key) {
+Answer<const NodeEntry*> find_node(const std::vector<NodeEntry>& nodes, std::string_view key,
+                                   bool down) {
+  const auto meant = [&](const NodeEntry& node) {
+    const Liveness liveness = node.view.liveness;
+    return node.view.name == key &&
+           down == (liveness == Liveness::kDead || liveness == Liveness::kLeft);
+  };
   if (key == "self")
     for (const NodeEntry& node : nodes)
       if (node.self) return &node;
+  if (std::ranges::count_if(nodes, meant) == 1) return &*std::ranges::find_if(nodes, meant);
   return find_one(
       "node", nodes, key, [](const NodeEntry& n) { return n.view.id.docker_id(); },
       [](const NodeEntry& n) { return n.view.name; });

@@ -15,8 +15,9 @@ namespace kith {
 [[nodiscard]] Answer<const ServiceEntry*> find_service(const std::vector<ServiceEntry>& services,
                                                        std::string_view key);
 /// `self` is this node.
+/// A reinstalled host is listed twice under its name: then the one that is up, or `down`, is meant.
 [[nodiscard]] Answer<const NodeEntry*> find_node(const std::vector<NodeEntry>& nodes,
-                                                 std::string_view key);
+                                                 std::string_view key, bool down = false);
 /// Also by container id.
 [[nodiscard]] Answer<const TaskRecord*> find_task(const std::vector<TaskRecord>& tasks,
                                                   std::string_view key);

@@ -36,6 +36,9 @@ enum class Defect : uint8_t {
   kRollbackByWriter,    ///< an automatic rollback is stamped by whoever writes it
   kStartUnleased,       ///< a majority service's slot starts without its lease
   kClaimNotReread,      ///< who has claimed an index keeps it, whoever else has
+  kDataIgnored,         ///< a new slot is placed without looking for its data
+  kLostDataIgnored,     ///< a slot starts on its home although its data is gone
+  kGroupsIgnored,       ///< services that share storage are placed separately
 
   // Of leases: tests/models finds these.
   kLeaseTimedFromReply,        ///< it begins when the majority has answered

@@ -14,16 +14,16 @@ namespace kith {
 namespace {
 
 constexpr const char* kDefaultSocket = "/run/kith/docker.sock";
+constexpr std::string_view kUnknownRoute = "what answers does not know this command";
 constexpr size_t kMaxLine = 1u << 20;
 
 Error refusal(int status, const std::string& body) {
   const auto json = parse_json(body);
   const std::string message = json ? text_of(member(*json, "message")) : std::string();
   if (message == "page not found")  // Docker's answer, or that of an agent of another version
-    return {ErrorCode::kRefused,
-            "what answers does not know this command: is it Docker's own socket? "
-            "kith's is " +
-                std::string(kDefaultSocket) + "; name it with --socket"};
+    return {ErrorCode::kRefused, std::string(kUnknownRoute) +
+                                     ": is it Docker's own socket? kith's is " +
+                                     std::string(kDefaultSocket) + "; name it with --socket"};
   return {ErrorCode::kRefused,
           message.empty() ? "the agent answered with status " + std::to_string(status) : message};
 }
@@ -37,6 +37,10 @@ HttpRequest request_to(const std::string& method, const std::string& target) {
 }
 
 }  // namespace
+
+bool unknown_route(const Error& error) {
+  return error.message.starts_with(kUnknownRoute);
+}
 
 Result<Json> ask_json(const AgentClient& agent, const std::string& target) {
   const auto body = agent.ask("GET", target);
@@ -81,6 +85,7 @@ Result<std::string> AgentClient::ask(const std::string& method, const std::strin
   HttpLimits limits;
   limits.timeout = patience;
   HttpRequest request = request_to(method, target);
+  if (!body.empty()) request.headers.add("Content-Type", "application/json");
   request.body = std::move(body);
   if (!registry_auth.empty()) request.headers.add("X-Registry-Auth", registry_auth);
   const HttpCall call = client.request(std::move(request), limits,

@@ -37,6 +37,9 @@ class AgentClient {
   std::string socket_;
 };
 
+/// Whether `ask` failed because the agent is older than the route.
+[[nodiscard]] bool unknown_route(const Error& error);
+
 /// The answer to a GET, as JSON: trusted, and maybe longer than what is let in from outside.
 [[nodiscard]] Result<Json> ask_json(const AgentClient& agent, const std::string& target);
 /// Fails if it is no list.

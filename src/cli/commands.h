@@ -55,7 +55,8 @@ int copy_files(const AgentClient& agent, const std::string& from, const std::str
 int push_image(const AgentClient& agent, const std::string& image,
                const std::vector<std::string>& names);
 /// Waits until the slot runs there alone.
-int move_slot(const AgentClient& agent, const std::string& slot, const std::string& node);
+int move_slot(const AgentClient& agent, const std::string& slot, const std::string& node,
+              bool no_copy);
 /// One move after the other until all is even; `dry_run`: only says what it would do.
 int rebalance_all(const AgentClient& agent, bool dry_run, Format format);
 int list_conflicts(const AgentClient& agent, Format format);

@@ -10,6 +10,7 @@
 #include "cli/commands.h"
 #include "cli/stack_commands.h"
 #include "cli/terminal.h"
+#include "cli/volume_commands.h"
 
 namespace kith {
 namespace {
@@ -35,6 +36,9 @@ struct Options {
   bool timestamps = false;
   ExecChoice exec;
   bool force = false;
+  bool no_copy = false;
+  bool orphans = false;
+  std::string node;
 
   [[nodiscard]] AgentClient agent() const { return AgentClient(socket_path(socket)); }
   [[nodiscard]] Format shape() const { return format == "json" ? Format::kJson : Format::kTable; }
@@ -56,6 +60,7 @@ class CommandLine {
     task_commands();
     image_commands();
     move_commands();
+    volume_commands();
     table_commands();
     backup_commands();
     help_commands();
@@ -326,11 +331,31 @@ class CommandLine {
     return out;
   }
 
+  void volume_commands() {
+    Options& o = options_;
+    CLI::App& volume = group("volume", "Volumes of every host");
+    add_table(volume, "ls", "List volumes, and the folders that services write to", [&o] {
+      return list_volumes(o.agent(), o.orphans, o.shape());
+    })->add_flag("--orphans", o.orphans, "Only those that no service or container uses");
+    add(volume, "inspect", "Show every copy of volumes as JSON",
+        [&o] { return inspect_volumes(o.agent(), o.names); })
+        ->add_option("VOLUME", o.names, "Names, or paths of folders")
+        ->required();
+    CLI::App* rm = add(volume, "rm", "Delete volumes",
+                       [&o] { return remove_volumes(o.agent(), o.names, o.node, o.force); });
+    rm->add_option("VOLUME", o.names, "Names")->required();
+    rm->add_option("--node", o.node, "The host whose copy to delete, if there are several");
+    rm->add_flag("-f,--force", o.force,
+                 "Even if a service needs it; on a host that is down or removed, only forget it");
+  }
+
   void move_commands() {
     Options& o = options_;
     CLI::App* move = add(app_, "move", "Run a slot on another host", [&o] {
-      return move_slot(o.agent(), o.slot, o.names.empty() ? "" : o.names[0]);
+      return move_slot(o.agent(), o.slot, o.names.empty() ? "" : o.names[0], o.no_copy);
     });
+    move->add_flag("--no-copy", o.no_copy,
+                   "Start it, and the services that share its storage, on whatever that host has");
     move->add_option("SLOT", o.slot, "Such as web.2")->required();
     move->add_option("NODE", o.names, "Where to; without it, where a slot that waits would go")
         ->expected(1);

@@ -35,7 +35,8 @@ Result<bool> arrived(const AgentClient& agent, const std::string& slot, const st
     const bool wanted = text_of(member(task, "desired")) == "running";
     const bool runs = text_of(member(task, "state")) == "running";
     there = there || (here && wanted && runs);
-    if (here && wanted) trouble = text_of(member(task, "error"));
+    if ((here || text_of(member(task, "node")).empty()) && wanted)
+      trouble = text_of(member(task, "error"));
     elsewhere = elsewhere || (!here && runs);
   }
   return there && !elsewhere;
@@ -50,17 +51,18 @@ Result<std::string> chosen(const AgentClient& agent, const std::string& slot) {
   return fail("no host is chosen for " + slot + ", as `kith explain " + slot + "` says: name one");
 }
 
-Status move(const AgentClient& agent, const std::string& slot, const std::string& node) {
-  const auto asked = agent.ask(
-      "POST", "/kith/v1/move?slot=" + percent_encode(slot) + "&to=" + percent_encode(node));
+Status move(const AgentClient& agent, const std::string& slot, const std::string& node,
+            bool no_copy = false) {
+  const auto asked = agent.ask("POST", "/kith/v1/move?slot=" + percent_encode(slot) + "&to=" +
+                                           percent_encode(node) + (no_copy ? "&no_copy=1" : ""));
   if (!asked) return fail(asked.error());
   // It names what may have been asked for by an id.
   const Json moves = Json::parse(*asked, nullptr, false);
   const std::string moving = text_of(member(moves, "slot"));
   const std::string to = text_of(member(moves, "node"));
   if (const std::string home = text_of(member(moves, "home")); !home.empty())
-    print_err("%s: its volumes and folders stay on %s: copy them, or move it back\n",
-              moving.c_str(), home.c_str());
+    print_err("%s: its volumes and folders stay on %s, and are not copied\n", moving.c_str(),
+              home.c_str());
   std::string said;
   for (int look = 0; look < kLooks; ++look) {
     std::string trouble;
@@ -113,10 +115,11 @@ int show_moves(const AgentClient& agent, Format format) {
 
 }  // namespace
 
-int move_slot(const AgentClient& agent, const std::string& slot, const std::string& node) {
+int move_slot(const AgentClient& agent, const std::string& slot, const std::string& node,
+              bool no_copy) {
   const auto to = node.empty() ? chosen(agent, slot) : Result<std::string>(node);
   if (!to) return fail_with(to.error().message);
-  const Status moved = move(agent, slot, *to);
+  const Status moved = move(agent, slot, *to, no_copy);
   if (!moved) return fail_with(moved.error().message);
   print_out("%s runs on %s\n", slot.c_str(), to->c_str());
   return 0;

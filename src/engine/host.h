@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <cstdint>
+#include <map>
 #include <optional>
 #include <set>
 #include <string>
@@ -12,6 +13,7 @@
 #include "base/ids.h"
 #include "base/instant.h"
 #include "state/records.h"
+#include "state/storage.h"
 
 namespace kith {
 
@@ -54,6 +56,8 @@ struct StartTask {
   /// Of a slot that is leased: it does not outlive this, whatever becomes of agent and engine, and
   /// is not started after it. kNever: it is not leased.
   Instant run_until = kNever;
+  /// The container of each service whose namespaces it joins.
+  std::map<std::string, std::string> partners = {};
 };
 
 /// The lease was renewed: what was started with a `run_until` has another.
@@ -96,8 +100,14 @@ struct KeepVolumes {
   std::string service_id;
 };
 
+/// Answered by StorageFound, unless the engine goes down first. Answers may overtake each other.
+struct ProbeStorage {
+  uint64_t id = 0;
+  StorageQuestion question;
+};
+
 using HostCommand = std::variant<StartTask, StopTask, RemoveTask, ListTasks, KeepTask,
-                                 RemoveVolumes, KeepVolumes, MarkCompleted>;
+                                 RemoveVolumes, KeepVolumes, MarkCompleted, ProbeStorage>;
 
 /// See engine/anonymous_volumes.h.
 struct AnonymousVolume {
@@ -188,8 +198,9 @@ struct EngineUp {
   int64_t nano_cpus = 0;
   int64_t memory_bytes = 0;
   GenericResources generic;
-  std::string name;    ///< the host's name as the engine knows it
-  bool apart = false;  ///< in a network namespace of its own: rootless, or Docker Desktop
+  std::string name;           ///< the host's name as the engine knows it
+  std::string root_dir = {};  ///< where it keeps its data
+  bool apart = false;         ///< in a network namespace of its own: rootless, or Docker Desktop
 };
 /// Unreachable. `running` are the tasks whose processes were seen to be still alive.
 struct EngineDown {
@@ -203,7 +214,15 @@ struct Inventory {
   std::vector<ContainerInfo> containers;
 };
 
+struct StorageFound {
+  uint64_t id = 0;
+  std::optional<StorageAnswer> answer;  ///< none: the engine failed to answer
+};
+
+/// A volume or network was created or removed, or a slow file system has answered.
+struct StorageChanged {};
+
 using HostEvent = std::variant<TaskProgress, TaskFailed, TaskExited, TaskHealth, TaskGone, EngineUp,
-                               EngineDown, Inventory>;
+                               EngineDown, Inventory, StorageFound, StorageChanged>;
 
 }  // namespace kith

@@ -145,7 +145,7 @@ class Planner {
   bool has_turn() const { return view_.open || !view_.facts.outgrown; }
 
   void consider_start() {
-    if (!view_.can_start || ends_elsewhere()) return;
+    if (!view_.can_start || view_.facts.unstartable || ends_elsewhere()) return;
     const bool target = view_.facts.target == view_.self;
     if (!peers_.empty()) {
       const bool reachable = std::any_of(peers_.begin(), peers_.end(),
@@ -230,7 +230,7 @@ class Planner {
   // True if mine is being replaced by the open generation.
   bool update(const TaskRecord& mine) {
     if (mine.generation == service_->generation || !view_.open || !view_.can_start) return false;
-    if (view_.facts.elsewhere) return false;
+    if (view_.facts.elsewhere || view_.facts.unstartable) return false;
     // A healthy copy of the open generation is there: one of the two yields to the other first.
     for (const PeerCopy& peer : peers_)
       if (!peer.suspect && healthy(*peer.record) && peer.record->generation == service_->generation)

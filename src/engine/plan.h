@@ -28,6 +28,7 @@ struct SlotFacts {
   bool elsewhere = false;    ///< this node is not to run it: a copy here is not updated
   bool alone = false;        ///< no port or device is left here for a second copy beside it
   bool outgrown = false;     ///< it moves for what it is updated to: not before its turn
+  bool unstartable = false;  ///< this host lacks its storage: nothing starts or is updated here
   bool evicted = false;      ///< nor moved: this node is drained, or a global slot's does not fit
 };
 

@@ -125,6 +125,14 @@ void Reconciler::replace(const std::string& task_id, std::string_view why, Now n
   look(before.slot, now, out);
 }
 
+void Reconciler::withdraw(const std::string& task_id, Now now, ReconcileEffects& out) {
+  const Found found = find(task_id);
+  if (found.task == nullptr || found.task->phase != TaskPhase::kStarting) return;
+  touch();
+  found.task->phase = TaskPhase::kWaiting;
+  end(*found.local, task_id, TaskState::kShutdown, now, out);
+}
+
 void Reconciler::stalled() {
   touch();
   stalled_ = true;

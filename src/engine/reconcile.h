@@ -103,6 +103,8 @@ class Reconciler {
 
   /// Stops a task that runs and starts another in its place: what it was given is not its any more.
   void replace(const std::string& task_id, std::string_view why, Now now, ReconcileEffects& out);
+  /// Takes back a task whose StartTask never reached the engine. It leaves no record.
+  void withdraw(const std::string& task_id, Now now, ReconcileEffects& out);
   /// Of a task that was adopted, more of its networks are known. Published with the next call.
   void attached(const std::string& task_id, const std::vector<Attachment>& attachments);
 
@@ -245,6 +247,8 @@ class Reconciler {
   void on(const EngineUp& event, Now now, ReconcileEffects& out);
   void on(const EngineDown& event, Now now, ReconcileEffects& out);
   void on(const Inventory& event, Now now, ReconcileEffects& out);
+  void on(const StorageFound&, Now, ReconcileEffects&) {}
+  void on(const StorageChanged&, Now, ReconcileEffects&) {}
   void adopt(const ContainerInfo& container, Now now, ReconcileEffects& out);
   void end_waiting(LocalSlot& local, Now now, ReconcileEffects& out);
   void adopt_unknown(const ContainerInfo& container, Now now, ReconcileEffects& out);

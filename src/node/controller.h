@@ -34,8 +34,8 @@ class Controller {
   /// A time in the past means now.
   [[nodiscard]] virtual Instant next_deadline() const { return kNever; }
 
-  /// Adds what a task needs to its start. False, with `start.fault` set: it is not here yet, and
-  /// the start is held for a while. An error fails the task.
+  /// Adds what a task needs to its start. False holds the start: for a few seconds if `start.fault`
+  /// says what is missing, else until this returns true. An error fails the task.
   [[nodiscard]] virtual Result<bool> prepare_start(StartTask&) { return true; }
   /// Why a slot waits or may run, for people; empty if this controller has no say in it.
   [[nodiscard]] virtual std::string explain(const ServiceDoc&, bool /*waits*/) const { return {}; }

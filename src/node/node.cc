@@ -7,10 +7,12 @@
 #include "node/edits/drafts.h"
 #include "node/images/image_controller.h"
 #include "node/leases/lease_controller.h"
+#include "node/namespaces/namespace_controller.h"
 #include "node/networks/network_controller.h"
 #include "node/queries.h"
 #include "node/rollouts/rollout_controller.h"
 #include "node/storage/home_controller.h"
+#include "node/storage/storage_controller.h"
 #include "node/tasks/task_controller.h"
 
 namespace kith {
@@ -28,12 +30,15 @@ Node::Node(NodeSetup setup, Rng rng, Now now, NodeEffects& out)
       leases_(std::make_shared<LeaseController>(core_.context, *tasks_, now)),
       networks_(std::make_shared<NetworkController>(core_.context, *tasks_)),
       images_(std::make_shared<ImageController>(core_.context)),
+      storage_(std::make_shared<StorageController>(core_.context, *tasks_)),
       next_housekeeping_(now.mono + kHousekeeping) {
   Context& ctx = core_.context;
   ctx.peers = &peers_;
   core_.controllers = {
       leases_,
       std::make_shared<HomeController>(ctx),
+      storage_,
+      std::make_shared<NamespaceController>(ctx, *tasks_),
       std::make_shared<RolloutController>(ctx, *tasks_),
       tasks_,
       networks_,
@@ -146,6 +151,11 @@ std::vector<Status> Node::rehearse(const std::vector<Edit>& edits, Now now) {
 
 uint64_t Node::attach(std::vector<AttachWish> wishes, Now now) {
   return networks_->attach(std::move(wishes), now);
+}
+
+Result<std::vector<ServicePreview>> Node::preview(std::span<const std::string> specs,
+                                                  const StorageSurvey& survey) {
+  return storage_->preview(specs, survey);
 }
 
 Status Node::take_over(const SlotKey& slot, Now now) {

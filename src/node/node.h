@@ -16,6 +16,7 @@ namespace kith {
 class ImageController;
 class LeaseController;
 class NetworkController;
+class StorageController;
 class TaskController;
 
 /// One member of a cluster, whole but for the outside world: sockets, clocks, disk and Docker are
@@ -58,6 +59,10 @@ class Node final : private Peers::Listener {
   [[nodiscard]] BackupSnapshot backup() const;
   /// What would become of each if all were made now, one after the other. Nothing changes.
   [[nodiscard]] std::vector<Status> rehearse(const std::vector<Edit>& edits, Now now);
+  /// Where the services of a stack would run, given what the hosts have just found. The edits that
+  /// follow keep to the homes shown.
+  [[nodiscard]] Result<std::vector<ServicePreview>> preview(std::span<const std::string> specs,
+                                                            const StorageSurvey& survey);
   /// Puts a container that is to be made on overlay networks: AttachDone follows once these are
   /// here, with what it is to have; or with why not. What nobody uses within kAttachHold is free
   /// again.
@@ -131,6 +136,7 @@ class Node final : private Peers::Listener {
   std::shared_ptr<LeaseController> leases_;
   std::shared_ptr<NetworkController> networks_;
   std::shared_ptr<ImageController> images_;
+  std::shared_ptr<StorageController> storage_;
   Instant next_housekeeping_;
 };
 

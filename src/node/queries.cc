@@ -138,6 +138,16 @@ std::vector<TaskRecord> in_listing_order(std::vector<TaskRecord> recorded,
   return merged;
 }
 
+/// Null unless storage is why the slot does not start.
+const std::string* storage_wait(const Context& ctx, const SlotTarget& slot) {
+  const ServiceStorage* storage = ctx.work.storage().find(slot.slot.service);
+  if (storage == nullptr) return nullptr;
+  if (const auto lack = storage->lacks.find(slot.target); lack != storage->lacks.end())
+    return &lack->second;
+  const StorageWait& wait = storage->wait_of(slot.slot.index);
+  return wait && slot.target.none() ? &wait.text : nullptr;
+}
+
 std::string controllers_words(const Context& ctx, const ServiceDoc& service, bool waits) {
   for (const auto& controller : ctx.controllers)
     if (std::string words = controller->explain(service, waits); !words.empty()) return words;
@@ -254,6 +264,13 @@ std::vector<ServiceEntry> services(const Context& ctx) {
   for (const auto& [name, doc] : ctx.catalog.services()) {
     out.push_back({*doc, index_of(ctx.store.docs(), service_key(name)), addresses[doc->id],
                    present_rollout(ctx.catalog.rollouts(), *doc)});
+    // A home is written down only after its slot has run, or never if it was chosen before.
+    if (const ServiceStorage* storage = ctx.work.storage().find(name))
+      for (const auto& [index, slot] : storage->slots) {
+        if (slot.tentative) continue;
+        out.back().doc.homes[index] = slot.home;
+        out.back().doc.storage.tentative.erase(index);
+      }
   }
   return out;
 }
@@ -301,6 +318,8 @@ std::vector<TaskRecord> tasks(const Context& ctx, bool lost) {
       std::string error;
       if (const TaskRecord* last = ctx.work.awaited(service, slot.slot, ctx.catalog)) {
         error = waiting_words(ctx.catalog, slot, *last);
+      } else if (const std::string* wait = storage_wait(ctx, slot)) {
+        error = *wait;
       } else if (slot.target.none() || slot.all_refused) {
         if (!explainer) explainer.emplace(ctx.work.view(), ctx.work.ring(), ctx.work.assignment());
         if (auto why = explainer->explain(slot.slot)) error = std::move(why->error);
@@ -348,6 +367,9 @@ Result<Explanation> explain(const Context& ctx, const SlotKey& slot) {
     return out;
   }
   out.verdict = why->verdict;
+  const ServiceStorage* storage = ctx.work.storage().find(slot.service);
+  if (const std::string* wait = why->slot.seated ? nullptr : storage_wait(ctx, why->slot))
+    out.verdict = slot.text() + (wait->starts_with("waits") ? " " : ": ") + *wait;
   for (const auto& [node, tasks] : ctx.catalog.tasks()) {
     for (const auto& [id, task] : tasks) {
       if (task.record->slot != slot || !present(*task.record)) continue;
@@ -365,8 +387,11 @@ Result<Explanation> explain(const Context& ctx, const SlotKey& slot) {
   if (last != nullptr)
     out.verdict = slot.text() + " " + waiting_words(ctx.catalog, why->slot, *last);
   const char* chosen = last != nullptr ? "the first that can run it" : "chosen";
-  for (const NodeVerdict& step : why->walk)
+  for (const NodeVerdict& step : why->walk) {
     out.walk.push_back({step.name, step.target, step.target ? chosen : step.reason});
+    if (storage != nullptr && step.reason == kLacksStorage && storage->lacks.contains(step.node))
+      out.walk.back().reason = storage->lacks.at(step.node);
+  }
   return out;
 }
 

@@ -109,6 +109,10 @@ bool Assigner::seat(const ServiceDoc& doc, std::span<const Seat> seats, std::vec
 bool Assigner::may_stay(const ServiceDoc& doc, const Candidates& candidates, const Seat& seat,
                         uint32_t node) const {
   if (candidates.holds[node] == 0) return false;
+  const StorageLimits& storage = doc.spec.storage;
+  if ((storage.bound || seat.generation != doc.generation) &&
+      std::ranges::binary_search(storage.unfit, seat.node))
+    return false;
   return seat.generation == doc.generation || !too_small(view_.nodes[node], doc.spec.reservations);
 }
 
@@ -241,7 +245,8 @@ void Assigner::place_among(const Candidates& candidates, bool refused_too, const
 /// would go elsewhere on each. So a service whose copies are all where they would go if it had none
 /// goes on in that way. False: they are not, and nothing is changed.
 bool Assigner::place_as_new(Placing placing, std::vector<SlotTarget>& slots) {
-  if (!is_replicated(placing.doc) || is_job(placing.doc.spec) || slots.size() > kMostAsNew)
+  if (!is_replicated(placing.doc) || is_job(placing.doc.spec) || slots.size() > kMostAsNew ||
+      !placing.doc.spec.storage.blocked.empty())
     return false;
   if (std::ranges::none_of(slots, &SlotTarget::seated) ||
       !std::ranges::all_of(slots, [](const SlotTarget& slot) {
@@ -278,8 +283,9 @@ bool Assigner::place_as_new(Placing placing, std::vector<SlotTarget>& slots) {
 void Assigner::place_slot(Placing& placing, SlotTarget& target) {
   if (is_global(placing.doc)) return place_at(placing, target, target.slot.node);
   if (!target.waits_for.none()) return place_at(placing, target, target.waits_for);
-  uint32_t node = choose(placing, target.slot);
-  if (node == kNobody && placing.refused_too) {
+  const bool blocked = placing.doc.spec.storage.blocked.contains(target.slot.index);
+  uint32_t node = blocked ? kNobody : choose(placing, target.slot);
+  if (node == kNobody && placing.refused_too && !blocked) {
     node = first_refused(placing, target.slot);
     target.all_refused = node != kNobody;
   }
@@ -294,7 +300,8 @@ void Assigner::place_slot(Placing& placing, SlotTarget& target) {
 void Assigner::place_at(Placing& placing, SlotTarget& target, const NodeId& where) {
   const auto node = index.find(where);
   if (!node || placing.candidates.bar[*node] != Bar::kNone ||
-      !has_room(placing, *node, target.slot)) {
+      !has_room(placing, *node, target.slot) ||
+      placing.doc.spec.storage.blocked.contains(target.slot.index)) {
     target.waiting = is_global(placing.doc) ? Waiting::kNoSuitableNode : Waiting::kHomeAway;
     return;
   }

@@ -25,6 +25,7 @@ enum class Bar : uint8_t {
   kNoEngine,
   kNotReady,
   kConstraint,
+  kStorage,   ///< it lacks what the service mounts
   kHeldDown,  ///< gets all the same what nobody else can take
 };
 
@@ -61,20 +62,25 @@ class Eligibility {
  private:
   using Constraints = std::optional<std::vector<Constraint>>;
   using Platforms = std::vector<Platform>;
-  using Asked = std::pair<std::vector<std::string>, Platforms>;
+  using Hosts = std::optional<std::vector<NodeId>>;
+  using Asked = std::tuple<std::vector<std::string>, Platforms, Hosts>;
   /// Looks a spec up without copying what it asks for: each slot is.
   struct AskedLess {
     using is_transparent = void;
-    static auto of(const Asked& asked) { return std::tie(asked.first, asked.second); }
-    static auto of(const ServiceSpec& spec) { return std::tie(spec.constraints, spec.platforms); }
+    static auto of(const Asked& asked) {
+      return std::tie(std::get<0>(asked), std::get<1>(asked), std::get<2>(asked));
+    }
+    static auto of(const ServiceSpec& spec) {
+      return std::tie(spec.constraints, spec.platforms, spec.storage.hosts);
+    }
     template <class A, class B>
     bool operator()(const A& a, const B& b) const {
       return of(a) < of(b);
     }
   };
   [[nodiscard]] Candidates judge(const ServiceSpec& spec) const;
-  void judge_node(const Constraints& constraints, const Platforms& platforms, uint32_t index,
-                  Candidates& out) const;
+  void judge_node(const Constraints& constraints, const Platforms& platforms, const Hosts& hosts,
+                  uint32_t index, Candidates& out) const;
   [[nodiscard]] std::vector<Bar> first_bars() const;
 
   static constexpr size_t kMaxCached = 64;

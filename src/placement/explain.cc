@@ -118,6 +118,8 @@ std::optional<Reason> Explainer::barred(uint32_t node) const {
     case Bar::kHeldDown:
       // What waits would be given to it, if that were all.
       return slot_.target.none() ? std::nullopt : std::optional(same("held down after flapping"));
+    case Bar::kStorage:
+      return same(std::string(kLacksStorage));
     case Bar::kConstraint:
       break;
   }

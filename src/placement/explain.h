@@ -14,6 +14,9 @@
 
 namespace kith {
 
+/// The reason of a node that storage rules out. The StoragePlan says more.
+constexpr std::string_view kLacksStorage = "lacks what the service mounts";
+
 /// One node as the slot's walk met it.
 struct NodeVerdict {
   NodeId node;

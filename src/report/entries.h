@@ -16,6 +16,7 @@
 #include "state/data_doc.h"
 #include "state/network_doc.h"
 #include "state/records.h"
+#include "state/storage.h"
 
 namespace kith {
 
@@ -97,6 +98,21 @@ struct Explanation {
     std::string reason;  ///< why it was passed over, or `chosen`
   };
   std::vector<Step> walk;  ///< clockwise from the slot's hash
+};
+
+/// What the hosts that answered have found.
+using StorageSurvey = std::map<NodeId, StorageAnswer>;
+
+/// Where a service would run if it were deployed now.
+struct ServicePreview {
+  std::string name;
+  std::vector<NodeId> hosts;  ///< one for each task that can be placed
+  std::string reason;         ///< why there; empty: any host would do
+  /// Why it would not run again if one of `hosts` were lost; empty: it would.
+  std::string tied_by;
+  std::string waits;           ///< why a task cannot start
+  bool storage_fault = false;  ///< `waits` is about storage, and lasts until somebody acts
+  std::vector<StorageNeed> needs;
 };
 
 /// The losing side of two edits that did not know each other.

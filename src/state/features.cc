@@ -10,6 +10,7 @@
 #include "state/image_pin.h"
 #include "state/json_read.h"
 #include "state/run_options.h"
+#include "state/storage.h"
 
 namespace kith {
 namespace {
@@ -51,6 +52,15 @@ bool sets_service_options(const Value& service) {
   });
 }
 
+bool joins_namespace(const Value& service) {
+  return std::ranges::any_of(std::array{"spec", "previous"}, [&](const char* spec) {
+    std::map<std::string, std::string> labels;
+    service[spec]["Labels"].read(labels);
+    const auto options = parse_run_options(labels);
+    return options && !(options->network_of + options->pid_of + options->ipc_of).empty();
+  });
+}
+
 // Add a row for every field, label, option or document kind that an older agent would ignore or
 // misread. Released names are never changed or removed.
 constexpr std::array kFeatures = {
@@ -58,6 +68,8 @@ constexpr std::array kFeatures = {
     Feature{"cluster-socket", "service/", mounts_cluster_socket},
     Feature{kImagePinFeature, "service/", pins_image},
     Feature{"service-options", "service/", sets_service_options},
+    Feature{"service-namespaces", "service/", joins_namespace},
+    Feature{kStorageFeature, kStoragePrefix, [](const Value&) { return false; }},
 };
 
 Features used_features(std::string_view key, std::string_view body) {

@@ -25,6 +25,7 @@ inline constexpr std::array kDocumentKinds = {
     DocumentKind{.prefix = "config/", .max_size = kMaxDataDocument},
     DocumentKind{.prefix = "claim/", .in_backups = false},
     DocumentKind{.prefix = "rollout/", .in_backups = false},
+    DocumentKind{.prefix = "storage/", .in_backups = false},
     DocumentKind{.prefix = "voters/", .in_backups = false},
 };
 

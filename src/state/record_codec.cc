@@ -6,6 +6,7 @@
 
 #include "gossip/message.h"
 #include "state/records.h"
+#include "state/storage.h"
 #include "state/wire.h"
 
 namespace kith {
@@ -266,6 +267,18 @@ constexpr auto kRefusedFields = [](auto& field, auto& refused) {
   field("reason", refused.reason);
 };
 
+constexpr auto kStorageEntryFields = [](auto& field, auto& entry) {
+  field("item", entry.item);
+  field.choice("is", entry.presence, Presence::kOtherOptions);
+  field("bytes", entry.bytes);
+  field("at", entry.modified.ms);
+};
+
+constexpr auto kStorageReportFields = [](auto& field, auto& report) {
+  field("service_id", report.service_id);
+  field.list("entries", report.entries, kStorageEntryFields);
+};
+
 bool valid(const HostRoute& route) {
   return route.prefix.bits <= 32 &&
          Ipv4Prefix::around(route.prefix.base, route.prefix.bits) == route.prefix;
@@ -304,6 +317,14 @@ Bytes encode(const RefusedRecord& refused) {
 }
 Bytes encode(const ContainerRecord& container) {
   return encode_with(container, kContainerFields);
+}
+Bytes encode(const StorageReport& report) {
+  return encode_with(report, kStorageReportFields);
+}
+Result<StorageReport> decode_storage_report(ByteView bytes) {
+  auto report = decode_with<StorageReport>(bytes, kStorageReportFields, "storage report");
+  if (report) std::ranges::sort(report->entries, {}, &StorageReport::Entry::item);
+  return report;
 }
 Bytes encode(const Greeting& greeting) {
   return encode_with(greeting, kGreetingFields);

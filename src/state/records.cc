@@ -6,6 +6,7 @@
 
 #include <nlohmann/json.hpp>
 
+#include "base/hash.h"
 #include "gossip/crypto.h"
 #include "state/json_read.h"
 #include "state/voters_doc.h"
@@ -70,6 +71,48 @@ void read_homes(const Value& from, std::map<uint32_t, NodeId>& out) {
   }
 }
 
+Json homes_json(const std::map<uint32_t, NodeId>& homes) {
+  Json out = Json::object();
+  for (const auto& [slot, node] : homes) out[std::to_string(slot)] = node.hex();
+  return out;
+}
+
+/// `tentative` is kept as slots and one hash of their homes, since a document's size is limited.
+uint64_t tentative_hash(const std::map<uint32_t, NodeId>& homes) {
+  uint64_t hash = 0;
+  for (const auto& [slot, node] : homes)
+    hash = hash_combine(hash, hash_combine(slot, node.short_id()));
+  return hash >> 1;
+}
+
+Json history_json(const HomeHistory& history) {
+  Json out = Json::object();
+  if (!history.origin.none()) out["origin"] = history.origin.hex();
+  for (const auto& [slot, node] : history.tentative) out["tentative"].push_back(slot);
+  if (!history.tentative.empty()) out["tentative_hash"] = tentative_hash(history.tentative);
+  for (const auto& [slot, count] : history.moves)
+    out["moves"].push_back({{"slot", slot}, {"count", count}});
+  return out;
+}
+
+void read_history(const Value& from, const std::map<uint32_t, NodeId>& homes, HomeHistory& out) {
+  read_node(from["origin"], out.origin);
+  from["tentative"].for_each([&](const Value& one) {
+    uint32_t slot = 0;
+    if (one.read_number(slot, 0, kMaxReplicas) && homes.contains(slot))
+      out.tentative[slot] = homes.at(slot);
+  });
+  // kith 0.1.0 has changed a home and kept this field.
+  if (uint64_t hash = 0; from["tentative_hash"].read_number(hash, 0, kMaxNumber) &&
+                         hash != tentative_hash(out.tentative))
+    out.tentative.clear();
+  from["moves"].for_each([&](const Value& one) {
+    uint32_t slot = 0;
+    if (one["slot"].read_number(slot, 0, kMaxReplicas))
+      one["count"].read_number(out.moves[slot], 0, kMaxNumber / 2);
+  });
+}
+
 void read_addresses(const Value& from, std::map<std::string, Ipv4>& out) {
   std::map<std::string, std::string> addresses;
   if (!from.read(addresses)) return;
@@ -84,10 +127,10 @@ void read_rollout(const Value& from, RolloutId& out) {
   from["step"].read_number(out.step, 0, kMaxRolloutStep);
 }
 
-constexpr std::array<std::string_view, 13> kServiceFields = {
+constexpr std::array<std::string_view, 14> kServiceFields = {
     "id",      "name",    "generation",  "spec",  "previous",  "previous_generation",
     "created", "updated", "rolled_back", "homes", "addresses", "rollout",
-    "voters"};
+    "voters",  "storage"};
 constexpr std::array<std::string_view, 7> kRosterFields = {
     "node", "name", "address", "availability", "labels", "admission", "enrolled"};
 
@@ -141,9 +184,8 @@ std::string to_json(const ServiceDoc& doc) {
   json["created"] = doc.created.ms;
   json["updated"] = doc.updated.ms;
   json["rolled_back"] = doc.rolled_back;
-  Json homes = Json::object();
-  for (const auto& [slot, node] : doc.homes) homes[std::to_string(slot)] = node.hex();
-  json["homes"] = std::move(homes);
+  json["homes"] = homes_json(doc.homes);
+  if (doc.storage != HomeHistory{}) json["storage"] = history_json(doc.storage);
   Json addresses = Json::object();
   for (const auto& [network, address] : doc.addresses) addresses[network] = address.text();
   json["addresses"] = std::move(addresses);
@@ -186,6 +228,7 @@ Result<ServiceDoc> service_from_json(std::string_view text) {
   root["updated"].read_number(doc.updated.ms, kMinNumber, kMaxNumber);
   root["rolled_back"].read(doc.rolled_back);
   read_homes(root["homes"], doc.homes);
+  read_history(root["storage"], doc.homes, doc.storage);
   read_addresses(root["addresses"], doc.addresses);
   read_rollout(root["rollout"], doc.rollout);
   if (std::string group; root["voters"].read(group)) doc.voters = group_from(group);

@@ -23,6 +23,15 @@ namespace kith {
 using Generation = uint64_t;
 using Term = uint64_t;
 
+/// How a service's slots came by their homes.
+struct HomeHistory {
+  NodeId origin;  ///< the deploying host: it took the last change of the service's mounts
+  /// Those of the service's homes that were chosen before their slots had run.
+  std::map<uint32_t, NodeId> tentative;
+  std::map<uint32_t, uint64_t> moves;  ///< how often `kith move` has moved each slot
+  bool operator==(const HomeHistory&) const = default;
+};
+
 /// `service/<name>`: what somebody asked for. Serialised as one JSON object; fields written by a
 /// newer version are kept in `unknown` and written back.
 struct ServiceDoc {
@@ -39,6 +48,7 @@ struct ServiceDoc {
   WallTime updated;
   bool rolled_back = false;          ///< the last update was a rollback; its step: automatic
   std::map<uint32_t, NodeId> homes;  ///< pinned slots: where each lives
+  HomeHistory storage;
   /// Its own address in each overlay network, by the network's id, as wished for when it was made:
   /// service_addresses of overlay/address_plan.h settles clashes.
   std::map<std::string, Ipv4> addresses;

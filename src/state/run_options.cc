@@ -175,16 +175,32 @@ Status read_swappiness(const std::string& value, RunOptions& out) {
   return {};
 }
 
+/// `service:NAME`
+bool read_owner(const std::string& value, std::string& out) {
+  constexpr std::string_view kService = "service:";
+  if (!value.starts_with(kService)) return false;
+  out = value.substr(kService.size());
+  return !out.empty();
+}
+
+Status read_network_mode(const std::string& value, RunOptions& out) {
+  if (!read_owner(value, out.network_of)) return bad("network-mode", value, "service:NAME");
+  return {};
+}
+
 Status read_pid(const std::string& value, RunOptions& out) {
-  if (value != "host") return bad("pid", value, "host; leave it out for one of its own");
+  if (read_owner(value, out.pid_of)) return {};
+  if (value != "host")
+    return bad("pid", value, "host or service:NAME; leave it out for one of its own");
   out.pid = value;
   return {};
 }
 
 Status read_ipc(const std::string& value, RunOptions& out) {
   constexpr std::array<std::string_view, 4> kModes = {"host", "private", "shareable", "none"};
+  if (read_owner(value, out.ipc_of)) return {};
   if (std::ranges::find(kModes, value) == kModes.end())
-    return bad("ipc", value, "host, private, shareable or none");
+    return bad("ipc", value, "host, private, shareable, none or service:NAME");
   out.ipc = value;
   return {};
 }
@@ -215,7 +231,7 @@ Status read_docker_socket(const std::string& value, RunOptions& out) {
   return {};
 }
 
-constexpr std::array<Known, 20> kKnown = {{{"container-name", nullptr},
+constexpr std::array<Known, 21> kKnown = {{{"container-name", nullptr},
                                            {"restart", nullptr},
                                            {"failover", nullptr},
                                            {"progress-deadline", nullptr},
@@ -230,6 +246,7 @@ constexpr std::array<Known, 20> kKnown = {{{"container-name", nullptr},
                                            {"cpu-shares", read_cpu_shares},
                                            {"memswap-limit", read_memswap},
                                            {"mem-swappiness", read_swappiness},
+                                           {"network-mode", read_network_mode},
                                            {"pid", read_pid},
                                            {"ipc", read_ipc},
                                            {"runtime", read_runtime},

@@ -35,10 +35,14 @@ struct RunOptions {
   std::optional<int64_t> mem_swappiness;         ///< mem-swappiness: 0 to 100; for cgroup v1 alone
   std::string pid;                               ///< pid: host
   std::string ipc;                               ///< ipc: host, private, shareable, none
-  std::string runtime;                           ///< runtime: nvidia
-  int64_t gpus = 0;                              ///< gpus: a number, or all, which is -1
-  std::vector<std::string> gpu_ids;              ///< gpus: device=0,GPU-3a23c669
-  bool cluster_socket = false;                   ///< docker-socket: cluster; see cluster_socket.h
+  // The services whose namespaces the container joins, on its own host.
+  std::string network_of;            ///< network-mode: service:NAME
+  std::string pid_of;                ///< pid: service:NAME
+  std::string ipc_of;                ///< ipc: service:NAME
+  std::string runtime;               ///< runtime: nvidia
+  int64_t gpus = 0;                  ///< gpus: a number, or all, which is -1
+  std::vector<std::string> gpu_ids;  ///< gpus: device=0,GPU-3a23c669
+  bool cluster_socket = false;       ///< docker-socket: cluster; see cluster_socket.h
 };
 
 /// Of a service's labels; others are passed over. kInvalid names the label, its value and what it

@@ -199,6 +199,9 @@ void read_mount(const Value& from, std::vector<MountSpec>& out) {
   from["Source"].read(mount.source);
   from["Target"].read(mount.target);
   from["ReadOnly"].read(mount.read_only);
+  // An earlier kith stored this field unchecked, so a bad value must not make the spec unreadable.
+  Fault ignored;
+  Value(from.json(), "", ignored)["BindOptions"]["CreateMountpoint"].read(mount.create);
   const Value driver = from["VolumeOptions"]["DriverConfig"];
   driver["Name"].read(mount.driver);
   driver["Options"].read(mount.driver_options);

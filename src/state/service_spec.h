@@ -4,10 +4,12 @@
 #include <cstdint>
 #include <map>
 #include <optional>
+#include <set>
 #include <string>
 #include <string_view>
 #include <vector>
 
+#include "base/ids.h"
 #include "base/instant.h"
 #include "base/result.h"
 #include "state/data_doc.h"
@@ -68,7 +70,8 @@ struct MountSpec {
   std::string source;
   std::string target;
   bool read_only = false;
-  std::string driver;                                 ///< volume: empty is `local`
+  bool create = false;  ///< bind: a missing source is created as a folder
+  std::string driver;   ///< volume: empty is `local`
   std::map<std::string, std::string> driver_options;  ///< volume: type=nfs and so on
 };
 
@@ -87,6 +90,15 @@ struct DataRef {
 struct NetworkRef {
   std::string target;  ///< id of an overlay network, or name of a network of each host's own
   std::vector<std::string> aliases;
+};
+
+/// Where storage lets a service's tasks start. `plan_storage` works it out; no spec says it.
+struct StorageLimits {
+  std::optional<std::vector<NodeId>> hosts = {};  ///< ordered; none: any
+  std::vector<NodeId> unfit = {};   ///< ordered; an outdated task there moves instead of updating
+  bool bound = false;               ///< any task on an unfit host moves
+  std::set<uint32_t> blocked = {};  ///< pinned slots that cannot start anywhere
+  bool operator==(const StorageLimits&) const = default;
 };
 
 /// The part of Docker's ServiceSpec that kith acts upon. The JSON itself is stored whole beside
@@ -117,6 +129,7 @@ struct ServiceSpec {
   /// A copy that an update starts fails if it is not healthy this long after its image is there:
   /// the label io.kith.progress-deadline.
   Duration progress_deadline = std::chrono::minutes(10);
+  StorageLimits storage = {};
   bool rebalanced = true;  ///< the label io.kith.rebalance: auto, or manual
 };
 

@@ -269,19 +269,18 @@ TEST_CASE("spec: an update may not constrain a pinned service away from its data
   };
   const std::string bee = R"("node.hostname==bee")";
   const std::string rules_out =
-      "service web: constraint node.hostname==bee rules out ant, where the data of web.1 is: ";
-  CHECK(said(db(bee)) == rules_out +
-                             "copy the data to bee, run `kith move web.1 bee`, and constrain it "
-                             "then");
+      "service web: constraint node.hostname==bee rules out ant, the home of web.1: ";
+  const std::string look =
+      "`kith volume ls` shows each host's copy with its size and age. To run it on what bee has, ";
+  const std::string move = "run `kith move --no-copy web.1 bee`, and then add the constraint";
+  CHECK(said(db(bee)) == rules_out + look + move);
   CHECK(said(db(R"("node.hostname==ant")")).empty());
   CHECK(said(db(R"("node.hostname==cat")"))
             .ends_with("no other host suits its constraints now: change them"));
   CHECK(said(db(bee, R"(,"Labels":{"io.kith.failover":"eager"})")).empty());
   SUBCASE("where it is held by a constraint, that goes first") {
     doc.spec.constraints = {"node.hostname==ant"};
-    CHECK(said(db(bee)) == rules_out +
-                               "copy the data to bee, remove the old constraints, run `kith move "
-                               "web.1 bee`, and constrain it then");
+    CHECK(said(db(bee)) == rules_out + look + "remove the old constraints, " + move);
   }
   SUBCASE("one that it has already is no reason") {
     doc.spec.constraints = {"node.hostname==bee"};

@@ -62,6 +62,8 @@ inline std::string text_of(const HostEvent& event) {
     std::string operator()(const EngineDown& e) const {
       return "engine down (" + e.reason + "), alive: " + std::to_string(e.running.size());
     }
+    std::string operator()(const StorageFound&) const { return "storage found"; }
+    std::string operator()(const StorageChanged&) const { return "storage changed"; }
     std::string operator()(const Inventory& e) const {
       return "inventory of " + std::to_string(e.containers.size());
     }

@@ -59,8 +59,8 @@ TEST_CASE_FIXTURE(Change, "volume retention: an absent service needs a tombstone
   CHECK(outcome() == "remove first from 0");
   CHECK_FALSE(volume_retention("db", nullptr, services, docs));
 
-  before.spec.mounts = {{"volume", "mine", "/data", false, "", {}}};
-  after->spec.mounts = {{"volume", "theirs", "/data", false, "", {}}};
+  before.spec.mounts = {{"volume", "mine", "/data", false, false, "", {}}};
+  after->spec.mounts = {{"volume", "theirs", "/data", false, false, "", {}}};
   services["other"] = after;
   CHECK(outcome() == "remove first from 0 but mine but theirs");
 }

@@ -30,6 +30,7 @@ class Player {
     if (pair && at_ == other_) return;
     world_.tell("fault " + std::to_string(fault.number) + ": " + std::string(name_of(fault.kind)) +
                 " " + world_.host(at_).name() + (pair ? " to " + world_.host(other_).name() : ""));
+    if (fault.kind != FaultKind::kEdit && fault.kind != FaultKind::kStorage) world_.disturb();
     play(fault.kind);
   }
 
@@ -38,6 +39,8 @@ class Player {
     switch (kind) {
       case FaultKind::kEdit:
         return people::edit_service(world_, at_, rng_);
+      case FaultKind::kStorage:
+        return people::edit_stored_service(world_, at_, rng_);
       case FaultKind::kFlood:
         return people::flood(world_, at_, rng_);
       case FaultKind::kNodeRm:
@@ -50,6 +53,7 @@ class Player {
         return leave();
       case FaultKind::kKill:
       case FaultKind::kCrash:
+      case FaultKind::kWipe:
       case FaultKind::kLoseDisk:
       case FaultKind::kClone:
       case FaultKind::kFreeze:
@@ -108,8 +112,9 @@ class Player {
     if (kind == FaultKind::kKill) {
       at.kill_agent();
       later(start);
-    } else if (kind == FaultKind::kCrash) {
+    } else if (kind == FaultKind::kCrash || kind == FaultKind::kWipe) {
       at.crash();
+      if (kind == FaultKind::kWipe) at.engine().storage().wipe();
       later(start);
     } else if (kind == FaultKind::kLoseDisk) {
       if (rng_.chance(1, 2))

@@ -73,6 +73,8 @@ TEST_CASE("sim: three minutes of anything, then calm: all that must hold does") 
                             "stops: stops",
                             "stops: stops confirmed",
                             "stops: stops nobody asked for",
+                            "storage: data still there",
+                            "storage: groups",
                             "takeovers: waits"}) {
     INFO(std::string(about));
     CHECK(judged[about] >= 10);

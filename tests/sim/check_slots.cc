@@ -70,14 +70,11 @@ class SlotChecker final : public Checker {
       for (uint32_t index = 1; index <= doc->spec.replicas; ++index) {
         const auto at = running.find(SlotKey{name, index, {}});
         const size_t copies = at == running.end() ? 0 : at->second.size();
-        const auto home = doc->homes.find(index);
-        const bool home_away = doc->spec.failover == Failover::kPinned &&
-                               (home == doc->homes.end() || !lives(world, home->second) ||
-                                takes_nothing(node, home->second));
         const SlotKey slot{name, index, {}};
         const auto waits = [&] {
-          return home_away || outvoted(world, node, *doc) || backs_off(world, slot) ||
-                 refused(world, node, slot) || awaited(world, node, *doc, slot);
+          return lacks_storage(world, node, slot) || outvoted(world, node, *doc) ||
+                 backs_off(world, slot) || refused(world, node, slot) ||
+                 awaited(world, node, *doc, slot);
         };
         judge("slots", copies == 1 || (copies == 0 && waits()),
               [&] { return slot.text() + " runs " + std::to_string(copies) + " times"; });
@@ -101,6 +98,29 @@ class SlotChecker final : public Checker {
           [&] { return copy() + " is scaled away"; });
     judge("copies", container.image == spec.image || !overdue_.contains(container.slot),
           [&] { return copy() + " runs " + container.image + ", asked for is " + spec.image; });
+  }
+
+  /// Its home is away, or it waits for storage and something has happened that can explain that.
+  static bool lacks_storage(const World& world, const Node& node, const SlotKey& slot) {
+    const ServiceStorage* storage = node.work().storage().find(slot.service);
+    if (storage == nullptr) return false;
+    const auto away = [&](const NodeId& host) {
+      return !lives(world, host) || takes_nothing(node, host);
+    };
+    const auto own = storage->slots.find(slot.index);
+    if (own != storage->slots.end() && !own->second.home.none() && away(own->second.home))
+      return true;
+    if (slot.service == "sidecar" && world.running_count("stored") == 0) return true;
+    const StorageWait& wait = storage->wait_of(slot.index);
+    if (!wait || wait.checking) return false;
+    size_t writers = 0;
+    for (size_t i = 0; i < world.size(); ++i) {
+      const SimHost& host = world.host(i);
+      if (host.engine().storage().lost_data() || host.identities() > 1 || away(host.id()))
+        return true;
+      writers += host.engine().storage().uses().empty() ? 0 : 1;
+    }
+    return writers > 1;
   }
 
   /// More than half of its voters have lost their disks, and their identities with them.

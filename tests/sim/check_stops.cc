@@ -76,6 +76,7 @@ class StopChecker final : public Checker {
     } else if (task.desired != TaskState::kRunning &&
                decided_.try_emplace(task.id, world.now()).second) {
       ContainerInfo container;
+      container.task_id = task.id;
       container.slot = task.slot;
       container.service_id = task.service_id;
       container.generation = task.generation;
@@ -134,15 +135,32 @@ class StopChecker final : public Checker {
            at.now().mono >= container.run_until - kLeaseRun + kLeaseHold;
   }
 
-  static bool nowhere_else(const Node& node) {
+  static bool nowhere_else(const Node& node, const SlotKey& slot) {
+    const ServiceStorage* storage = node.work().storage().find(slot.service);
     return std::ranges::none_of(node.work().nodes(), [&](const NodeView& other) {
+      if (storage != nullptr && !storage->allows(slot.index, other.id)) return false;
       return other.availability == Availability::kActive && !node.work().hidden(other.id);
+    });
+  }
+
+  /// The container whose network it has joined is gone, replaced, or about to leave this host.
+  static bool lost_partner(const SimHost& at, const ContainerInfo& container) {
+    const auto own = at.engine().containers().find(container.task_id);
+    if (own == at.engine().containers().end()) return false;
+    return std::ranges::any_of(own->second.partners, [&](const auto& partner) {
+      const ServiceStorage* storage = at.node().work().storage().find(container.slot.service);
+      return storage == nullptr || !storage->allows(container.slot.index, at.id()) ||
+             std::ranges::none_of(at.node().reconciler().tasks(), [&](const TaskRecord& task) {
+               return task.container_id == partner.second && healthy(task) &&
+                      task.desired == TaskState::kRunning;
+             });
     });
   }
 
   static bool asked_for(const SimHost& at, const ContainerInfo& container) {
     const Node& node = at.node();
     if (node.leaving() || lost_addresses(node, container.attachments)) return true;
+    if (lost_partner(at, container)) return true;
     const auto service = node.catalog().services().find(container.slot.service);
     // What is not known is removed only if it would be known; a lease runs out all the same.
     if (service == node.catalog().services().end()) return node.synced() || lapsed(at, container);
@@ -155,7 +173,7 @@ class StopChecker final : public Checker {
     if (completed(doc, container.slot)) return true;
     // Not moved, but ended.
     if (!container.slot.node.none() || is_job(doc.spec) || doc.spec.failover == Failover::kPinned ||
-        nowhere_else(node)) {
+        nowhere_else(node, container.slot)) {
       if (!container.slot.node.none() && container.slot.node != at.id()) return true;
       const auto entry = node.catalog().roster().find(at.id());
       if (entry != node.catalog().roster().end() &&

@@ -46,7 +46,7 @@ class TakeoverChecker final : public Checker {
       return;
     for (const auto& [key, facts] : reconciler.situation().slots) {
       const SlotKey& slot = key;
-      if (facts.place.value_or(0) == 0 || !missed(at.node(), slot)) continue;
+      if (facts.place.value_or(0) == 0 || facts.unstartable || !missed(at.node(), slot)) continue;
       const Instant since = waits.since[slot] =
           before.contains(slot) ? before.at(slot) : world.now();
       const Instant due = since + kTakeoverStep * *facts.place + kSlack;

@@ -23,6 +23,7 @@ std::vector<std::unique_ptr<Checker>> all_checkers() {
   all.push_back(check_rollouts());
   all.push_back(check_jobs());
   all.push_back(check_addresses());
+  all.push_back(check_storage());
   return all;
 }
 

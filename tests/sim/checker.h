@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "engine/host.h"
+#include "node/edits/edit.h"
 #include "node/node_io.h"
 #include "state/document.h"
 #include "state/persist.h"
@@ -58,6 +59,8 @@ class Checker {
   virtual void stopping(World& world, size_t host, const ContainerInfo& container) {
     (void)world, (void)host, (void)container;
   }
+  /// A user hands in an edit.
+  virtual void asked(World&, size_t /*host*/, const Edit&) {}
   /// An edit was acknowledged: the document as it stands there.
   virtual void acknowledged(World& world, size_t host, const Document& document) {
     (void)world, (void)host, (void)document;
@@ -112,6 +115,7 @@ class Checker {
 [[nodiscard]] std::unique_ptr<Checker> check_rollouts();
 [[nodiscard]] std::unique_ptr<Checker> check_jobs();
 [[nodiscard]] std::unique_ptr<Checker> check_addresses();
+[[nodiscard]] std::unique_ptr<Checker> check_storage();
 
 /// One of each kind.
 [[nodiscard]] std::vector<std::unique_ptr<Checker>> all_checkers();

@@ -55,6 +55,9 @@ std::vector<DefectCase> all() {
       {Defect::kRollbackByWriter, "rollback-by-writer", "rollouts", chaos({})},
       {Defect::kClaimNotReread, "claim-not-reread", "addresses", chaos({kPartition, kLoseDisk}),
        60},
+      {Defect::kDataIgnored, "data-ignored", "storage", chaos({kStorage})},
+      {Defect::kLostDataIgnored, "lost-data-ignored", "storage", chaos({kStorage, kWipe}, 3)},
+      {Defect::kGroupsIgnored, "groups-ignored", "storage", chaos({kStorage})},
   };
 }
 

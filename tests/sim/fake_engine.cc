@@ -130,6 +130,8 @@ void FakeEngine::run(const HostCommand& command) {
       if (const auto* end = std::get_if<StopTask>(&command)) stop(*end);
       if (const auto* rest = std::get_if<RemoveTask>(&command)) remove(rest->task_id);
       if (std::holds_alternative<ListTasks>(command)) list();
+      if (const auto* probe = std::get_if<ProbeStorage>(&command))
+        tell(StorageFound{probe->id, storage_.answer(probe->question)});
     });
   });
 }
@@ -192,6 +194,7 @@ void FakeEngine::run_now(Container& container) {
   container.info.started =
       WallTime{queue_->now().time_since_epoch() / std::chrono::milliseconds(1)};
   ++starts_;
+  storage_.use(container.info, container.writes);
   changed();
   if (container.info.image.starts_with("once"))
     later(container.info.task_id, between(kShortestJob, kJobSpread),
@@ -214,6 +217,8 @@ void FakeEngine::start(const StartTask& command) {
     return tell(TaskFailed{command.task_id, TaskState::kPreparing, command.fault});
   if (!given)
     return tell(TaskFailed{command.task_id, TaskState::kPreparing, given.error().message, true});
+  if (const std::string refusal = spec ? storage_.refusal(*spec) : ""; !refusal.empty())
+    return tell(TaskFailed{command.task_id, TaskState::kPreparing, refusal});
   const std::string image = spec ? spec->image : "unreadable";
   Container& made = containers_[command.task_id];
   made.info.container_id = "c" + std::to_string(next_id_++);
@@ -225,6 +230,8 @@ void FakeEngine::start(const StartTask& command) {
   made.info.image = image;
   made.info.run_until = command.run_until;
   made.info.generic = *given;
+  made.partners = command.partners;
+  if (spec) made.writes = FakeStorage::written_by(*spec);
   guard(made);
   for (const TaskNetwork& network : command.networks) {
     made.info.attachments.push_back(network.attachment);
@@ -306,7 +313,9 @@ void FakeEngine::list() {
   for (const auto& [id, container] : containers_)
     if (container.created) {
       inventory.containers.push_back(container.info);
-      if (!container.guard_found) inventory.containers.back().run_until = kNever;
+      // As DockerHost: only what has not exited has a deadline.
+      if (!container.guard_found || container.info.status == ContainerStatus::kExited)
+        inventory.containers.back().run_until = kNever;
     }
   tell(std::move(inventory));
 }
@@ -317,6 +326,7 @@ void FakeEngine::crash() {
   listener_ = nullptr;
   ++attachment_;
   up_ = true;  // it is started with the host
+  lose_guard();
   for (auto at = containers_.begin(); at != containers_.end();) {
     Container& container = at->second;
     container.step = kNoStep;

@@ -11,6 +11,7 @@
 #include "base/rng.h"
 #include "engine/host.h"
 #include "event_queue.h"
+#include "fake_storage.h"
 
 namespace kith::sim {
 
@@ -36,6 +37,8 @@ class FakeEngine {
     uint64_t stopped_by = 0;  ///< the attachment that asked for it last
     bool guard_found = true;  ///< by an agent
     bool shut = false;        ///< its gate: it cannot be started any more
+    std::vector<StorageItem> writes;
+    std::map<std::string, std::string> partners;  ///< StartTask's
   };
   using Listener = std::function<void(HostEvent event)>;
 
@@ -72,6 +75,8 @@ class FakeEngine {
   void set_health(const std::string& task_id, Health health);
   /// While it is not empty, each start fails with it after its container was created.
   void set_start_fault(std::string error) { start_fault_ = std::move(error); }
+  [[nodiscard]] FakeStorage& storage() { return storage_; }
+  [[nodiscard]] const FakeStorage& storage() const { return storage_; }
   [[nodiscard]] EnginePace& pace() { return pace_; }
   /// What it was started with; told when it starts next.
   void set_generic(GenericResources all) { generic_ = std::move(all); }
@@ -120,6 +125,7 @@ class FakeEngine {
   uint64_t changes_ = 0;
   std::string start_fault_;
   GenericResources generic_;
+  FakeStorage storage_;
 };
 
 }  // namespace kith::sim

@@ -37,8 +37,10 @@ enum class FaultKind : uint8_t {
   kLeave,      ///< `kith leave`, which may be cut short; the host comes again
   kNodeRm,     ///< somebody removes hosts that seem down
   kRotate,     ///< `kith key rotate`
+  kStorage,    ///< somebody creates, moves or removes a service that has storage
+  kWipe,       ///< the power goes, and the volumes are gone afterwards
 };
-constexpr size_t kFaultKinds = 25;
+constexpr size_t kFaultKinds = 27;
 
 [[nodiscard]] std::string_view name_of(FaultKind kind);
 [[nodiscard]] std::optional<FaultKind> fault_kind(std::string_view name);

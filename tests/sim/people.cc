@@ -14,6 +14,9 @@ constexpr size_t kFlood = EditQueue::kMaxQueuedEdits + 100;
 constexpr std::array kServices = {"s0",  "s1",   "s2",     "s3",     "s4",      "s5",
                                   "job", "each", "stored", "linked", "by-hand", "chore"};
 
+constexpr std::array kStoredServices = {"stored", "stored",  "sharer",
+                                        "sharer", "sidecar", "configured"};
+
 /// As the API hands a spec on: with the network's id for its name. False: there is no such network.
 bool resolve(const Node& node, std::string& spec) {
   const size_t at = spec.find(R"("net")");
@@ -51,18 +54,15 @@ bool votes(const Node& viewer, const NodeId& id) {
   });
 }
 
-}  // namespace
-
-void edit_service(World& world, size_t host, Rng& rng) {
+void edit_named(World& world, size_t host, const std::string& name, Rng& rng) {
   if (!world.host(host).agent_up()) return;
-  const std::string name = kServices[rng.below(kServices.size())];
   const std::string image = "image:" + std::to_string(rng.below(4));
   const auto replicas = static_cast<uint32_t>(rng.below(std::max(world.size(), kMostReplicas)));
   const auto& services = world.host(host).node().catalog().services();
   const auto known = services.find(name);
   if (known == services.end()) return create(world, host, World::spec(name, replicas, image));
   if (rng.chance(1, 4)) return (void)world.edit(host, RemoveService{known->second->id});
-  if (name == "stored" && rng.chance(1, 2)) {
+  if ((name == "stored" || name == "sharer") && rng.chance(1, 3)) {
     const SlotKey slot{name, 1 + replicas / 2, {}};
     return (void)world.edit(host, MoveHome{slot, world.host(rng.below(world.size())).id()});
   }
@@ -73,6 +73,16 @@ void edit_service(World& world, size_t host, Rng& rng) {
       world.edit_of(host, name, replicas, rng.chance(1, 2) ? std::optional(next) : std::nullopt);
   std::get<UpdateService>(*update).rollback = !stops && rng.chance(1, 6);
   send(world, host, std::move(*update));
+}
+
+}  // namespace
+
+void edit_service(World& world, size_t host, Rng& rng) {
+  edit_named(world, host, kServices[rng.below(kServices.size())], rng);
+}
+
+void edit_stored_service(World& world, size_t host, Rng& rng) {
+  edit_named(world, host, kStoredServices[rng.below(kStoredServices.size())], rng);
 }
 
 // All of one service as it stands: the first that is stored wins, the rest are refused as stale.

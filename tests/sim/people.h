@@ -12,6 +12,8 @@ namespace kith::sim::people {
 /// Creates, changes, rolls back or removes one of a dozen services, each of another kind:
 /// World::spec.
 void edit_service(World& world, size_t host, Rng& rng);
+/// The same for a service that mounts something, or joins the network of one that does.
+void edit_stored_service(World& world, size_t host, Rng& rng);
 /// More edits at once than may wait.
 void flood(World& world, size_t host, Rng& rng);
 void rotate_key(World& world, size_t host, Rng& rng);

@@ -82,7 +82,7 @@ TEST_CASE("sim: a pinned slot that is scaled away for a while comes back to its 
   sound(*world);
 }
 
-TEST_CASE("sim: a pinned slot whose home was removed gets another with the next update") {
+TEST_CASE("sim: a pinned slot whose home was removed waits until it is moved") {
   auto world = late(61);
   world->host(1).crash();
   world->run_for(10s);
@@ -93,6 +93,10 @@ TEST_CASE("sim: a pinned slot whose home was removed gets another with the next 
   REQUIRE(update);
   std::get<UpdateService>(*update).spec_json = kSpec;
   REQUIRE(world->ask(0, std::move(*update)).result);
+  world->run_for(20s);
+  CHECK(world->running_count("db") == 0);
+  CHECK(status_says(*world, 0, "service db waits for"));
+  REQUIRE(world->ask(0, MoveHome{{"db", 1, {}}, world->host(2).id()}).result);
   within(*world, 20s, "it runs elsewhere", [&] { return runs_on(*world, 2); });
   CHECK(doc(*world, 0).homes == std::map<uint32_t, NodeId>{{1, world->host(2).id()}});
   sound(*world);

@@ -33,7 +33,7 @@ constexpr char kHelp[] =
   --faults LIST    kinds, with commas; `none`; `all` [all but clone and rotate]:
                    kill crash freeze stall partition oneway loss reorder link clock full losedisk
                    clone exit vanish unhealthy engine slowpull badstart flood drain leave noderm
-                   rotate. Edits always come.
+                   rotate storage wipe. Edits always come.
   --only LIST      of the faults drawn, these by number (what a shrunk run replays)
   --drawn-for N    hosts the faults are drawn for [--nodes]; a host beyond --nodes wraps round
   --seeds COUNT    so many seeds from --seed on, a process each, one a core at a time

@@ -27,6 +27,18 @@ std::string update_config_of(const std::string& name) {
   return R"({"Parallelism":1,"FailureAction":"continue"})";
 }
 
+std::string mounts_of(const std::string& name) {
+  const std::string volume = R"({"Type":"volume","Source":"data","Target":"/data"})";
+  const std::string folder = R"({"Type":"bind","Source":"/srv/up","Target":"/up",)"
+                             R"("BindOptions":{"CreateMountpoint":true}})";
+  const std::string file = R"({"Type":"bind","Source":"/srv/conf","Target":"/c","ReadOnly":true})";
+  const std::string list = name == "stored"       ? volume
+                           : name == "sharer"     ? volume + "," + folder
+                           : name == "configured" ? file
+                                                  : "";
+  return list.empty() ? list : R"(,"Mounts":[)" + list + "]";
+}
+
 }  // namespace
 
 ClusterKey draw_key(Rng& rng) {
@@ -55,6 +67,8 @@ size_t World::add_host() {
   host.rings = rings_;
   host.pool = pool_;
   for (size_t seed = 0; seed < 3; ++seed) host.seeds.push_back(Network::address(seed));
+  if (index % 2 == 0)
+    host.engine().storage().put({StorageItem::Kind::kPath, "/srv/conf"}, Presence::kFile);
   Clocks& clocks = host.clocks();
   clocks.boot_offset = std::chrono::milliseconds(rng_.below(100'000'000));
   clocks.drift_ppm = static_cast<int64_t>(rng_.below(101)) - 50;
@@ -127,6 +141,7 @@ std::shared_ptr<Answer> World::edit(size_t host, Edit edit) {
   const Epoch life = life_of(*hosts_[host]);
   std::string key = key_of(host, edit);
   key_in_hand_ = key;
+  for (const auto& checker : checkers_) checker->asked(*this, host, edit);
   const uint64_t number = hosts_[host]->edit(std::move(edit));
   key_in_hand_.clear();
   if (number == 0) return none;
@@ -178,9 +193,10 @@ std::string World::spec(const std::string& name, uint32_t replicas, const std::s
            R"("Mode":{"GlobalJob":{}}})";
   const char* labels = name == "s5"        ? R"("Labels":{"io.kith.failover":"majority"},)"
                        : name == "by-hand" ? R"("Labels":{"io.kith.failover":"manual"},)"
-                                           : "";
-  const char* mounts =
-      name == "stored" ? R"(,"Mounts":[{"Type":"volume","Source":"data","Target":"/data"}])" : "";
+                       : name == "sidecar"
+                           ? R"("Labels":{"io.kith.network-mode":"service:stored"},)"
+                           : "";
+  const std::string mounts = mounts_of(name);
   const char* networks = name == "linked" ? R"(,"Networks":[{"Target":"net"}])" : "";
   const std::string mode = name == "each"
                                ? R"("Global":{})"

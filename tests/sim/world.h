@@ -58,6 +58,9 @@ class World final : private NetworkUser, private HostObserver {
   void clone(size_t from, size_t to);
   /// From here on nothing more goes wrong: the bounds of the checkers begin.
   void calm();
+  /// A fault begins that can keep hosts from hearing of each other's edits.
+  void disturb() { disturbed_ = true; }
+  [[nodiscard]] bool was_disturbed() const { return disturbed_; }
 
   // --- Edits -----------------------------------------------------------------------------------
   /// Hands in an edit; the answer is filled in as it comes.
@@ -189,6 +192,7 @@ class World final : private NetworkUser, private HostObserver {
   std::vector<Said> said_;
   std::vector<std::string> story_;
   std::vector<Violation> violations_;
+  bool disturbed_ = false;
   Instant calm_since_ = kNever;
   Instant last_edit_ = Instant::min();
   Instant next_check_ = Instant::min();

@@ -79,7 +79,7 @@ TEST_CASE("run options: what cannot be is refused with the label, its value and 
         {"memswap-limit", "-2", "'-2' is not a size such as 512m or 1g, or -1"},
         {"mem-swappiness", "101", "'101' is not a whole number from 0 to 100"},
         {"pid", "container:x", "is not host"},
-        {"ipc", "mine", "is not host, private, shareable or none"},
+        {"ipc", "mine", "is not host, private, shareable, none or service:NAME"},
         {"runtime", "", "is not the name"},
         {"gpus", "0", "is not all or a number"},
         {"gpus", "device=", "is not all or a number from 1, or device=ID,ID"},

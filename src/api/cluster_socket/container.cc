@@ -9,6 +9,7 @@
 
 #include "api/time_text.h"
 #include "api/words.h"
+#include "state/run_options.h"
 
 namespace kith {
 namespace {
@@ -177,7 +178,7 @@ void describe_task(ClusterContainer& container, const TaskRecord& task, const Se
   if (service == nullptr) return;
   // Dashboards are configured with the names that Compose gave.
   const auto& labels = service->spec.labels;
-  if (const auto own = labels.find("io.kith.container-name"); own != labels.end())
+  if (const auto own = labels.find(kContainerNameLabel); own != labels.end())
     container.other_names = {std::exchange(container.name, own->second)};
   else if (stacked && task.slot.index != 0)
     container.other_names = {project + "-" + key + "-" + std::to_string(task.slot.index)};

@@ -12,7 +12,7 @@ std::string DockerApi::Call::query(std::string_view key) const {
 template <auto Handler>
 void DockerApi::with_node(const Call& call) {
   const auto all = cluster_.nodes();
-  const auto found = find_node(all, call.segment(1));
+  const auto found = find_node(all, call.segment(1), call.method() == "DELETE");
   if (!found) return reply(call.exchange, found.error());
   (this->*Handler)(call, **found);
 }

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <charconv>
 
+#include "api/cluster_storage.h"
 #include "api/filters.h"
 #include "api/images/resolve_api.h"
 #include "api/json.h"
@@ -11,6 +12,7 @@
 #include "api/native/native_json.h"
 #include "api/native/public_view.h"
 #include "api/time_text.h"
+#include "base/listed.h"
 #include "io/address.h"
 
 namespace kith {
@@ -121,6 +123,7 @@ NativeApi::NativeApi(Loop& loop, Cluster& cluster)
       events_(loop, cluster),
       logs_(loop, cluster),
       images_(loop, cluster),
+      storage_(loop, cluster),
       peers_(loop, {}) {}
 
 bool NativeApi::owns(std::string_view path) {
@@ -278,13 +281,27 @@ void NativeApi::move(const Call& call) {
   if (!service) return refuse_with(exchange, service.error());
   const NodeId to = (*node)->view.id;
   const bool pinned = (*service)->doc.spec.failover == Failover::kPinned;
-  if (!pinned && to != cluster_.self()) {
+  const auto group =
+      cluster_.storage() != nullptr ? cluster_.storage()->moved_with(*slot) : std::nullopt;
+  std::vector<std::string> others;
+  for (const SlotKey& other : group.value_or(std::vector<SlotKey>{}))
+    others.push_back(other.index == 0 ? other.service : other.text());
+  const bool with_data =
+      group && std::ranges::any_of(*group, [](const SlotKey& other) { return other.index != 0; });
+  if (with_data && !docker_bool(query_of(exchange, "no_copy")))
+    return refuse_with(
+        exchange, {409, slot->text() + " shares storage or a namespace with " + listed(others) +
+                            ", which would move too. Their data is not copied: add --no-copy to "
+                            "start them all on what " +
+                            (*node)->view.name + " has"});
+  if (!pinned && !group && to != cluster_.self()) {
     ForwardOptions options;
     options.peer = "node " + (*node)->view.name;
     options.reach = [this, to] { return cluster_.reach(to); };
     return peers_.forward(exchange, std::move(options));
   }
   Json moves = {{"slot", slot->text()}, {"node", (*node)->view.name}};
+  if (!others.empty()) moves["with"] = others;
   const auto& homes = (*service)->doc.homes;
   if (const auto home = homes.find(slot->index);
       pinned && home != homes.end() && home->second != to)
@@ -294,6 +311,15 @@ void NativeApi::move(const Call& call) {
     if (!status) return refuse_with(exchange, to_api_error(status.error()));
     exchange->send_json(200, dump(moves));
   });
+}
+
+void NativeApi::list_volumes(const Call& call) {
+  storage_.list(call.exchange, query_of(call.exchange, "name"));
+}
+
+void NativeApi::remove_volume(const Call& call) {
+  const auto query = [&](const char* key) { return query_of(call.exchange, key); };
+  storage_.remove(call.exchange, query("name"), query("node"), docker_bool(query("force")));
 }
 
 void NativeApi::leave(const Call& call) {

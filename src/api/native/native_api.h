@@ -9,6 +9,7 @@
 #include "api/logs/log_stream.h"
 #include "api/native/backup_api.h"
 #include "api/route.h"
+#include "api/storage/storage_api.h"
 #include "io/http_proxy.h"
 #include "io/http_server.h"
 
@@ -70,12 +71,17 @@ class NativeApi {
   void remove_key(const Call& call);
   void fetch_image(const Call& call);
   void resolve_image(const Call& call);
+  void probe_storage(const Call& call) { storage_.probe(call.exchange); }
+  void plan_storage(const Call& call) { storage_.plan(call.exchange); }
+  void list_volumes(const Call& call);
+  void remove_volume(const Call& call);
 
   Cluster& cluster_;
   BackupApi backups_;
   EventStreams events_;
   LogStreams logs_;
   ImageResolver images_;
+  StorageApi storage_;
   HttpProxy peers_;  ///< to other nodes only
 };
 

@@ -27,9 +27,10 @@ std::string mend(const std::string& slot, const ServiceSpec& wanted, const Servi
   });
   if (to == nodes.end()) return "no other host suits its constraints now: change them";
   const std::string& name = to->view.name;
-  return "copy the data to " + name +
-         (suits(*to, current.constraints) ? "" : ", remove the old constraints") +
-         ", run `kith move " + slot + " " + name + "`, and constrain it then";
+  // Which copy is the right one only the user knows, so this does not advise copying either way.
+  return "`kith volume ls` shows each host's copy with its size and age. To run it on what " +
+         name + " has, " + (suits(*to, current.constraints) ? "" : "remove the old constraints, ") +
+         "run `kith move --no-copy " + slot + " " + name + "`, and then add the constraint";
 }
 
 }  // namespace
@@ -44,6 +45,7 @@ Answer<void> check_homes(const std::string& spec_json, const ServiceDoc& current
   for (const auto& [index, home] : current.homes) {
     // `kith move` knows no slot that is scaled away.
     if (index > std::min(wanted->replicas, current.spec.replicas)) break;
+    if (current.storage.tentative.contains(index)) continue;
     const auto node = std::ranges::find(
         nodes, home, [](const NodeEntry& one) -> const NodeId& { return one.view.id; });
     if (node == nodes.end() || !node->info) continue;
@@ -53,8 +55,8 @@ Answer<void> check_homes(const std::string& spec_json, const ServiceDoc& current
       if (!constraint || matches(*constraint, node->view)) continue;
       const std::string slot = SlotKey{current.name, index, {}}.text();
       return refuse(400, "service " + current.name + ": constraint " + expression + " rules out " +
-                             node->view.name + ", where the data of " + slot +
-                             " is: " + mend(slot, *wanted, current.spec, nodes));
+                             node->view.name + ", the home of " + slot + ": " +
+                             mend(slot, *wanted, current.spec, nodes));
     }
   }
   return {};

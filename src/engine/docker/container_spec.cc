@@ -204,7 +204,7 @@ void add_privileges(const Json& privileges, Json& host) {
 }
 
 /// What Docker's ServiceSpec has no word for.
-Status add_run_options(const Json& spec, Json& host) {
+Status add_run_options(const StartTask& task, const Json& spec, Json& host) {
   std::map<std::string, std::string> labels;
   if (const Json& all = at(spec, "Labels"); all.is_object())
     for (const auto& [key, value] : all.items()) labels[key] = text(value);
@@ -229,6 +229,15 @@ Status add_run_options(const Json& spec, Json& host) {
   if (options->mem_swappiness) host["MemorySwappiness"] = *options->mem_swappiness;
   if (!options->pid.empty()) host["PidMode"] = options->pid;
   if (!options->ipc.empty()) host["IpcMode"] = options->ipc;
+  for (const auto& [owner, key] : {std::pair(options->network_of, "NetworkMode"),
+                                   {options->pid_of, "PidMode"},
+                                   {options->ipc_of, "IpcMode"}}) {
+    if (owner.empty()) continue;
+    const auto container = task.partners.find(owner);
+    if (container == task.partners.end())
+      return fail(ErrorCode::kUnavailable, "service " + owner + " does not run on this host");
+    host[key] = "container:" + container->second;
+  }
   if (!options->runtime.empty()) host["Runtime"] = options->runtime;
   if (options->gpus != 0 || !options->gpu_ids.empty()) {
     Json request = {{"Count", options->gpus},
@@ -333,7 +342,8 @@ Result<ContainerSpec> container_spec(const StartTask& task, const std::vector<Pl
   if (const Json& grace = at(container, "StopGracePeriod"); grace.is_number_integer())
     body["StopTimeout"] = (grace.get<int64_t>() + 999'999'999) / 1'000'000'000;
   body["HostConfig"] = host_config(spec, container, templates);
-  if (auto added = add_run_options(spec, body["HostConfig"]); !added) return fail(added.error());
+  if (auto added = add_run_options(task, spec, body["HostConfig"]); !added)
+    return fail(added.error());
   for (const PlacedFile& file : files)
     body["HostConfig"]["Mounts"].push_back(
         {{"Type", "bind"}, {"Source", file.source}, {"Target", file.target}, {"ReadOnly", true}});

@@ -171,6 +171,7 @@ void DockerHost::take_info(const std::string& body) {
   up.memory_bytes = number_at(info, "MemTotal");
   up.generic = generic_ = generic_of(info);
   up.name = string_at(info, "Name");
+  up.root_dir = string_at(info, "DockerRootDir");
   up.apart = string_at(info, "OperatingSystem") == "Docker Desktop" ||
              has_security_option(info, "name=rootless");
   file_access_ = file_access_of(info);
@@ -354,7 +355,7 @@ void DockerHost::run(HostCommand command) {
     remover_.add(*removal);
   } else if (const auto* retained = std::get_if<KeepVolumes>(&command)) {
     remover_.cancel(retained->service_id);
-  } else {
+  } else if (std::holds_alternative<ListTasks>(command)) {
     list();
   }
 }

@@ -8,6 +8,7 @@
 #include "node/edits/edit_ports.h"
 #include "node/edits/edit_rollout.h"
 #include "node/store/homes.h"
+#include "node/store/storage_needs.h"
 #include "state/ingress.h"
 
 namespace kith {
@@ -80,6 +81,18 @@ Status check_failover(const ServiceSpec& before, const ServiceSpec& after) {
                                        "; remove it and create it anew");
 }
 
+/// `before`: null for a new service.
+Status note_origin(ServiceDoc& doc, const ServiceDoc* before, const NodeId& self) {
+  const StorageNeeds needs = storage_needs(doc);
+  if (needs.items.size() >= kMaxStorageNeeds)
+    return fail(ErrorCode::kInvalid, "service " + doc.name + " has " +
+                                         std::to_string(kMaxStorageNeeds) +
+                                         " or more volumes, bind sources and devices, counting "
+                                         "each replica's own; use fewer replicas or mounts");
+  if (needs_differ(needs, before)) doc.storage.origin = self;
+  return {};
+}
+
 Result<Drafted> make(const CreateService& edit, const Catalog& catalog, const DocStore& docs,
                      const Work& work, const Drafting& host, WallTime now, Rng& rng) {
   auto spec_json = with_free_ports(edit.spec_json, catalog, host.ports);
@@ -104,7 +117,8 @@ Result<Drafted> make(const CreateService& edit, const Catalog& catalog, const Do
     doc.voters = host.voters;
   }
   wish_addresses(doc, catalog);
-  settle_homes(doc, work);
+  if (auto fits = note_origin(doc, nullptr, host.self); !fits) return fail(fits.error());
+  settle_homes(doc, catalog, work, host.planned);
   return drafted(doc);
 }
 
@@ -135,9 +149,13 @@ Result<Drafted> make(const UpdateService& edit, const Catalog& catalog, const Do
   if (!settled) return fail(settled.error());
   if (auto known = check_networks(doc.spec, catalog); !known) return fail(known.error());
   wish_addresses(doc, catalog);
+  if (auto fits = note_origin(doc, old.get(), host.self); !fits) return fail(fits.error());
+  if (old->spec.failover != Failover::kPinned && doc.spec.failover == Failover::kPinned) {
+    doc.homes.clear();  // it has lived elsewhere since
+    doc.storage.tentative.clear();
+  }
   drop_lost_homes(doc, docs);
-  if (old->spec.failover != Failover::kPinned) doc.homes.clear();  // it has lived elsewhere since
-  settle_homes(doc, work);
+  settle_homes(doc, catalog, work, host.planned);
   return drafted(doc, std::move(out));
 }
 
@@ -364,16 +382,15 @@ Result<Drafted> make(const RemoveNode& edit, const Catalog& catalog, const Work&
 }
 
 /// Nobody asked for it: what somebody asks for of the same version goes before it.
-Result<Drafted> make(const WriteHomes& edit, const Catalog& catalog, const Work& work) {
+Result<Drafted> make(const WriteHomes& edit, const Catalog& catalog, const Work& work,
+                     const NodeId& self) {
   const auto at = catalog.services().find(edit.service);
   if (at == catalog.services().end())
     return fail(ErrorCode::kNotFound, "service " + edit.service + " not found");
-  ServiceDoc doc = *at->second;
-  const size_t before = doc.homes.size();
-  doc.homes.merge(unwritten_homes(doc, catalog, work));
-  if (doc.homes.size() == before)
+  const auto doc = rehomed(*at->second, catalog, work, self);
+  if (!doc)
     return fail(ErrorCode::kConflict, "service " + edit.service + ": no home to write any more");
-  Drafted out = drafted(doc);
+  Drafted out = drafted(*doc);
   out.yields = true;
   return out;
 }
@@ -402,12 +419,36 @@ Result<Drafted> make(const MoveHome& edit, const Catalog& catalog, const DocStor
   if (!catalog.roster().contains(edit.to) || work.hidden(edit.to))
     return fail(ErrorCode::kConflict, "node " + catalog.name_of(edit.to) +
                                           " is not here: nothing can be moved to it now");
-  ServiceDoc doc = *at->second;
-  doc.homes[edit.slot.index] = edit.to;
-  Drafted out;
-  const Rolling rolling(doc, catalog, docs, work, self, now);
-  if (!rolling.over(doc)) rolling.go_on(doc, out);
-  return drafted(doc, std::move(out));
+  std::map<std::string, ServiceDoc> moved;
+  for (const SlotKey& slot : moved_with(edit.slot, catalog, work)) {
+    ServiceDoc& doc =
+        moved.try_emplace(slot.service, *catalog.services().at(slot.service)).first->second;
+    doc.homes[slot.index] = edit.to;
+    doc.storage.tentative.erase(slot.index);
+    if (work.storage().find(doc.name) != nullptr) ++doc.storage.moves[slot.index];
+  }
+  std::vector<Drafted> all;
+  for (auto& [name, doc] : moved) {
+    Drafted out;
+    const Rolling rolling(doc, catalog, docs, work, self, now);
+    if (!rolling.over(doc)) rolling.go_on(doc, out);
+    all.push_back(drafted(doc, std::move(out)));
+  }
+  Drafted last = std::move(all.back());
+  all.pop_back();
+  last.with = std::move(all);
+  return last;
+}
+
+Result<Drafted> make(const ForgetStorage& edit, const Catalog& catalog) {
+  const auto at = catalog.storage().find(edit.node);
+  if (at == catalog.storage().end() || at->second->find(edit.item) == nullptr)
+    return fail(ErrorCode::kNotFound,
+                edit.item.text() + " not found on node " + catalog.name_of(edit.node));
+  StorageDoc doc = *at->second;
+  doc.items.erase(edit.item);
+  const bool last = doc.items.empty() && !catalog.roster().contains(edit.node);
+  return Drafted{storage_key(edit.node), last, last ? "" : to_json(doc), {}};
 }
 
 Drafted make(const Enrol& edit, const Catalog& catalog, const DocStore& docs, WallTime now) {
@@ -455,8 +496,12 @@ Result<Drafted> draft(const Edit& edit, const Catalog& catalog, const DocStore& 
   if (const auto* remove = std::get_if<RemoveNode>(&edit)) return make(*remove, catalog, work);
   if (const auto* move = std::get_if<MoveHome>(&edit))
     return make(*move, catalog, docs, work, host.self, now);
-  if (const auto* homes = std::get_if<WriteHomes>(&edit)) return make(*homes, catalog, work);
+  if (const auto* homes = std::get_if<WriteHomes>(&edit))
+    return make(*homes, catalog, work, host.self);
   if (const auto* pin = std::get_if<PinImage>(&edit)) return make(*pin, catalog);
+  if (const auto* storage = std::get_if<WriteStorage>(&edit))
+    return Drafted{storage_key(storage->doc.node), false, to_json(storage->doc), {}};
+  if (const auto* forget = std::get_if<ForgetStorage>(&edit)) return make(*forget, catalog);
   if (const auto* group = std::get_if<WriteVoters>(&edit))
     return Drafted{voters_key(group->voters.group), false, to_json(group->voters), {}};
   return make(std::get<Enrol>(edit), catalog, docs, now);

@@ -11,6 +11,7 @@
 #include "base/rng.h"
 #include "gossip/key_ring.h"
 #include "node/store/catalog.h"
+#include "node/store/homes.h"
 #include "node/store/work.h"
 #include "overlay/plan/address_plan.h"
 #include "state/backup.h"
@@ -92,7 +93,7 @@ struct ClaimIndex {
 struct MoveNetwork {
   std::string id;
 };
-/// The homes of pinned slots that came to run without one.
+/// The homes that this host is to write: `rehomed`.
 struct WriteHomes {
   std::string service;
 };
@@ -109,7 +110,16 @@ struct RestoreDocuments {
   bool dry_run = false;
   bool skip_unreadable = false;
 };
-/// Another home of a pinned slot.
+/// What the cluster remembers of this host's storage.
+struct WriteStorage {
+  StorageDoc doc;
+};
+/// Takes an item out of what the cluster remembers of a host.
+struct ForgetStorage {
+  NodeId node;
+  StorageItem item;
+};
+/// Another home for a slot and its group, which start on whatever that host has.
 struct MoveHome {
   SlotKey slot;
   NodeId to;
@@ -121,7 +131,7 @@ struct WriteVoters {
 using Edit =
     std::variant<CreateService, UpdateService, RemoveService, CreateData, UpdateData, RemoveData,
                  CreateNetwork, RemoveNetwork, UpdateNode, RemoveNode, KeyEdit, Enrol, ClaimIndex,
-                 MoveNetwork, WriteHomes, RestoreDocuments, MoveHome, WriteVoters, PinImage>;
+                 MoveNetwork, WriteHomes, RestoreDocuments, MoveHome, WriteVoters, PinImage, WriteStorage, ForgetStorage>;
 
 /// The document an edit comes to.
 struct Drafted {
@@ -131,6 +141,7 @@ struct Drafted {
   std::string result;   ///< what the asker is told: a new service's id
   bool yields = false;  ///< loses against any other edit of the version that it is made from
   std::optional<Document> record = {};  ///< what is known of the rollout that it begins
+  std::vector<Drafted> with = {};       ///< other documents of the same transaction
 };
 
 /// The host that drafts.
@@ -142,6 +153,8 @@ struct Drafting {
   std::string no_voters = {};  ///< why not, and the mend
   /// False until Docker has listed the containers of this host once since the agent started.
   bool containers_known = true;
+  /// The homes that the last preview of each service has shown to the user.
+  const PlannedHomes* planned = nullptr;
 };
 
 /// Checks an edit of one document against what is known and drafts its document. Writes nothing.

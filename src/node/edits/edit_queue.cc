@@ -124,45 +124,52 @@ void EditQueue::run_edits(Now now) {
         pending = {0, std::move(*first), true};
       }
     }
-    auto drafted = compatible(ctx_,
-                              draft(pending.edit, ctx_.catalog, ctx_.store.docs(), ctx_.work,
-                                    drafting(ctx_), now.wall, ctx_.rng),
-                              ctx_.store.docs());
-    if (!drafted) {
-      answer(pending.id, fail(drafted.error()));
+    EditInFlight flight{0, pending.id, {}, {}, {}};
+    StoreBatch batch;
+    const Status prepared = prepare(draft(pending.edit, ctx_.catalog, ctx_.store.docs(), ctx_.work,
+                                          drafting(ctx_), now.wall, ctx_.rng),
+                                    flight, batch, now);
+    if (!prepared) {
+      answer(pending.id, fail(prepared.error()));
       continue;
-    }
-    // One that yields is stamped right after what it is made from, whatever the clock says.
-    DocStore scratch({}, drafted->yields ? Stamp{} : ctx_.store.docs().last_stamp());
-    const Now at = drafted->yields ? Now{now.mono, {}} : now;
-    std::vector<Document> current;
-    if (const Document* document = ctx_.store.docs().find_any(drafted->key))
-      current.push_back(*document);
-    scratch.restore(std::move(current), {}, ctx_.store.docs().horizon());
-    DocEffects effects;
-    const auto version = drafted->remove
-                             ? scratch.remove(drafted->key, at, ctx_.self(), effects)
-                             : scratch.put(drafted->key, drafted->body, at, ctx_.self(), effects);
-    if (drafted->yields) effects.batch.last_stamp.reset();
-    if (!version) {
-      answer(pending.id, fail(version.error()));
-      continue;
-    }
-    EditInFlight flight{0, pending.id, {}, drafted->result, {}};
-    flight.documents.push_back(*scratch.find_any(drafted->key));
-    // Of the whole store, which the scratch knows nothing of.
-    if (const Status room = ctx_.store.docs().has_room(flight.documents.back()); !room) {
-      answer(pending.id, fail(room.error()));
-      continue;
-    }
-    if (drafted->record) {
-      effects.batch.documents.push_back({drafted->record->key, encode(*drafted->record)});
-      flight.documents.push_back(std::move(*drafted->record));
     }
     begin_flight(std::move(flight));
-    commit(std::move(effects.batch));
+    commit(std::move(batch));
     if (defective(Defect::kEditBeforeDisk)) finish_edit({}, now);
   }
+}
+
+/// Adds the draft's documents to the edit and to its transaction.
+Status EditQueue::prepare(Result<Drafted> drafted, EditInFlight& flight, StoreBatch& batch,
+                          Now now) {
+  drafted = compatible(ctx_, std::move(drafted), ctx_.store.docs());
+  if (!drafted) return fail(drafted.error());
+  for (Drafted& other : drafted->with)
+    if (Status prepared = prepare(std::move(other), flight, batch, now); !prepared) return prepared;
+  // One that yields is stamped right after what it is made from, whatever the clock says.
+  DocStore scratch({}, drafted->yields ? Stamp{} : ctx_.store.docs().last_stamp());
+  const Now at = drafted->yields ? Now{now.mono, {}} : now;
+  std::vector<Document> current;
+  if (const Document* document = ctx_.store.docs().find_any(drafted->key))
+    current.push_back(*document);
+  scratch.restore(std::move(current), {}, ctx_.store.docs().horizon());
+  DocEffects effects;
+  const auto version = drafted->remove
+                           ? scratch.remove(drafted->key, at, ctx_.self(), effects)
+                           : scratch.put(drafted->key, drafted->body, at, ctx_.self(), effects);
+  if (drafted->yields) effects.batch.last_stamp.reset();
+  if (!version) return fail(version.error());
+  flight.documents.push_back(*scratch.find_any(drafted->key));
+  // Of the whole store, which the scratch knows nothing of.
+  if (const Status room = ctx_.store.docs().has_room(flight.documents.back()); !room)
+    return fail(room.error());
+  if (drafted->record) {
+    effects.batch.documents.push_back({drafted->record->key, encode(*drafted->record)});
+    flight.documents.push_back(std::move(*drafted->record));
+  }
+  flight.result = drafted->result;
+  batch.append(std::move(effects.batch));
+  return {};
 }
 
 /// A ban removes the node in the same transaction.

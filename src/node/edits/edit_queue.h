@@ -81,6 +81,8 @@ class EditQueue {
   void await_voters(PendingEdit pending, Now now);
   void poll_gate(Now now);
   void run_edits(Now now);
+  [[nodiscard]] Status prepare(Result<Drafted> drafted, EditInFlight& flight, StoreBatch& batch,
+                               Now now);
   void edit_keys(uint64_t edit, const KeyEdit& keys, Now now);
   /// A restore is in flight and does not wait for the disk.
   [[nodiscard]] bool restore_due() const {

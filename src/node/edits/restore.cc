@@ -100,6 +100,9 @@ class Plan {
   /// Of a host that is still to join the home stays as it is, and the slot waits: its data is
   /// there.
   void find_homes(ServiceDoc& doc, std::string& note) const {
+    // Whether a slot has run or was moved is not in a backup, so every home is taken to have data.
+    doc.storage.tentative.clear();
+    doc.storage.moves.clear();
     for (auto& [index, home] : doc.homes) {
       const auto name = names_.find(home);
       if (catalog_.roster().contains(home) || name == names_.end()) continue;
@@ -132,7 +135,8 @@ class Plan {
       if (is_job(doc->spec)) doc->rollout = fresh_rollout(doc->name, docs_, host_.self, now_);
       doc->rolled_back = false;
       find_homes(*doc, out.note);
-      settle_homes(*doc, work_);
+      if (!catalog_.roster().contains(doc->storage.origin)) doc->storage.origin = {};
+      settle_homes(*doc, catalog_, work_, nullptr);
       // Those that it had may be of another cluster, or given up.
       if (doc->spec.failover == Failover::kMajority) {
         if (host_.voters == 0)

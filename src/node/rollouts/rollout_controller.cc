@@ -29,7 +29,7 @@ std::set<NodeId> RolloutController::all_nodes_of(const ServiceDoc& service) cons
     node.ready = true;
   }
   Eligibility eligibility(view);
-  const Candidates& candidates = eligibility.of(service.spec);
+  const Candidates& candidates = eligibility.of(ctx_.work.storage().limited(service).spec);
   for (size_t i = 0; i < view.nodes.size(); ++i)
     if (candidates.bar[i] == Bar::kNone) nodes.insert(view.nodes[i].id);
   return nodes;

@@ -7,7 +7,7 @@
 
 namespace kith {
 
-/// Gives a home to the pinned slots that run here without one.
+/// Records the home of pinned slots that run here, and passes on those that cannot start here.
 class HomeController final : public Controller {
  public:
   explicit HomeController(Context& ctx) : ctx_(ctx) {}
@@ -15,11 +15,14 @@ class HomeController final : public Controller {
   void reconcile(Now now) override;
   void advance(Now now) override;
   [[nodiscard]] Instant next_deadline() const override;
+  [[nodiscard]] Result<bool> prepare_start(StartTask& start) override {
+    return start.slot.service != writing_;
+  }
 
  private:
   Context& ctx_;
   std::string homes_to_write_;  ///< of a service, as of the last look; empty: none
-  uint64_t writing_homes_ = 0;  ///< the edit under way
+  std::string writing_;         ///< of the edit under way: its slots must not start meanwhile
   Instant homes_not_before_ = Instant::min();
 };
 

@@ -5,6 +5,7 @@
 
 #include "engine/plan.h"
 #include "engine/rollout.h"
+#include "node/store/storage_needs.h"
 #include "state/voters_doc.h"
 
 namespace kith {
@@ -72,7 +73,7 @@ Features Catalog::track_features(const std::string& key, const Document* documen
 void Catalog::document_changed(const DocStore& docs, const std::string& key) {
   const Document* document = docs.find(key);
   differences_.clear();
-  if (service_of_rollout(key).empty()) ++layout_changes_;
+  if (service_of_rollout(key).empty() && !key.starts_with(kStoragePrefix)) ++layout_changes_;
   Features missing = track_features(key, document);
   const auto node = node_of_roster_key(key);
   const bool read =
@@ -89,9 +90,12 @@ bool Catalog::decode_changed(const std::string& key, const Document* document) {
     const std::string name = key.substr(kService.size());
     news_.services.insert(name);
     const auto before = services_.extract(name);
+    storage_needs_.erase(name);
     if (document == nullptr) return false;
     if (auto doc = decoded(pool_, service_from_json, document->body); doc && doc->name == name) {
       if (before) service_differs(*before.mapped(), *doc);
+      if (StorageNeeds needs = kith::storage_needs(*doc); !needs.empty())
+        storage_needs_[name] = std::make_shared<const StorageNeeds>(std::move(needs));
       services_[name] = std::move(doc);
       follow_run(name);
     }
@@ -119,6 +123,14 @@ bool Catalog::decode_changed(const std::string& key, const Document* document) {
     if (auto doc = network_from_json(document->body); doc && doc->name == name)
       networks_[name] = std::make_shared<const NetworkDoc>(std::move(*doc));
     return networks_.contains(name);
+  }
+  if (const auto host = node_of_storage_key(key)) {
+    news_.storage = true;
+    storage_.erase(*host);
+    if (auto doc = document ? decoded(pool_, storage_from_json, document->body) : nullptr;
+        doc && doc->node == *host)
+      storage_[*host] = std::move(doc);
+    return storage_.contains(*host);
   }
   if (const auto claimant = node_of_claim_key(key)) {
     const auto doc = document ? decoded(pool_, claim_from_json, document->body) : nullptr;
@@ -174,6 +186,9 @@ void Catalog::observed_changed(const ObservedStore& observed, const NodeId& node
   const Observed* record = observed.find(node, key);
   constexpr std::string_view kTask = "task/";
   constexpr std::string_view kContainer = "container/";
+  constexpr std::string_view kReport = "storage/";
+  if (rest.starts_with(kReport))
+    return report_changed(node, std::string(rest.substr(kReport.size())), record);
   if (!rest.starts_with(kContainer)) news_.nodes.insert(node);
   if (rest == "info")
     info_changed(node, record);
@@ -204,6 +219,7 @@ void Catalog::task_changed(const NodeId& node, const std::string& id, const Obse
   Tasks& tasks = tasks_[node];
   if (const auto before = tasks.find(id); before != tasks.end()) {
     if (!before->second.record->attachments.empty()) attached_[node] = ++attached_changes_;
+    news_.tasks_of.insert(before->second.record->slot.service);
     by_slot_->erase(*before->second.record);
     tasks.erase(before);
   }
@@ -211,6 +227,7 @@ void Catalog::task_changed(const NodeId& node, const std::string& id, const Obse
   const Task task{read, record->epoch};
   if (task.record->node != node || task.record->id != id) return;
   if (!task.record->attachments.empty()) attached_[node] = ++attached_changes_;
+  news_.tasks_of.insert(task.record->slot.service);
   by_slot_->set(task.record, task.epoch);
   tasks[id] = task;
 }
@@ -225,7 +242,18 @@ void Catalog::container_changed(const NodeId& node, const std::string& id, const
     containers[id] = std::move(container);
 }
 
+void Catalog::report_changed(const NodeId& node, const std::string& service,
+                             const Observed* record) {
+  news_.storage = true;
+  auto& reports = storage_reports_[service];
+  reports.erase(node);
+  if (record != nullptr)
+    if (auto report = decode_storage_report(record->body)) reports[node] = std::move(*report);
+  if (reports.empty()) storage_reports_.erase(service);
+}
+
 void Catalog::refusal_changed(const NodeId& node, const std::string& key, const Observed* record) {
+  news_.storage = true;
   Refusals& all = refusals_[node];
   std::erase_if(all, [&](const auto& item) { return refused_key(node, item.first) == key; });
   if (record == nullptr) return;
@@ -247,6 +275,7 @@ void Catalog::hide(const NodeId& node) {
   tasks_.erase(node);
   refusals_.erase(node);
   containers_.erase(node);
+  for (auto& [service, reports] : storage_reports_) reports.erase(node);
 }
 
 std::shared_ptr<const TaskRecord> Catalog::task(const NodeId& node, const std::string& key) const {

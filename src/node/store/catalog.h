@@ -20,6 +20,7 @@
 #include "state/network_doc.h"
 #include "state/observed_store.h"
 #include "state/records.h"
+#include "state/storage.h"
 
 namespace kith {
 
@@ -88,6 +89,21 @@ class Catalog {
   [[nodiscard]] std::shared_ptr<const TaskIndex> tasks_by_slot() const { return by_slot_; }
   [[nodiscard]] const std::map<NodeId, Refusals>& refusals() const { return refusals_; }
 
+  /// Of the services that need any.
+  [[nodiscard]] const std::map<std::string, std::shared_ptr<const StorageNeeds>>& storage_needs()
+      const {
+    return storage_needs_;
+  }
+  /// By service.
+  [[nodiscard]] const std::map<std::string, std::map<NodeId, StorageReport>>& storage_reports()
+      const {
+    return storage_reports_;
+  }
+  /// Also of nodes that were removed.
+  [[nodiscard]] const std::map<NodeId, std::shared_ptr<const StorageDoc>>& storage() const {
+    return storage_;
+  }
+
   /// Records that exist but cannot be used here, by key, each with the features that this agent
   /// lacks for it, if that is the cause. They must not be taken for removed.
   [[nodiscard]] const std::map<std::string, Features>& unreadable() const { return unreadable_; }
@@ -107,6 +123,8 @@ class Catalog {
   struct News {
     std::set<NodeId> nodes;
     std::set<std::string> services;
+    std::set<std::string> tasks_of;  ///< services whose tasks have changed
+    bool storage = false;            ///< a host's reports, document or refusals have
   };
   [[nodiscard]] News take_news() { return std::exchange(news_, {}); }
 
@@ -129,6 +147,7 @@ class Catalog {
   void info_changed(const NodeId& node, const Observed* record);
   void task_changed(const NodeId& node, const std::string& id, const Observed* record);
   void container_changed(const NodeId& node, const std::string& id, const Observed* record);
+  void report_changed(const NodeId& node, const std::string& service, const Observed* record);
   void refusal_changed(const NodeId& node, const std::string& key, const Observed* record);
 
   Pool* pool_;
@@ -150,6 +169,9 @@ class Catalog {
   NodeMap<uint64_t> attached_;
   std::shared_ptr<TaskIndex> by_slot_ = std::make_shared<TaskIndex>();
   std::map<NodeId, Refusals> refusals_;
+  std::map<std::string, std::shared_ptr<const StorageNeeds>> storage_needs_;
+  std::map<std::string, std::map<NodeId, StorageReport>> storage_reports_;
+  std::map<NodeId, std::shared_ptr<const StorageDoc>> storage_;
   std::set<NodeId> hidden_;
   News news_;
   std::function<bool(const RosterDoc&)> counts_ = [](const RosterDoc&) { return true; };

@@ -1,18 +1,24 @@
 #include "node/store/homes.h"
 
 #include <algorithm>
+#include <functional>
+#include <set>
 #include <utility>
 
 #include "engine/plan.h"
 #include "engine/rollout.h"
+#include "node/store/storage_draft.h"
 #include "placement/assign.h"
 
 namespace kith {
 namespace {
 
+bool has_homes(const ServiceDoc& doc) {
+  return doc.spec.failover == Failover::kPinned && doc.spec.mode == ServiceMode::kReplicated;
+}
+
 bool lacks_homes(const ServiceDoc& doc) {
-  if (doc.spec.failover != Failover::kPinned || doc.spec.mode != ServiceMode::kReplicated)
-    return false;
+  if (!has_homes(doc)) return false;
   for (uint32_t index = 1; index <= doc.spec.replicas; ++index)
     if (!doc.homes.contains(index)) return true;
   return false;
@@ -32,10 +38,87 @@ bool removed(const NodeId& node, const DocStore& docs) {
   return entry != nullptr && entry->deleted;
 }
 
+/// An edit that yields would take precedence over a rollback that somebody writes at the same time.
+bool may_go_back(const ServiceDoc& doc, const Catalog& catalog) {
+  return doc.spec.update.on_failure == FailureAction::kRollback && !doc.rolled_back &&
+         !rollout_over(doc, catalog.rollout_of(doc), {});
+}
+
+/// Slots that run and have no home on record, or another, each with its node.
+std::map<uint32_t, NodeId> unwritten_homes(const ServiceDoc& doc, const Catalog& catalog,
+                                           const Work& work) {
+  std::map<uint32_t, NodeId> out;
+  const auto service = work.assignment().services.find(doc.name);
+  if (service == work.assignment().services.end()) return out;
+  for (const SlotTarget& slot : service->second.slots) {
+    const auto written = doc.homes.find(slot.slot.index);
+    if (!slot.seated || (written != doc.homes.end() && written->second == slot.target)) continue;
+    if (runs_on(slot.target, doc, catalog.tasks_by_slot()->of(slot.slot)))
+      out[slot.slot.index] = slot.target;
+  }
+  if (!out.empty() && may_go_back(doc, catalog)) out.clear();
+  return out;
+}
+
+/// The slots that were to start here, have not begun to, and cannot.
+std::vector<uint32_t> stuck_here(const ServiceDoc& doc, const Catalog& catalog, const Work& work,
+                                 const NodeId& self) {
+  std::vector<uint32_t> out;
+  const ServiceStorage* storage = work.storage().find(doc.name);
+  const RolloutDoc* known = catalog.rollout_of(doc);
+  if (storage == nullptr ||
+      (known != nullptr && known->failed.size() != 0 && may_go_back(doc, catalog)))
+    return out;
+  for (const auto& [index, slot] : storage->slots) {
+    const SlotKey key{doc.name, index, {}};
+    const auto written = doc.storage.tentative.find(index);
+    if (slot.choices.empty() || written == doc.storage.tentative.end() || written->second != self)
+      continue;
+    const SlotTarget* target = work.assignment().find(key);
+    const auto begun = [&](const TaskIndex::Entry& task) {
+      return task.record->node == self && task.record->state <= TaskState::kRunning;
+    };
+    if (target != nullptr && (target->target.none() || target->all_refused) &&
+        std::ranges::none_of(catalog.tasks_by_slot()->of(key), begun))
+      out.push_back(index);
+  }
+  return out;
+}
+
+/// A slot that is scaled away keeps its home, and would come back apart from a group that has
+/// moved.
+std::vector<SlotKey> group_if_scaled_up(const SlotKey& slot, const Catalog& catalog,
+                                        const Work& work) {
+  std::vector<ServiceDoc> scaled;
+  for (const auto& [name, needs] : catalog.storage_needs()) {
+    const ServiceDoc& doc = *catalog.services().at(name);
+    if (has_homes(doc) && !doc.homes.empty() && doc.homes.rbegin()->first > doc.spec.replicas)
+      scaled.emplace_back(doc).spec.replicas = doc.homes.rbegin()->first;
+  }
+  if (scaled.empty()) return {};
+  return StorageDraft(catalog, work, std::move(scaled)).plan().group_of(slot);
+}
+
 }  // namespace
 
-void settle_homes(ServiceDoc& doc, const Work& work) {
+void settle_homes(ServiceDoc& doc, const Catalog& catalog, const Work& work,
+                  const PlannedHomes* planned) {
+  if (!has_homes(doc)) return;
+  // What has run since keeps its home for good.
+  const ServiceStorage* storage = work.storage().find(doc.name);
+  if (const auto before = catalog.services().find(doc.name);
+      storage != nullptr && before != catalog.services().end() && before->second->id == doc.id)
+    for (const auto& [index, slot] : storage->slots)
+      if (!slot.tentative && catalog.roster().contains(slot.home)) {
+        doc.homes[index] = slot.home;
+        doc.storage.tentative.erase(index);
+      }
   if (!lacks_homes(doc)) return;
+  if (StorageDraft draft(catalog, work, {doc}); draft.concerns(doc.name)) {
+    draft.choose_homes(planned);
+    doc = draft.docs().front();
+    return;
+  }
   PlacementView view = work.view();
   std::erase_if(view.services, [&](const ServiceDoc& other) { return other.name == doc.name; });
   ServiceDoc free = doc;
@@ -51,34 +134,74 @@ void settle_homes(ServiceDoc& doc, const Work& work) {
 }
 
 void drop_lost_homes(ServiceDoc& doc, const DocStore& docs) {
-  std::erase_if(doc.homes, [&](const auto& home) { return removed(home.second, docs); });
+  for (auto* homes : {&doc.homes, &doc.storage.tentative})
+    std::erase_if(*homes, [&](const auto& home) { return removed(home.second, docs); });
 }
 
-std::map<uint32_t, NodeId> unwritten_homes(const ServiceDoc& doc, const Catalog& catalog,
-                                           const Work& work) {
-  std::map<uint32_t, NodeId> out;
-  const auto service = work.assignment().services.find(doc.name);
-  if (!lacks_homes(doc) || service == work.assignment().services.end()) return out;
-  // The edit would go before a rollback that somebody writes at the same time.
-  const bool may_go_back =
-      doc.spec.update.on_failure == FailureAction::kRollback && !doc.rolled_back;
-  if (may_go_back && !rollout_over(doc, catalog.rollout_of(doc), {})) return out;
-  for (const SlotTarget& slot : service->second.slots) {
-    if (!slot.seated || doc.homes.contains(slot.slot.index)) continue;
-    if (runs_on(slot.target, doc, catalog.tasks_by_slot()->of(slot.slot)))
-      out[slot.slot.index] = slot.target;
+std::optional<ServiceDoc> rehomed(const ServiceDoc& doc, const Catalog& catalog, const Work& work,
+                                  const NodeId& self) {
+  if (!has_homes(doc) || (!lacks_homes(doc) && work.storage().find(doc.name) == nullptr))
+    return std::nullopt;
+  // The first such slot's node writes all of them, so that not each node writes its own at one
+  // time.
+  if (const auto homes = unwritten_homes(doc, catalog, work);
+      !homes.empty() && homes.begin()->second == self) {
+    ServiceDoc out = doc;
+    for (const auto& [index, home] : homes) {
+      out.homes[index] = home;
+      out.storage.tentative.erase(index);
+    }
+    return out;
   }
-  return out;
+  const std::vector<uint32_t> stuck = stuck_here(doc, catalog, work, self);
+  if (stuck.empty()) return std::nullopt;
+  ServiceDoc out = doc;
+  for (const uint32_t index : stuck) {
+    out.homes.erase(index);
+    out.storage.tentative.erase(index);
+  }
+  StorageDraft draft(catalog, work, {out});
+  draft.choose_homes(nullptr);
+  out = doc;
+  for (const uint32_t index : stuck)
+    if (const auto& chosen = draft.docs().front().homes; chosen.contains(index))
+      out.homes[index] = out.storage.tentative[index] = chosen.at(index);
+  return out.homes == doc.homes ? std::nullopt : std::optional(std::move(out));
 }
 
 std::string homes_to_write(const Catalog& catalog, const Work& work, const NodeId& self) {
-  for (const SlotTarget* slot : work.mine()) {
-    const auto at = catalog.services().find(slot->slot.service);
-    if (at == catalog.services().end() || !lacks_homes(*at->second)) continue;
-    const auto homes = unwritten_homes(*at->second, catalog, work);
-    if (!homes.empty() && homes.begin()->second == self) return at->first;
-  }
+  std::set<std::string_view> names;
+  for (const SlotTarget* slot : work.mine()) names.insert(slot->slot.service);
+  for (const auto& [name, storage] : work.storage().services) names.insert(name);
+  for (const std::string_view name : names)
+    if (const auto at = catalog.services().find(std::string(name));
+        at != catalog.services().end() && rehomed(*at->second, catalog, work, self))
+      return at->first;
   return {};
+}
+
+std::vector<SlotKey> moved_with(const SlotKey& slot, const Catalog& catalog, const Work& work) {
+  std::vector<SlotKey> group = work.storage().group_of(slot);
+  for (const SlotKey& member : group_if_scaled_up(slot, catalog, work))
+    if (std::ranges::find(group, member) == group.end()) group.push_back(member);
+  std::erase_if(
+      group, [&](const SlotKey& member) { return !catalog.services().contains(member.service); });
+  const auto pinned = [](const SlotKey& member) { return member.index != 0; };
+  // Services that are not pinned follow those that are, or else the one that is moved.
+  if (std::ranges::none_of(group, pinned)) return {slot};
+  std::erase_if(group, std::not_fn(pinned));
+  return group;
+}
+
+bool moves_by_home(const SlotKey& slot, const Catalog& catalog, const Work& work) {
+  const auto service = catalog.services().find(slot.service);
+  if (service == catalog.services().end()) return false;
+  const ServiceSpec& spec = service->second->spec;
+  if (spec.failover == Failover::kPinned || !work.storage().group_of(slot).empty()) return true;
+  const auto needs = catalog.storage_needs().find(slot.service);
+  return spec.mode == ServiceMode::kReplicated && spec.replicas == 1 &&
+         needs != catalog.storage_needs().end() &&
+         std::ranges::any_of(needs->second->items, &StorageNeed::data);
 }
 
 }  // namespace kith

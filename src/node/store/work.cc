@@ -6,6 +6,7 @@
 #include "base/defects.h"
 #include "base/hash.h"
 #include "node/store/liveness.h"
+#include "node/store/storage_view.h"
 #include "placement/eligibility.h"
 
 namespace kith {
@@ -50,6 +51,18 @@ NodeView node_view(const RosterDoc& doc, const NodeInfo* info, Liveness liveness
   node.generic = count_by_kind(info->generic);
   node.weight = info->weight;
   return node;
+}
+
+const TaskRecord* running_task(const Catalog& catalog, const std::string& service,
+                               const NodeId& node) {
+  const TaskRecord* newest = nullptr;
+  catalog.tasks_by_slot()->each_of(service, [&](const TaskIndex::Entry& entry) {
+    const TaskRecord& task = *entry.record;
+    if (task.node != node || !present(task) || task.state != TaskState::kRunning) return;
+    // Of several slots always the same one.
+    if (newest == nullptr || (task.slot == newest->slot && outranks(task, *newest))) newest = &task;
+  });
+  return newest;
 }
 
 std::set<NodeId> seen_nodes_of(const ServiceDoc& service, const Catalog& catalog,
@@ -154,13 +167,49 @@ void Work::tell_of_service(const std::string& name, const Catalog& catalog) {
     services_.erase(before);
   }
   if (gone) return;
-  placer_.set_service(*at->second);
+  placer_.set_service(storage_.limited(*at->second));
   services_[name] = at->second->id;
 }
 
+/// Adds to `news` the services that placement has to see again.
+void Work::replan_storage(const Catalog& catalog, Catalog::News& news, bool members_changed) {
+  if (catalog.storage_needs().empty() && storage_.services.empty()) return;
+  const auto planned = [&](const std::string& name) { return storage_.services.contains(name); };
+  const bool layout_changed =
+      std::exchange(layout_changes_, catalog.layout_changes()) != catalog.layout_changes();
+  if (!members_changed && !layout_changed && !news.storage &&
+      std::ranges::none_of(news.tasks_of, planned))
+    return;
+  const StoragePlan before = std::exchange(storage_, plan_storage(storage_view(catalog, nodes())));
+  const auto same_homes = [](const auto& a, const auto& b) {
+    return a.first == b.first && a.second.home == b.second.home;
+  };
+  for (const auto& [name, now] : storage_.services)
+    if (const ServiceStorage* was = before.find(name);
+        was == nullptr || was->limits != now.limits ||
+        !std::ranges::equal(was->slots, now.slots, same_homes))
+      news.services.insert(name);
+  for (const auto& [name, was] : before.services)
+    if (!planned(name)) news.services.insert(name);
+  ++changes_;
+}
+
+bool Work::may_start(const SlotKey& slot, const Catalog& catalog) const {
+  const auto needs = catalog.storage_needs().find(slot.service);
+  const ServiceStorage* storage = storage_.find(slot.service);
+  if (storage == nullptr) return needs == catalog.storage_needs().end();
+  if (!storage->allows(slot.index, self_)) return false;
+  return needs == catalog.storage_needs().end() ||
+         std::ranges::all_of(needs->second->partners, [&](const std::string& partner) {
+           return running_task(catalog, partner, self_) != nullptr;
+         });
+}
+
 void Work::update(const Catalog& catalog, Catalog::News news, const Swim& swim, bool calm) {
+  const bool members_changed = swim_changes_ != swim.changes();
   settle_liveness(catalog, swim, news.nodes);
   tell_of_nodes(news.nodes, catalog);
+  replan_storage(catalog, news, members_changed);
   for (const NodeId& node : news.nodes) tell_of_tasks(node, catalog);
   for (const std::string& service : news.services) tell_of_service(service, catalog);
   const bool same = std::exchange(placed_, placer_.changes()) == placer_.changes();
@@ -252,12 +301,16 @@ SlotFacts Work::facts_of(const SlotTarget& slot, const ServiceDoc& doc, const Ta
   // What may run nowhere else ends with its node's drain; of a pinned one the home must be known
   // without it.
   const bool at_home = slot.waiting == Waiting::kHomeAway && slot.waits_for == self_ &&
-                       doc.homes.contains(slot.slot.index);
+                       (doc.homes.contains(slot.slot.index) || storage_.find(doc.name) != nullptr);
   const auto node = placer_.find(self_);
   const bool drained = node && nodes()[*node].availability == Availability::kDrain;
   if (drained && (nowhere || at_home)) facts.evicted = at_home || !waits_for_others(spec);
   facts.alone = node && (spec.update.start_first || spec.rollback.start_first) &&
                 !has_room_for_another(spec, *node);
+  // `kith move` has sent a manual slot with storage here, away from a host that may be dead.
+  const ServiceStorage* storage = storage_.find(doc.name);
+  if (storage != nullptr && storage->sent && slot.target == self_ && !slot.seated)
+    facts.move_to = self_;
   // What a drained node runs of a job ends before it starts elsewhere: not the two at one time.
   if (slot.move && is_job(spec))
     facts.evicted = true;
@@ -301,6 +354,8 @@ Situation Work::situation(const Catalog& catalog, Epoch epoch,
     if (me && !out.slots.contains(slot) && !may_keep(nodes()[*me], doc->spec))
       out.slots[slot].evicted = true;
   }
+  if (!storage_.services.empty())
+    for (auto& [slot, facts] : out.slots) facts.unstartable = !may_start(slot, catalog);
   return out;
 }
 

@@ -12,6 +12,7 @@
 #include "node/store/catalog.h"
 #include "placement/placer.h"
 #include "placement/rebalance.h"
+#include "placement/storage.h"
 
 namespace kith {
 
@@ -36,6 +37,9 @@ class Work {
   [[nodiscard]] const PlacementView& view() const { return placer_.view(); }
   [[nodiscard]] const Assignment& assignment() const { return *assignment_; }
   [[nodiscard]] const Ring& ring() const { return placer_.ring(); }
+  [[nodiscard]] const StoragePlan& storage() const { return storage_; }
+  /// Whether this host has the slot's storage, and runs the services whose namespaces it joins.
+  [[nodiscard]] bool may_start(const SlotKey& slot, const Catalog& catalog) const;
   /// Whether this node could, wherever the slot is to go.
   [[nodiscard]] bool can_run(const SlotKey& slot) {
     return placer_.place(slot, self_, UINT32_MAX).has_value();
@@ -67,6 +71,7 @@ class Work {
   void tell_of_nodes(const std::set<NodeId>& ids, const Catalog& catalog);
   void tell_of_tasks(const NodeId& id, const Catalog& catalog);
   void tell_of_service(const std::string& name, const Catalog& catalog);
+  void replan_storage(const Catalog& catalog, Catalog::News& news, bool members_changed);
   [[nodiscard]] SlotFacts facts_of(const SlotTarget& slot, const ServiceDoc& doc,
                                    const TaskIndex& tasks);
   [[nodiscard]] bool may_make_way(const SlotKey& slot, const ServiceDoc& doc,
@@ -75,6 +80,8 @@ class Work {
   [[nodiscard]] bool waits_for_others(const ServiceSpec& spec) const;
 
   NodeId self_;
+  StoragePlan storage_;
+  uint64_t layout_changes_ = 0;  ///< the catalog's, of which `storage_` is
   Placer placer_;
   const Assignment* assignment_;
   std::vector<const SlotTarget*> mine_;
@@ -93,6 +100,10 @@ class Work {
   std::shared_ptr<Living> liveness_ = std::make_shared<Living>();  ///< changes with an update alone
   uint64_t swim_changes_ = 0;                                      ///< of which `liveness_` is
 };
+
+/// The newest running task of a service on a node; null: none.
+[[nodiscard]] const TaskRecord* running_task(const Catalog& catalog, const std::string& service,
+                                             const NodeId& node);
 
 /// Of a global service: where its copies are, as far as this node sees.
 [[nodiscard]] std::set<NodeId> seen_nodes_of(const ServiceDoc& service, const Catalog& catalog,

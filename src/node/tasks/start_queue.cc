@@ -5,6 +5,7 @@
 #include "engine/task_data.h"
 #include "node/controller.h"
 #include "node/engine_state.h"
+#include "node/store/work.h"
 
 namespace kith {
 
@@ -32,6 +33,7 @@ bool StartQueue::add_files(StartTask& start) const {
 /// All that it asks for is here, or cannot be: then the host is to say so.
 bool StartQueue::can_start(StartTask& start) {
   if (!add_files(start)) return false;
+  if (!ctx_.work.may_start(start.slot, ctx_.catalog)) return false;
   for (const auto& controller : ctx_.controllers) {
     const Result<bool> ready = controller->prepare_start(start);
     if (ready && *ready) continue;
@@ -54,6 +56,14 @@ void StartQueue::start_when_it_can(StartTask start, Now now) {
                             std::move(start));
 }
 
+std::vector<std::string> StartQueue::unstartable() const {
+  std::vector<std::string> ids;
+  if (ctx_.pass.requested()) return ids;  // placement has yet to see the latest reports
+  for (const auto& [until, start] : held_starts_)
+    if (!ctx_.work.may_start(start.slot, ctx_.catalog)) ids.push_back(start.task_id);
+  return ids;
+}
+
 void StartQueue::start_held(Now now) {
   // What was decided before this node lost touch may not hold any more.
   if (!held_starts_.empty() && (!ctx_.life.synced || !ctx_.engine.up())) return;
@@ -63,7 +73,7 @@ void StartQueue::start_held(Now now) {
       at = held_starts_.erase(at);
       continue;
     }
-    if (!can_start(start) && now.mono < until) {
+    if (!can_start(start) && (now.mono < until || start.fault.empty())) {
       ++at;
       continue;
     }
@@ -87,7 +97,8 @@ void StartQueue::command_behind_starts(HostCommand command) {
 Instant StartQueue::next_deadline() const {
   Instant next = kNever;
   if (ctx_.life.synced && ctx_.engine.up())
-    for (const auto& [until, start] : held_starts_) next = std::min(next, until);
+    for (const auto& [until, start] : held_starts_)
+      if (!start.fault.empty()) next = std::min(next, until);
   return next;
 }
 

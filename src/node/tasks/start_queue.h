@@ -18,6 +18,8 @@ class StartQueue {
 
   void start_when_it_can(StartTask start, Now now);
   void command_behind_starts(HostCommand command);
+  /// The held tasks that this host turns out to lack the storage for.
+  [[nodiscard]] std::vector<std::string> unstartable() const;
   void start_held(Now now);
   [[nodiscard]] Instant next_deadline() const;
 

@@ -42,6 +42,13 @@ void TaskController::run_timers(Now now) {
   carry_out(effects, now);
 }
 
+void TaskController::advance(Now now) {
+  ReconcileEffects effects;
+  for (const std::string& id : starts_.unstartable()) reconciler_.withdraw(id, now, effects);
+  carry_out(effects, now);
+  starts_.start_held(now);
+}
+
 void TaskController::leave(Now now) {
   ReconcileEffects effects;
   reconciler_.leave(now, effects);

@@ -30,7 +30,7 @@ class TaskController final : public Controller, public LocalTasks {
 
   void document_changed(const std::string& key, const ServiceDoc* before, Now now) override;
   void reconcile(Now now) override;
-  void advance(Now now) override { starts_.start_held(now); }
+  void advance(Now now) override;
   [[nodiscard]] Instant next_deadline() const override;
   [[nodiscard]] bool inventory_listed(Now) const override { return listed(); }
   void report(StatusReport& report) const override;

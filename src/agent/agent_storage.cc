@@ -1,0 +1,63 @@
+#include "agent/agent_storage.h"
+
+#include <utility>
+
+#include "node/store/storage_needs.h"
+
+namespace kith {
+
+AgentStorage::AgentStorage(Loop& loop, Node& node, const std::string& engine_socket,
+                           std::function<void(const HostEvent&)> tell, Submit submit)
+    : loop_(loop), node_(node), tell_(std::move(tell)), submit_(std::move(submit)) {
+  if (!engine_socket.empty())
+    probe_ =
+        std::make_unique<StorageProbe>(loop, engine_socket, [this] { tell_(StorageChanged{}); });
+}
+
+void AgentStorage::run(ProbeStorage command) {
+  probe(std::move(command.question), [this, id = command.id](Result<StorageAnswer> answer) {
+    tell_(StorageFound{id, answer ? std::optional(std::move(*answer)) : std::nullopt});
+  });
+}
+
+void AgentStorage::probe(StorageQuestion question,
+                         std::function<void(Result<StorageAnswer>)> done) {
+  if (probe_) return probe_->ask(std::move(question), std::move(done));
+  loop_.post([done = std::move(done)] {
+    done(fail(ErrorCode::kUnavailable, "this host runs no containers"));
+  });
+}
+
+std::vector<StorageItem> AgentStorage::items_of(std::span<const std::string> specs) const {
+  std::set<StorageItem> items;
+  for (const std::string& json : specs) {
+    auto spec = parse_service_spec(json);
+    if (!spec) continue;
+    const auto known = node_.catalog().services().find(spec->name);
+    ServiceDoc doc;
+    doc.id = known == node_.catalog().services().end() ? docker_id_from(as_bytes(spec->name))
+                                                       : known->second->id;
+    doc.name = spec->name;
+    doc.spec = std::move(*spec);
+    for (StorageNeed& need : storage_needs(doc).items) items.insert(std::move(need.item));
+  }
+  return {items.begin(), items.end()};
+}
+
+std::map<StorageItem, std::set<std::string>> AgentStorage::users() const {
+  std::map<StorageItem, std::set<std::string>> out;
+  for (const auto& [service, needs] : node_.catalog().storage_needs())
+    for (const StorageNeed& need : needs->items) out[need.item].insert(service);
+  return out;
+}
+
+std::optional<std::vector<SlotKey>> AgentStorage::moved_with(const SlotKey& slot) const {
+  if (!moves_by_home(slot, node_.catalog(), node_.work())) return std::nullopt;
+  std::vector<SlotKey> others = node_.work().storage().group_of(slot);
+  std::erase_if(others, [&](const SlotKey& other) {
+    return other.service == slot.service && (other.index == 0 || other == slot);
+  });
+  return others;
+}
+
+}  // namespace kith

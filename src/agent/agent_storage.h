@@ -1,0 +1,50 @@
+#pragma once
+
+#include <functional>
+#include <memory>
+#include <string>
+
+#include "api/cluster_storage.h"
+#include "engine/docker/storage_probe.h"
+#include "node/node.h"
+
+namespace kith {
+
+/// Joins a Node, this host's StorageProbe and the API.
+class AgentStorage final : public ClusterStorage {
+ public:
+  using Submit = std::function<void(Edit, std::function<void(Status)>)>;
+
+  /// `engine_socket`: empty for a witness. `tell` hands an event to the node.
+  AgentStorage(Loop& loop, Node& node, const std::string& engine_socket,
+               std::function<void(const HostEvent&)> tell, Submit submit);
+
+  void engine_up(const EngineUp& up) { probe_->engine_up(up); }
+  void run(ProbeStorage command);
+
+  void probe(StorageQuestion question, std::function<void(Result<StorageAnswer>)> done) override;
+  [[nodiscard]] std::vector<StorageItem> items_of(
+      std::span<const std::string> specs) const override;
+  [[nodiscard]] Result<std::vector<ServicePreview>> preview(std::span<const std::string> specs,
+                                                            const StorageSurvey& survey) override {
+    return node_.preview(specs, survey);
+  }
+  [[nodiscard]] std::map<NodeId, std::shared_ptr<const StorageDoc>> remembered() const override {
+    return node_.catalog().storage();
+  }
+  [[nodiscard]] std::map<StorageItem, std::set<std::string>> users() const override;
+  void forget(const NodeId& node, const StorageItem& item,
+              std::function<void(Status)> done) override {
+    submit_(ForgetStorage{node, item}, std::move(done));
+  }
+  [[nodiscard]] std::optional<std::vector<SlotKey>> moved_with(const SlotKey& slot) const override;
+
+ private:
+  Loop& loop_;
+  Node& node_;
+  std::function<void(const HostEvent&)> tell_;
+  Submit submit_;
+  std::unique_ptr<StorageProbe> probe_;  ///< null for a witness
+};
+
+}  // namespace kith

@@ -1,0 +1,203 @@
+#include "api/storage/storage_api.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "api/cluster_storage.h"
+#include "api/error.h"
+#include "api/json.h"
+#include "io/http.h"
+#include "placement/storage_hosts.h"
+
+namespace kith {
+namespace {
+
+constexpr Duration kRemovalTime = std::chrono::minutes(10);
+
+void send_error(const ExchangePtr& exchange, const Error& error) {
+  const ApiError refusal = to_api_error(error);
+  exchange->send_error(refusal.status, refusal.message);
+}
+
+StorageItem item_named(const std::string& name) {
+  return {name.starts_with('/') ? StorageItem::Kind::kPath : StorageItem::Kind::kVolume, name};
+}
+
+/// The one copy that the user means.
+Answer<VolumeCopy> choose_copy(std::vector<VolumeCopy> copies, const StorageItem& item,
+                               const std::string& node) {
+  std::erase_if(copies, [&](const VolumeCopy& copy) {
+    return copy.item != item ||
+           (!node.empty() && copy.host != node && copy.node.docker_id() != node);
+  });
+  if (copies.empty())
+    return refuse(404,
+                  item.text() + " not found" + (node.empty() ? " on any host" : " on " + node));
+  if (copies.size() == 1) return copies.front();
+  std::vector<std::string> hosts;
+  for (const VolumeCopy& copy : copies)
+    hosts.push_back(node.empty() ? copy.host
+                                 : copy.node.docker_id() +
+                                       (copy.silent.empty() ? "" : " (" + copy.silent + ")"));
+  return refuse(409, item.text() + " is on " + listed(hosts) + ". Name one with --node");
+}
+
+/// Why the copy may not be removed; empty if it may.
+std::string objection(const VolumeCopy& copy, bool only_copy, bool force) {
+  const std::string what = copy.item.text() + " on " + copy.host;
+  const bool folder = copy.item.kind == StorageItem::Kind::kPath;
+  if (!copy.containers.empty()) return what + " is in use by container " + listed(copy.containers);
+  if (!copy.silent.empty())
+    return force ? ""
+                 : copy.host + " " + copy.silent + ", so " + copy.item.text() +
+                       " cannot be removed there. If it is gone for good, --force makes the "
+                       "cluster forget it";
+  if (folder && copy.facts.presence != Presence::kMissing &&
+      copy.facts.presence != Presence::kEmpty)
+    return "kith does not delete folders. Remove " + what + " yourself";
+  if (!copy.services.empty() && (only_copy || copy.last_used) && !force)
+    return what + " holds the data of service " + listed(copy.services) +
+           ". Remove the service first, or add --force";
+  return {};
+}
+
+}  // namespace
+
+bool StorageApi::admit(const ExchangePtr& exchange) {
+  if (cluster_.storage() == nullptr)
+    exchange->send_error(404, "page not found");
+  else if (surveys_.size() + removals_.size() >= kMaxUnderWay)
+    exchange->send_error(503, "too many requests about storage are under way; try again");
+  else
+    return true;
+  return false;
+}
+
+void StorageApi::survey(const StorageQuestion& question,
+                        std::function<void(const Survey::Outcome&)> then) {
+  const auto at = surveys_.emplace(surveys_.end());
+  *at =
+      std::make_unique<Survey>(loop_, cluster_, question,
+                               [this, at, then = std::move(then)](const Survey::Outcome& outcome) {
+                                 const std::unique_ptr<Survey> over = std::move(*at);
+                                 surveys_.erase(at);
+                                 then(outcome);
+                               });
+}
+
+void StorageApi::probe(const ExchangePtr& exchange) {
+  exchange->collect(kMaxBody, [this, exchange](const Bytes& body) {
+    auto question = question_from(std::string(as_text(body)));
+    if (!question) return send_error(exchange, question.error());
+    if (cluster_.storage() == nullptr) return exchange->send_error(404, "page not found");
+    cluster_.storage()->probe(std::move(*question),
+                              [exchange](const Result<StorageAnswer>& answer) {
+                                if (!answer) return send_error(exchange, answer.error());
+                                exchange->send_json(200, answer_json(*answer));
+                              });
+  });
+}
+
+void StorageApi::plan(const ExchangePtr& exchange) {
+  exchange->collect(kMaxBody, [this, exchange](const Bytes& body) {
+    const auto posted = parse_json(as_text(body));
+    if (!posted) return send_error(exchange, posted.error());
+    const auto is_text = [](const Json& one) { return one.is_string(); };
+    if (!posted->is_array() || !std::all_of(posted->begin(), posted->end(), is_text))
+      return exchange->send_error(400,
+                                  "the body must be a list of service specs, each as a string");
+    if (!admit(exchange)) return;
+    const auto specs = posted->get<std::vector<std::string>>();
+    const auto answer = [this, exchange, specs](const Survey::Outcome& outcome) {
+      const auto services = cluster_.storage()->preview(specs, outcome.answers);
+      if (!services) return send_error(exchange, services.error());
+      exchange->send_json(200, plan_json(*services, cluster_, outcome));
+    };
+    survey({.items = cluster_.storage()->items_of(specs), .users = true},
+           [this, answer](const Survey::Outcome& first) {
+             // Sizes take time, and only a choice between copies needs them.
+             std::map<StorageItem, size_t> copies;
+             for (const auto& [node, found] : first.answers)
+               for (const auto& [item, facts] : found.items)
+                 copies[item] +=
+                     item.kind == StorageItem::Kind::kVolume && facts.presence == Presence::kData;
+             StorageQuestion sizes{.items = {}, .measure = true};
+             for (const auto& [item, count] : copies)
+               if (count > 1 && !cluster_.storage()->users().contains(item))
+                 sizes.items.push_back(item);
+             if (sizes.items.empty()) return answer(first);
+             survey(sizes, [answer, merged = first](const Survey::Outcome& second) mutable {
+               for (const auto& [node, found] : second.answers)
+                 for (const auto& [item, facts] : found.items)
+                   if (merged.answers.contains(node)) merged.answers[node].items[item] = facts;
+               answer(merged);
+             });
+           });
+  });
+}
+
+StorageQuestion StorageApi::question_about(const std::string& name) const {
+  if (!name.empty()) return {.items = {item_named(name)}, .measure = true, .users = true};
+  std::set<StorageItem> folders;
+  for (const auto& [node, doc] : cluster_.storage()->remembered())
+    for (const auto& [item, kept] : doc->items)
+      if (item.kind == StorageItem::Kind::kPath && kept.used != 0) folders.insert(item);
+  return {{folders.begin(), folders.end()}, true, true, true, true};
+}
+
+void StorageApi::list(const ExchangePtr& exchange, const std::string& name) {
+  if (!admit(exchange)) return;
+  survey(question_about(name), [this, exchange, name](const Survey::Outcome& outcome) {
+    std::vector<VolumeCopy> copies = volume_copies(cluster_, outcome);
+    if (!name.empty())
+      std::erase_if(copies, [&](const VolumeCopy& copy) { return copy.item != item_named(name); });
+    exchange->send_json(200, volumes_json(copies, cluster_, outcome));
+  });
+}
+
+void StorageApi::remove(const ExchangePtr& exchange, const std::string& name,
+                        const std::string& node, bool force) {
+  if (name.empty()) return exchange->send_error(400, "name: say which volume to remove");
+  if (!admit(exchange)) return;
+  survey({.items = {item_named(name)}, .users = true},
+         [this, exchange, item = item_named(name), node, force](const Survey::Outcome& outcome) {
+           const std::vector<VolumeCopy> copies = volume_copies(cluster_, outcome);
+           const auto copy = choose_copy(copies, item, node);
+           if (!copy) return exchange->send_error(copy.error().status, copy.error().message);
+           const bool only_copy = std::ranges::count(copies, item, &VolumeCopy::item) == 1;
+           if (const std::string why = objection(*copy, only_copy, force); !why.empty())
+             return exchange->send_error(409, why);
+           remove_copy(exchange, *copy);
+         });
+}
+
+void StorageApi::remove_copy(const ExchangePtr& exchange, const VolumeCopy& copy) {
+  const bool deletes = copy.silent.empty() && copy.item.kind == StorageItem::Kind::kVolume;
+  const std::string answer =
+      dump({{"name", copy.item.name}, {"node", copy.host}, {"deleted", deletes}});
+  if (!deletes)
+    return cluster_.storage()->forget(copy.node, copy.item,
+                                      [exchange, answer](const Status& status) {
+                                        if (!status) return send_error(exchange, status.error());
+                                        exchange->send_json(200, answer);
+                                      });
+  HttpClient engine = copy.node == cluster_.self()
+                          ? HttpClient(loop_, StreamAddress::local(cluster_.engine_socket()))
+                          : HttpClient(loop_, "node " + copy.host,
+                                       [this, node = copy.node] { return cluster_.reach(node); });
+  HttpRequest request{"DELETE", "/volumes/" + percent_encode(copy.item.name), {}, {}};
+  request.headers.add("Host", "docker");
+  const auto at = removals_.emplace(removals_.end());
+  *at = engine.request(
+      std::move(request), {.timeout = kRemovalTime},
+      [this, at, exchange, answer, host = copy.host](const Result<HttpResponse>& removed) {
+        const HttpCall over = std::move(*at);
+        removals_.erase(at);
+        if (!removed) return send_error(exchange, removed.error());
+        if (removed->status / 100 != 2)
+          return exchange->send_error(removed->status, host + ": " + message_in(removed->body));
+        exchange->send_json(200, answer);
+      });
+}
+
+}  // namespace kith

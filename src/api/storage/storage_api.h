@@ -1,0 +1,44 @@
+#pragma once
+
+#include <functional>
+#include <list>
+#include <memory>
+#include <string>
+
+#include "api/cluster.h"
+#include "api/storage/storage_json.h"
+#include "api/storage/survey.h"
+#include "io/http_server.h"
+
+namespace kith {
+
+/// The routes under /kith/v1/storage and /kith/v1/volumes: docs/reference/http-api.md.
+class StorageApi {
+ public:
+  static constexpr size_t kMaxUnderWay = 16;
+  static constexpr size_t kMaxBody = 16 << 20;
+
+  StorageApi(Loop& loop, Cluster& cluster) : loop_(loop), cluster_(cluster) {}
+
+  void probe(const ExchangePtr& exchange);
+  void plan(const ExchangePtr& exchange);
+  /// `name`: empty for all.
+  void list(const ExchangePtr& exchange, const std::string& name);
+  /// `node`: a name or id; empty if there is only one copy.
+  void remove(const ExchangePtr& exchange, const std::string& name, const std::string& node,
+              bool force);
+
+ private:
+  /// False, and the client is told, if the agent has no storage to ask or too much is under way.
+  bool admit(const ExchangePtr& exchange);
+  void survey(const StorageQuestion& question, std::function<void(const Survey::Outcome&)> then);
+  [[nodiscard]] StorageQuestion question_about(const std::string& name) const;
+  void remove_copy(const ExchangePtr& exchange, const VolumeCopy& copy);
+
+  Loop& loop_;
+  Cluster& cluster_;
+  std::list<std::unique_ptr<Survey>> surveys_;
+  std::list<HttpCall> removals_;
+};
+
+}  // namespace kith

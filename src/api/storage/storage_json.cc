@@ -1,0 +1,209 @@
+#include "api/storage/storage_json.h"
+
+#include <algorithm>
+#include <tuple>
+
+#include "api/cluster_storage.h"
+#include "api/json.h"
+#include "api/time_text.h"
+#include "placement/storage_groups.h"
+
+namespace kith {
+namespace {
+
+using Kind = StorageItem::Kind;
+using Names = std::map<NodeId, std::string>;
+
+Names node_names(const Cluster& cluster) {
+  Names names;
+  for (const NodeEntry& node : cluster.nodes()) names[node.view.id] = node.view.name;
+  return names;
+}
+
+bool overlap(const StorageItem& a, const StorageItem& b) {
+  return a == b || (a.kind == Kind::kPath && b.kind == Kind::kPath && path_within(a.name, b.name));
+}
+
+Json silent_json(const Names& names, const Survey::Outcome& survey) {
+  Json out = Json::array();
+  for (const auto& [node, why] : survey.silent)
+    if (names.contains(node)) out.push_back({{"node", names.at(node)}, {"why", why}});
+  return out;
+}
+
+/// The hosts that have the item, as far as the cluster knows.
+Json hosts_with(const StorageItem& item, const Names& names, ClusterStorage& storage,
+                const Survey::Outcome& survey) {
+  Json out = Json::array();
+  for (const auto& [node, answer] : survey.answers)
+    if (const auto facts = answer.items.find(item); facts != answer.items.end() &&
+                                                    facts->second.presence != Presence::kMissing &&
+                                                    names.contains(node))
+      out.push_back(names.at(node));
+  for (const auto& [node, doc] : storage.remembered())
+    if (const auto* kept = doc->find(item);
+        kept != nullptr && kept->presence != Presence::kMissing && !survey.answers.contains(node))
+      out.push_back(doc->name);
+  return out;
+}
+
+bool is_shared(const StorageItem& item, const StorageAnswer& answer) {
+  const auto facts = answer.items.find(item);
+  return facts != answer.items.end() && facts->second.presence == Presence::kShared;
+}
+
+/// The containers that are no tasks and write to a service's data.
+Json other_writers(const std::vector<ServicePreview>& services, const Names& names,
+                   const Survey::Outcome& survey) {
+  Json out = Json::array();
+  for (const auto& [node, answer] : survey.answers)
+    for (const StorageUser& user : answer.users) {
+      if (!user.service.empty() || !names.contains(node)) continue;
+      Json shared = Json::array();
+      for (const ServicePreview& service : services)
+        for (const StorageNeed& need : service.needs)
+          if (need.writes && !need.system &&
+              std::ranges::any_of(
+                  user.writes, [&](const StorageItem& item) { return overlap(item, need.item); }))
+            shared.push_back({{"service", service.name},
+                              {"item", need.item.text()},
+                              {"shared", is_shared(need.item, answer)}});
+      if (shared.empty() && user.project.empty()) continue;
+      out.push_back({{"node", names.at(node)},
+                     {"node_id", node.docker_id()},
+                     {"id", user.id},
+                     {"name", user.name},
+                     {"state", user.state},
+                     {"image", user.image},
+                     {"project", user.project},
+                     {"writes", std::move(shared)}});
+    }
+  return out;
+}
+
+void mark_last_used(std::vector<VolumeCopy>& copies, ClusterStorage& storage) {
+  const auto remembered = storage.remembered();
+  const auto used = [&](const VolumeCopy& copy) -> uint64_t {
+    const auto doc = remembered.find(copy.node);
+    const auto* kept = doc == remembered.end() ? nullptr : doc->second->find(copy.item);
+    return kept == nullptr ? 0 : kept->used;
+  };
+  for (auto first = copies.begin(); first != copies.end();) {
+    const auto end = std::find_if(first, copies.end(),
+                                  [&](const VolumeCopy& copy) { return copy.item != first->item; });
+    const auto latest = std::ranges::max_element(first, end, {}, used);
+    latest->last_used = end - first > 1 && std::ranges::count(first, end, used(*latest), used) == 1;
+    first = end;
+  }
+}
+
+}  // namespace
+
+std::vector<VolumeCopy> volume_copies(Cluster& cluster, const Survey::Outcome& survey) {
+  ClusterStorage& storage = *cluster.storage();
+  const Names names = node_names(cluster);
+  const auto remembered = storage.remembered();
+  const auto written_to = [&](const NodeId& node, const StorageItem& item) {
+    const auto doc = remembered.find(node);
+    return doc != remembered.end() && doc->second->find(item) != nullptr &&
+           doc->second->find(item)->used != 0;
+  };
+  std::vector<VolumeCopy> out;
+  for (const auto& [node, answer] : survey.answers)
+    for (const auto& [item, facts] : answer.items) {
+      if (!names.contains(node) ||
+          (item.kind == Kind::kPath ? !written_to(node, item)
+                                    : facts.presence == Presence::kMissing))
+        continue;
+      VolumeCopy& copy = out.emplace_back(VolumeCopy{item, node, names.at(node), {}, false, facts});
+      for (const StorageUser& user : answer.users)
+        if (std::ranges::count(user.writes, item) + std::ranges::count(user.reads, item) != 0)
+          user.service.empty() ? copy.containers.push_back(user.name)
+                               : copy.services.push_back(user.service);
+    }
+  for (const auto& [node, doc] : remembered) {
+    if (survey.answers.contains(node)) continue;
+    const auto silent = survey.silent.find(node);
+    // A reinstalled host has answered for the same disk under its new identity.
+    const auto listed = [&, &name = doc->name](const StorageItem& item) {
+      return std::ranges::any_of(out, [&](const VolumeCopy& copy) {
+        return copy.item == item && copy.host == name && copy.silent.empty();
+      });
+    };
+    for (const auto& [item, kept] : doc->items)
+      if (kept.presence != Presence::kMissing && (item.kind == Kind::kVolume || kept.used != 0) &&
+          !listed(item))
+        out.push_back({item,
+                       node,
+                       doc->name,
+                       silent == survey.silent.end() ? "was removed" : silent->second,
+                       !names.contains(node),
+                       {kept.presence}});
+  }
+  const auto users = storage.users();
+  for (VolumeCopy& copy : out) {
+    std::set<std::string> services(copy.services.begin(), copy.services.end());
+    if (const auto named = users.find(copy.item); named != users.end())
+      services.insert(named->second.begin(), named->second.end());
+    copy.services.assign(services.begin(), services.end());
+  }
+  std::ranges::sort(
+      out, {}, [](const VolumeCopy& copy) { return std::tie(copy.item, copy.host, copy.node); });
+  mark_last_used(out, storage);
+  return out;
+}
+
+std::string volumes_json(const std::vector<VolumeCopy>& copies, const Cluster& cluster,
+                         const Survey::Outcome& survey) {
+  Json volumes = Json::array();
+  for (const VolumeCopy& copy : copies) {
+    const bool measured = copy.facts.bytes >= 0;
+    Json one = to_json(copy.item);
+    one.update({{"node", copy.host},
+                {"node_id", copy.node.docker_id()},
+                {"reachable", copy.silent.empty()},
+                {"node_removed", copy.removed},
+                {"state", to_string(copy.facts.presence)},
+                {"bytes", measured ? Json(copy.facts.bytes) : Json()},
+                {"bytes_partial", copy.facts.partial},
+                {"modified", measured ? Json(rfc3339(copy.facts.modified)) : Json()},
+                {"modified_ms", copy.facts.modified.ms},
+                {"last_used", copy.last_used},
+                {"services", copy.services},
+                {"containers", copy.containers},
+                {"orphan", copy.services.empty() && copy.containers.empty()}});
+    volumes.push_back(std::move(one));
+  }
+  return dump(
+      {{"volumes", std::move(volumes)}, {"unchecked", silent_json(node_names(cluster), survey)}});
+}
+
+std::string plan_json(const std::vector<ServicePreview>& services, Cluster& cluster,
+                      const Survey::Outcome& survey) {
+  const Names names = node_names(cluster);
+  Json out = Json::array();
+  for (const ServicePreview& service : services) {
+    Json hosts = Json::array();
+    for (const NodeId& host : service.hosts)
+      hosts.push_back(names.contains(host) ? names.at(host) : host.docker_id());
+    Json mounts = Json::array();
+    for (const StorageNeed& need : service.needs) {
+      mounts.push_back(to_json(need.item));
+      mounts.back().update({{"data", need.data},
+                            {"nodes", hosts_with(need.item, names, *cluster.storage(), survey)}});
+    }
+    out.push_back({{"name", service.name},
+                   {"nodes", std::move(hosts)},
+                   {"reason", service.reason},
+                   {"tied_by", service.tied_by},
+                   {"waits", service.waits},
+                   {"storage_fault", service.storage_fault},
+                   {"mounts", std::move(mounts)}});
+  }
+  return dump({{"services", std::move(out)},
+               {"containers", other_writers(services, names, survey)},
+               {"unchecked", silent_json(names, survey)},
+               {"complete", survey.complete}});
+}
+
+}  // namespace kith

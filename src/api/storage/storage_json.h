@@ -1,0 +1,32 @@
+#pragma once
+
+#include <string>
+#include <vector>
+
+#include "api/cluster.h"
+#include "api/storage/survey.h"
+
+namespace kith {
+
+/// A volume, or a folder that services write to, on one host.
+struct VolumeCopy {
+  StorageItem item;
+  NodeId node;
+  std::string host;
+  std::string silent;  ///< why the host was not asked; empty: `facts` are fresh
+  bool removed = false;
+  StorageFacts facts = {};
+  bool last_used = false;  ///< a task last started on this copy, of several
+  std::vector<std::string> services = {};
+  std::vector<std::string> containers = {};
+};
+
+/// Ordered by item, then host.
+[[nodiscard]] std::vector<VolumeCopy> volume_copies(Cluster& cluster,
+                                                    const Survey::Outcome& survey);
+[[nodiscard]] std::string volumes_json(const std::vector<VolumeCopy>& copies,
+                                       const Cluster& cluster, const Survey::Outcome& survey);
+[[nodiscard]] std::string plan_json(const std::vector<ServicePreview>& services, Cluster& cluster,
+                                    const Survey::Outcome& survey);
+
+}  // namespace kith

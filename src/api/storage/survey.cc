@@ -1,0 +1,191 @@
+#include "api/storage/survey.h"
+
+#include <algorithm>
+#include <array>
+#include <utility>
+
+#include "api/cluster_storage.h"
+#include "api/json.h"
+
+namespace kith {
+namespace {
+
+constexpr std::array<std::string_view, 3> kKinds = {"volume", "bind", "network"};
+
+/// These bodies are longer than `parse_json` allows, and nothing deep in them is read or printed.
+Json parse_flat(const std::string& body) {
+  const auto shallow = [](int depth, Json::parse_event_t, Json&) { return depth < 8; };
+  return Json::parse(body, shallow, false);
+}
+
+const Json& list_at(const Json& object, std::string_view key) {
+  static const Json kNone = Json::array();
+  const Json* list = member(object, key);
+  return list != nullptr && list->is_array() ? *list : kNone;
+}
+
+bool flag_at(const Json& object, std::string_view key) {
+  const Json* flag = member(object, key);
+  return flag != nullptr && *flag == true;
+}
+
+int64_t number_at(const Json& object, std::string_view key, int64_t otherwise) {
+  const Json* number = member(object, key);
+  return number != nullptr && number->is_number_integer() ? number->get<int64_t>() : otherwise;
+}
+
+Result<StorageItem> item_from(const Json& json) {
+  const std::string type = text_of(member(json, "type"));
+  const auto kind = std::ranges::find(kKinds, type);
+  if (kind == kKinds.end())
+    return fail(ErrorCode::kInvalid, "type: '" + type + "' is not volume, bind or network");
+  StorageItem item{static_cast<StorageItem::Kind>(kind - kKinds.begin()),
+                   text_of(member(json, "name"))};
+  if (item.name.empty() || (item.kind == StorageItem::Kind::kPath && !item.name.starts_with('/')))
+    return fail(ErrorCode::kInvalid, "name: '" + item.name + "' is not a name or an absolute path");
+  return item;
+}
+
+Json items_json(const std::vector<StorageItem>& items) {
+  Json out = Json::array();
+  for (const StorageItem& item : items) out.push_back(to_json(item));
+  return out;
+}
+
+Result<std::vector<StorageItem>> items_from(const Json& list) {
+  std::vector<StorageItem> out;
+  for (const Json& one : list) {
+    auto item = item_from(one);
+    if (!item) return fail(item.error());
+    out.push_back(std::move(*item));
+  }
+  return out;
+}
+
+/// Empty if the host can be asked.
+std::string why_silent(const NodeEntry& node) {
+  const Liveness liveness = node.view.liveness;
+  if (liveness == Liveness::kDead || liveness == Liveness::kLeft) return "is down";
+  if (!node.info || !node.view.runs_tasks) return "has a Docker that does not answer";
+  const Features& features = node.info->capabilities.features;
+  return std::ranges::count(features, kStorageFeature) != 0 ? "" : "runs an older kith";
+}
+
+}  // namespace
+
+Json to_json(const StorageItem& item) {
+  return {{"type", kKinds.at(static_cast<size_t>(item.kind))}, {"name", item.name}};
+}
+
+std::string question_json(const StorageQuestion& question) {
+  return dump({{"items", items_json(question.items)},
+               {"measure", question.measure},
+               {"users", question.users},
+               {"all", question.all}});
+}
+
+Result<StorageQuestion> question_from(const std::string& body) {
+  const Json json = parse_flat(body);
+  if (!json.is_object()) return fail(ErrorCode::kInvalid, "the body is not a JSON object");
+  auto items = items_from(list_at(json, "items"));
+  if (!items) return fail(items.error());
+  return StorageQuestion{std::move(*items), flag_at(json, "all"), flag_at(json, "measure"),
+                         flag_at(json, "users"), flag_at(json, "all")};
+}
+
+std::string answer_json(const StorageAnswer& answer) {
+  Json items = Json::array();
+  for (const auto& [item, facts] : answer.items) {
+    Json one = to_json(item);
+    one.update({{"is", to_string(facts.presence)},
+                {"options", facts.options},
+                {"mount", facts.mount},
+                {"bytes", facts.bytes},
+                {"partial", facts.partial},
+                {"modified_ms", facts.modified.ms}});
+    items.push_back(std::move(one));
+  }
+  Json users = Json::array();
+  for (const StorageUser& user : answer.users)
+    users.push_back({{"id", user.id},
+                     {"name", user.name},
+                     {"state", user.state},
+                     {"project", user.project},
+                     {"service", user.service},
+                     {"image", user.image},
+                     {"writes", items_json(user.writes)},
+                     {"reads", items_json(user.reads)}});
+  return dump({{"items", std::move(items)}, {"containers", std::move(users)}});
+}
+
+Result<StorageAnswer> answer_from(const std::string& body) {
+  const Json json = parse_flat(body);
+  if (!json.is_object()) return fail(ErrorCode::kInvalid, "its answer is not a JSON object");
+  StorageAnswer out;
+  for (const Json& one : list_at(json, "items"))
+    if (const auto item = item_from(one))
+      out.items[*item] = {presence_from(text_of(member(one, "is"))),
+                          text_of(member(one, "options")),
+                          text_of(member(one, "mount")),
+                          number_at(one, "bytes", -1),
+                          flag_at(one, "partial"),
+                          {number_at(one, "modified_ms", 0)}};
+  for (const Json& one : list_at(json, "containers")) {
+    const auto text = [&](std::string_view key) { return text_of(member(one, key)); };
+    const auto items = [&](std::string_view key) {
+      return items_from(list_at(one, key)).value_or(std::vector<StorageItem>{});
+    };
+    out.users.push_back({text("id"), text("name"), text("state"), text("project"), text("service"),
+                         items("writes"), items("reads"), text("image")});
+  }
+  return out;
+}
+
+Survey::Survey(Loop& loop, Cluster& cluster, const StorageQuestion& question,
+               std::function<void(Outcome)> done)
+    : done_(std::move(done)) {
+  const std::weak_ptr<bool> here = here_;
+  for (const NodeEntry& node : cluster.nodes()) {
+    const NodeId id = node.view.id;
+    if (node.info && !node.info->engine.present) continue;
+    if (std::string why = why_silent(node); !why.empty()) {
+      outcome_.silent[id] = std::move(why);
+      continue;
+    }
+    ++open_;
+    if (node.self) {
+      cluster.storage()->probe(question, [this, here, id](Result<StorageAnswer> answer) {
+        if (!here.expired()) answered(id, std::move(answer));
+      });
+      continue;
+    }
+    HttpRequest request{"POST", "/kith/v1/storage/probe", {}, question_json(question)};
+    request.headers.add("Host", "kith");
+    HttpClient peer(loop, "node " + node.view.name, [&cluster, id] { return cluster.reach(id); });
+    calls_.push_back(peer.request(
+        std::move(request), {.timeout = kPatience}, [this, id](const Result<HttpResponse>& answer) {
+          if (!answer) return answered(id, fail(answer.error()));
+          answered(id, answer->status == 200 ? answer_from(answer->body)
+                                             : fail(message_in(answer->body)));
+        }));
+  }
+  loop.post([this, here] {
+    if (!here.expired()) finish_if_done();
+  });
+}
+
+void Survey::answered(const NodeId& node, Result<StorageAnswer> answer) {
+  if (answer) {
+    outcome_.answers[node] = std::move(*answer);
+  } else {
+    outcome_.silent[node] = "did not answer (" + answer.error().message + ")";
+    outcome_.complete = false;
+  }
+  finish_if_done();
+}
+
+void Survey::finish_if_done() {
+  if (--open_ == 0) std::exchange(done_, {})(std::move(outcome_));
+}
+
+}  // namespace kith

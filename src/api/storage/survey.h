@@ -1,0 +1,47 @@
+#pragma once
+
+#include <functional>
+#include <map>
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "api/cluster.h"
+#include "api/json_fwd.h"
+#include "io/http_client.h"
+
+namespace kith {
+
+// POST /kith/v1/storage/probe, and its answer.
+[[nodiscard]] Json to_json(const StorageItem& item);
+[[nodiscard]] std::string question_json(const StorageQuestion& question);
+[[nodiscard]] Result<StorageQuestion> question_from(const std::string& body);
+[[nodiscard]] std::string answer_json(const StorageAnswer& answer);
+[[nodiscard]] Result<StorageAnswer> answer_from(const std::string& body);
+
+/// Puts one question to every host that has an engine. Destroying it cancels it.
+class Survey {
+ public:
+  static constexpr Duration kPatience = std::chrono::seconds(30);
+
+  struct Outcome {
+    StorageSurvey answers;
+    std::map<NodeId, std::string> silent;  ///< the other hosts: `is down`
+    bool complete = true;                  ///< every host that is up and can answer has
+  };
+  /// `done` is never called from inside the constructor, and may destroy this.
+  Survey(Loop& loop, Cluster& cluster, const StorageQuestion& question,
+         std::function<void(Outcome)> done);
+
+ private:
+  void answered(const NodeId& node, Result<StorageAnswer> answer);
+  void finish_if_done();
+
+  std::function<void(Outcome)> done_;
+  Outcome outcome_;
+  size_t open_ = 1;
+  std::vector<HttpCall> calls_;
+  std::shared_ptr<bool> here_ = std::make_shared<bool>(true);
+};
+
+}  // namespace kith

@@ -1,0 +1,193 @@
+#include "engine/docker/path_survey.h"
+
+#include <dirent.h>
+#include <fcntl.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <array>
+#include <cerrno>
+#include <filesystem>
+#include <fstream>
+#include <memory>
+#include <sstream>
+#include <vector>
+
+#include "io/loop.h"
+
+namespace kith {
+namespace {
+
+constexpr std::array<std::string_view, 16> kNetworkTypes = {"9p",
+                                                            "afs",
+                                                            "beegfs",
+                                                            "ceph",
+                                                            "cifs",
+                                                            "fuse.ceph-fuse",
+                                                            "fuse.glusterfs",
+                                                            "fuse.juicefs",
+                                                            "fuse.rclone",
+                                                            "fuse.sshfs",
+                                                            "gfs2",
+                                                            "lustre",
+                                                            "nfs",
+                                                            "nfs4",
+                                                            "ocfs2",
+                                                            "smb3"};
+constexpr int kMaxDepth = 64;  ///< of a measurement; each level holds a descriptor
+
+using Folder = std::unique_ptr<DIR, int (*)(DIR*)>;
+
+/// The kernel writes a space as `\040`.
+std::string unescaped(std::string_view text) {
+  std::string out;
+  for (size_t i = 0; i < text.size(); ++i) {
+    if (text[i] == '\\' && i + 3 < text.size()) {
+      out += static_cast<char>((text[i + 1] - '0') * 64 + (text[i + 2] - '0') * 8 +
+                               (text[i + 3] - '0'));
+      i += 3;
+    } else {
+      out += text[i];
+    }
+  }
+  return out;
+}
+
+std::string contents(const char* path) {
+  std::ostringstream text;
+  text << std::ifstream(path).rdbuf();
+  return text.str();
+}
+
+std::string_view below(std::string_view path, const MountEntry& mount) {
+  return mount.point == "/" ? path : path.substr(mount.point.size());
+}
+
+/// Where the path lies in its device.
+std::string place_of(std::string_view path, const MountEntry& mount) {
+  return mount.device + (mount.root == "/" ? "" : mount.root) + std::string(below(path, mount));
+}
+
+Folder open_folder(int parent, const char* name, int flags) {
+  const int fd = openat(parent, name, O_RDONLY | O_DIRECTORY | O_CLOEXEC | flags);
+  DIR* folder = fd < 0 ? nullptr : fdopendir(fd);
+  if (fd >= 0 && folder == nullptr) close(fd);
+  return {folder, closedir};
+}
+
+/// Null after the last. A fresh ext4 file system has `lost+found`, which is no data.
+const char* next_name(const Folder& folder) {
+  while (const dirent* entry = readdir(folder.get())) {
+    const std::string_view name = entry->d_name;
+    if (name != "." && name != ".." && name != "lost+found") return entry->d_name;
+  }
+  return nullptr;
+}
+
+void count(const struct stat& info, StorageFacts& out) {
+  if (!S_ISDIR(info.st_mode))
+    out.bytes += std::min<int64_t>(info.st_size, int64_t{info.st_blocks} * 512);
+  out.modified.ms = std::max(out.modified.ms, int64_t{info.st_mtime} * 1000);
+}
+
+/// Follows no link and enters no other file system.
+void measure(const Folder& folder, dev_t device, int depth, Instant until, StorageFacts& out) {
+  while (const char* name = next_name(folder)) {
+    if (depth > kMaxDepth || read_now().mono >= until) {
+      out.partial = true;
+      return;
+    }
+    struct stat info {};
+    if (fstatat(dirfd(folder.get()), name, &info, AT_SYMLINK_NOFOLLOW | AT_NO_AUTOMOUNT) != 0 ||
+        info.st_dev != device)
+      continue;
+    count(info, out);
+    if (!S_ISDIR(info.st_mode)) continue;
+    if (const Folder inner = open_folder(dirfd(folder.get()), name, O_NOFOLLOW))
+      measure(inner, device, depth + 1, until, out);
+  }
+}
+
+Presence presence_of(const std::string& path, struct stat& info) {
+  if (stat(path.c_str(), &info) != 0) {
+    if (errno == ENOENT || errno == ENOTDIR) return Presence::kMissing;
+    return errno == EACCES || errno == EPERM ? Presence::kAssumed : Presence::kSlow;
+  }
+  if (!S_ISDIR(info.st_mode)) return Presence::kFile;
+  const Folder folder = open_folder(AT_FDCWD, path.c_str(), 0);
+  // A folder that cannot be read may hold data, as on an NFS share that squashes root.
+  errno = 0;
+  return !folder || next_name(folder) != nullptr || errno != 0 ? Presence::kData : Presence::kEmpty;
+}
+
+}  // namespace
+
+MountEntry mount_of(std::string_view path, std::string_view mountinfo) {
+  struct Line {
+    std::string id;
+    std::string parent;
+    MountEntry mount;
+  };
+  std::vector<Line> above;
+  std::istringstream lines{std::string(mountinfo)};
+  for (std::string text; std::getline(lines, text);) {
+    std::istringstream fields(text);
+    Line line;
+    MountEntry& one = line.mount;
+    fields >> line.id >> line.parent >> one.device >> one.root >> one.point;
+    one.point = unescaped(one.point);
+    if (one.point.empty() || !path.starts_with(one.point) ||
+        (one.point != "/" && path.size() != one.point.size() && path[one.point.size()] != '/'))
+      continue;
+    for (std::string skipped; fields >> skipped && skipped != "-";) {
+    }
+    fields >> one.type;
+    one.root = unescaped(one.root);
+    above.push_back(std::move(line));
+  }
+  // As the kernel walks the path: the mount that it meets first hides the parent's deeper ones.
+  const Line* at = nullptr;
+  for (size_t step = 0; step < above.size(); ++step) {
+    const Line* next = nullptr;
+    for (const Line& line : above) {
+      const bool top = line.parent == line.id || std::ranges::count(above, line.parent, &Line::id) == 0;
+      const bool child = at == nullptr ? top : !top && line.parent == at->id;
+      if (child && (next == nullptr || line.mount.point.size() <= next->mount.point.size())) next = &line;
+    }
+    if (next == nullptr) break;
+    at = next;
+  }
+  return at == nullptr ? MountEntry{} : at->mount;
+}
+
+StorageFacts survey_path(const std::string& path, Duration budget) {
+  const Instant until = read_now().mono + budget;
+  struct stat info {};
+  StorageFacts out{presence_of(path, info)};
+  if (out.presence == Presence::kSlow) return out;
+
+  std::error_code failed;
+  std::string real = std::filesystem::weakly_canonical(path, failed).string();
+  if (failed) real = path;
+  const MountEntry own = mount_of(real, contents("/proc/self/mountinfo"));
+  const MountEntry hosts = mount_of(real, contents("/proc/1/mountinfo"));
+  if (!hosts.point.empty() && !own.point.empty() && place_of(real, own) != place_of(real, hosts))
+    return {Presence::kAssumed};
+  out.mount = hosts.point.empty() ? own.point : hosts.point;
+  const bool folder = out.presence == Presence::kData || out.presence == Presence::kEmpty;
+  if (folder && std::ranges::find(kNetworkTypes, own.type) != kNetworkTypes.end())
+    out.presence = Presence::kShared;
+
+  if (budget <= Duration{} || out.presence == Presence::kShared ||
+      (!folder && out.presence != Presence::kFile))
+    return out;
+  out.bytes = 0;
+  count(info, out);
+  if (folder)
+    if (const Folder top = open_folder(AT_FDCWD, path.c_str(), 0))
+      measure(top, info.st_dev, 0, until, out);
+  return out;
+}
+
+}  // namespace kith

@@ -1,0 +1,323 @@
+#include "node/storage/storage_controller.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "engine/plan.h"
+#include "node/engine_state.h"
+#include "node/storage/storage_preview.h"
+#include "node/store/replica.h"
+#include "node/store/storage_view.h"
+#include "placement/storage_hosts.h"
+
+namespace kith {
+namespace {
+
+constexpr Duration kProbeRetry = std::chrono::seconds(1);
+/// Up to this many peers get a new service's report at once, instead of by gossip.
+constexpr size_t kMaxToldDirectly = 64;
+
+/// The first wait of a service that lasts until something changes on a host; null if it has none.
+const StorageWait* lasting_wait(const ServiceStorage& storage) {
+  for (const auto& [index, slot] : storage.slots)
+    if (slot.waits && !slot.waits.checking) return &slot.waits;
+  return storage.waits && !storage.waits.checking ? &storage.waits : nullptr;
+}
+
+}  // namespace
+
+Result<std::vector<ServicePreview>> StorageController::preview(std::span<const std::string> specs,
+                                                               const StorageSurvey& survey) {
+  if (planned_.size() > kMaxPlanned) planned_.clear();
+  return preview_services(ctx_, specs, survey, planned_);
+}
+
+std::vector<const StorageNeed*> StorageController::needs_of(const std::string& service) const {
+  std::vector<const StorageNeed*> out;
+  if (const auto at = ctx_.catalog.storage_needs().find(service);
+      at != ctx_.catalog.storage_needs().end())
+    for (const auto* needs : {&at->second->items, &at->second->previous})
+      for (const StorageNeed& need : *needs) out.push_back(&need);
+  return out;
+}
+
+// --- When to look ------------------------------------------------------------------------------
+
+void StorageController::document_changed(const std::string& key, const ServiceDoc* before,
+                                         Now now) {
+  if (key == storage_key(ctx_.self())) {
+    memory_.outdated();
+    for (const auto& [name, looked] : looked_) publish(name, now);
+  }
+  const std::string prefix = service_key({});
+  if (!ctx_.setup.has_engine || !key.starts_with(prefix)) return;
+  const std::string name = key.substr(prefix.size());
+  const bool previewed = planned_.erase(name) != 0;
+  if (needs_of(name).empty()) {
+    if (looked_.erase(name) == 0 && before != nullptr && before->homes.empty()) return;
+    memory_.outdated();
+    return publish(name, now);
+  }
+  const ServiceDoc& doc = *ctx_.catalog.services().at(name);
+  if (Looked& looked = looked_[name]; looked.id != doc.id) {
+    looked = {doc.id, {}};
+    if (!previewed && doc.spec.labels.contains("com.docker.stack.namespace"))
+      looked.hold_until = now.mono + kStackSettles;
+  }
+  next_.services.insert(name);
+}
+
+void StorageController::host_event(HostEvent& event, Now now) {
+  if (std::holds_alternative<EngineUp>(event)) {
+    for (const auto& [name, needs] : ctx_.catalog.storage_needs()) next_.services.insert(name);
+    next_.list = true;
+  }
+  if (std::holds_alternative<EngineUp>(event) || std::holds_alternative<EngineDown>(event)) {
+    probes_.clear();
+    starts_.clear();
+  }
+  if (std::holds_alternative<StorageChanged>(event)) storage_changed();
+  if (const auto* found = std::get_if<StorageFound>(&event)) take_answer(*found, now);
+  // A task may have ended again by the next reconcile pass.
+  if (const auto* progress = std::get_if<TaskProgress>(&event);
+      progress && progress->state == TaskState::kRunning)
+    task_runs(progress->task_id);
+}
+
+void StorageController::storage_changed() {
+  next_.list = true;
+  for (const auto& [item, facts] : facts_)
+    if (item.kind != StorageItem::Kind::kPath || facts.presence == Presence::kSlow)
+      next_.items.insert(item);
+}
+
+void StorageController::task_runs(const std::string& task_id) {
+  const auto task = ctx_.catalog.task(ctx_.self(), task_key(ctx_.self(), task_id));
+  if (task == nullptr || ctx_.work.storage().find(task->slot.service) == nullptr) return;
+  const auto service = ctx_.catalog.services().find(task->slot.service);
+  if (service == ctx_.catalog.services().end() || service->second->id != task->service_id ||
+      !running_.insert(task_id).second)
+    return;
+  memory_.task_runs(*service->second, task->slot.index);
+  // Docker has created what was missing.
+  for (const StorageNeed* need : needs_of(task->slot.service)) {
+    next_.items.insert(need->item);
+    // Docker's event for a new volume can be lost.
+    next_.list = next_.list || need->item.kind == StorageItem::Kind::kVolume;
+    if (!waiting_.empty()) restores_.in_use(need->item);
+  }
+}
+
+void StorageController::reconcile(Now now) {
+  if (ctx_.work.storage().services.empty() && facts_.empty()) return;
+  std::set<std::string> ids;
+  tasks_.each_task([&](const TaskRecord& task) {
+    ids.insert(task.id);
+    if (task.state == TaskState::kRunning && present(task) && ctx_.life.synced) task_runs(task.id);
+  });
+  std::erase_if(running_, [&](const std::string& id) { return !ids.contains(id); });
+  std::erase_if(starts_, [&](const auto& start) { return !ids.contains(start.first); });
+
+  std::set<std::string> waiting;
+  for (const auto& [name, storage] : ctx_.work.storage().services) {
+    const StorageWait* wait = lasting_wait(storage);
+    if (wait == nullptr) continue;
+    waiting.insert(name);
+    if (!waiting_.contains(name)) look_again_at_ = now.mono;
+  }
+  waiting_ = std::move(waiting);
+  if (!waiting_.empty()) return;
+  look_again_at_ = kNever;
+  restores_.clear();
+}
+
+void StorageController::look_for_the_waiting() {
+  next_.measure = next_.measure || restores_.needs_sizes();
+  for (const std::string& name : waiting_) {
+    next_.services.insert(name);
+    for (const StorageNeed* need : needs_of(name))
+      if (const auto facts = facts_.find(need->item);
+          need->data && facts != facts_.end() &&
+          (facts->second.presence == Presence::kMissing ||
+           facts->second.presence == Presence::kEmpty))
+        restores_.expect(need->item);
+    const ServiceStorage* storage = ctx_.work.storage().find(name);
+    const StorageWait* wait = storage == nullptr ? nullptr : lasting_wait(*storage);
+    if (wait == nullptr) continue;
+    for (const StorageItem& item : wait->copies)
+      if (const auto facts = facts_.find(item); facts != facts_.end() &&
+                                                facts->second.presence == Presence::kData &&
+                                                facts->second.bytes < 0)
+        next_.measure = true;
+  }
+}
+
+Result<bool> StorageController::prepare_start(StartTask& start) {
+  const std::string& name = start.slot.service;
+  if (needs_of(name).empty()) return true;
+  const auto [at, fresh] = starts_.try_emplace(start.task_id, false);
+  if (fresh) {
+    next_.services.insert(name);
+    next_.tasks.insert(start.task_id);
+  }
+  if (!at->second) return false;
+  const auto& slots = ctx_.work.storage().find(name)->slots;
+  if (const auto slot = slots.find(start.slot.index);
+      slot != slots.end() && slot->second.choices.size() > 1)
+    if (const Instant until = looked_[name].hold_until; ctx_.now.mono < until) {
+      wake_at_ = std::min(wake_at_, until);
+      return false;
+    }
+  // Placement knows only the newest spec, and a paused update still starts the one before.
+  if (start.generation == ctx_.catalog.services().at(name)->generation) return true;
+  for (const StorageNeed& need : ctx_.catalog.storage_needs().at(name)->previous) {
+    const auto facts = facts_.find(need.item);
+    const bool used = (need.slot == 0 || need.slot == start.slot.index) &&
+                      (need.data || need.item.kind == StorageItem::Kind::kPath);
+    if (used && facts != facts_.end() && facts->second.presence == Presence::kMissing)
+      return fail(ErrorCode::kUnavailable, need.item.text() + " is not on " + ctx_.setup.name);
+  }
+  return true;
+}
+
+void StorageController::advance(Now now) {
+  if (now.mono >= wake_at_) wake_at_ = kNever;
+  if (now.mono >= look_again_at_) {
+    look_again_at_ = now.mono + kLookAgain;
+    look_for_the_waiting();
+  }
+  if (!next_.empty() && ctx_.engine.up() && now.mono >= probe_not_before_) send_probe();
+  memory_.advance(now);
+}
+
+Instant StorageController::next_deadline() const {
+  const Instant probe = !next_.empty() && ctx_.engine.up() ? probe_not_before_ : kNever;
+  return std::min({probe, look_again_at_, wake_at_, memory_.next_deadline()});
+}
+
+bool StorageController::inventory_listed(Now now) const {
+  return listed_by_ != 0 || ctx_.catalog.storage_needs().empty() ||
+         now.mono >= ctx_.engine.grace_until();
+}
+
+// --- Looking -----------------------------------------------------------------------------------
+
+void StorageController::send_probe() {
+  Probe probe = std::exchange(next_, {});
+  // Only what is looked at after the service was known counts for it.
+  std::set<std::string> ids;
+  for (const std::string& name : probe.services) {
+    const std::vector<const StorageNeed*> needs = needs_of(name);
+    if (needs.empty()) continue;
+    for (const StorageNeed* need : needs) probe.items.insert(need->item);
+    const std::string& id = ctx_.catalog.services().at(name)->id;
+    if (looked_[name].id != id) looked_[name] = {id, {}};
+    ids.insert(id);
+  }
+  probe.services = std::move(ids);
+  ctx_.out.commands.emplace_back(ProbeStorage{
+      ++last_probe_, {{probe.items.begin(), probe.items.end()}, probe.list, probe.measure}});
+  probes_[last_probe_] = std::move(probe);
+}
+
+void StorageController::take_answer(const StorageFound& found, Now now) {
+  auto asked = probes_.extract(found.id);
+  if (!asked) return;
+  Probe& probe = asked.mapped();
+  if (!found.answer) {
+    for (const auto& [name, looked] : looked_)
+      if (probe.services.contains(looked.id)) next_.services.insert(name);
+    next_.items.merge(probe.items);
+    next_.tasks.merge(probe.tasks);
+    next_.list = next_.list || probe.list;
+    probe_not_before_ = now.mono + kProbeRetry;
+    return;
+  }
+  for (auto [item, facts] : found.answer->items) {
+    if (found_by_[item] > found.id) continue;
+    found_by_[item] = found.id;
+    if (restores_.filling(item, facts, now.mono)) continue;
+    StorageFacts& known = facts_[item];
+    if (facts.bytes < 0 && facts.presence == known.presence)
+      std::tie(facts.bytes, facts.modified) = std::tie(known.bytes, known.modified);
+    known = std::move(facts);
+  }
+  if (found.answer->volumes && found.id > listed_by_) {
+    listed_by_ = found.id;
+    memory_.volumes_listed(*found.answer->volumes);
+  }
+  for (const std::string& task : probe.tasks)
+    if (const auto start = starts_.find(task); start != starts_.end()) start->second = true;
+
+  std::set<StorageItem> named;
+  for (auto& [name, looked] : looked_) {
+    bool touched = false;
+    for (const StorageNeed* need : needs_of(name)) {
+      named.insert(need->item);
+      if (!probe.items.contains(need->item)) continue;
+      touched = true;
+      if (probe.services.contains(looked.id)) looked.items.insert(need->item);
+    }
+    if (touched) publish(name, now);
+  }
+  std::erase_if(facts_, [&](const auto& one) { return !named.contains(one.first); });
+  std::erase_if(found_by_, [&](const auto& one) { return !named.contains(one.first); });
+  memory_.outdated();
+}
+
+void StorageController::publish(const std::string& service, Now now) {
+  const std::string key = storage_report_key(ctx_.self(), service);
+  const auto looked = looked_.find(service);
+  if (looked == looked_.end()) {
+    if (ctx_.store.observed().find(ctx_.self(), key) != nullptr)
+      ctx_.store.change_records(now, [&](ObservedStore& observed, ObservedEffects& effects) {
+        observed.retract(key, now.mono, effects);
+      });
+    return;
+  }
+  StorageReport report{looked->second.id, {}};
+  for (const StorageNeed* need : needs_of(service))
+    if (looked->second.items.contains(need->item) && facts_.contains(need->item))
+      report.entries.push_back(
+          report_entry(*need, facts_.at(need->item), memory_.kept(need->item)));
+  if (report.entries.empty()) return;
+  std::ranges::sort(report.entries, {}, &StorageReport::Entry::item);
+  // The other hosts wait for the first report, and gossip would add its interval to every create.
+  const bool awaited = ctx_.life.booted && ctx_.store.observed().find(ctx_.self(), key) == nullptr;
+  std::vector<ObservedNews> news;
+  ctx_.store.change_records(now, [&](ObservedStore& observed, ObservedEffects& effects) {
+    observed.publish(key, encode(report), now.mono, effects);
+    news = effects.news;
+  });
+  if (!awaited || ctx_.members.peers().size() > kMaxToldDirectly) return;
+  for (const ObservedNews& one : news)
+    for (const Peer& peer : ctx_.members.peers())
+      ctx_.peers->send(peer.id, peer.address, {Gossip{}, 0, {RecordRumor{one.key, one.envelope}}},
+                       now);
+}
+
+void StorageController::report(StatusReport& report) const {
+  const StoragePlan& plan = ctx_.work.storage();
+  for (const auto& [name, storage] : plan.services)
+    if (const StorageWait* wait = lasting_wait(storage))
+      report.warnings.push_back("service " + name + " " + wait->text);
+  for (const std::vector<SlotKey>& group : plan.groups) {
+    std::set<NodeId> hosts;
+    std::vector<std::string> places;
+    for (const SlotKey& slot : group)
+      if (slot.index != 0)
+        if (const NodeId& home = plan.find(slot.service)->slots.at(slot.index).home;
+            !home.none() && hosts.insert(home).second)
+          places.push_back(slot.text() + " on " + ctx_.catalog.name_of(home));
+    if (hosts.size() > 1)
+      report.warnings.push_back(
+          "services that share storage have separate copies of it: " + listed(places) +
+          ". Merge the data, and bring them together with `kith move SLOT HOST`");
+  }
+  if (memory_.truncated())
+    report.warnings.push_back(
+        "this host has more volumes than the cluster can remember while it is down. Remove unused "
+        "ones with `kith volume rm`");
+}
+
+}  // namespace kith

@@ -1,0 +1,181 @@
+#include "node/storage/storage_memory.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "node/edits/edit_queue.h"
+#include "node/self_record.h"
+#include "node/store/storage_view.h"
+
+namespace kith {
+namespace {
+
+using Kind = StorageItem::Kind;
+
+constexpr Duration kWritePause = std::chrono::milliseconds(500);
+constexpr Duration kWriteRetry = std::chrono::seconds(5);
+
+/// Drops what matters least until the document fits: volumes that no service names or has used.
+void fit(StorageDoc& doc, const std::set<StorageItem>& named) {
+  size_t size = to_json(doc).size();
+  for (const bool used_too : {false, true})
+    for (auto at = doc.items.begin(); at != doc.items.end() && size > kMaxStorageDoc;) {
+      if (named.contains(at->first) || (at->second.used != 0 && !used_too)) {
+        ++at;
+        continue;
+      }
+      size -= std::min(size, at->first.name.size() + sizeof(R"("":{})"));
+      doc.truncated = true;
+      at = doc.items.erase(at);
+    }
+  // Services alone name too much. A running task still tells where its slot lives.
+  for (; to_json(doc).size() > kMaxStorageDoc + 100; doc.truncated = true) {
+    if (doc.started.size() > doc.items.size())
+      doc.started.erase(
+          std::next(doc.started.begin(), static_cast<ptrdiff_t>(doc.started.size() / 2)),
+          doc.started.end());
+    else
+      doc.items.erase(std::next(doc.items.begin(), static_cast<ptrdiff_t>(doc.items.size() / 2)),
+                      doc.items.end());
+  }
+}
+
+}  // namespace
+
+const StorageDoc* StorageMemory::written() const {
+  const auto at = ctx_.catalog.storage().find(ctx_.self());
+  return at == ctx_.catalog.storage().end() ? nullptr : at->second.get();
+}
+
+const StorageDoc::Kept* StorageMemory::kept(const StorageItem& item) const {
+  return written() == nullptr ? nullptr : written()->find(item);
+}
+
+bool StorageMemory::truncated() const {
+  return written() != nullptr && written()->truncated;
+}
+
+void StorageMemory::volumes_listed(std::map<std::string, Presence> volumes) {
+  volumes_ = std::move(volumes);
+  dirty_ = true;
+}
+
+/// Hosts that each write their own copy would otherwise raise the count in turns for ever.
+uint64_t StorageMemory::next_use(const StorageItem& item, bool sole_writer) const {
+  const uint64_t own = kept(item) == nullptr ? 0 : kept(item)->used;
+  uint64_t others = 0;
+  if (sole_writer)
+    for (const auto& [node, doc] : ctx_.catalog.storage())
+      if (const StorageDoc::Kept* theirs = doc->find(item);
+          theirs != nullptr && node != ctx_.self())
+        others = std::max(others, theirs->used);
+  return std::max(own, others + 1);
+}
+
+void StorageMemory::task_runs(const ServiceDoc& service, uint32_t slot) {
+  const auto moves = service.storage.moves.find(slot);
+  const bool moved = moves != service.storage.moves.end();
+  const auto home = service.homes.find(slot);
+  // A task that is being moved away must not count as the start that ends the move.
+  const bool sent_here = moved && home != service.homes.end() && home->second == ctx_.self();
+  if (slot != 0 && (service.spec.failover == Failover::kPinned || sent_here))
+    marks_.started[started_key(service.id, slot)] = sent_here ? moves->second + 1 : 1;
+  if (const auto needs = ctx_.catalog.storage_needs().find(service.name);
+      needs != ctx_.catalog.storage_needs().end())
+    for (const StorageNeed& need : needs->second->items)
+      if (need.data && (need.slot == 0 || need.slot == slot))
+        marks_.used[need.item] = next_use(
+            need.item, need.slot != 0 || !ctx_.work.storage().find(service.name)->own_copies);
+  dirty_ = true;
+}
+
+void StorageMemory::add_named(const StorageItem& item, StorageDoc& doc) const {
+  const StorageDoc::Kept* before = kept(item);
+  StorageDoc::Kept now = before != nullptr ? *before : StorageDoc::Kept{Presence::kMissing};
+  const auto mark = marks_.used.find(item);
+  if (mark != marks_.used.end()) now.used = std::max(now.used, mark->second);
+  const auto facts = facts_.find(item);
+  const Presence found = facts == facts_.end() ? Presence::kUnknown : facts->second.presence;
+  // An empty volume in the place of lost data is the first step of a restore, not the data.
+  const bool lost =
+      found == Presence::kEmpty && now.presence == Presence::kMissing && now.used != 0;
+  if (found >= Presence::kMissing &&
+      (mark != marks_.used.end() || (!lost && !unmounted(facts->second, before)))) {
+    // A task has just created it, and the host has yet to look again.
+    now.presence =
+        found == Presence::kMissing && mark != marks_.used.end() ? Presence::kEmpty : found;
+    now.mount = facts->second.mount;
+  } else if (before == nullptr && mark != marks_.used.end()) {
+    now.presence = Presence::kEmpty;
+  } else if (before == nullptr) {
+    return;
+  }
+  // Data that is gone stays on record for as long as a service needs it.
+  if (now.presence != Presence::kMissing || now.used != 0) doc.items[item] = std::move(now);
+}
+
+StorageDoc StorageMemory::wanted() const {
+  StorageDoc doc{ctx_.self(), ctx_.setup.name, {}, marks_.started};
+  for (const auto& [name, presence] : *volumes_) {
+    const StorageItem item{Kind::kVolume, name};
+    const StorageDoc::Kept* before = kept(item);
+    doc.items[item] = {presence, before == nullptr ? 0 : before->used};
+  }
+  std::set<StorageItem> named;
+  for (const auto& [name, needs] : ctx_.catalog.storage_needs())
+    for (const StorageNeed& need : needs->items)
+      if (need.item.kind != Kind::kNetwork && (!need.system || facts_.contains(need.item)))
+        named.insert(need.item);
+  for (const StorageItem& item : named) add_named(item, doc);
+  if (const StorageDoc* before = written()) {
+    for (const auto& [item, was] : before->items)
+      if (item.kind == Kind::kPath && was.used != 0 && was.presence != Presence::kMissing)
+        doc.items.try_emplace(item, was);
+    std::set<std::string_view> ids;
+    for (const auto& [name, service] : ctx_.catalog.services()) ids.insert(service->id);
+    for (const auto& [key, count] : before->started)
+      if (ids.contains(std::string_view(key).substr(0, key.find('.'))))
+        doc.started[key] = std::max(doc.started[key], count);
+  }
+  // A task whose service was removed right after it ran.
+  for (const auto& [item, used] : marks_.used)
+    if (const auto at = doc.items.find(item); at != doc.items.end() || item.kind == Kind::kPath)
+      doc.items[item].used = std::max(doc.items[item].used, used);
+  fit(doc, named);
+  return doc;
+}
+
+void StorageMemory::advance(Now now) {
+  if (now.mono < next_deadline()) return;
+  dirty_ = false;
+  StorageDoc doc = wanted();
+  const bool unchanged =
+      written() != nullptr ? *written() == doc : doc.items.empty() && doc.started.empty();
+  Marks marks = std::exchange(marks_, {});
+  if (unchanged) return;
+  not_before_ = now.mono + kWriteRetry;
+  const auto failed = [this, marks]() mutable {
+    marks_.used.merge(marks.used);
+    marks_.started.merge(marks.started);
+  };
+  writing_ = 0 != ctx_.edits.submit(WriteStorage{std::move(doc)},
+                                    [this, restore = failed](bool made) mutable {
+                                      writing_ = false;
+                                      dirty_ = true;
+                                      if (made)
+                                        not_before_ = ctx_.now.mono + kWritePause;
+                                      else
+                                        restore();
+                                    });
+  if (writing_) return;
+  marks_ = std::move(marks);
+  dirty_ = true;
+}
+
+Instant StorageMemory::next_deadline() const {
+  const bool able = volumes_ && ctx_.life.synced && !ctx_.life.leaving &&
+                    ctx_.catalog.roster().contains(ctx_.self());
+  return dirty_ && able && !writing_ ? not_before_ : kNever;
+}
+
+}  // namespace kith

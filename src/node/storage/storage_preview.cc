@@ -1,0 +1,164 @@
+#include "node/storage/storage_preview.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "node/store/storage_draft.h"
+#include "node/store/storage_needs.h"
+#include "placement/eligibility.h"
+#include "placement/explain.h"
+
+namespace kith {
+namespace {
+
+Result<ServiceDoc> doc_after(const Context& ctx, const std::string& spec_json, int64_t order) {
+  auto spec = parse_service_spec(spec_json);
+  if (!spec) return fail(spec.error());
+  const auto known = ctx.catalog.services().find(spec->name);
+  const ServiceDoc* before = known == ctx.catalog.services().end() ? nullptr : known->second.get();
+  ServiceDoc doc = before != nullptr ? *before : ServiceDoc{};
+  if (before == nullptr) {
+    doc.id = docker_id_from(as_bytes(spec->name));
+    doc.name = spec->name;
+    doc.created = {ctx.now.wall.ms + order};
+  }
+  if (before != nullptr && before->spec.failover != Failover::kPinned &&
+      spec->failover == Failover::kPinned) {
+    doc.homes.clear();
+    doc.storage.tentative.clear();
+  }
+  doc.spec = std::move(*spec);
+  doc.spec_json = spec_json;
+  if (needs_differ(storage_needs(doc), before)) {
+    doc.storage.origin = ctx.self();
+    ++doc.generation;  // its tasks are outdated, so they move if their host lacks something
+  }
+  // A global job runs on the nodes that were there when its run began.
+  if (is_job(doc.spec)) doc.rollout.stamp.value = UINT64_MAX;
+  doc.run = nullptr;
+  // A host that is up would choose again for a slot that has not run.
+  if (const ServiceStorage* storage = ctx.work.storage().find(doc.name))
+    for (const auto& [index, slot] : storage->slots)
+      if (slot.tentative && slot.waits && !ctx.work.hidden(slot.home)) {
+        doc.homes.erase(index);
+        doc.storage.tentative.erase(index);
+      }
+  return doc;
+}
+
+/// Docker keeps using an existing volume, whatever the new spec says of it.
+std::string dropped_options(const Context& ctx, const ServicePreview& preview,
+                            const StorageSurvey& survey) {
+  const auto before = ctx.catalog.storage_needs().find(preview.name);
+  for (const StorageNeed& need : preview.needs) {
+    if (need.item.kind != StorageItem::Kind::kVolume) continue;
+    const auto had_options = [&](const StorageNeed& old) {
+      return old.item == need.item && !old.options.empty();
+    };
+    if (need.options.empty() && (before == ctx.catalog.storage_needs().end() ||
+                                 std::ranges::none_of(before->second->items, had_options)))
+      continue;
+    for (const auto& [node, answer] : survey) {
+      const auto facts = answer.items.find(need.item);
+      if (facts == answer.items.end() || facts->second.presence == Presence::kMissing ||
+          facts->second.options == need.options)
+        continue;
+      return "waits for " + need.item.text() + ": on " + ctx.catalog.name_of(node) +
+             " it was created with another driver or other driver_opts, which Docker cannot "
+             "change. Give it a new name, or remove the service and run `kith volume rm " +
+             need.item.name + "`";
+    }
+  }
+  return {};
+}
+
+std::string tied_by(const ServiceDoc& doc, const ServicePreview& preview, const PlacementView& view,
+                    const StoragePlan& plan) {
+  if (is_global(doc.spec)) return {};
+  const std::vector<SlotKey> group = plan.group_of({doc.name, 1, {}});
+  const bool pinned_group =
+      std::ranges::any_of(group, [](const SlotKey& slot) { return slot.index != 0; });
+  const bool data = std::ranges::any_of(preview.needs, &StorageNeed::data);
+  const bool eager =
+      doc.spec.labels.contains("io.kith.failover") && doc.spec.failover == Failover::kEager;
+  if (doc.spec.failover == Failover::kPinned)
+    return data ? "its data is on that host only" : "it is pinned";
+  if (doc.spec.failover == Failover::kManual) return "its failover is manual";
+  if (pinned_group && !eager) return "it follows a pinned service";
+  const ServiceStorage* storage = plan.find(doc.name);
+  ServiceSpec anywhere = doc.spec;
+  anywhere.storage = {};
+  Eligibility eligibility(view);
+  const Candidates& candidates = eligibility.of(anywhere);
+  if (candidates.count < 2)
+    return view.nodes.size() < 2 ? "there is no other host" : "no other host may run it";
+  if (storage == nullptr || !group.empty()) return {};
+  size_t fit = 0;
+  for (size_t i = 0; i < view.nodes.size(); ++i)
+    fit += candidates.bar[i] == Bar::kNone &&
+           !std::ranges::binary_search(storage->limits.unfit, view.nodes[i].id);
+  return fit < 2 ? "no other host has what it mounts" : "";
+}
+
+}  // namespace
+
+Result<std::vector<ServicePreview>> preview_services(const Context& ctx,
+                                                     std::span<const std::string> specs,
+                                                     const StorageSurvey& survey,
+                                                     PlannedHomes& homes) {
+  std::vector<ServiceDoc> docs;
+  for (const std::string& spec : specs) {
+    auto doc = doc_after(ctx, spec, static_cast<int64_t>(docs.size()));
+    if (!doc) return fail(doc.error());
+    docs.push_back(std::move(*doc));
+  }
+  StorageDraft draft(ctx.catalog, ctx.work, std::move(docs), survey);
+  const StoragePlan reasons = draft.plan();
+  draft.choose_homes(nullptr);
+  draft.replan();
+  const PlacementView view = draft.view();
+  const Ring ring(view);
+  const Assignment assignment = assign(view, ring);
+  SlotExplainer explainer(view, ring, assignment);
+
+  std::vector<ServicePreview> out;
+  for (size_t i = 0; i < draft.docs().size(); ++i) {
+    const ServiceDoc& doc = draft.docs()[i];
+    const ServiceStorage* storage = draft.plan().find(doc.name);
+    ServicePreview& preview = out.emplace_back();
+    preview.name = doc.name;
+    preview.needs = draft.needs(i).items;
+    homes.erase(doc.name);
+    const auto wait_for_storage = [&](const StorageWait& wait) {
+      if (!wait || wait.checking || preview.storage_fault) return;
+      preview.waits = wait.text;
+      preview.storage_fault = true;
+    };
+    const std::vector<SlotTarget>& slots = assignment.services.at(doc.name).slots;
+    for (const SlotTarget& slot : slots) {
+      if (!slot.target.none()) preview.hosts.push_back(slot.target);
+      if (storage != nullptr && (slot.target.none() || !storage->slots.empty()))
+        wait_for_storage(storage->wait_of(slot.slot.index));
+      if (slot.target.none() && preview.waits.empty())
+        if (const auto why = explainer.explain(slot.slot)) preview.waits = why->error;
+    }
+    preview.tied_by = tied_by(doc, preview, view, draft.plan());
+    if (storage == nullptr) continue;
+    if (slots.empty() && is_global(doc.spec)) wait_for_storage(storage->waits);
+    wait_for_storage({dropped_options(ctx, preview, survey)});
+    preview.reason = storage->reason;
+    if (const auto shared = std::ranges::find_if(
+            preview.needs, [](const StorageNeed& need) { return need.data && need.slot == 0; });
+        storage->own_copies && shared != preview.needs.end())
+      preview.reason = "each host has its own " + shared->item.text();
+    for (const auto& [index, slot] : storage->slots) {
+      if (slot.tentative && !slot.home.none()) homes[doc.name][index] = slot.home;
+      // Once a home is chosen, the plan no longer says what led to it.
+      const std::string& first = reasons.find(doc.name)->slots.at(index).reason;
+      if (preview.reason.empty()) preview.reason = first.empty() ? slot.reason : first;
+    }
+  }
+  return out;
+}
+
+}  // namespace kith

@@ -1,0 +1,162 @@
+#include "node/store/storage_needs.h"
+
+#include <algorithm>
+#include <array>
+#include <tuple>
+
+#include "engine/task_data.h"
+#include "placement/storage_groups.h"
+#include "state/run_options.h"
+
+namespace kith {
+namespace {
+
+using Kind = StorageItem::Kind;
+
+/// What is in these belongs to the host, and each host has its own.
+constexpr std::array<std::string_view, 18> kSystemTrees = {
+    "/bin",        "/boot",          "/dev",
+    "/etc/group",  "/etc/localtime", "/etc/machine-id",
+    "/etc/passwd", "/etc/ssl/certs", "/etc/timezone",
+    "/lib",        "/proc",          "/run",
+    "/sys",        "/tmp/.X11-unix", "/usr/bin",
+    "/usr/lib",    "/usr/share",     "/var/run"};
+/// The same, but a folder below may well hold a service's data.
+constexpr std::array<std::string_view, 10> kSystemFolders = {"/etc",
+                                                             "/tmp",
+                                                             "/usr",
+                                                             "/var",
+                                                             "/var/lib",
+                                                             "/var/lib/docker",
+                                                             "/var/lib/docker/containers",
+                                                             "/var/lib/docker/volumes",
+                                                             "/var/log",
+                                                             "/var/log/journal"};
+
+bool system_path(std::string_view path) {
+  return std::ranges::find(kSystemFolders, path) != kSystemFolders.end() ||
+         std::ranges::any_of(kSystemTrees,
+                             [&](std::string_view tree) { return path_within(path, tree); });
+}
+
+/// Without `.`, `..` and extra slashes, as Docker reads a bind source. Empty for `/`.
+std::string clean_path(std::string_view path) {
+  std::string out;
+  while (!path.empty()) {
+    const std::string_view part = path.substr(0, path.find('/'));
+    path.remove_prefix(std::min(path.size(), part.size() + 1));
+    if (part == "..")
+      out.resize(out.empty() ? 0 : out.rfind('/'));
+    else if (!part.empty() && part != ".")
+      out.append("/").append(part);
+  }
+  return out;
+}
+
+class NeedsReader {
+ public:
+  NeedsReader(const ServiceDoc& doc, const ServiceSpec& spec) : spec_(spec) {
+    scope_.fields = {{".Service.ID", doc.id}, {".Service.Name", doc.name}};
+    scope_.labels = spec.labels;
+  }
+
+  std::vector<StorageNeed> read() {
+    for (const MountSpec& mount : spec_.mounts) {
+      if (add_mount(mount, 0) || spec_.mode != ServiceMode::kReplicated) continue;
+      for (uint32_t slot = 1; slot <= spec_.replicas && needs_.size() < kMaxStorageNeeds; ++slot) {
+        scope_.fields[".Task.Slot"] = std::to_string(slot);
+        if (!add_mount(mount, slot)) break;
+      }
+      scope_.fields.erase(".Task.Slot");
+    }
+    if (const auto options = parse_run_options(spec_.labels))
+      for (const RunOptions::Device& device : options->devices)
+        add({.item = {Kind::kPath, clean_path(device.host)}, .system = true});
+    for (const NetworkRef& network : spec_.networks) {
+      const std::string& name = network.target;
+      if (!is_docker_id(name) && name != "host" && name != "bridge" && name != "none")
+        add({.item = {Kind::kNetwork, name}, .system = true});
+    }
+    std::ranges::sort(needs_, {},
+                      [](const StorageNeed& need) { return std::tie(need.item, need.slot); });
+    return std::move(needs_);
+  }
+
+ private:
+  /// False: a template in it names something that is not in the scope.
+  bool add_mount(const MountSpec& mount, uint32_t slot) {
+    const auto source = expand_template(mount.source, scope_, kMaxExpandedText);
+    if (!source) return false;
+    if (mount.type == "bind") add_path(*source, slot, !mount.read_only, mount.create);
+    if (mount.type != "volume" || source->empty()) return true;
+    std::map<std::string, std::string> options;
+    for (const auto& [key, value] : mount.driver_options) {
+      const auto expanded = expand_template(value, scope_, kMaxExpandedText);
+      if (!expanded) return false;
+      options[key] = *expanded;
+    }
+    StorageNeed need{{Kind::kVolume, *source}, slot, false, !mount.read_only, true};
+    need.options = volume_options(mount.driver, options);
+    // A volume with a device is only a name for it.
+    const auto device = options.find("device");
+    const bool shared = shared_volume(mount.driver, options);
+    need.data = !shared && device == options.end();
+    add(std::move(need));
+    if (!shared && device != options.end()) add_path(device->second, slot, !mount.read_only, false);
+    return true;
+  }
+
+  void add_path(std::string_view source, uint32_t slot, bool writes, bool creatable) {
+    const std::string path = clean_path(source);
+    // Docker's socket is on every host, if only under another path.
+    if (!source.starts_with('/') || path.empty() || path.ends_with("/docker.sock")) return;
+    const bool system = system_path(path);
+    add({{Kind::kPath, path}, slot, writes && !system, writes, creatable, system});
+  }
+
+  void add(StorageNeed need) {
+    const auto same = std::ranges::find_if(needs_, [&](const StorageNeed& other) {
+      return other.slot == need.slot && other.item == need.item;
+    });
+    if (same == needs_.end()) {
+      if (needs_.size() < kMaxStorageNeeds) needs_.push_back(std::move(need));
+      return;
+    }
+    same->data = same->data || need.data;
+    same->writes = same->writes || need.writes;
+    same->creatable = same->creatable || need.creatable;
+  }
+
+  const ServiceSpec& spec_;
+  TemplateScope scope_;
+  std::vector<StorageNeed> needs_;
+};
+
+}  // namespace
+
+StorageNeeds storage_needs(const ServiceDoc& doc) {
+  StorageNeeds out{NeedsReader(doc, doc.spec).read(), {}, {}};
+  if (const auto options = parse_run_options(doc.spec.labels))
+    for (const std::string* owner : {&options->network_of, &options->pid_of, &options->ipc_of})
+      if (!owner->empty()) out.partners.push_back(*owner);
+  const bool had_mounts = doc.previous_json.find("\"Mounts\"") != std::string::npos;
+  if (doc.rollout.none() || !had_mounts) return out;
+  if (const auto before = parse_service_spec(doc.previous_json))
+    for (StorageNeed& need : NeedsReader(doc, *before).read())
+      if (std::ranges::find(out.items, need.item, &StorageNeed::item) == out.items.end())
+        out.previous.push_back(std::move(need));
+  return out;
+}
+
+bool needs_differ(const StorageNeeds& needs, const ServiceDoc* before) {
+  if (before == nullptr) return !needs.empty();
+  // Scaling adds the new slots' own items, and says nothing of where the files are.
+  const auto of_first_slot = [](std::vector<StorageNeed> items) {
+    std::erase_if(items, [](const StorageNeed& need) { return need.slot > 1; });
+    return items;
+  };
+  const StorageNeeds was = storage_needs(*before);
+  return was.partners != needs.partners || of_first_slot(was.items) != of_first_slot(needs.items);
+}
+
+}  // namespace kith

@@ -1,0 +1,451 @@
+#include "placement/storage.h"
+
+#include <algorithm>
+#include <tuple>
+
+#include "base/hash.h"
+#include "placement/eligibility.h"
+#include "placement/storage_rules.h"
+
+namespace kith {
+namespace {
+
+using Set = StorageHosts::Set;
+using Start = StorageRules::Start;
+
+template <class Map>
+typename Map::mapped_type value_at(const Map& map, uint32_t slot) {
+  const auto at = map.find(slot);
+  return at == map.end() ? typename Map::mapped_type{} : at->second;
+}
+
+class StoragePlanner {
+ public:
+  explicit StoragePlanner(const StorageView& view) : view_(view), hosts_(view) {}
+
+  StoragePlan run() {
+    const std::vector<StorageGroup> groups = storage_groups(view_, hosts_);
+    for (const StorageView::Service& service : view_.services) plan_.services[service.doc->name];
+    for (const StorageGroup& group : groups) {
+      const StorageRules rules(hosts_, group);
+      if (std::ranges::any_of(group, &StorageUnit::pinned))
+        plan_pinned(group, rules);
+      else if (group.size() > 1)
+        plan_moving_group(group, rules);
+      else
+        plan_alone(group.front(), rules);
+      for (const StorageUnit& unit : group) out_of(unit).own_copies = unit.own_copies;
+      if (group.size() < 2) continue;
+      std::vector<SlotKey>& members = plan_.groups.emplace_back();
+      for (const StorageUnit& unit : group) members.push_back({unit.doc().name, unit.slot, {}});
+    }
+    return std::move(plan_);
+  }
+
+ private:
+  ServiceStorage& out_of(const StorageUnit& unit) { return plan_.services.at(unit.doc().name); }
+
+  /// `kith move` has sent it there, and it has not run there since.
+  bool moved_to(const ServiceDoc& doc, uint32_t slot, uint32_t host) const {
+    const uint64_t moves = value_at(doc.storage.moves, slot);
+    return moves != 0 && value_at(doc.homes, slot) == hosts_[host].id &&
+           hosts_.started(doc, slot, host) <= moves;
+  }
+
+  /// The same host on every node, whatever else runs.
+  std::optional<uint32_t> pick(const StorageGroup& group, const StorageRules& rules,
+                               const Set& among) const {
+    std::optional<uint32_t> best;
+    const auto rank = [&](uint32_t host) {
+      return std::pair(!rules.refused(host),
+                       hash_combine(stable_hash(group.front().text()), hosts_[host].id.short_id()));
+    };
+    for (const uint32_t host : among) {
+      const auto fits = [&](const StorageUnit& unit) {
+        return !too_small(*hosts_[host].node, unit.doc().spec.reservations);
+      };
+      if (hosts_.usable(host) && std::ranges::all_of(group, fits) &&
+          (!best || rank(host) > rank(*best)))
+        best = host;
+    }
+    return best;
+  }
+
+  // --- Pinned slots ------------------------------------------------------------------------------
+
+  /// The home of a slot that has run, or that a user or kith 0.1.0 has placed; none otherwise.
+  NodeId settled_home(const StorageUnit& unit, const StorageRules& rules) const {
+    const ServiceDoc& doc = unit.doc();
+    NodeId home = value_at(doc.homes, unit.slot);
+    const auto written = hosts_.find(home);
+    const bool tentative = home == value_at(doc.storage.tentative, unit.slot) &&
+                           (!written || hosts_[*written].reports);
+    if (home.none() || tentative) home = ran_on(unit);
+    const auto host = hosts_.find(home);
+    const auto next = host ? hosts_.successor(*host) : std::nullopt;
+    return next && rules.has_data(unit, *next) ? hosts_[*next].id : home;
+  }
+
+  NodeId ran_on(const StorageUnit& unit) const {
+    const NodeId written = value_at(unit.doc().homes, unit.slot);
+    std::tuple<bool, bool, bool, NodeId> best;
+    const auto consider = [&](const NodeId& node, bool runs) {
+      const auto host = hosts_.find(node);
+      best = std::max(best, {!host || !hosts_.successor(*host), runs, node == written, node});
+    };
+    for (uint32_t host = 0; host < hosts_.size(); ++host)
+      if (hosts_.started(unit.doc(), unit.slot, host) != 0) consider(hosts_[host].id, false);
+    for (const StorageView::Task& task : unit.service->tasks)
+      if (task.slot == unit.slot && task.running) consider(task.node, true);
+    return std::get<NodeId>(best);
+  }
+
+  /// The homes of the service's other slots.
+  Set claimed(const StorageUnit& unit) {
+    if (!unit.own_copies) return {};
+    const auto& planned = out_of(unit).slots;
+    return hosts_.where([&](uint32_t host) {
+      const auto there = [&](uint32_t slot, const NodeId& home) {
+        const auto at = hosts_.find(home);
+        return slot != unit.slot && at && (*at == host || hosts_.successor(*at) == host);
+      };
+      return std::ranges::any_of(
+                 planned, [&](const auto& one) { return there(one.first, one.second.home); }) ||
+             std::ranges::any_of(unit.doc().homes, [&](const auto& one) {
+               return !planned.contains(one.first) && there(one.first, one.second);
+             });
+    });
+  }
+
+  /// For a group of which nothing has run yet. `first` is its oldest pinned slot.
+  SlotStorage choose_home(const StorageGroup& group, const StorageUnit& first,
+                          const StorageRules& rules) {
+    const Set taken = claimed(first);
+    const StorageRules::Location found = rules.locate(taken);
+    SlotStorage out{value_at(first.doc().homes, first.slot), true, {}, found.waits, found.reason};
+    if (out.waits) return out;
+    if (found.by_data && found.best.size() == 1) {
+      const uint32_t host = found.best.front();
+      out.home = hosts_[host].id;
+      if (!hosts_.present(host))
+        out.waits = {"waits for " + hosts_.names({host}) + ": " + found.reason +
+                     ". If that data is gone for good, run `kith volume rm --force --node " +
+                     hosts_.name(host) + "` on it"};
+      return out;
+    }
+    out.choices = hosts_.ids(found.best);
+    if (const auto home = hosts_.find(out.home);
+        !out.home.none() && !contains(found.best, home) && !found.best.empty()) {
+      // Only that host may choose again: it could be starting the slot right now.
+      const bool up = home && hosts_.present(*home);
+      out.waits = {up ? "choosing another host than " + hosts_.name(*home)
+                      : "waits for its home" + (home ? " " + hosts_.names({*home}) : "") +
+                            "; `kith move " + first.text() + " HOST` starts it elsewhere",
+                   up};
+    }
+    if (!out.home.none() || view_.drafting) return out;
+    for (const StorageView::Task& task : first.service->tasks)
+      if (const auto host = hosts_.find(task.node);
+          task.slot == first.slot && contains(found.best, host) && hosts_.present(*host))
+        out.home = task.node;
+    if (!out.home.none() || first.doc().spec.replicas == 1) return out;
+    Set free = found.best;
+    std::erase_if(free, [&](uint32_t host) { return contains(taken, host); });
+    if (const auto host = pick(group, rules, free.empty() ? found.best : free))
+      out.home = hosts_[*host].id;
+    return out;
+  }
+
+  void plan_pinned(const StorageGroup& group, const StorageRules& rules) {
+    std::vector<NodeId> settled;
+    const StorageUnit* anchor = nullptr;
+    SlotStorage lead;
+    for (const StorageUnit& unit : group) {
+      settled.push_back(unit.pinned() ? settled_home(unit, rules) : NodeId{});
+      if (anchor != nullptr || settled.back().none()) continue;
+      anchor = &unit;
+      lead.home = settled.back();
+    }
+    if (anchor == nullptr) {
+      anchor = &*std::ranges::find_if(group, &StorageUnit::pinned);
+      lead = choose_home(group, *anchor, rules);
+    }
+    const auto host = hosts_.find(lead.home);
+    const std::string together = "it shares storage or a namespace with " + anchor->text();
+    // Nothing of a new group starts until all of it can: the first start decides the host.
+    for (const StorageUnit& unit : group)
+      if (lead.tentative && !lead.waits && host)
+        lead.waits = check_home(unit, *host, rules, Start::kFirst);
+    StorageWait follower_waits = lead.waits;
+    if (!follower_waits && lead.home.none())
+      follower_waits = {"waits for " + anchor->text() + " to get a host", !lead.choices.empty()};
+
+    for (size_t i = 0; i < group.size(); ++i) {
+      const StorageUnit& unit = group[i];
+      if (!unit.pinned()) continue;
+      SlotStorage slot = lead;
+      if (!settled[i].none()) {
+        slot = {settled[i], false, {}, {}, "its home"};
+        if (const auto home = hosts_.find(slot.home))
+          slot.waits =
+              check_home(unit, *home, rules,
+                         moved_to(unit.doc(), unit.slot, *home) ? Start::kAccepted : Start::kAgain);
+        if (&unit == anchor && slot.waits) follower_waits = slot.waits;
+      } else if (&unit != anchor) {
+        slot = {lead.home,
+                true,
+                {},
+                follower_waits,
+                unit.service == anchor->service && lead.tentative ? lead.reason : together};
+        if (!slot.waits && host && !lead.tentative) slot.waits = check_member(unit, *host, rules);
+      }
+      add_slot(unit, std::move(slot));
+    }
+    for (const StorageUnit& unit : group) {
+      if (unit.pinned()) continue;
+      if (unit.doc().spec.labels.contains("io.kith.failover") &&
+          unit.doc().spec.failover == Failover::kEager && host && !hosts_.usable(*host))
+        plan_alone(unit, StorageRules(hosts_, {&unit, 1}));  // the user has asked for a failover
+      else
+        follow(unit, host, rules, follower_waits, together);
+    }
+  }
+
+  StorageWait check_home(const StorageUnit& unit, uint32_t host, const StorageRules& rules,
+                         Start start) const {
+    if (hosts_.present(host)) return rules.check(unit, host, start);
+    const auto next = hosts_.successor(host);
+    if (unit.service->needs->items.empty()) return {};
+    if (!next && hosts_[host].node == nullptr)
+      return {"waits for its home " + hosts_.names({host}) +
+              ". Bring its data to a host and run `kith move --no-copy " + unit.text() + " HOST`"};
+    if (!next || !hosts_.present(*next)) return {};
+    return {"waits for its data: " + hosts_.name(host) +
+            " was reinstalled and does not have it. Restore it there, or start on what it has with "
+            "`kith move --no-copy " +
+            unit.text() + " " + hosts_.name(host) + "`"};
+  }
+
+  /// A unit that joins a group which has its host.
+  StorageWait check_member(const StorageUnit& unit, uint32_t host,
+                           const StorageRules& rules) const {
+    if (contains(hosts_.suiting(unit.doc().spec), host))
+      return check_home(unit, host, rules, Start::kFirst);
+    return {"waits for its group: it shares storage or a namespace with services on " +
+            hosts_.name(host) + ", which its constraints rule out. Change the constraints"};
+  }
+
+  void add_slot(const StorageUnit& unit, SlotStorage slot) {
+    ServiceStorage& out = out_of(unit);
+    if (slot.waits) out.limits.blocked.insert(unit.slot);
+    if (slot.home.none() && !slot.waits && !view_.drafting) {
+      if (unit.doc().spec.replicas == 1 && !slot.choices.empty())
+        out.limits.hosts = slot.choices;
+      else if (!slot.choices.empty())
+        out.limits.blocked.insert(unit.slot);
+    }
+    out.slots[unit.slot] = std::move(slot);
+  }
+
+  // --- Services that may fail over ---------------------------------------------------------------
+
+  /// All of its tasks go to the group's host.
+  void follow(const StorageUnit& unit, std::optional<uint32_t> host, const StorageRules& rules,
+              const StorageWait& group_waits, const std::string& reason,
+              Start start = Start::kFirst) {
+    ServiceStorage& out = out_of(unit);
+    out.limits.hosts.emplace();
+    out.reason = reason;
+    out.sent = start == Start::kAccepted;
+    out.waits = group_waits;
+    if (!host) {
+      if (!out.waits) out.waits = {"waits for its group, whose host is gone"};
+      return;
+    }
+    if (!out.waits)
+      out.waits = start == Start::kFirst ? check_member(unit, *host, rules)
+                                         : rules.check(unit, *host, start);
+    if (!out.waits || out.waits.checking) out.limits.hosts->push_back(hosts_[*host].id);
+    if (!out.waits) out.startable = *out.limits.hosts;
+    if (!out.waits && !hosts_.usable(*host))
+      out.waits = {"waits for " + hosts_.names({*host}) + ": " + reason};
+    // What kith 0.1.0 has placed stays where it is.
+    out.limits.bound = (out.sent || !unit.doc().storage.origin.none()) && !group_waits;
+    for (uint32_t other = 0; other < hosts_.size(); ++other) {
+      if (other == *host) continue;
+      out.lacks[hosts_[other].id] = reason;
+      if (out.limits.bound) out.limits.unfit.push_back(hosts_[other].id);
+    }
+  }
+
+  /// Whether the user has accepted that it runs on whatever data a host has.
+  static bool takes_any_data(const StorageUnit& unit) {
+    const ServiceSpec& spec = unit.doc().spec;
+    return unit.own_copies || (spec.failover == Failover::kEager && !is_job(spec));
+  }
+
+  /// The hosts that can start the unit, and those that have yet to say.
+  Set possible(const StorageUnit& unit, const StorageRules& rules) {
+    ServiceStorage& out = out_of(unit);
+    const std::optional<Set> data = takes_any_data(unit) ? std::nullopt : rules.data_hosts(unit);
+    const bool replicated = unit.doc().spec.replicas > 1 || is_global(unit.doc().spec);
+    return hosts_.where([&](uint32_t host) {
+      if (hosts_[host].node == nullptr) return false;
+      StorageWait wait =
+          rules.check(unit, host, takes_any_data(unit) ? Start::kAnyCopy : Start::kFirst);
+      if (!wait && data && !contains(*data, host))
+        wait = {"waits for its data, which is on " + hosts_.names(*data)};
+      // Which host is preferred depends on every host's answer.
+      if (!wait && !replicated &&
+          std::ranges::any_of(unit.service->needs->items, &StorageNeed::data))
+        wait = rules.checking();
+      if (!wait) out.startable.push_back(hosts_[host].id);
+      if (wait) out.lacks[hosts_[host].id] = wait.text;
+      if (wait && !wait.checking) out.limits.unfit.push_back(hosts_[host].id);
+      if (wait && (!out.waits || (out.waits.checking && !wait.checking)) && hosts_.usable(host))
+        out.waits = wait;
+      return !wait || wait.checking;
+    });
+  }
+
+  /// Narrows `hosts` to where the data is, or else the deploying host, if one of those is up.
+  Set preferred(const StorageGroup& group, const StorageRules& rules, const Set& hosts,
+                std::string& reason) const {
+    const auto narrow = [&](Set wanted, const std::string& why) {
+      std::erase_if(wanted, [&](uint32_t host) {
+        return !contains(hosts, host) || !hosts_.usable(host) || rules.refused(host);
+      });
+      if (!wanted.empty()) reason = why;
+      return wanted;
+    };
+    if (const StorageRules::Location found = rules.locate({}); found.by_data && !found.waits)
+      if (Set best = narrow(found.best, found.reason); !best.empty()) return best;
+    for (const StorageUnit& unit : group)
+      if (const auto data = rules.data_hosts(unit))
+        if (Set best = narrow(*data, "it has a copy of the data"); !best.empty()) return best;
+    for (const StorageUnit& unit : group)
+      if (const auto origin = rules.origin_of_paths(unit))
+        if (Set best = narrow({*origin}, "its files are on the deploying host"); !best.empty())
+          return best;
+    return hosts;
+  }
+
+  std::optional<uint32_t> moved(const StorageUnit& unit) const {
+    for (const auto& [slot, home] : unit.doc().homes)
+      if (const auto host = hosts_.find(home);
+          host && hosts_.usable(*host) && moved_to(unit.doc(), slot, *host))
+        return host;
+    return std::nullopt;
+  }
+
+  void plan_alone(const StorageUnit& unit, const StorageRules& rules) {
+    if (const auto host = moved(unit))
+      return follow(unit, host, rules, {}, "it was moved there", Start::kAccepted);
+    ServiceStorage& out = out_of(unit);
+    Set hosts = possible(unit, rules);
+    const Set suiting = rules.suiting();
+    const auto can_run = [&](uint32_t host) {
+      return hosts_.usable(host) && contains(suiting, host) && !out.lacks.contains(hosts_[host].id);
+    };
+    if (std::ranges::any_of(hosts, can_run)) out.waits = {};
+    if (!out.limits.unfit.empty()) out.reason = "it has what the service mounts";
+    if (!unit.own_copies) {
+      const Set best = preferred({unit}, rules, intersect(hosts, suiting), out.reason);
+      for (const uint32_t host : hosts)
+        if (contains(suiting, host) && !contains(best, host))
+          out.lacks.try_emplace(hosts_[host].id, "another host is preferred: " + out.reason);
+      std::erase_if(
+          hosts, [&](uint32_t host) { return contains(suiting, host) && !contains(best, host); });
+    }
+    out.limits.hosts = hosts_.ids(hosts);
+  }
+
+  /// No member is pinned: the group stays where it runs, and fails over as one.
+  void plan_moving_group(const StorageGroup& group, const StorageRules& rules) {
+    Set hosts = rules.suiting();
+    StorageWait waits = hosts.empty() ? rules.contradiction() : StorageWait{};
+    for (const StorageUnit& unit : group) {
+      hosts = intersect(hosts, possible(unit, rules));
+      if (!waits && hosts.empty()) waits = out_of(unit).waits;
+      out_of(unit) = {};
+    }
+    std::optional<uint32_t> host;
+    for (const StorageUnit& unit : group)
+      if (!host) host = moved(unit);
+    const bool sent = host.has_value();
+    for (const StorageUnit& unit : group)
+      if (!host) host = runs_on(unit, hosts, rules);
+    std::string reason;
+    if (!host && !waits) waits = rules.checking();
+    if (!host && !waits) host = pick(group, rules, preferred(group, rules, hosts, reason));
+    if (!host && !waits) waits = {"waits for a host that can run its whole group"};
+    for (const StorageUnit& unit : group) {
+      const StorageUnit& other = group[&unit == &group.front() ? 1 : 0];
+      follow(unit, host, rules, host ? StorageWait{} : waits,
+             "it shares storage or a namespace with " + other.text(),
+             sent                   ? Start::kAccepted
+             : takes_any_data(unit) ? Start::kAnyCopy
+                                    : Start::kFirst);
+    }
+  }
+
+  std::optional<uint32_t> runs_on(const StorageUnit& unit, const Set& among,
+                                  const StorageRules& rules) const {
+    const StorageView::Task* best = nullptr;
+    const auto rank = [](const StorageView::Task& task) { return std::tie(task.term, task.node); };
+    for (const StorageView::Task& task : unit.service->tasks) {
+      const auto host = hosts_.find(task.node);
+      if (!contains(among, host) || !hosts_.keeps(*host) || (!task.running && rules.refused(*host)))
+        continue;
+      if (best == nullptr || rank(task) > rank(*best)) best = &task;
+    }
+    return best == nullptr ? std::nullopt : hosts_.find(best->node);
+  }
+
+  const StorageView& view_;
+  StorageHosts hosts_;
+  StoragePlan plan_;
+};
+
+}  // namespace
+
+bool ServiceStorage::allows(uint32_t slot, const NodeId& node) const {
+  const auto at = slots.find(slot);
+  if (at == slots.end()) return std::ranges::binary_search(startable, node);
+  const SlotStorage& own = at->second;
+  return !own.waits &&
+         (own.home.none() ? std::ranges::binary_search(own.choices, node) : own.home == node);
+}
+
+const StorageWait& ServiceStorage::wait_of(uint32_t slot) const {
+  const auto at = slots.find(slot);
+  return at == slots.end() ? waits : at->second.waits;
+}
+
+const ServiceStorage* StoragePlan::find(std::string_view service) const {
+  const auto at = services.find(service);
+  return at == services.end() ? nullptr : &at->second;
+}
+
+std::vector<SlotKey> StoragePlan::group_of(const SlotKey& slot) const {
+  for (const std::vector<SlotKey>& group : groups)
+    for (const SlotKey& member : group)
+      if (member.service == slot.service && (member.index == 0 || member.index == slot.index))
+        return group;
+  return {};
+}
+
+ServiceDoc StoragePlan::limited(ServiceDoc doc) const {
+  const ServiceStorage* storage = find(doc.name);
+  if (storage == nullptr) return doc;
+  doc.spec.storage = storage->limits;
+  for (const auto& [index, slot] : storage->slots)
+    if (!slot.home.none()) doc.homes[index] = slot.home;
+  return doc;
+}
+
+StoragePlan plan_storage(const StorageView& view) {
+  return StoragePlanner(view).run();
+}
+
+}  // namespace kith

@@ -1,0 +1,176 @@
+#include "placement/storage_groups.h"
+
+#include <algorithm>
+#include <array>
+#include <map>
+#include <numeric>
+#include <set>
+
+#include "base/defects.h"
+
+namespace kith {
+namespace {
+
+/// A service that mounts one of these, such as a backup tool, is not grouped with all below it.
+constexpr std::array<std::string_view, 7> kBroadFolders = {"/home", "/media", "/mnt", "/opt",
+                                                           "/root", "/srv",   "/tmp"};
+
+bool pinned_replicas(const ServiceSpec& spec) {
+  return spec.failover == Failover::kPinned && spec.mode == ServiceMode::kReplicated;
+}
+
+/// Whether several hosts have the item, and none of them used it later than the others.
+bool on_several_hosts(const StorageView::Service& service, const StorageNeed& need,
+                      const StorageHosts& hosts) {
+  if (need.item.kind == StorageItem::Kind::kPath)
+    return hosts.having(service, need.item, Presence::kData).size() +
+               hosts.having(service, need.item, Presence::kEmpty).size() >
+           1;
+  return hosts.last_home(need.item, hosts.holders(service, need.item)).size() > 1;
+}
+
+/// Whether each replica has its own copy of what they all mount. `alone`: no other service mounts
+/// that.
+bool spreads(const StorageView::Service& service, const StorageHosts& hosts, bool alone) {
+  const ServiceDoc& doc = *service.doc;
+  const ServiceSpec& spec = doc.spec;
+  if (is_global(spec)) return true;
+  if (spec.replicas < 2 || is_job(spec)) return false;
+  const auto own_port = [](const PortSpec& port) { return port.host_mode && port.published != 0; };
+  const auto own_data = [](const StorageNeed& need) { return need.slot != 0 && need.data; };
+  if (spec.max_replicas_per_node != 0 || !spec.spread_preferences.empty() ||
+      std::ranges::any_of(spec.ports, own_port) ||
+      std::ranges::any_of(service.needs->items, own_data))
+    return true;
+  if (!pinned_replicas(spec)) return std::ranges::any_of(service.needs->items, &StorageNeed::data);
+  std::set<NodeId> homes;
+  std::set<NodeId> settled;
+  for (const auto& [slot, home] : doc.homes) {
+    if (slot > spec.replicas) continue;
+    homes.insert(home);
+    if (!doc.storage.tentative.contains(slot)) settled.insert(home);
+  }
+  if (settled.size() > 1 || !alone || homes.size() == 1) return settled.size() > 1;
+  // The create has spread the homes if it knew of no volume. It could not know of folders.
+  return std::ranges::all_of(service.needs->items, [&](const StorageNeed& need) {
+    return !need.data || (need.item.kind == StorageItem::Kind::kVolume && !homes.empty()) ||
+           on_several_hosts(service, need, hosts);
+  });
+}
+
+class Joiner {
+ public:
+  explicit Joiner(size_t count) : parent_(count) { std::iota(parent_.begin(), parent_.end(), 0); }
+  size_t root(size_t one) {
+    while (parent_[one] != one) one = parent_[one] = parent_[parent_[one]];
+    return one;
+  }
+  void join(size_t a, size_t b) {
+    a = root(a);
+    b = root(b);
+    parent_[std::max(a, b)] = std::min(a, b);
+  }
+
+ private:
+  std::vector<size_t> parent_;
+};
+
+struct Users {
+  std::vector<size_t> all;
+  std::vector<size_t> writers;
+};
+
+std::map<StorageItem, Users> users_of(const std::vector<StorageUnit>& units,
+                                      const StorageHosts& hosts) {
+  std::map<StorageItem, Users> users;
+  for (size_t first = 0, end = 0; first < units.size(); first = end) {
+    const StorageView::Service& service = *units[first].service;
+    while (end < units.size() && units[end].service == &service) ++end;
+    for (const StorageNeed& need : service.needs->items) {
+      const bool shareable =
+          need.data || (need.item.kind == StorageItem::Kind::kPath && !need.system);
+      if (!shareable || (need.slot == 0 && units[first].own_copies) ||
+          hosts.shared(service, need.item))
+        continue;
+      for (size_t i = first; i < end; ++i) {
+        if (!units[i].uses(need)) continue;
+        users[need.item].all.push_back(i);
+        if (need.data) users[need.item].writers.push_back(i);
+      }
+    }
+  }
+  return users;
+}
+
+/// Readers of two folders do not share anything, even if one is in the other.
+void join_users(const Users& a, const Users& b, Joiner& joiner) {
+  for (const auto& [writing, other] : {std::pair(&a, &b), std::pair(&b, &a)}) {
+    if (writing->writers.empty()) continue;
+    for (const size_t unit : other->all) joiner.join(writing->writers.front(), unit);
+  }
+}
+
+void join_by_storage(const std::map<StorageItem, Users>& users, Joiner& joiner) {
+  for (const auto& [item, of_item] : users) {
+    join_users(of_item, of_item, joiner);
+    if (item.kind != StorageItem::Kind::kPath) continue;
+    for (size_t slash = item.name.find('/', 1); slash != std::string::npos;
+         slash = item.name.find('/', slash + 1)) {
+      const auto above = users.find({item.kind, item.name.substr(0, slash)});
+      if (above != users.end() &&
+          std::ranges::find(kBroadFolders, above->first.name) == kBroadFolders.end())
+        join_users(above->second, of_item, joiner);
+    }
+  }
+}
+
+void join_by_namespace(const std::vector<StorageUnit>& units, Joiner& joiner) {
+  std::map<std::string_view, size_t> first_unit;
+  for (size_t i = 0; i < units.size(); ++i)
+    if (!is_global(units[i].doc().spec)) first_unit.emplace(units[i].doc().name, i);
+  for (size_t i = 0; i < units.size(); ++i)
+    for (const std::string& partner : units[i].service->needs->partners)
+      if (const auto owner = first_unit.find(partner);
+          owner != first_unit.end() && !is_global(units[i].doc().spec))
+        joiner.join(owner->second, i);
+}
+
+}  // namespace
+
+bool path_within(std::string_view path, std::string_view folder) {
+  return path.starts_with(folder) && (path.size() == folder.size() || path[folder.size()] == '/');
+}
+
+std::string StorageUnit::text() const {
+  return pinned() ? SlotKey{doc().name, slot, {}}.text() : doc().name;
+}
+
+std::vector<StorageGroup> storage_groups(const StorageView& view, const StorageHosts& hosts) {
+  std::vector<StorageUnit> units;
+  std::map<StorageItem, size_t> services_of;
+  for (const StorageView::Service& service : view.services)
+    for (const StorageNeed& need : service.needs->items) ++services_of[need.item];
+  for (const StorageView::Service& service : view.services) {
+    const ServiceSpec& spec = service.doc->spec;
+    const bool alone = std::ranges::none_of(service.needs->items, [&](const StorageNeed& need) {
+      return need.data && services_of[need.item] > 1;
+    });
+    const bool own_copies = spreads(service, hosts, alone);
+    if (pinned_replicas(spec))
+      for (uint32_t slot = 1; slot <= spec.replicas; ++slot)
+        units.push_back({&service, slot, own_copies});
+    else if (is_global(spec) || spec.replicas != 0)
+      units.push_back({&service, 0, own_copies});
+  }
+  Joiner joiner(units.size());
+  if (!defective(Defect::kGroupsIgnored)) {
+    join_by_storage(users_of(units, hosts), joiner);
+    join_by_namespace(units, joiner);
+  }
+  std::vector<StorageGroup> groups(units.size());
+  for (size_t i = 0; i < units.size(); ++i) groups[joiner.root(i)].push_back(units[i]);
+  std::erase_if(groups, [](const StorageGroup& group) { return group.empty(); });
+  return groups;
+}
+
+}  // namespace kith

@@ -1,0 +1,36 @@
+#pragma once
+
+#include <cstdint>
+#include <string_view>
+#include <vector>
+
+#include "placement/storage_hosts.h"
+
+namespace kith {
+
+/// What is placed as one: a slot of a pinned service, or (slot 0) all slots of another service.
+struct StorageUnit {
+  const StorageView::Service* service = nullptr;
+  uint32_t slot = 0;
+  bool own_copies = false;  ///< each host has its own copy of what all slots mount
+
+  [[nodiscard]] const ServiceDoc& doc() const { return *service->doc; }
+  [[nodiscard]] bool pinned() const { return slot != 0; }
+  [[nodiscard]] bool uses(const StorageNeed& need) const {
+    return need.slot == 0 || need.slot == slot;
+  }
+  /// For people: `db.1`, or `web`.
+  [[nodiscard]] std::string text() const;
+};
+
+/// Units that share writable storage or a namespace, the oldest first.
+using StorageGroup = std::vector<StorageUnit>;
+
+/// Every unit of the view is in one group; most are alone in it.
+[[nodiscard]] std::vector<StorageGroup> storage_groups(const StorageView& view,
+                                                       const StorageHosts& hosts);
+
+/// Whether `path` is `folder` or lies in it.
+[[nodiscard]] bool path_within(std::string_view path, std::string_view folder);
+
+}  // namespace kith

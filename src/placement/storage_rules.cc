@@ -1,0 +1,369 @@
+#include "placement/storage_rules.h"
+
+#include <algorithm>
+#include <functional>
+#include <set>
+#include <utility>
+
+#include "base/defects.h"
+
+namespace kith {
+namespace {
+
+using enum Presence;
+using Kind = StorageItem::Kind;
+
+StorageWait wait_for(const StorageItem& item, const std::string& why) {
+  return {"waits for " + item.text() + ": " + why};
+}
+
+std::string move_command(const StorageUnit& unit, const std::string& host) {
+  return "`kith move --no-copy " + SlotKey{unit.doc().name, std::max(unit.slot, 1U), {}}.text() +
+         " " + host + "`";
+}
+
+}  // namespace
+
+StorageRules::StorageRules(const StorageHosts& hosts, std::span<const StorageUnit> group)
+    : hosts_(hosts), group_(group) {
+  for (const StorageUnit& unit : group)
+    if (const Set& silent = hosts_.silent(*unit.service); !silent.empty() && !checking_)
+      checking_ = {"checking storage on " + hosts_.names(silent), true};
+  std::set<StorageItem> seen;
+  for (const StorageUnit& unit : group)
+    for (const StorageNeed& need : unit.service->needs->items)
+      if (need.data && unit.uses(need) && !seen.contains(need.item) && local_data(unit, need)) {
+        seen.insert(need.item);
+        data_.push_back({&unit, &need, hosts_.holders(*unit.service, need.item)});
+      }
+}
+
+/// Data of which there is to be one copy, on one host.
+bool StorageRules::local_data(const StorageUnit& unit, const StorageNeed& need) const {
+  return need.data && !(unit.own_copies && need.slot == 0) &&
+         !hosts_.shared(*unit.service, need.item);
+}
+
+bool StorageRules::written_by_group(const StorageNeed& need) const {
+  return need.item.kind == Kind::kPath && std::ranges::any_of(data_, [&](const Data& data) {
+           const StorageItem& item = data.need->item;
+           return item.kind == Kind::kPath && path_within(need.item.name, item.name);
+         });
+}
+
+StorageRules::Set StorageRules::suiting() const {
+  Set out = hosts_.where([](uint32_t) { return true; });
+  const ServiceDoc* last = nullptr;
+  for (const StorageUnit& unit : group_)
+    if (std::exchange(last, &unit.doc()) != &unit.doc())
+      out = intersect(out, hosts_.suiting(unit.doc().spec));
+  return out;
+}
+
+bool StorageRules::refused(uint32_t host) const {
+  return std::ranges::any_of(group_, [&](const StorageUnit& unit) {
+    return std::ranges::any_of(unit.service->refusals, [&](const auto& refusal) {
+      return refusal.second == hosts_[host].id && (!unit.pinned() || refusal.first == unit.slot);
+    });
+  });
+}
+
+StorageWait StorageRules::contradiction() const {
+  std::vector<std::string> parts;
+  std::set<std::string> named;
+  for (const StorageUnit& unit : group_) {
+    const ServiceSpec& spec = unit.doc().spec;
+    if (spec.constraints.empty() || !named.insert(unit.doc().name).second) continue;
+    const Set allowed =
+        intersect(hosts_.suiting(spec),
+                  hosts_.where([&](uint32_t host) { return hosts_[host].node != nullptr; }));
+    parts.push_back(unit.doc().name +
+                    (allowed.empty() ? " on no host" : " only on " + hosts_.names(allowed)));
+  }
+  std::vector<std::string> members;
+  for (const StorageUnit& unit : group_) members.push_back(unit.text());
+  return {"waits for its group: " + listed(members) +
+          " share storage or a namespace and must run on one host, but constraints allow " +
+          listed(parts) + ". Change the constraints"};
+}
+
+// --- May it start there ------------------------------------------------------------------------
+
+StorageWait StorageRules::check(const StorageUnit& unit, uint32_t host, Start start) const {
+  const std::string& name = hosts_.name(host);
+  for (const StorageNeed& need : unit.service->needs->items) {
+    if (!unit.uses(need)) continue;
+    const Presence found = hosts_.presence(*unit.service, need.item, host);
+    if (found == kUnknown) return {"checking storage on " + name, true};
+    if (found == kSlow)
+      return wait_for(need.item, "its file system on " + name + " does not answer");
+    if (found == kOtherOptions && !unit.doc().storage.origin.none())
+      return wait_for(
+          need.item,
+          "on " + name +
+              " it was created with another driver or other driver_opts, which Docker cannot "
+              "change. Give it a new name, or remove the service and run `kith volume rm " +
+              need.item.name + "`");
+    if (found == kUnmounted && start != Start::kAccepted)
+      return wait_for(need.item, "its disk is not mounted on " + name +
+                                     ". Mount it, or start without its data with " +
+                                     move_command(unit, name));
+    if (found != kMissing && found != kEmpty) continue;
+    const bool data = need.data && !hosts_.shared(*unit.service, need.item);
+    if (StorageWait wait =
+            data ? check_data(unit, need, host, start) : check_other(unit, need, host))
+      return wait;
+  }
+  return {};
+}
+
+/// The host has nothing in it.
+StorageWait StorageRules::check_data(const StorageUnit& unit, const StorageNeed& need,
+                                     uint32_t host, Start start) const {
+  const bool missing = hosts_.presence(*unit.service, need.item, host) == kMissing;
+  const std::string& name = hosts_.name(host);
+  const Set holders = hosts_.holders(*unit.service, need.item);
+  if (contains(holders, host)) return {};
+  const std::string start_empty = "start on empty storage with " + move_command(unit, name);
+  // Another replica would create the volume, and then this service's first ones would start on it.
+  const auto ran_here = [&](const auto& home) {
+    return hosts_.started(unit.doc(), home.first, host) != 0;
+  };
+  const bool again = start == Start::kAgain || (start == Start::kFirst && need.slot == 0 &&
+                                                std::ranges::any_of(unit.doc().homes, ran_here));
+  if (again && (missing ? hosts_.used(need.item, host) != 0 : hosts_.lost(need.item, host)) &&
+      !defective(Defect::kLostDataIgnored))
+    return wait_for(need.item, "it was on " + name + " and is gone. Restore it, or " + start_empty);
+  if (start < Start::kAnyCopy && local_data(unit, need) && !defective(Defect::kDataIgnored)) {
+    if (StorageWait wait = checking()) return wait;
+    if (!holders.empty())
+      return wait_for(need.item, "it is on " + hosts_.names(holders) +
+                                     ", and the service must run on " + name +
+                                     ". Copy it there, or " + start_empty);
+    if (const Set slow = hosts_.having(*unit.service, need.item, kSlow); !slow.empty())
+      return wait_for(need.item,
+                      "it may be on " + hosts_.names(slow) + ", whose file system does not answer");
+  }
+  return may_create(unit, need, host);
+}
+
+/// Any host's copy will do, and this host has nothing in it.
+StorageWait StorageRules::check_other(const StorageUnit& unit, const StorageNeed& need,
+                                      uint32_t host) const {
+  const StorageView::Service& service = *unit.service;
+  const bool missing = hosts_.presence(service, need.item, host) == kMissing;
+  const bool defined_by_spec = need.item.kind == Kind::kVolume && !need.data;
+  if (defined_by_spec) return {};
+  if (!need.system && !written_by_group(need)) {
+    if (StorageWait wait = checking()) return wait;
+    const bool anywhere =
+        !unit.pinned() && !is_global(unit.doc().spec) && !unit.doc().storage.origin.none();
+    Set others = hosts_.having(service, need.item, kShared);
+    if (others.empty()) others = hosts_.having(service, need.item, kData);
+    // The folder that was created on the deploying host may have been filled since.
+    if (others.empty() && missing && anywhere) others = hosts_.having(service, need.item, kEmpty);
+    if (!others.empty())
+      return wait_for(need.item, "it is on " + hosts_.names(others) + ", but " +
+                                     (missing ? "not on " : "empty on ") + hosts_.name(host) +
+                                     ". Copy or mount it there");
+  }
+  return may_create(unit, need, host);
+}
+
+StorageWait StorageRules::may_create(const StorageUnit& unit, const StorageNeed& need,
+                                     uint32_t host) const {
+  const std::string& name = hosts_.name(host);
+  const bool missing = hosts_.presence(*unit.service, need.item, host) == kMissing;
+  if (need.item.kind == Kind::kPath) {
+    if (const Set& silent = hosts_.silent(*unit.service);
+        !silent.empty() && (need.creatable || !missing))
+      return {"checking storage on " + hosts_.names(silent), true};
+    if (const Set files = hosts_.having(*unit.service, need.item, kFile); !files.empty())
+      return wait_for(need.item, "it is on " + hosts_.names(files) + ", but " +
+                                     (missing ? "not on " : "an empty folder on ") + name +
+                                     (need.system ? "" : ". Copy it there"));
+  }
+  if (missing && !need.creatable) return wait_for(need.item, "it does not exist on " + name);
+  return {};
+}
+
+bool StorageRules::has_data(const StorageUnit& unit, uint32_t host) const {
+  bool any = false;
+  for (const StorageNeed& need : unit.service->needs->items) {
+    if (!need.data || !unit.uses(need)) continue;
+    const Presence found = hosts_.presence(*unit.service, need.item, host);
+    if (found != kData && found != kFile && found != kShared && found != kEmpty) return false;
+    any = any || found != kEmpty;
+  }
+  return any;
+}
+
+std::optional<StorageRules::Set> StorageRules::data_hosts(const StorageUnit& unit) const {
+  std::optional<Set> out;
+  for (const StorageNeed& need : unit.service->needs->items) {
+    if (!unit.uses(need) || !local_data(unit, need)) continue;
+    const Set holders = hosts_.holders(*unit.service, need.item);
+    if (!holders.empty()) out = out ? intersect(*out, holders) : holders;
+  }
+  return out;
+}
+
+std::optional<uint32_t> StorageRules::origin_of_paths(const StorageUnit& unit) const {
+  const bool several = unit.doc().spec.replicas > 1 || is_global(unit.doc().spec);
+  for (const StorageNeed& need : unit.service->needs->items) {
+    if (need.item.kind != Kind::kPath || need.system || !unit.uses(need)) continue;
+    // Until the hosts have looked, a folder may turn out to be shared, and then replicas spread.
+    const bool looked = hosts_.having(*unit.service, need.item, kAssumed).empty();
+    if (several && (!looked || need.slot != 0 || !local_data(unit, need))) continue;
+    if (!hosts_.shared(*unit.service, need.item)) return hosts_.find(unit.doc().storage.origin);
+  }
+  return std::nullopt;
+}
+
+// --- Where it belongs --------------------------------------------------------------------------
+
+StorageRules::Location StorageRules::locate(const Set& claimed) const {
+  Location out{suiting()};
+  out.waits = checking();
+  if (out.waits) return out;
+  const auto rostered = [&](uint32_t host) { return hosts_[host].node != nullptr; };
+  if (std::ranges::none_of(out.best, rostered)) {
+    // Placement itself says why no host suits a service.
+    const bool one_service = std::ranges::all_of(
+        group_, [&](const StorageUnit& unit) { return unit.service == group_[0].service; });
+    if (!one_service) out.waits = contradiction();
+    out.best.clear();
+    return out;
+  }
+  if (!defective(Defect::kDataIgnored)) follow_data(out);
+  if (!out.waits && !out.by_data) follow_own_copy(claimed, out);
+  if (!out.by_data) std::erase_if(out.best, std::not_fn(rostered));
+  if (!out.waits) keep_startable(out);
+  if (out.waits) return out;
+  if (!out.by_data) prefer_existing(out);
+  prefer_origin(out);
+  if (out.best.size() < 2) return out;
+  for (const Data& data : data_) {
+    const StorageItem& item = data.need->item;
+    if (item.kind != Kind::kVolume || data.holders.empty()) continue;
+    out.waits =
+        wait_for(item, "there are copies on " + hosts_.copies(*data.unit->service, item, out.best) +
+                           ". Constrain the service to the host with the right one, or remove the "
+                           "others with `kith volume rm --node HOST " +
+                           item.name + "`");
+    out.waits.copies.push_back(item);
+    break;
+  }
+  return out;
+}
+
+void StorageRules::follow_data(Location& out) const {
+  const Set allowed = out.best;
+  std::vector<std::string> places;
+  for (const Data& data : data_) {
+    if (data.holders.empty()) continue;
+    const StorageItem& item = data.need->item;
+    const Set fit = intersect(data.holders, allowed);
+    if (fit.empty()) {
+      out.waits = wait_for(item, "it is on " + hosts_.names(data.holders) +
+                                     ", which the constraints rule out. Change the constraints, or "
+                                     "copy the data to a host that they allow");
+      return;
+    }
+    const Set last = hosts_.last_home(item, fit);
+    places.push_back(item.text() + " on " + hosts_.names(last));
+    out.best = intersect(out.best, last);
+    if (!std::exchange(out.by_data, true))
+      out.reason = item.text() + (last.size() < fit.size() ? " was last used there" : " is there");
+  }
+  if (out.best.empty())
+    out.waits = {"waits for its data to be on one host: " + listed(places) +
+                 ". Copy it to one host and remove the other copies, or constrain the service to a "
+                 "host that has all of it"};
+}
+
+/// After `stack rm`, each replica takes up a copy that no other replica has.
+void StorageRules::follow_own_copy(const Set& claimed, Location& out) const {
+  const StorageUnit& unit = group_.front();
+  if (!unit.own_copies) return;
+  for (const StorageNeed& need : unit.service->needs->items) {
+    if (!need.data || need.slot != 0 || hosts_.shared(*unit.service, need.item)) continue;
+    Set free = intersect(hosts_.holders(*unit.service, need.item), out.best);
+    std::erase_if(free, [&](uint32_t host) {
+      return contains(claimed, host) || hosts_[host].node == nullptr;
+    });
+    if (free.empty()) continue;
+    const auto written = unit.doc().homes.find(unit.slot);
+    const auto home =
+        written == unit.doc().homes.end() ? std::nullopt : hosts_.find(written->second);
+    const auto up = std::ranges::find_if(free, [&](uint32_t host) { return hosts_.present(host); });
+    out = {{contains(free, home) ? *home
+            : up != free.end()   ? *up
+                                 : free.front()},
+           true,
+           {},
+           need.item.text() + " is there"};
+    return;
+  }
+}
+
+void StorageRules::keep_startable(Location& out) const {
+  if (out.by_data && out.best.size() == 1) return;  // `check` tells what that host lacks
+  const auto lack_on = [&](uint32_t host) -> StorageWait {
+    for (const StorageUnit& unit : group_)
+      if (StorageWait wait = check(unit, host, Start::kFirst)) return wait;
+    return {};
+  };
+  Set startable = out.best;
+  // A copy on a host that is down still counts.
+  std::erase_if(startable, [&](uint32_t host) {
+    return (hosts_.present(host) || !out.by_data) && lack_on(host);
+  });
+  if (startable.empty()) {
+    const auto origin = hosts_.find(group_.front().doc().storage.origin);
+    out.waits = lack_on(contains(out.best, origin) ? *origin : out.best.front());
+    return;
+  }
+  if (!out.by_data && startable.size() < out.best.size())
+    out.reason = "it has what the service mounts";
+  out.best = std::move(startable);
+  // An agent that cannot look would start a task whatever the others find.
+  const auto too_old = [&](uint32_t host) { return !hosts_[host].reports; };
+  if (!data_.empty() && !std::ranges::all_of(out.best, too_old)) std::erase_if(out.best, too_old);
+}
+
+/// Somebody has prepared an empty volume or folder.
+void StorageRules::prefer_existing(Location& out) const {
+  for (const Data& data : data_) {
+    Set prepared = intersect(out.best, hosts_.having(*data.unit->service, data.need->item, kEmpty));
+    std::erase_if(prepared, [&](uint32_t host) { return refused(host) || !hosts_.present(host); });
+    if (prepared.empty()) continue;
+    out.best = std::move(prepared);
+    out.reason = data.need->item.text() + " is there, and empty";
+  }
+}
+
+void StorageRules::prefer_origin(Location& out) const {
+  if (out.best.size() < 2) return;
+  const auto folder = [](const Data& data) { return data.need->item.kind == Kind::kPath; };
+  const auto placed = [&](const StorageUnit& unit) {
+    const auto home = unit.doc().homes.find(unit.slot);
+    return home != unit.doc().homes.end() && contains(out.best, hosts_.find(home->second));
+  };
+  // Files that the chosen host has too are no reason to choose again.
+  if (!out.by_data && std::ranges::none_of(data_, folder) && std::ranges::any_of(group_, placed))
+    return;
+  for (const StorageUnit& unit : group_) {
+    const auto origin =
+        out.by_data ? hosts_.find(unit.doc().storage.origin) : origin_of_paths(unit);
+    if (!contains(out.best, origin) ||
+        (!out.by_data && (!hosts_.usable(*origin) || refused(*origin))))
+      continue;
+    out.best = {*origin};
+    out.reason = out.by_data ? "the deploying host has a copy of its data"
+                             : "its files are on the deploying host";
+    return;
+  }
+}
+
+}  // namespace kith

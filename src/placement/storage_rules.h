@@ -1,0 +1,79 @@
+#pragma once
+
+#include <optional>
+#include <span>
+#include <string>
+
+#include "placement/storage_groups.h"
+
+namespace kith {
+
+/// The rules for one group: where its data is, and whether a member may start on a host.
+class StorageRules {
+ public:
+  using Set = StorageHosts::Set;
+
+  /// Where a group that has not run yet belongs.
+  struct Location {
+    Set best;
+    bool by_data = false;  ///< the data is on `best`; otherwise any of them can make it
+    StorageWait waits = {};
+    std::string reason = {};
+  };
+  /// What a unit may do about data that is not on the host.
+  enum class Start : uint8_t {
+    kAgain,     ///< it has run there: its data must still be there
+    kFirst,     ///< it creates what no host has
+    kAnyCopy,   ///< its failover policy lets it run without the data of other hosts
+    kAccepted,  ///< the user has asked for a start on whatever the host has
+  };
+
+  StorageRules(const StorageHosts& hosts, std::span<const StorageUnit> group);
+
+  /// `claimed`: the homes of the other slots, of a service whose hosts each have their own copy.
+  [[nodiscard]] Location locate(const Set& claimed) const;
+  /// Why the unit cannot start on the host; nothing if it can.
+  [[nodiscard]] StorageWait check(const StorageUnit& unit, uint32_t host, Start start) const;
+  /// Whether the host has the unit's data, and it is not all empty.
+  [[nodiscard]] bool has_data(const StorageUnit& unit, uint32_t host) const;
+  /// The hosts that every member's constraints allow.
+  [[nodiscard]] Set suiting() const;
+  /// Hosts where every item of the unit that holds data somewhere has data; nothing if none does.
+  [[nodiscard]] std::optional<Set> data_hosts(const StorageUnit& unit) const;
+  /// The host that the unit's files were deployed from, if it names any.
+  [[nodiscard]] std::optional<uint32_t> origin_of_paths(const StorageUnit& unit) const;
+  [[nodiscard]] StorageWait contradiction() const;
+  /// Unless every host that is up has reported on every member.
+  [[nodiscard]] const StorageWait& checking() const { return checking_; }
+  /// A host that cannot have the unit.
+  [[nodiscard]] bool refused(uint32_t host) const;
+
+ private:
+  /// A data item of the group, with the first unit that names it.
+  struct Data {
+    const StorageUnit* unit;
+    const StorageNeed* need;
+    Set holders;
+  };
+
+  [[nodiscard]] bool local_data(const StorageUnit& unit, const StorageNeed& need) const;
+  [[nodiscard]] bool written_by_group(const StorageNeed& need) const;
+  [[nodiscard]] StorageWait check_data(const StorageUnit& unit, const StorageNeed& need,
+                                       uint32_t host, Start start) const;
+  [[nodiscard]] StorageWait check_other(const StorageUnit& unit, const StorageNeed& need,
+                                        uint32_t host) const;
+  [[nodiscard]] StorageWait may_create(const StorageUnit& unit, const StorageNeed& need,
+                                       uint32_t host) const;
+  void follow_data(Location& out) const;
+  void follow_own_copy(const Set& claimed, Location& out) const;
+  void keep_startable(Location& out) const;
+  void prefer_existing(Location& out) const;
+  void prefer_origin(Location& out) const;
+
+  const StorageHosts& hosts_;
+  std::span<const StorageUnit> group_;
+  std::vector<Data> data_;
+  StorageWait checking_;
+};
+
+}  // namespace kith

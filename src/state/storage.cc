@@ -1,0 +1,142 @@
+#include "state/storage.h"
+
+#include <algorithm>
+#include <array>
+#include <limits>
+
+#include <nlohmann/json.hpp>
+
+#include "base/hash.h"
+#include "gossip/crypto.h"
+#include "state/json_read.h"
+
+namespace kith {
+namespace {
+
+using json_read::Fault;
+using json_read::Json;
+using json_read::Value;
+
+constexpr int64_t kMaxCount = std::numeric_limits<int64_t>::max() / 2;
+constexpr std::array<std::string_view, 10> kPresences = {
+    "unknown", "assumed", "slow",   "missing",   "empty",
+    "data",    "file",    "shared", "unmounted", "other-options"};
+
+bool local_driver(std::string_view driver) {
+  return driver.empty() || driver == "local";
+}
+
+void read_items(const Value& from, StorageItem::Kind kind, Fault& fault, StorageDoc& doc) {
+  if (!from.present()) return;
+  if (!from.json()->is_object()) return from.refuse("must be an object");
+  for (const auto& [name, json] : from.json()->items()) {
+    const Value one(&json, name, fault);
+    StorageDoc::Kept& kept = doc.items[{kind, name}];
+    if (std::string word; one["is"].read(word)) kept.presence = presence_from(word);
+    one["used"].read_number(kept.used, 0, kMaxCount);
+    one["mount"].read(kept.mount);
+  }
+}
+
+}  // namespace
+
+std::string StorageItem::text() const {
+  if (kind == Kind::kPath) return name;
+  return (kind == Kind::kVolume ? "volume " : "network ") + name;
+}
+
+uint64_t StorageItem::hash() const {
+  return stable_hash(name, static_cast<uint64_t>(kind));
+}
+
+std::string_view to_string(Presence presence) {
+  return kPresences.at(static_cast<size_t>(presence));
+}
+
+Presence presence_from(std::string_view word) {
+  const auto at = std::ranges::find(kPresences, word);
+  // A word of a later version may stand for data.
+  return at == kPresences.end() ? Presence::kData : static_cast<Presence>(at - kPresences.begin());
+}
+
+std::string volume_options(std::string_view driver,
+                           const std::map<std::string, std::string>& options) {
+  // A plugin does not report back the options that it was given.
+  if (!local_driver(driver)) return "driver=" + std::string(driver.substr(0, driver.find(':')));
+  // Options can hold a share's password, and this text is compared on other hosts.
+  uint64_t hash = 0;
+  for (const auto& [key, value] : options)
+    hash = hash_combine(hash, hash_combine(stable_hash(key), stable_hash(value)));
+  return options.empty() ? "" : "options=" + to_hex(u64_bytes(hash));
+}
+
+bool shared_volume(std::string_view driver, const std::map<std::string, std::string>& options) {
+  if (!local_driver(driver)) return true;
+  const auto type = options.find("type");
+  return type != options.end() && (type->second.starts_with("nfs") || type->second == "cifs" ||
+                                   type->second.starts_with("smb") || type->second == "ceph");
+}
+
+const StorageReport::Entry* StorageReport::find(const StorageItem& item) const {
+  const uint64_t hash = item.hash();
+  const auto at = std::ranges::lower_bound(entries, hash, {}, &Entry::item);
+  return at == entries.end() || at->item != hash ? nullptr : &*at;
+}
+
+std::string storage_report_key(const NodeId& node, std::string_view service) {
+  return "node/" + node.hex() + "/storage/" + std::string(service);
+}
+
+const StorageDoc::Kept* StorageDoc::find(const StorageItem& item) const {
+  const auto at = items.find(item);
+  return at == items.end() ? nullptr : &at->second;
+}
+
+std::string started_key(std::string_view service_id, uint32_t slot) {
+  return std::string(service_id) + "." + std::to_string(slot);
+}
+
+std::string storage_key(const NodeId& node) {
+  return std::string(kStoragePrefix) + node.hex();
+}
+
+std::optional<NodeId> node_of_storage_key(std::string_view key) {
+  if (!key.starts_with(kStoragePrefix)) return std::nullopt;
+  return NodeId::from_hex(key.substr(kStoragePrefix.size()));
+}
+
+std::string to_json(const StorageDoc& doc) {
+  Json json = {{"node", doc.node.hex()}, {"name", doc.name}, {"started", doc.started}};
+  if (doc.truncated) json["truncated"] = true;
+  for (const auto& [item, kept] : doc.items) {
+    Json one = Json::object();
+    if (kept.presence != Presence::kData) one["is"] = to_string(kept.presence);
+    if (kept.used != 0) one["used"] = kept.used;
+    if (!kept.mount.empty()) one["mount"] = kept.mount;
+    json[item.kind == StorageItem::Kind::kVolume ? "volumes" : "paths"][item.name] = std::move(one);
+  }
+  return json_read::write(json);
+}
+
+Result<StorageDoc> storage_from_json(std::string_view text) {
+  const std::optional<Json> json = json_read::parse_object(text);
+  if (!json) return fail(ErrorCode::kInvalid, "storage record: not a JSON object");
+  Fault fault;
+  const Value root(&*json, "", fault);
+  StorageDoc doc;
+  std::string node;
+  root["node"].read(node);
+  doc.node = NodeId::from_hex(node).value_or(NodeId{});
+  if (doc.node.none()) root["node"].refuse("must be a node id in hex");
+  root["name"].read(doc.name);
+  root["truncated"].read(doc.truncated);
+  read_items(root["volumes"], StorageItem::Kind::kVolume, fault, doc);
+  read_items(root["paths"], StorageItem::Kind::kPath, fault, doc);
+  if (const Value started = root["started"]; started.present() && started.json()->is_object())
+    for (const auto& [key, count] : started.json()->items())
+      Value(&count, key, fault).read_number(doc.started[key], 0, kMaxCount);
+  if (fault.any()) return fail(ErrorCode::kInvalid, "storage record: " + fault.message);
+  return doc;
+}
+
+}  // namespace kith

@@ -1,0 +1,167 @@
+#pragma once
+
+// What services need of a host's storage, and what hosts say they have: docs/design/storage.md.
+
+#include <cstdint>
+#include <map>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "base/bytes.h"
+#include "base/ids.h"
+#include "base/instant.h"
+#include "base/result.h"
+
+namespace kith {
+
+/// An agent with this feature reports its host's storage. No document requires it.
+constexpr std::string_view kStorageFeature = "storage-reports";
+
+/// Something that exists on some hosts and not on others.
+struct StorageItem {
+  enum class Kind : uint8_t { kVolume, kPath, kNetwork };
+  Kind kind = Kind::kVolume;
+  std::string name;  ///< a path is absolute and normalised
+  auto operator<=>(const StorageItem&) const = default;
+
+  /// For people: `volume db`, `/srv/media`, `network lan`.
+  [[nodiscard]] std::string text() const;
+  [[nodiscard]] uint64_t hash() const;
+};
+
+/// What a host has of an item. The numbers travel in records.
+enum class Presence : uint8_t {
+  kUnknown,  ///< the host has not answered yet
+  kAssumed,  ///< the host cannot tell, so Docker decides at the start
+  kSlow,     ///< its file system does not answer
+  kMissing,
+  kEmpty,
+  kData,          ///< a volume or folder with something in it; a network
+  kFile,          ///< a path that is not a folder: a file, socket or device
+  kShared,        ///< on NFS, SMB or a volume plugin, so that every host sees the same data
+  kUnmounted,     ///< empty or missing, and its disk is not mounted any more
+  kOtherOptions,  ///< a volume that was created with another driver or other options
+};
+[[nodiscard]] std::string_view to_string(Presence presence);
+[[nodiscard]] Presence presence_from(std::string_view word);
+
+/// What a host finds when it looks at an item.
+struct StorageFacts {
+  Presence presence = Presence::kUnknown;
+  std::string options = {};  ///< of a volume: `volume_options`
+  std::string mount = {};    ///< of a path: the mount point that it is, or would be, under
+  int64_t bytes = -1;        ///< -1: not measured
+  bool partial = false;      ///< the measurement ran out of time, so there is more
+  WallTime modified = {};    ///< the latest change of any file; measured with `bytes`
+  bool operator==(const StorageFacts&) const = default;
+};
+
+/// A container that mounts storage, whoever made it.
+struct StorageUser {
+  std::string id;
+  std::string name;
+  std::string state;    ///< Docker's: running, exited, ...
+  std::string project;  ///< of Docker Compose; empty: none
+  std::string service;  ///< of kith; empty: it is no task
+  std::vector<StorageItem> writes;
+  std::vector<StorageItem> reads;
+  std::string image = {};
+};
+
+/// Asks a host to look at its storage.
+struct StorageQuestion {
+  std::vector<StorageItem> items;
+  bool list = false;     ///< also name all of its volumes
+  bool measure = false;  ///< sizes too, which takes up to a few seconds
+  bool users = false;    ///< also list its containers
+  bool all = false;      ///< every volume is an item
+};
+struct StorageAnswer {
+  std::map<StorageItem, StorageFacts> items = {};
+  /// Of `list`: kData or kShared, by name. Anonymous volumes are left out.
+  std::optional<std::map<std::string, Presence>> volumes = {};
+  std::vector<StorageUser> users = {};
+};
+
+/// A volume's driver and options as one comparable text; empty for a plain local volume.
+[[nodiscard]] std::string volume_options(std::string_view driver,
+                                         const std::map<std::string, std::string>& options);
+/// Whether every host that defines a volume in this way reaches the same data.
+[[nodiscard]] bool shared_volume(std::string_view driver,
+                                 const std::map<std::string, std::string>& options);
+
+/// One item that a service's tasks mount or use.
+struct StorageNeed {
+  StorageItem item;
+  uint32_t slot = 0;  ///< the one slot that uses it, by `{{.Task.Slot}}`; 0: every slot
+  bool data = false;  ///< it holds the service's data, so another host's copy will not do
+  bool writes = false;
+  bool creatable = false;    ///< Docker creates it where it is missing
+  bool system = false;       ///< every host has its own, such as /etc/localtime or a device
+  std::string options = {};  ///< of a volume that the spec defines: `volume_options`
+  bool operator==(const StorageNeed&) const = default;
+};
+
+struct StorageNeeds {
+  std::vector<StorageNeed> items;
+  std::vector<StorageNeed> previous;  ///< what only the spec before an update has
+  std::vector<std::string> partners;  ///< services whose namespaces its containers join
+  [[nodiscard]] bool empty() const { return items.empty() && previous.empty() && partners.empty(); }
+};
+/// Of one service, counting each slot's own. Its report must fit a record, with the previous
+/// spec's.
+constexpr size_t kMaxStorageNeeds = 600;
+
+/// `node/<node>/storage/<service>`: what a host found when it looked for a service's items, after
+/// it had learnt of that service.
+struct StorageReport {
+  struct Entry {
+    uint64_t item = 0;  ///< StorageItem::hash
+    Presence presence = Presence::kUnknown;
+    int64_t bytes = -1;
+    WallTime modified;
+    bool operator==(const Entry&) const = default;
+  };
+  std::string service_id;
+  std::vector<Entry> entries;  ///< ordered by item
+  bool operator==(const StorageReport&) const = default;
+
+  [[nodiscard]] const Entry* find(const StorageItem& item) const;
+};
+[[nodiscard]] std::string storage_report_key(const NodeId& node, std::string_view service);
+[[nodiscard]] Bytes encode(const StorageReport& report);
+[[nodiscard]] Result<StorageReport> decode_storage_report(ByteView bytes);
+
+/// `storage/<node>`: what the cluster remembers of a host while it is down, and after it is gone.
+struct StorageDoc {
+  struct Kept {
+    Presence presence = Presence::kData;
+    /// Above that of every other host when a task last started on it here; 0: none ever did.
+    uint64_t used = 0;
+    std::string mount = {};
+    bool operator==(const Kept&) const = default;
+  };
+  NodeId node;
+  std::string name;
+  /// Its named volumes, the paths that services name, and the folders that they wrote to.
+  std::map<StorageItem, Kept> items;
+  /// The slots that have run here, by `started_key`: one more than the slot's moves by then.
+  std::map<std::string, uint64_t> started;
+  bool truncated = false;  ///< it has more volumes than fit
+  bool operator==(const StorageDoc&) const = default;
+
+  [[nodiscard]] const Kept* find(const StorageItem& item) const;
+};
+constexpr std::string_view kStoragePrefix = "storage/";
+/// Of the body: it must fit a document that kith 0.1.0 accepts.
+constexpr size_t kMaxStorageDoc = 60 * 1024;
+
+[[nodiscard]] std::string started_key(std::string_view service_id, uint32_t slot);
+[[nodiscard]] std::string storage_key(const NodeId& node);
+[[nodiscard]] std::optional<NodeId> node_of_storage_key(std::string_view key);
+[[nodiscard]] std::string to_json(const StorageDoc& doc);
+[[nodiscard]] Result<StorageDoc> storage_from_json(std::string_view json);
+
+}  // namespace kith

@@ -1,0 +1,197 @@
+"""Services follow their data, with the stock client. test_adopt.py covers `kith deploy`."""
+
+import json
+import shutil
+
+import release
+from cases import case, create, wait_each_once
+from folders import own_folders, put
+from lab import wait_for
+
+
+def fill(host, volume, text="years"):
+    host.docker("run", "--rm", "--network", "none", "-v", f"{volume}:/data", host.lab.image, "sh", "-c", f"echo {text} > /data/rows")
+
+
+def with_mount(host, name, mount, *options, replicas=1):
+    create(host, name, replicas, options=("--no-resolve-image", "--mount", mount if "target=" in mount else f"{mount},target=/data", *options))
+
+
+def reads(lab, service, path="/data/rows", hosts=None):
+    """(host, what its only container reads), once it runs."""
+    def found():
+        return [(host, one["Id"]) for host in hosts or lab for one in host.engine.containers(service)]
+
+    (host, container), = wait_for(found, 60, f"{service} runs", every=0.2)
+    return host.name, host.docker("exec", container, "cat", path, check=False).stdout.strip()
+
+
+def waits(host, service, why):
+    def said():
+        text = host.kith_docker("service", "ps", "--no-trunc", "--format", "{{.Error}}", service)
+        assert why in text, text
+        return True
+
+    wait_for(said, 30, f"{service} says why it waits", every=0.3)
+
+
+def remove(lab, service, hosts=None):
+    lab["h1"].kith_docker("service", "rm", service)
+    wait_for(lambda: not any(host.engine.containers(service, running=False) for host in hosts or lab), 30, f"{service} is gone")
+
+
+def volumes(host, *options):
+    return [(one["name"], one["node"]) for one in json.loads(host.cli("volume", "ls", "--format", "json", *options))]
+
+
+@case(hosts=3, seconds=180)
+def services_start_where_their_volumes_folders_files_and_devices_are(lab):
+    first, srv = lab["h1"], own_folders(lab)
+    for host in lab:
+        fill(host, f"volume-{host.name}")
+        put(host, f"{srv}/folder-{host.name}/rows", "years")
+        put(host, f"{srv}/file-{host.name}", "years")
+    for host in lab:
+        with_mount(first, f"volume-{host.name}", f"source=volume-{host.name}")
+        with_mount(first, f"reader-{host.name}", f"source=volume-{host.name},readonly")
+        with_mount(first, f"folder-{host.name}", f"type=bind,source={srv}/folder-{host.name}")
+        with_mount(first, f"file-{host.name}", f"type=bind,source={srv}/file-{host.name},target=/data/rows,readonly")
+    for host in lab:
+        for kind in ("volume", "reader", "folder", "file"):
+            assert reads(lab, f"{kind}-{host.name}") == (host.name, "years")
+        assert [one["Name"] for one in host.engine.get("/volumes")["Volumes"]] == [f"volume-{host.name}"]
+
+    lab["h3"].run("mknod", f"{srv}/stick", "c", "1", "3")
+    with_mount(first, "radio", "source=radio", "--label", f"io.kith.devices={srv}/stick:/dev/stick")
+    assert reads(lab, "radio", "/dev/stick") == ("h3", "")
+
+    lab["h2"].power_off()
+    waits(first, "file-h2", f"waits for {srv}/file-h2")
+    assert not any(host.engine.containers("file-h2", running=False) for host in lab.others("h2"))
+
+
+@case(hosts=3, seconds=240)
+def a_volume_is_found_again_after_a_removal_an_outage_and_a_reinstall(lab):
+    first, home = lab["h1"], lab["h3"]
+    others = lab.others("h3")
+    with_mount(first, "db", "source=rows", "--constraint", "node.hostname==h3")
+    reads(lab, "db")
+    fill(home, "rows")
+    remove(lab, "db")
+    assert volumes(first, "--orphans") == [("rows", "h3")]
+
+    home.power_off()
+    wait_for(lambda: first.nodes()["h3"] == "down", 30)
+    with_mount(first, "db", "source=rows")
+    waits(first, "db", "waits for h3 (down): volume rows is there")
+    assert "h3 (not reached)" in first.cli("volume", "ls")
+
+    shutil.rmtree(home.data_dir)
+    home.power_on()
+    home.start_agent()
+    assert reads(lab, "db") == ("h3", "years")
+    first.cli("node", "rm", "h3")
+    wait_for(lambda: len(first.kith.get("/nodes")) == 3 and "h3" in first.workers(), 15, "the old node is removed")
+    first.kith_docker("service", "update", "--force", "--no-resolve-image", "--update-monitor", "100ms", "db")
+    assert reads(lab, "db") == ("h3", "years")
+    assert not any(host.engine.get("/volumes")["Volumes"] for host in others)
+    assert volumes(first) == [("rows", "h3")]
+
+
+@case(hosts=3, seconds=180)
+def two_copies_are_listed_until_the_user_removes_one(lab):
+    first = lab["h1"]
+    fill(lab["h2"], "rows", "stale")
+    fill(lab["h3"], "rows", "fresh")
+    with_mount(first, "db", "source=rows")
+    waits(first, "db", "there are copies on h2 (6 B, last changed ")
+    for options, refusal in ((("rows",), "--node"), (("--node", "h1", "rows"), "not found"), (("",), "name")):
+        done = first.cli("volume", "rm", *options, check=False)
+        assert done.returncode == 1 and refusal in done.stderr, done
+    assert [copy["bytes"] for copy in json.loads(first.cli("volume", "inspect", "rows"))] == [6, 6]
+    first.cli("volume", "rm", "--node", "h2", "rows")
+    assert reads(lab, "db") == ("h3", "fresh")
+    done = first.cli("volume", "rm", "rows", check=False)
+    assert done.returncode == 1 and "db" in done.stderr, done
+
+
+@case(hosts=3, seconds=180)
+def a_group_shares_one_volume_and_one_network_namespace_and_moves_as_one(lab):
+    first = lab["h1"]
+    fill(lab["h2"], "site")
+    with_mount(first, "app", "source=site")
+    with_mount(first, "worker", "source=site")
+    create(first, "vpn", 1, options=("--no-resolve-image", "--label", "io.kith.network-mode=service:app"))
+
+    def together(host):
+        def namespace(service):
+            container, = host.engine.containers(service)
+            return host.docker("exec", container["Id"], "readlink", "/proc/self/ns/net")
+
+        wait_for(lambda: all(host.engine.running(name) == 1 for name in ("app", "worker", "vpn")), 60, f"the group runs on {host.name}")
+        wait_for(lambda: host.engine.running("vpn") == 1 and namespace("vpn") == namespace("app"), 30, "vpn has app's network", every=0.5)
+
+    together(lab["h2"])
+    refused = first.cli("move", "app.1", "h3", check=False)
+    assert refused.returncode == 1 and "worker.1" in refused.stderr and "--no-copy" in refused.stderr, refused
+    first.cli("move", "--no-copy", "app.1", "h3", timeout=90)
+    together(lab["h3"])
+    wait_for(lambda: not lab["h2"].engine.containers("worker") and not lab["h2"].engine.containers("vpn"), 30, "nothing stays behind")
+
+
+@case(hosts=1, seconds=120)
+def a_volume_with_other_options_is_not_mounted_as_if_it_had_changed(lab):
+    host, srv = lab["h1"], own_folders(lab)
+    for share in ("old", "new"):
+        put(host, f"{srv}/{share}/rows", share)
+    mount = "source=media,volume-driver=local,volume-opt=type=none,volume-opt=o=bind,volume-opt=device="
+    with_mount(host, "films", f"{mount}{srv}/old")
+    assert reads(lab, "films") == ("h1", "old")
+    remove(lab, "films")
+    with_mount(host, "films", f"{mount}{srv}/new")
+    waits(host, "films", "other driver_opts")
+    assert not host.engine.containers("films")
+
+
+@case(hosts=2, systemd=("h1",), seconds=180)
+def an_agent_under_systemd_sees_the_volumes_and_devices_of_its_host(lab):
+    host, other = lab
+    host.drop_in(f"[Service]\nBindReadOnlyPaths={host.dir}\n")  # the lab keeps Docker's data in /tmp, which the unit hides
+    host.systemctl("restart", "kith")
+    wait_for(host.kith.answers, 20)
+    fill(host, "rows")
+    host.run("mknod", "/dev/stick", "c", "1", "3")
+    with_mount(other, "db", "source=rows")
+    with_mount(other, "films", "type=bind,source=/srv/none")
+    create(other, "radio", 1, options=("--no-resolve-image", "--label", "io.kith.devices=/dev/stick"))
+    create(other, "tuner", 1, options=("--no-resolve-image", "--label", "io.kith.devices=/dev/none"))
+    assert reads(lab, "db") == ("h1", "years")
+    assert reads(lab, "radio", "/dev/stick") == ("h1", "")
+    waits(other, "tuner", "waits for /dev/none")
+    waits(other, "films", "waits for /srv/none")
+    assert json.loads(other.cli("volume", "inspect", "rows"))[0]["bytes"] == 6
+
+
+@case(hosts=3, agents=False, engine="26", client="26", needs=(release.binary,), seconds=240)
+def an_upgrade_moves_nothing_and_names_a_split_group(lab):
+    for host in lab:
+        host.binary = release.binary()
+    lab.start_agents()
+    first = lab["h1"]
+    with_mount(first, "spread", "source=own", replicas=3)
+    with_mount(first, "app", "source=site", "--constraint", "node.hostname==h1")
+    with_mount(first, "worker", "source=site", "--constraint", "node.hostname==h2")
+    for name, count in (("spread", 3), ("app", 1), ("worker", 1)):
+        wait_each_once(lab, name, count, 30)
+
+    def containers():
+        return {host.name: sorted(one["Id"] for one in host.engine.get("/containers/json")) for host in lab}
+
+    before = containers()
+    for host in lab:
+        host.kill_agent()
+        host.binary = None
+        host.start_agent()
+    wait_for(lambda: "separate copies" in first.cli("status", check=False).stdout, 60, "the split is reported", every=0.5)
+    wait_for(lambda: len(volumes(first)) == 5, 30, "every host answers", every=0.5)
+    assert containers() == before

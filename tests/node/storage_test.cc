@@ -1,0 +1,245 @@
+// The rules of docs/design/storage.md that need no second agent. tests/sim has the rest.
+
+#include "../placement/fixture.h"
+#include "bench.h"
+#include "node/storage/storage_controller.h"
+#include "node/store/storage_needs.h"
+#include "node/store/storage_view.h"
+
+namespace kith::test {
+namespace {
+
+using namespace std::chrono_literals;
+using enum Presence;
+using Kind = StorageItem::Kind;
+
+std::string volume(const std::string& name, const std::string& more = "") {
+  return R"({"Type":"volume","Source":")" + name + R"(","Target":"/v")" + more + "}";
+}
+std::string folder(const std::string& path, const std::string& more = "") {
+  return R"({"Type":"bind","Source":")" + path + R"(","Target":"/b")" + more + "}";
+}
+const std::string kReadOnly = R"(,"ReadOnly":true)";
+const std::string kCreate = R"(,"BindOptions":{"CreateMountpoint":true})";
+
+std::string mounting(const std::string& name, const std::string& mounts,
+                     const std::string& rest = "") {
+  return spec_of(name, R"(,"Mounts":[)" + mounts + "]", rest);
+}
+
+ServiceDoc doc_of(const std::string& json) {
+  auto spec = parse_service_spec(json);
+  REQUIRE_MESSAGE(spec, json);
+  ServiceDoc doc = service(spec->name, 1);
+  doc.spec = std::move(*spec);
+  doc.storage.origin = node_id(1);
+  return doc;
+}
+
+/// Three hosts that have all reported. The services are deployed from n1.
+struct Site {
+  ServiceDoc& add(const std::string& json) { return docs.emplace_back(doc_of(json)); }
+  void has(uint32_t host, Kind kind, const std::string& name, Presence presence = kData) {
+    found[host][{kind, name}] = presence;
+  }
+
+  StoragePlan plan() {
+    std::deque<StorageNeeds> needs;
+    std::deque<StorageReport> reports;
+    StorageView view;
+    for (const NodeView& one : nodes) view.hosts.push_back({one.id, &one});
+    for (const ServiceDoc& doc : docs) {
+      view.services.push_back({&doc, &needs.emplace_back(storage_needs(doc))});
+      for (uint32_t host = 1; host <= nodes.size(); ++host) {
+        StorageReport& report = reports.emplace_back(StorageReport{doc.id, {}});
+        for (const StorageNeed& need : needs.back().items)
+          report.entries.push_back({need.item.hash(),
+                                    found[host].try_emplace(need.item, kMissing).first->second,
+                                    -1,
+                                    {}});
+        std::ranges::sort(report.entries, {}, &StorageReport::Entry::item);
+        view.services.back().reports[node_id(host)] = &report;
+      }
+    }
+    return plan_storage(view);
+  }
+
+  /// The hosts that may start the slot, such as `n1 n3`, or else what it waits for.
+  std::string where(const std::string& name, uint32_t slot = 1) {
+    const ServiceStorage storage = plan().services.at(name);
+    std::string hosts;
+    for (const NodeView& one : nodes)
+      if (storage.allows(slot, one.id)) hosts += (hosts.empty() ? "" : " ") + one.name;
+    return hosts.empty() ? storage.wait_of(slot).text : hosts;
+  }
+
+  std::vector<NodeView> nodes = {node(1), node(2), node(3)};
+  std::deque<ServiceDoc> docs;
+  std::map<uint32_t, std::map<StorageItem, Presence>> found;
+};
+
+const std::string kThree = R"(,"Mode":{"Replicated":{"Replicas":3}})";
+
+}  // namespace
+
+TEST_CASE("storage needs: only what is local and writable, or a named volume, is data") {
+  const auto need = [](const std::string& mount) {
+    const StorageNeeds needs = storage_needs(doc_of(mounting("s", mount)));
+    if (needs.items.empty()) return std::string("none");
+    const StorageNeed& last = needs.items.back();
+    return last.item.text() + (last.data ? " data" : last.system ? " system" : " copy");
+  };
+  const auto options = [](const std::string& members) {
+    return R"(,"VolumeOptions":{"DriverConfig":{"Name":"local","Options":{)" + members + "}}}";
+  };
+  CHECK(need(volume("v")) == "volume v data");
+  CHECK(need(volume("v", options(R"("type":"nfs","device":":/x")"))) == "volume v copy");
+  CHECK(need(volume("v", options(R"("type":"none","o":"bind","device":"/srv/x")"))) ==
+        "/srv/x data");
+  CHECK(need(volume("")) == "none");
+  CHECK(need(folder("/srv//a/../b/")) == "/srv/b data");
+  CHECK(need(folder("/srv/b", kReadOnly)) == "/srv/b copy");
+  CHECK(need(folder("/etc/localtime")) == "/etc/localtime system");
+  CHECK(need(folder("/var/run/docker.sock")) == "none");
+}
+
+TEST_CASE("storage plan: each replica follows its own volume") {
+  Site site;
+  site.add(mounting("db", volume("db-{{.Task.Slot}}"), kThree));
+  site.has(3, Kind::kVolume, "db-1");
+  site.has(3, Kind::kVolume, "db-2");
+  site.has(2, Kind::kVolume, "db-3");
+  CHECK(site.where("db", 1) == "n3");
+  CHECK(site.where("db", 2) == "n3");
+  CHECK(site.where("db", 3) == "n2");
+  CHECK(site.plan().groups.empty());
+}
+
+TEST_CASE("storage plan: a global service runs wherever its sources exist or can be created") {
+  Site site;
+  const std::string global = R"(,"Mode":{"Global":{}})";
+  site.add(mounting("each", volume("state"), global));
+  site.add(mounting("some", folder("/srv/c", kReadOnly), global));
+  site.has(2, Kind::kVolume, "state");
+  site.has(3, Kind::kPath, "/srv/c", kFile);
+  CHECK(site.where("each", 0) == "n1 n2 n3");
+  CHECK(site.where("some", 0) == "n3");
+}
+
+TEST_CASE("storage plan: no folder is created in the place of another host's file") {
+  Site site;
+  site.add(mounting("web", folder("/srv/c", kReadOnly + kCreate)));
+  site.has(1, Kind::kPath, "/srv/c", kEmpty);
+  site.has(2, Kind::kPath, "/srv/c", kFile);
+  CHECK(site.where("web") == "n2");
+}
+
+TEST_CASE("storage plan: a folder on a network file system ties nothing together") {
+  Site site;
+  site.add(mounting("a", folder("/mnt/nas/x")));
+  site.add(mounting("b", folder("/mnt/nas/x")));
+  site.has(2, Kind::kPath, "/mnt/nas/x", kShared);
+  site.has(3, Kind::kPath, "/mnt/nas/x", kShared);
+  site.has(1, Kind::kPath, "/mnt/nas/x", kEmpty);  // the mount point, without the mount
+  CHECK(site.plan().groups.empty());
+  CHECK(site.where("a") == "n2 n3");
+}
+
+TEST_CASE("storage plan: nested folders form a group, unless the outer one is a broad one") {
+  Site site;
+  site.add(mounting("a", folder("/srv/app/uploads")));
+  SUBCASE("nested") {
+    site.add(mounting("b", folder("/srv/app", kReadOnly)));
+    CHECK(site.plan().groups.size() == 1);
+  }
+  SUBCASE("broad") {
+    site.add(mounting("b", folder("/srv", kReadOnly)));
+    CHECK(site.plan().groups.empty());
+  }
+}
+
+TEST_CASE("storage plan: an eager service prefers its data, and fails over without it") {
+  Site site;
+  site.add(mounting("cache", volume("c"), R"(,"Labels":{"io.kith.failover":"eager"})"));
+  site.has(2, Kind::kVolume, "c");
+  CHECK(*site.plan().find("cache")->limits.hosts == std::vector{node_id(2)});
+  site.nodes[1].liveness = Liveness::kDead;
+  CHECK(site.plan().find("cache")->allows(1, node_id(1)));
+}
+
+TEST_CASE("storage plan: a slot that cannot be placed says why, with the hosts") {
+  Site site;
+  ServiceDoc& app = site.add(mounting("app", volume("a") + "," + folder("/srv/b", kCreate)));
+  site.has(2, Kind::kVolume, "a");
+  std::string expected;
+  SUBCASE("data on two hosts") {
+    site.has(3, Kind::kPath, "/srv/b");
+    expected = "waits for its data to be on one host: volume a on n2 and /srv/b on n3.";
+  }
+  SUBCASE("a constraint against the data") {
+    app.spec.constraints = {"node.hostname==n1"};
+    expected = "waits for volume a: it is on n2, which the constraints rule out.";
+  }
+  SUBCASE("contradictory constraints in a group") {
+    app.spec.constraints = {"node.hostname==n2"};
+    site.add(mounting("worker", volume("a"))).spec.constraints = {"node.hostname==n3"};
+    expected =
+        "waits for its group: app.1 and worker.1 share storage or a namespace and must run on one "
+        "host, but constraints allow app only on n2 and worker only on n3.";
+  }
+  SUBCASE("a disk that is not mounted") {
+    site.has(2, Kind::kPath, "/srv/b", kUnmounted);
+    expected = "waits for /srv/b: its disk is not mounted on n2.";
+  }
+  CHECK(site.where("app").substr(0, expected.size()) == expected);
+}
+
+TEST_CASE("storage report: an empty folder on another mount than before is not mounted") {
+  const StorageNeed need{{Kind::kPath, "/mnt/usb/db"}};
+  const StorageDoc::Kept before{kData, 1, "/mnt/usb"};
+  CHECK(report_entry(need, {kMissing, "", "/"}, &before).presence == kUnmounted);
+  CHECK(report_entry(need, {kEmpty, "", "/mnt/usb"}, &before).presence == kEmpty);
+  CHECK(report_entry(need, {kData, "", "/"}, &before).presence == kData);
+}
+
+TEST_CASE("storage records: what is written is read back") {
+  const StorageReport report{"id", {{1, kData, 4096, WallTime{5000}}, {2, kSlow, -1, {}}}};
+  CHECK(*decode_storage_report(encode(report)) == report);
+  const StorageDoc doc{
+      node_id(1),
+      "n1",
+      {{{Kind::kVolume, "db"}, {kData, 3}}, {{Kind::kPath, "/srv/\"a\""}, {kFile, 0, "/srv"}}},
+      {{started_key("id", 1), 2}}};
+  CHECK(*storage_from_json(to_json(doc)) == doc);
+  CHECK_FALSE(storage_from_json("[]"));
+}
+
+TEST_CASE("storage controller: looks when a service arrives, and then neither looks nor writes") {
+  Bench bench;
+  auto& storage = bench.add<StorageController>(bench.tasks);
+  const auto answer = [&] {
+    const std::vector<ProbeStorage> probes = bench.take<ProbeStorage>();
+    for (const ProbeStorage& probe : probes) {
+      StorageAnswer found{{}, {{{"rows", kData}}}};
+      for (const StorageItem& item : probe.question.items) found.items[item] = {kData};
+      HostEvent event = StorageFound{probe.id, found};
+      storage.host_event(event, bench.core.now);
+    }
+    bench.run(2s);
+    return probes.size();
+  };
+  HostEvent up = EngineUp{};
+  storage.host_event(up, bench.core.now);
+  REQUIRE(bench.ask(CreateService{mounting("db", volume("rows"))}));
+  CHECK_FALSE(bench.ctx.work.storage().find("db")->allows(1, bench.ctx.self()));
+  CHECK(answer() > 0);
+  CHECK(bench.ctx.work.storage().find("db")->allows(1, bench.ctx.self()));
+  CHECK(bench.ctx.catalog.storage().at(bench.ctx.self())->find({Kind::kVolume, "rows"}) != nullptr);
+  const uint64_t documents = bench.ctx.store.docs().root();
+  bench.run(60s);
+  CHECK(answer() == 0);
+  CHECK(storage.next_deadline() == kNever);
+  CHECK(bench.ctx.store.docs().root() == documents);
+}
+
+}  // namespace kith::test
