@@ -217,7 +217,12 @@ class CommandLine {
                                           "Also build images that exist here or in a registry");
     deploy->add_flag("--no-build", o.stack.no_build, "Build no image")->excludes(build);
     deploy->add_flag("--dry-run", o.stack.dry_run, "Only show what would change");
-    deploy->add_flag("-d,--detach", o.stack.detach, "Do not wait until it runs");
+    CLI::Option* detach =
+        deploy->add_flag("-d,--detach", o.stack.detach, "Do not wait until it runs");
+    deploy
+        ->add_flag("--adopt", o.stack.adopt,
+                   "Take over the Compose project of this name on this host, with its data")
+        ->excludes(detach);
     deploy->add_flag("--with-registry-auth", o.stack.with_registry_auth,
                      "Hand the credentials of docker login to the hosts, which pull with them");
     deploy->add_option("--timeout", o.stack.timeout_s, "Seconds to wait until it runs")

@@ -1,14 +1,18 @@
 #include "cli/stack_commands.h"
 
 #include <algorithm>
+#include <csignal>
 #include <cstdio>
 #include <map>
 
 #include "cli/registry_login.h"
+#include "cli/stack_adopt.h"
 #include "cli/stack_build.h"
 #include "cli/stack_data.h"
 #include "cli/stack_input.h"
+#include "cli/stack_placement.h"
 #include "cli/stack_plan.h"
+#include "cli/stack_undo.h"
 #include "cli/stack_wait.h"
 #include "cli/terminal.h"
 #include "compose/stack.h"
@@ -34,14 +38,22 @@ Result<Stack> prepare_stack(const AgentClient& agent, const StackChoice& choice)
   return stack;
 }
 
+/// The Compose project that the stack replaces. Its anonymous volumes go into the stack.
+Result<ComposeProject> predecessor(const AgentClient& agent, Stack& stack) {
+  auto project = ComposeProject::find(agent, stack);
+  if (!project) return project;
+  if (auto kept = project->keep_anonymous_volumes(stack); !kept) return fail(kept.error());
+  return project;
+}
+
 /// Builds, and plans again with the new images.
-Result<StackPlan> build_images(const AgentClient& agent, const StackChoice& choice,
+Result<StackPlan> build_images(const AgentClient& agent, const PlanOptions& options,
                                const std::vector<const compose::StackBuild*>& builds,
                                Stack& stack) {
   for (const compose::StackBuild* build : builds)
     if (auto built = run_build(agent, *build); !built) return fail(built.error());
   if (auto done = add_built_platforms(agent, stack); !done) return fail(done.error());
-  return plan_stack(agent, stack, choice.prune, choice.with_registry_auth);
+  return plan_stack(agent, stack, options);
 }
 
 /// The agent refuses to remove a version that a task still has. The next deployment removes it.
@@ -223,13 +235,61 @@ class Deployment {
   std::map<std::string, std::string> made_;
 };
 
+/// Prints where the services will run. False if one of them would lose its data.
+bool show_placement(const AgentClient& agent, const Stack& stack, const StackPlan& plan,
+                    const ComposeProject& project) {
+  const auto placement = place_stack(agent, stack, plan, project.successors());
+  if (!placement) return fail_with(placement.error()), false;
+  warn(placement->warnings);
+  for (const std::string& line : placement->faults) print_err("%s\n", line.c_str());
+  if (placement->faults.empty() && plan.anything()) print_out("%s", placement->table.c_str());
+  return placement->faults.empty();
+}
+
+/// Either the stack runs afterwards, or the project does again.
+int adopt(const AgentClient& agent, const StackChoice& choice, const Stack& stack, StackPlan& plan,
+          ComposeProject& project) {
+  // The terminal may depend on a container that is about to stop, such as a VPN's.
+  for (const int number : {SIGHUP, SIGPIPE}) (void)std::signal(number, SIG_IGN);
+  const Status stopped = project.take_over();
+  if (!stopped) fail_with(stopped.error());
+  if (stopped && Deployment(agent, choice, stack).run(plan) == 0) {
+    print_out(
+        "The old containers are stopped and will not restart. `docker rm` removes them; do not add "
+        "-v.\n");
+    return 0;
+  }
+  print_err("kith: the adoption failed, and is undone\n");
+  if (const Status removed = stopped ? remove_created(agent, plan) : Status{}; !removed) {
+    print_err(
+        "kith: %s. The old containers stay stopped, so that nothing writes twice. Run `docker "
+        "stack rm %s`, and when its containers are gone, `docker compose up -d --force-recreate`\n",
+        removed.error().message.c_str(), stack.name.c_str());
+    return 1;
+  }
+  const std::vector<std::string> left = project.give_back();
+  for (const std::string& line : left) print_err("kith: cannot restore %s\n", line.c_str());
+  print_err("kith: %s\n",
+            left.empty()
+                ? "the project runs under Compose again"
+                : "run `docker compose up -d --force-recreate` to start the project again");
+  return 1;
+}
+
 }  // namespace
 
 int deploy_stack(const AgentClient& agent, const StackChoice& choice) {
   std::setvbuf(stdout, nullptr, _IOLBF, 0);
   auto stack = prepare_stack(agent, choice);
   if (!stack) return fail_with(stack.error(), stack.error().code == ErrorCode::kInvalid);
-  auto plan = plan_stack(agent, *stack, choice.prune, choice.with_registry_auth);
+  auto project = predecessor(agent, *stack);
+  if (!project) return fail_with(project.error());
+  const std::string in_the_way = project->in_the_way();
+  if (!in_the_way.empty() && !choice.adopt) return fail_with({ErrorCode::kConflict, in_the_way});
+  for (const std::string& line : project->obstacles()) print_err("%s\n", line.c_str());
+  if (!project->obstacles().empty()) return 1;
+  const PlanOptions options{choice.prune, choice.with_registry_auth, project->networks()};
+  auto plan = plan_stack(agent, *stack, options);
   if (!plan) {
     warn(stack->warnings);
     return fail_with(plan.error(), plan.error().code == ErrorCode::kInvalid);
@@ -244,10 +304,11 @@ int deploy_stack(const AgentClient& agent, const StackChoice& choice) {
     if (mode == BuildMode::kAuto &&
         std::ranges::count(*builds, build.image, &compose::StackBuild::image) == 0)
       print_out("Using image %s as it is; --build builds it\n", build.image.c_str());
-  if (!builds->empty() && !choice.dry_run) plan = build_images(agent, choice, *builds, *stack);
+  if (!builds->empty() && !choice.dry_run) plan = build_images(agent, options, *builds, *stack);
   if (!plan) return fail_with(plan.error(), true);
   if (choice.with_registry_auth)
     if (auto known = add_logins(*plan); !known) return fail_with(known.error());
+  if (!show_placement(agent, *stack, *plan, *project)) return 1;
   if (choice.dry_run) {
     for (const compose::StackBuild* build : *builds)
       print_out("? image %s is built; if it changes, its services are updated\n",
@@ -260,13 +321,17 @@ int deploy_stack(const AgentClient& agent, const StackChoice& choice) {
   }
   if (choice.detach && waits_for_conditions(*stack))
     warn({"with --detach nothing waits for what depends_on asks; only the order is kept"});
+  if (!in_the_way.empty()) return adopt(agent, choice, *stack, *plan, *project);
   return Deployment(agent, choice, *stack).run(*plan);
 }
 
 int diff_stack(const AgentClient& agent, const StackChoice& choice) {
-  const auto stack = prepare_stack(agent, choice);
+  auto stack = prepare_stack(agent, choice);
   if (!stack) return fail_with(stack.error(), stack.error().code == ErrorCode::kInvalid), 2;
-  const auto plan = plan_stack(agent, *stack, choice.prune, choice.with_registry_auth);
+  const auto project = predecessor(agent, *stack);
+  if (!project) return fail_with(project.error()), 2;
+  const auto plan =
+      plan_stack(agent, *stack, {choice.prune, choice.with_registry_auth, project->networks()});
   if (!plan) return fail_with(plan.error(), plan.error().code == ErrorCode::kInvalid), 2;
   warn(plan->warnings);
   print_plan(*plan);

@@ -18,6 +18,7 @@ struct StackChoice {
   bool build = false;
   bool no_build = false;
   bool prune = false;
+  bool adopt = false;
   bool dry_run = false;
   bool detach = false;
   bool with_registry_auth = false;

@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "cli/image_platforms.h"
+#include "cli/json_path.h"
 #include "cli/registry_login.h"
 #include "io/http.h"
 
@@ -10,14 +11,6 @@ namespace kith {
 namespace {
 
 constexpr const char* kPinField = "KithImage";
-
-const Json& field(const Json& object, std::initializer_list<const char*> path) {
-  static const Json kNull;
-  const Json* at = &object;
-  for (const char* key : path)
-    if (at != nullptr) at = member(*at, key);
-  return at == nullptr ? kNull : *at;
-}
 
 std::string image_in(const Json& spec) {
   return text_of(&field(spec, {"TaskTemplate", "ContainerSpec", "Image"}));
@@ -70,7 +63,7 @@ Result<Json> StackImages::ask(const std::string& image, const Change& change) {
   if (!body) {
     // An agent of 0.1.0 has no such route. A bad name is reported by the check of the whole stack.
     const std::string& why = body.error().message;
-    if (why.ends_with("page not found") || why.ends_with("repository/tag")) return Json();
+    if (unknown_route(body.error()) || why.ends_with("repository/tag")) return Json();
     return fail(body.error());
   }
   const Json& answer = asked_[target] = parse_json(*body).value_or(Json());

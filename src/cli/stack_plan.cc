@@ -35,8 +35,11 @@ const Json& inside(const Json& object, std::initializer_list<const char*> path) 
 
 class Planner {
  public:
-  Planner(const AgentClient& agent, const Stack& stack, bool prune, bool with_registry_auth)
-      : agent_(agent), stack_(stack), prune_(prune), images_(agent, with_registry_auth) {}
+  Planner(const AgentClient& agent, const Stack& stack, const PlanOptions& options)
+      : agent_(agent),
+        stack_(stack),
+        options_(options),
+        images_(agent, options.with_registry_auth) {}
 
   Result<StackPlan> plan() {
     auto services = ask_list(agent_, "/services");
@@ -83,7 +86,7 @@ class Planner {
                   .name = network.name,
                   .body = network.body,
                   .at = network.at};
-    if (!found->is_null()) {
+    if (!found->is_null() && !options_.freed_networks.contains(network.name)) {
       if (network.external && text(*found, "Driver") == "bridge" && several_hosts())
         plan_.warnings.push_back(network.at + ": network " + network.name +
                                  " is a bridge of this host alone: what is on it has to run here, "
@@ -214,6 +217,7 @@ class Planner {
       return text(inside(one, {"Spec"}), "Name") == service.name;
     });
     put_ids(change.body);
+    name_partners(change);
     if (now != services_.end()) {
       const Json& theirs = inside(*now, {"Spec", "Labels", compose::kNamespaceLabel});
       if (theirs != stack_.name) {
@@ -227,7 +231,6 @@ class Planner {
       change.id = text(*now, "ID");
       change.version = version_of(*now);
     }
-    if (now == services_.end()) warn_of_folders(service);
     if (auto known = images_.resolve(now == services_.end() ? Json() : *now, change); !known)
       wrong(service.at, known.error().message);
     to_check(change);
@@ -242,15 +245,22 @@ class Planner {
     return *hosts_ > 1;
   }
 
-  /// Another host has no such folder, and makes an empty one.
-  void warn_of_folders(const StackService& service) {
-    const Json& constraints = inside(service.spec, {"TaskTemplate", "Placement", "Constraints"});
-    if (service.beside.empty() || dump(constraints).find("node.") != std::string::npos) return;
-    if (several_hosts())
-      plan_.warnings.push_back(service.at + ": " + service.beside.front() +
-                               " is on this host, and the service may start on another; if there "
-                               "is something in it, add "
-                               "deploy: {placement: {constraints: [node.hostname == THIS]}}");
+  /// `container:NAME` means the service of another stack that has this `container_name`.
+  void name_partners(Change& change) {
+    for (const char* label : compose::kNamespaceLabels) {
+      const std::string mode = text(change.body["Labels"], label);
+      if (!mode.starts_with("container:")) continue;
+      const std::string name = mode.substr(mode.find(':') + 1);
+      const auto owner = std::ranges::find_if(services_, [&](const Json& one) {
+        return inside(one, {"Spec", "Labels", "io.kith.container-name"}) == name;
+      });
+      change.body["Labels"].erase(label);
+      if (owner == services_.end())
+        wrong(change.at,
+              "no service has container_name " + name + "; deploy the stack that has it first");
+      else
+        change.body["Labels"][label] = "service:" + text(inside(*owner, {"Spec"}), "Name");
+    }
   }
 
   static bool same_image(const Json& now, const Json& spec) {
@@ -327,11 +337,11 @@ class Planner {
       if (inside(one, {"Spec", "Labels", compose::kNamespaceLabel}) != stack_.name) continue;
       if (std::ranges::find(stack_.services, name, &StackService::name) != stack_.services.end())
         continue;
-      if (prune_) {
+      if (options_.prune) {
         checks_.push_back({{"what", "removal"}, {"id", text(one, "ID")}});
         places_.push_back(kNowhere);
       }
-      plan_.changes.push_back({.kind = prune_ ? ChangeKind::kRemove : ChangeKind::kStray,
+      plan_.changes.push_back({.kind = options_.prune ? ChangeKind::kRemove : ChangeKind::kStray,
                                .what = "service",
                                .name = name,
                                .id = text(one, "ID")});
@@ -340,7 +350,7 @@ class Planner {
 
   const AgentClient& agent_;
   const Stack& stack_;
-  bool prune_;
+  const PlanOptions& options_;
   StackImages images_;
   std::optional<size_t> hosts_;  ///< how many there are, once somebody asked
   Json services_;
@@ -360,9 +370,9 @@ bool StackPlan::anything() const {
   });
 }
 
-Result<StackPlan> plan_stack(const AgentClient& agent, const Stack& stack, bool prune,
-                             bool with_registry_auth) {
-  return Planner(agent, stack, prune, with_registry_auth).plan();
+Result<StackPlan> plan_stack(const AgentClient& agent, const Stack& stack,
+                             const PlanOptions& options) {
+  return Planner(agent, stack, options).plan();
 }
 
 }  // namespace kith

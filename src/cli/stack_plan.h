@@ -1,6 +1,7 @@
 #pragma once
 
 #include <optional>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -36,9 +37,15 @@ struct StackPlan {
   [[nodiscard]] bool anything() const;
 };
 
-/// Looks, and has the agent check, but writes nothing. `prune`: services that the file has no more
-/// are removed; else they are kStray. An Error's message is one line for each thing that is wrong.
+struct PlanOptions {
+  bool prune = false;  ///< services that the file has no more are removed; else they are kStray
+  bool with_registry_auth = false;
+  std::set<std::string> freed_networks = {};  ///< this host's bridges that will be gone by then
+};
+
+/// Looks, and has the agent check, but writes nothing.
+/// An Error's message is one line for each thing that is wrong.
 [[nodiscard]] Result<StackPlan> plan_stack(const AgentClient& agent, const compose::Stack& stack,
-                                           bool prune, bool with_registry_auth);
+                                           const PlanOptions& options);
 
 }  // namespace kith

@@ -104,6 +104,43 @@ std::string service_name(const std::string& key, const Surroundings& around) {
   return name.substr(0, kMaxName - suffix.size()) + suffix;
 }
 
+bool joins_namespace(const std::string& mode) {
+  return mode.starts_with("service:") || mode.starts_with("container:");
+}
+
+/// `network_mode`, `pid` and `ipc` that name another container. It starts first.
+void read_namespaces(const Field& services, const Surroundings& around, StackService& out) {
+  constexpr std::array kKeys = {"network_mode", "pid", "ipc"};
+  const Field from = services[out.key];
+  for (size_t i = 0; i < kKeys.size(); ++i) {
+    const Field at = from[kKeys[i]];
+    std::string mode = at.text_or("");
+    if (!joins_namespace(mode)) continue;
+    const std::string name = mode.substr(mode.find(':') + 1);
+    std::string owner = mode.starts_with("service:") ? name : "";
+    for (const auto& [key, other] : services.members())
+      if (owner.empty() && other.is(Node::Kind::kMap) &&
+          other["container_name"].text_or("") == name)
+        owner = key;
+    if (name.empty() || owner == out.key)
+      at.refuse_value("another service; write service:NAME");
+    else if (!owner.empty() && !services[owner].present())
+      refuse_undeclared(at, owner, "services", {});
+    if (!owner.empty()) {
+      mode = "service:" + service_name(owner, around);
+      out.depends_on.emplace(owner, Condition::kStarted);
+    }
+    out.spec["Labels"][kNamespaceLabels[i]] = mode;
+  }
+  if (!joins_namespace(from["network_mode"].text_or(""))) return;
+  for (const char* key : {"ports", "hostname", "dns", "extra_hosts"})
+    if (from[key].present() &&
+        (from[key].is(Node::Kind::kScalar) || !from[key].node()->items.empty() ||
+         !from[key].node()->members.empty()))
+      from[key].refuse(
+          "cannot be set with this network_mode; move it to the service whose network it uses");
+}
+
 Json attachment(const std::string& target, const std::vector<std::string>& aliases) {
   Json out = {{"Target", target}};
   if (!aliases.empty()) out["Aliases"] = aliases;
@@ -171,10 +208,7 @@ void read_networks(const std::string& key, const Field& from, Surroundings& arou
   const std::string text = mode.text_or("");
   if (!text.empty() && has_networks)
     networks.refuse("stands beside network_mode; keep one of them");
-  if (text.starts_with("service:") || text.starts_with("container:"))
-    return mode.refuse_value(
-        "host, none or bridge: another container may be on another host; run what has to share a "
-        "network with `docker compose` on one host");
+  if (joins_namespace(text)) return;
   if (of_the_host(text) || text == "default") {
     out.push_back(attachment(text == "default" ? "bridge" : text, {}));
     return;
@@ -213,10 +247,7 @@ StackService read_service(const std::string& key, const Field& services, Surroun
   out.spec = {{"Name", out.name}, {"Labels", Json::object()}, {"TaskTemplate", Json::object()}};
   read_image_and_process(key, from, around, out.spec);
   read_mounts(key, services, around, out.spec);
-  for (const Json& mount : out.spec["TaskTemplate"]["ContainerSpec"].value("Mounts", Json::array()))
-    if (mount["Type"] == "bind" && from.place().source != nullptr &&
-        mount.value("Source", "").starts_with(from.place().source->directory + "/"))
-      out.beside.push_back(mount["Source"]);
+
   read_data(from, around, out.spec);
   read_networks(key, from, around, out.spec);
   read_deploy(from, out.spec);
@@ -232,6 +263,7 @@ StackService read_service(const std::string& key, const Field& services, Surroun
   out.only_built = from["build"].present() && from["image"].text_or("").empty();
   read_depends(from, out);
   read_implied_depends(from, out);
+  read_namespaces(services, around, out);
   return out;
 }
 

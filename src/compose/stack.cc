@@ -63,7 +63,7 @@ class Loader {
       if (const Field from = top["services"][service.key]; from["build"].present())
         stack_.builds.push_back(read_build(service.key, from, around_));
     sort_builds(top["services"], stack_.builds);
-    take_rest();
+    take_rest(top);
   }
 
   static std::vector<std::string> names_in(const Field& group) {
@@ -187,7 +187,9 @@ class Loader {
     stack_.services = std::move(sorted);
   }
 
-  void take_rest() {
+  void take_rest(const Field& top) {
+    for (const auto& [key, volume] : around_.volumes)
+      if (volume.external) stack_.external_volumes[volume.name] = where(top["volumes"][key]);
     for (auto& [key, network] : around_.networks)
       if (around_.used_networks.contains(key)) stack_.networks.push_back(std::move(network));
     for (auto& [key, one] : around_.secrets)

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <array>
 #include <functional>
 #include <map>
 #include <optional>
@@ -18,6 +19,11 @@ using Json = nlohmann::ordered_json;
 constexpr const char* kNamespaceLabel = "com.docker.stack.namespace";
 constexpr const char* kImageLabel = "com.docker.stack.image";
 
+/// Of a service. `service:NAME` in one of these joins a namespace of that service. The planner
+/// turns a `container:NAME` into that.
+inline constexpr std::array kNamespaceLabels = {"io.kith.network-mode", "io.kith.pid",
+                                                "io.kith.ipc"};
+
 /// Of a service: a task that exits with 0 by itself is not restarted.
 constexpr const char* kRestartLabel = "io.kith.restart";
 
@@ -30,7 +36,6 @@ struct StackService {
   std::map<std::string, Condition> depends_on;  ///< by key
   std::string at;                               ///< `compose.yaml:12: services.web`
   bool only_built = false;                      ///< no registry has its image
-  std::vector<std::string> beside;              ///< bind mounts from below the file's folder
 };
 
 /// A secret or a config.
@@ -75,8 +80,9 @@ struct Stack {
   std::vector<StackData> secrets;      ///< those that a service uses
   std::vector<StackData> configs;
   std::vector<StackNetwork> networks;
-  std::vector<StackBuild> builds;     ///< in the order to build them
-  std::vector<std::string> warnings;  ///< one line each
+  std::map<std::string, std::string> external_volumes;  ///< by name: where the file declares it
+  std::vector<StackBuild> builds;                       ///< in the order to build them
+  std::vector<std::string> warnings;                    ///< one line each
 };
 
 /// What StackInput::read fails with for a folder.

@@ -4,6 +4,7 @@ WEB_STACK = "applications: a web stack serves"
 
 # Every feature once, in about six minutes on two cores. CI runs these, so none may depend on a fast machine.
 QUICK = (
+    "adopt: a compose project keeps",
     "agent_killed: all agents killed at once",
     "applications: ",
     "backup: a backup brings a cluster back",
@@ -54,6 +55,7 @@ QUICK = (
     "pull: images come from the registry",
     "shortcut: what the firewall let begin",
     "stacks: what is depended on comes first",
+    "storage: services start where",
     "systemd: the unit serves a task",
     "third_parties: compose runs a project",
     "update: a bad update goes back by itself",

@@ -1,0 +1,69 @@
+#pragma once
+
+#include <map>
+#include <set>
+#include <string>
+#include <vector>
+
+#include "api/json.h"
+#include "cli/client.h"
+#include "compose/stack.h"
+
+namespace kith {
+
+/// What Docker Compose has of a stack on this host: docs/guides/compose.md.
+class ComposeProject {
+ public:
+  /// Changes nothing.
+  [[nodiscard]] static Result<ComposeProject> find(const AgentClient& agent,
+                                                   const compose::Stack& stack);
+
+  /// Mounts the old containers' anonymous volumes in the services that replace them, and keeps
+  /// those that an earlier deployment took over.
+  [[nodiscard]] Status keep_anonymous_volumes(compose::Stack& stack) const;
+
+  /// Why the stack cannot be deployed without `take_over`; empty if it can.
+  [[nodiscard]] std::string in_the_way() const;
+  /// Why `take_over` would fail or lose something, one line each.
+  [[nodiscard]] const std::vector<std::string>& obstacles() const { return obstacles_; }
+  /// The names of the bridge networks that `take_over` removes.
+  [[nodiscard]] std::set<std::string> networks() const;
+  /// By container id, the service that replaces it.
+  [[nodiscard]] std::map<std::string, std::string> successors() const;
+
+  /// Stops the containers for good, and removes their networks. Nothing else is removed.
+  [[nodiscard]] Status take_over();
+  /// Undoes as much of `take_over` as was done. The services that replace the containers, and the
+  /// stack's networks, must be gone. Returns what could not be undone.
+  [[nodiscard]] std::vector<std::string> give_back() const;
+
+ private:
+  struct Container {
+    std::string id;
+    std::string name;
+    std::string service;
+    Json inspected;
+    bool touched = false;
+
+    [[nodiscard]] bool runs() const;
+    /// Docker would start it again at the next boot, even if it is stopped now.
+    [[nodiscard]] bool returns() const;
+  };
+  struct Network {
+    Json inspected;
+    bool removed = false;
+  };
+
+  explicit ComposeProject(const AgentClient& agent) : agent_(&agent) {}
+  [[nodiscard]] Status find_networks(const compose::Stack& stack, const std::string& filter);
+  [[nodiscard]] Status stop(Container& container) const;
+  [[nodiscard]] Status restart(const Container& container) const;
+
+  const AgentClient* agent_;
+  std::string name_;
+  std::vector<Container> containers_;  ///< in the order to start them
+  std::vector<Network> networks_;
+  std::vector<std::string> obstacles_;
+};
+
+}  // namespace kith
