@@ -9,7 +9,8 @@
 namespace kith {
 
 /// A null value if the path leads nowhere.
-[[nodiscard]] inline const Json& field(const Json& object, std::initializer_list<const char*> path) {
+[[nodiscard]] inline const Json& field(const Json& object,
+                                       std::initializer_list<const char*> path) {
   static const Json kNull;
   const Json* at = &object;
   for (const char* key : path)

@@ -11,15 +11,15 @@ namespace kith {
 
 /// Where a stack's services would run, as the agent works it out from every host's storage.
 struct StackPlacement {
-  std::string table;                  ///< for people; empty if the agent is too old to say
-  std::vector<std::string> faults;    ///< each with its file and line; nothing may be deployed
+  std::string table;                ///< for people; empty if the agent is too old to say
+  std::vector<std::string> faults;  ///< each with its file and line; nothing may be deployed
   std::vector<std::string> warnings;
 };
 
 /// `replaced`: the containers of this host that the deployment stops or has stopped, by id, each
 /// with the service that takes its place. Changes nothing.
-[[nodiscard]] Result<StackPlacement> place_stack(const AgentClient& agent,
-                                                 const compose::Stack& stack, const StackPlan& plan,
-                                                 const std::map<std::string, std::string>& replaced);
+[[nodiscard]] Result<StackPlacement> place_stack(
+    const AgentClient& agent, const compose::Stack& stack, const StackPlan& plan,
+    const std::map<std::string, std::string>& replaced);
 
 }  // namespace kith

@@ -151,9 +151,11 @@ MountEntry mount_of(std::string_view path, std::string_view mountinfo) {
   for (size_t step = 0; step < above.size(); ++step) {
     const Line* next = nullptr;
     for (const Line& line : above) {
-      const bool top = line.parent == line.id || std::ranges::count(above, line.parent, &Line::id) == 0;
+      const bool top =
+          line.parent == line.id || std::ranges::count(above, line.parent, &Line::id) == 0;
       const bool child = at == nullptr ? top : !top && line.parent == at->id;
-      if (child && (next == nullptr || line.mount.point.size() <= next->mount.point.size())) next = &line;
+      if (child && (next == nullptr || line.mount.point.size() <= next->mount.point.size()))
+        next = &line;
     }
     if (next == nullptr) break;
     at = next;

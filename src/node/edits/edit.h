@@ -128,10 +128,10 @@ struct MoveHome {
 struct WriteVoters {
   VotersDoc voters;
 };
-using Edit =
-    std::variant<CreateService, UpdateService, RemoveService, CreateData, UpdateData, RemoveData,
-                 CreateNetwork, RemoveNetwork, UpdateNode, RemoveNode, KeyEdit, Enrol, ClaimIndex,
-                 MoveNetwork, WriteHomes, RestoreDocuments, MoveHome, WriteVoters, PinImage, WriteStorage, ForgetStorage>;
+using Edit = std::variant<CreateService, UpdateService, RemoveService, CreateData, UpdateData,
+                          RemoveData, CreateNetwork, RemoveNetwork, UpdateNode, RemoveNode, KeyEdit,
+                          Enrol, ClaimIndex, MoveNetwork, WriteHomes, RestoreDocuments, MoveHome,
+                          WriteVoters, PinImage, WriteStorage, ForgetStorage>;
 
 /// The document an edit comes to.
 struct Drafted {
