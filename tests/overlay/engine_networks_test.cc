@@ -67,5 +67,7 @@ TEST_CASE("engine networks: which events make one look") {
       R"({"Type":"container","Action":"create","Actor":{"Attributes":{"name":"box"}}})"));
   CHECK_FALSE(concerns_networks(
       R"({"Type":"container","Action":"die","Actor":{"Attributes":{"io.kith.task":"t"}}})"));
+  CHECK(concerns_networks(
+      R"({"Type":"container","Action":"destroy","Actor":{"Attributes":{"io.kith.task":"t"}}})"));
   CHECK_FALSE(concerns_networks("no json"));
 }

@@ -135,7 +135,8 @@ bool concerns_networks(std::string_view line) {
   if (type == "network") return true;
   // Of tasks the engine's other listener knows: what they have was given to them here.
   const bool task = at(at(at(event, "Actor"), "Attributes"), kTask).is_string();
-  return type == "container" && !task;
+  // An ended task is listed, and keeps its networks on this host, until it is destroyed.
+  return type == "container" && (!task || action == "destroy");
 }
 
 }  // namespace kith
