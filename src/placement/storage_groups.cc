@@ -35,7 +35,11 @@ bool spreads(const StorageView::Service& service, const StorageHosts& hosts, boo
   const ServiceDoc& doc = *service.doc;
   const ServiceSpec& spec = doc.spec;
   if (is_global(spec)) return true;
-  if (spec.replicas < 2 || is_job(spec)) return false;
+  if (spec.replicas < 2) return false;
+  if (is_job(spec))
+    return alone && std::ranges::all_of(service.needs->items, [&](const StorageNeed& need) {
+             return !need.data || on_several_hosts(service, need, hosts);
+           });
   const auto own_port = [](const PortSpec& port) { return port.host_mode && port.published != 0; };
   const auto own_data = [](const StorageNeed& need) { return need.slot != 0 && need.data; };
   if (spec.max_replicas_per_node != 0 || !spec.spread_preferences.empty() ||
@@ -139,6 +143,12 @@ void join_by_namespace(const std::vector<StorageUnit>& units, Joiner& joiner) {
 
 bool path_within(std::string_view path, std::string_view folder) {
   return path.starts_with(folder) && (path.size() == folder.size() || path[folder.size()] == '/');
+}
+
+bool covers(const std::vector<StorageItem>& items, const StorageItem& item) {
+  return std::ranges::any_of(items, [&](const StorageItem& one) {
+    return one.kind == item.kind && path_within(item.name, one.name);
+  });
 }
 
 std::string StorageUnit::text() const {

@@ -24,6 +24,7 @@ class Log:
         self.folder = os.path.join(lab.dir, "shared")
         self.path = os.path.join(self.folder, "log")
         os.makedirs(self.folder)
+        open(self.path, "x").close()  # every host has the data from the start
 
     def lines(self):
         if not os.path.exists(self.path):

@@ -17,9 +17,11 @@ def the_public_port_hides_a_command_that_failed(lab):
 @case(hosts=1)
 def control_characters_from_the_engine_are_escaped(lab):
     host = lab["h1"]
-    container = {"Image": lab.image, "Mounts": [{"Type": "bind", "Source": "/missing\x1b[2J\u009b\nMARK", "Target": "/data"}]}
-    host.kith.call("POST", "/services/create", {"Name": "web", "TaskTemplate": {"ContainerSpec": container}})
-    wait_for(lambda: "MARK" in host.log(), 30, "the engine's error quotes the path")
-    for text in (host.log(), host.cli("events"), host.cli("service", "ps", "web", "--format", "json"),
-                 host.kith_docker("service", "ps", "--no-trunc", "web")):
+    hostile = "/missing\x1b[2J\u009b\nMARK"
+    for name, container in (("web", {"User": hostile}), ("waits", {"Mounts": [{"Type": "bind", "Source": hostile, "Target": "/data"}]})):
+        host.kith.call("POST", "/services/create", {"Name": name, "TaskTemplate": {"ContainerSpec": {"Image": lab.image, **container}}})
+    wait_for(lambda: "MARK" in host.log(), 30, "the engine's error quotes the user")
+    wait_for(lambda: "MARK" in host.cli("status"), 30, "the warning quotes the path")
+    for text in (host.log(), host.cli("events"), host.cli("status"), host.cli("service", "ps", "web", "--format", "json"),
+                 host.kith_docker("service", "ps", "--no-trunc", "web"), host.kith_docker("service", "ps", "--no-trunc", "waits")):
         assert "MARK" in text and not any(raw in text for raw in ("\x1b", "\u009b", "\nMARK")), repr(text)
