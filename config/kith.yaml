@@ -90,6 +90,12 @@ images:
   # pulled or built always stay.
   cleanup: on
 
+volumes:
+  # TCP. The copier listens here, on hosts that send or receive volumes. Hosts may differ.
+  port: 7120
+  # The most that this host sends for moves and standby copies together, in Mbit/s. 0: no limit.
+  bandwidth_mbit: 0
+
 api:
   # Docker's API for the whole cluster: DOCKER_HOST=unix:///run/kith/docker.sock
   socket: /run/kith/docker.sock

@@ -22,13 +22,13 @@ MAY_INCLUDE = {
     "node": EVERYTHING - {"io", "api"},
     "api": EVERYTHING - {"api"},
     "compose": {"base"},
-    "cli": {"base", "io", "api", "compose"},
-    "agent": EVERYTHING | {"cli", "node"},
+    "volumes": {"base", "io", "gossip", "state"},
+    "cli": {"base", "io", "api", "compose", "volumes"},
+    "agent": EVERYTHING | {"cli", "node", "volumes"},
 }
 
 # The words that placement shares with both.
 SINGLE = {("engine", '#include "placement/view.h"'), ("overlay", '#include "placement/view.h"')}
-SINGLE |= {("cli", '#include "placement/storage.h"')}
 # Differences between versions of Docker's API are kept in one header.
 SINGLE |= {(folder, '#include "engine/api_version.h"') for folder in ("overlay", "cli")}
 

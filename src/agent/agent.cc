@@ -9,6 +9,7 @@
 #include <filesystem>
 #include <utility>
 
+#include "agent/agent_copies.h"
 #include "agent/cluster_socket.h"
 #include "agent/host_address.h"
 #include "agent/host_tuning.h"
@@ -77,6 +78,7 @@ Agent::Agent(Loop& loop, const Config& config, std::string name, std::string add
                     [this] {
                       look_at_address();
                       look_for_better_address();
+                      copies_->link().refresh();
                       heap_.trim_if_wasteful();
                     }),
       evidence_(address_evidence(address_, config.join)),
@@ -86,6 +88,7 @@ Agent::~Agent() {
   cluster_socket_.reset();
   api_.reset();
   storage_.reset();
+  copies_.reset();
   docker_.reset();
   guard_.reset();
   traffic_.reset();
@@ -196,19 +199,10 @@ Status Agent::start() {
   if (!listener) return fail(listener.error());
   listener_.emplace(std::move(*listener));
 
+  const Identity identity = setup->identity;
   node_ = std::make_unique<Node>(std::move(*setup), Rng(draw()), read_now(), effects_);
   warn_of_keys();
-  storage_ = std::make_unique<AgentStorage>(
-      loop_, *node_, config_.engine.docker_socket,
-      [this](const HostEvent& event) {
-        node_->host(event, wake(), effects_);
-        soon();
-      },
-      [this](Edit one, Done done) {
-        edit(std::move(one), [done = std::move(done)](const Result<std::string>& outcome) {
-          done(outcome ? Status{} : fail(outcome.error()));
-        });
-      });
+  open_storage(identity);
   std::vector<BoundSocket> inherited = inherited_sockets();
   const BoundSocket api_socket = take_unix_socket(inherited);
   dns_ = std::make_unique<DnsServer>(loop_, node_->names(), Rng(draw()),
@@ -255,6 +249,27 @@ Status Agent::start() {
   }
   disk_ = std::make_unique<Worker>(loop_);
   return {};
+}
+
+void Agent::open_storage(const Identity& identity) {
+  copies_ = std::make_unique<AgentCopies>(
+      loop_, *node_, config_, identity,
+      [this](const CopierFacts& facts) {
+        node_->copier(facts, wake(), effects_);
+        soon();
+      },
+      [this](Edit one, Created done) { edit(std::move(one), std::move(done)); });
+  storage_ = std::make_unique<AgentStorage>(
+      loop_, *node_, *copies_, config_.engine.docker_socket,
+      [this](const HostEvent& event) {
+        node_->host(event, wake(), effects_);
+        soon();
+      },
+      [this](Edit one, Done done) {
+        edit(std::move(one), [done = std::move(done)](const Result<std::string>& outcome) {
+          done(outcome ? Status{} : fail(outcome.error()));
+        });
+      });
 }
 
 void Agent::open_cluster_socket() {
@@ -305,6 +320,7 @@ std::string Agent::run() {
                                                overlay_->engine_up(up->info.api_version);
                                                host_checks_.engine_up(*up);
                                                storage_->engine_up(*up);
+                                               copies_->engine_up(*up);
                                              }
                                              if (std::holds_alternative<EngineDown>(event))
                                                overlay_->engine_down();
@@ -393,6 +409,7 @@ void Agent::carry_out() {
     }
   if (docker_)
     for (const ImageCommand& command : effects.images) docker_->images().run(command);
+  for (const CopierCommand& command : effects.copier) copies_->link().run(command);
   if (overlay_ && effects.overlay) overlay_->make(std::move(*effects.overlay));
   if (effects.paths) paths_->set(std::move(*effects.paths));
   if (effects.names) dns_->serve(effects.names->addresses, effects.names->known);

@@ -30,6 +30,7 @@
 
 namespace kith {
 
+class AgentCopies;
 class ClusterSocket;
 
 /// The one place where a Node meets sockets, clocks, disk and Docker, all on one loop.
@@ -129,6 +130,7 @@ class Agent final : public Cluster {
   Agent(Loop& loop, const Config& config, std::string name, std::string address);
   Status start();
   Result<NodeSetup> set_up();
+  void open_storage(const Identity& identity);
   void open_cluster_socket();
 
   /// The time of this wake-up, the Node told first if it comes late.
@@ -195,6 +197,7 @@ class Agent final : public Cluster {
   uint64_t next_accepted_ = 2;
   std::unique_ptr<GuardLink> guard_;
   std::unique_ptr<DockerHost> docker_;
+  std::unique_ptr<AgentCopies> copies_;
   std::unique_ptr<AgentStorage> storage_;
   std::unique_ptr<OverlayDriver> overlay_;
   std::unique_ptr<DnsServer> dns_;

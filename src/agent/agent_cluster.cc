@@ -221,7 +221,7 @@ std::vector<MoveEntry> Agent::planned_moves() const {
 
 void Agent::move_slot(const SlotKey& slot, const NodeId& to, Done done) {
   if (moves_by_home(slot, node_->catalog(), node_->work()))
-    return edit(MoveHome{slot, to}, then_done(std::move(done)));
+    return edit(MoveSlot{slot, to}, then_done(std::move(done)));
   const Status status = node_->take_over(slot, read_now());
   loop_.post([done = std::move(done), status] { done(status); });
   soon();

@@ -6,9 +6,14 @@
 
 namespace kith {
 
-AgentStorage::AgentStorage(Loop& loop, Node& node, const std::string& engine_socket,
+AgentStorage::AgentStorage(Loop& loop, Node& node, ClusterCopies& copies,
+                           const std::string& engine_socket,
                            std::function<void(const HostEvent&)> tell, Submit submit)
-    : loop_(loop), node_(node), tell_(std::move(tell)), submit_(std::move(submit)) {
+    : loop_(loop),
+      node_(node),
+      copies_(copies),
+      tell_(std::move(tell)),
+      submit_(std::move(submit)) {
   if (!engine_socket.empty())
     probe_ =
         std::make_unique<StorageProbe>(loop, engine_socket, [this] { tell_(StorageChanged{}); });
@@ -22,7 +27,13 @@ void AgentStorage::run(ProbeStorage command) {
 
 void AgentStorage::probe(StorageQuestion question,
                          std::function<void(Result<StorageAnswer>)> done) {
-  if (probe_) return probe_->ask(std::move(question), std::move(done));
+  if (probe_)
+    return probe_->ask(std::move(question),
+                       [this, done = std::move(done)](Result<StorageAnswer> answer) {
+                         if (answer)
+                           answer->lags = copy_lags(copies_.copier(), node_.self(), read_now());
+                         done(std::move(answer));
+                       });
   loop_.post([done = std::move(done)] {
     done(fail(ErrorCode::kUnavailable, "this host runs no containers"));
   });

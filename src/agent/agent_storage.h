@@ -4,6 +4,7 @@
 #include <memory>
 #include <string>
 
+#include "api/cluster_copies.h"
 #include "api/cluster_storage.h"
 #include "engine/docker/storage_probe.h"
 #include "node/node.h"
@@ -16,12 +17,13 @@ class AgentStorage final : public ClusterStorage {
   using Submit = std::function<void(Edit, std::function<void(Status)>)>;
 
   /// `engine_socket`: empty for a witness. `tell` hands an event to the node.
-  AgentStorage(Loop& loop, Node& node, const std::string& engine_socket,
+  AgentStorage(Loop& loop, Node& node, ClusterCopies& copies, const std::string& engine_socket,
                std::function<void(const HostEvent&)> tell, Submit submit);
 
   void engine_up(const EngineUp& up) { probe_->engine_up(up); }
   void run(ProbeStorage command);
 
+  [[nodiscard]] ClusterCopies& copies() override { return copies_; }
   void probe(StorageQuestion question, std::function<void(Result<StorageAnswer>)> done) override;
   [[nodiscard]] std::vector<StorageItem> items_of(
       std::span<const std::string> specs) const override;
@@ -42,6 +44,7 @@ class AgentStorage final : public ClusterStorage {
  private:
   Loop& loop_;
   Node& node_;
+  ClusterCopies& copies_;
   std::function<void(const HostEvent&)> tell_;
   Submit submit_;
   std::unique_ptr<StorageProbe> probe_;  ///< null for a witness

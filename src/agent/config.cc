@@ -279,6 +279,12 @@ std::vector<Entry> schema() {
   all.push_back(choice("images.cleanup", {"on", "off"}, [](Config& config, const std::string& v) {
     config.images.cleanup = v == "on";
   }));
+  all.push_back(numeric(
+      "volumes.port", Config::Volumes{}.port, 1, 65535,
+      [](Config& config, uint64_t value) { config.volumes.port = static_cast<uint16_t>(value); }));
+  all.push_back(
+      numeric("volumes.bandwidth_mbit", 0, 0, 1'000'000,
+              [](Config& config, uint64_t value) { config.volumes.bandwidth_mbit = value; }));
   all.push_back({"api.socket", "/run/kith/docker.sock", [](const YAML::Node& node, Config& config) {
                    return apply_path(node, config.api.socket, 107);
                  }});

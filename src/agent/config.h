@@ -48,6 +48,11 @@ struct Config {
   OverlayConfig overlay;
   ImageConfig images;
 
+  struct Volumes {
+    uint16_t port = 7120;
+    uint64_t bandwidth_mbit = 0;  ///< 0: no limit
+  } volumes;
+
   struct Log {
     std::string level = "info";
     std::string format = "text";

@@ -18,6 +18,8 @@
 #include "engine/guard/guard.h"
 #include "gossip/key_ring.h"
 #include "io/kept_socket.h"
+#include "volumes/copier/control.h"
+#include "volumes/copier/copier.h"
 
 // glibc's own, in no header: a static program must not load the host's NSS modules.
 extern "C" int __nss_configure_lookup(const char* database, const char* services);
@@ -91,5 +93,7 @@ int main(int argc, char** argv) {
     std::fputs("kith: the operating system gives no random numbers\n", stderr);
     return 1;
   }
+  if (argc == 3 && std::string_view(argv[1]) == kith::volumes::kCopierCommand)
+    return kith::volumes::run_copier(argv[2]);
   return kith::run_cli(argc, argv, {run_agent, print_initial_config});
 }

@@ -12,12 +12,15 @@
 
 namespace kith {
 
+class ClusterCopies;
+
 /// The cluster's storage as the API sees it; the agent implements it. Callbacks never come from
 /// within the call.
 class ClusterStorage {
  public:
   virtual ~ClusterStorage() = default;
 
+  [[nodiscard]] virtual ClusterCopies& copies() = 0;
   /// Looks at this host. kUnavailable: it has no engine, or that does not answer.
   virtual void probe(StorageQuestion question, std::function<void(Result<StorageAnswer>)> done) = 0;
   /// What services with these specs name.

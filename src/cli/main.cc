@@ -37,6 +37,7 @@ struct Options {
   ExecChoice exec;
   bool force = false;
   bool no_copy = false;
+  std::vector<std::string> binds;
   bool orphans = false;
   std::string node;
 
@@ -352,15 +353,32 @@ class CommandLine {
     rm->add_option("--node", o.node, "The host whose copy to delete, if there are several");
     rm->add_flag("-f,--force", o.force,
                  "Even if a service needs it; on a host that is down or removed, only forget it");
+    add(volume, "verify", "Compare the standby copies of volumes with their primary",
+        [&o] { return verify_volumes(o.agent(), o.names); })
+        ->add_option("VOLUME", o.names, "Names, or paths of folders")
+        ->required();
+    add(volume, "export",
+        "Write a volume of this host to standard output as a consistent tar stream",
+        [&o] { return export_volume(o.agent(), o.slot); })
+        ->add_option("VOLUME", o.slot, "A name, the path of a folder, or a kept copy")
+        ->required();
+    add(volume, "import",
+        "Fill a new or empty volume of this host from a tar stream on standard input",
+        [&o] { return import_volume(o.agent(), o.slot); })
+        ->add_option("VOLUME", o.slot, "A name, or the path of a folder")
+        ->required();
   }
 
   void move_commands() {
     Options& o = options_;
-    CLI::App* move = add(app_, "move", "Run a slot on another host", [&o] {
-      return move_slot(o.agent(), o.slot, o.names.empty() ? "" : o.names[0], o.no_copy);
+    CLI::App* move = add(app_, "move", "Run a slot on another host, with its volumes", [&o] {
+      return move_slot(o.agent(), o.slot, o.names.empty() ? "" : o.names[0], o.no_copy, o.binds);
     });
     move->add_flag("--no-copy", o.no_copy,
                    "Start it, and the services that share its storage, on whatever that host has");
+    move->add_option("--bind", o.binds, "Also copy this bind-mounted folder; may be repeated")
+        ->allow_extra_args(false)
+        ->type_name("PATH");
     move->add_option("SLOT", o.slot, "Such as web.2")->required();
     move->add_option("NODE", o.names, "Where to; without it, where a slot that waits would go")
         ->expected(1);
@@ -387,7 +405,8 @@ class CommandLine {
     });
     events->add_flag("-f,--follow", o.follow, "Go on as it happens");
     events->add_option("--since", o.since, "A time, or a span such as 10m");
-    add_table(app_, "conflicts", "Edits that lost against one they did not know of",
+    add_table(app_, "conflicts",
+              "Edits that lost against a concurrent one, and copies of volumes that were set aside",
               [&o] { return list_conflicts(o.agent(), o.shape()); });
   }
 

@@ -7,6 +7,7 @@
 
 #include "api/json.h"
 #include "cli/commands.h"
+#include "cli/move_progress.h"
 #include "cli/table.h"
 #include "cli/terminal.h"
 #include "io/http.h"
@@ -52,17 +53,22 @@ Result<std::string> chosen(const AgentClient& agent, const std::string& slot) {
 }
 
 Status move(const AgentClient& agent, const std::string& slot, const std::string& node,
-            bool no_copy = false) {
-  const auto asked = agent.ask("POST", "/kith/v1/move?slot=" + percent_encode(slot) + "&to=" +
-                                           percent_encode(node) + (no_copy ? "&no_copy=1" : ""));
+            bool no_copy = false, const std::vector<std::string>& binds = {}) {
+  std::string target = "/kith/v1/move?slot=" + percent_encode(slot) +
+                       "&to=" + percent_encode(node) + (no_copy ? "&no_copy=1" : "");
+  for (const std::string& bind : binds) target += "&bind=" + percent_encode(bind);
+  const auto asked = agent.ask("POST", target);
   if (!asked) return fail(asked.error());
   // It names what may have been asked for by an id.
   const Json moves = Json::parse(*asked, nullptr, false);
   const std::string moving = text_of(member(moves, "slot"));
   const std::string to = text_of(member(moves, "node"));
-  if (const std::string home = text_of(member(moves, "home")); !home.empty())
+  if (const Json* data = member(moves, "data")) {
+    if (Status there = follow_transfer(agent, moving, to, *data); !there) return there;
+  } else if (const std::string home = text_of(member(moves, "home")); !home.empty()) {
     print_err("%s: its volumes and folders stay on %s, and are not copied\n", moving.c_str(),
               home.c_str());
+  }
   std::string said;
   for (int look = 0; look < kLooks; ++look) {
     std::string trouble;
@@ -116,10 +122,10 @@ int show_moves(const AgentClient& agent, Format format) {
 }  // namespace
 
 int move_slot(const AgentClient& agent, const std::string& slot, const std::string& node,
-              bool no_copy) {
+              bool no_copy, const std::vector<std::string>& binds) {
   const auto to = node.empty() ? chosen(agent, slot) : Result<std::string>(node);
   if (!to) return fail_with(to.error().message);
-  const Status moved = move(agent, slot, *to, no_copy);
+  const Status moved = move(agent, slot, *to, no_copy, binds);
   if (!moved) return fail_with(moved.error().message);
   print_out("%s runs on %s\n", slot.c_str(), to->c_str());
   return 0;

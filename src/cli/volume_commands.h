@@ -15,5 +15,8 @@ int inspect_volumes(const AgentClient& agent, const std::vector<std::string>& na
 /// `node`: empty if there is only one copy.
 int remove_volumes(const AgentClient& agent, const std::vector<std::string>& names,
                    const std::string& node, bool force);
+int verify_volumes(const AgentClient& agent, const std::vector<std::string>& names);
+int export_volume(const AgentClient& agent, const std::string& given);
+int import_volume(const AgentClient& agent, const std::string& given);
 
 }  // namespace kith

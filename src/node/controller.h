@@ -42,6 +42,8 @@ class Controller {
 
   /// False until this controller has published all that the host had before this start.
   [[nodiscard]] virtual bool inventory_listed(Now) const { return true; }
+  /// True while a host that leaves has more to hand over than its tasks.
+  [[nodiscard]] virtual bool hands_over() const { return false; }
   /// Adds to the record that this node is about to publish.
   virtual void describe(NodeInfo&) {}
   /// Adds to what edits are checked against.

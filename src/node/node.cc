@@ -4,6 +4,8 @@
 #include <utility>
 
 #include "engine/plan.h"
+#include "node/copies/copy_controller.h"
+#include "node/copies/copy_report.h"
 #include "node/edits/drafts.h"
 #include "node/images/image_controller.h"
 #include "node/leases/lease_controller.h"
@@ -31,6 +33,7 @@ Node::Node(NodeSetup setup, Rng rng, Now now, NodeEffects& out)
       networks_(std::make_shared<NetworkController>(core_.context, *tasks_)),
       images_(std::make_shared<ImageController>(core_.context)),
       storage_(std::make_shared<StorageController>(core_.context, *tasks_)),
+      copies_(std::make_shared<CopyController>(core_.context, *tasks_)),
       next_housekeeping_(now.mono + kHousekeeping) {
   Context& ctx = core_.context;
   ctx.peers = &peers_;
@@ -38,6 +41,7 @@ Node::Node(NodeSetup setup, Rng rng, Now now, NodeEffects& out)
       leases_,
       std::make_shared<HomeController>(ctx),
       storage_,
+      copies_,
       std::make_shared<NamespaceController>(ctx, *tasks_),
       std::make_shared<RolloutController>(ctx, *tasks_),
       tasks_,
@@ -66,6 +70,7 @@ void Node::drain(NodeEffects& out) {
   move_to(core_.out.tunnels, out.tunnels);
   move_to(core_.out.commands, out.commands);
   move_to(core_.out.images, out.images);
+  move_to(core_.out.copier, out.copier);
   if (core_.out.overlay) out.overlay = std::exchange(core_.out.overlay, std::nullopt);
   if (core_.out.names) out.names = std::exchange(core_.out.names, std::nullopt);
   if (core_.out.traffic) out.traffic = std::exchange(core_.out.traffic, std::nullopt);
@@ -134,6 +139,12 @@ void Node::overlay(const OverlayEvent& event, Now now, NodeEffects& out) {
 void Node::images(const ImageEvent& event, Now now, NodeEffects& out) {
   core_.now = now;
   images_->handle(event, now);
+  drain(out);
+}
+
+void Node::copier(const CopierFacts& facts, Now now, NodeEffects& out) {
+  core_.now = now;
+  copies_->handle(facts);
   drain(out);
 }
 
@@ -260,7 +271,8 @@ void Node::go_on_leaving(Now now) {
       return present(task) || task.state == TaskState::kRunning;  // what stops still answers
     };
     if (now.mono < core_.life.handover->until && !core_.swim.peers().empty() &&
-        std::ranges::any_of(reconciler().tasks(), stays))
+        (std::ranges::any_of(reconciler().tasks(), stays) ||
+         std::ranges::any_of(core_.controllers, &Controller::hands_over)))
       return;
     core_.life.leaving = core_.life.handover->then;
     core_.life.handover.reset();
@@ -379,7 +391,9 @@ Result<Explanation> Node::explain(const SlotKey& slot) const {
   return query::explain(core_.context, slot);
 }
 std::vector<ConflictEntry> Node::conflicts() const {
-  return query::conflicts(core_.context);
+  std::vector<ConflictEntry> all = query::conflicts(core_.context);
+  std::ranges::move(kept_copies(core_.context), std::back_inserter(all));
+  return all;
 }
 BackupSnapshot Node::backup() const {
   return query::backup(core_.context);

@@ -13,6 +13,7 @@
 
 namespace kith {
 
+class CopyController;
 class ImageController;
 class LeaseController;
 class NetworkController;
@@ -45,6 +46,7 @@ class Node final : private Peers::Listener {
   void host(const HostEvent& event, Now now, NodeEffects& out);
   void overlay(const OverlayEvent& event, Now now, NodeEffects& out);
   void images(const ImageEvent& event, Now now, NodeEffects& out);
+  void copier(const CopierFacts& facts, Now now, NodeEffects& out);
   /// The loop woke this much later than it should have.
   void stalled(Duration lag, Now now);
   void advance(Now now, NodeEffects& out);
@@ -137,6 +139,7 @@ class Node final : private Peers::Listener {
   std::shared_ptr<NetworkController> networks_;
   std::shared_ptr<ImageController> images_;
   std::shared_ptr<StorageController> storage_;
+  std::shared_ptr<CopyController> copies_;
   Instant next_housekeeping_;
 };
 

@@ -22,6 +22,7 @@
 #include "overlay/plan/path_peers.h"
 #include "placement/ring.h"
 #include "report/entries.h"
+#include "state/copier_io.h"
 #include "state/persist.h"
 
 namespace kith {
@@ -121,6 +122,7 @@ struct NodeEffects {
   std::vector<TunnelNews> tunnels;
   std::vector<HostCommand> commands;
   std::vector<ImageCommand> images;
+  std::vector<CopierCommand> copier;
   std::optional<HostOverlay> overlay;  ///< what is to be there from now on
   std::optional<NamesServed> names;
   std::optional<Ruleset> traffic;  ///< where connections go, from now on

@@ -190,6 +190,8 @@ StatusReport status(const Context& ctx, const Peers& peers, Now now) {
     warn("the key ring in data_dir was damaged (" + ctx.keys.damage() +
          "): the configuration's key is used until another host hands out the ring");
   for (const auto& controller : ctx.controllers) controller->report(report);
+  // Controllers know only the time of the last event.
+  for (CopyEntry& copy : report.copies) copy.lag += now.mono - ctx.now.mono;
   if (!ctx.disk.fault().empty())
     warn("edits are refused, the disk does not take them: " + ctx.disk.fault());
   if (ctx.members.isolated())

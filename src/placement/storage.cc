@@ -4,6 +4,7 @@
 #include <tuple>
 
 #include "base/hash.h"
+#include "placement/copy_sets.h"
 #include "placement/eligibility.h"
 #include "placement/storage_rules.h"
 
@@ -28,7 +29,11 @@ class StoragePlanner {
     for (const StorageView::Service& service : view_.services) plan_.services[service.doc->name];
     for (const StorageGroup& group : groups) {
       const StorageRules rules(hosts_, group);
-      if (std::ranges::any_of(group, &StorageUnit::pinned))
+      const std::optional<CopySet> set = plan_copy_set(view_, hosts_, group);
+      if (set) plan_.copy_sets.push_back(*set);
+      if (set && !set->host.none())
+        plan_copied(group, *set);
+      else if (std::ranges::any_of(group, &StorageUnit::pinned))
         plan_pinned(group, rules);
       else if (group.size() > 1)
         plan_moving_group(group, rules);
@@ -69,6 +74,31 @@ class StoragePlanner {
         best = host;
     }
     return best;
+  }
+
+  /// The copies decide the host, whatever the members' homes say.
+  void plan_copied(const StorageGroup& group, const CopySet& set) {
+    const uint32_t host = *hosts_.find(set.host);
+    std::vector<StorageItem> copied = set.inherits;
+    for (const StorageItem& item : set.all_items())
+      if (hosts_[host].copies != nullptr && hosts_[host].copies->find(item) != nullptr)
+        copied.push_back(item);
+    const StorageRules rules(hosts_, group, std::move(copied));
+    const std::string reason = "it has the primary copy of its data";
+    for (const StorageUnit& unit : group) {
+      const Start start =
+          moved_to(unit.doc(), std::max(unit.slot, 1U), host) ? Start::kAccepted : Start::kAgain;
+      if (unit.pinned()) {
+        add_slot(unit, {set.host,
+                        false,
+                        {},
+                        set.waits ? set.waits : check_home(unit, host, rules, start),
+                        reason});
+        continue;
+      }
+      follow(unit, host, rules, set.waits, reason, start);
+      out_of(unit).sent = true;
+    }
   }
 
   // --- Pinned slots ------------------------------------------------------------------------------
@@ -281,7 +311,8 @@ class StoragePlanner {
   /// Whether the user has accepted that it runs on whatever data a host has.
   static bool takes_any_data(const StorageUnit& unit) {
     const ServiceSpec& spec = unit.doc().spec;
-    return unit.own_copies || (spec.failover == Failover::kEager && !is_job(spec));
+    return unit.own_copies || (spec.failover == Failover::kEager && !is_job(spec) &&
+                               unit.service->needs->copies.count < 2);
   }
 
   /// The hosts that can start the unit, and those that have yet to say.
@@ -345,7 +376,8 @@ class StoragePlanner {
     Set hosts = possible(unit, rules);
     const Set suiting = rules.suiting();
     const auto can_run = [&](uint32_t host) {
-      return hosts_.usable(host) && contains(suiting, host) && !out.lacks.contains(hosts_[host].id);
+      return hosts_.usable(host) && contains(suiting, host) && !rules.refused(host) &&
+             !out.lacks.contains(hosts_[host].id);
     };
     if (std::ranges::any_of(hosts, can_run)) out.waits = {};
     if (!out.limits.unfit.empty()) out.reason = "it has what the service mounts";
@@ -433,6 +465,12 @@ std::vector<SlotKey> StoragePlan::group_of(const SlotKey& slot) const {
       if (member.service == slot.service && (member.index == 0 || member.index == slot.index))
         return group;
   return {};
+}
+
+const CopySet* StoragePlan::copy_set_of(const SlotKey& slot) const {
+  const auto at =
+      std::ranges::find_if(copy_sets, [&](const CopySet& set) { return set.has(slot); });
+  return at == copy_sets.end() ? nullptr : &*at;
 }
 
 ServiceDoc StoragePlan::limited(ServiceDoc doc) const {

@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "placement/view.h"
+#include "state/copies.h"
 #include "state/storage.h"
 
 namespace kith {
@@ -20,6 +21,7 @@ struct StorageView {
     const NodeView* node = nullptr;   ///< null: it was removed
     const StorageDoc* doc = nullptr;  ///< null: nothing is remembered
     bool reports = true;              ///< false: its agent is too old to report storage
+    const CopiesDoc* copies = nullptr;
   };
   /// A task that is present, also on a host that is down.
   struct Task {
@@ -41,6 +43,7 @@ struct StorageView {
   /// For an edit or a preview: a missing report is not waited for, and a slot without a home gets
   /// choices instead of a home.
   bool drafting = false;
+  std::vector<const TransferDoc*> transfers = {};
 };
 
 /// Why a task cannot start, for people. It begins with what it waits for.
@@ -78,23 +81,73 @@ struct ServiceStorage {
   [[nodiscard]] const StorageWait& wait_of(uint32_t slot) const;
 };
 
+/// A group whose data has standby copies or is being moved: docs/design/volumes.md.
+struct CopySet {
+  /// Why `heir` is to become the primary.
+  enum class Succession : uint8_t {
+    kNone,
+    kHandover,   ///< the primary has stopped and sent everything
+    kChoice,     ///< a user promotes its copy
+    kTake,       ///< a user starts on whatever it has
+    kReinstall,  ///< it is the primary's host under a new identity
+    kLease,      ///< the primary is down; once the heir has the lease
+    kDelay,      ///< the primary is down; once that has lasted for the policy's delay
+  };
+  std::vector<SlotKey> members;         ///< as in StoragePlan::groups
+  std::vector<StorageItem> items = {};  ///< that have standby copies; ordered
+  CopyPolicy policy = {};
+  Failover failover = Failover::kManual;     ///< or kEager, or kMajority
+  std::vector<uint64_t> since = {};          ///< see PublishedCopy
+  std::optional<TransferDoc> transfer = {};  ///< that is under way
+  bool arrived = false;  ///< its target is the primary, and has to record the new home
+  std::optional<TransferDoc> overtaken = {};  ///< a move that cannot go on, with the reason
+
+  NodeId primary = {};        ///< none: no copier has taken the data on yet
+  PublishedCopy record = {};  ///< the primary's
+  NodeId heir = {};
+  Succession how = Succession::kNone;
+  std::vector<StorageItem> inherits = {};
+  NodeId contender = {};  ///< it has a rival, and wins by raising its rank
+  uint64_t outranks = 0;  ///< the decisions of that rank
+  CopyRank highest = {};  ///< each number is the highest of any copy
+  NodeId host = {};       ///< where the members belong; none: the other rules decide
+  bool stops = false;     ///< no member may run even there
+  StorageWait waits = {};
+
+  std::vector<NodeId> candidates = {};           ///< for standbys, the best first; some may be down
+  std::map<NodeId, std::string> obstacles = {};  ///< why the members could not start on a standby
+  bool split = false;                            ///< its items have different primaries
+  std::string fault = {};                        ///< why it is not protected as its labels ask
+
+  [[nodiscard]] bool has(const SlotKey& slot) const;
+  /// For people and commands: `db.1`.
+  [[nodiscard]] std::string name() const;
+  /// Those of the transfer, which include the others.
+  [[nodiscard]] const std::vector<StorageItem>& all_items() const {
+    return transfer ? transfer->items : items;
+  }
+  [[nodiscard]] bool evicts(const NodeId& node) const {
+    return !host.none() && node != contender && (stops || node != host);
+  }
+};
+
 struct StoragePlan {
   std::map<std::string, ServiceStorage, std::less<>> services;
   /// Slots that run on one host. Index 0 stands for every slot of a service that is not pinned.
   std::vector<std::vector<SlotKey>> groups;
+  std::vector<CopySet> copy_sets;
 
   /// Null: storage has no say in this service.
   [[nodiscard]] const ServiceStorage* find(std::string_view service) const;
   /// Empty if the slot is in none.
   [[nodiscard]] std::vector<SlotKey> group_of(const SlotKey& slot) const;
+  /// Null if the slot is in none.
+  [[nodiscard]] const CopySet* copy_set_of(const SlotKey& slot) const;
   /// The document as `assign` is to see it.
   [[nodiscard]] ServiceDoc limited(ServiceDoc doc) const;
 };
 
 /// Equal views give equal plans.
 [[nodiscard]] StoragePlan plan_storage(const StorageView& view);
-
-/// `1.2 GB`
-[[nodiscard]] std::string size_text(int64_t bytes);
 
 }  // namespace kith

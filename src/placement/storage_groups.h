@@ -33,4 +33,7 @@ using StorageGroup = std::vector<StorageUnit>;
 /// Whether `path` is `folder` or lies in it.
 [[nodiscard]] bool path_within(std::string_view path, std::string_view folder);
 
+/// Whether the item is one of these, or lies in one.
+[[nodiscard]] bool covers(const std::vector<StorageItem>& items, const StorageItem& item);
+
 }  // namespace kith

@@ -6,6 +6,7 @@
 #include <cstdio>
 #include <iterator>
 
+#include "base/size_text.h"
 #include "placement/constraint.h"
 
 namespace kith {
@@ -21,14 +22,6 @@ std::string day_text(WallTime time) {
 }
 
 }  // namespace
-
-std::string size_text(int64_t bytes) {
-  constexpr std::array kUnits = {" kB", " MB", " GB", " TB", " PB"};
-  if (bytes < 1000) return std::to_string(bytes) + " B";
-  size_t unit = 0;
-  for (; bytes >= 1'000'000 && unit + 1 < kUnits.size(); ++unit) bytes /= 1000;
-  return std::to_string(bytes / 1000) + "." + std::to_string(bytes % 1000 / 100) + kUnits[unit];
-}
 
 StorageHosts::Set intersect(const StorageHosts::Set& a, const StorageHosts::Set& b) {
   StorageHosts::Set out;
@@ -212,7 +205,9 @@ const StorageHosts::Set& StorageHosts::silent(const Service& service) const {
 
 const std::string& StorageHosts::name(uint32_t host) const {
   const StorageView::Host& known = view_.hosts[host];
-  return known.node != nullptr ? known.node->name : known.doc->name;
+  return known.node != nullptr  ? known.node->name
+         : known.doc != nullptr ? known.doc->name
+                                : known.copies->name;
 }
 
 std::string StorageHosts::state(uint32_t host) const {

@@ -22,10 +22,20 @@ std::string move_command(const StorageUnit& unit, const std::string& host) {
          " " + host + "`";
 }
 
+StorageHosts::Set standbys_of(const StorageHosts& hosts, const StorageItem& item) {
+  return hosts.where([&](uint32_t host) {
+    const StorageView::Host& one = hosts[host];
+    const PublishedCopy* record = one.copies == nullptr ? nullptr : one.copies->find(item);
+    return one.node != nullptr && record != nullptr && record->copy.role == CopyRole::kStandby &&
+           record->copy.whole();
+  });
+}
+
 }  // namespace
 
-StorageRules::StorageRules(const StorageHosts& hosts, std::span<const StorageUnit> group)
-    : hosts_(hosts), group_(group) {
+StorageRules::StorageRules(const StorageHosts& hosts, std::span<const StorageUnit> group,
+                           std::vector<StorageItem> copied)
+    : hosts_(hosts), group_(group), copied_(std::move(copied)) {
   for (const StorageUnit& unit : group)
     if (const Set& silent = hosts_.silent(*unit.service); !silent.empty() && !checking_)
       checking_ = {"checking storage on " + hosts_.names(silent), true};
@@ -92,7 +102,7 @@ StorageWait StorageRules::contradiction() const {
 StorageWait StorageRules::check(const StorageUnit& unit, uint32_t host, Start start) const {
   const std::string& name = hosts_.name(host);
   for (const StorageNeed& need : unit.service->needs->items) {
-    if (!unit.uses(need)) continue;
+    if (!unit.uses(need) || covers(copied_, need.item)) continue;
     const Presence found = hosts_.presence(*unit.service, need.item, host);
     if (found == kUnknown) return {"checking storage on " + name, true};
     if (found == kSlow)
@@ -143,6 +153,12 @@ StorageWait StorageRules::check_data(const StorageUnit& unit, const StorageNeed&
     if (const Set slow = hosts_.having(*unit.service, need.item, kSlow); !slow.empty())
       return wait_for(need.item,
                       "it may be on " + hosts_.names(slow) + ", whose file system does not answer");
+    if (const Set left = standbys_of(hosts_, need.item); !left.empty())
+      return wait_for(need.item, "only a standby copy is left, on " + hosts_.names(left) +
+                                     ". Restore it there with `kith volume export " +
+                                     need.item.name + " | kith volume import " + need.item.name +
+                                     "`, or start empty after `kith volume rm --force --node " +
+                                     hosts_.name(left.front()) + " " + need.item.name + "`");
   }
   return may_create(unit, need, host);
 }

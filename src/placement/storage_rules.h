@@ -28,7 +28,9 @@ class StorageRules {
     kAccepted,  ///< the user has asked for a start on whatever the host has
   };
 
-  StorageRules(const StorageHosts& hosts, std::span<const StorageUnit> group);
+  /// `copied`: items that a copier puts in place, and checks before each start.
+  StorageRules(const StorageHosts& hosts, std::span<const StorageUnit> group,
+               std::vector<StorageItem> copied = {});
 
   /// `claimed`: the homes of the other slots, of a service whose hosts each have their own copy.
   [[nodiscard]] Location locate(const Set& claimed) const;
@@ -72,6 +74,7 @@ class StorageRules {
 
   const StorageHosts& hosts_;
   std::span<const StorageUnit> group_;
+  std::vector<StorageItem> copied_;
   std::vector<Data> data_;
   StorageWait checking_;
 };

@@ -181,6 +181,23 @@ struct PathEntry {
   uint32_t passes = 0;  ///< bytes of the largest packet; 0: none
 };
 
+/// A standby copy, as the primary or the standby itself knows it.
+struct CopyEntry {
+  std::string volume;  ///< or a folder's path
+  std::string node;
+  Duration lag{};
+};
+/// One set of volumes and folders that is imaged together.
+struct CopySetEntry {
+  std::string slot;
+  uint32_t wanted = 0;
+  uint32_t current = 0;  ///< copies on hosts that are up and do not lag, with the primary
+  // On its primary:
+  int64_t sent_bytes = 0;
+  uint64_t pauses = 0;
+  Duration last_pause{};
+};
+
 /// What `kith status` shows beside the nodes.
 struct StatusReport {
   std::string cluster;
@@ -195,6 +212,8 @@ struct StatusReport {
   std::vector<PathEntry> paths;
   std::vector<std::string> warnings;    ///< one line each, with the mend
   std::vector<std::string> notes = {};  ///< advice for `kith doctor`; not faults
+  std::vector<CopyEntry> copies = {};
+  std::vector<CopySetEntry> copy_sets = {};
 };
 
 /// A slot that would run better elsewhere.

@@ -6,6 +6,7 @@
 #include <nlohmann/json.hpp>
 
 #include "state/cluster_socket.h"
+#include "state/copies.h"
 #include "state/engine_options.h"
 #include "state/image_pin.h"
 #include "state/json_read.h"
@@ -61,6 +62,12 @@ bool joins_namespace(const Value& service) {
   });
 }
 
+bool asks_for_copies(const Value& service) {
+  return std::ranges::any_of(std::array{"spec", "previous"}, [&](const char* spec) {
+    return service[spec]["Labels"][kCopiesLabel].present();
+  });
+}
+
 // Add a row for every field, label, option or document kind that an older agent would ignore or
 // misread. Released names are never changed or removed.
 constexpr std::array kFeatures = {
@@ -70,6 +77,9 @@ constexpr std::array kFeatures = {
     Feature{"service-options", "service/", sets_service_options},
     Feature{"service-namespaces", "service/", joins_namespace},
     Feature{kStorageFeature, kStoragePrefix, [](const Value&) { return false; }},
+    Feature{kCopiesFeature, "service/", asks_for_copies},
+    Feature{kCopiesFeature, kCopiesPrefix, [](const Value&) { return true; }},
+    Feature{kCopiesFeature, kTransferPrefix, [](const Value&) { return true; }},
 };
 
 Features used_features(std::string_view key, std::string_view body) {
@@ -88,7 +98,9 @@ Features used_features(std::string_view key, std::string_view body) {
 
 Capabilities own_capabilities() {
   Capabilities own{1, kProtocolWithFeatures, {}};
-  for (const Feature& feature : kFeatures) own.features.emplace_back(feature.name);
+  for (const Feature& feature : kFeatures)
+    if (std::ranges::count(own.features, feature.name) == 0)
+      own.features.emplace_back(feature.name);
   return own;
 }
 

@@ -92,11 +92,13 @@ Json history_json(const HomeHistory& history) {
   if (!history.tentative.empty()) out["tentative_hash"] = tentative_hash(history.tentative);
   for (const auto& [slot, count] : history.moves)
     out["moves"].push_back({{"slot", slot}, {"count", count}});
+  if (history.copies_since != 0) out["copies_since"] = history.copies_since;
   return out;
 }
 
 void read_history(const Value& from, const std::map<uint32_t, NodeId>& homes, HomeHistory& out) {
   read_node(from["origin"], out.origin);
+  from["copies_since"].read_number(out.copies_since, 0, kMaxNumber);
   from["tentative"].for_each([&](const Value& one) {
     uint32_t slot = 0;
     if (one.read_number(slot, 0, kMaxReplicas) && homes.contains(slot))

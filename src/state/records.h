@@ -29,6 +29,8 @@ struct HomeHistory {
   /// Those of the service's homes that were chosen before their slots had run.
   std::map<uint32_t, NodeId> tentative;
   std::map<uint32_t, uint64_t> moves;  ///< how often `kith move` has moved each slot
+  /// When the service began to ask for standby copies. Records of copies from before that are void.
+  uint64_t copies_since = 0;
   bool operator==(const HomeHistory&) const = default;
 };
 

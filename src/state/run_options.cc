@@ -231,9 +231,14 @@ Status read_docker_socket(const std::string& value, RunOptions& out) {
   return {};
 }
 
-constexpr std::array<Known, 21> kKnown = {{{"container-name", nullptr},
+constexpr std::array<Known, 26> kKnown = {{{"container-name", nullptr},
                                            {"restart", nullptr},
                                            {"failover", nullptr},
+                                           {"volume-copies", nullptr},
+                                           {"volume-interval", nullptr},
+                                           {"volume-binds", nullptr},
+                                           {"volume-delay", nullptr},
+                                           {"volume-max-lag", nullptr},
                                            {"progress-deadline", nullptr},
                                            {"rebalance", nullptr},
                                            {"pull", nullptr},

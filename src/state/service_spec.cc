@@ -243,30 +243,6 @@ void read_failover(const Value& labels, ServiceSpec& spec) {
                            {"majority", Failover::kMajority}}});
 }
 
-/// As Go's durations are written, in whole units: `90s`, `1h30m`. Nothing if it is none.
-std::optional<Duration> duration_from(std::string_view text) {
-  constexpr std::array<std::pair<std::string_view, Duration>, 4> kUnits = {
-      {{"ms", std::chrono::milliseconds(1)},
-       {"h", std::chrono::hours(1)},
-       {"m", std::chrono::minutes(1)},
-       {"s", std::chrono::seconds(1)}}};
-  constexpr uint32_t kMost = 1'000'000;
-  Duration sum{};
-  if (text.empty()) return std::nullopt;
-  while (!text.empty()) {
-    uint32_t count = 0;
-    const auto [stop, error] = std::from_chars(text.data(), text.data() + text.size(), count);
-    if (error != std::errc{} || count > kMost) return std::nullopt;
-    text.remove_prefix(static_cast<size_t>(stop - text.data()));
-    const auto unit = std::find_if(kUnits.begin(), kUnits.end(),
-                                   [&](const auto& one) { return text.starts_with(one.first); });
-    if (unit == kUnits.end()) return std::nullopt;
-    text.remove_prefix(unit->first.size());
-    sum += count * unit->second;
-  }
-  return sum;
-}
-
 /// kith's own labels of a service.
 void read_own_labels(const Value& labels, ServiceSpec& spec) {
   if (!labels.present() || !labels.json()->is_object()) return;
@@ -324,6 +300,29 @@ void erase_field(Json& object, std::string_view name) {
 }
 
 }  // namespace
+
+std::optional<Duration> duration_from(std::string_view text) {
+  constexpr std::array<std::pair<std::string_view, Duration>, 4> kUnits = {
+      {{"ms", std::chrono::milliseconds(1)},
+       {"h", std::chrono::hours(1)},
+       {"m", std::chrono::minutes(1)},
+       {"s", std::chrono::seconds(1)}}};
+  constexpr uint32_t kMost = 1'000'000;
+  Duration sum{};
+  if (text.empty()) return std::nullopt;
+  while (!text.empty()) {
+    uint32_t count = 0;
+    const auto [stop, error] = std::from_chars(text.data(), text.data() + text.size(), count);
+    if (error != std::errc{} || count > kMost) return std::nullopt;
+    text.remove_prefix(static_cast<size_t>(stop - text.data()));
+    const auto unit = std::find_if(kUnits.begin(), kUnits.end(),
+                                   [&](const auto& one) { return text.starts_with(one.first); });
+    if (unit == kUnits.end()) return std::nullopt;
+    text.remove_prefix(unit->first.size());
+    sum += count * unit->second;
+  }
+  return sum;
+}
 
 Result<ServiceSpec> parse_service_spec(std::string_view json) {
   const std::optional<Json> parsed = json_read::parse_object(json);

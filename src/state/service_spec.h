@@ -144,6 +144,9 @@ constexpr uint32_t kMaxReplicas = 10'000;
   return spec.mode == ServiceMode::kGlobal || spec.mode == ServiceMode::kGlobalJob;
 }
 
+/// As Go's durations are written, in whole units: `90s`, `1h30m`. Nothing if it is none.
+[[nodiscard]] std::optional<Duration> duration_from(std::string_view text);
+
 /// Reads Docker's JSON, keys in any letter case, and applies Docker's defaults. kInvalid names the
 /// field and its value.
 [[nodiscard]] Result<ServiceSpec> parse_service_spec(std::string_view json);

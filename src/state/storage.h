@@ -78,11 +78,18 @@ struct StorageQuestion {
   bool users = false;    ///< also list its containers
   bool all = false;      ///< every volume is an item
 };
+/// How far a standby copy is behind, by the clock of the host that says so.
+struct CopyLag {
+  StorageItem item;
+  NodeId node;  ///< that has the copy
+  Duration lag{};
+};
 struct StorageAnswer {
   std::map<StorageItem, StorageFacts> items = {};
   /// Of `list`: kData or kShared, by name. Anonymous volumes are left out.
   std::optional<std::map<std::string, Presence>> volumes = {};
   std::vector<StorageUser> users = {};
+  std::vector<CopyLag> lags = {};
 };
 
 /// A volume's driver and options as one comparable text; empty for a plain local volume.
@@ -104,10 +111,21 @@ struct StorageNeed {
   bool operator==(const StorageNeed&) const = default;
 };
 
+/// What the labels `io.kith.volume-*` ask for.
+struct CopyPolicy {
+  uint32_t count = 1;  ///< with the primary
+  Duration interval = std::chrono::seconds(10);
+  /// How long a host may be down before a standby is replaced, or `eager` fails over.
+  Duration delay = std::chrono::minutes(3);
+  Duration max_lag = std::chrono::minutes(10);  ///< of a copy that is promoted automatically
+  std::vector<StorageItem> binds = {};
+};
+
 struct StorageNeeds {
   std::vector<StorageNeed> items;
   std::vector<StorageNeed> previous;  ///< what only the spec before an update has
   std::vector<std::string> partners;  ///< services whose namespaces its containers join
+  CopyPolicy copies = {};
   [[nodiscard]] bool empty() const { return items.empty() && previous.empty() && partners.empty(); }
 };
 /// Of one service, counting each slot's own. Its report must fit a record, with the previous

@@ -6,6 +6,7 @@
 #include "fuzz.h"
 #include "gossip/message.h"
 #include "state/claim_doc.h"
+#include "state/copies.h"
 #include "state/network_doc.h"
 #include "state/records.h"
 #include "state/storage.h"
@@ -158,6 +159,8 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   read_record<decode_greeting>(ByteView(data, size).subspan(1));
   read_record<decode_storage_report>(ByteView(data, size).subspan(1));
   read_json<storage_from_json>(ByteView(data, size).subspan(1));
+  read_json<copies_from_json>(ByteView(data, size).subspan(1));
+  read_json<transfer_from_json>(ByteView(data, size).subspan(1));
   must(within_limits(required_features(as_text(ByteView(data, size).subspan(1)))));
   kReaders[data[0] % std::size(kReaders)](ByteView(data, size).subspan(1));
   return 0;

@@ -1,82 +1,11 @@
 // The rules of docs/design/storage.md that need no second agent. tests/sim has the rest.
 
-#include "../placement/fixture.h"
-#include "bench.h"
 #include "node/storage/storage_controller.h"
-#include "node/store/storage_needs.h"
 #include "node/store/storage_view.h"
+#include "site.h"
 
 namespace kith::test {
 namespace {
-
-using namespace std::chrono_literals;
-using enum Presence;
-using Kind = StorageItem::Kind;
-
-std::string volume(const std::string& name, const std::string& more = "") {
-  return R"({"Type":"volume","Source":")" + name + R"(","Target":"/v")" + more + "}";
-}
-std::string folder(const std::string& path, const std::string& more = "") {
-  return R"({"Type":"bind","Source":")" + path + R"(","Target":"/b")" + more + "}";
-}
-const std::string kReadOnly = R"(,"ReadOnly":true)";
-const std::string kCreate = R"(,"BindOptions":{"CreateMountpoint":true})";
-
-std::string mounting(const std::string& name, const std::string& mounts,
-                     const std::string& rest = "") {
-  return spec_of(name, R"(,"Mounts":[)" + mounts + "]", rest);
-}
-
-ServiceDoc doc_of(const std::string& json) {
-  auto spec = parse_service_spec(json);
-  REQUIRE_MESSAGE(spec, json);
-  ServiceDoc doc = service(spec->name, 1);
-  doc.spec = std::move(*spec);
-  doc.storage.origin = node_id(1);
-  return doc;
-}
-
-/// Three hosts that have all reported. The services are deployed from n1.
-struct Site {
-  ServiceDoc& add(const std::string& json) { return docs.emplace_back(doc_of(json)); }
-  void has(uint32_t host, Kind kind, const std::string& name, Presence presence = kData) {
-    found[host][{kind, name}] = presence;
-  }
-
-  StoragePlan plan() {
-    std::deque<StorageNeeds> needs;
-    std::deque<StorageReport> reports;
-    StorageView view;
-    for (const NodeView& one : nodes) view.hosts.push_back({one.id, &one});
-    for (const ServiceDoc& doc : docs) {
-      view.services.push_back({&doc, &needs.emplace_back(storage_needs(doc))});
-      for (uint32_t host = 1; host <= nodes.size(); ++host) {
-        StorageReport& report = reports.emplace_back(StorageReport{doc.id, {}});
-        for (const StorageNeed& need : needs.back().items)
-          report.entries.push_back({need.item.hash(),
-                                    found[host].try_emplace(need.item, kMissing).first->second,
-                                    -1,
-                                    {}});
-        std::ranges::sort(report.entries, {}, &StorageReport::Entry::item);
-        view.services.back().reports[node_id(host)] = &report;
-      }
-    }
-    return plan_storage(view);
-  }
-
-  /// The hosts that may start the slot, such as `n1 n3`, or else what it waits for.
-  std::string where(const std::string& name, uint32_t slot = 1) {
-    const ServiceStorage storage = plan().services.at(name);
-    std::string hosts;
-    for (const NodeView& one : nodes)
-      if (storage.allows(slot, one.id)) hosts += (hosts.empty() ? "" : " ") + one.name;
-    return hosts.empty() ? storage.wait_of(slot).text : hosts;
-  }
-
-  std::vector<NodeView> nodes = {node(1), node(2), node(3)};
-  std::deque<ServiceDoc> docs;
-  std::map<uint32_t, std::map<StorageItem, Presence>> found;
-};
 
 const std::string kThree = R"(,"Mode":{"Replicated":{"Replicas":3}})";
 
@@ -124,6 +53,17 @@ TEST_CASE("storage plan: a global service runs wherever its sources exist or can
   site.has(3, Kind::kPath, "/srv/c", kFile);
   CHECK(site.where("each", 0) == "n1 n2 n3");
   CHECK(site.where("some", 0) == "n3");
+}
+
+TEST_CASE("storage plan: a job spreads over the hosts that have its folder, and no further") {
+  Site site;
+  site.add(mounting("job", folder("/srv/out", kCreate),
+                    R"(,"Mode":{"ReplicatedJob":{"TotalCompletions":3,"MaxConcurrent":3}})"));
+  site.has(2, Kind::kPath, "/srv/out");
+  CHECK(site.where("job") == "n2");
+  site.has(1, Kind::kPath, "/srv/out", kEmpty);
+  site.has(3, Kind::kPath, "/srv/out", kEmpty);
+  CHECK(site.where("job") == "n1 n2 n3");
 }
 
 TEST_CASE("storage plan: no folder is created in the place of another host's file") {

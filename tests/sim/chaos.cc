@@ -5,6 +5,7 @@
 #include <set>
 
 #include "defects.h"
+#include "fake_copiers.h"
 #include "people.h"
 
 namespace kith::sim {
@@ -18,7 +19,8 @@ constexpr Duration kRest = 5s;
 /// Plays faults on a world. What a fault began it ends itself, at the latest when the chaos does.
 class Player {
  public:
-  Player(World& world, Duration length) : world_(world), end_(world.now() + length) {}
+  Player(World& world, Duration length, FakeCopiers* copiers)
+      : world_(world), copiers_(copiers), end_(world.now() + length) {}
 
   void begin(const Fault& fault) {
     at_ = fault.host % world_.size();
@@ -38,7 +40,10 @@ class Player {
   void play(FaultKind kind) {
     switch (kind) {
       case FaultKind::kEdit:
-        return people::edit_service(world_, at_, rng_);
+        return (copiers_ != nullptr ? people::edit_copied_service : people::edit_service)(
+            world_, at_, rng_);
+      case FaultKind::kCopier:
+        return copiers_->kill(at_);
       case FaultKind::kStorage:
         return people::edit_stored_service(world_, at_, rng_);
       case FaultKind::kFlood:
@@ -217,6 +222,7 @@ class Player {
   }
 
   World& world_;
+  FakeCopiers* copiers_;  ///< null in a run without copies
   Instant end_;
   size_t at_ = 0;
   size_t other_ = 0;
@@ -264,11 +270,13 @@ std::string command_line(const RunShape& shape) {
 
 Duration play(World& world, const RunShape& shape, bool stop_at_violation) {
   const auto over = [&] { return stop_at_violation && !world.violations().empty(); };
+  FakeCopiers* copiers =
+      std::ranges::count(shape.kinds, FaultKind::kCopier) != 0 ? &add_copiers(world) : nullptr;
   world.start_all();
   if (!world.run_until([&] { return world.converged(); }, kMeet))
     world.violated("start", "the hosts do not find each other within 30 s");
   world.run_for(kRest);
-  Player player(world, shape.length);
+  Player player(world, shape.length, copiers);
   const Instant begun = world.now();
   for (const Fault& fault : schedule_of(shape)) {
     world.run_for(begun + fault.at - world.now());

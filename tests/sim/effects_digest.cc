@@ -35,14 +35,15 @@ void EffectsDigest::mix(const char* kind, uint64_t hash, Instant now) {
 
 void EffectsDigest::add(const NodeEffects& effects, Instant now) {
   // A new kind of effect fails to compile here.
-  const auto& [datagrams, streams, persists, tunnels, commands, images, overlay, names, traffic,
-               paths, edits, attached, events, stop] = effects;
+  const auto& [datagrams, streams, persists, tunnels, commands, images, copier, overlay, names,
+               traffic, paths, edits, attached, events, stop] = effects;
   for (const auto& one : datagrams) mix("datagram", hash_all(one.to, one.bytes.size()), now);
   for (const auto& one : streams) mix("stream", hash_stream(one), now);
   for (const auto& one : persists) mix("disk write", hash_persist(one), now);
   for (const auto& one : tunnels) mix("tunnel", hash_of(one), now);
   for (const auto& one : commands) mix("engine command", hash_of(one), now);
   for (const auto& one : images) mix("image command", hash_of(one), now);
+  for (const auto& one : copier) mix("copier command", hash_of(one), now);
   if (overlay) mix("overlay", hash_of(overlay), now);
   if (names) mix("DNS addresses", hash_of(names), now);
   if (traffic) mix("traffic rules", hash_of(traffic), now);

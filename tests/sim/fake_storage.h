@@ -27,6 +27,7 @@ class FakeStorage {
 
   /// Puts something there, as a user would. Each call adds to its size.
   void put(const StorageItem& item, Presence presence = Presence::kData);
+  void remove(const StorageItem& item) { items_.erase(item); }
   /// Deletes every volume and folder. Files stay.
   void wipe();
   /// While this is set, paths do not answer.

@@ -39,8 +39,9 @@ enum class FaultKind : uint8_t {
   kRotate,     ///< `kith key rotate`
   kStorage,    ///< somebody creates, moves or removes a service that has storage
   kWipe,       ///< the power goes, and the volumes are gone afterwards
+  kCopier,  ///< a copier is killed. With this kind, all edits are of services whose data is copied.
 };
-constexpr size_t kFaultKinds = 27;
+constexpr size_t kFaultKinds = 28;
 
 [[nodiscard]] std::string_view name_of(FaultKind kind);
 [[nodiscard]] std::optional<FaultKind> fault_kind(std::string_view name);

@@ -14,6 +14,11 @@ namespace kith::sim::people {
 void edit_service(World& world, size_t host, Rng& rng);
 /// The same for a service that mounts something, or joins the network of one that does.
 void edit_stored_service(World& world, size_t host, Rng& rng);
+/// The same for a service with standby copies, or one that is moved with its data.
+void edit_copied_service(World& world, size_t host, Rng& rng);
+/// One of those: `kept` (and `mate`, which shares a volume with it), `quorum`, `hasty` or `moved`.
+[[nodiscard]] std::string copied_spec(const std::string& name, uint32_t copies,
+                                      uint32_t replicas = 1, const std::string& image = "nginx");
 /// More edits at once than may wait.
 void flood(World& world, size_t host, Rng& rng);
 void rotate_key(World& world, size_t host, Rng& rng);

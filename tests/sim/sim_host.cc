@@ -241,6 +241,7 @@ void SimHost::carry_out(NodeEffects&& effects) {
     if (const auto* start = std::get_if<StartTask>(&command)) observer_->starting(index_, *start);
     engine_.run(command);
   }
+  if (copier) std::ranges::for_each(effects.copier, copier);
   if (effects.overlay) make_overlay(*effects.overlay);
   for (const ClusterEvent& event : effects.events) observer_->event(index_, event);
   for (const EditDone& done : effects.edits) observer_->edit_done(index_, done.edit, done.outcome);

@@ -118,6 +118,8 @@ class SimHost final : private NodeWatcher {
   /// An input of the driver's; held while frozen.
   using Input = std::function<void(Node&, Now, NodeEffects&)>;
   void take(Input input);
+  /// Gets the node's commands for its copier.
+  std::function<void(const CopierCommand&)> copier;
   /// What came of tunnels, for tests that drive some.
   std::vector<TunnelNews> tunnel_news;
 

@@ -30,10 +30,11 @@ constexpr char kHelp[] =
   --calm M         without faults after that [2]
   --lull M         faults come in bursts, so many minutes apart on average, and some last for minutes
                    [0: one storm, 27 faults and edits a minute for every ten hosts, 109 at most]
-  --faults LIST    kinds, with commas; `none`; `all` [all but clone and rotate]:
+  --faults LIST    kinds, with commas; `none`; `all` [all but clone, rotate and copier]:
                    kill crash freeze stall partition oneway loss reorder link clock full losedisk
                    clone exit vanish unhealthy engine slowpull badstart flood drain leave noderm
-                   rotate storage wipe. Edits always come.
+                   rotate storage wipe copier. Edits always come; with `copier` they concern
+                   standby copies and moves with data, and the checker `lineage` judges.
   --only LIST      of the faults drawn, these by number (what a shrunk run replays)
   --drawn-for N    hosts the faults are drawn for [--nodes]; a host beyond --nodes wraps round
   --seeds COUNT    so many seeds from --seed on, a process each, one a core at a time

@@ -125,6 +125,9 @@ class World final : private NetworkUser, private HostObserver {
   [[nodiscard]] std::string clock() const;
   /// A further one that looks on from here on.
   void watch(std::unique_ptr<Checker> checker) { checkers_.push_back(std::move(checker)); }
+  void stop_watching(std::string_view checker) {
+    std::erase_if(checkers_, [&](const auto& one) { return one->name() == checker; });
+  }
   struct Said {
     Instant at;
     size_t host = 0;

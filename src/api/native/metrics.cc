@@ -34,6 +34,10 @@ class Writer {
   void value(const std::string& name, const std::string& labels, uint64_t value) {
     out_ += name + (labels.empty() ? "" : "{" + labels + "}") + " " + std::to_string(value) + "\n";
   }
+  void seconds(const std::string& name, const std::string& labels, Duration time) {
+    out_ += name + "{" + labels + "} " +
+            std::to_string(std::chrono::duration<double>(time).count()) + "\n";
+  }
   void one(const std::string& name, const char* type, const std::string& help, uint64_t number) {
     head(name, type, help);
     value(name, "", number);
@@ -48,6 +52,32 @@ std::string metric_name(std::string_view counter) {
   std::string out = "kith_";
   for (const char c : counter) out += std::isalnum(static_cast<unsigned char>(c)) != 0 ? c : '_';
   return out + "_total";
+}
+
+void write_copies(const StatusReport& status, Writer& out) {
+  if (status.copy_sets.empty()) return;
+  const auto each_set = [&](const std::string& name, const char* type, const char* help,
+                            auto number) {
+    out.head(name, type, help);
+    for (const CopySetEntry& set : status.copy_sets)
+      out.value(name, label("slot", set.slot), static_cast<uint64_t>(set.*number));
+  };
+  each_set("kith_volume_copies_desired", "gauge", "Copies that a slot's data should have.",
+           &CopySetEntry::wanted);
+  each_set("kith_volume_copies_current", "gauge",
+           "Copies that are up and do not lag, with the primary.", &CopySetEntry::current);
+  each_set("kith_volume_sent_bytes_total", "counter", "Sent to standbys by this host.",
+           &CopySetEntry::sent_bytes);
+  each_set("kith_volume_pauses_total", "counter",
+           "How often this host has frozen the slot's containers.", &CopySetEntry::pauses);
+  out.head("kith_volume_last_pause_seconds", "gauge", "How long they were frozen the last time.");
+  for (const CopySetEntry& set : status.copy_sets)
+    out.seconds("kith_volume_last_pause_seconds", label("slot", set.slot), set.last_pause);
+  out.head("kith_volume_copy_lag_seconds", "gauge",
+           "A standby has every write that is older than this. On its primary and on itself.");
+  for (const CopyEntry& copy : status.copies)
+    out.seconds("kith_volume_copy_lag_seconds",
+                label("volume", copy.volume) + "," + label("node", copy.node), copy.lag);
 }
 
 }  // namespace
@@ -85,6 +115,7 @@ std::string metrics_text(const StatusReport& status, std::span<const NodeEntry> 
   out.head("kith_tasks", "gauge", "Tasks by state.");
   for (const auto& [state, count] : by_state) out.value("kith_tasks", label("state", state), count);
 
+  write_copies(status, out);
   for (const auto& [name, value] : status.counters)
     out.one(metric_name(name), "counter", "Since this agent started.", value);
   return out.take();

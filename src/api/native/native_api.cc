@@ -12,7 +12,6 @@
 #include "api/native/native_json.h"
 #include "api/native/public_view.h"
 #include "api/time_text.h"
-#include "base/listed.h"
 #include "io/address.h"
 
 namespace kith {
@@ -123,7 +122,8 @@ NativeApi::NativeApi(Loop& loop, Cluster& cluster)
       events_(loop, cluster),
       logs_(loop, cluster),
       images_(loop, cluster),
-      storage_(loop, cluster),
+      storage_(loop, cluster, std::bind_front(&NativeApi::forward, this)),
+      copies_(cluster, std::bind_front(&NativeApi::forward, this)),
       peers_(loop, {}) {}
 
 bool NativeApi::owns(std::string_view path) {
@@ -224,12 +224,7 @@ void NativeApi::fetch_image(const Call& call) {
   if (!from) return refuse_with(exchange, from.error());
   if (image.empty() || (*from)->view.id == (*at)->view.id)
     return refuse_with(exchange, {400, "images: name one, and another node that has it"});
-  if (const NodeId id = (*at)->view.id; id != cluster_.self()) {
-    ForwardOptions options;
-    options.peer = "node " + (*at)->view.name;
-    options.reach = [this, id] { return cluster_.reach(id); };
-    return peers_.forward(exchange, std::move(options));
-  }
+  if ((*at)->view.id != cluster_.self()) return forward(exchange, (*at)->view.id);
   exchange->begin(200, {{"Content-Type", "application/x-ndjson"}});
   auto last = std::make_shared<uint32_t>(101);
   cluster_.fetch_image(
@@ -280,37 +275,53 @@ void NativeApi::move(const Call& call) {
   const auto service = find_service(services, slot->service);
   if (!service) return refuse_with(exchange, service.error());
   const NodeId to = (*node)->view.id;
-  const bool pinned = (*service)->doc.spec.failover == Failover::kPinned;
-  const auto group =
-      cluster_.storage() != nullptr ? cluster_.storage()->moved_with(*slot) : std::nullopt;
-  std::vector<std::string> others;
-  for (const SlotKey& other : group.value_or(std::vector<SlotKey>{}))
-    others.push_back(other.index == 0 ? other.service : other.text());
-  const bool with_data =
-      group && std::ranges::any_of(*group, [](const SlotKey& other) { return other.index != 0; });
-  if (with_data && !docker_bool(query_of(exchange, "no_copy")))
+  std::vector<std::string> binds;
+  for (const auto& [key, value] : exchange->request().query)
+    if (key == "bind") binds.push_back(value);
+  if (cluster_.storage() != nullptr && cluster_.storage()->moved_with(*slot))
+    return copies_.move(exchange, *slot, **node, docker_bool(query_of(exchange, "no_copy")),
+                        std::move(binds));
+  if (!binds.empty())
     return refuse_with(
-        exchange, {409, slot->text() + " shares storage or a namespace with " + listed(others) +
-                            ", which would move too. Their data is not copied: add --no-copy to "
-                            "start them all on what " +
-                            (*node)->view.name + " has"});
-  if (!pinned && !group && to != cluster_.self()) {
-    ForwardOptions options;
-    options.peer = "node " + (*node)->view.name;
-    options.reach = [this, to] { return cluster_.reach(to); };
-    return peers_.forward(exchange, std::move(options));
-  }
+        exchange, {400, "--bind: " + slot->text() +
+                            " has no data of its own, so nothing is copied. Leave --bind out"});
+  if ((*service)->doc.spec.failover != Failover::kPinned && to != cluster_.self())
+    return forward(exchange, to);
   Json moves = {{"slot", slot->text()}, {"node", (*node)->view.name}};
-  if (!others.empty()) moves["with"] = others;
   const auto& homes = (*service)->doc.homes;
   if (const auto home = homes.find(slot->index);
-      pinned && home != homes.end() && home->second != to)
+      (*service)->doc.spec.failover == Failover::kPinned && home != homes.end() &&
+      home->second != to)
     for (const NodeEntry& one : nodes)
       if (one.view.id == home->second) moves["home"] = one.view.name;
   cluster_.move_slot(*slot, to, [exchange, moves](const Status& status) {
     if (!status) return refuse_with(exchange, to_api_error(status.error()));
     exchange->send_json(200, dump(moves));
   });
+}
+
+void NativeApi::move_progress(const Call& call) {
+  const auto slot = parse_slot(query_of(call.exchange, "slot"), cluster_);
+  if (!slot) return refuse_with(call.exchange, slot.error());
+  if (cluster_.storage() == nullptr) return call.exchange->send_error(404, "page not found");
+  copies_.progress(call.exchange, *slot);
+}
+
+void NativeApi::verify_volume(const Call& call) {
+  if (cluster_.storage() == nullptr) return call.exchange->send_error(404, "page not found");
+  const std::string text = query_of(call.exchange, "verification");
+  std::optional<uint64_t> number;
+  if (call.exchange->request().method != "POST")
+    std::from_chars(text.data(), text.data() + text.size(), number.emplace());
+  copies_.verify(call.exchange, query_of(call.exchange, "name"), number);
+}
+
+void NativeApi::forward(const ExchangePtr& exchange, const NodeId& to) {
+  ForwardOptions options;
+  for (const NodeEntry& node : cluster_.nodes())
+    if (node.view.id == to) options.peer = "node " + node.view.name;
+  options.reach = [this, to] { return cluster_.reach(to); };
+  peers_.forward(exchange, std::move(options));
 }
 
 void NativeApi::list_volumes(const Call& call) {
@@ -329,11 +340,10 @@ void NativeApi::leave(const Call& call) {
   if (keep && clean)
     return refuse_with(exchange, {400, "clean: what kith made cannot keep running; ask for one"});
   const Leave how = keep ? Leave::kKeepRunning : clean ? Leave::kClean : Leave::kStop;
-  const Json answer = {{"pinned", pinned_here(cluster_)}};
   const bool force = docker_bool(query_of(exchange, "force"));
-  cluster_.leave(how, force, [exchange, answer](const Status& status) {
+  cluster_.leave(how, force, [this, exchange](const Status& status) {
     if (!status) return refuse_with(exchange, to_api_error(status.error()));
-    exchange->send_json(200, dump(answer));
+    exchange->send_json(200, dump({{"pinned", pinned_here(cluster_)}}));
   });
 }
 

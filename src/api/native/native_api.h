@@ -9,6 +9,7 @@
 #include "api/logs/log_stream.h"
 #include "api/native/backup_api.h"
 #include "api/route.h"
+#include "api/storage/copies_api.h"
 #include "api/storage/storage_api.h"
 #include "io/http_proxy.h"
 #include "io/http_server.h"
@@ -24,8 +25,7 @@ namespace kith {
 ///   GET  backup; POST restore[?dry_run=1][&force=1][&skip_unreadable=1]; unix socket only
 ///   GET  logs?service=ID|task=ID&...   this host's part, in Docker's frames; unix socket only
 ///   GET  moves                         what would make the load even
-///   POST move?slot=web.2&to=NODE       answered by that node; a pinned slot's home by any, with
-///       the `home` it had
+///   POST move?slot=web.2&to=NODE       answered by that node, or by storage/copies_api.h
 ///   POST leave[?keep_running=1]        `{"pinned":[SLOT]}`: what waits for this host from now on
 ///   POST nodes/{id}/images?image=NAME&from=ID    that node fetches it there: a JSON object a line,
 ///   `{"percent":N}` while it comes, at last `{"done":true}` or `{"error":WORDS}`; unix socket only
@@ -61,6 +61,8 @@ class NativeApi {
 
   void leave(const Call& call);
   void move(const Call& call);
+  void move_progress(const Call& call);
+  void verify_volume(const Call& call);
   void logs(const Call& call);
   void check(const Call& call);
   void backup(const Call& call);
@@ -76,12 +78,15 @@ class NativeApi {
   void list_volumes(const Call& call);
   void remove_volume(const Call& call);
 
+  void forward(const ExchangePtr& exchange, const NodeId& to);
+
   Cluster& cluster_;
   BackupApi backups_;
   EventStreams events_;
   LogStreams logs_;
   ImageResolver images_;
   StorageApi storage_;
+  CopiesApi copies_;
   HttpProxy peers_;  ///< to other nodes only
 };
 

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "api/cluster_copies.h"
 #include "api/cluster_storage.h"
 #include "api/error.h"
 #include "api/json.h"
@@ -19,10 +20,6 @@ void send_error(const ExchangePtr& exchange, const Error& error) {
   exchange->send_error(refusal.status, refusal.message);
 }
 
-StorageItem item_named(const std::string& name) {
-  return {name.starts_with('/') ? StorageItem::Kind::kPath : StorageItem::Kind::kVolume, name};
-}
-
 /// The one copy that the user means.
 Answer<VolumeCopy> choose_copy(std::vector<VolumeCopy> copies, const StorageItem& item,
                                const std::string& node) {
@@ -33,6 +30,9 @@ Answer<VolumeCopy> choose_copy(std::vector<VolumeCopy> copies, const StorageItem
   if (copies.empty())
     return refuse(404,
                   item.text() + " not found" + (node.empty() ? " on any host" : " on " + node));
+  // A host may have other data under the name of its standby copy. That is removed second.
+  if (copies.size() == 2 && copies[0].node == copies[1].node)
+    return copies[copies[0].of_copier() ? 0 : 1];
   if (copies.size() == 1) return copies.front();
   std::vector<std::string> hosts;
   for (const VolumeCopy& copy : copies)
@@ -52,10 +52,14 @@ std::string objection(const VolumeCopy& copy, bool only_copy, bool force) {
                  : copy.host + " " + copy.silent + ", so " + copy.item.text() +
                        " cannot be removed there. If it is gone for good, --force makes the "
                        "cluster forget it";
+  if (copy.role == "standby" && !copy.services.empty() && !force)
+    return what + " is a standby copy of service " + listed(copy.services) +
+           ". Add --force to delete it";
+  if (copy.of_copier()) return {};
   if (folder && copy.facts.presence != Presence::kMissing &&
       copy.facts.presence != Presence::kEmpty)
     return "kith does not delete folders. Remove " + what + " yourself";
-  if (!copy.services.empty() && (only_copy || copy.last_used) && !force)
+  if (!copy.services.empty() && (only_copy || copy.last_used || copy.role == "primary") && !force)
     return what + " holds the data of service " + listed(copy.services) +
            ". Remove the service first, or add --force";
   return {};
@@ -172,15 +176,18 @@ void StorageApi::remove(const ExchangePtr& exchange, const std::string& name,
 }
 
 void StorageApi::remove_copy(const ExchangePtr& exchange, const VolumeCopy& copy) {
-  const bool deletes = copy.silent.empty() && copy.item.kind == StorageItem::Kind::kVolume;
+  const bool deletes =
+      copy.silent.empty() && (copy.item.kind == StorageItem::Kind::kVolume || copy.of_copier());
   const std::string answer =
       dump({{"name", copy.item.name}, {"node", copy.host}, {"deleted", deletes}});
-  if (!deletes)
-    return cluster_.storage()->forget(copy.node, copy.item,
-                                      [exchange, answer](const Status& status) {
-                                        if (!status) return send_error(exchange, status.error());
-                                        exchange->send_json(200, answer);
-                                      });
+  const auto reply = [exchange, answer](const Status& status) {
+    if (!status) return send_error(exchange, status.error());
+    exchange->send_json(200, answer);
+  };
+  if (!deletes) return cluster_.storage()->forget(copy.node, copy.item, reply);
+  if (copy.of_copier() && copy.node != cluster_.self()) return forward_(exchange, copy.node);
+  if (copy.of_copier())
+    return cluster_.storage()->copies().discard(copy.item, copy.kept ? copy.kept->id : "", reply);
   HttpClient engine = copy.node == cluster_.self()
                           ? HttpClient(loop_, StreamAddress::local(cluster_.engine_socket()))
                           : HttpClient(loop_, "node " + copy.host,

@@ -12,13 +12,17 @@
 
 namespace kith {
 
+/// Lets that node's agent answer the request.
+using Forward = std::function<void(const ExchangePtr&, const NodeId&)>;
+
 /// The routes under /kith/v1/storage and /kith/v1/volumes: docs/reference/http-api.md.
 class StorageApi {
  public:
   static constexpr size_t kMaxUnderWay = 16;
   static constexpr size_t kMaxBody = 16 << 20;
 
-  StorageApi(Loop& loop, Cluster& cluster) : loop_(loop), cluster_(cluster) {}
+  StorageApi(Loop& loop, Cluster& cluster, Forward forward)
+      : loop_(loop), cluster_(cluster), forward_(std::move(forward)) {}
 
   void probe(const ExchangePtr& exchange);
   void plan(const ExchangePtr& exchange);
@@ -37,6 +41,7 @@ class StorageApi {
 
   Loop& loop_;
   Cluster& cluster_;
+  Forward forward_;
   std::list<std::unique_ptr<Survey>> surveys_;
   std::list<HttpCall> removals_;
 };

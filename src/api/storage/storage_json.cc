@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <tuple>
 
+#include "api/cluster_copies.h"
 #include "api/cluster_storage.h"
 #include "api/json.h"
 #include "api/time_text.h"
@@ -81,12 +82,58 @@ Json other_writers(const std::vector<ServicePreview>& services, const Names& nam
   return out;
 }
 
+/// The copy's own host knows best. Else its primary may know.
+std::optional<Duration> lag_of(const VolumeCopy& copy, const Survey::Outcome& survey) {
+  std::optional<Duration> found;
+  for (const auto& [node, answer] : survey.answers)
+    for (const CopyLag& one : answer.lags)
+      if (one.item == copy.item && one.node == copy.node && (!found || node == copy.node))
+        found = one.lag;
+  return found;
+}
+
+/// Adds what copiers have outside Docker's volumes, and the roles of the rest.
+void add_copies(ClusterCopies& copies, const Names& names, const Survey::Outcome& survey,
+                std::vector<VolumeCopy>& out) {
+  for (const auto& [node, doc] : copies.records()) {
+    if (!names.contains(node)) continue;
+    const auto silent = survey.silent.find(node);
+    const VolumeCopy there{{},        node,
+                           doc->name, silent == survey.silent.end() ? "" : silent->second,
+                           false,     {Presence::kData}};
+    for (const auto& [item, record] : doc->copies) {
+      const auto same = [&, &name = item](const VolumeCopy& copy) {
+        return copy.item == name && copy.node == there.node;
+      };
+      if (record.copy.role == CopyRole::kStandby) {
+        std::erase_if(out, [&](const VolumeCopy& copy) {
+          return same(copy) && copy.facts.presence <= Presence::kEmpty;
+        });
+        VolumeCopy& copy = out.emplace_back(there);
+        copy.item = item;
+        copy.role = record.copy.whole() ? "standby" : "incomplete";
+        if (record.copy.whole()) copy.lag = lag_of(copy, survey);
+      } else if (const auto copy = std::ranges::find_if(out, same); copy != out.end()) {
+        for (const CopySet& set : copies.plan().copy_sets)
+          if (!set.primary.none() && std::ranges::binary_search(set.items, item))
+            copy->role = set.primary == node ? "primary" : "old";
+      }
+    }
+    for (const KeptCopy& kept : doc->kept) {
+      VolumeCopy& copy = out.emplace_back(there);
+      copy.item = {kept.item.kind, kept.name()};
+      copy.role = "kept";
+      copy.kept = kept;
+    }
+  }
+}
+
 void mark_last_used(std::vector<VolumeCopy>& copies, ClusterStorage& storage) {
   const auto remembered = storage.remembered();
   const auto used = [&](const VolumeCopy& copy) -> uint64_t {
     const auto doc = remembered.find(copy.node);
     const auto* kept = doc == remembered.end() ? nullptr : doc->second->find(copy.item);
-    return kept == nullptr ? 0 : kept->used;
+    return kept == nullptr || copy.of_copier() ? 0 : kept->used;
   };
   for (auto first = copies.begin(); first != copies.end();) {
     const auto end = std::find_if(first, copies.end(),
@@ -140,8 +187,14 @@ std::vector<VolumeCopy> volume_copies(Cluster& cluster, const Survey::Outcome& s
                        !names.contains(node),
                        {kept.presence}});
   }
+  add_copies(storage.copies(), names, survey, out);
   const auto users = storage.users();
   for (VolumeCopy& copy : out) {
+    const auto keeps_it = [&](const CopySet& set) {
+      return std::ranges::binary_search(set.all_items(), copy.item);
+    };
+    if (copy.of_copier() && std::ranges::none_of(storage.copies().plan().copy_sets, keeps_it))
+      continue;
     std::set<std::string> services(copy.services.begin(), copy.services.end());
     if (const auto named = users.find(copy.item); named != users.end())
       services.insert(named->second.begin(), named->second.end());
@@ -159,19 +212,25 @@ std::string volumes_json(const std::vector<VolumeCopy>& copies, const Cluster& c
   for (const VolumeCopy& copy : copies) {
     const bool measured = copy.facts.bytes >= 0;
     Json one = to_json(copy.item);
-    one.update({{"node", copy.host},
-                {"node_id", copy.node.docker_id()},
-                {"reachable", copy.silent.empty()},
-                {"node_removed", copy.removed},
-                {"state", to_string(copy.facts.presence)},
-                {"bytes", measured ? Json(copy.facts.bytes) : Json()},
-                {"bytes_partial", copy.facts.partial},
-                {"modified", measured ? Json(rfc3339(copy.facts.modified)) : Json()},
-                {"modified_ms", copy.facts.modified.ms},
-                {"last_used", copy.last_used},
-                {"services", copy.services},
-                {"containers", copy.containers},
-                {"orphan", copy.services.empty() && copy.containers.empty()}});
+    one.update(
+        {{"node", copy.host},
+         {"node_id", copy.node.docker_id()},
+         {"reachable", copy.silent.empty()},
+         {"node_removed", copy.removed},
+         {"state", to_string(copy.facts.presence)},
+         {"bytes", measured ? Json(copy.facts.bytes) : Json()},
+         {"bytes_partial", copy.facts.partial},
+         {"modified",
+          measured && copy.facts.modified.ms != 0 ? Json(rfc3339(copy.facts.modified)) : Json()},
+         {"modified_ms", copy.facts.modified.ms},
+         {"last_used", copy.last_used},
+         {"services", copy.services},
+         {"containers", copy.containers},
+         {"orphan", copy.services.empty() && copy.containers.empty() && !copy.kept},
+         {"role", copy.role.empty() ? Json() : Json(copy.role)},
+         {"lag_ms", copy.lag ? Json(std::chrono::ceil<std::chrono::milliseconds>(*copy.lag).count())
+                             : Json()}});
+    if (copy.kept) one["path"] = copy.kept->path;
     volumes.push_back(std::move(one));
   }
   return dump(

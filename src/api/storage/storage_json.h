@@ -5,6 +5,7 @@
 
 #include "api/cluster.h"
 #include "api/storage/survey.h"
+#include "state/lineage.h"
 
 namespace kith {
 
@@ -19,6 +20,14 @@ struct VolumeCopy {
   bool last_used = false;  ///< a task last started on this copy, of several
   std::vector<std::string> services = {};
   std::vector<std::string> containers = {};
+  /// `primary`, `standby`, `incomplete`, `old` or `kept`; empty for a volume that kith has not
+  /// copied.
+  std::string role = {};
+  std::optional<Duration> lag = {};
+  std::optional<KeptCopy> kept = {};  ///< `item` has its name
+
+  /// It lies outside Docker's volumes, and the copier deletes it.
+  [[nodiscard]] bool of_copier() const { return kept || role == "standby" || role == "incomplete"; }
 };
 
 /// Ordered by item, then host.

@@ -73,6 +73,10 @@ std::string why_silent(const NodeEntry& node) {
 
 }  // namespace
 
+StorageItem item_named(const std::string& name) {
+  return {name.starts_with('/') ? StorageItem::Kind::kPath : StorageItem::Kind::kVolume, name};
+}
+
 Json to_json(const StorageItem& item) {
   return {{"type", kKinds.at(static_cast<size_t>(item.kind))}, {"name", item.name}};
 }
@@ -115,7 +119,13 @@ std::string answer_json(const StorageAnswer& answer) {
                      {"image", user.image},
                      {"writes", items_json(user.writes)},
                      {"reads", items_json(user.reads)}});
-  return dump({{"items", std::move(items)}, {"containers", std::move(users)}});
+  Json lags = Json::array();
+  for (const CopyLag& one : answer.lags)
+    lags.emplace_back(to_json(one.item))
+        .update({{"node", one.node.hex()},
+                 {"lag_ms", std::chrono::ceil<std::chrono::milliseconds>(one.lag).count()}});
+  return dump(
+      {{"items", std::move(items)}, {"containers", std::move(users)}, {"lags", std::move(lags)}});
 }
 
 Result<StorageAnswer> answer_from(const std::string& body) {
@@ -138,6 +148,11 @@ Result<StorageAnswer> answer_from(const std::string& body) {
     out.users.push_back({text("id"), text("name"), text("state"), text("project"), text("service"),
                          items("writes"), items("reads"), text("image")});
   }
+  for (const Json& one : list_at(json, "lags"))
+    if (const auto item = item_from(one))
+      out.lags.push_back({*item, NodeId::from_hex(text_of(member(one, "node"))).value_or(NodeId{}),
+                          std::chrono::milliseconds(std::clamp<int64_t>(number_at(one, "lag_ms", 0),
+                                                                        0, int64_t{1} << 42))});
   return out;
 }
 

@@ -12,6 +12,9 @@
 
 namespace kith {
 
+/// A volume's name, or a folder's absolute path.
+[[nodiscard]] StorageItem item_named(const std::string& name);
+
 // POST /kith/v1/storage/probe, and its answer.
 [[nodiscard]] Json to_json(const StorageItem& item);
 [[nodiscard]] std::string question_json(const StorageQuestion& question);

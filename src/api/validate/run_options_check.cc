@@ -7,6 +7,7 @@
 #include "base/suggest.h"
 #include "lease/lease.h"
 #include "state/cluster_socket.h"
+#include "state/copies.h"
 #include "state/run_options.h"
 
 namespace kith {
@@ -98,6 +99,13 @@ Answer<void> check_kith_labels(const Json& spec) {
   const int64_t limit = memory.is_number_integer() ? memory.get<int64_t>() : 0;
   Status checked = check_label_names(all);
   if (checked) checked = check_socket_label(spec);
+  if (const std::string copies(kCopiesLabel);
+      checked && !all.contains(copies) &&
+      !at(at(at(at(spec, "TaskTemplate"), "ContainerSpec"), "Labels"), copies.c_str()).is_null())
+    checked = fail(ErrorCode::kInvalid,
+                   copies +
+                       " is a label of the service, and copies nothing as a label of its "
+                       "containers. Put it under deploy.labels, or use --label");
   if (checked) {
     if (const auto options = parse_run_options(all); !options)
       checked = fail(options.error());

@@ -5,8 +5,10 @@
 #include <utility>
 
 #include "engine/plan.h"
+#include "node/edits/edit_copies.h"
 #include "node/edits/edit_ports.h"
 #include "node/edits/edit_rollout.h"
+#include "node/store/copy_policy.h"
 #include "node/store/homes.h"
 #include "node/store/storage_needs.h"
 #include "state/ingress.h"
@@ -78,11 +80,11 @@ Status check_failover(const ServiceSpec& before, const ServiceSpec& after) {
   return fail(ErrorCode::kInvalid, "label io.kith.failover: service " + after.name +
                                        (needs ? " cannot become" : " is") + " a majority service" +
                                        (needs ? "" : " for good") +
-                                       "; remove it and create it anew");
+                                       "; remove it and create it anew, which keeps its volumes");
 }
 
 /// `before`: null for a new service.
-Status note_origin(ServiceDoc& doc, const ServiceDoc* before, const NodeId& self) {
+Status note_storage(ServiceDoc& doc, const ServiceDoc* before, const NodeId& self) {
   const StorageNeeds needs = storage_needs(doc);
   if (needs.items.size() >= kMaxStorageNeeds)
     return fail(ErrorCode::kInvalid, "service " + doc.name + " has " +
@@ -90,6 +92,11 @@ Status note_origin(ServiceDoc& doc, const ServiceDoc* before, const NodeId& self
                                          " or more volumes, bind sources and devices, counting "
                                          "each replica's own; use fewer replicas or mounts");
   if (needs_differ(needs, before)) doc.storage.origin = self;
+  if (const auto policy = copy_policy(doc, needs.items); !policy) return fail(policy.error());
+  if (needs.copies.count < 2)
+    doc.storage.copies_since = 0;
+  else if (doc.storage.copies_since == 0)
+    doc.storage.copies_since = static_cast<uint64_t>(std::max<int64_t>(doc.updated.ms, 1));
   return {};
 }
 
@@ -117,7 +124,7 @@ Result<Drafted> make(const CreateService& edit, const Catalog& catalog, const Do
     doc.voters = host.voters;
   }
   wish_addresses(doc, catalog);
-  if (auto fits = note_origin(doc, nullptr, host.self); !fits) return fail(fits.error());
+  if (auto fits = note_storage(doc, nullptr, host.self); !fits) return fail(fits.error());
   settle_homes(doc, catalog, work, host.planned);
   return drafted(doc);
 }
@@ -149,7 +156,7 @@ Result<Drafted> make(const UpdateService& edit, const Catalog& catalog, const Do
   if (!settled) return fail(settled.error());
   if (auto known = check_networks(doc.spec, catalog); !known) return fail(known.error());
   wish_addresses(doc, catalog);
-  if (auto fits = note_origin(doc, old.get(), host.self); !fits) return fail(fits.error());
+  if (auto fits = note_storage(doc, old.get(), host.self); !fits) return fail(fits.error());
   if (old->spec.failover != Failover::kPinned && doc.spec.failover == Failover::kPinned) {
     doc.homes.clear();  // it has lived elsewhere since
     doc.storage.tentative.clear();
@@ -442,13 +449,17 @@ Result<Drafted> make(const MoveHome& edit, const Catalog& catalog, const DocStor
 
 Result<Drafted> make(const ForgetStorage& edit, const Catalog& catalog) {
   const auto at = catalog.storage().find(edit.node);
-  if (at == catalog.storage().end() || at->second->find(edit.item) == nullptr)
+  std::vector<Drafted> copies = forget_copy(edit, catalog);
+  if (at == catalog.storage().end() || at->second->find(edit.item) == nullptr) {
+    if (!copies.empty()) return copies.front();
     return fail(ErrorCode::kNotFound,
                 edit.item.text() + " not found on node " + catalog.name_of(edit.node));
+  }
   StorageDoc doc = *at->second;
   doc.items.erase(edit.item);
   const bool last = doc.items.empty() && !catalog.roster().contains(edit.node);
-  return Drafted{storage_key(edit.node), last, last ? "" : to_json(doc), {}};
+  return Drafted{storage_key(edit.node), last, last ? "" : to_json(doc), {}, false, {},
+                 std::move(copies)};
 }
 
 Drafted make(const Enrol& edit, const Catalog& catalog, const DocStore& docs, WallTime now) {
@@ -496,6 +507,13 @@ Result<Drafted> draft(const Edit& edit, const Catalog& catalog, const DocStore& 
   if (const auto* remove = std::get_if<RemoveNode>(&edit)) return make(*remove, catalog, work);
   if (const auto* move = std::get_if<MoveHome>(&edit))
     return make(*move, catalog, docs, work, host.self, now);
+  if (const auto* move = std::get_if<MoveSlot>(&edit)) {
+    auto home = make(MoveHome{move->slot, move->to}, catalog, docs, work, host.self, now);
+    return home ? draft_move(*move, catalog, work, std::move(*home)) : home;
+  }
+  if (const auto* copies = std::get_if<WriteCopies>(&edit))
+    return Drafted{copies_key(copies->doc.node), false, to_json(copies->doc), {}};
+  if (const auto* end = std::get_if<EndTransfer>(&edit)) return draft_end(*end, catalog);
   if (const auto* homes = std::get_if<WriteHomes>(&edit))
     return make(*homes, catalog, work, host.self);
   if (const auto* pin = std::get_if<PinImage>(&edit)) return make(*pin, catalog);

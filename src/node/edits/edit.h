@@ -124,14 +124,34 @@ struct MoveHome {
   SlotKey slot;
   NodeId to;
 };
+/// `kith move` of a slot that `moves_by_home`. The result is the TransferDoc's JSON if data has to
+/// go with it, else as of MoveHome.
+struct MoveSlot {
+  SlotKey slot;
+  NodeId to;
+  bool no_copy = false;
+  std::vector<std::string> binds = {};  ///< see `binds_named`
+};
+/// What the cluster knows of this host's copies.
+struct WriteCopies {
+  CopiesDoc doc;
+};
+/// Ends the move with these decisions, unless another has replaced it. Without a reason it removes
+/// the document, whose service is gone.
+struct EndTransfer {
+  SlotKey slot;
+  uint64_t decisions = 0;
+  std::string refused = {};
+};
 /// A group of voters: the first list of a new one, or what its voters chose.
 struct WriteVoters {
   VotersDoc voters;
 };
-using Edit = std::variant<CreateService, UpdateService, RemoveService, CreateData, UpdateData,
-                          RemoveData, CreateNetwork, RemoveNetwork, UpdateNode, RemoveNode, KeyEdit,
-                          Enrol, ClaimIndex, MoveNetwork, WriteHomes, RestoreDocuments, MoveHome,
-                          WriteVoters, PinImage, WriteStorage, ForgetStorage>;
+using Edit =
+    std::variant<CreateService, UpdateService, RemoveService, CreateData, UpdateData, RemoveData,
+                 CreateNetwork, RemoveNetwork, UpdateNode, RemoveNode, KeyEdit, Enrol, ClaimIndex,
+                 MoveNetwork, WriteHomes, RestoreDocuments, MoveHome, WriteVoters, PinImage,
+                 WriteStorage, ForgetStorage, MoveSlot, WriteCopies, EndTransfer>;
 
 /// The document an edit comes to.
 struct Drafted {

@@ -103,7 +103,12 @@ void ImageController::plan(Instant now) {
   }
   plan_at_ = now + kBetweenPlanSteps;
   if (!plan_->done()) return;
-  want(plan_->services_of(ctx_.self()), now);
+  std::set<std::string> services = plan_->services_of(ctx_.self());
+  for (const CopySet& set : ctx_.work.storage().copy_sets)
+    if (set.record.standbys.contains(ctx_.self()) ||
+        (set.transfer && set.transfer->to == ctx_.self()))
+      for (const SlotKey& member : set.members) services.insert(member.service);
+  want(services, now);
   plan_.reset();
   plan_at_ = plan_outdated_ ? now + kSettle : kNever;
 }

@@ -81,6 +81,11 @@ std::string tied_by(const ServiceDoc& doc, const ServicePreview& preview, const 
   const bool data = std::ranges::any_of(preview.needs, &StorageNeed::data);
   const bool eager =
       doc.spec.labels.contains("io.kith.failover") && doc.spec.failover == Failover::kEager;
+  if (const CopySet* set = plan.copy_set_of({doc.name, 1, {}});
+      set != nullptr && !set->items.empty())
+    return view.nodes.size() < 2                ? "there is no other host"
+           : set->failover == Failover::kManual ? "its standby copy waits for `kith move`"
+                                                : "";
   if (doc.spec.failover == Failover::kPinned)
     return data ? "its data is on that host only" : "it is pinned";
   if (doc.spec.failover == Failover::kManual) return "its failover is manual";

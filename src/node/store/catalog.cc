@@ -73,7 +73,9 @@ Features Catalog::track_features(const std::string& key, const Document* documen
 void Catalog::document_changed(const DocStore& docs, const std::string& key) {
   const Document* document = docs.find(key);
   differences_.clear();
-  if (service_of_rollout(key).empty() && !key.starts_with(kStoragePrefix)) ++layout_changes_;
+  if (service_of_rollout(key).empty() && !key.starts_with(kStoragePrefix) &&
+      !key.starts_with(kCopiesPrefix))
+    ++layout_changes_;
   Features missing = track_features(key, document);
   const auto node = node_of_roster_key(key);
   const bool read =
@@ -132,6 +134,8 @@ bool Catalog::decode_changed(const std::string& key, const Document* document) {
       storage_[*host] = std::move(doc);
     return storage_.contains(*host);
   }
+  if (key.starts_with(kCopiesPrefix) || key.starts_with(kTransferPrefix))
+    return copies_changed(key, document);
   if (const auto claimant = node_of_claim_key(key)) {
     const auto doc = document ? decoded(pool_, claim_from_json, document->body) : nullptr;
     if (doc && doc->node == *claimant)
@@ -141,6 +145,19 @@ bool Catalog::decode_changed(const std::string& key, const Document* document) {
     return claims_.contains(*claimant);
   }
   return document != nullptr && key.starts_with(kVotersPrefix) && voters_from(key, document->body);
+}
+
+bool Catalog::copies_changed(const std::string& key, const Document* document) {
+  news_.storage = true;
+  transfers_.erase(key);
+  std::erase_if(copies_, [&](const auto& one) { return copies_key(one.first) == key; });
+  if (document == nullptr) return false;
+  if (key.starts_with(kTransferPrefix)) {
+    auto doc = decoded(pool_, transfer_from_json, document->body);
+    return doc && transfer_key(doc->slot) == key && transfers_.emplace(key, doc).second;
+  }
+  auto doc = decoded(pool_, copies_from_json, document->body);
+  return doc && copies_key(doc->node) == key && copies_.emplace(doc->node, doc).second;
 }
 
 bool Catalog::roster_changed(const NodeId& node, const Document* document, bool supported) {

@@ -15,6 +15,7 @@
 #include "engine/task_index.h"
 #include "gossip/message.h"
 #include "state/claim_doc.h"
+#include "state/copies.h"
 #include "state/data_doc.h"
 #include "state/doc_store.h"
 #include "state/network_doc.h"
@@ -104,6 +105,15 @@ class Catalog {
     return storage_;
   }
 
+  /// Also of nodes that were removed.
+  [[nodiscard]] const std::map<NodeId, std::shared_ptr<const CopiesDoc>>& copies() const {
+    return copies_;
+  }
+  /// By the keys of their documents.
+  [[nodiscard]] const std::map<std::string, std::shared_ptr<const TransferDoc>>& transfers() const {
+    return transfers_;
+  }
+
   /// Records that exist but cannot be used here, by key, each with the features that this agent
   /// lacks for it, if that is the cause. They must not be taken for removed.
   [[nodiscard]] const std::map<std::string, Features>& unreadable() const { return unreadable_; }
@@ -143,6 +153,7 @@ class Catalog {
   Features track_features(const std::string& key, const Document* document);
   /// False if nothing usable came of `document`, which may be null.
   bool decode_changed(const std::string& key, const Document* document);
+  bool copies_changed(const std::string& key, const Document* document);
   bool roster_changed(const NodeId& node, const Document* document, bool supported);
   void info_changed(const NodeId& node, const Observed* record);
   void task_changed(const NodeId& node, const std::string& id, const Observed* record);
@@ -172,6 +183,8 @@ class Catalog {
   std::map<std::string, std::shared_ptr<const StorageNeeds>> storage_needs_;
   std::map<std::string, std::map<NodeId, StorageReport>> storage_reports_;
   std::map<NodeId, std::shared_ptr<const StorageDoc>> storage_;
+  std::map<NodeId, std::shared_ptr<const CopiesDoc>> copies_;
+  std::map<std::string, std::shared_ptr<const TransferDoc>> transfers_;
   std::set<NodeId> hidden_;
   News news_;
   std::function<bool(const RosterDoc&)> counts_ = [](const RosterDoc&) { return true; };

@@ -197,7 +197,9 @@ bool moves_by_home(const SlotKey& slot, const Catalog& catalog, const Work& work
   const auto service = catalog.services().find(slot.service);
   if (service == catalog.services().end()) return false;
   const ServiceSpec& spec = service->second->spec;
-  if (spec.failover == Failover::kPinned || !work.storage().group_of(slot).empty()) return true;
+  if (spec.failover == Failover::kPinned || !work.storage().group_of(slot).empty() ||
+      work.storage().copy_set_of(slot) != nullptr)
+    return true;
   const auto needs = catalog.storage_needs().find(slot.service);
   return spec.mode == ServiceMode::kReplicated && spec.replicas == 1 &&
          needs != catalog.storage_needs().end() &&

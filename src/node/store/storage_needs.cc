@@ -5,6 +5,7 @@
 #include <tuple>
 
 #include "engine/task_data.h"
+#include "node/store/copy_policy.h"
 #include "placement/storage_groups.h"
 #include "state/run_options.h"
 
@@ -139,12 +140,30 @@ StorageNeeds storage_needs(const ServiceDoc& doc) {
   if (const auto options = parse_run_options(doc.spec.labels))
     for (const std::string* owner : {&options->network_of, &options->pid_of, &options->ipc_of})
       if (!owner->empty()) out.partners.push_back(*owner);
+  out.copies = copy_policy(doc, out.items).value_or(CopyPolicy{});
   const bool had_mounts = doc.previous_json.find("\"Mounts\"") != std::string::npos;
   if (doc.rollout.none() || !had_mounts) return out;
   if (const auto before = parse_service_spec(doc.previous_json))
     for (StorageNeed& need : NeedsReader(doc, *before).read())
       if (std::ranges::find(out.items, need.item, &StorageNeed::item) == out.items.end())
         out.previous.push_back(std::move(need));
+  return out;
+}
+
+std::vector<StorageItem> binds_named(const ServiceDoc& doc, std::string_view name) {
+  const std::string path = clean_path(name);
+  ServiceSpec named = doc.spec;
+  std::erase_if(named.mounts, [&](const MountSpec& mount) {
+    const auto device = mount.driver_options.find("device");
+    const std::string source =
+        clean_path(device == mount.driver_options.end() ? mount.source : device->second);
+    return path.empty() ||
+           (name.starts_with('/') ? source != path && clean_path(mount.target) != path
+                                  : !source.ends_with(path));
+  });
+  std::vector<StorageItem> out;
+  for (StorageNeed& need : NeedsReader(doc, named).read())
+    if (need.item.kind == Kind::kPath && !need.system) out.push_back(std::move(need.item));
   return out;
 }
 

@@ -9,6 +9,10 @@ namespace kith {
 /// template that differs by node or by task is left out: no other host could have it.
 [[nodiscard]] StorageNeeds storage_needs(const ServiceDoc& doc);
 
+/// The folders that the service binds and `name` stands for: a path on the host, the path in the
+/// container, or the end of a host path as in `./data`.
+[[nodiscard]] std::vector<StorageItem> binds_named(const ServiceDoc& doc, std::string_view name);
+
 /// Whether a service names other storage than it did `before`, which is null for a new one.
 [[nodiscard]] bool needs_differ(const StorageNeeds& needs, const ServiceDoc* before);
 

@@ -16,6 +16,11 @@ void add_hosts(const Catalog& catalog, std::span<const NodeView> nodes, StorageV
     hosts[id].id = id;
     hosts[id].doc = doc.get();
   }
+  for (const auto& [id, doc] : catalog.copies()) {
+    hosts[id].id = id;
+    hosts[id].copies = doc.get();
+  }
+  for (const auto& [key, transfer] : catalog.transfers()) view.transfers.push_back(transfer.get());
   for (const auto& [id, host] : hosts) view.hosts.push_back(host);
 }
 

@@ -355,7 +355,11 @@ Situation Work::situation(const Catalog& catalog, Epoch epoch,
       out.slots[slot].evicted = true;
   }
   if (!storage_.services.empty())
-    for (auto& [slot, facts] : out.slots) facts.unstartable = !may_start(slot, catalog);
+    for (auto& [slot, facts] : out.slots) {
+      facts.unstartable = !may_start(slot, catalog);
+      if (const CopySet* set = storage_.copy_set_of(slot); set != nullptr && set->evicts(self_))
+        facts.evicted = true;
+    }
   return out;
 }
 

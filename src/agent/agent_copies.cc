@@ -1,0 +1,53 @@
+#include "agent/agent_copies.h"
+
+#include <utility>
+
+namespace kith {
+
+AgentCopies::AgentCopies(Loop& loop, Node& node, const Config& config, const Identity& identity,
+                         CopierLink::Told tell, Submit submit)
+    : node_(node),
+      submit_(std::move(submit)),
+      setup_{KITH_VERSION,
+             config.engine.docker_socket,
+             {},
+             config.volumes.port,
+             static_cast<int64_t>(config.volumes.bandwidth_mbit) * 125'000,
+             cluster_id_of(config.cluster),
+             to_hex(identity.seed()),
+             {}},
+      link_(
+          loop, config.api.socket + ".cp", [this] { return setup(); }, std::move(tell)) {}
+
+volumes::CopierSetup AgentCopies::setup() const {
+  volumes::CopierSetup out = setup_;
+  const KeyRing& keys = node_.keys().wire();
+  out.keys.push_back(keys.primary().base64());
+  for (const ClusterKey& key : keys.others()) out.keys.push_back(key.base64());
+  return out;
+}
+
+const TransferDoc* AgentCopies::last_move(const SlotKey& slot) const {
+  const auto at = node_.catalog().transfers().find(transfer_key(slot));
+  return at == node_.catalog().transfers().end() ? nullptr : at->second.get();
+}
+
+void AgentCopies::move(const SlotKey& slot, const NodeId& to, bool no_copy,
+                       std::vector<std::string> binds,
+                       std::function<void(Result<std::optional<TransferDoc>>)> done) {
+  submit_(MoveSlot{slot, to, no_copy, std::move(binds)},
+          [done = std::move(done)](const Result<std::string>& outcome) {
+            if (!outcome) return done(fail(outcome.error()));
+            const auto transfer = transfer_from_json(*outcome);
+            done(transfer ? std::optional(*transfer) : std::nullopt);
+          });
+}
+
+void AgentCopies::discard(const StorageItem& item, const std::string& kept,
+                          std::function<void(Status)> done) {
+  CopyJob job{.kind = CopyJob::Kind::kDiscard, .items = {}, .kept = kept};
+  if (kept.empty()) job.items.push_back(item);
+  link_.run_job(std::move(job), std::move(done));
+}
+
+}  // namespace kith

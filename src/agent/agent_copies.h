@@ -1,0 +1,49 @@
+#pragma once
+
+#include <functional>
+#include <string>
+
+#include "agent/config.h"
+#include "agent/copier_link.h"
+#include "api/cluster_copies.h"
+#include "node/node.h"
+
+namespace kith {
+
+/// Joins a Node, this host's copier and the API.
+class AgentCopies final : public ClusterCopies {
+ public:
+  using Submit = std::function<void(Edit, std::function<void(Result<std::string>)>)>;
+
+  /// `tell` hands the copier's facts to the node.
+  AgentCopies(Loop& loop, Node& node, const Config& config, const Identity& identity,
+              CopierLink::Told tell, Submit submit);
+
+  void engine_up(const EngineUp& up) { setup_.docker_root = up.root_dir; }
+  [[nodiscard]] CopierLink& link() { return link_; }
+
+  [[nodiscard]] const StoragePlan& plan() const override { return node_.work().storage(); }
+  [[nodiscard]] const std::map<NodeId, std::shared_ptr<const CopiesDoc>>& records() const override {
+    return node_.catalog().copies();
+  }
+  [[nodiscard]] const TransferDoc* last_move(const SlotKey& slot) const override;
+  [[nodiscard]] const CopierFacts& copier() const override { return link_.facts(); }
+  void move(const SlotKey& slot, const NodeId& to, bool no_copy, std::vector<std::string> binds,
+            std::function<void(Result<std::optional<TransferDoc>>)> done) override;
+  void discard(const StorageItem& item, const std::string& kept,
+               std::function<void(Status)> done) override;
+  [[nodiscard]] uint64_t verify(const StorageItem& item) override { return link_.verify(item); }
+  [[nodiscard]] bool verifies(const StorageItem& item, uint64_t number) const override {
+    return link_.verifies(item, number);
+  }
+
+ private:
+  [[nodiscard]] volumes::CopierSetup setup() const;
+
+  Node& node_;
+  Submit submit_;
+  volumes::CopierSetup setup_;  ///< without the keys
+  CopierLink link_;
+};
+
+}  // namespace kith

@@ -1,0 +1,156 @@
+#include "agent/copier_link.h"
+
+#include <spawn.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <array>
+#include <csignal>
+#include <cstdlib>
+#include <utility>
+
+namespace kith {
+namespace {
+
+using namespace std::chrono_literals;
+
+constexpr int kQuickTries = 40;
+constexpr Duration kQuickRetry = 50ms;
+constexpr Duration kSlowRetry = 2s;
+
+bool under_systemd() {
+  return std::getenv("INVOCATION_ID") != nullptr;
+}
+
+bool has_unit() {
+  return under_systemd() && access(volumes::kCopierUnitSocket, F_OK) == 0;
+}
+
+}  // namespace
+
+CopierLink::CopierLink(Loop& loop, std::string own_socket,
+                       std::function<volumes::CopierSetup()> setup, Told told)
+    : loop_(loop),
+      own_socket_(std::move(own_socket)),
+      setup_(std::move(setup)),
+      told_(std::move(told)),
+      retry_(loop, [this] { reach(); }) {}
+
+void CopierLink::run(const CopierCommand& command) {
+  want();
+  if (const auto* job = std::get_if<CopyJob>(&command)) return send({*job});
+  orders_ = std::get<CopyOrders>(command);
+  send({});
+}
+
+void CopierLink::refresh() {
+  if (stream_ && (!facts_.up || setup_() != sent_setup_)) send({});
+}
+
+void CopierLink::run_job(CopyJob job, std::function<void(Status)> done) {
+  want();
+  job.id = ++last_own_job_;
+  own_jobs_[last_own_job_] = {std::move(job), std::move(done)};
+  send({});
+}
+
+uint64_t CopierLink::verify(const StorageItem& item) {
+  const auto sends = [&](const SendOrder& order) {
+    return order.interval != Duration{} && std::ranges::binary_search(order.items, item);
+  };
+  if (!facts_.up || std::ranges::none_of(orders_.sends, sends)) return 0;
+  verifications_[item] = ++last_verification_;
+  send({});
+  return last_verification_;
+}
+
+void CopierLink::want() {
+  if (!std::exchange(wanted_, true)) retry_.start({});
+}
+
+void CopierLink::reach() {
+  if (child_ != 0 && waitpid(child_, nullptr, WNOHANG) != 0) child_ = 0;
+  if (setup_().docker_root.empty()) return lost("Docker has not answered yet");
+  const bool unit = has_unit();
+  connecting_ =
+      connect(loop_, StreamAddress::local(unit ? volumes::kCopierUnitSocket : own_socket_), 5s,
+              [this, unit](Result<ByteStream> stream) {
+                if (stream) return connected(std::move(*stream));
+                if (!unit && child_ == 0) start_copier();
+                lost(unit ? "the copier does not run. Run `systemctl start kith-copier`"
+                          : "the copier does not start: " + stream.error().message);
+              });
+}
+
+void CopierLink::start_copier() {
+  posix_spawnattr_t attributes;
+  posix_spawnattr_init(&attributes);
+  sigset_t none;
+  sigemptyset(&none);
+  posix_spawnattr_setsigmask(&attributes, &none);
+  posix_spawnattr_setflags(&attributes, POSIX_SPAWN_SETSIGMASK);
+  std::array<std::string, 3> arguments = {"kith", volumes::kCopierCommand, own_socket_};
+  std::array<char*, 4> argv = {arguments[0].data(), arguments[1].data(), arguments[2].data(),
+                               nullptr};
+  if (posix_spawn(&child_, "/proc/self/exe", nullptr, &attributes, argv.data(), environ) != 0)
+    child_ = 0;
+  posix_spawnattr_destroy(&attributes);
+}
+
+void CopierLink::connected(ByteStream stream) {
+  stream_ = std::move(stream);
+  input_.clear();
+  const auto end = [this] { lost("the copier keeps stopping. Its error is in the system's log"); };
+  stream_.start({[this](ByteView bytes) { hear(bytes); }, end, [end](const Error&) { end(); }, {}});
+  send({});
+}
+
+void CopierLink::hear(ByteView bytes) {
+  for (const std::string& line : volumes::take_lines(input_, bytes)) {
+    auto facts = volumes::decode_facts(line);
+    if (!facts) return lost(facts.error().message);
+    if (facts->up) failures_ = 0;
+    if (!facts->up && child_ != 0 && under_systemd()) {
+      facts->fault += ". Install kith-copier.service, and start it";
+      if (has_unit()) return lost(facts->fault);
+    }
+    tell(std::move(*facts));
+  }
+}
+
+void CopierLink::lost(const std::string& why) {
+  stream_ = {};
+  orders_ = {};  // a handover must not go on without the node's word
+  verifications_.clear();
+  const bool lasts = ++failures_ > kQuickTries;
+  retry_.start(lasts ? kSlowRetry : kQuickRetry);
+  if (facts_.up || lasts) tell({false, lasts ? why : ""});
+}
+
+void CopierLink::send(std::vector<CopyJob> jobs) {
+  if (!stream_) return;
+  for (auto& [id, own] : own_jobs_)
+    if (own.unsent) jobs.push_back(*std::exchange(own.unsent, std::nullopt));
+  CopyOrders orders = orders_;
+  for (SendOrder& order : orders.sends)
+    for (const auto& [item, number] : verifications_)
+      if (std::ranges::binary_search(order.items, item))
+        order.verify = std::max(order.verify, number);
+  sent_setup_ = setup_();
+  stream_.write(encode(volumes::ControlLine{sent_setup_, {std::move(orders)}, std::move(jobs)}));
+}
+
+void CopierLink::tell(CopierFacts facts) {
+  facts_ = std::move(facts);
+  told_(facts_);
+  for (const CopyJobEnd& end : facts_.done)
+    if (const auto own = own_jobs_.extract(end.id))
+      own.mapped().done(end.error.empty() ? Status{} : fail(end.error));
+  if (!facts_.up)
+    for (const auto& [id, own] : std::exchange(own_jobs_, {}))
+      own.done(fail(ErrorCode::kUnavailable,
+                    facts_.fault.empty() ? "the copier has stopped" : facts_.fault));
+}
+
+}  // namespace kith

@@ -1,0 +1,72 @@
+#pragma once
+
+#include <functional>
+#include <map>
+#include <string>
+
+#include "io/stream.h"
+#include "io/timer.h"
+#include "volumes/copier/control.h"
+
+namespace kith {
+
+/// The agent's side of its copier. It connects when the first command comes, and from then on
+/// whenever the copier is lost. Without systemd's unit it starts the copier itself.
+class CopierLink {
+ public:
+  using Told = std::function<void(const CopierFacts&)>;
+
+  /// `own_socket`: for a copier that this starts. `setup` is asked for each message.
+  CopierLink(Loop& loop, std::string own_socket, std::function<volumes::CopierSetup()> setup,
+             Told told);
+
+  void run(const CopierCommand& command);
+  /// Passes a changed setup on, such as a new cluster key.
+  void refresh();
+  /// A job that the node knows nothing of. `done` is never called from within this.
+  void run_job(CopyJob job, std::function<void(Status)> done);
+  /// Asks every link that sends the item to compare its copies. Gives the number that
+  /// CopyLink::verified will have; 0 if there is no such link.
+  [[nodiscard]] uint64_t verify(const StorageItem& item);
+  [[nodiscard]] bool verifies(const StorageItem& item, uint64_t number) const {
+    return verifications_.contains(item) && verifications_.at(item) >= number;
+  }
+
+  [[nodiscard]] const CopierFacts& facts() const { return facts_; }
+
+ private:
+  struct OwnJob {
+    std::optional<CopyJob> unsent;
+    std::function<void(Status)> done;
+  };
+
+  void want();
+  void reach();
+  void start_copier();
+  void connected(ByteStream stream);
+  void hear(ByteView bytes);
+  void lost(const std::string& why);
+  void send(std::vector<CopyJob> jobs);
+  void tell(CopierFacts facts);
+
+  Loop& loop_;
+  std::string own_socket_;
+  std::function<volumes::CopierSetup()> setup_;
+  Told told_;
+  Timer retry_;
+  Connecting connecting_;
+  ByteStream stream_;
+  std::string input_;
+  bool wanted_ = false;
+  int failures_ = 0;
+  int child_ = 0;
+  volumes::CopierSetup sent_setup_;
+  CopyOrders orders_;
+  std::map<StorageItem, uint64_t> verifications_;
+  uint64_t last_verification_ = 0;
+  std::map<uint64_t, OwnJob> own_jobs_;
+  uint64_t last_own_job_ = uint64_t{1} << 48;  ///< above the node's
+  CopierFacts facts_;
+};
+
+}  // namespace kith

@@ -1,0 +1,43 @@
+#pragma once
+
+#include <functional>
+#include <map>
+#include <memory>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "placement/storage.h"
+#include "state/copier_io.h"
+
+namespace kith {
+
+/// Standby copies and moves with data, as the API sees them; the agent implements it. Callbacks
+/// never come from within the call.
+class ClusterCopies {
+ public:
+  virtual ~ClusterCopies() = default;
+
+  [[nodiscard]] virtual const StoragePlan& plan() const = 0;
+  /// Also of nodes that were removed.
+  [[nodiscard]] virtual const std::map<NodeId, std::shared_ptr<const CopiesDoc>>& records()
+      const = 0;
+  /// Null: the slot was never moved with its data.
+  [[nodiscard]] virtual const TransferDoc* last_move(const SlotKey& slot) const = 0;
+  /// What this host's copier has said last.
+  [[nodiscard]] virtual const CopierFacts& copier() const = 0;
+
+  /// See MoveSlot. Gives nothing if the slot has got its new home at once.
+  virtual void move(const SlotKey& slot, const NodeId& to, bool no_copy,
+                    std::vector<std::string> binds,
+                    std::function<void(Result<std::optional<TransferDoc>>)> done) = 0;
+  /// Deletes this host's standby copy of the item, or its kept copy with that id.
+  virtual void discard(const StorageItem& item, const std::string& kept,
+                       std::function<void(Status)> done) = 0;
+  /// See CopierLink::verify.
+  [[nodiscard]] virtual uint64_t verify(const StorageItem& item) = 0;
+  /// Whether the copier has been asked for that verification since it started.
+  [[nodiscard]] virtual bool verifies(const StorageItem& item, uint64_t number) const = 0;
+};
+
+}  // namespace kith

@@ -1,0 +1,157 @@
+#include "api/storage/copies_api.h"
+
+#include <algorithm>
+#include <array>
+#include <utility>
+
+#include "api/cluster_copies.h"
+#include "api/cluster_storage.h"
+#include "api/error.h"
+#include "api/json.h"
+
+namespace kith {
+namespace {
+
+constexpr std::array kModes = {"copy", "promote", "take"};
+
+const CopyLink* sending(const CopierFacts& facts, const StorageItem& item, const NodeId& to) {
+  const auto at = std::ranges::find_if(facts.links, [&](const CopyLink& link) {
+    return link.sends && link.peer == to && std::ranges::binary_search(link.items, item);
+  });
+  return at == facts.links.end() ? nullptr : &*at;
+}
+
+/// Whether the plan has the slot on that host, or lets it go there.
+bool belongs_on(const StoragePlan& plan, const SlotKey& slot, const NodeId& node) {
+  const ServiceStorage* storage = plan.find(slot.service);
+  if (storage == nullptr) return false;
+  const auto pinned = storage->slots.find(slot.index);
+  return pinned != storage->slots.end() ? pinned->second.home == node
+                                        : !std::ranges::binary_search(storage->limits.unfit, node);
+}
+
+}  // namespace
+
+std::string CopiesApi::name_of(const NodeId& node) const {
+  for (const NodeEntry& one : cluster_.nodes())
+    if (one.view.id == node) return one.view.name;
+  return node.docker_id();
+}
+
+bool CopiesApi::is_up(const NodeId& node) const {
+  return std::ranges::any_of(cluster_.nodes(), [&](const NodeEntry& one) {
+    return one.view.id == node && one.view.liveness == Liveness::kAlive;
+  });
+}
+
+void CopiesApi::move(const ExchangePtr& exchange, const SlotKey& slot, const NodeEntry& to,
+                     bool no_copy, std::vector<std::string> binds) {
+  ClusterCopies& copies = cluster_.storage()->copies();
+  // Only the target knows how old its copy is.
+  if (!to.self && is_up(to.view.id) && copies.records().contains(to.view.id))
+    return forward_(exchange, to.view.id);
+  Json answer = {{"slot", slot.text()}, {"node", to.view.name}};
+  for (const SlotKey& other : cluster_.storage()->moved_with(slot).value_or(std::vector<SlotKey>{}))
+    answer["with"].push_back(other.index == 0 ? other.service : other.text());
+  for (const ServiceEntry& service : cluster_.services())
+    if (const auto home = service.doc.homes.find(slot.index);
+        service.doc.name == slot.service && service.doc.spec.failover == Failover::kPinned &&
+        home != service.doc.homes.end() && home->second != to.view.id)
+      answer["home"] = name_of(home->second);
+  const std::vector<CopyLag> lags = copy_lags(copies.copier(), cluster_.self(), read_now());
+  copies.move(
+      slot, to.view.id, no_copy, std::move(binds),
+      [this, exchange, answer, lags](const Result<std::optional<TransferDoc>>& begun) mutable {
+        if (!begun)
+          return exchange->send_error(to_api_error(begun.error()).status, begun.error().message);
+        if (const std::optional<TransferDoc>& move = *begun) {
+          Json& data = answer["data"] = {{"move", move->decisions},
+                                         {"mode", kModes.at(static_cast<size_t>(move->mode))},
+                                         {"from", name_of(move->from)}};
+          for (const StorageItem& item : move->items) data["items"].push_back(item.name);
+          for (const CopyLag& one : lags)
+            if (one.node == move->to && one.item == move->items.front() &&
+                move->mode != TransferDoc::Mode::kCarry)
+              data["age_ms"] = std::chrono::ceil<std::chrono::milliseconds>(one.lag).count();
+        }
+        exchange->send_json(200, dump(answer));
+      });
+}
+
+void CopiesApi::progress(const ExchangePtr& exchange, const SlotKey& slot) {
+  ClusterCopies& copies = cluster_.storage()->copies();
+  const TransferDoc* move = copies.last_move(slot);
+  if (move == nullptr) return exchange->send_json(200, dump({{"move", 0}}));
+  const CopySet* set = copies.plan().copy_set_of(slot);
+  const bool open = set != nullptr && set->transfer &&
+                    set->transfer->decisions == move->decisions && set->transfer->slot == slot;
+  const bool sends =
+      open && move->mode == TransferDoc::Mode::kCarry && set->heir.none() && !set->arrived;
+  if (sends && move->from != cluster_.self() && is_up(move->from))
+    return forward_(exchange, move->from);
+  const std::string refused = set != nullptr && set->overtaken && set->overtaken->slot == slot
+                                  ? set->overtaken->refused
+                                  : move->refused;
+  const bool done = !open && refused.empty() && belongs_on(copies.plan(), slot, move->to);
+  Json answer = {{"move", move->decisions},
+                 {"from", name_of(move->from)},
+                 {"node", name_of(move->to)},
+                 {"error", refused},
+                 {"state", !open        ? (done ? "done" : "ended")
+                           : !sends     ? "switching"
+                           : set->stops ? "stopping"
+                                        : "copying"}};
+  if (!open) return exchange->send_json(200, dump(answer));
+  if (const CopyLink* link = sending(copies.copier(), move->items.front(), move->to);
+      sends && link != nullptr)
+    answer.update({{"total_bytes", link->total_bytes},
+                   {"read_bytes", link->read_bytes},
+                   {"sent_bytes", link->sent_bytes}});
+  for (const NodeId& node : {move->to, move->from}) {
+    const auto record = copies.records().find(node);
+    if (!is_up(node) && (sends || node == move->to))
+      answer["error"] = name_of(node) + " is down";
+    else if (record != copies.records().end() && record->second->troubles.contains(set->name()) &&
+             answer["error"] == "" && (sends || node == move->to))
+      answer["error"] = name_of(node) + ": " + record->second->troubles.at(set->name());
+  }
+  exchange->send_json(200, dump(answer));
+}
+
+void CopiesApi::verify(const ExchangePtr& exchange, const std::string& name,
+                       std::optional<uint64_t> number) {
+  ClusterCopies& copies = cluster_.storage()->copies();
+  const StorageItem item = item_named(name);
+  const auto set = std::ranges::find_if(copies.plan().copy_sets, [&](const CopySet& one) {
+    return std::ranges::binary_search(one.items, item);
+  });
+  if (set == copies.plan().copy_sets.end() || set->record.standbys.empty())
+    return exchange->send_error(404, item.text() +
+                                         " does not exist, or has no standby copy. Services ask "
+                                         "for one with the label io.kith.volume-copies=2");
+  if (!is_up(set->primary))
+    return exchange->send_error(
+        409, "the primary of " + item.text() + ", " + name_of(set->primary) + ", is down");
+  if (set->primary != cluster_.self()) return forward_(exchange, set->primary);
+  const uint64_t asked = number ? *number : copies.verify(item);
+  if (asked == 0 || !copies.verifies(item, asked))
+    return exchange->send_error(
+        409, item.text() + " is not being copied, or its copier has restarted. See `kith status`");
+  Json answer = {
+      {"verification", asked}, {"primary", name_of(set->primary)}, {"copies", Json::array()}};
+  for (const auto& [node, state] : set->record.standbys) {
+    const CopyLink* link = sending(copies.copier(), item, node);
+    const bool done = link != nullptr && link->verified >= asked;
+    const std::string error = done              ? ""
+                              : !is_up(node)    ? "it is down"
+                              : link == nullptr ? "its copier does not run"
+                                                : link->error;
+    answer["copies"].push_back({{"node", name_of(node)},
+                                {"done", done},
+                                {"difference", done ? link->difference : ""},
+                                {"error", error}});
+  }
+  exchange->send_json(200, dump(answer));
+}
+
+}  // namespace kith

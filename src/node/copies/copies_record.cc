@@ -1,0 +1,115 @@
+#include "node/copies/copies_record.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "node/edits/edit_queue.h"
+
+namespace kith {
+namespace {
+
+constexpr Duration kWritePause = std::chrono::milliseconds(10);
+constexpr Duration kWriteRetry = std::chrono::seconds(5);
+constexpr size_t kMaxTrouble = 400;
+
+/// `rounds`: those seen so far. Copies of one round get one number, which stays the same.
+Copy steady(Copy copy, std::vector<uint64_t>& rounds) {
+  copy.root.clear();
+  copy.path.clear();
+  copy.labels.clear();
+  if (copy.role == CopyRole::kClosed) return copy;
+  copy.lineage.sequence = 0;
+  copy.digest = {};
+  copy.taken = {};
+  if (copy.role == CopyRole::kPrimary) copy.round = 0;
+  if (copy.role == CopyRole::kStandby) copy.lineage.branches.clear();
+  if (copy.round == 0) return copy;
+  if (std::ranges::count(rounds, copy.round) == 0) rounds.push_back(copy.round);
+  copy.round = static_cast<uint64_t>(std::ranges::find(rounds, copy.round) - rounds.begin()) + 1;
+  return copy;
+}
+
+/// Without older branches a copy is kept aside that could have been reused, which loses nothing.
+void fit(CopiesDoc& doc) {
+  const auto too_large = [&] { return to_json(doc).size() > kMaxStorageDoc; };
+  if (!too_large()) return;
+  for (auto& [item, record] : doc.copies)
+    if (record.copy.lineage.branches.size() > 2) record.copy.lineage.branches.resize(2);
+  while (too_large() && !doc.troubles.empty()) doc.troubles.erase(doc.troubles.begin());
+  while (too_large() && !doc.kept.empty()) doc.kept.pop_back();
+}
+
+}  // namespace
+
+const CopiesDoc* CopiesRecord::written() const {
+  const auto at = ctx_.catalog.copies().find(ctx_.self());
+  return at == ctx_.catalog.copies().end() ? nullptr : at->second.get();
+}
+
+CopiesDoc CopiesRecord::draft(const CopierFacts& facts) const {
+  CopiesDoc doc = written() != nullptr ? *written() : CopiesDoc{ctx_.self(), {}};
+  doc.name = ctx_.setup.name;
+  doc.troubles.clear();
+  if (facts.up) {
+    doc.port = facts.port;
+    doc.kept = facts.kept;
+    if (doc.kept.size() > kMaxKeptListed) doc.kept.resize(kMaxKeptListed);
+    std::erase_if(doc.copies, [&](const auto& one) { return !facts.copies.contains(one.first); });
+    std::vector<uint64_t> rounds;
+    for (const auto& [item, copy] : facts.copies) {
+      PublishedCopy& record = doc.copies[item];
+      const Copy now = steady(copy, rounds);
+      const bool led =
+          now.role != CopyRole::kStandby && now.lineage.branch() == record.copy.lineage.branch();
+      if (!led) record.standbys.clear();
+      record.copy = now;
+      record.stale = false;
+    }
+  }
+  for (auto& [item, record] : doc.copies) {
+    if (const auto mark = marks_.find(item); mark != marks_.end()) record.since = mark->second;
+    record.stopping = record.unheard = false;
+  }
+  return doc;
+}
+
+void CopiesRecord::calm_troubles(CopiesDoc& doc) {
+  std::erase_if(troubles_, [&](const auto& one) { return !doc.troubles.contains(one.first); });
+  for (const auto& [name, text] : std::exchange(doc.troubles, {})) {
+    Trouble& trouble =
+        troubles_.try_emplace(name, Trouble{ctx_.now.mono + kTroubleSettles}).first->second;
+    if (ctx_.now.mono >= trouble.due) {
+      trouble = {ctx_.now.mono + kTroubleStays, text.substr(0, kMaxTrouble)};
+      // JSON would store other bytes, and the document would never seem written.
+      std::ranges::replace_if(
+          trouble.shown, [](char c) { return static_cast<uint8_t>(c) > 126; }, '?');
+    }
+    if (!trouble.shown.empty()) doc.troubles[name] = trouble.shown;
+  }
+}
+
+void CopiesRecord::want(CopiesDoc doc) {
+  calm_troubles(doc);
+  std::erase_if(marks_, [&](const auto& mark) { return !doc.copies.contains(mark.first); });
+  const auto known = [&] {
+    return written() != nullptr ? *written() == doc : doc.port == 0 && doc.troubles.empty();
+  };
+  if (!known()) fit(doc);
+  wanted_ = known() ? std::nullopt : std::optional(std::move(doc));
+}
+
+void CopiesRecord::advance(Now now) {
+  if (now.mono < next_deadline()) return;
+  not_before_ = now.mono + kWriteRetry;
+  writing_ = true;
+  const uint64_t edit = ctx_.edits.submit(WriteCopies{*wanted_}, [this](bool made) {
+    writing_ = false;
+    if (!made) return;
+    wanted_.reset();
+    not_before_ = ctx_.now.mono + kWritePause;
+    ctx_.pass.request();
+  });
+  if (edit == 0) writing_ = false;
+}
+
+}  // namespace kith

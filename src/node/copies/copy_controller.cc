@@ -1,0 +1,474 @@
+#include "node/copies/copy_controller.h"
+
+#include <algorithm>
+#include <limits>
+#include <utility>
+
+#include "base/size_text.h"
+#include "node/copies/copy_report.h"
+#include "node/edits/edit_queue.h"
+#include "node/engine_state.h"
+
+namespace kith {
+namespace {
+
+using Succession = CopySet::Succession;
+
+/// After its own restart a standby learns within this that it is current.
+constexpr Duration kStaleSettles = std::chrono::seconds(20);
+/// A move may be heard of before its service.
+constexpr Duration kOrphanStays = std::chrono::minutes(1);
+
+bool moves_from(const CopySet& set, const NodeId& node) {
+  return set.transfer && set.transfer->mode == TransferDoc::Mode::kCarry &&
+         set.transfer->from == node && !set.arrived && set.heir.none();
+}
+
+}  // namespace
+
+void CopyController::handle(const CopierFacts& facts) {
+  if (facts.up && !facts_.up) orders_.reset();
+  for (const KeptCopy& kept : facts.kept)
+    if (facts_.up && std::ranges::count(facts_.kept, kept) == 0)
+      ctx_.events.note(
+          "cluster", "kept", kept.id, kept.item.name,
+          ctx_.setup.name + " has set a copy of " + kept.item.text() + " aside as " + kept.name(),
+          ctx_.now);
+  facts_ = facts;
+  for (const CopyJobEnd& end : facts.done)
+    if (const auto job = jobs_.extract(end.id)) job.mapped()(end);
+  if (!facts.up)
+    for (const auto& [id, done] : std::exchange(jobs_, {})) done({id, "its copier has stopped"});
+  ctx_.pass.request();
+}
+
+void CopyController::document_changed(const std::string& key, const ServiceDoc*, Now) {
+  if (!still_there_.empty() && key == storage_key(ctx_.self())) still_there_.clear();
+}
+
+// --- What this host has ------------------------------------------------------------------------
+
+PrimaryRole::Tasks CopyController::tasks_of(const CopySet& set) const {
+  PrimaryRole::Tasks out{false, !ctx_.engine.up()};
+  tasks_.each_task([&](const TaskRecord& task) {
+    if (!set.has(task.slot)) return;
+    out.any = true;
+    out.running = out.running || (task.state == TaskState::kRunning && present(task));
+  });
+  return out;
+}
+
+bool CopyController::has_part(const CopySet& set) const {
+  const NodeId& self = ctx_.self();
+  const auto recorded = [&](const StorageItem& item) {
+    return record_.written() != nullptr && record_.written()->find(item) != nullptr;
+  };
+  for (const auto* move : {&set.transfer, &set.overtaken})
+    if (*move && ((*move)->to == self || (*move)->from == self)) return true;
+  return set.heir == self || set.record.standbys.contains(self) ||
+         std::ranges::any_of(set.items, recorded) || (!set.items.empty() && tasks_of(set).running);
+}
+
+const Copy* CopyController::own(const StorageItem& item) const {
+  const auto at = facts_.copies.find(item);
+  return at == facts_.copies.end() ? nullptr : &at->second;
+}
+
+bool CopyController::all_primary(const std::vector<StorageItem>& items) const {
+  return std::ranges::all_of(items, [&](const StorageItem& item) {
+    return own(item) != nullptr && own(item)->role == CopyRole::kPrimary;
+  });
+}
+
+std::optional<Duration> CopyController::own_lag(const CopySet& set, const Part& part) const {
+  for (const CopyLag& one : copy_lags(facts_, ctx_.self(), part.owner_lost.value_or(ctx_.now)))
+    if (one.node == ctx_.self() && std::ranges::binary_search(set.all_items(), one.item))
+      return one.lag;
+  return std::nullopt;
+}
+
+bool CopyController::too_old(const CopySet& set, const Part& part) const {
+  return own_lag(set, part).value_or(Duration{}) > set.policy.max_lag;
+}
+
+// --- Each pass ---------------------------------------------------------------------------------
+
+void CopyController::reconcile(Now now) {
+  const std::vector<CopySet>& sets = ctx_.work.storage().copy_sets;
+  if (sets.empty() && record_.written() == nullptr && !orders_ && ctx_.catalog.transfers().empty())
+    return;
+  if (!ctx_.setup.has_engine || !ctx_.life.synced || !ctx_.life.booted || !tasks_.listed() ||
+      ctx_.life.leaving)
+    return;
+  std::vector<const CopySet*> mine;
+  for (const CopySet& set : sets)
+    if (has_part(set)) mine.push_back(&set);
+  std::erase_if(parts_, [&](const auto& part) {
+    return std::ranges::count(mine, part.first, &CopySet::name) == 0;
+  });
+
+  CopyOrders orders;
+  for (const CopySet* set : mine) mark(*set);
+  CopiesDoc doc = record_.draft(facts_);
+  for (const CopySet* set : mine) {
+    Part& part = parts_[set->name()];
+    follow(*set, part, orders);
+    add_to_record(*set, part, doc);
+  }
+  record_.want(std::move(doc));
+  if (orders_ ? *orders_ != orders : !mine.empty())
+    ctx_.out.copier.emplace_back(*(orders_ = std::move(orders)));
+  // The plan is made from the published record, so a job waits until that is up to date.
+  if (record_.settled()) {
+    for (const CopySet* set : mine) act(*set, parts_[set->name()]);
+    forget_deleted();
+  }
+  remove_old_transfers();
+  std::set<std::string> ids;
+  if (!checks_.empty()) tasks_.each_task([&](const TaskRecord& task) { ids.insert(task.id); });
+  std::erase_if(checks_, [&](const auto& check) { return !ids.contains(check.first); });
+  tick_at_ = mine.empty() && orphaned_.empty() ? kNever : now.mono + kTick;
+}
+
+void CopyController::advance(Now now) {
+  if (now.mono >= tick_at_) {
+    tick_at_ = now.mono + kTick;
+    ctx_.pass.request();
+  }
+  record_.advance(now);
+}
+
+/// A standby is marked before it is promoted, so that a crash in between loses nothing.
+void CopyController::mark(const CopySet& set) {
+  for (const StorageItem& item : set.items) {
+    const Copy* copy = own(item);
+    if (copy == nullptr) continue;
+    const bool outranked =
+        set.record.standbys.contains(ctx_.self()) && copy->rank.below(set.record.copy.rank);
+    if (copy->role == CopyRole::kStandby || set.primary == ctx_.self() || outranked)
+      record_.mark(item, set.since);
+  }
+}
+
+void CopyController::follow(const CopySet& set, Part& part, CopyOrders& orders) {
+  const NodeId& self = ctx_.self();
+  const NodeId& owner = set.record.copy.successor.none() ? set.primary : set.record.copy.successor;
+  if (owner.none() || !ctx_.work.hidden(owner))
+    part.owner_lost.reset();
+  else if (!part.owner_lost)
+    part.owner_lost = ctx_.now;
+
+  if (set.primary == self && set.record.copy.role == CopyRole::kPrimary) {
+    if (!part.role) part.role.emplace(ctx_, set, part.promoted);
+    part.role->update(set, facts_, tasks_of(set));
+    const bool claimed = !moves_from(set, self) || part.claimed_for == set.transfer->decisions;
+    if (set.heir.none() && claimed && all_primary(set.all_items()))
+      part.role->add_orders(set, orders);
+    return;
+  }
+  part.role.reset();
+  if (set.primary.none() || set.primary == self || set.record.copy.role != CopyRole::kPrimary)
+    return;
+  const auto unretired = [&](const StorageItem& item) { return all_primary({item}); };
+  if (std::ranges::any_of(set.items, unretired) &&
+      (set.record.standbys.contains(self) || set.contender == self))
+    return;
+  if (set.transfer && set.transfer->to == self) {
+    if (set.transfer->mode == TransferDoc::Mode::kCarry)
+      orders.receives.push_back({set.transfer->items, set.primary});
+  } else if (set.record.standbys.contains(self)) {
+    orders.receives.push_back({set.items, set.primary});
+  }
+}
+
+void CopyController::add_to_record(const CopySet& set, Part& part, CopiesDoc& doc) const {
+  const bool stale = facts_.up && too_old(set, part);
+  part.stale_since = stale ? std::min(part.stale_since, ctx_.now.mono) : kNever;
+  for (const StorageItem& item : set.all_items()) {
+    const auto at = doc.copies.find(item);
+    if (at == doc.copies.end()) continue;
+    PublishedCopy& record = at->second;
+    if (record.copy.role == CopyRole::kPrimary && part.role) part.role->describe(record);
+    if (record.copy.role != CopyRole::kStandby || !facts_.up) continue;
+    record.stale = stale && (part.owner_lost || ctx_.now.mono - part.stale_since >= kStaleSettles);
+    if (part.owner_lost)
+      record.copy.lineage.sequence = own(item)->lineage.sequence;  // the newest is promoted
+  }
+  if (std::string text = trouble(set, part); !text.empty())
+    doc.troubles[set.name()] = std::move(text);
+}
+
+std::string CopyController::trouble(const CopySet& set, const Part& part) const {
+  if (!facts_.up || !facts_.fault.empty())
+    return facts_.fault.empty() ? "its copier does not answer" : facts_.fault;
+  if (!part.error.empty()) return part.error;
+  for (const CopyLink& link : facts_.links)
+    if (link.sends && !link.error.empty() && link_to(facts_, set, link.peer) == &link &&
+        !ctx_.work.hidden(link.peer))
+      return "copying to " + ctx_.catalog.name_of(link.peer) + ": " + link.error;
+  for (const CopyLink& link : facts_.links)
+    if (!link.difference.empty() && link_to(facts_, set, link.peer) == &link)
+      return link.difference + ". This warning stays until `kith volume verify` finds nothing";
+  return {};
+}
+
+// --- Jobs --------------------------------------------------------------------------------------
+
+void CopyController::send(CopyJob job, JobDone done) {
+  job.id = ++last_job_;
+  jobs_[job.id] = std::move(done);
+  ctx_.out.copier.emplace_back(std::move(job));
+}
+
+void CopyController::run(const CopySet& set, Part& part, CopyJob job,
+                         std::function<void(Part&)> then) {
+  // These jobs are a user's wish. The others are repeated for as long as the plan asks for them.
+  const bool of_move = set.transfer && (moves_from(set, ctx_.self()) ||
+                                        (set.heir == ctx_.self() && set.transfer->to == set.heir));
+  part.busy = true;
+  send(std::move(job), [this, name = set.name(), move = of_move ? set.transfer : std::nullopt,
+                        then = std::move(then)](const CopyJobEnd& end) {
+    Part& ended = parts_[name];
+    ended.busy = false;
+    ended.error = end.error;
+    ended.retry_at = ctx_.now.mono + (end.error.empty() ? Duration{} : kRetry);
+    if (end.error.empty() && then) then(ended);
+    if (end.lasting && move)
+      (void)ctx_.edits.submit(
+          EndTransfer{move->slot, move->decisions, ctx_.setup.name + ": " + end.error});
+  });
+}
+
+void CopyController::submit(const CopySet& set, Part& part, Edit edit) {
+  part.retry_at = ctx_.now.mono + kRetry;
+  (void)ctx_.edits.submit(std::move(edit), [this, name = set.name()](bool made) {
+    if (made) parts_[name].retry_at = ctx_.now.mono + std::chrono::milliseconds(100);
+  });
+}
+
+void CopyController::act(const CopySet& set, Part& part) {
+  const NodeId& self = ctx_.self();
+  if (part.busy || ctx_.now.mono < part.retry_at || end_failed_move(set, part)) return;
+  if (set.arrived && set.primary == self)
+    return submit(set, part, MoveHome{set.transfer->slot, self});
+  if (!facts_.up || !ctx_.engine.up()) return;
+  if (set.heir == self) {
+    const bool waited = part.owner_lost &&
+                        ctx_.now.mono - part.owner_lost->mono >= set.policy.delay &&
+                        majority_margin(ctx_) >= 0;
+    if (set.how != Succession::kLease &&
+        (set.how != Succession::kDelay || (waited && !too_old(set, part))))
+      inherit(set, part);
+  } else if (set.contender == self) {
+    if (set.primary == self || tasks_of(set).running)
+      run(set, part,
+          {.kind = CopyJob::Kind::kResume,
+           .items = set.items,
+           .rank = {set.outranks, set.highest.generation + 1}});
+  } else if (set.primary.none() || set.primary == self) {
+    claim(set, part);
+  } else {
+    give_way(set, part);
+  }
+  if (!part.busy && set.heir != self) part.error.clear();
+}
+
+bool CopyController::end_failed_move(const CopySet& set, Part& part) {
+  const NodeId& self = ctx_.self();
+  std::optional<TransferDoc> move = set.overtaken;
+  if (moves_from(set, self)) {
+    move = set.transfer;
+    const CopyLink* link = link_to(facts_, set, move->to);
+    if (link != nullptr && link->lasting && !link->error.empty())
+      move->refused = "copying to " + ctx_.catalog.name_of(move->to) + ": " + link->error;
+    if (!ctx_.catalog.roster().contains(move->to))
+      move->refused = "its target was removed from the cluster";
+  }
+  if (!move || move->refused.empty() || (move->from != self && set.primary != self)) return false;
+  submit(set, part, EndTransfer{move->slot, move->decisions, move->refused});
+  return true;
+}
+
+void CopyController::inherit(const CopySet& set, Part& part) {
+  const Copy& last = set.record.copy;
+  CopyJob job{.kind = CopyJob::Kind::kPromote,
+              .items = set.inherits,
+              .rank = {last.rank.decisions, set.highest.generation + 1}};
+  const bool chosen = set.how == Succession::kChoice || set.how == Succession::kTake;
+  if (chosen) job.rank.decisions = set.transfer->decisions;
+  if (set.how == Succession::kTake) job.kind = CopyJob::Kind::kTake;
+  if (set.how == Succession::kReinstall) job.kind = CopyJob::Kind::kResume;
+  if (set.how == Succession::kHandover) job.round = last.round;
+  // The host that it was handed over to may have promoted its copy before it went down.
+  if (set.how != Succession::kHandover && last.role == CopyRole::kClosed) ++job.rank.generation;
+  job.rank.automatic = set.how == Succession::kDelay && majority_margin(ctx_) == 0;
+  const auto lag = set.how == Succession::kHandover ? std::nullopt : own_lag(set, part);
+  const std::string text =
+      ctx_.setup.name + " has the primary copy of " + set.name() + " now" +
+      (lag ? "; changes of the last " + span_text(*lag) + " on the old primary may be missing"
+           : "");
+  run(set, part, std::move(job),
+      [this, text, name = set.name(), items = set.items, since = set.since](Part& done) {
+        done.promoted = true;
+        done.role.reset();
+        for (const StorageItem& item : items) record_.mark(item, since);
+        ctx_.events.note("cluster", "promoted", {}, name, text, ctx_.now);
+      });
+}
+
+/// Puts the data that tasks use here under the copier's care.
+void CopyController::claim(const CopySet& set, Part& part) {
+  const bool moves = moves_from(set, ctx_.self());
+  if (!set.heir.none() || set.split ||
+      (moves ? part.claimed_for == set.transfer->decisions
+             : set.transfer || !tasks_of(set).running))
+    return;
+  CopyJob job{.kind = CopyJob::Kind::kClaim,
+              .items = set.all_items(),
+              .rank = {set.highest.decisions, set.highest.generation + 1}};
+  const uint64_t decisions = moves ? set.transfer->decisions : 0;
+  if (moves) job.rank.decisions = std::min(job.rank.decisions, decisions - 1);
+  // A primary with standbys stays what it is: it may have been lost, or handed over.
+  if (!set.primary.none())
+    std::erase_if(job.items, [&](const StorageItem& item) {
+      return std::ranges::binary_search(set.items, item) && own(item) != nullptr &&
+             own(item)->role != CopyRole::kStandby;
+    });
+  if (job.items.empty()) {
+    if (std::exchange(part.claimed_for, decisions) != decisions) ctx_.pass.request();
+    return;
+  }
+  run(set, part, std::move(job),
+      [this, decisions, items = set.items, since = set.since](Part& done) {
+        done.claimed_for = decisions;
+        for (const StorageItem& item : items) record_.mark(item, since);
+      });
+}
+
+/// Another host is the primary. While that one is down, every other copy stays as it is.
+void CopyController::give_way(const CopySet& set, Part& part) {
+  if (ctx_.work.hidden(set.primary) || !set.heir.none() || tasks_of(set).any) return;
+  const CopiesDoc& winner = *ctx_.catalog.copies().at(set.primary);
+  const auto current = [](const auto& standby) { return standby.second == StandbyState::kCurrent; };
+  const bool surplus =
+      !set.record.standbys.contains(ctx_.self()) && !set.transfer &&
+      std::cmp_greater_equal(std::ranges::count_if(set.record.standbys, current) + 1,
+                             set.policy.count);
+  CopyJob retire{.kind = CopyJob::Kind::kRetire, .items = {}};
+  CopyJob discard{.kind = CopyJob::Kind::kDiscard, .items = {}};
+  for (const StorageItem& item : set.items) {
+    const Copy* copy = own(item);
+    const PublishedCopy* theirs = winner.find(item);
+    if (copy == nullptr || theirs == nullptr) continue;
+    Lineage history = theirs->copy.lineage;
+    if (copy->role == CopyRole::kPrimary && copy->rank.below(theirs->copy.rank)) {
+      retire.items.push_back(item);
+      retire.winner.push_back(history);
+    }
+    history.sequence = std::numeric_limits<uint64_t>::max();  // it is not published
+    if (surplus && copy->role == CopyRole::kStandby &&
+        (!copy->whole() || copy->lineage.ancestor_of(history)))
+      discard.items.push_back(item);
+  }
+  if (!retire.items.empty() || !discard.items.empty())
+    run(set, part, std::move(retire.items.empty() ? discard : retire));
+}
+
+void CopyController::forget_deleted() {
+  const auto storage = ctx_.catalog.storage().find(ctx_.self());
+  if (record_.written() == nullptr || storage == ctx_.catalog.storage().end()) return;
+  CopyJob job{.kind = CopyJob::Kind::kForget, .items = {}};
+  for (const auto& [item, record] : record_.written()->copies) {
+    const StorageDoc::Kept* kept = storage->second->find(item);
+    const auto leads = [&, &name = item](const CopySet& set) {
+      return std::ranges::binary_search(set.all_items(), name) &&
+             (set.primary == ctx_.self() || set.heir == ctx_.self());
+    };
+    if (record.copy.role != CopyRole::kStandby && item.kind == StorageItem::Kind::kVolume &&
+        (kept == nullptr || kept->presence == Presence::kMissing) &&
+        std::ranges::none_of(ctx_.work.storage().copy_sets, leads) && !still_there_.contains(item))
+      job.items.push_back(item);
+  }
+  if (job.items.empty()) return;
+  if (!orders_) ctx_.out.copier.emplace_back(orders_.emplace());
+  if (!facts_.up) return;
+  still_there_.insert(job.items.begin(), job.items.end());
+  send(std::move(job), [](const CopyJobEnd&) {});
+}
+
+void CopyController::remove_old_transfers() {
+  std::map<std::string, Instant> orphaned;
+  for (const auto& [key, transfer] : ctx_.catalog.transfers()) {
+    const auto service = ctx_.catalog.services().find(transfer->slot.service);
+    const bool gone = service == ctx_.catalog.services().end()
+                          ? !ctx_.catalog.unreadable().contains(service_key(transfer->slot.service))
+                          : service->second->id != transfer->service_id;
+    if (!gone || (ctx_.work.hidden(transfer->to) ? transfer->from : transfer->to) != ctx_.self())
+      continue;
+    Instant& since = orphaned[key] = orphaned_.contains(key) ? orphaned_.at(key) : ctx_.now.mono;
+    if (ctx_.now.mono - since < kOrphanStays) continue;
+    since = ctx_.now.mono;
+    (void)ctx_.edits.submit(EndTransfer{transfer->slot, transfer->decisions});
+  }
+  orphaned_ = std::move(orphaned);
+}
+
+// --- Tasks -------------------------------------------------------------------------------------
+
+Result<bool> CopyController::prepare_start(StartTask& start) {
+  const CopySet* set = ctx_.work.storage().copy_set_of(start.slot);
+  if (set == nullptr || set->primary.none()) return true;
+  const auto at = parts_.find(set->name());
+  if (at == parts_.end()) return false;
+  Part& part = at->second;
+  if (!facts_.up) {
+    if (!facts_.fault.empty()) start.fault = "its data cannot be checked: " + facts_.fault;
+    return false;
+  }
+  if (set->heir == ctx_.self() && set->how == Succession::kLease) {
+    if (start.run_until == kNever || part.busy || !record_.settled() || ctx_.pass.requested())
+      return false;
+    if (ctx_.now.mono < part.retry_at && !part.error.empty())
+      return fail("its standby copy cannot be promoted: " + part.error);
+    if (!too_old(*set, part)) inherit(*set, part);
+    return false;
+  }
+  if (!part.role || !part.role->may_start() || !set->heir.none() || set->arrived || part.busy ||
+      ctx_.pass.requested())
+    return false;
+  const auto [check, fresh] = checks_.try_emplace(start.task_id);
+  if (fresh) {
+    CopyJob job{.kind = CopyJob::Kind::kResume, .items = set->all_items()};
+    std::erase_if(job.items, [&](const StorageItem& item) {
+      return own(item) == nullptr || own(item)->role == CopyRole::kStandby;
+    });
+    send(std::move(job),
+         [this, task = start.task_id](const CopyJobEnd& end) { checks_[task] = end.error; });
+  }
+  if (!check->second) return false;
+  if (check->second->empty()) return true;
+  return fail(*check->second + ". `kith volume ls` shows its copies, and `kith move --no-copy " +
+              set->name() + " HOST` starts it on one");
+}
+
+bool CopyController::hands_over() const {
+  return std::ranges::any_of(ctx_.work.storage().copy_sets, [&](const CopySet& set) {
+    const auto part = parts_.find(set.name());
+    if (part == parts_.end() || set.host.none() || ctx_.work.hidden(set.host)) return false;
+    if (set.host == ctx_.self())
+      return part->second.role && (set.transfer || !part->second.role->fit_standby(set).none());
+    return set.primary == ctx_.self() ||
+           std::ranges::any_of(set.members, [&](const SlotKey& member) {
+             const auto service = ctx_.catalog.services().find(member.service);
+             return service != ctx_.catalog.services().end() &&
+                    service->second->homes.contains(member.index) &&
+                    service->second->homes.at(member.index) == ctx_.self();
+           });
+  });
+}
+
+void CopyController::report(StatusReport& report) const {
+  report_copies(ctx_, facts_, report);
+}
+
+}  // namespace kith

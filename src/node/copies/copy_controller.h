@@ -1,0 +1,93 @@
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <optional>
+#include <set>
+#include <string>
+
+#include "node/controller.h"
+#include "node/copies/copies_record.h"
+#include "node/copies/primary_role.h"
+#include "node/edits/edit.h"
+
+namespace kith {
+
+/// Tells this host's copier what the plan of each CopySet means for it, publishes what the copier
+/// has, and holds tasks until their data is in place: docs/design/volumes.md.
+class CopyController final : public Controller {
+ public:
+  static constexpr Duration kTick =
+      std::chrono::seconds(1);  ///< while this host has a part in a set
+  static constexpr Duration kRetry = std::chrono::seconds(3);
+
+  CopyController(Context& ctx, const LocalTasks& tasks) : ctx_(ctx), tasks_(tasks), record_(ctx) {}
+
+  void handle(const CopierFacts& facts);
+
+  void document_changed(const std::string& key, const ServiceDoc* before, Now now) override;
+  void reconcile(Now now) override;
+  void advance(Now now) override;
+  [[nodiscard]] Instant next_deadline() const override {
+    return std::min(tick_at_, record_.next_deadline());
+  }
+  [[nodiscard]] Result<bool> prepare_start(StartTask& start) override;
+  [[nodiscard]] bool hands_over() const override;
+  void report(StatusReport& report) const override;
+
+ private:
+  /// This host's part in one set.
+  struct Part {
+    std::optional<PrimaryRole> role;
+    std::optional<Now> owner_lost;  ///< since when the host that should run it is down
+    Instant stale_since = kNever;
+    bool promoted = false;     ///< by this agent
+    uint64_t claimed_for = 0;  ///< the decisions of a move
+    bool busy = false;         ///< with a job or an edit
+    Instant retry_at = Instant::min();
+    std::string error;  ///< of the last job
+  };
+  using JobDone = std::function<void(const CopyJobEnd&)>;
+
+  [[nodiscard]] PrimaryRole::Tasks tasks_of(const CopySet& set) const;
+  [[nodiscard]] bool has_part(const CopySet& set) const;
+  [[nodiscard]] const Copy* own(const StorageItem& item) const;
+  [[nodiscard]] bool all_primary(const std::vector<StorageItem>& items) const;
+  /// When the primary was lost, or else now.
+  [[nodiscard]] std::optional<Duration> own_lag(const CopySet& set, const Part& part) const;
+  [[nodiscard]] bool too_old(const CopySet& set, const Part& part) const;
+
+  void mark(const CopySet& set);
+  void follow(const CopySet& set, Part& part, CopyOrders& orders);
+  void add_to_record(const CopySet& set, Part& part, CopiesDoc& doc) const;
+  [[nodiscard]] std::string trouble(const CopySet& set, const Part& part) const;
+
+  void act(const CopySet& set, Part& part);
+  [[nodiscard]] bool end_failed_move(const CopySet& set, Part& part);
+  void inherit(const CopySet& set, Part& part);
+  void claim(const CopySet& set, Part& part);
+  void give_way(const CopySet& set, Part& part);
+  void forget_deleted();
+  void remove_old_transfers();
+
+  void send(CopyJob job, JobDone done);
+  void run(const CopySet& set, Part& part, CopyJob job, std::function<void(Part&)> then = {});
+  void submit(const CopySet& set, Part& part, Edit edit);
+
+  Context& ctx_;
+  const LocalTasks& tasks_;
+  CopiesRecord record_;
+  CopierFacts facts_;
+  std::optional<CopyOrders> orders_;   ///< that the copier has
+  std::map<std::string, Part> parts_;  ///< by CopySet::name
+  std::map<uint64_t, JobDone> jobs_;
+  uint64_t last_job_ = 0;
+  /// By task: why its data is not in place, or empty. Nothing while the copier looks.
+  std::map<std::string, std::optional<std::string>> checks_;
+  std::set<StorageItem> still_there_;        ///< although the host's storage does not list them
+  std::map<std::string, Instant> orphaned_;  ///< transfers without a service, and since when
+  Instant tick_at_ = kNever;
+};
+
+}  // namespace kith

@@ -1,0 +1,110 @@
+#include "node/copies/copy_report.h"
+
+#include <algorithm>
+
+#include "base/escape.h"
+#include "base/size_text.h"
+#include "node/copies/primary_role.h"
+#include "node/store/work.h"
+
+namespace kith {
+namespace {
+
+/// What is wrong with one standby; empty if nothing is.
+std::string standby_fault(const Context& ctx, const CopySet& set, const NodeId& node,
+                          const std::vector<CopyLag>& lags) {
+  const std::string name = ctx.catalog.name_of(node);
+  const StandbyState state = set.record.standbys.at(node);
+  const auto doc = ctx.catalog.copies().find(node);
+  const PublishedCopy* record =
+      doc == ctx.catalog.copies().end() ? nullptr : doc->second->find(set.items.front());
+  if (ctx.work.hidden(node)) return "its standby " + name + " is down";
+  if (state == StandbyState::kCopying || record == nullptr || !record->copy.whole())
+    return "its copy on " + name + " is not complete yet";
+  if (state == StandbyState::kCurrent && !record->stale) return {};
+  const auto lag = std::ranges::find_if(
+      lags, [&](const CopyLag& one) { return one.node == node && one.item == set.items.front(); });
+  return "its copy on " + name + " lags" + (lag == lags.end() ? "" : " by " + span_text(lag->lag)) +
+         (state == StandbyState::kStale || record->stale
+              ? ", and is too old for an automatic failover"
+              : "") +
+         ". See `kith volume ls`";
+}
+
+void report_set(const Context& ctx, const CopySet& set, const CopierFacts& facts,
+                const std::vector<CopyLag>& lags, StatusReport& report) {
+  const auto warn = [&](const std::string& text) {
+    report.warnings.push_back("data of " + set.name() + ": " + text);
+  };
+  if (!set.fault.empty()) warn(set.fault);
+  for (const auto& [node, doc] : ctx.catalog.copies())
+    if (const auto trouble = doc->troubles.find(set.name());
+        trouble != doc->troubles.end() && !ctx.work.hidden(node))
+      warn(doc->name + " reports: " + trouble->second);
+  if (set.items.empty()) return;
+  CopySetEntry entry{set.name(), set.policy.count,
+                     set.primary.none() || ctx.work.hidden(set.primary) ? 0U : 1U};
+  for (const auto& [node, state] : set.record.standbys) {
+    const std::string fault = standby_fault(ctx, set, node, lags);
+    fault.empty() ? (void)++entry.current : warn(fault);
+    if (const auto obstacle = set.obstacles.find(node); obstacle != set.obstacles.end())
+      warn("it could not start on its standby " + ctx.catalog.name_of(node) + ": " +
+           obstacle->second);
+    if (const CopyLink* link = link_to(facts, set, node); link != nullptr && link->sends) {
+      entry.sent_bytes += link->sent_bytes;
+      entry.pauses += link->pauses;
+      entry.last_pause = std::max(entry.last_pause, link->last_pause);
+    }
+  }
+  if (set.primary.none())
+    warn("it has no standby copy yet");
+  else if (set.record.standbys.size() + 1 < set.policy.count)
+    warn("it has " + std::to_string(set.record.standbys.size() + 1) + " of " +
+         std::to_string(set.policy.count) +
+         " copies. A standby needs another host that is up, meets the constraints and has the same "
+         "architecture");
+  report.copy_sets.push_back(std::move(entry));
+}
+
+std::string quoted(const std::string& text) {
+  std::string out = "\"";
+  for (const char c : escape_controls(text))
+    out += c == '"' || c == '\\' ? std::string{'\\', c} : std::string{c};
+  return out + "\"";
+}
+
+}  // namespace
+
+void report_copies(const Context& ctx, const CopierFacts& facts, StatusReport& report) {
+  const std::vector<CopyLag> lags = copy_lags(facts, ctx.self(), ctx.now);
+  for (const CopySet& set : ctx.work.storage().copy_sets) {
+    report_set(ctx, set, facts, lags, report);
+    for (const CopyLag& one : lags)
+      if (set.record.standbys.contains(one.node) && std::ranges::binary_search(set.items, one.item))
+        report.copies.push_back({one.item.name, ctx.catalog.name_of(one.node), one.lag});
+  }
+  if (const size_t kept = kept_copies(ctx).size(); kept > 0)
+    report.warnings.push_back(
+        std::to_string(kept) + (kept == 1 ? " copy of a volume was" : " copies of volumes were") +
+        " set aside with data that no other copy has: `kith conflicts` shows them");
+}
+
+std::vector<ConflictEntry> kept_copies(const Context& ctx) {
+  std::vector<ConflictEntry> out;
+  for (const auto& [node, doc] : ctx.catalog.copies()) {
+    if (!ctx.catalog.roster().contains(node)) continue;
+    for (const KeptCopy& kept : doc->kept) {
+      std::string winner;
+      for (const CopySet& set : ctx.work.storage().copy_sets)
+        if (!set.primary.none() && std::ranges::binary_search(set.items, kept.item))
+          winner = ctx.catalog.name_of(set.primary);
+      out.push_back({"volume/" + kept.name(), kept.since, doc->name, kept.since, winner,
+                     "{\"id\":" + quoted(kept.id) + ",\"name\":" + quoted(kept.name()) +
+                         ",\"path\":" + quoted(kept.path) + "}",
+                     kept.diverged ? "written on both sides" : "in the way of a copy"});
+    }
+  }
+  return out;
+}
+
+}  // namespace kith

@@ -1,0 +1,191 @@
+#include "node/copies/primary_role.h"
+
+#include <algorithm>
+#include <set>
+
+#include "node/store/work.h"
+
+namespace kith {
+namespace {
+
+using namespace std::chrono_literals;
+
+constexpr Duration kQuietWait = 5s;  ///< for the standbys' greetings, before users are told
+constexpr Duration kNotChosenAgain = 30min;
+constexpr Duration kLongestRetry = 5min;
+
+bool carries(const CopySet& set) {
+  return set.transfer && set.transfer->mode == TransferDoc::Mode::kCarry && !set.arrived;
+}
+
+const NodeView* view_of(const Context& ctx, const NodeId& node) {
+  const auto at = find_node(ctx.work.view(), node);
+  return at ? &ctx.work.nodes()[*at] : nullptr;
+}
+
+}  // namespace
+
+int majority_margin(const Context& ctx) {
+  int margin = 0;
+  for (const NodeView& node : ctx.work.nodes()) margin += ctx.work.hidden(node.id) ? -1 : 1;
+  return margin;
+}
+
+const CopyLink* link_to(const CopierFacts& facts, const CopySet& set, const NodeId& peer) {
+  const auto at = std::ranges::find_if(facts.links, [&](const CopyLink& link) {
+    return link.peer == peer && (link.items == set.items || link.items == set.all_items());
+  });
+  return at == facts.links.end() ? nullptr : &*at;
+}
+
+PrimaryRole::PrimaryRole(const Context& ctx, const CopySet& set, bool promoted)
+    : ctx_(ctx), since_(ctx.now.mono), heard_(promoted) {
+  for (const auto& [node, state] : set.record.standbys) standbys_[node] = {state, since_};
+}
+
+bool PrimaryRole::runs_tasks(const NodeId& node, bool active) const {
+  const NodeView* view = view_of(ctx_, node);
+  return view != nullptr && !ctx_.work.hidden(node) && view->runs_tasks &&
+         (!active || view->availability == Availability::kActive);
+}
+
+void PrimaryRole::update(const CopySet& set, const CopierFacts& facts, const Tasks& tasks) {
+  std::erase_if(standbys_, [&](const auto& one) {
+    return std::ranges::count(set.candidates, one.first) == 0;
+  });
+  for (auto& [node, standby] : standbys_) follow_link(set, link_to(facts, set, node), standby);
+  listen_for_rivals(set, tasks);
+  if (heard_ && successor_.none()) choose_standbys(set, facts);
+  plan_handover(set, facts, tasks);
+}
+
+void PrimaryRole::follow_link(const CopySet& set, const CopyLink* link, Standby& standby) const {
+  const bool measured = link != nullptr && link->current_at != Instant::min();
+  if (measured) standby.current_at = link->current_at;
+  standby.greeted = standby.greeted || (link != nullptr && link->greeted);
+  standby.ready = measured && link->caught_up && link->error.empty();
+  const Duration lag = ctx_.now.mono - standby.current_at;
+  const StandbyState state = lag > set.policy.max_lag ? StandbyState::kStale
+                             : lag > std::max<Duration>(3 * set.policy.interval, 30s)
+                                 ? StandbyState::kLagging
+                                 : StandbyState::kCurrent;
+  if (measured)
+    standby.state = state;
+  else if (standby.state != StandbyState::kCopying)
+    standby.state = std::max(standby.state, state);
+}
+
+/// While this host was down, a standby may have been promoted and written to.
+void PrimaryRole::listen_for_rivals(const CopySet& set, const Tasks& tasks) {
+  const Instant now = ctx_.now.mono;
+  const auto up = [&](const auto& one) { return !ctx_.work.hidden(one.first); };
+  const bool in_company = majority_margin(ctx_) > 0 || std::ranges::all_of(standbys_, up);
+  in_company_since_ = in_company ? std::min(in_company_since_, now) : kNever;
+  heard_ = heard_ || tasks.running || (in_company && now - in_company_since_ >= kToHear) ||
+           std::ranges::all_of(standbys_, [](const auto& one) { return one.second.greeted; }) ||
+           (set.failover == Failover::kMajority && majority_margin(ctx_) > 0);
+}
+
+NodeId PrimaryRole::spare(const CopySet& set) const {
+  NodeId again;
+  for (const NodeId& node : set.candidates) {
+    if (standbys_.contains(node) || !runs_tasks(node, false)) continue;
+    if (!replaced_.contains(node)) return node;
+    if (again.none()) again = node;
+  }
+  return again;
+}
+
+void PrimaryRole::choose_standbys(const CopySet& set, const CopierFacts& facts) {
+  const Instant now = ctx_.now.mono;
+  std::erase_if(replaced_, [&](const auto& one) { return now - one.second > kNotChosenAgain; });
+  const NodeId other = spare(set);
+  const auto could_run = [&](const NodeId& node) {
+    return runs_tasks(node, true) && !set.obstacles.contains(node);
+  };
+  NodeId lost;
+  for (auto& [node, standby] : standbys_) {
+    const CopyLink* link = link_to(facts, set, node);
+    const bool down = !runs_tasks(node, false);
+    const bool fails = facts.up && standby.state != StandbyState::kCurrent &&
+                       (link == nullptr || !link->error.empty());
+    const bool unfit = down || fails || (!could_run(node) && could_run(other));
+    standby.unfit_since = unfit ? std::min(standby.unfit_since, now) : kNever;
+    if (unfit && now - standby.unfit_since >= set.policy.delay &&
+        (down || !replaced_.contains(other)))
+      lost = node;
+  }
+  if (!lost.none() && !other.none()) {
+    standbys_.erase(lost);
+    replaced_[lost] = now;
+  }
+  const size_t wanted = set.items.empty() ? 0 : set.policy.count - 1;
+  for (NodeId next; standbys_.size() < wanted && !(next = spare(set)).none();)
+    standbys_[next] = {StandbyState::kCopying, now};
+  while (standbys_.size() > wanted)
+    standbys_.erase(std::ranges::min_element(
+        standbys_, {}, [](const auto& one) { return one.second.state == StandbyState::kCurrent; }));
+}
+
+NodeId PrimaryRole::fit_standby(const CopySet& set) const {
+  NodeId best;
+  for (const auto& [node, standby] : standbys_)
+    if (runs_tasks(node, true) && !set.obstacles.contains(node) &&
+        (best.none() || node == successor_ || (standby.ready && !standbys_.at(best).ready)))
+      best = node;
+  return best;
+}
+
+void PrimaryRole::plan_handover(const CopySet& set, const CopierFacts& facts, const Tasks& tasks) {
+  const NodeView* self = view_of(ctx_, ctx_.self());
+  // In a minority it would outrank a promotion that the others have made.
+  const bool drains =
+      self != nullptr && self->availability == Availability::kDrain && majority_margin(ctx_) >= 0;
+  const NodeId to = carries(set) ? set.transfer->to : drains ? fit_standby(set) : NodeId{};
+  const CopyLink* link = link_to(facts, set, to);
+  const bool works =
+      heard_ && facts.up && link != nullptr && link->error.empty() && runs_tasks(to, true);
+  if (!successor_.none() && (to != successor_ || !works)) {
+    if (to == successor_) {
+      handover_not_before_ = ctx_.now.mono + handover_retry_;
+      handover_retry_ = std::min(2 * handover_retry_, kLongestRetry);
+    }
+    successor_ = {};
+  } else if (works && link->caught_up && ctx_.now.mono >= handover_not_before_) {
+    successor_ = to;
+  }
+  hand_over_ = 0;
+  if (!successor_.none() && set.stops && !tasks.any)
+    hand_over_ = carries(set) ? set.transfer->decisions : set.record.copy.rank.decisions + 1;
+}
+
+void PrimaryRole::add_orders(const CopySet& set, CopyOrders& orders) const {
+  std::set<std::string> services;
+  for (const SlotKey& member : set.members) services.insert(member.service);
+  std::set<NodeId> peers;
+  for (const auto& [node, standby] : standbys_) peers.insert(node);
+  if (carries(set)) peers.insert(set.transfer->to);
+  for (const NodeId& peer : peers) {
+    const auto doc = ctx_.catalog.copies().find(peer);
+    const NodeView* view = view_of(ctx_, peer);
+    if (doc == ctx_.catalog.copies().end() || doc->second->port == 0 || view == nullptr ||
+        view->address.empty())
+      continue;
+    orders.sends.push_back(
+        {carries(set) && peer == set.transfer->to ? set.transfer->items : set.items,
+         peer,
+         {view->address, doc->second->port},
+         {services.begin(), services.end()},
+         standbys_.contains(peer) ? set.policy.interval : Duration{},
+         peer == successor_ ? hand_over_ : 0});
+  }
+}
+
+void PrimaryRole::describe(PublishedCopy& record) const {
+  record.standbys.clear();
+  for (const auto& [node, standby] : standbys_) record.standbys[node] = standby.state;
+  record.stopping = !successor_.none();
+  record.unheard = !heard_ && ctx_.now.mono - since_ >= kQuietWait;
+}
+
+}  // namespace kith

@@ -1,0 +1,70 @@
+#pragma once
+
+#include <map>
+#include <string>
+
+#include "node/context.h"
+#include "placement/storage.h"
+
+namespace kith {
+
+/// How many hosts of the roster are up, in halves of it: below 0 a minority, above 0 a majority.
+[[nodiscard]] int majority_margin(const Context& ctx);
+
+/// What a host decides while it is the primary of one set: which hosts are its standbys, when it
+/// may start after a boot, and when it stops for a handover.
+class PrimaryRole {
+ public:
+  /// Documents reach a host that is in touch with the others well within this.
+  static constexpr Duration kToHear = std::chrono::seconds(10);
+
+  /// The set's tasks on this host.
+  struct Tasks {
+    bool running = false;
+    bool any = false;  ///< that have not ended
+  };
+
+  /// `promoted`: by this agent, so nobody else can have been.
+  PrimaryRole(const Context& ctx, const CopySet& set, bool promoted);
+
+  void update(const CopySet& set, const CopierFacts& facts, const Tasks& tasks);
+  void add_orders(const CopySet& set, CopyOrders& orders) const;
+  void describe(PublishedCopy& record) const;
+
+  [[nodiscard]] bool may_start() const { return heard_ && successor_.none(); }
+  /// The standby that it would hand over to; none if no standby could run the set now.
+  [[nodiscard]] NodeId fit_standby(const CopySet& set) const;
+
+ private:
+  struct Standby {
+    StandbyState state = StandbyState::kCopying;
+    Instant current_at;  ///< until it is known: when it was chosen, or the agent started
+    bool greeted = false;
+    bool ready = false;  ///< a handover would be short
+    Instant unfit_since = kNever;
+  };
+
+  [[nodiscard]] bool runs_tasks(const NodeId& node, bool active) const;
+  void follow_link(const CopySet& set, const CopyLink* link, Standby& standby) const;
+  void listen_for_rivals(const CopySet& set, const Tasks& tasks);
+  void choose_standbys(const CopySet& set, const CopierFacts& facts);
+  [[nodiscard]] NodeId spare(const CopySet& set) const;
+  void plan_handover(const CopySet& set, const CopierFacts& facts, const Tasks& tasks);
+
+  const Context& ctx_;
+  Instant since_;
+  std::map<NodeId, Standby> standbys_;
+  std::map<NodeId, Instant> replaced_;  ///< when: they are not chosen again soon
+  bool heard_;
+  Instant in_company_since_ = kNever;
+  NodeId successor_;        ///< its tasks stop for a handover to this host
+  uint64_t hand_over_ = 0;  ///< see SendOrder
+  Instant handover_not_before_ = Instant::min();
+  Duration handover_retry_ = std::chrono::seconds(5);
+};
+
+/// Null if there is none with that host for any of the set's items.
+[[nodiscard]] const CopyLink* link_to(const CopierFacts& facts, const CopySet& set,
+                                      const NodeId& peer);
+
+}  // namespace kith

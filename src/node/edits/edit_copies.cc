@@ -1,0 +1,69 @@
+#include "node/edits/edit_copies.h"
+
+#include <algorithm>
+
+#include "node/store/storage_needs.h"
+#include "node/store/storage_view.h"
+#include "placement/copy_moves.h"
+
+namespace kith {
+
+Result<Drafted> draft_move(const MoveSlot& edit, const Catalog& catalog, const Work& work,
+                           Drafted home) {
+  // The last reconcile pass may not have seen the edit before this one.
+  const StorageView view = storage_view(catalog, work.nodes());
+  const StoragePlan plan = plan_storage(view);
+  MoveWish wish{edit.slot, edit.to, edit.no_copy};
+  std::vector<SlotKey> group = plan.group_of(edit.slot);
+  group.push_back(edit.slot);
+  for (const std::string& name : edit.binds) {
+    const size_t before = wish.binds.size();
+    for (const SlotKey& member : group)
+      std::ranges::move(binds_named(*catalog.services().at(member.service), name),
+                        std::back_inserter(wish.binds));
+    if (wish.binds.size() == before || edit.no_copy)
+      return fail(ErrorCode::kInvalid,
+                  "--bind " + name +
+                      (edit.no_copy ? " contradicts --no-copy"
+                                    : ": " + edit.slot.text() +
+                                          " binds no such folder, or it is a system folder such as "
+                                          "/ or /etc. Name a bind mount's source or target"));
+  }
+  const auto transfer = plan_transfer(view, plan, wish);
+  if (!transfer) return fail(transfer.error());
+  if (!*transfer) return home;
+  for (const auto& [node, entry] : catalog.roster())
+    if (const NodeInfo* info = catalog.info(node);
+        info != nullptr && std::ranges::count(info->capabilities.features, kCopiesFeature) == 0)
+      return fail(ErrorCode::kInvalid,
+                  "the data of " + edit.slot.text() + " cannot be copied while " + info->name +
+                      " runs an older kith. Upgrade it, or add --no-copy to start on whatever " +
+                      catalog.name_of(edit.to) + " has");
+  const std::string body = to_json(**transfer);
+  return Drafted{transfer_key((*transfer)->slot), false, body, body};
+}
+
+Result<Drafted> draft_end(const EndTransfer& edit, const Catalog& catalog) {
+  const auto at = catalog.transfers().find(transfer_key(edit.slot));
+  if (at == catalog.transfers().end() || at->second->decisions != edit.decisions)
+    return fail(ErrorCode::kConflict,
+                "another move of " + edit.slot.text() + " has replaced this one");
+  TransferDoc doc = *at->second;
+  doc.refused = edit.refused;
+  return Drafted{
+      at->first, edit.refused.empty(), edit.refused.empty() ? "" : to_json(doc), {}, true};
+}
+
+std::vector<Drafted> forget_copy(const ForgetStorage& edit, const Catalog& catalog) {
+  const auto at = catalog.copies().find(edit.node);
+  if (at == catalog.copies().end()) return {};
+  CopiesDoc doc = *at->second;
+  if (doc.copies.erase(edit.item) +
+          std::erase_if(doc.kept,
+                        [&](const KeptCopy& kept) { return kept.name() == edit.item.name; }) ==
+      0)
+    return {};
+  return {Drafted{copies_key(edit.node), false, to_json(doc), {}}};
+}
+
+}  // namespace kith

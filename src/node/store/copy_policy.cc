@@ -1,0 +1,97 @@
+#include "node/store/copy_policy.h"
+
+#include <algorithm>
+
+#include "base/size_text.h"
+#include "node/store/storage_needs.h"
+#include "state/copies.h"
+
+namespace kith {
+namespace {
+
+constexpr std::string_view kVolumeLabels = "io.kith.volume-";
+
+tl::unexpected<Error> bad_label(std::string_view label, const std::string& value,
+                                const std::string& why) {
+  return fail(ErrorCode::kInvalid, "label " + std::string(label) + ": '" + value + "' " + why);
+}
+
+Status read_time(const std::string& label, const std::string& value, Duration least,
+                 Duration& out) {
+  const auto time = duration_from(value);
+  if (!time || *time < least || *time > std::chrono::hours(24))
+    return bad_label(label, value,
+                     "must be a time from " + span_text(least) + " to 24 h, such as 30s or 5m");
+  out = *time;
+  return {};
+}
+
+Status read_binds(const ServiceDoc& doc, const std::string& label, std::string_view list,
+                  std::vector<StorageItem>& out) {
+  while (!list.empty()) {
+    std::string_view name = list.substr(0, list.find(','));
+    list.remove_prefix(std::min(list.size(), name.size() + 1));
+    while (name.starts_with(' ')) name.remove_prefix(1);
+    while (name.ends_with(' ')) name.remove_suffix(1);
+    const std::vector<StorageItem> found = binds_named(doc, name);
+    if (found.empty())
+      return bad_label(label, std::string(name),
+                       "is not a folder that the service binds, or it is a system folder such as / "
+                       "or /etc. Name a bind mount's source or target");
+    out.insert(out.end(), found.begin(), found.end());
+  }
+  return {};
+}
+
+Status read_label(const ServiceDoc& doc, const std::string& label, const std::string& value,
+                  CopyPolicy& policy) {
+  using namespace std::chrono_literals;
+  const std::string_view key = std::string_view(label).substr(kVolumeLabels.size());
+  if (key == "interval") return read_time(label, value, 1s, policy.interval);
+  if (key == "delay") return read_time(label, value, 5s, policy.delay);
+  if (key == "max-lag") return read_time(label, value, 5s, policy.max_lag);
+  if (key == "binds") return read_binds(doc, label, value, policy.binds);
+  if (label != kCopiesLabel)
+    return fail(
+        ErrorCode::kInvalid,
+        "label " + label +
+            " is unknown. There are io.kith.volume-copies, -interval, -binds, -delay and -max-lag");
+  if (value != "1" && value != "2" && value != "3")
+    return bad_label(label, value, "must be 1, 2 or 3");
+  policy.count = static_cast<uint32_t>(value[0] - '0');
+  return {};
+}
+
+}  // namespace
+
+Result<CopyPolicy> copy_policy(const ServiceDoc& doc, const std::vector<StorageNeed>& needs) {
+  const ServiceSpec& spec = doc.spec;
+  CopyPolicy policy;
+  const auto count = spec.labels.find(std::string(kCopiesLabel));
+  for (const auto& [label, value] : spec.labels) {
+    if (!label.starts_with(kVolumeLabels)) continue;
+    if (Status read = read_label(doc, label, value, policy); !read) return fail(read.error());
+    if (count == spec.labels.end())
+      return bad_label(label, value, "has no effect without io.kith.volume-copies=2");
+  }
+  if (policy.count < 2) return policy;
+  const auto refuse = [&](const std::string& why) {
+    return bad_label(kCopiesLabel, count->second, why);
+  };
+  if (!spec.labels.contains("io.kith.volume-max-lag"))
+    policy.max_lag = std::max(policy.max_lag, 10 * policy.interval);
+  if (policy.max_lag < 2 * policy.interval)
+    return refuse("needs an io.kith.volume-max-lag of at least twice the interval");
+  if (spec.mode != ServiceMode::kReplicated)
+    return refuse("needs a replicated service, not a global one or a job");
+  if (spec.replicas > 1 && spec.failover != Failover::kPinned)
+    return refuse("with io.kith.failover needs a single replica. Use one service for each");
+  const auto volume = [](const StorageNeed& need) {
+    return need.data && need.item.kind == StorageItem::Kind::kVolume;
+  };
+  if (policy.binds.empty() && spec.replicas != 0 && std::ranges::none_of(needs, volume))
+    return refuse("needs a named local volume, or folders in io.kith.volume-binds");
+  return policy;
+}
+
+}  // namespace kith

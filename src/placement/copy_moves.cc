@@ -1,0 +1,195 @@
+#include "placement/copy_moves.h"
+
+#include <algorithm>
+
+#include "placement/copy_sets.h"
+
+namespace kith {
+namespace {
+
+using Planned = Result<std::optional<TransferDoc>>;
+
+class MovePlanner {
+ public:
+  MovePlanner(const StorageView& view, const StoragePlan& plan, const MoveWish& wish)
+      : view_(view), plan_(plan), wish_(wish), hosts_(view), set_(plan.copy_set_of(wish.slot)) {}
+
+  Planned run() {
+    if (!find_group() || !hosts_.find(wish_.to)) return std::nullopt;
+    to_ = *hosts_.find(wish_.to);
+    std::vector<StorageItem> binds = wish_.binds;
+    if (set_ != nullptr) binds.insert(binds.end(), set_->items.begin(), set_->items.end());
+    const bool again = set_ != nullptr && set_->transfer && set_->transfer->to == wish_.to;
+    if (again && !wish_.no_copy)
+      binds.insert(binds.end(), set_->transfer->items.begin(), set_->transfer->items.end());
+    items_ = copied_items(hosts_, group_, binds, true);
+    from_ = source();
+    // Asking again follows the move that is under way, unless that cannot go on.
+    if (again && !wish_.no_copy && items_ == set_->transfer->items &&
+        hosts_.present(*hosts_.find(set_->host)))
+      return set_->transfer;
+    if (handover_failed() && wish_.to == set_->primary)
+      return transfer(TransferDoc::Mode::kPromote);
+    if (set_ != nullptr && hosts_.find(set_->host) && hosts_.present(*hosts_.find(set_->host)) &&
+        !wish_.no_copy &&
+        (set_->stops || set_->arrived || set_->how == CopySet::Succession::kHandover))
+      return refuse("it is being handed over right now. Try again in a moment");
+    if (wish_.no_copy ? !replicated() && !has_standby() : !from_) return std::nullopt;
+    if (!wish_.no_copy && from_ == to_) return stay();
+    if (!hosts_.usable(to_))
+      return refuse("that node is drained or paused, or its Docker does not answer");
+    if (wish_.no_copy) return transfer(TransferDoc::Mode::kTake);
+    if (const StorageItem* folder = folder_left_behind(hosts_, group_, items_, *from_, to_))
+      return refuse("it writes to " + folder->name + " on " + hosts_.names({*from_}) +
+                    ", and folders are copied only when named. Add `--bind " + folder->name + "`" +
+                    or_no_copy());
+    if (items_.empty()) return std::nullopt;
+    if (const std::string why = obstacle(hosts_, group_, items_, *from_, to_); !why.empty())
+      return refuse(why);
+    return hosts_.present(*from_) ? carry() : promote();
+  }
+
+ private:
+  bool find_group() {
+    for (StorageGroup& group : storage_groups(view_, hosts_))
+      for (const StorageUnit& unit : group)
+        if (unit.doc().name == wish_.slot.service &&
+            (!unit.pinned() || unit.slot == wish_.slot.index)) {
+          unit_ = unit;
+          group_ = std::move(group);
+          return true;
+        }
+    return false;
+  }
+
+  bool replicated() const {
+    return set_ != nullptr && !set_->items.empty() && !set_->primary.none();
+  }
+
+  bool handover_failed() const {
+    if (set_ == nullptr || set_->how != CopySet::Succession::kHandover) return false;
+    const uint32_t heir = *hosts_.find(set_->heir);
+    return !hosts_.present(heir) ||
+           (hosts_[heir].copies != nullptr && hosts_[heir].copies->troubles.contains(set_->name()));
+  }
+
+  bool has_standby() const {
+    return has_whole_copy(hosts_[to_], items_) &&
+           hosts_[to_].copies->find(items_.front())->copy.role == CopyRole::kStandby;
+  }
+
+  /// The host with the data that the slot has used last; none if it has no data.
+  std::optional<uint32_t> source() const {
+    if (set_ != nullptr && !set_->primary.none())
+      return hosts_.find(set_->record.copy.successor.none() ? set_->primary
+                                                            : set_->record.copy.successor);
+    if (set_ != nullptr && set_->transfer) return hosts_.find(set_->transfer->from);
+    for (const StorageUnit& unit : group_)
+      if (unit.pinned())
+        if (const SlotStorage& slot = plan_.find(unit.doc().name)->slots.at(unit.slot);
+            !slot.tentative && hosts_.find(slot.home))
+          return hosts_.find(slot.home);
+    for (const StorageView::Task& task : unit_.service->tasks)
+      if (const auto host = hosts_.find(task.node);
+          task.running && task.slot == wish_.slot.index && host && hosts_.present(*host))
+        return host;
+    for (const StorageUnit& unit : group_)
+      for (const StorageNeed& need : unit.service->needs->items) {
+        if (!need.data || !unit.uses(need) || (unit.own_copies && need.slot == 0)) continue;
+        const StorageHosts::Set last =
+            hosts_.last_home(need.item, hosts_.holders(*unit.service, need.item));
+        if (!last.empty()) return contains(last, to_) ? to_ : last.front();
+      }
+    return std::nullopt;
+  }
+
+  Planned refuse(const std::string& why) const {
+    return fail(ErrorCode::kConflict,
+                wish_.slot.text() + " cannot move to " + hosts_.name(to_) + ": " + why);
+  }
+  std::string or_no_copy() const {
+    return ", or add --no-copy to start on whatever " + hosts_.name(to_) + " has";
+  }
+
+  Planned transfer(TransferDoc::Mode mode) const {
+    if (items_.size() > kMaxCopiedItems)
+      return refuse("it has " + std::to_string(items_.size()) +
+                    " volumes and folders, and kith copies at most " +
+                    std::to_string(kMaxCopiedItems));
+    uint64_t decisions = highest_rank(view_, items_).decisions;
+    for (const TransferDoc* earlier : view_.transfers)
+      if (std::ranges::any_of(group_, [&](const StorageUnit& unit) {
+            return unit.doc().name == earlier->slot.service;
+          }))
+        decisions = std::max(decisions, earlier->decisions);
+    return TransferDoc{wish_.slot, unit_.doc().id, hosts_[from_.value_or(to_)].id, wish_.to, mode,
+                       items_,     decisions + 1,  move_counts(group_, wish_.slot)};
+  }
+
+  /// It ends a move that is under way, or tells a primary to start although it has not heard its
+  /// standbys.
+  Planned stay() const {
+    if (replicated())
+      return set_->transfer || set_->waits ? transfer(TransferDoc::Mode::kPromote)
+                                           : Planned(std::nullopt);
+    const StorageWait& wait = plan_.find(wish_.slot.service)->wait_of(wish_.slot.index);
+    if (wait && !wait.checking && (set_ == nullptr || !set_->transfer))
+      return refuse("it " + wait.text);
+    return std::nullopt;
+  }
+
+  Planned carry() const {
+    for (const StorageItem& item : items_)
+      if (hosts_.lost(item, *from_) && !replicated())
+        return refuse(item.text() + " is gone from " + hosts_.name(*from_) + ". Restore it there" +
+                      or_no_copy());
+    if (unit_.own_copies && items_ != copied_items(hosts_, group_, items_, false))
+      for (const auto& [index, home] : unit_.doc().homes)
+        if (index != wish_.slot.index && (home == wish_.to || home == hosts_[*from_].id))
+          return refuse("replica " + std::to_string(index) + " uses a volume of the same name on " +
+                        hosts_.name(*hosts_.find(home)) + ". Choose another host" + or_no_copy());
+    return transfer(TransferDoc::Mode::kCarry);
+  }
+
+  Planned promote() const {
+    const StorageHosts::Set standbys = hosts_.where([&](uint32_t host) {
+      return replicated() && set_->record.standbys.contains(hosts_[host].id) &&
+             hosts_.present(host) && has_whole_copy(hosts_[host], items_);
+    });
+    if (!standbys.empty() && !contains(standbys, to_))
+      return refuse("its data is on " + hosts_.names({*from_}) + ", and " + hosts_.name(to_) +
+                    " is not its standby. Use the copy on " + hosts_.names(standbys) +
+                    or_no_copy());
+    // The copy that a move has left behind counts only while that move is unfinished.
+    if (has_standby() || (set_ != nullptr && has_whole_copy(hosts_[to_], items_)))
+      return transfer(TransferDoc::Mode::kPromote);
+    const StorageHosts::Set others = hosts_.where([&](uint32_t host) {
+      return replicated() && hosts_.present(host) && has_whole_copy(hosts_[host], items_);
+    });
+    return refuse(
+        "its data is on " + hosts_.names({*from_}) + ", and " + hosts_.name(to_) +
+        " has no whole standby copy. " +
+        (others.empty() ? "Wait for that host" : "Use the copy on " + hosts_.names(others)) +
+        or_no_copy());
+  }
+
+  const StorageView& view_;
+  const StoragePlan& plan_;
+  const MoveWish& wish_;
+  StorageHosts hosts_;
+  const CopySet* set_;
+  StorageGroup group_;
+  StorageUnit unit_;
+  std::vector<StorageItem> items_;
+  std::optional<uint32_t> from_;
+  uint32_t to_ = 0;
+};
+
+}  // namespace
+
+Result<std::optional<TransferDoc>> plan_transfer(const StorageView& view, const StoragePlan& plan,
+                                                 const MoveWish& wish) {
+  return MovePlanner(view, plan, wish).run();
+}
+
+}  // namespace kith

@@ -1,0 +1,24 @@
+#pragma once
+
+#include <optional>
+#include <vector>
+
+#include "placement/storage.h"
+
+namespace kith {
+
+/// What a user asks of `kith move`.
+struct MoveWish {
+  SlotKey slot;
+  NodeId to;  ///< a host that is up
+  bool no_copy = false;
+  std::vector<StorageItem> binds = {};  ///< folders that are to go too
+};
+
+/// How the slot's data gets to the other host. Nothing: a change of its home is all that it takes.
+/// `plan` is that of `view`. An error says why it may not move, and what to do.
+[[nodiscard]] Result<std::optional<TransferDoc>> plan_transfer(const StorageView& view,
+                                                               const StoragePlan& plan,
+                                                               const MoveWish& wish);
+
+}  // namespace kith

@@ -1,0 +1,467 @@
+#include "placement/copy_sets.h"
+
+#include <algorithm>
+#include <set>
+#include <tuple>
+#include <utility>
+
+#include "base/hash.h"
+#include "base/size_text.h"
+#include "placement/storage_rules.h"
+
+namespace kith {
+namespace {
+
+using Succession = CopySet::Succession;
+
+const PublishedCopy* record_on(const StorageView::Host& host, const StorageItem& item) {
+  return host.copies == nullptr ? nullptr : host.copies->find(item);
+}
+
+/// Databases do not read another processor's files. An unknown architecture may be the same.
+bool same_architecture(const StorageView::Host& a, const StorageView::Host& b) {
+  const auto of = [](const StorageView::Host& host) {
+    return host.node == nullptr ? "" : host.node->engine.architecture;
+  };
+  return of(a).empty() || of(b).empty() || of(a) == of(b);
+}
+
+bool writes_to(const StorageUnit& unit, const std::vector<StorageItem>& items) {
+  return std::ranges::any_of(unit.service->needs->items, [&](const StorageNeed& need) {
+    return need.writes && unit.uses(need) && covers(items, need.item);
+  });
+}
+
+class CopyPlanner {
+ public:
+  CopyPlanner(const StorageView& view, const StorageHosts& hosts, const StorageGroup& group)
+      : view_(view), hosts_(hosts), group_(group) {}
+
+  std::optional<CopySet> run() {
+    read_policy();
+    find_transfer();
+    if (set_.since.empty() && !set_.transfer && !set_.overtaken) return std::nullopt;
+    for (const StorageUnit& unit : group_) set_.members.push_back({unit.doc().name, unit.slot, {}});
+    find_primary();
+    judge_transfer();
+    set_.highest = highest_rank(view_, set_.all_items());
+    if (primary_) list_candidates();
+    find_heir();
+    decide();
+    return std::move(set_);
+  }
+
+ private:
+  /// Where members disagree, the more careful value counts.
+  void read_policy() {
+    CopyPolicy& policy = set_.policy;
+    for (const StorageUnit& unit : group_) {
+      const CopyPolicy& own = unit.service->needs->copies;
+      if (own.count < 2) continue;
+      if (set_.since.empty()) policy = own;
+      policy.count = std::max(policy.count, own.count);
+      policy.interval = std::min(policy.interval, own.interval);
+      policy.delay = std::max(policy.delay, own.delay);
+      policy.max_lag = std::min(policy.max_lag, own.max_lag);
+      policy.binds.insert(policy.binds.end(), own.binds.begin(), own.binds.end());
+      const uint64_t since =
+          hash_combine(stable_hash(unit.doc().id), unit.doc().storage.copies_since) >> 16;
+      if (std::ranges::count(set_.since, since) == 0) set_.since.push_back(since);
+    }
+    if (set_.since.empty()) return;
+    set_.items = copied_items(hosts_, group_, policy.binds, false);
+    if (set_.items.empty())
+      set_.fault =
+          "it has nothing to copy: its storage is shared by all hosts, or each replica has its own "
+          "under the same name. Put {{.Task.Slot}} into the volume's name, or remove the label";
+    read_failover();
+  }
+
+  void read_failover() {
+    std::optional<Failover> asked;
+    for (const StorageUnit& unit : group_) {
+      const ServiceSpec& spec = unit.doc().spec;
+      if (!spec.labels.contains("io.kith.failover") || !writes_to(unit, set_.items)) continue;
+      asked = asked.value_or(spec.failover) == spec.failover ? spec.failover : Failover::kManual;
+    }
+    if (asked == Failover::kEager || asked == Failover::kMajority) set_.failover = *asked;
+    for (const StorageUnit& unit : group_) {
+      const Failover own = unit.doc().spec.failover;
+      const bool unleased = set_.failover == Failover::kMajority && own != Failover::kMajority;
+      const bool overruled = asked == Failover::kManual && own == Failover::kMajority;
+      if (!writes_to(unit, set_.items) || (!unleased && !overruled)) continue;
+      set_.failover = Failover::kManual;
+      set_.fault =
+          "it does not fail over automatically, because not every service that writes to its data "
+          "has io.kith.failover=majority";
+    }
+  }
+
+  void find_transfer() {
+    for (const TransferDoc* transfer : view_.transfers) {
+      const auto is_moved = [&](const StorageUnit& unit) {
+        return unit.doc().id == transfer->service_id &&
+               (!unit.pinned() || unit.slot == transfer->slot.index);
+      };
+      if (std::ranges::none_of(group_, is_moved) || !hosts_.find(transfer->to) ||
+          !hosts_.find(transfer->from))
+        continue;
+      if (!set_.transfer || set_.transfer->decisions < transfer->decisions)
+        set_.transfer = *transfer;
+    }
+    if (!set_.transfer) return;
+    const TransferDoc& transfer = *set_.transfer;
+    const auto unmoved = [&](const auto& count) {
+      const auto before = transfer.moves.find(count.first);
+      return before != transfer.moves.end() && count.second <= before->second;
+    };
+    if (!transfer.refused.empty() ||
+        std::ranges::none_of(move_counts(group_, transfer.slot), unmoved))
+      set_.transfer.reset();
+    else if (!std::ranges::includes(transfer.items, copied_items(hosts_, group_, set_.items, true)))
+      overtake("its services have got other volumes meanwhile");
+  }
+
+  void overtake(const char* why) {
+    set_.overtaken = std::exchange(set_.transfer, std::nullopt);
+    set_.overtaken->refused = why;
+  }
+
+  /// The host's record of the item, if it claims to be the primary or to have named the next.
+  const PublishedCopy* claim_of(uint32_t host, const StorageItem& item) const {
+    const PublishedCopy* record = record_on(hosts_[host], item);
+    if (record == nullptr) return nullptr;
+    const Copy& copy = record->copy;
+    const bool primary = copy.role == CopyRole::kPrimary;
+    if (!primary && (copy.role != CopyRole::kClosed || !hosts_.find(copy.successor)))
+      return nullptr;
+    if (std::ranges::binary_search(set_.items, item) &&
+        std::ranges::find_first_of(record->since, set_.since) != record->since.end())
+      return record;
+    if (!set_.transfer) return nullptr;
+    const TransferDoc& transfer = *set_.transfer;
+    const bool of_this_move = copy.rank.decisions >= transfer.decisions;
+    if (hosts_[host].id == transfer.to) return primary && of_this_move ? record : nullptr;
+    const bool source =
+        hosts_[host].id == transfer.from && transfer.mode == TransferDoc::Mode::kCarry;
+    return source && (primary || of_this_move) ? record : nullptr;
+  }
+
+  bool runs_on(uint32_t host) const {
+    return hosts_.present(host) && std::ranges::any_of(group_, [&](const StorageUnit& unit) {
+             return std::ranges::any_of(unit.service->tasks, [&](const StorageView::Task& task) {
+               return task.running && task.node == hosts_[host].id &&
+                      (!unit.pinned() || task.slot == unit.slot);
+             });
+           });
+  }
+
+  void find_primary() {
+    std::map<uint32_t, const PublishedCopy*> winners;
+    std::map<uint32_t, const PublishedCopy*> losers;
+    for (const StorageItem& item : set_.all_items()) {
+      const auto standing = [&](uint32_t host) {
+        const Copy& copy = claim_of(host, item)->copy;
+        return std::tuple(copy.rank.decisions, copy.rank.generation, copy.role, runs_on(host),
+                          hosts_.present(host), host);
+      };
+      const StorageHosts::Set claimants =
+          hosts_.where([&](uint32_t host) { return claim_of(host, item) != nullptr; });
+      for (const uint32_t host : claimants)
+        (host == std::ranges::max(claimants, {}, standing) ? winners : losers)
+            .emplace(host, claim_of(host, item));
+    }
+    const bool any = !winners.empty();
+    std::erase_if(winners, [&](const auto& winner) { return losers.contains(winner.first); });
+    if (winners.size() != 1) {
+      set_.split = any;
+      if (any)
+        set_.fault =
+            "its volumes have their primary copies on different hosts. Bring them together, and "
+            "run `kith move --no-copy " +
+            set_.name() + " HOST`";
+      return;
+    }
+    primary_ = winners.begin()->first;
+    set_.primary = hosts_[*primary_].id;
+    set_.record = *winners.begin()->second;
+    const Copy& own = set_.record.copy;
+    for (const auto& [host, rival] : losers) {
+      if (own.role != CopyRole::kPrimary || rival->copy.role != CopyRole::kPrimary) continue;
+      if (!rival->copy.rank.below(own.rank))
+        set_.contender = set_.primary;
+      else if (own.rank.automatic && own.rank.decisions == rival->copy.rank.decisions &&
+               runs_on(host))
+        set_.contender = hosts_[host].id;  // it was only cut off
+    }
+    set_.outranks = own.rank.decisions;
+    if (own.role == CopyRole::kPrimary && set_.contender.none()) outrank_strangers();
+  }
+
+  /// The primary of an earlier service has no claim, but follows only a higher rank than its own.
+  void outrank_strangers() {
+    for (uint32_t host = 0; host < hosts_.size(); ++host)
+      for (const StorageItem& item : set_.items) {
+        const PublishedCopy* record = record_on(hosts_[host], item);
+        if (record == nullptr || host == primary_ || record->copy.role == CopyRole::kStandby ||
+            claim_of(host, item) != nullptr || !set_.record.standbys.contains(hosts_[host].id) ||
+            record->copy.rank.below(set_.record.copy.rank))
+          continue;
+        set_.contender = set_.primary;
+        set_.outranks = std::max(set_.outranks, record->copy.rank.decisions);
+      }
+  }
+
+  /// A failover or a later decision may have overtaken the move.
+  void judge_transfer() {
+    if (!set_.transfer || !primary_) return;
+    const TransferDoc& transfer = *set_.transfer;
+    const Copy& copy = set_.record.copy;
+    const bool carries = transfer.mode == TransferDoc::Mode::kCarry;
+    const bool decided = copy.rank.decisions >= transfer.decisions;
+    set_.arrived =
+        set_.primary == transfer.to && copy.role == CopyRole::kPrimary && (decided || carries);
+    if (set_.arrived || (carries && copy.successor == transfer.to)) return;
+    if (decided || (carries && set_.primary != transfer.from))
+      overtake("another host has become the primary meanwhile");
+  }
+
+  void list_candidates() {
+    if (set_.items.empty()) return;
+    StorageHosts::Set hosts = StorageRules(hosts_, group_).suiting();
+    std::erase_if(hosts, [&](uint32_t host) {
+      const NodeView* node = hosts_[host].node;
+      return host == *primary_ || node == nullptr || node->liveness == Liveness::kLeft ||
+             hosts_.successor(host) || !same_architecture(hosts_[host], hosts_[*primary_]);
+    });
+    std::vector<std::tuple<bool, bool, int, uint64_t, NodeId>> ranked;
+    for (const uint32_t host : hosts) {
+      const NodeId& id = hosts_[host].id;
+      const std::string why = obstacle(hosts_, group_, set_.items, *primary_, host);
+      if (!why.empty()) set_.obstacles[id] = why;
+      const PublishedCopy* record = record_on(hosts_[host], set_.items.front());
+      const int head_start = record == nullptr ? 0 : record->copy.successor == set_.primary ? 2 : 1;
+      ranked.emplace_back(!why.empty(), !hosts_.usable(host), -head_start,
+                          hash_combine(set_.items.front().hash(), id.short_id()), id);
+    }
+    std::ranges::sort(ranked);
+    for (const auto& one : ranked) set_.candidates.push_back(std::get<NodeId>(one));
+  }
+
+  void inherit(const NodeId& heir, Succession how, std::vector<StorageItem> items) {
+    set_.heir = heir;
+    set_.how = how;
+    set_.inherits = std::move(items);
+  }
+
+  void find_heir() {
+    using enum TransferDoc::Mode;
+    if (set_.transfer && set_.transfer->mode != kCarry && !set_.arrived)
+      return inherit(set_.transfer->to,
+                     set_.transfer->mode == kTake ? Succession::kTake : Succession::kChoice,
+                     set_.transfer->items);
+    if (!primary_) return;
+    const Copy& copy = set_.record.copy;
+    if (copy.role == CopyRole::kClosed) {
+      std::vector<StorageItem> sent;
+      for (const auto& [item, record] : hosts_[*primary_].copies->copies)
+        if (record.copy.role == CopyRole::kClosed && record.copy.round == copy.round)
+          sent.push_back(item);
+      inherit(copy.successor, Succession::kHandover, std::move(sent));
+    }
+    const uint32_t owner = *hosts_.find(set_.heir.none() ? set_.primary : set_.heir);
+    if (hosts_.present(owner) || set_.items.empty()) return;
+    if (const auto next = hosts_.successor(owner);
+        next && hosts_.present(*next) && copy.role == CopyRole::kPrimary &&
+        std::ranges::any_of(group_, [&](const StorageUnit& unit) {
+          return StorageRules(hosts_, group_).has_data(unit, *next);
+        }))
+      return inherit(hosts_[*next].id, Succession::kReinstall, set_.items);
+    if (const auto standby = newest_standby(true); standby && set_.failover != Failover::kManual)
+      inherit(hosts_[*standby].id,
+              set_.failover == Failover::kMajority ? Succession::kLease : Succession::kDelay,
+              set_.items);
+  }
+
+  /// `fresh`: one that may be promoted without a user.
+  std::optional<uint32_t> newest_standby(bool fresh) const {
+    std::optional<std::tuple<uint64_t, uint64_t, uint64_t, uint32_t>> best;
+    for (uint32_t host = 0; host < hosts_.size(); ++host) {
+      if (!hosts_.usable(host) || !has_whole_copy(hosts_[host], set_.items)) continue;
+      const NodeId& id = hosts_[host].id;
+      const PublishedCopy& record = *record_on(hosts_[host], set_.items.front());
+      const auto state = set_.record.standbys.find(id);
+      const bool followed =
+          state != set_.record.standbys.end() && !record.stale &&
+          (state->second == StandbyState::kCurrent || state->second == StandbyState::kLagging) &&
+          std::ranges::count(set_.candidates, id) != 0 && !set_.obstacles.contains(id);
+      if (host != primary_ &&
+          (fresh ? !followed : record.copy.lineage.seed != set_.record.copy.lineage.seed))
+        continue;
+      uint64_t sequence = 0;
+      for (const StorageItem& item : set_.items)
+        sequence += record_on(hosts_[host], item)->copy.lineage.sequence;
+      const std::tuple standing(record.copy.rank.decisions, record.copy.rank.generation, sequence,
+                                host);
+      best = std::max(best.value_or(standing), standing);
+    }
+    return best ? std::optional(std::get<uint32_t>(*best)) : std::nullopt;
+  }
+
+  std::string command(uint32_t host) const {
+    return "`kith move " + set_.name() + " " + hosts_.name(host) + "`";
+  }
+
+  /// The words for a host that is down, with the way around it.
+  StorageWait waits_for_host(uint32_t host) const {
+    const std::string text = "waits for " + hosts_.names({host}) + ", which has its data. ";
+    if (const auto standby = set_.items.empty() ? std::nullopt : newest_standby(false))
+      return {text + command(*standby) + " starts it on the copy that " + hosts_.name(*standby) +
+              " has"};
+    if (primary_ && host != primary_ && hosts_.present(*primary_))
+      return {text + command(*primary_) + " starts it where it ran before"};
+    return {text + "No host that is up has a whole copy"};
+  }
+
+  void decide() {
+    if (!primary_ && !set_.transfer) return;
+    const bool delayed = set_.how == Succession::kDelay;
+    set_.host = !set_.heir.none() && !delayed ? set_.heir
+                : primary_                    ? set_.primary
+                                              : set_.transfer->from;
+    const uint32_t host = *hosts_.find(set_.host);
+    if (delayed) {
+      const uint32_t heir = *hosts_.find(set_.heir);
+      set_.waits = {"fails over to " + hosts_.name(heir) + " once its host has been down for " +
+                    span_text(set_.policy.delay) + ", if half of the hosts are up. " +
+                    command(heir) + " does that now"};
+    } else if (!hosts_.present(host)) {
+      set_.waits = waits_for_host(host);
+    } else if (!set_.heir.none()) {
+      if (set_.how != Succession::kLease)
+        set_.waits = {"switching to the copy on " + hosts_.name(host), true};
+    } else if (set_.record.stopping) {
+      set_.stops = true;
+      set_.waits = {"sending the last changes from " + hosts_.name(host), true};
+    } else if (set_.record.unheard) {
+      const auto standby = [&](uint32_t other) {
+        return set_.record.standbys.contains(hosts_[other].id);
+      };
+      set_.waits = {"waits to hear from " + hosts_.names(hosts_.where(standby)) +
+                    ", whose copy may have been promoted while " + hosts_.name(host) +
+                    " was down. If it was not, run " + command(host)};
+    }
+  }
+
+  const StorageView& view_;
+  const StorageHosts& hosts_;
+  const StorageGroup& group_;
+  CopySet set_;
+  std::optional<uint32_t> primary_;
+};
+
+}  // namespace
+
+bool CopySet::has(const SlotKey& slot) const {
+  return std::ranges::any_of(members, [&](const SlotKey& member) {
+    return member.service == slot.service && (member.index == 0 || member.index == slot.index);
+  });
+}
+
+std::string CopySet::name() const {
+  return SlotKey{members.front().service, std::max(members.front().index, 1U), {}}.text();
+}
+
+std::optional<CopySet> plan_copy_set(const StorageView& view, const StorageHosts& hosts,
+                                     const StorageGroup& group) {
+  return CopyPlanner(view, hosts, group).run();
+}
+
+std::vector<StorageItem> copied_items(const StorageHosts& hosts, const StorageGroup& group,
+                                      const std::vector<StorageItem>& binds, bool own_copies) {
+  std::set<StorageItem> all;
+  for (const StorageUnit& unit : group)
+    for (const StorageNeed& need : unit.service->needs->items) {
+      if (!unit.uses(need) || (unit.own_copies && need.slot == 0 && !own_copies)) continue;
+      // A named folder on a network mount stays, so that the copier refuses it.
+      if (need.item.kind == StorageItem::Kind::kPath
+              ? std::ranges::count(binds, need.item) != 0
+              : need.data && !hosts.shared(*unit.service, need.item))
+        all.insert(need.item);
+    }
+  std::vector<StorageItem> out;
+  for (const StorageItem& item : all)
+    if (!covers(out, item)) out.push_back(item);
+  return out;
+}
+
+bool has_whole_copy(const StorageView::Host& host, const std::vector<StorageItem>& items) {
+  Copies copies;
+  for (const StorageItem& item : items)
+    if (const PublishedCopy* record = record_on(host, item)) copies[item] = record->copy;
+  return promotable(copies, items);
+}
+
+CopyRank highest_rank(const StorageView& view, const std::vector<StorageItem>& items) {
+  CopyRank out;
+  for (const StorageView::Host& host : view.hosts)
+    for (const StorageItem& item : items)
+      if (const PublishedCopy* record = record_on(host, item)) {
+        out.decisions = std::max(out.decisions, record->copy.rank.decisions);
+        out.generation = std::max(out.generation, record->copy.rank.generation);
+      }
+  return out;
+}
+
+const StorageItem* folder_left_behind(const StorageHosts& hosts, const StorageGroup& group,
+                                      const std::vector<StorageItem>& items, uint32_t from,
+                                      uint32_t to) {
+  for (const StorageUnit& unit : group)
+    for (const StorageNeed& need : unit.service->needs->items) {
+      if (!need.data || need.item.kind != StorageItem::Kind::kPath || !unit.uses(need) ||
+          covers(items, need.item))
+        continue;
+      const Presence there = hosts.presence(*unit.service, need.item, to);
+      // What an earlier move has left there is out of date.
+      const bool left_over = record_on(hosts[to], need.item) != nullptr;
+      if ((there == Presence::kMissing || there == Presence::kEmpty || left_over) &&
+          hosts.presence(*unit.service, need.item, from) != Presence::kFile &&
+          contains(hosts.holders(*unit.service, need.item), from))
+        return &need.item;
+    }
+  return nullptr;
+}
+
+std::string obstacle(const StorageHosts& hosts, const StorageGroup& group,
+                     const std::vector<StorageItem>& items, uint32_t from, uint32_t to) {
+  const StorageRules rules(hosts, group, items);
+  if (!contains(rules.suiting(), to))
+    return "its constraints rule out " + hosts.name(to) + ". Change them";
+  if (!same_architecture(hosts[from], hosts[to]))
+    return hosts.name(from) + " is " + hosts[from].node->engine.architecture + " and " +
+           hosts.name(to) + " is " + hosts[to].node->engine.architecture +
+           ", and databases cannot read the files of another architecture. Use the application's "
+           "own dump and restore";
+  if (const StorageItem* folder = folder_left_behind(hosts, group, items, from, to))
+    return "it writes to " + folder->name +
+           ", which is not copied. Add that to the label io.kith.volume-binds";
+  for (const StorageUnit& unit : group)
+    if (const StorageWait wait = rules.check(unit, to, StorageRules::Start::kFirst);
+        wait && !wait.checking)
+      return "it " + wait.text;
+  return {};
+}
+
+std::map<std::string, uint64_t> move_counts(const StorageGroup& group, const SlotKey& slot) {
+  const bool pinned = std::ranges::any_of(group, &StorageUnit::pinned);
+  std::map<std::string, uint64_t> out;
+  for (const StorageUnit& unit : group) {
+    if (pinned ? !unit.pinned() : unit.doc().name != slot.service) continue;
+    const uint32_t index = pinned ? unit.slot : slot.index;
+    const auto& moves = unit.doc().storage.moves;
+    out[started_key(unit.doc().id, index)] = moves.contains(index) ? moves.at(index) : 0;
+  }
+  return out;
+}
+
+}  // namespace kith

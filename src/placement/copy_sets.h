@@ -1,0 +1,44 @@
+#pragma once
+
+#include <optional>
+#include <vector>
+
+#include "placement/storage_groups.h"
+
+namespace kith {
+
+/// Nothing unless a member asks for standby copies, or a move of the group's data is under way.
+[[nodiscard]] std::optional<CopySet> plan_copy_set(const StorageView& view,
+                                                   const StorageHosts& hosts,
+                                                   const StorageGroup& group);
+
+/// The group's local volumes and those of `binds` that it mounts, ordered, without folders inside
+/// others. `own_copies`: also those of which each replica has its own under one name.
+[[nodiscard]] std::vector<StorageItem> copied_items(const StorageHosts& hosts,
+                                                    const StorageGroup& group,
+                                                    const std::vector<StorageItem>& binds,
+                                                    bool own_copies);
+
+/// Whether the host's record says that it can be promoted with all of these.
+[[nodiscard]] bool has_whole_copy(const StorageView::Host& host,
+                                  const std::vector<StorageItem>& items);
+
+/// Each number is the highest of any host's copy of any of these.
+[[nodiscard]] CopyRank highest_rank(const StorageView& view, const std::vector<StorageItem>& items);
+
+/// Why the group could not run on `to` with copies of `items` from `from`; empty if it could.
+[[nodiscard]] std::string obstacle(const StorageHosts& hosts, const StorageGroup& group,
+                                   const std::vector<StorageItem>& items, uint32_t from,
+                                   uint32_t to);
+
+/// A folder with data on `from` that the group writes to, and would find empty on `to`; null: none.
+[[nodiscard]] const StorageItem* folder_left_behind(const StorageHosts& hosts,
+                                                    const StorageGroup& group,
+                                                    const std::vector<StorageItem>& items,
+                                                    uint32_t from, uint32_t to);
+
+/// The slots whose homes record a move of `slot`: the pinned ones, or else that one.
+[[nodiscard]] std::map<std::string, uint64_t> move_counts(const StorageGroup& group,
+                                                          const SlotKey& slot);
+
+}  // namespace kith

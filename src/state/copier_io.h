@@ -1,0 +1,106 @@
+#pragma once
+
+// What a node and its host's copier tell each other: docs/design/volumes.md.
+
+#include <cstdint>
+#include <string>
+#include <variant>
+#include <vector>
+
+#include "state/lineage.h"
+
+namespace kith {
+
+/// A primary's link to one other host.
+struct SendOrder {
+  std::vector<StorageItem> items;
+  NodeId to;
+  Endpoint address;
+  std::vector<std::string> services;  ///< whose containers may write, and may be frozen
+  /// Zero: `to` is only the target of a move. Its copy becomes whole with the handover.
+  Duration interval{};
+  /// No task runs any more: send the rest, and close the copies with this many decisions. 0: not
+  /// yet.
+  uint64_t hand_over = 0;
+  uint64_t verify = 0;  ///< compare both copies whenever this changes
+  bool operator==(const SendOrder&) const = default;
+};
+
+struct ReceiveOrder {
+  std::vector<StorageItem> items;
+  NodeId from;
+  bool operator==(const ReceiveOrder&) const = default;
+};
+
+/// Replaces the orders before it. A link without an order ends.
+struct CopyOrders {
+  std::vector<SendOrder> sends;
+  std::vector<ReceiveOrder> receives;
+  bool operator==(const CopyOrders&) const = default;
+};
+
+/// Answered by a CopierFacts with this id in `done`.
+struct CopyJob {
+  enum class Kind : uint8_t {
+    kResume,   ///< check that the primary copies are in their places
+    kClaim,    ///< what containers use on this host becomes the primary
+    kPromote,  ///< the standby or closed copies become the primary
+    kTake,     ///< promote if that is possible, else claim, creating what is missing
+    kRetire,   ///< another primary has won: close these, or set them aside
+    kForget,   ///< drop the records of copies that a user has deleted
+    kDiscard,  ///< delete standby copies, or the kept copy
+  };
+  uint64_t id = 0;
+  Kind kind = Kind::kResume;
+  std::vector<StorageItem> items;
+  CopyRank rank = {};                ///< that the copies get, unless theirs is higher
+  uint64_t round = 0;                ///< of kPromote: the image that they must be; 0: any
+  std::vector<Lineage> winner = {};  ///< of kRetire, by item
+  std::string kept = {};             ///< of kDiscard: a KeptCopy's id
+};
+
+using CopierCommand = std::variant<CopyOrders, CopyJob>;
+
+/// One end of a link.
+struct CopyLink {
+  std::vector<StorageItem> items;
+  NodeId peer;
+  bool sends = false;
+  /// Both ends have agreed on which is the primary, since the copier started.
+  bool greeted = false;
+  /// The standby has everything that was written before this. min(): not known.
+  Instant current_at = Instant::min();
+  bool caught_up = false;  ///< of a move: little is left to send
+  int64_t total_bytes = 0;
+  int64_t read_bytes = 0;  ///< of `total_bytes`, in the first pass
+  int64_t sent_bytes = 0;
+  uint64_t pauses = 0;
+  Duration last_pause{};
+  std::string error = {};       ///< why the last attempt failed; empty once one has worked
+  bool lasting = false;         ///< only a user can fix `error`
+  uint64_t verified = 0;        ///< the last SendOrder::verify that is done
+  std::string difference = {};  ///< what that has found
+  bool operator==(const CopyLink&) const = default;
+};
+
+struct CopyJobEnd {
+  uint64_t id = 0;
+  std::string error;  ///< empty: it worked
+  bool lasting = false;
+};
+
+/// All that the copier knows, sent whenever some of it changes.
+struct CopierFacts {
+  bool up = false;
+  std::string fault = {};  ///< why it is not up, or cannot listen
+  uint16_t port = 0;
+  Copies copies = {};
+  std::vector<KeptCopy> kept = {};
+  std::vector<CopyLink> links = {};
+  std::vector<CopyJobEnd> done = {};  ///< since the facts before
+};
+
+/// Of this host's standby and closed copies, and of the standbys that it sends to.
+[[nodiscard]] std::vector<CopyLag> copy_lags(const CopierFacts& facts, const NodeId& self, Now now);
+
+}  // namespace kith

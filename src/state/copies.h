@@ -1,0 +1,88 @@
+#pragma once
+
+// What the cluster knows of standby copies and of moves that carry data: docs/design/volumes.md.
+
+#include <cstdint>
+#include <map>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "base/result.h"
+#include "state/lineage.h"
+
+namespace kith {
+
+constexpr std::string_view kCopiesFeature = "volume-copies";
+constexpr std::string_view kCopiesLabel = "io.kith.volume-copies";
+/// Of one host. Their records must fit one document.
+constexpr size_t kMaxCopiedItems = 64;
+constexpr size_t kMaxKeptListed = 32;
+
+/// How a primary sees one of its standbys.
+enum class StandbyState : uint8_t {
+  kCopying,  ///< it has no whole copy from this primary yet
+  kCurrent,
+  kLagging,  ///< users are warned
+  kStale,    ///< too old to be promoted automatically
+};
+
+struct PublishedCopy {
+  /// Without what changes in every round.
+  Copy copy;
+  /// HomeHistory::copies_since of the services that it is kept for. Otherwise it has no say in
+  /// placement.
+  std::vector<uint64_t> since = {};
+  std::map<NodeId, StandbyState> standbys = {};  ///< of a primary: the hosts that it sends to
+  bool stopping = false;                         ///< of a primary: its tasks stop for a handover
+  bool unheard = false;  ///< of a primary: since its boot, it cannot rule out a promotion elsewhere
+  bool stale = false;    ///< of a standby: it fell too far behind while the primary was up
+  bool operator==(const PublishedCopy&) const = default;
+};
+
+/// `copies/<node>`
+struct CopiesDoc {
+  NodeId node;
+  std::string name;
+  uint16_t port = 0;  ///< of its copier
+  std::map<StorageItem, PublishedCopy> copies = {};
+  std::vector<KeptCopy> kept = {};
+  std::map<std::string, std::string> troubles = {};  ///< by CopySet::name
+  bool operator==(const CopiesDoc&) const = default;
+
+  [[nodiscard]] const PublishedCopy* find(const StorageItem& item) const;
+};
+constexpr std::string_view kCopiesPrefix = "copies/";
+[[nodiscard]] std::string copies_key(const NodeId& node);
+[[nodiscard]] std::string to_json(const CopiesDoc& doc);
+[[nodiscard]] Result<CopiesDoc> copies_from_json(std::string_view json);
+
+/// `transfer/<slot>`: the last `kith move` that concerned data. It stays until its service is
+/// removed, so that a concurrent edit of the service cannot undo the move.
+struct TransferDoc {
+  enum class Mode : uint8_t {
+    kCarry,    ///< copy, stop, send the rest, start
+    kPromote,  ///< start on the standby copy that the target has
+    kTake,     ///< start on whatever the target has
+  };
+  SlotKey slot;
+  std::string service_id;
+  NodeId from;
+  NodeId to;
+  Mode mode = Mode::kCarry;
+  std::vector<StorageItem> items = {};  ///< ordered
+  /// Of the rank that the target's copy gets.
+  uint64_t decisions = 0;
+  /// HomeHistory::moves of the slots that it moves, by `started_key`. It is over once all are
+  /// higher.
+  std::map<std::string, uint64_t> moves = {};
+  std::string refused = {};  ///< why the source has given up; empty: it has not
+  bool operator==(const TransferDoc&) const = default;
+};
+constexpr std::string_view kTransferPrefix = "transfer/";
+[[nodiscard]] std::string transfer_key(const SlotKey& slot);
+[[nodiscard]] std::string to_json(const TransferDoc& doc);
+[[nodiscard]] Result<TransferDoc> transfer_from_json(std::string_view json);
+
+}  // namespace kith

@@ -1,0 +1,117 @@
+#pragma once
+
+// JSON for the types of copies, shared by documents, the copier's ledger and its messages. The
+// field names are part of those formats. Heavy: for .cc files only.
+
+#include <nlohmann/json.hpp>
+#include <stdexcept>
+
+#include "state/copier_io.h"
+#include "state/copies.h"
+#include "state/json_read.h"
+
+namespace nlohmann {
+
+template <>
+struct adl_serializer<kith::Duration> {
+  static void to_json(json& out, kith::Duration value) { out = value.count(); }
+  static void from_json(const json& in, kith::Duration& value) {
+    value = kith::Duration(in.get<int64_t>());
+  }
+};
+
+template <>
+struct adl_serializer<kith::Instant> {
+  static void to_json(json& out, kith::Instant value) { out = value.time_since_epoch(); }
+  static void from_json(const json& in, kith::Instant& value) {
+    value = kith::Instant(in.get<kith::Duration>());
+  }
+};
+
+}  // namespace nlohmann
+
+/// A missing field keeps its default, and an unknown one is skipped.
+#define KITH_JSON NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE_WITH_DEFAULT
+
+/// An enum as its number. A number beyond `last` makes the whole text unreadable.
+#define KITH_JSON_ENUM(Type, last)                                              \
+  inline void to_json(nlohmann::json& out, Type value) {                        \
+    out = static_cast<int>(value);                                              \
+  }                                                                             \
+  inline void from_json(const nlohmann::json& in, Type& value) {                \
+    if (!in.is_number_integer() || in < 0 || in > static_cast<int>(Type::last)) \
+      throw std::invalid_argument("unknown " #Type);                            \
+    value = static_cast<Type>(in.get<int>());                                   \
+  }
+
+namespace kith {
+
+inline void to_json(nlohmann::json& out, const NodeId& id) {
+  out = id.none() ? "" : id.hex();
+}
+inline void from_json(const nlohmann::json& in, NodeId& id) {
+  id = NodeId::from_hex(in.get<std::string>()).value_or(NodeId{});
+}
+inline void to_json(nlohmann::json& out, const Hash128& hash) {
+  out = {hash.high, hash.low};
+}
+inline void from_json(const nlohmann::json& in, Hash128& hash) {
+  hash = {in.at(0), in.at(1)};
+}
+inline void to_json(nlohmann::json& out, const WallTime& time) {
+  out = time.ms;
+}
+inline void from_json(const nlohmann::json& in, WallTime& time) {
+  constexpr int64_t kLatest = int64_t{1} << 52;
+  time.ms = static_cast<int64_t>(std::min<uint64_t>(in.get<uint64_t>(), kLatest));
+}
+/// A path begins with a slash, and a volume's name never does.
+inline void to_json(nlohmann::json& out, const StorageItem& item) {
+  out = item.name;
+}
+inline void from_json(const nlohmann::json& in, StorageItem& item) {
+  item.name = in.get<std::string>();
+  item.kind = item.name.starts_with('/') ? StorageItem::Kind::kPath : StorageItem::Kind::kVolume;
+}
+
+KITH_JSON_ENUM(CopyRole, kClosed)
+KITH_JSON_ENUM(StandbyState, kStale)
+KITH_JSON_ENUM(TransferDoc::Mode, kTake)
+KITH_JSON_ENUM(CopyJob::Kind, kDiscard)
+KITH_JSON(Endpoint, host, port)
+KITH_JSON(SlotKey, service, index)
+KITH_JSON(Branch, id, fork, digest)
+KITH_JSON(Lineage, seed, branches, sequence)
+KITH_JSON(CopyRank, decisions, generation, automatic)
+KITH_JSON(Copy, role, lineage, rank, digest, round, taken, successor, root, path, labels)
+KITH_JSON(KeptCopy, item, id, path, since, diverged)
+KITH_JSON(PublishedCopy, copy, since, standbys, stopping, unheard, stale)
+KITH_JSON(CopiesDoc, node, name, port, copies, kept, troubles)
+KITH_JSON(TransferDoc, slot, service_id, from, to, mode, items, decisions, moves, refused)
+KITH_JSON(SendOrder, items, to, address, services, interval, hand_over, verify)
+KITH_JSON(ReceiveOrder, items, from)
+KITH_JSON(CopyOrders, sends, receives)
+KITH_JSON(CopyJob, id, kind, items, rank, round, winner, kept)
+KITH_JSON(CopyLink, items, peer, sends, greeted, current_at, caught_up, total_bytes, read_bytes,
+          sent_bytes, pauses, last_pause, error, lasting, verified, difference)
+KITH_JSON(CopyJobEnd, id, error, lasting)
+KITH_JSON(CopierFacts, up, fault, port, copies, kept, links, done)
+
+template <class T>
+[[nodiscard]] std::string json_text(const T& value) {
+  return json_read::write(nlohmann::json(value));
+}
+
+/// `what` names the text in an error.
+template <class T>
+[[nodiscard]] Result<T> from_json_text(std::string_view text, const char* what) {
+  const auto json = json_read::parse_object(text);
+  if (!json) return fail(ErrorCode::kInvalid, std::string(what) + ": not a JSON object");
+  try {
+    return json->template get<T>();
+  } catch (const std::exception& error) {
+    return fail(ErrorCode::kInvalid, std::string(what) + ": " + error.what());
+  }
+}
+
+}  // namespace kith

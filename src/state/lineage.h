@@ -1,0 +1,117 @@
+#pragma once
+
+// Which copy of a volume descends from which, and what may happen to a copy:
+// docs/design/volumes.md. The copier and the simulator both decide by these rules.
+
+#include <cstdint>
+#include <map>
+#include <span>
+#include <string>
+#include <vector>
+
+#include "base/ids.h"
+#include "base/instant.h"
+#include "base/rng.h"
+#include "state/storage.h"
+
+namespace kith {
+
+struct Hash128 {
+  uint64_t high = 0;
+  uint64_t low = 0;
+  bool operator==(const Hash128&) const = default;
+  // A tree's digest is the sum of its entries' hashes, so it follows changes in any order.
+  void operator+=(const Hash128& other) { high += other.high, low += other.low; }
+  void operator-=(const Hash128& other) { high -= other.high, low -= other.low; }
+};
+
+/// The writes of one host, from a promotion on.
+struct Branch {
+  uint64_t id = 0;
+  uint64_t fork = 0;    ///< the last sequence number that it shares with the branch before
+  Hash128 digest = {};  ///< of the tree at that point
+  bool operator==(const Branch&) const = default;
+};
+
+struct Lineage {
+  static constexpr size_t kMaxBranches = 8;  ///< an older copy counts as unrelated, and is kept
+  uint64_t seed = 0;                         ///< of all hashes; equal in related copies
+  std::vector<Branch> branches;              ///< the newest first
+  uint64_t sequence = 0;                     ///< of the last image
+  bool operator==(const Lineage&) const = default;
+
+  [[nodiscard]] uint64_t branch() const { return branches.empty() ? 0 : branches.front().id; }
+  /// Whether this image is part of the other's history.
+  [[nodiscard]] bool ancestor_of(const Lineage& other) const;
+};
+
+/// Decides between two primaries, without a clock.
+struct CopyRank {
+  uint64_t decisions = 0;   ///< moves and promotions by a user, and handovers
+  uint64_t generation = 0;  ///< rises with every promotion
+  bool automatic = false;   ///< nobody asked for this promotion, and the primary did not hand over
+  bool operator==(const CopyRank&) const = default;
+  [[nodiscard]] bool below(const CopyRank& other) const {
+    return std::pair(decisions, generation) < std::pair(other.decisions, other.generation);
+  }
+};
+
+enum class CopyRole : uint8_t {
+  kStandby,  ///< outside Docker's volumes; only the copier writes to it
+  kPrimary,  ///< in its place; it may have writes that no image has
+  kClosed,   ///< in its place, but no task may start on it any more
+};
+
+/// One host's copy of one volume or folder.
+struct Copy {
+  CopyRole role = CopyRole::kStandby;
+  Lineage lineage = {};
+  CopyRank rank = {};
+  Hash128 digest = {};    ///< of the image that `lineage` names
+  uint64_t round = 0;     ///< equal in copies that were imaged together; 0 in an unfinished one
+  WallTime taken = {};    ///< by this host's clock, at the latest; for people
+  NodeId successor = {};  ///< of a closed copy: the host that it was handed over to
+  // Only the copier uses these.
+  std::string root = {};  ///< identifies the top folder, also after a rename
+  std::string path = {};  ///< where containers find it
+  std::map<std::string, std::string> labels = {};  ///< of the Docker volume
+  bool operator==(const Copy&) const = default;
+
+  [[nodiscard]] bool whole() const { return role != CopyRole::kStandby || round != 0; }
+};
+using Copies = std::map<StorageItem, Copy>;
+
+/// Data that was in the way of another copy. Only a user removes it.
+struct KeptCopy {
+  StorageItem item;
+  std::string id;
+  std::string path;
+  WallTime since;
+  bool diverged = false;  ///< it is related, but has writes of its own; else it is foreign
+  bool operator==(const KeptCopy&) const = default;
+
+  /// `shop_db@1a2b3c4d`
+  [[nodiscard]] std::string name() const { return item.name + "@" + id; }
+};
+
+/// Whether a host that has `own` may take rounds from a primary of this rank.
+[[nodiscard]] bool may_follow(const Copy& own, const CopyRank& source);
+
+/// If the source's history has all that `own` holds, makes `own` that point of the history, and
+/// closes it. `found`: the digest of its files as they are now. False: it must be set aside.
+[[nodiscard]] bool rewind_to(Copy& own, const Hash128& found, const Lineage& source);
+
+/// Whether these copies are whole, and of one instant.
+[[nodiscard]] bool promotable(const Copies& copies, std::span<const StorageItem> items);
+
+/// Makes it the primary. A copy that was none begins a branch, and one without a history begins
+/// that.
+void make_primary(Copy& copy, const CopyRank& rank, Rng& rng);
+
+/// The successor has acknowledged `round`, an image of the stopped primary.
+void hand_over_to(Copy& copy, const NodeId& successor, uint64_t decisions, uint64_t round);
+
+/// A primary has been imaged. Its sequence must be on disk before the image is sent.
+void note_image(Copy& copy, const Hash128& digest);
+
+}  // namespace kith

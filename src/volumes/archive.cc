@@ -1,0 +1,268 @@
+#include "volumes/archive.h"
+
+#include <fcntl.h>
+#include <spawn.h>
+#include <sys/file.h>
+#include <sys/stat.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <array>
+#include <cerrno>
+#include <thread>
+
+#include "base/size_text.h"
+#include "io/loop.h"
+#include "volumes/copier/places.h"
+#include "volumes/copier/standby.h"
+#include "volumes/tar_end.h"
+#include "volumes/tree/applier.h"
+#include "volumes/tree/instant_image.h"
+
+namespace kith::volumes {
+namespace {
+
+constexpr std::string_view kScratchPrefix = ".kith-scratch-";
+
+/// A folder for one command, beside where its content is to go. The next command removes one that a
+/// killed command has left.
+class Scratch {
+ public:
+  explicit Scratch(const std::string& above)
+      : path_(above + "/" + std::string(kScratchPrefix) + random_id()) {
+    if (const auto folder = open_root(above + "/"))
+      (void)each_name(folder->get(), [&](const char* name) {
+        const Fd old = std::string_view(name).starts_with(kScratchPrefix)
+                           ? open_folder(folder->get(), name)
+                           : Fd();
+        return old && flock(old.get(), LOCK_EX | LOCK_NB) == 0 ? remove_tree(folder->get(), name)
+                                                               : Status{};
+      });
+  }
+  ~Scratch() { (void)remove_tree(path_); }
+  Scratch(const Scratch&) = delete;
+  Scratch& operator=(const Scratch&) = delete;
+
+  /// The tree lies inside a private folder, because it gets the owner and mode of its source.
+  Status create() {
+    if (mkdir(path_.c_str(), 0700) != 0 || !(lock_ = open_folder(AT_FDCWD, path_)) ||
+        flock(lock_.get(), LOCK_EX) != 0 || mkdir(tree().c_str(), 0755) != 0)
+      return errno_fault("create", path_);
+    return {};
+  }
+  [[nodiscard]] std::string tree() const { return path_ + "/tree"; }
+
+ private:
+  std::string path_;
+  Fd lock_;
+};
+
+/// `feed` runs while tar does.
+Status run_tar(const char* verb, const std::string& folder, int fd, int as,
+               const std::function<Status()>& feed = {}) {
+  std::vector<std::string> words = {"tar",
+                                    verb,
+                                    "--file=-",
+                                    "--directory=" + folder,
+                                    "--numeric-owner",
+                                    "--xattrs",
+                                    "--xattrs-include=*",
+                                    "--xattrs-exclude=security.selinux"};
+  if (as == STDOUT_FILENO)
+    words.insert(
+        words.end(),
+        {"--format=posix", "--pax-option=exthdr.name=%d/PaxHeaders/%f,delete=atime,delete=ctime",
+         "--sparse", "--sort=name", "."});
+  std::vector<char*> argv;
+  argv.reserve(words.size() + 1);
+  for (std::string& word : words) argv.push_back(word.data());
+  argv.push_back(nullptr);
+  unsetenv("TAR_OPTIONS");
+  posix_spawn_file_actions_t files;
+  posix_spawn_file_actions_init(&files);
+  posix_spawn_file_actions_adddup2(&files, fd, as);
+  pid_t child = 0;
+  errno = posix_spawnp(&child, "tar", &files, nullptr, argv.data(), environ);
+  posix_spawn_file_actions_destroy(&files);
+  if (errno != 0) return fail("cannot run tar. Install GNU tar");
+  const Status fed = feed ? feed() : Status{};
+  int status = 0;
+  while (waitpid(child, &status, 0) < 0 && errno == EINTR) {
+  }
+  return status == 0 ? fed : fail("tar has failed. kith needs GNU tar, and an uncompressed stream");
+}
+
+/// tar takes a stream that is cut off between two files for a whole one.
+Status pass_on_whole(int in, Fd out) {
+  Bytes buffer(kMaxOpData);
+  TarEnd end;
+  for (ssize_t got = 0; (got = read(in, buffer.data(), buffer.size())) != 0;) {
+    if (got < 0 && errno == EINTR) continue;
+    if (got < 0) return errno_fault("read", "standard input");
+    ByteView rest(buffer.data(), static_cast<size_t>(got));
+    end.read(rest);
+    // tar stops reading at the end marker, and its exit status tells of any other end.
+    for (ssize_t put = 0; !rest.empty() && (put = write(out.get(), rest.data(), rest.size())) > 0;)
+      rest = rest.subspan(static_cast<size_t>(put));
+  }
+  return end.reached() ? Status{} : fail("the tar stream is cut off before its end");
+}
+
+/// Freezes every container that writes to the item.
+class Writers final : public InstantImager::Owner {
+ public:
+  Writers(const Engine& engine, StorageItem item, std::string path)
+      : engine_(engine), item_(std::move(item)), path_(std::move(path)) {}
+
+  Result<std::vector<std::string>> writers() override {
+    const auto running = engine_.running();
+    if (!running) return fail(running.error());
+    std::vector<std::string> freezers;
+    for (const Engine::Container& container : *running) {
+      if (!container.mounts(item_, path_, true)) continue;
+      auto freezer = engine_.freezer(container);
+      if (!freezer) return fail(freezer.error());
+      freezers.push_back(std::move(*freezer));
+    }
+    return freezers;
+  }
+  Status sleep(Duration time) override {
+    std::this_thread::sleep_for(time);
+    return {};
+  }
+
+ private:
+  const Engine& engine_;
+  StorageItem item_;
+  std::string path_;
+};
+
+/// This host's Docker and copies, without a copier.
+struct Site {
+  Site(const std::string& socket, const std::string& folder, LedgerState state,
+       const std::string& name)
+      : engine(socket),
+        ledger(folder, std::move(state), {}),
+        places(folder, ledger, engine),
+        item{name.starts_with('/') ? StorageItem::Kind::kPath : StorageItem::Kind::kVolume, name} {}
+  Engine engine;
+  Ledger ledger;
+  Places places;
+  StorageItem item;
+};
+
+Result<std::unique_ptr<Site>> open_site(const std::string& socket, const std::string& name) {
+  if (geteuid() != 0) return fail("this reads and writes Docker's data folder. Run it as root");
+  const auto root = Engine(socket).root_dir();
+  if (!root) return fail(root.error());
+  const std::string folder = copies_folder(*root);
+  if (mkdir(folder.c_str(), 0700) != 0 && errno != EEXIST) return errno_fault("create", folder);
+  auto state = Ledger::read(folder);
+  if (!state) return fail(state.error());
+  Manifest::spill_to(folder);
+  return std::make_unique<Site>(socket, folder, std::move(*state), name);
+}
+
+Result<std::string> path_of(const Site& site) {
+  for (const KeptCopy& kept : site.ledger.state().kept)
+    if (kept.name() == site.item.name) return kept.path;
+  if (const auto copy = site.ledger.find(site.item); copy && copy->role == CopyRole::kStandby)
+    return site.places.locate(site.item, *copy);
+  if (site.item.kind == StorageItem::Kind::kPath) return site.places.real_path(site.item);
+  const auto volume = site.engine.volume(site.item.name);
+  return volume ? Result<std::string>(volume->mountpoint) : fail(volume.error());
+}
+
+/// Locks it. From then on its files stay as they are.
+Result<Copy> hold_standby(const Site& site, int root) {
+  if (Status alone = lock_standby(root); !alone) return fail(alone.error());
+  const auto state = Ledger::read(site.places.folder());
+  if (!state) return fail(state.error());
+  const auto own = state->copies.find(site.item);
+  if (own == state->copies.end() || !own->second.whole())
+    return fail("this host's copy is not complete. Export it on its primary");
+  return own->second;
+}
+
+Status stage(const Site& site, const Freezer& freezer, const std::string& path,
+             const std::string& into) {
+  const auto from = open_root(path);
+  const auto to = open_root(into);
+  if (!from || !to) return fail((from ? to : from).error());
+  if (Status tested = check_file_system(from->get(), path); !tested) return tested;
+  const auto own = site.ledger.find(site.item);
+  const bool standby = own && own->role == CopyRole::kStandby;
+  const auto image = standby ? hold_standby(site, from->get()) : Copy{};
+  if (!image) return fail(image.error());
+  Manifest manifest({standby ? image->lineage.seed : random_number()});
+  Imager imager(manifest, {from->get()});
+  const auto all = imager.look();
+  if (!all) return fail(all.error());
+  if (const int64_t room = usable_bytes(to->get()); all->allocated > room)
+    return fail("an export needs room for a temporary copy of " + size_text(all->allocated) +
+                ", and " + site.places.folder() + " has " + size_text(room) +
+                " to spare. Free some space");
+  Applier applier({to->get()});
+  Writers writers(site.engine, site.item, path);
+  if (Status taken = InstantImager(freezer, site.places.folder())
+                         .take(imager, applier, writers, read_now().mono);
+      !taken)
+    return taken;
+  if (Status sent = manifest.send_pending(applier); !sent) return sent;
+  if (standby && manifest.digest(0) != image->digest)
+    return fail("this host's copy is between two images. Try again, or export it on its primary");
+  return applier.sync();
+}
+
+}  // namespace
+
+Status export_tree(const std::string& agent_socket, const std::string& name, int out) {
+  const Freezer freezer(split_path(agent_socket).first);
+  const auto site = open_site(agent_socket, name);
+  const auto path = site ? path_of(**site) : fail(site.error());
+  if (!path) return fail(path.error());
+  Scratch scratch((*site)->places.folder());
+  if (Status made = scratch.create(); !made) return made;
+  if (Status staged = stage(**site, freezer, *path, scratch.tree()); !staged) return staged;
+  return run_tar("--create", scratch.tree(), out, STDOUT_FILENO);
+}
+
+Status import_tree(const std::string& agent_socket, const std::string& name, int in) {
+  const auto opened = open_site(agent_socket, name);
+  if (!opened) return fail(opened.error());
+  const Site& site = **opened;
+  const bool folder = site.item.kind == StorageItem::Kind::kPath;
+  const auto real = site.places.real_path(site.item);
+  if (!real) return fail(real.error());
+  const auto check_free = [&]() -> Status {
+    const auto volume = folder ? fail(ErrorCode::kNotFound, "") : site.engine.volume(name);
+    const std::string path = volume ? volume->mountpoint : *real;
+    if (!path.empty() && has_entries(path))
+      return fail(site.item.text() +
+                  " has data on this host. Import under another name, or remove it first");
+    if (Status fits = site.places.check_replaceable(site.item, path); !fits) return fits;
+    return site.places.check_unused(site.item, path);
+  };
+  if (Status free = check_free(); !free) return free;
+  Scratch scratch(folder ? split_path(*real).first : site.places.folder());
+  if (Status made = scratch.create(); !made) return made;
+  std::array<int, 2> ends{};
+  if (pipe2(ends.data(), O_CLOEXEC) != 0) return errno_fault("create", "a pipe");
+  Fd to_read(ends[0]);
+  Fd to_write(ends[1]);
+  const auto feed = [&] {
+    to_read = Fd();
+    return pass_on_whole(in, std::move(to_write));
+  };
+  if (Status read = run_tar("--extract", scratch.tree(), ends[0], STDIN_FILENO, feed); !read)
+    return read;
+  if (const auto tree = open_root(scratch.tree()); !tree || syncfs(tree->get()) != 0)
+    return errno_fault("sync", scratch.tree());
+  if (Status free = check_free(); !free) return free;
+  if (folder) return move_folder(scratch.tree(), *real);
+  const auto volume = site.engine.create(name, {});
+  return volume ? move_folder(scratch.tree(), volume->mountpoint) : fail(volume.error());
+}
+
+}  // namespace kith::volumes

@@ -1,0 +1,35 @@
+#include "volumes/copier/control.h"
+
+#include "state/copies_json.h"
+
+namespace kith::volumes {
+
+KITH_JSON(CopierSetup, version, engine_socket, docker_root, port, bytes_per_second, cluster,
+          identity, keys)
+KITH_JSON(ControlLine, setup, orders, jobs)
+
+std::string encode(const ControlLine& line) {
+  return json_text(line) + "\n";
+}
+
+Result<ControlLine> decode_control_line(std::string_view text) {
+  return from_json_text<ControlLine>(text, "the agent's orders");
+}
+
+std::string encode(const CopierFacts& facts) {
+  return json_text(facts) + "\n";
+}
+
+Result<CopierFacts> decode_facts(std::string_view text) {
+  return from_json_text<CopierFacts>(text, "the copier's report");
+}
+
+std::vector<std::string> take_lines(std::string& pending, ByteView bytes) {
+  pending.append(as_text(bytes));
+  std::vector<std::string> lines;
+  for (size_t end = 0; (end = pending.find('\n')) != std::string::npos; pending.erase(0, end + 1))
+    lines.push_back(pending.substr(0, end));
+  return lines;
+}
+
+}  // namespace kith::volumes

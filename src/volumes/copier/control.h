@@ -1,0 +1,45 @@
+#pragma once
+
+// The unix socket between an agent and its copier: one JSON object on each line, a ControlLine one
+// way and CopierFacts the other.
+
+#include <functional>
+#include <string>
+#include <vector>
+
+#include "state/copier_io.h"
+
+namespace kith::volumes {
+
+/// Where config/kith-copier.service listens.
+constexpr const char* kCopierUnitSocket = "/run/kith/copier.sock";
+constexpr const char* kCopierCommand = "copier";
+
+struct CopierSetup {
+  std::string version;
+  std::string engine_socket;
+  std::string docker_root;
+  uint16_t port = 0;
+  int64_t bytes_per_second = 0;
+  uint64_t cluster = 0;
+  std::string identity;           ///< its seed, in hex
+  std::vector<std::string> keys;  ///< in base64; the primary first
+  bool operator==(const CopierSetup&) const = default;
+};
+
+/// Each line repeats the setup, because keys change.
+struct ControlLine {
+  CopierSetup setup;
+  std::vector<CopyOrders> orders;  ///< at most one
+  std::vector<CopyJob> jobs;
+};
+
+[[nodiscard]] std::string encode(const ControlLine& line);
+[[nodiscard]] Result<ControlLine> decode_control_line(std::string_view text);
+[[nodiscard]] std::string encode(const CopierFacts& facts);
+[[nodiscard]] Result<CopierFacts> decode_facts(std::string_view text);
+
+/// Adds `bytes` to `pending`, and takes the whole lines off it.
+[[nodiscard]] std::vector<std::string> take_lines(std::string& pending, ByteView bytes);
+
+}  // namespace kith::volumes

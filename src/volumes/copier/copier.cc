@@ -1,0 +1,244 @@
+#include "volumes/copier/copier.h"
+
+#include <malloc.h>
+#include <sys/resource.h>
+#include <sys/socket.h>
+#include <sys/stat.h>
+#include <sys/syscall.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <atomic>
+#include <cerrno>
+#include <cstdio>
+#include <thread>
+
+#include "io/readable.h"
+#include "io/stream.h"
+#include "io/timer.h"
+#include "volumes/copier/control.h"
+#include "volumes/copier/jobs.h"
+#include "volumes/copier/receiver.h"
+#include "volumes/copier/sender.h"
+#include "volumes/tree/manifest.h"
+
+namespace kith::volumes {
+namespace {
+
+/// Between two reports that differ only in their counts of bytes.
+constexpr Duration kReportPause = std::chrono::milliseconds(250);
+constexpr Duration kListenRetry = std::chrono::seconds(2);
+constexpr int kMaxReceivers = 128;
+
+void lower_priority() {
+  constexpr int kBestEffortLowest = 2 << 13 | 7;
+  constexpr int kOfProcess = 1;
+  setpriority(PRIO_PROCESS, 0, 10);
+  syscall(SYS_ioprio_set, kOfProcess, 0, kBestEffortLowest);
+  // An agent that starts this process passes on its own protection.
+  if (FILE* score = std::fopen("/proc/self/oom_score_adj", "we")) {
+    (void)std::fputs("0", score);
+    (void)std::fclose(score);
+  }
+  mallopt(M_ARENA_MAX, 2);
+}
+
+Result<Credentials> credentials_of(const CopierSetup& setup) {
+  Identity::Seed seed{};
+  const Bytes bytes = from_hex(setup.identity).value_or(Bytes{});
+  std::optional<KeyRing> ring;
+  for (const std::string& text : setup.keys)
+    if (const auto key = ClusterKey::parse(text))
+      ring ? (void)ring->add(*key) : (void)ring.emplace(*key);
+  if (bytes.size() != seed.size() || !ring) return fail("the agent has sent no keys");
+  std::ranges::copy(bytes, seed.begin());
+  return Credentials{Identity::from_seed(seed), *ring, setup.cluster};
+}
+
+/// The copier's main thread: it hears the agent, starts a thread for each link and job, and
+/// reports.
+class Copier {
+ public:
+  Copier(Loop& loop, const Freezer& freezer, ByteStream agent)
+      : loop_(loop),
+        freezer_(freezer),
+        agent_(std::move(agent)),
+        report_(loop, [this] { report(true); }),
+        listen_(loop, [this] { listen(); }) {
+    const auto end = [] { _exit(0); };
+    agent_.start(
+        {[this](ByteView bytes) { hear(bytes); }, end, [end](const Error&) { end(); }, {}});
+  }
+
+ private:
+  void hear(ByteView bytes) {
+    for (const std::string& text : take_lines(input_, bytes)) {
+      const auto line = decode_control_line(text);
+      const auto credentials = line ? credentials_of(line->setup) : fail(line.error());
+      const Status ready = credentials ? open(line->setup) : fail(credentials.error());
+      if (!ready) {
+        agent_.write(encode(CopierFacts{false, ready.error().message}));
+        continue;
+      }
+      if (!line->orders.empty()) orders_ = line->orders.front();
+      follow_orders(*credentials);
+      for (const CopyJob& job : line->jobs) start(job);
+      report(true);
+    }
+  }
+
+  Status open(const CopierSetup& setup) {
+    if (setup.version != KITH_VERSION)
+      return fail("the copier is of version " KITH_VERSION ". Run `systemctl restart kith-copier`");
+    if (host_) return {};
+    const std::string folder = copies_folder(setup.docker_root);
+    if (mkdir(folder.c_str(), 0700) != 0 && errno != EEXIST) return errno_fault("create", folder);
+    if (access(folder.c_str(), W_OK) != 0) return errno_fault("write to", folder);
+    // A copier that an earlier agent started may be just about to exit.
+    auto alone = lock_file(folder + "/copier.lock");
+    auto state = alone ? Ledger::read(folder) : fail(alone.error());
+    if (!state) return fail(state.error());
+    alone_ = std::move(*alone);
+    Manifest::spill_to(folder);
+    host_.emplace(folder, std::move(*state), setup.engine_socket, setup.bytes_per_second, freezer_,
+                  [this] {
+                    if (!told_.exchange(true)) loop_.post([this] { report(false); });
+                  });
+    port_ = setup.port;
+    listen();
+    return {};
+  }
+
+  void listen() {
+    auto socket = listen_for_copiers(port_);
+    fault_ = socket ? "" : socket.error().message;
+    if (!socket) return listen_.start(kListenRetry);
+    listener_ = std::move(*socket);
+    accepting_.emplace(loop_, listener_.get(), [this] { accept_all(); });
+    loop_.post([this] { report(true); });
+  }
+
+  void accept_all() {
+    while (Fd socket{accept4(listener_.get(), nullptr, nullptr, SOCK_CLOEXEC)}) {
+      if (receivers_.size() >= kMaxReceivers) continue;
+      const auto receiver = *receivers_.insert(std::make_shared<Receiving>()).first;
+      std::thread([this, receiver, socket = std::move(socket)]() mutable {
+        receive_copies(
+            *host_, receiver->session, std::move(socket),
+            [this, receiver](const ReceiveOrder& order) {
+              loop_.post([this, receiver, order] { receiver->order = order, stop_unordered(); });
+            });
+        loop_.post([this, receiver] { receivers_.erase(receiver); });
+      }).detach();
+    }
+  }
+
+  void stop_unordered() {
+    for (const auto& receiver : receivers_)
+      if (receiver->order && std::ranges::count(orders_.receives, *receiver->order) == 0)
+        receiver->session.stop();
+  }
+
+  void follow_orders(const Credentials& credentials) {
+    host_->links.set_orders(orders_, credentials);
+    stop_unordered();
+    auto before = std::exchange(senders_, {});
+    for (const SendOrder& order : orders_.sends) {
+      if (auto known = before.extract({order.items, order.to})) {
+        if (known.mapped().order != order) known.mapped().session->wake();
+        known.mapped().order = order;
+        senders_.insert(std::move(known));
+        continue;
+      }
+      const auto session = std::make_shared<Session>();
+      senders_[{order.items, order.to}] = {order, session};
+      std::thread([this, session, order] {
+        send_copies(*host_, *session, order.items, order.to);
+      }).detach();
+    }
+    for (const auto& [key, sending] : before) sending.session->stop();
+  }
+
+  void start(const CopyJob& job) {
+    std::thread([this, job] {
+      const Status done = run_job(*host_, job);
+      loop_.post([this, end = CopyJobEnd{job.id, done ? "" : done.error().message,
+                                         !done && is_lasting(done.error())}] {
+        done_.push_back(end);
+        report(true);
+      });
+    }).detach();
+  }
+
+  void report(bool now) {
+    told_ = false;
+    const LedgerState state = host_->ledger.state();
+    CopierFacts facts{true,
+                      fault_,
+                      port_,
+                      state.copies,
+                      state.kept,
+                      host_->links.all(),
+                      std::exchange(done_, {})};
+    std::vector<CopyLink> links = facts.links;
+    for (CopyLink& link : links) link.read_bytes = link.sent_bytes = 0;
+    if (!now && state == reported_state_ && links == reported_links_) {
+      if (!report_.active()) report_.start(kReportPause);
+      return;
+    }
+    report_.stop();
+    reported_state_ = state;
+    reported_links_ = std::move(links);
+    agent_.write(encode(facts));
+  }
+
+  struct Sending {
+    SendOrder order;
+    std::shared_ptr<Session> session;
+  };
+  struct Receiving {
+    Session session;
+    std::optional<ReceiveOrder> order;
+  };
+
+  Loop& loop_;
+  const Freezer& freezer_;
+  ByteStream agent_;
+  std::string input_;
+  Fd alone_;
+  std::optional<CopyHost> host_;
+  CopyOrders orders_;
+  std::map<std::pair<Items, NodeId>, Sending> senders_;
+  std::set<std::shared_ptr<Receiving>> receivers_;
+  uint16_t port_ = 0;
+  Fd listener_;
+  std::optional<Readable> accepting_;
+  std::string fault_;
+  std::vector<CopyJobEnd> done_;
+  std::atomic<bool> told_ = false;
+  LedgerState reported_state_;
+  std::vector<CopyLink> reported_links_;
+  Timer report_;
+  Timer listen_;
+};
+
+}  // namespace
+
+int run_copier(const std::string& socket) {
+  const Freezer freezer(split_path(socket).first);
+  lower_priority();
+  Loop loop;
+  std::optional<Copier> copier;
+  const auto listener =
+      Listener::open(loop, StreamAddress::local(socket), {.mode = 0600}, [&](ByteStream agent) {
+        if (!copier) copier.emplace(loop, freezer, std::move(agent));
+      });
+  if (!listener) {
+    (void)std::fprintf(stderr, "kith copier: %s\n", listener.error().message.c_str());
+    return 1;
+  }
+  loop.run();
+  _exit(0);
+}
+
+}  // namespace kith::volumes

@@ -1,0 +1,113 @@
+#include "volumes/copier/copy_host.h"
+
+#include <algorithm>
+
+#include "io/loop.h"
+
+namespace kith::volumes {
+
+void Links::set_orders(CopyOrders orders, Credentials credentials) {
+  const std::lock_guard lock(mutex_);
+  orders_ = std::move(orders);
+  credentials_ = std::move(credentials);
+  auto before = std::exchange(links_, {});
+  const auto keep = [&](const Items& items, const NodeId& peer, bool sends) {
+    const auto known = before.find({items, peer});
+    links_[{items, peer}] = known != before.end() && known->second.sends == sends
+                                ? known->second
+                                : CopyLink{items, peer, sends};
+  };
+  for (const SendOrder& order : orders_.sends) keep(order.items, order.to, true);
+  for (const ReceiveOrder& order : orders_.receives) keep(order.items, order.from, false);
+  changed_();
+}
+
+Credentials Links::credentials() const {
+  const std::lock_guard lock(mutex_);
+  return *credentials_;
+}
+
+std::optional<SendOrder> Links::send_order(const Items& items, const NodeId& to) const {
+  const std::lock_guard lock(mutex_);
+  for (const SendOrder& order : orders_.sends)
+    if (order.items == items && order.to == to) return order;
+  return std::nullopt;
+}
+
+bool Links::expects(const NodeId& from, const Items& items) const {
+  const std::lock_guard lock(mutex_);
+  return std::ranges::any_of(orders_.receives, [&](const ReceiveOrder& order) {
+    return order.from == from && (items.empty() || order.items == items);
+  });
+}
+
+void Links::update(const Items& items, const NodeId& peer,
+                   const std::function<void(CopyLink&)>& change) {
+  const std::lock_guard lock(mutex_);
+  const auto link = links_.find({items, peer});
+  if (link == links_.end()) return;
+  change(link->second);
+  changed_();
+}
+
+std::vector<CopyLink> Links::all() const {
+  const std::lock_guard lock(mutex_);
+  std::vector<CopyLink> out;
+  for (const auto& [key, link] : links_) out.push_back(link);
+  return out;
+}
+
+ItemLocks::Hold ItemLocks::hold(const Items& items, Session* yields) {
+  std::unique_lock lock(mutex_);
+  released_.wait(lock, [&] {
+    bool free = true;
+    for (const StorageItem& item : items)
+      if (const auto holder = held_.find(item); holder != held_.end()) {
+        if (holder->second != nullptr) holder->second->stop();
+        free = false;
+      }
+    return free;
+  });
+  for (const StorageItem& item : items) held_[item] = yields;
+  return {this, [this, items](void*) {
+            const std::lock_guard releasing(mutex_);
+            for (const StorageItem& item : items) held_.erase(item);
+            released_.notify_all();
+          }};
+}
+
+Duration Bandwidth::reserve(size_t bytes) {
+  if (rate_ == 0) return {};
+  const std::lock_guard lock(mutex_);
+  const Instant now = read_now().mono;
+  const Instant begins = std::max(now, free_at_);
+  free_at_ = begins + Duration(static_cast<int64_t>(bytes) * 1'000'000'000 / rate_);
+  return begins - now;
+}
+
+std::string CopyHost::user_mapping() const {
+  const std::string name = split_path(split_path(places.folder()).first).second;
+  return name.find_first_not_of("0123456789.") == std::string::npos ? name : "";
+}
+
+Result<std::vector<Fd>> open_copies(const CopyHost& host, const Items& items) {
+  std::vector<Fd> out;
+  for (const StorageItem& item : items) {
+    const auto copy = host.ledger.find(item);
+    const std::string path = copy ? host.places.locate(item, *copy) : "";
+    if (path.empty()) return gone(item);
+    if (Status same = host.places.check_same_place(item, *copy); !same) return fail(same.error());
+    auto root = open_root(path);
+    if (!root) return fail(root.error());
+    out.push_back(std::move(*root));
+  }
+  return out;
+}
+
+std::vector<int> borrowed(const std::vector<Fd>& fds) {
+  std::vector<int> out;
+  for (const Fd& fd : fds) out.push_back(fd.get());
+  return out;
+}
+
+}  // namespace kith::volumes

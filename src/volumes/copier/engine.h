@@ -1,0 +1,54 @@
+#pragma once
+
+#include <map>
+#include <optional>
+#include <span>
+#include <string>
+#include <vector>
+
+#include "state/lineage.h"
+
+namespace kith::volumes {
+
+/// Blocking calls to this host's Docker, from any thread.
+class Engine {
+ public:
+  struct Volume {
+    std::string mountpoint;
+    std::map<std::string, std::string> labels;
+  };
+  /// A running container.
+  struct Container {
+    std::string id;
+    std::string name;
+    std::string service;  ///< empty: it is no task
+    std::vector<StorageItem> writes;
+    std::vector<StorageItem> reads;
+
+    /// It has the item, or a folder in it, mounted. `path`: where the item really is.
+    [[nodiscard]] bool mounts(const StorageItem& item, const std::string& path,
+                              bool writable) const;
+  };
+
+  explicit Engine(std::string socket) : socket_(std::move(socket)) {}
+
+  [[nodiscard]] Result<std::string> root_dir() const;
+  /// kNotFound if there is none; kInvalid if it is not a plain local volume.
+  [[nodiscard]] Result<Volume> volume(const std::string& name) const;
+  /// Gives the one that exists, if any.
+  [[nodiscard]] Result<Volume> create(const std::string& name,
+                                      const std::map<std::string, std::string>& labels) const;
+  /// Docker refuses this while even a stopped container names it.
+  [[nodiscard]] Status remove(const std::string& name) const;
+  [[nodiscard]] Result<std::vector<Container>> running() const;
+  /// The file that freezes it. kUnavailable: it has just stopped.
+  [[nodiscard]] Result<std::string> freezer(const Container& container) const;
+
+ private:
+  [[nodiscard]] Result<std::string> ask(const char* method, const std::string& target,
+                                        std::string body = {}) const;
+
+  std::string socket_;
+};
+
+}  // namespace kith::volumes

@@ -1,0 +1,167 @@
+#include "volumes/copier/jobs.h"
+
+#include <sys/stat.h>
+
+#include <algorithm>
+#include <cerrno>
+
+#include "volumes/copier/standby.h"
+#include "volumes/tree/journal.h"
+
+namespace kith::volumes {
+namespace {
+
+struct Unheard final : OpSink {
+  Status put(const Op&) override { return {}; }
+};
+
+Status install_all(CopyHost& host, const Items& items) {
+  for (const StorageItem& item : items)
+    if (Status installed = host.places.install(item); !installed) return installed;
+  return {};
+}
+
+/// In one write, so that a set is never half promoted.
+Status make_primaries(CopyHost& host, const Copies& copies, const CopyRank& rank) {
+  Rng rng(random_number());
+  return host.ledger.change([&](LedgerState& state) {
+    for (auto [item, copy] : copies) {
+      make_primary(copy, copy.rank.below(rank) ? rank : copy.rank, rng);
+      state.copies[item] = std::move(copy);
+    }
+    return Status{};
+  });
+}
+
+/// `primary`: they must be that already.
+Status promote(CopyHost& host, const CopyJob& job, bool primary) {
+  const Copies all = host.ledger.state().copies;
+  if (!promotable(all, job.items))
+    return fail(ErrorCode::kInvalid, "there is no whole copy of all its data there");
+  Copies chosen;
+  for (const StorageItem& item : job.items) {
+    const Copy& copy = chosen[item] = all.at(item);
+    if (primary && copy.role != CopyRole::kPrimary)
+      return fail(item.text() + " was handed over to another host");
+    if (job.round != 0 && copy.round != job.round)
+      return fail(ErrorCode::kInvalid,
+                  "the copy of " + item.text() + " there is not the one that was handed over");
+    const std::string found = host.places.locate(item, copy);
+    if (found.empty()) return gone(item);
+    if (Status same = host.places.check_same_place(item, copy); !same) return same;
+    if (found != copy.path)
+      if (Status unused = host.places.check_unused(item, copy.path); !unused) return unused;
+  }
+  if (Status noted = make_primaries(host, chosen, job.rank); !noted) return noted;
+  return install_all(host, job.items);
+}
+
+/// The copy that the folder which containers use is, or becomes.
+Result<Copy> in_use(CopyHost& host, const StorageItem& item, bool create) {
+  Copy fresh{CopyRole::kPrimary};
+  const auto real = host.places.real_path(item);
+  if (!real) return fail(real.error());
+  fresh.path = *real;
+  if (item.kind == StorageItem::Kind::kVolume) {
+    const auto volume = create ? host.engine.create(item.name, {}) : host.engine.volume(item.name);
+    if (!volume) return fail(volume.error());
+    fresh.path = volume->mountpoint;
+    fresh.labels = volume->labels;
+  } else if (create && mkdir(fresh.path.c_str(), 0755) != 0 && errno != EEXIST) {
+    return errno_fault("create", fresh.path);
+  }
+  const auto root = open_root(fresh.path);
+  if (!root) return fail(root.error());
+  if (Status tested = check_file_system(root->get(), item.text()); !tested)
+    return fail(tested.error());
+  fresh.root = identity_of(fresh.path);
+  auto known = host.ledger.find(item);
+  if (known && known->root == fresh.root && known->whole()) {
+    known->path = fresh.path;  // it may have been renamed, with a link to it
+    return *known;
+  }
+  if (!known || known->root == fresh.root) return fresh;
+  if (Status cleared = known->whole() ? host.places.set_aside(item) : host.places.discard(item);
+      !cleared)
+    return fail(cleared.error());
+  return fresh;
+}
+
+Status claim(CopyHost& host, const CopyJob& job, bool create) {
+  Copies chosen;
+  for (const StorageItem& item : job.items) {
+    auto copy = in_use(host, item, create);
+    if (!copy) return fail(copy.error());
+    chosen[item] = std::move(*copy);
+  }
+  return make_primaries(host, chosen, job.rank);
+}
+
+Status retire(CopyHost& host, const StorageItem& item, const Lineage& winner) {
+  std::optional<Copy> copy = host.ledger.find(item);
+  if (!copy || copy->role != CopyRole::kPrimary) return {};
+  const std::string found = host.places.locate(item, *copy);
+  if (found.empty()) return host.ledger.forget(item);
+  if (Status unused = host.places.check_unused(item, copy->path); !unused) return unused;
+  Unheard unheard;
+  const auto digest = digest_of(found, copy->lineage.seed, unheard);
+  if (!digest) return fail(digest.error());
+  return rewind_to(*copy, *digest, winner) ? host.ledger.put(item, *copy)
+                                           : host.places.set_aside(item);
+}
+
+Status discard(CopyHost& host, const CopyJob& job) {
+  for (const KeptCopy& kept : host.ledger.state().kept) {
+    if (kept.id != job.kept) continue;
+    if (Status removed = remove_tree(kept.path); !removed) return removed;
+    return host.ledger.change(
+        [&](LedgerState& state) { return std::erase(state.kept, kept), Status{}; });
+  }
+  for (const StorageItem& item : job.items) {
+    if (host.ledger.find(item).value_or(Copy{}).role == CopyRole::kPrimary)
+      return fail(ErrorCode::kConflict, item.text() + " has become the primary copy there");
+    if (Status removed = host.places.discard(item); !removed) return removed;
+    if (Status removed = Journal::remove(journal_path(host, {item})); !removed) return removed;
+  }
+  return {};
+}
+
+}  // namespace
+
+Status run_job(CopyHost& host, const CopyJob& job) {
+  using enum CopyJob::Kind;
+  const ItemLocks::Hold hold = host.locks.hold(job.items, nullptr);
+  // A copy that has no room for its journal can still be deleted.
+  if (Status finished = finish_journals(host, job.items); !finished) {
+    if (job.kind != kDiscard) return finished;
+    for (const StorageItem& item : job.items)
+      if (Status noted = abandon_round(host, item); !noted) return noted;
+  }
+  switch (job.kind) {
+    case kResume:
+    case kPromote:
+      return promote(host, job, job.kind == kResume);
+    case kTake:
+      if (Status promoted = promote(host, job, false);
+          promoted || promoted.error().code != ErrorCode::kInvalid)
+        return promoted;
+      return claim(host, job, true);
+    case kClaim:
+      return claim(host, job, false);
+    case kRetire:
+      for (size_t i = 0; i < std::min(job.items.size(), job.winner.size()); ++i)
+        if (Status retired = retire(host, job.items[i], job.winner[i]); !retired) return retired;
+      return {};
+    case kForget:
+      for (const StorageItem& item : job.items)
+        if (const auto copy = host.ledger.find(item);
+            copy && host.places.locate(item, *copy).empty())
+          if (Status forgotten = host.ledger.forget(item); !forgotten) return forgotten;
+      return {};
+    case kDiscard:
+      return discard(host, job);
+  }
+  return {};
+}
+
+}  // namespace kith::volumes

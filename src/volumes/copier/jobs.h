@@ -1,0 +1,10 @@
+#pragma once
+
+#include "volumes/copier/copy_host.h"
+
+namespace kith::volumes {
+
+/// Blocks until it is done. Any job can be repeated after a failure or a crash.
+[[nodiscard]] Status run_job(CopyHost& host, const CopyJob& job);
+
+}  // namespace kith::volumes

@@ -1,0 +1,63 @@
+#include "volumes/copier/ledger.h"
+
+#include "state/copies_json.h"
+#include "volumes/tree/files.h"
+
+namespace kith::volumes {
+
+KITH_JSON(LedgerState, format, copies, kept)
+
+namespace {
+constexpr const char* kFile = "/ledger.json";
+}
+
+Result<LedgerState> Ledger::read(const std::string& folder) {
+  const auto text = read_file(folder + kFile);
+  if (!text)
+    return text.error().code == ErrorCode::kNotFound ? Result<LedgerState>(LedgerState{})
+                                                     : fail(text.error());
+  auto state = from_json_text<LedgerState>(*text, "unreadable");
+  if (state && state->format == LedgerState{}.format) return state;
+  return fail(folder + kFile +
+              " is damaged, or from a newer kith. Upgrade kith, or move that folder away; its "
+              "copy-* folders are standby copies");
+}
+
+LedgerState Ledger::state() const {
+  const std::lock_guard lock(mutex_);
+  return state_;
+}
+
+std::optional<Copy> Ledger::find(const StorageItem& item) const {
+  const std::lock_guard lock(mutex_);
+  const auto at = state_.copies.find(item);
+  return at == state_.copies.end() ? std::nullopt : std::optional(at->second);
+}
+
+Status Ledger::change(const std::function<Status(LedgerState&)>& edit) {
+  const std::lock_guard writing(writing_);
+  const LedgerState before = state();
+  LedgerState next = before;
+  if (Status edited = edit(next); !edited || next == before) return edited;
+  if (next.copies.size() > std::max(kMaxCopiedItems, before.copies.size()))
+    return fail(ErrorCode::kInvalid,
+                "a host can have " + std::to_string(kMaxCopiedItems) +
+                    " copied volumes and folders. Remove unused ones with `kith volume rm`");
+  if (Status written = replace_file(folder_ + kFile, json_text(next)); !written) return written;
+  {
+    const std::lock_guard lock(mutex_);
+    state_ = std::move(next);
+  }
+  changed_();
+  return {};
+}
+
+Status Ledger::put(const StorageItem& item, const Copy& copy) {
+  return change([&](LedgerState& state) { return state.copies[item] = copy, Status{}; });
+}
+
+Status Ledger::forget(const StorageItem& item) {
+  return change([&](LedgerState& state) { return state.copies.erase(item), Status{}; });
+}
+
+}  // namespace kith::volumes

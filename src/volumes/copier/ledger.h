@@ -1,0 +1,43 @@
+#pragma once
+
+#include <functional>
+#include <mutex>
+#include <string>
+#include <vector>
+
+#include "state/lineage.h"
+
+namespace kith::volumes {
+
+struct LedgerState {
+  int format = 1;
+  Copies copies = {};
+  std::vector<KeptCopy> kept = {};
+  bool operator==(const LedgerState&) const = default;
+};
+
+/// The lineage of this host's copies, in a file beside them. Safe for any thread.
+class Ledger {
+ public:
+  /// A missing file is an empty ledger. An unreadable one is an error: it says which data is whose.
+  [[nodiscard]] static Result<LedgerState> read(const std::string& folder);
+
+  Ledger(std::string folder, LedgerState state, std::function<void()> changed)
+      : folder_(std::move(folder)), state_(std::move(state)), changed_(std::move(changed)) {}
+
+  [[nodiscard]] LedgerState state() const;
+  [[nodiscard]] std::optional<Copy> find(const StorageItem& item) const;
+  /// Durable when it returns. If `edit` or the write fails, nothing has changed.
+  [[nodiscard]] Status change(const std::function<Status(LedgerState&)>& edit);
+  [[nodiscard]] Status put(const StorageItem& item, const Copy& copy);
+  [[nodiscard]] Status forget(const StorageItem& item);
+
+ private:
+  std::string folder_;
+  mutable std::mutex mutex_;  ///< of `state_`; never held while writing
+  std::mutex writing_;
+  LedgerState state_;
+  std::function<void()> changed_;
+};
+
+}  // namespace kith::volumes

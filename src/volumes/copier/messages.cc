@@ -1,0 +1,31 @@
+#include "volumes/copier/messages.h"
+
+#include "state/copies_json.h"
+
+namespace kith::volumes {
+
+KITH_JSON_ENUM(Message::Kind, kDone)
+KITH_JSON(Message, kind, text, items, copies, bytes, round, exact, lasting, bases)
+
+std::string encode(const Message& message) {
+  return json_text(message);
+}
+
+Result<Message> decode_message(std::string_view text) {
+  auto message = from_json_text<Message>(text, "a copier's message");
+  if (!message) return message;
+  const size_t count = message->items.size();
+  const auto fits = [&](const auto& list, bool needed) {
+    return list.size() == count || (list.empty() && !needed);
+  };
+  using enum Message::Kind;
+  const Message::Kind kind = message->kind;
+  if (count > kMaxCopiedItems || !fits(message->copies, kind == kOffer || kind == kCommit) ||
+      !fits(message->bytes, kind == kSizes) || !fits(message->bases, false) ||
+      std::ranges::any_of(message->bytes,
+                          [](int64_t bytes) { return bytes < 0 || bytes > int64_t{1} << 56; }))
+    return fail(ErrorCode::kInvalid, "a copier's message: its lists do not match");
+  return message;
+}
+
+}  // namespace kith::volumes

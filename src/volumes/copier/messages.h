@@ -1,0 +1,49 @@
+#pragma once
+
+// What two copiers say to each other, between the ops: docs/design/volumes.md.
+
+#include <cstdint>
+#include <string>
+#include <vector>
+
+#include "state/lineage.h"
+
+namespace kith::volumes {
+
+struct Message {
+  enum class Kind : uint8_t {
+    kRefusal,   ///< either way, with `text`; the stream ends
+    kOffer,     ///< from the primary: `items`, `copies`, `exact`, `round`, and its user mapping as
+                ///< `text`
+    kGreeting,  ///< `round` is the offer's if the standby still has that image; else kSizes follows
+    kSizes,     ///< `bytes`; answered by a list of what the standby has, and kDone
+    kMark,      ///< answered by kDone. The next image is later than that answer.
+    kCurrent,   ///< nothing has changed
+    kCommit,    ///< `round`, `copies`; answered by kDone once it is durable
+    kVerify,    ///< answered by kDone, whose `text` names what differs
+    kDone,
+  };
+  Kind kind = Kind::kRefusal;
+  std::string text = {};
+  std::vector<StorageItem> items = {};
+  std::vector<Copy> copies = {};
+  std::vector<int64_t> bytes = {};
+  uint64_t round = 0;
+  /// False for a move: the copy is written directly, and is whole only at the end.
+  bool exact = true;
+  bool lasting = false;  ///< of a refusal: see `is_lasting`
+  /// Only in a journal: the round that each copy must have for it to apply.
+  std::vector<uint64_t> bases = {};
+};
+
+/// Whether trying again is of no use until a user has changed something.
+[[nodiscard]] inline bool is_lasting(const Error& error) {
+  return error.code == ErrorCode::kInvalid || error.code == ErrorCode::kTooLarge ||
+         error.code == ErrorCode::kNotFound;
+}
+
+[[nodiscard]] std::string encode(const Message& message);
+/// Lists that do not match each other are an error.
+[[nodiscard]] Result<Message> decode_message(std::string_view text);
+
+}  // namespace kith::volumes

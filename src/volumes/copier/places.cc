@@ -1,0 +1,228 @@
+#include "volumes/copier/places.h"
+
+#include <sodium.h>
+#include <sys/stat.h>
+
+#include <algorithm>
+#include <array>
+#include <cerrno>
+#include <filesystem>
+#include <sstream>
+
+#include "io/loop.h"
+#include "volumes/tree/files.h"
+
+namespace kith::volumes {
+namespace {
+
+bool is_volume(const StorageItem& item) {
+  return item.kind == StorageItem::Kind::kVolume;
+}
+
+/// The second column of a table like /etc/fstab.
+std::vector<std::string> mount_points(const char* table) {
+  std::vector<std::string> out;
+  std::istringstream lines(read_file(table).value_or(""));
+  for (std::string line; std::getline(lines, line);) {
+    std::istringstream fields(line);
+    std::string device;
+    std::string point;
+    if (!(fields >> device >> point) || device.starts_with('#')) continue;
+    for (size_t space = 0; (space = point.find("\\040", space)) != std::string::npos;)
+      point.replace(space, 4, " ");
+    while (point.ends_with('/')) point.pop_back();
+    if (point.starts_with('/')) out.push_back(point);
+  }
+  return out;
+}
+
+bool is_mounted(const std::string& point) {
+  return std::ranges::count(mount_points("/proc/self/mounts"), point) != 0;
+}
+
+}  // namespace
+
+uint64_t random_number() {
+  uint64_t value = 0;
+  randombytes_buf(&value, sizeof value);
+  return value | 1U;
+}
+
+std::string random_id() {
+  std::array<uint8_t, 4> bytes{};
+  randombytes_buf(bytes.data(), bytes.size());
+  return to_hex(bytes);
+}
+
+std::string standby_path(const std::string& folder, const StorageItem& item,
+                         const std::string& path) {
+  if (is_volume(item)) return folder + "/copy-" + item.name;
+  const auto [above, name] = split_path(path);
+  return above + "/." + name + ".kith-copy";
+}
+
+tl::unexpected<Error> gone(const StorageItem& item) {
+  return fail(ErrorCode::kInvalid,
+              item.text() + " was removed or replaced there, or its disk is not mounted");
+}
+
+Result<std::string> Places::real_path(const StorageItem& item) const {
+  if (is_volume(item)) {
+    const bool plain = !item.name.empty() && item.name[0] != '.' &&
+                       item.name.find_first_of(std::string("/\0", 2)) == std::string::npos;
+    return plain ? Result<std::string>("")
+                 : fail(ErrorCode::kInvalid, "a volume has an impossible name");
+  }
+  std::error_code failed;
+  const std::string real = std::filesystem::weakly_canonical(item.name, failed).string();
+  if (failed) return fail("cannot examine " + item.name + ": " + failed.message());
+  if (real == "/" || (folder_ + "/").starts_with(real + "/"))
+    return fail(ErrorCode::kInvalid, item.name +
+                                         " holds the system or Docker's own data, which kith does "
+                                         "not copy. Name a folder inside it");
+  for (const std::string& point : mount_points("/etc/fstab"))
+    if ((real + "/").starts_with(point + "/") && !is_mounted(point) && !has_entries(point + "/."))
+      return fail(ErrorCode::kInvalid,
+                  point + " is in /etc/fstab there, and is not mounted. Mount it");
+  return real;
+}
+
+std::string Places::locate(const StorageItem& item, const Copy& copy) const {
+  for (const std::string& path : {copy.path, standby(item, copy)})
+    if (!copy.root.empty() && identity_of(path) == copy.root) return path;
+  return {};
+}
+
+Status Places::check_same_place(const StorageItem& item, const Copy& copy) const {
+  const auto real = real_path(item);
+  if (!real) return fail(real.error());
+  if (is_volume(item) || *real == copy.path) return {};
+  return fail(
+      ErrorCode::kInvalid,
+      item.name + " now leads to " + *real + " there, but its copy is of " + copy.path +
+          (copy.role == CopyRole::kStandby
+               ? ". Remove that copy with `kith volume rm --force --node`"
+               : ". Change that back, or restart the service and run `kith move --no-copy`"));
+}
+
+Status Places::check_unused(const StorageItem& item, const std::string& path) const {
+  const auto running = engine_.running();
+  if (!running) return fail(running.error());
+  for (const Engine::Container& container : *running)
+    if (container.mounts(item, path, false))
+      return fail(ErrorCode::kUnavailable,
+                  "container " + container.name + " uses " + item.text() + " there. Stop it");
+  return {};
+}
+
+Status Places::check_replaceable(const StorageItem& item, const std::string& path) const {
+  if (is_volume(item)) {
+    const auto volume = engine_.volume(item.name);
+    if (!volume && volume.error().code != ErrorCode::kNotFound) return fail(volume.error());
+    const std::string volumes = split_path(folder_).first + "/volumes";
+    struct stat theirs {};
+    struct stat ours {};
+    if (stat(volumes.c_str(), &theirs) == 0 && stat(folder_.c_str(), &ours) == 0 &&
+        theirs.st_dev != ours.st_dev)
+      return fail(ErrorCode::kInvalid,
+                  volumes + " and " + folder_ +
+                      " are on different file systems there. Put Docker's whole data-root on one");
+    return {};
+  }
+  const std::string above = split_path(path).first;
+  if (identity_of(above + "/").empty())
+    return fail(ErrorCode::kInvalid, above + " does not exist there. Create it, or mount its disk");
+  if (is_mounted(path))
+    return fail(ErrorCode::kInvalid, path +
+                                         " is a mount point there, so a copy cannot be renamed "
+                                         "into its place. Use a folder inside it");
+  return {};
+}
+
+Status Places::keep(const StorageItem& item, const std::string& real, const std::string& from,
+                    bool diverged) {
+  const std::string id = random_id();
+  const KeptCopy kept{
+      item, id,
+      is_volume(item) ? folder_ + "/kept-" + id + "-" + item.name : real + ".kith-kept-" + id,
+      read_now().wall, diverged};
+  if (Status noted =
+          ledger_.change([&](LedgerState& state) { return state.kept.push_back(kept), Status{}; });
+      !noted)
+    return noted;
+  const Status moved = move_folder(from, kept.path);
+  if (!moved && !std::filesystem::exists(kept.path))
+    (void)ledger_.change(
+        [&](LedgerState& state) { return std::erase(state.kept, kept), Status{}; });
+  return moved;
+}
+
+/// An empty volume of that name could be taken for the data.
+void Places::drop_volume(const StorageItem& item, const std::string& mountpoint) const {
+  if (is_volume(item) && mkdir(mountpoint.c_str(), 0755) == 0) (void)engine_.remove(item.name);
+}
+
+Status Places::install(const StorageItem& item) {
+  Copy copy = *ledger_.find(item);
+  const std::string from = locate(item, copy);
+  if (from.empty()) return gone(item);
+  if (from == copy.path) return {};
+  if (Status unused = check_unused(item, copy.path); !unused) return unused;
+  if (is_volume(item)) {
+    const auto volume = engine_.create(item.name, copy.labels);
+    if (!volume) return fail(volume.error());
+    copy.path = volume->mountpoint;
+    if (Status noted = ledger_.put(item, copy); !noted) return noted;
+  }
+  if (has_entries(copy.path))
+    if (Status kept = keep(item, copy.path, copy.path, false); !kept) return kept;
+  return move_folder(from, copy.path);
+}
+
+Status Places::withdraw(const StorageItem& item) {
+  const Copy copy = *ledger_.find(item);
+  const std::string from = locate(item, copy);
+  const std::string to = standby(item, copy);
+  if (from.empty()) return gone(item);
+  if (from == to) return {};
+  if (Status unused = check_unused(item, copy.path); !unused) return unused;
+  if (has_entries(to))
+    if (Status kept = keep(item, copy.path, to, false); !kept) return kept;
+  if (Status moved = move_folder(from, to); !moved) return moved;
+  drop_volume(item, from);
+  return {};
+}
+
+Status Places::set_aside(const StorageItem& item) {
+  const Copy copy = *ledger_.find(item);
+  if (const std::string from = locate(item, copy); !from.empty() && has_entries(from)) {
+    if (from == copy.path)
+      if (Status unused = check_unused(item, copy.path); !unused) return unused;
+    if (Status kept = keep(item, copy.path, from, true); !kept) return kept;
+    if (from == copy.path) drop_volume(item, from);
+  }
+  return ledger_.forget(item);
+}
+
+Status Places::discard(const StorageItem& item) {
+  std::optional<Copy> copy = ledger_.find(item);
+  if (copy && copy->role == CopyRole::kStandby && locate(item, *copy) == standby(item, *copy)) {
+    copy->round = 0;
+    if (Status noted = ledger_.put(item, *copy); !noted) return noted;
+    if (Status removed = remove_tree(standby(item, *copy)); !removed) return removed;
+  }
+  return ledger_.forget(item);
+}
+
+Status Places::begin_standby(const StorageItem& item, Copy copy) {
+  const std::string path = standby(item, copy);
+  // The ledger does not know it, so nobody can say that it is only a copy.
+  if (has_entries(path))
+    if (Status kept = keep(item, copy.path, path, false); !kept) return kept;
+  if (mkdir(path.c_str(), 0700) != 0 && errno != EEXIST) return errno_fault("create", path);
+  if (Status synced = sync_folder(split_path(path).first + "/"); !synced) return synced;
+  copy.root = identity_of(path);
+  return ledger_.put(item, copy);
+}
+
+}  // namespace kith::volumes

@@ -1,0 +1,67 @@
+#pragma once
+
+#include <deque>
+#include <functional>
+#include <optional>
+
+#include "gossip/channel.h"
+#include "volumes/copier/messages.h"
+#include "volumes/copier/session.h"
+#include "volumes/tree/files.h"
+#include "volumes/tree/ops.h"
+
+namespace kith::volumes {
+
+/// What a copier authenticates its streams with.
+struct Credentials {
+  Identity identity;
+  KeyRing keys;
+  uint64_t cluster = 0;
+};
+
+/// A blocking, encrypted stream between two copiers. A frame is a Message, or a batch of ops.
+class Wire final : public OpSink {
+ public:
+  Wire(Session& session, Credentials credentials)
+      : session_(session), credentials_(std::move(credentials)) {}
+  ~Wire() override { session_.use_socket(-1); }
+
+  [[nodiscard]] Status connect(const Endpoint& address, const NodeId& peer);
+  [[nodiscard]] Status accept(Fd socket, const std::function<bool(const NodeId&)>& admits);
+  [[nodiscard]] const NodeId& peer() const { return channel_->peer(); }
+
+  /// Called with the size of each batch before it is sent; it may wait.
+  std::function<Status(size_t)> before_batch;
+
+  [[nodiscard]] Status put(const Op& op) override;
+  [[nodiscard]] Status progress(int64_t) override { return session_.check(); }
+  [[nodiscard]] Status send(const Message& message);
+  /// Gives `ops` all that comes before the next message. A refusal is an error: kInvalid if it is
+  /// lasting.
+  [[nodiscard]] Result<Message> receive(OpSink* ops = nullptr);
+  /// Sends a message, and receives the answer of that kind.
+  [[nodiscard]] Result<Message> ask(const Message& question, Message::Kind answer,
+                                    OpSink* ops = nullptr);
+  /// Tells the other end why this one gives up, even if that is busy sending.
+  void refuse(const Error& why);
+
+ private:
+  [[nodiscard]] Status shake_hands();
+  [[nodiscard]] Status read_more();
+  [[nodiscard]] Status write_all(ByteView bytes);
+  [[nodiscard]] Status send_frame(ByteView frame);
+  [[nodiscard]] Status flush();
+
+  Session& session_;
+  Credentials credentials_;
+  Fd socket_;
+  std::optional<SecureChannel> channel_;
+  std::deque<Bytes> frames_;
+  Bytes batch_;
+  Bytes input_;
+};
+
+/// On all addresses, IPv6 too where the host has it. Not blocking.
+[[nodiscard]] Result<Fd> listen_for_copiers(uint16_t port);
+
+}  // namespace kith::volumes

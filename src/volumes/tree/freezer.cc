@@ -1,0 +1,167 @@
+#include "volumes/tree/freezer.h"
+
+#include <dirent.h>
+#include <fcntl.h>
+#include <poll.h>
+#include <sys/resource.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <array>
+#include <cerrno>
+#include <csignal>
+#include <sstream>
+#include <thread>
+
+#include "io/loop.h"
+
+namespace kith::volumes {
+namespace {
+
+constexpr std::string_view kV1 = "/freezer.state";
+constexpr std::string_view kV2 = "/cgroup.freeze";
+/// A process freezes when its system call returns, and that may be an fsync on a slow disk.
+constexpr Duration kPatience = std::chrono::seconds(2);
+
+bool write_text(const std::string& path, std::string_view text, int flags = 0) {
+  const Fd fd(open(path.c_str(), O_WRONLY | O_CLOEXEC | flags, 0600));
+  return fd && write(fd.get(), text.data(), text.size()) == static_cast<ssize_t>(text.size());
+}
+
+bool set_frozen(const std::string& freezer, bool frozen) {
+  if (freezer.ends_with(kV1)) return write_text(freezer, frozen ? "FROZEN" : "THAWED");
+  return freezer.ends_with(kV2) && write_text(freezer, frozen ? "1" : "0");
+}
+
+/// As `docker pause` does.
+bool asked_to_freeze(const std::string& freezer) {
+  const std::string state = read_file(freezer).value_or("");
+  return state.starts_with("FR") || state.starts_with("1");
+}
+
+/// A group that is gone has no writers either.
+bool is_frozen(const std::string& freezer) {
+  const bool v1 = freezer.ends_with(kV1);
+  const auto state =
+      read_file(v1 ? freezer : freezer.substr(0, freezer.size() - kV2.size()) + "/cgroup.events");
+  if (!state) return state.error().code == ErrorCode::kNotFound;
+  return state->find(v1 ? "FROZEN" : "frozen 1") != std::string::npos;
+}
+
+/// False: there was no note.
+bool thaw_noted(const std::string& note) {
+  const auto text = read_file(note);
+  std::istringstream lines(text.value_or(""));
+  for (std::string freezer; std::getline(lines, freezer);) set_frozen(freezer, false);
+  return text && unlink(note.c_str()) == 0;
+}
+
+/// Gets a 1 before each freeze and a 0 after it.
+[[noreturn]] void watch(int pipe, const std::string& note, const std::string& lock) {
+  setsid();  // out of reach of Ctrl-Z, and of a kill of the parent's process group
+  for (const int number : {SIGTERM, SIGINT, SIGHUP}) (void)std::signal(number, SIG_IGN);
+  constexpr int kLongestMs = static_cast<int>(Freezer::kLongest / std::chrono::milliseconds(1));
+  for (char frozen = 0;;) {
+    pollfd waits{pipe, POLLIN, 0};
+    const int ready = poll(&waits, 1, frozen != 0 ? kLongestMs : -1);
+    if (ready == 0) thaw_noted(note), frozen = 0;
+    if (ready > 0 && read(pipe, &frozen, 1) == 0) break;
+  }
+  const auto alone = lock_file(lock);
+  thaw_noted(note);
+  _exit(0);
+}
+
+/// The copier runs at a low priority, but not while others wait for it.
+class Hurry {
+ public:
+  Hurry() { setpriority(PRIO_PROCESS, 0, -5); }
+  ~Hurry() { setpriority(PRIO_PROCESS, 0, before_); }
+  Hurry(const Hurry&) = delete;
+  Hurry& operator=(const Hurry&) = delete;
+
+ private:
+  int before_ = getpriority(PRIO_PROCESS, 0);
+};
+
+}  // namespace
+
+Result<std::string> freezer_of(const std::string& container_id, int pid) {
+  const auto groups = read_file("/proc/" + std::to_string(pid) + "/cgroup");
+  if (!groups) return fail(ErrorCode::kUnavailable, groups.error().message);
+  std::string found;
+  std::istringstream lines(*groups);
+  for (std::string line; std::getline(lines, line);) {
+    const size_t path = line.find(":/");
+    const size_t id = line.find(container_id);
+    if (path == std::string::npos || id == std::string::npos || id < path) continue;
+    // A container's own init may have moved into a group below the container's.
+    const std::string group = line.substr(path + 1, line.find('/', id) - path - 1);
+    if (line.substr(0, path).ends_with(":freezer"))
+      return "/sys/fs/cgroup/freezer" + group + std::string(kV1);
+    if (line.starts_with("0::")) found = "/sys/fs/cgroup" + group + std::string(kV2);
+  }
+  if (!found.empty() && access(found.c_str(), F_OK) == 0) return found;
+  return fail(
+      "container " + container_id.substr(0, 12) +
+      " has no control group that can be frozen; that needs Linux 5.2, or cgroup v1's freezer");
+}
+
+Freezer::Freezer(const std::string& folder)
+    : note_(folder + "/frozen"), lock_(folder + "/frozen.lock") {
+  if (const auto alone = lock_file(lock_)) thaw_noted(note_);
+  std::array<int, 2> ends{};
+  if (pipe2(ends.data(), O_CLOEXEC) != 0) return;
+  const Fd from_parent(ends[0]);
+  to_watchdog_ = Fd(ends[1]);
+  const pid_t child = fork();
+  if (child < 0) to_watchdog_ = Fd();
+  if (child != 0) return;
+  // It must not keep the parent's sockets, pipes and locks open.
+  std::vector<int> open;
+  if (const auto own = open_root("/proc/self/fd"))
+    (void)each_name(own->get(),
+                    [&](const char* name) { return open.push_back(std::atoi(name)), Status{}; });
+  for (const int fd : open)
+    if (fd != from_parent.get()) close(fd);
+  watch(from_parent.get(), note_, lock_);
+}
+
+Status Freezer::while_frozen(const std::vector<std::string>& freezers,
+                             const std::function<Status()>& work, Duration& pause) const {
+  const auto alone = lock_file(lock_);
+  if (!alone) return fail(alone.error());
+  thaw_noted(note_);
+  std::vector<std::string> ours;
+  std::string note;
+  for (const std::string& freezer : freezers)
+    if (!asked_to_freeze(freezer)) note += ours.emplace_back(freezer) + "\n";
+  if (!write_text(note_, note, O_CREAT | O_TRUNC)) return errno_fault("write", note_);
+  // Without its watchdog, the note and the next process remain.
+  const auto tell = [&](char frozen) { return write(to_watchdog_.get(), &frozen, 1) == 1; };
+  tell(1);
+  const Hurry hurry;
+  const Instant begun = read_now().mono;
+  Status done;
+  for (const std::string& freezer : ours)
+    if (!set_frozen(freezer, true) && errno != ENOENT && errno != ENODEV)
+      done = errno_fault("write", freezer);
+  const auto all_frozen = [&] { return std::ranges::all_of(freezers, is_frozen); };
+  while (done && !all_frozen()) {
+    if (read_now().mono - begun > kPatience)
+      done = fail(ErrorCode::kUnavailable, "a container does not freeze");
+    std::this_thread::sleep_for(std::chrono::microseconds(100));
+    // In cgroup v1, a process that was forking at the time needs to be told again.
+    for (const std::string& freezer : ours) set_frozen(freezer, true);
+  }
+  if (done) done = work();
+  if (done && !all_frozen())
+    done = fail(ErrorCode::kUnavailable, "a container was thawed before its files were read");
+  for (const std::string& freezer : ours) set_frozen(freezer, false);
+  pause = read_now().mono - begun;
+  unlink(note_.c_str());
+  tell(0);
+  return done;
+}
+
+}  // namespace kith::volumes

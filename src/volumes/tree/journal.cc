@@ -1,0 +1,160 @@
+#include "volumes/tree/journal.h"
+
+#include <endian.h>
+#include <fcntl.h>
+#include <unistd.h>
+#include <xxhash.h>
+
+#include <algorithm>
+#include <array>
+#include <cerrno>
+#include <cstdio>
+#include <cstring>
+
+#include "volumes/tree/op_file.h"
+
+namespace kith::volumes {
+namespace {
+
+constexpr size_t kBuffer = 1 << 20;
+constexpr uint64_t kMaxRecord = 1 << 20;
+constexpr const char* kDraft = ".part";
+/// While this file exists, all before the journal's barrier is durable.
+constexpr const char* kPastBarrier = ".links";
+
+using Hasher = std::unique_ptr<XXH3_state_t, void (*)(XXH3_state_t*)>;
+
+Hasher new_hasher() {
+  Hasher state(XXH3_createState(), [](XXH3_state_t* own) { XXH3_freeState(own); });
+  XXH3_128bits_reset(state.get());
+  return state;
+}
+
+std::array<uint64_t, 2> checksum(const Hasher& state) {
+  const XXH128_hash_t hash = XXH3_128bits_digest(state.get());
+  return {htole64(hash.high64), htole64(hash.low64)};
+}
+
+template <class T>
+std::span<uint8_t> bytes_of(T& value) {
+  return {reinterpret_cast<uint8_t*>(&value), sizeof value};
+}
+
+/// Repeating a write after a later link has given its path another file would damage that file.
+class PastBarrier final : public OpSink {
+ public:
+  PastBarrier(std::string marker, Applier& applier, OpSink& next)
+      : marker_(std::move(marker)),
+        applier_(applier),
+        next_(next),
+        skips_(access(marker_.c_str(), F_OK) == 0) {}
+
+  Status put(const Op& op) override {
+    if (op.kind != Op::Kind::kBarrier) return skips_ ? Status{} : next_.put(op);
+    if (std::exchange(skips_, false)) return {};
+    if (Status synced = applier_.sync(); !synced) return synced;
+    return replace_file(marker_, "");
+  }
+
+ private:
+  std::string marker_;
+  Applier& applier_;
+  OpSink& next_;
+  bool skips_;
+};
+
+}  // namespace
+
+JournalWriter::JournalWriter(std::string path) : path_(std::move(path)), hash_(new_hasher()) {}
+
+JournalWriter::~JournalWriter() {
+  if (fd_) unlink((path_ + kDraft).c_str());
+}
+
+Status JournalWriter::put(const Op& op) {
+  encode(op, buffer_);
+  return buffer_.size() < kBuffer ? Status{} : flush();
+}
+
+Status JournalWriter::flush() {
+  if (!fd_) {
+    if (Status removed = Journal::remove(path_); !removed) return removed;
+    fd_ = Fd(open((path_ + kDraft).c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600));
+  }
+  if (fd_ && usable_bytes(fd_.get()) < static_cast<int64_t>(buffer_.size()))
+    errno = ENOSPC;
+  else if (fd_ && write_at(fd_.get(), buffer_, size_)) {
+    XXH3_128bits_update(hash_.get(), buffer_.data(), buffer_.size());
+    size_ += buffer_.size();
+    buffer_.clear();
+    return {};
+  }
+  return errno_fault("write", path_);
+}
+
+Status JournalWriter::commit(std::string_view record) {
+  uint64_t length = htole64(record.size());
+  buffer_.insert(buffer_.end(), record.begin(), record.end());
+  std::ranges::copy(bytes_of(length), std::back_inserter(buffer_));
+  if (Status flushed = flush(); !flushed) return flushed;
+  auto sum = checksum(hash_);
+  if (!write_at(fd_.get(), bytes_of(sum), size_) || fsync(fd_.get()) != 0 ||
+      rename((path_ + kDraft).c_str(), path_.c_str()) != 0)
+    return errno_fault("write", path_);
+  fd_ = Fd();
+  return sync_folder(split_path(path_).first);
+}
+
+Result<Journal> Journal::open(const std::string& path) {
+  Journal out;
+  out.path_ = path;
+  out.fd_ = Fd(::open(path.c_str(), O_RDONLY | O_CLOEXEC));
+  struct stat info {};
+  if (!out.fd_ || fstat(out.fd_.get(), &info) != 0) return errno_fault("open", path);
+  const auto damaged = fail(ErrorCode::kInvalid, path + " is damaged");
+  struct {
+    uint64_t length;
+    std::array<uint64_t, 2> sum;
+  } end{};
+  const auto size = static_cast<uint64_t>(info.st_size);
+  if (size < sizeof end) return damaged;
+  if (const auto got = read_at(out.fd_.get(), bytes_of(end), size - sizeof end); !got)
+    return fail(got.error());
+  const Hasher hash = new_hasher();
+  const uint64_t summed = size - sizeof end.sum;
+  Bytes buffer(static_cast<size_t>(std::min<uint64_t>(kBuffer, summed)));
+  for (uint64_t at = 0; at < summed; at += buffer.size()) {
+    const auto got = read_at(out.fd_.get(),
+                             std::span(buffer).first(static_cast<size_t>(
+                                 std::min<uint64_t>(buffer.size(), summed - at))),
+                             at);
+    if (!got) return fail(got.error());
+    XXH3_128bits_update(hash.get(), buffer.data(), *got);
+  }
+  const uint64_t length = le64toh(end.length);
+  if (checksum(hash) != end.sum || length > std::min(kMaxRecord, size - sizeof end)) return damaged;
+  out.ops_end_ = size - sizeof end - length;
+  buffer.resize(static_cast<size_t>(length));
+  if (const auto got = read_at(out.fd_.get(), buffer, out.ops_end_); !got) return fail(got.error());
+  out.record_ = as_text(buffer);
+  return out;
+}
+
+Status Journal::remove(const std::string& path) {
+  for (const char* ending : {"", kPastBarrier, kDraft}) {
+    // The journal must not come back after a crash without its marker.
+    if (*ending == '.' && access((path + ending).c_str(), F_OK) == 0)
+      if (Status synced = sync_folder(split_path(path).first); !synced) return synced;
+    if (unlink((path + ending).c_str()) != 0 && errno != ENOENT)
+      return errno_fault("remove", path + ending);
+  }
+  return {};
+}
+
+Status Journal::apply(Applier& applier, OpSink* through) const {
+  PastBarrier sink(path_ + kPastBarrier, applier, through != nullptr ? *through : applier);
+  if (Status done = read_ops(fd_.get(), 0, ops_end_, sink); !done) return done;
+  return applier.sync();
+}
+
+}  // namespace kith::volumes

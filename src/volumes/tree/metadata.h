@@ -1,0 +1,24 @@
+#pragma once
+
+// Owner, mode, time and extended attributes of one name.
+
+#include <sys/stat.h>
+
+#include <string>
+
+#include "volumes/tree/ops.h"
+
+namespace kith::volumes {
+
+/// A file or folder that is open, or else a symlink or FIFO by its name in an open folder.
+struct Handle {
+  int fd = -1;
+  const char* name = nullptr;
+};
+
+/// All but the content. `info` must be of a folder, file, symlink or FIFO.
+[[nodiscard]] Result<Entry> read_entry(const Handle& handle, const struct stat& info);
+/// Call it after the last write to a file, which would change its time and drop its capabilities.
+[[nodiscard]] Status write_metadata(const Handle& handle, const Entry& entry);
+
+}  // namespace kith::volumes

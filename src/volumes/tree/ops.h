@@ -1,0 +1,86 @@
+#pragma once
+
+// The changes that turn one image of a tree into the next. They travel between copiers and are
+// stored in journals, so their encoding is a format: docs/design/volumes.md.
+
+#include <cstdint>
+#include <string>
+#include <string_view>
+
+#include "base/bytes.h"
+#include "base/result.h"
+#include "state/lineage.h"
+
+namespace kith::volumes {
+
+constexpr size_t kBlock = 16 * 1024;  ///< the unit of comparing and sending
+constexpr size_t kBlocksPerChunk = 64;
+constexpr size_t kChunk = kBlock * kBlocksPerChunk;
+constexpr size_t kMaxOpData = 16 * kBlock;
+constexpr size_t kMaxPath = 16 * 1024;
+constexpr size_t kMaxDepth = 256;
+constexpr size_t kMaxXattrs = 256 * 1024;  ///< of one file, names and values together
+constexpr size_t kMaxOp = 320 * 1024;
+constexpr uint64_t kMaxFileSize = uint64_t{1} << 50;
+
+[[nodiscard]] Hash128 hash_of(ByteView bytes, uint64_t seed);
+
+/// What is copied of one name, besides a file's blocks.
+struct Entry {
+  enum class Kind : uint8_t { kFolder, kFile, kSymlink, kFifo, kHardLink };
+  Kind kind = Kind::kFolder;
+  uint32_t mode = 0;
+  uint32_t uid = 0;
+  uint32_t gid = 0;
+  int64_t mtime_s = 0;
+  uint32_t mtime_ns = 0;
+  uint64_t size = 0;
+  Hash128 content = {};     ///< of a file; if it has one block, that block's hash
+  std::string target = {};  ///< of a symlink; of a hard link, the first of the file's paths
+  std::string xattrs = {};  ///< ordered by name: see `add_xattr`
+  bool operator==(const Entry&) const = default;
+};
+[[nodiscard]] std::string encode(const Entry& entry);
+[[nodiscard]] Result<Entry> decode_entry(ByteView bytes);
+
+void add_xattr(std::string& xattrs, std::string_view name, std::string_view value);
+/// Takes the first off `xattrs`; false at their end.
+[[nodiscard]] bool next_xattr(std::string_view& xattrs, std::string& name, std::string_view& value);
+
+/// Each states an end result, so a journal can be applied again from its beginning.
+struct Op {
+  enum class Kind : uint8_t {
+    kPut,      ///< `path` is `entry`. A file's kData and kZero follow.
+    kReplace,  ///< the same, and the file keeps nothing of what it held
+    kData,
+    kZero,
+    kRemove,   ///< with all below it
+    kBarrier,  ///< only hard links and folders follow; what came before must not be repeated after
+               ///< them
+    kHashes,   ///< of the chunk at `offset`: in a list of what a standby has
+  };
+  Kind kind = Kind::kPut;
+  uint8_t item = 0;  ///< which tree of the set
+  std::string path = {};
+  Entry entry = {};
+  uint64_t offset = 0;
+  uint64_t length = 0;  ///< of kZero
+  ByteView bytes = {};  ///< of kData and kHashes; borrowed
+};
+
+/// Appends it, with its length in front.
+void encode(const Op& op, Bytes& out);
+/// The length of the first op in `bytes`, which must have four bytes.
+[[nodiscard]] size_t op_length(ByteView bytes);
+/// Takes one off the front of `bytes`. A path that could leave its tree is an error.
+[[nodiscard]] Result<Op> take_op(ByteView& bytes);
+
+class OpSink {
+ public:
+  virtual ~OpSink() = default;
+  [[nodiscard]] virtual Status put(const Op& op) = 0;
+  /// Called often, with how much was read. A failure ends the work.
+  [[nodiscard]] virtual Status progress(int64_t /*bytes*/) { return {}; }
+};
+
+}  // namespace kith::volumes

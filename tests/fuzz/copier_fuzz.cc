@@ -1,0 +1,58 @@
+// What a copier reads from another copier, from its agent and from its disk, and what an agent
+// reads from its copier.
+
+#include "fuzz.h"
+#include "volumes/copier/control.h"
+#include "volumes/copier/messages.h"
+#include "volumes/tree/manifest.h"
+
+using namespace kith;
+using namespace kith::volumes;
+using fuzz::must;
+
+namespace {
+
+bool stays_inside(const std::string& path) {
+  const std::string whole = "/" + path + "/";
+  return whole.find("/../") == std::string::npos && whole.find("//") == std::string::npos &&
+         path.find('\0') == std::string::npos;
+}
+
+void read_ops(ByteView bytes) {
+  Manifest manifest({1});
+  while (const auto op = take_op(bytes)) {
+    const bool names = op->kind == Op::Kind::kPut || op->kind == Op::Kind::kReplace ||
+                       op->kind == Op::Kind::kRemove;
+    must(!names || stays_inside(op->path) || (op->path.empty() && op->kind != Op::Kind::kRemove));
+    must(op->entry.kind != Entry::Kind::kHardLink || stays_inside(op->entry.target));
+    Bytes again;
+    encode(*op, again);
+    ByteView rest = again;
+    const auto same = take_op(rest);
+    must(same && same->path == op->path && same->entry == op->entry && rest.empty());
+    std::string name;
+    std::string_view xattrs = op->entry.xattrs;
+    for (std::string_view value; next_xattr(xattrs, name, value);) must(value.size() <= kMaxXattrs);
+    (void)manifest.learn(*op);
+  }
+  manifest.erase(0, "");
+}
+
+template <auto decode>
+void read_text(std::string_view text) {
+  if (const auto value = decode(text)) must(decode(encode(*value)).has_value());
+}
+
+}  // namespace
+
+extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
+  const std::string_view text = as_text({data, size});
+  if (!text.starts_with('{')) return read_ops({data, size}), 0;
+  read_text<decode_control_line>(text);
+  read_text<decode_facts>(text);
+  const auto message = decode_message(text);
+  if (!message) return 0;
+  for (Copy copy : message->copies)
+    for (const Copy& other : message->copies) (void)rewind_to(copy, other.digest, other.lineage);
+  return 0;
+}

@@ -1,0 +1,173 @@
+// The rules of docs/design/volumes.md that need no second agent. tests/sim has the rest.
+
+#include "node/copies/copy_controller.h"
+#include "placement/copy_moves.h"
+#include "site.h"
+
+namespace kith::test {
+namespace {
+
+const StorageItem kRows{Kind::kVolume, "rows"};
+const SlotKey kSlot{"db", 1, {}};
+const std::string kTwoCopies = R"("io.kith.volume-copies":"2")";
+
+std::string database(const std::string& labels, const std::string& mounts = volume("rows")) {
+  return mounting("db", mounts, R"(,"Labels":{)" + labels + "}");
+}
+
+/// db.1 has run on n1, which has its volume.
+struct MovingSite : Site {
+  explicit MovingSite(const std::string& mounts = volume("rows")) {
+    add(database("", mounts)).homes[1] = node_id(1);
+    has(1, Kind::kVolume, "rows");
+  }
+
+  /// What would be copied, or the refusal.
+  std::string move_to(uint32_t host, std::vector<StorageItem> binds = {}) {
+    const StorageView now = view();
+    const auto planned =
+        plan_transfer(now, plan_storage(now), {kSlot, node_id(host), false, std::move(binds)});
+    if (!planned) return planned.error().message;
+    std::string text = "copies";
+    for (const StorageItem& item : planned->value_or(TransferDoc{}).items) text += " " + item.name;
+    return text;
+  }
+};
+
+/// One host that runs db.1.
+struct CopyBench : Bench {
+  CopyBench() {
+    REQUIRE(ask(CreateService{database(kTwoCopies)}));
+    TaskRecord& task = tasks.records.emplace_back();
+    task.id = "t1";
+    task.slot = kSlot;
+    task.state = TaskState::kRunning;
+    copier_says({.up = true, .port = 7120});
+  }
+
+  void copier_says(const CopierFacts& facts) {
+    copies.handle(facts);
+    run(2s);
+  }
+
+  std::vector<CopyJob> jobs() {
+    std::vector<CopyJob> out;
+    for (const CopierCommand& command : std::exchange(core.out.copier, {}))
+      if (const auto* job = std::get_if<CopyJob>(&command)) out.push_back(*job);
+    return out;
+  }
+
+  /// Answers the claim, and returns what the copier has then.
+  CopierFacts become_primary() {
+    const std::vector<CopyJob> claims = jobs();
+    REQUIRE(claims.size() == 1);
+    CHECK(claims[0].kind == CopyJob::Kind::kClaim);
+    CHECK(claims[0].items == std::vector{kRows});
+    CopierFacts facts{.up = true, .port = 7120, .done = {{claims[0].id, ""}}};
+    Rng rng(1);
+    make_primary(facts.copies[kRows], claims[0].rank, rng);
+    copier_says(facts);
+    facts.done.clear();
+    return facts;
+  }
+
+  CopyController& copies = add<CopyController>(tasks);
+};
+
+}  // namespace
+
+TEST_CASE("copy labels: a wrong one is refused with its value and the fix") {
+  Bench bench;
+  const auto refusal = [&](const std::string& spec) {
+    const auto made = bench.ask(CreateService{spec});
+    return made ? std::string("accepted") : made.error().message;
+  };
+  const auto with = [&](const std::string& label, const std::string& value) {
+    return refusal(database(kTwoCopies + R"(,"io.kith.volume-)" + label + R"(":")" + value + '"',
+                            volume("rows") + "," + folder("/")));
+  };
+  using doctest::Contains;
+  const auto text = [](const std::string& one) { return doctest::String(one.c_str()); };
+  CHECK(text(refusal(database(R"("io.kith.volume-copies":"4")"))) ==
+        Contains("'4' must be 1, 2 or 3"));
+  CHECK(text(refusal(database(R"("io.kith.volume-interval":"5s")"))) ==
+        Contains("no effect without io.kith.volume-copies=2"));
+  CHECK(text(refusal(database(kTwoCopies, ""))) == Contains("needs a named local volume"));
+  CHECK(text(with("interval", "soon")) == Contains("'soon' must be a time from 1 s"));
+  CHECK(text(with("max-lag", "15s")) == Contains("at least twice the interval"));
+  CHECK(text(with("binds", "/srv/other")) == Contains("'/srv/other' is not a folder that"));
+  CHECK(text(with("binds", "/")) == Contains("system folder"));
+  CHECK(text(with("copys", "2")) == Contains("io.kith.volume-copys is unknown"));
+  CHECK(bench.ctx.catalog.services().empty());
+}
+
+TEST_CASE("moves: data does not go to another processor architecture") {
+  MovingSite site;
+  site.nodes[0].engine.architecture = site.nodes[1].engine.architecture = "x86_64";
+  site.nodes[2].engine.architecture = "aarch64";
+  CHECK(site.move_to(2) == "copies rows");
+  CHECK(site.move_to(3).starts_with("db.1 cannot move to n3: n1 is x86_64 and n3 is aarch64"));
+}
+
+TEST_CASE("moves: a folder is copied only when named, and never left behind silently") {
+  MovingSite site(volume("rows") + "," + folder("/srv/up", kCreate));
+  site.has(1, Kind::kPath, "/srv/up");
+  CHECK(site.move_to(2).find("Add `--bind /srv/up`") != std::string::npos);
+  CHECK(site.move_to(2, {{Kind::kPath, "/srv/up"}}) == "copies rows /srv/up");
+  site.has(2, Kind::kPath, "/srv/up");
+  CHECK(site.move_to(2) == "copies rows");
+  site.copies[2].copies[{Kind::kPath, "/srv/up"}].copy.role = CopyRole::kClosed;
+  CHECK(site.move_to(2).find("Add `--bind /srv/up`") != std::string::npos);
+}
+
+TEST_CASE("moves: without a standby copy, a slot stays with its host that is down") {
+  MovingSite site;
+  site.nodes[0].liveness = Liveness::kDead;
+  CHECK(site.move_to(2).find("n2 has no whole standby copy") != std::string::npos);
+}
+
+TEST_CASE("storage plan: a new service does not start empty while a standby copy is left") {
+  Site site;
+  site.add(database(kTwoCopies));
+  Copy& copy = site.copies[3].copies[kRows].copy;
+  CHECK(site.where("db") == "n1 n2 n3");
+  copy.round = 1;
+  CHECK(site.where("db").starts_with("waits for volume rows: only a standby copy is left, on n3"));
+}
+
+TEST_CASE("copy controller: claims the data of a running task once, and then writes nothing") {
+  CopyBench bench;
+  bench.become_primary();
+  CHECK(bench.ctx.work.storage().copy_set_of(kSlot)->primary == bench.ctx.self());
+  const uint64_t documents = bench.ctx.store.docs().root();
+  bench.run(60s);
+  CHECK(bench.jobs().empty());
+  CHECK(bench.ctx.store.docs().root() == documents);
+}
+
+TEST_CASE("copy controller: a task starts only once the copier has found its data in place") {
+  CopyBench bench;
+  CopierFacts facts = bench.become_primary();
+  StartTask start;
+  start.task_id = "t1";
+  start.slot = kSlot;
+  CHECK_FALSE(*bench.copies.prepare_start(start));
+  const std::vector<CopyJob> checks = bench.jobs();
+  REQUIRE(checks.size() == 1);
+  SUBCASE("it is there") {
+    facts.done = {{checks[0].id, ""}};
+    bench.copier_says(facts);
+    CHECK(*bench.copies.prepare_start(start));
+  }
+  SUBCASE("its disk is not mounted") {
+    facts.done = {{checks[0].id, "volume rows is gone"}};
+    bench.copier_says(facts);
+    CHECK(bench.copies.prepare_start(start).error().message.starts_with("volume rows is gone"));
+  }
+  SUBCASE("the copier dies") {
+    bench.copier_says({});
+    CHECK_FALSE(*bench.copies.prepare_start(start));
+  }
+}
+
+}  // namespace kith::test

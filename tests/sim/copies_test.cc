@@ -1,0 +1,252 @@
+// Standby copies and moves with data: docs/design/volumes.md.
+
+#include "chaos.h"
+#include "fake_copiers.h"
+#include "people.h"
+#include "scenario.h"
+
+namespace kith::sim {
+namespace {
+
+/// A cluster in which one service runs and, if it asks for that, has current standbys.
+struct Copied {
+  Copied(uint64_t seed, size_t hosts, const std::string& service, uint32_t copies = 2)
+      : world(seed, hosts),
+        copiers(add_copiers(world)),
+        name(service),
+        item{StorageItem::Kind::kVolume, service} {
+    world.start_all();
+    REQUIRE(world.run_until([&] { return world.converged(); }, 30s));
+    world.run_for(25s);
+    REQUIRE(world.ask(0, CreateService{people::copied_spec(name, copies)}).result);
+    world.run_for(45s);
+    REQUIRE(where().size() == 1);
+    first = where().front();
+    REQUIRE(standbys().size() == copies - 1);
+    second = copies > 1 ? standbys().front() : (first + 1) % hosts;
+  }
+  ~Copied() { sound(world); }
+
+  std::vector<size_t> where() const { return world.running()[{name, 1, {}}]; }
+  std::vector<size_t> standbys() const {
+    std::vector<size_t> out;
+    for (size_t host = 0; host < world.size(); ++host)
+      if (const auto& all = copiers.disk(host).standbys;
+          world.host(host).up() && all.contains(item) && !all.at(item).torn)
+        out.push_back(host);
+    return out;
+  }
+  Folder data(size_t host) const { return copiers.disk(host).volumes.at(item); }
+  Answer move(size_t to, bool no_copy = false) {
+    return world.ask(to, MoveSlot{{name, 1, {}}, world.host(to).id(), no_copy});
+  }
+  Duration comes_to(size_t host, Duration limit = 20s) {
+    return within(world, limit, name + " runs on " + world.host(host).name(),
+                  [&] { return where() == std::vector{host}; });
+  }
+  void reboot(size_t host) {
+    world.host(host).boot();
+    world.start(host);
+  }
+  bool lists_a_conflict(size_t viewer) const {
+    return std::ranges::any_of(
+        world.host(viewer).node().conflicts(),
+        [&](const ConflictEntry& one) { return one.key.starts_with("volume/" + name + "@"); });
+  }
+
+  World world;
+  FakeCopiers& copiers;
+  std::string name;
+  StorageItem item;
+  size_t first = 0;
+  size_t second = 0;
+};
+
+}  // namespace
+
+TEST_CASE(
+    "sim: a move carries every write, leaves the source's copy, and reuses that on the way back") {
+  Copied at(900, 3, "moved", 1);
+  for (const auto& [from, to] : {std::pair(at.first, at.second), std::pair(at.second, at.first)}) {
+    REQUIRE(at.move(to).result);
+    at.comes_to(to);
+    at.world.run_for(10s);
+    CHECK(at.data(from).within(at.data(to)));
+    CHECK(at.data(from).writes.size() > 20);
+  }
+  CHECK_FALSE(at.lists_a_conflict(0));
+}
+
+TEST_CASE("sim: a move whose target fails leaves the service running, and resumes") {
+  Copied at(901, 3, "moved", 1);
+  at.copiers.copy_steps = 10'000;
+  REQUIRE(at.move(at.second).result);
+  at.world.run_for(2s);
+  at.world.host(at.second).crash();
+  at.world.run_for(30s);
+  CHECK(at.where() == std::vector{at.first});
+  at.copiers.copy_steps = 10;
+  at.reboot(at.second);
+  at.comes_to(at.second);
+  CHECK(at.data(at.first).within(at.data(at.second)));
+}
+
+TEST_CASE("sim: without a standby, a move away from a host that is down needs --no-copy") {
+  Copied at(902, 3, "moved", 1);
+  at.world.host(at.first).crash();
+  at.world.run_for(10s);
+  const Answer refused = at.move(at.second);
+  REQUIRE(refused.error);
+  CHECK(refused.error->message.find("--no-copy") != std::string::npos);
+  REQUIRE(at.move(at.second, true).result);
+  at.comes_to(at.second);
+}
+
+TEST_CASE(
+    "sim: by default a standby waits for the user, and the old primary's later writes are kept") {
+  Copied at(903, 2, "kept");
+  at.world.net().isolate(at.first, 2);
+  at.world.run_for(60s);
+  CHECK(at.where() == std::vector{at.first});
+  CHECK(status_says(at.world, at.second, "kith move kept.1 " + at.world.host(at.second).name()));
+  REQUIRE(at.move(at.second).result);
+  at.world.run_for(20s);
+  CHECK(at.where().size() == 2);
+  at.world.net().heal_all();
+  at.comes_to(at.second, 60s);
+  within(at.world, 30s, "the old primary is a standby",
+         [&] { return at.standbys() == std::vector{at.first}; });
+  CHECK(at.lists_a_conflict(at.first));
+  CHECK(at.lists_a_conflict(at.second));
+}
+
+TEST_CASE("sim: a primary that boots alone waits to hear from its standby, or for the user") {
+  Copied at(904, 2, "kept");
+  for (const size_t host : {at.first, at.second}) at.world.host(host).crash();
+  at.reboot(at.first);
+  at.world.run_for(60s);
+  CHECK(at.where().empty());
+  CHECK(status_says(at.world, at.first, "waits to hear from"));
+  SUBCASE("the standby returns") {
+    at.reboot(at.second);
+  }
+  SUBCASE("the user decides") {
+    REQUIRE(at.move(at.first).result);
+  }
+  at.comes_to(at.first);
+}
+
+TEST_CASE("sim: majority fails over to the standby within 30 s, and a lost standby is replaced") {
+  Copied at(905, 4, "quorum");
+  const Folder before = at.copiers.disk(at.second).standbys.at(at.item);
+  at.world.host(at.first).crash();
+  at.comes_to(at.second, 30s);
+  CHECK(before.within(at.data(at.second)));
+  within(at.world, 30s, "there is a new standby", [&] { return at.standbys().size() == 1; });
+  at.world.host(at.standbys().front()).crash();
+  within(at.world, 30s, "it is replaced", [&] { return at.standbys().size() == 1; });
+}
+
+TEST_CASE("sim: eager fails over after its delay, and yields to a primary that was only cut off") {
+  Copied at(906, 2, "hasty");
+  SUBCASE("a crash") {
+    at.world.host(at.first).crash();
+    CHECK(at.comes_to(at.second) >= 8s);
+    at.reboot(at.first);
+    at.world.run_for(30s);
+    CHECK(at.where() == std::vector{at.second});
+  }
+  SUBCASE("a partition") {
+    at.world.net().isolate(at.first, 2);
+    at.world.run_for(40s);
+    CHECK(at.where().size() == 2);
+    at.world.net().heal_all();
+    at.world.run_for(60s);
+    CHECK(at.where() == std::vector{at.first});
+    CHECK(at.lists_a_conflict(0));
+  }
+}
+
+TEST_CASE("sim: a standby that has fallen too far behind is promoted only by the user") {
+  Copied at(907, 2, "hasty");
+  at.world.host(at.second).crash();
+  at.world.run_for(11min);
+  at.world.host(at.first).crash();
+  at.reboot(at.second);
+  at.world.run_for(60s);
+  CHECK(at.where().empty());
+  REQUIRE(at.move(at.second).result);
+  at.comes_to(at.second);
+}
+
+TEST_CASE("sim: a drain and a leave hand every write to the standby") {
+  for (const char* service : {"kept", "quorum", "hasty"}) {
+    Copied at(908, 3, service);
+    people::set_availability(at.world, at.second, at.first, Availability::kDrain);
+    at.comes_to(at.second);
+    people::set_availability(at.world, at.second, at.first, Availability::kActive);
+    at.world.run_for(20s);
+    REQUIRE(at.standbys().size() == 1);
+    const size_t next = at.standbys().front();
+    at.world.host(at.second).leave(Leave::kStop);
+    at.comes_to(next);
+    within(at.world, 10s, "it has left", [&] { return !at.world.host(at.second).agent_up(); });
+    CHECK(at.data(at.second).within(at.data(next)));
+    CHECK_FALSE(at.lists_a_conflict(next));
+  }
+}
+
+TEST_CASE("sim: a service keeps its data and its standby through a removal and a reinstall") {
+  Copied at(909, 3, "kept");
+  const Folder before = at.data(at.first);
+  REQUIRE(at.world.remove(0, "kept").result);
+  at.world.run_for(10s);
+  REQUIRE(at.world.ask(0, CreateService{people::copied_spec("kept", 2)}).result);
+  at.comes_to(at.first);
+  at.world.run_for(10s);
+  at.world.host(at.first).crash();
+  at.world.host(at.first).lose_disk();
+  at.reboot(at.first);
+  at.comes_to(at.first, 40s);
+  at.world.run_for(20s);
+  CHECK(before.within(at.data(at.first)));
+  CHECK(at.standbys() == std::vector{at.second});
+  CHECK_FALSE(status_says(at.world, at.second, "data of"));
+  CHECK_FALSE(at.lists_a_conflict(0));
+}
+
+TEST_CASE("sim: a primary whose volume is gone does not start empty, and its standby stays") {
+  Copied at(910, 3, "kept");
+  at.world.host(at.first).crash();
+  at.world.host(at.first).engine().storage().wipe();
+  const Folder before = at.copiers.disk(at.second).standbys.at(at.item);
+  at.reboot(at.first);
+  at.world.run_for(60s);
+  CHECK(at.where().empty());
+  CHECK(status_says(at.world, at.second, "removed or replaced"));
+  REQUIRE(at.move(at.second, true).result);
+  at.comes_to(at.second);
+  CHECK(before.within(at.data(at.second)));
+}
+
+TEST_CASE("sim: copies under faults") {
+  using enum FaultKind;
+  std::map<std::string_view, uint64_t> judged;
+  for (uint64_t seed = 1; seed <= 4; ++seed) {
+    RunShape shape;
+    shape.seed = seed;
+    shape.hosts = 3;
+    shape.kinds = {kCopier, kKill, kCrash, kPartition, kDrain};
+    INFO(command_line(shape));
+    World world(seed, shape.hosts);
+    (void)play(world, shape);
+    sound(world);
+    for (const auto& [about, times] : world.checkers().back()->judged()) judged[about] += times;
+  }
+  for (const char* about : {"overwrites", "promotions", "handovers", "histories", "standbys"}) {
+    INFO(std::string(about));
+    CHECK(judged[about] >= 4);
+  }
+}
+
+}  // namespace kith::sim

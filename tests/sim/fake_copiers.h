@@ -1,0 +1,107 @@
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <optional>
+#include <vector>
+
+#include "state/copier_io.h"
+#include "world.h"
+
+namespace kith::sim {
+
+/// The files of one volume on one host, as the writes that made them.
+struct Folder {
+  std::string root;
+  std::vector<uint64_t> writes = {};
+  bool torn = false;  ///< it is being written directly, and is no state that ever existed
+
+  [[nodiscard]] Hash128 digest(uint64_t seed) const;
+  [[nodiscard]] bool within(const Folder& other) const;
+};
+
+/// Every host's volumes and copier. It takes the steps of volumes/copier one at a time, so that a
+/// fault can come between any two, and decides by state/lineage.h as that does.
+class FakeCopiers final : public Checker {
+ public:
+  /// What outlasts a crash.
+  struct Disk {
+    Copies ledger;
+    std::vector<KeptCopy> kept;
+    std::map<StorageItem, Folder> volumes;
+    std::map<StorageItem, Folder> standbys;
+    std::map<std::string, Folder> aside;  ///< by KeptCopy::id
+  };
+  /// What a checker is told.
+  struct Events {
+    std::function<void(size_t host, const StorageItem&, uint64_t write)> written;
+    /// Before the folder is changed or deleted. `source`: null if it is deleted.
+    std::function<void(size_t host, const StorageItem&, const Folder& old, const Folder* source)>
+        replaced;
+    std::function<void(size_t host, const CopyJob&)> promoted;
+    std::function<void(const StorageItem&, const Folder&)> handed_over;
+  } events;
+
+  explicit FakeCopiers(World& world);
+
+  void now_and_then(World& world) override;
+  void kill(size_t host);
+  [[nodiscard]] const Disk& disk(size_t host) const { return disks_[host]; }
+  /// Of a first copy, in steps of 100 ms.
+  uint64_t copy_steps = 30;
+
+ private:
+  using Items = std::vector<StorageItem>;
+  struct Stream {
+    enum class Step : uint8_t { kOffer, kCopy, kRounds, kClose, kOver } step = Step::kOffer;
+    Instant not_before = Instant::min();
+    uint64_t peer_life = 0;
+    uint64_t round = 0;
+    bool exact = false;
+  };
+  struct Process {
+    uint64_t agent_life = 0;
+    uint64_t life = 0;
+    bool wanted = false;
+    bool up = false;
+    Instant starts_at = Instant::min();
+    CopyOrders orders;
+    std::vector<CopyJob> jobs;
+    std::vector<CopyJobEnd> done;
+    std::map<std::pair<Items, NodeId>, CopyLink> links;
+    std::map<std::pair<Items, NodeId>, Stream> streams;
+    CopierFacts told;
+  };
+
+  void command(size_t host, const CopierCommand& command);
+  void follow_docker(size_t host);
+  void step(size_t host);
+  void report(size_t host);
+  [[nodiscard]] bool in_use(size_t host, const StorageItem& item) const;
+  [[nodiscard]] Folder* locate(size_t host, const StorageItem& item);
+  void storage_changed(size_t host);
+  void keep(size_t host, const StorageItem& item, std::map<StorageItem, Folder>& from);
+  void set_aside(size_t host, const StorageItem& item);
+
+  [[nodiscard]] Status send(size_t host, const SendOrder& order, Stream& stream, CopyLink& link);
+  [[nodiscard]] Status offer(size_t host, size_t peer, const Items& items, bool exact);
+  [[nodiscard]] Status send_image(size_t host, size_t peer, const Items& items, Stream& stream);
+
+  [[nodiscard]] Status run(size_t host, const CopyJob& job);
+  [[nodiscard]] Status promote(size_t host, const CopyJob& job);
+  [[nodiscard]] Status claim(size_t host, const CopyJob& job);
+
+  World& world_;
+  Rng rng_;
+  std::vector<Disk> disks_;
+  std::vector<Process> processes_;
+  uint64_t last_write_ = 0;
+  Instant next_step_ = Instant::min();
+};
+
+/// Gives every host a copier, and puts the checker `lineage` in the place of those that know only
+/// services which stay with their data.
+FakeCopiers& add_copiers(World& world);
+[[nodiscard]] std::unique_ptr<Checker> check_lineage(World& world, FakeCopiers& copiers);
+
+}  // namespace kith::sim

@@ -1,0 +1,126 @@
+#include <doctest/doctest.h>
+#include <fcntl.h>
+#include <unistd.h>
+
+#include <cstdlib>
+
+#include "trees.h"
+
+namespace kith::volumes {
+namespace {
+
+struct Counter final : OpSink {
+  Status put(const Op& op) override {
+    ++ops;
+    bytes += op.bytes.size();
+    return {};
+  }
+  size_t ops = 0;
+  size_t bytes = 0;
+};
+
+/// Through the encoding, as between two copiers.
+struct Encoded final : OpSink {
+  explicit Encoded(std::function<Status(const Op&)> receiver) : next(std::move(receiver)) {}
+  Status put(const Op& op) override {
+    Bytes bytes;
+    encode(op, bytes);
+    ByteView rest = bytes;
+    const auto read = take_op(rest);
+    return read ? next(*read) : fail(read.error());
+  }
+  std::function<Status(const Op&)> next;
+};
+
+}  // namespace
+
+TEST_CASE("volumes: random trees arrive intact, round after round, and nothing outside changes") {
+  const char* seeds = std::getenv("KITH_SEEDS");
+  for (uint64_t seed = 1; seed <= (seeds != nullptr ? std::strtoull(seeds, nullptr, 10) : 30);
+       ++seed) {
+    Rng rng(seed);
+    Trees trees;
+    const Description outside = describe(trees.outside);
+    for (int round = 0; round < 8; ++round) {
+      CAPTURE(seed);
+      CAPTURE(round);
+      change_randomly(trees, round == 0 ? 60 : 1 + rng.below(20), rng);
+      Applier applier({trees.copy_fd.get()});
+      Encoded wire([&](const Op& op) { return applier.put(op); });
+      trees.send(wire);
+      REQUIRE(applier.put({Op::Kind::kBarrier}));
+      REQUIRE(difference(describe(trees.source), describe(trees.copy)) == "");
+
+      // A new connection begins with the standby's list of what it has.
+      Manifest theirs({7});
+      Counter unheard;
+      REQUIRE(scan(theirs, {trees.copy_fd.get()}, unheard));
+      REQUIRE(theirs.digest(0) == trees.manifest.digest(0));
+      if (!rng.chance(1, 3)) continue;
+      trees.manifest.erase(0, "");
+      Encoded learner([&](const Op& op) { return trees.manifest.learn(op); });
+      REQUIRE(theirs.describe(learner));
+    }
+    CHECK(difference(outside, describe(trees.outside)) == "");
+  }
+}
+
+TEST_CASE("volumes: only changed blocks are sent, and holes stay holes") {
+  Trees trees;
+  const Fd file(open((trees.source + "/f").c_str(), O_RDWR | O_CREAT, 0600));
+  REQUIRE(write_at(file.get(), Bytes(2 * kChunk, 1), 0));
+  REQUIRE(write_at(file.get(), Bytes(1, 1), 64 * kChunk));
+  trees.copy_directly();
+  CHECK(blocks_of(trees.copy + "/f") * 512 < 3 * kChunk);
+
+  REQUIRE(fallocate(file.get(), FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, 0, kChunk) == 0);
+  trees.copy_directly();
+  CHECK(blocks_of(trees.copy + "/f") * 512 < 2 * kChunk);
+  CHECK(difference(describe(trees.source), describe(trees.copy)) == "");
+
+  Counter idle;
+  trees.send(idle);
+  CHECK(idle.ops == 0);
+  REQUIRE(write_at(file.get(), Bytes(1, 2), kChunk + 5));
+  Counter one;
+  trees.send(one);
+  CHECK(one.bytes == kBlock);
+}
+
+TEST_CASE("volumes: no path or link from another host leads outside the copy") {
+  Trees trees;
+  const Description outside = describe(trees.outside);
+  Applier applier({trees.copy_fd.get()});
+  Encoded wire([&](const Op& op) { return applier.put(op); });
+  const auto own = [](Entry entry) {
+    return entry.uid = geteuid(), entry.gid = getegid(), entry.mode = 0700, entry;
+  };
+  const Entry file = own({.kind = Entry::Kind::kFile});
+  const Entry link = own({.kind = Entry::Kind::kSymlink, .target = trees.outside});
+  for (const std::string& path :
+       {std::string("../outside/a"), trees.outside + "/a", std::string("x/../../outside/a"),
+        std::string(".."), std::string("a\0b", 3)}) {
+    CHECK_FALSE(wire.put({Op::Kind::kPut, 0, path, file}));
+    CHECK_FALSE(wire.put({Op::Kind::kRemove, 0, path}));
+    CHECK_FALSE(
+        wire.put({Op::Kind::kPut, 0, "hard", {.kind = Entry::Kind::kHardLink, .target = path}}));
+  }
+  for (const Op& through :
+       {Op{Op::Kind::kPut, 0, "l/a", file}, Op{Op::Kind::kRemove, 0, "l/a"},
+        Op{Op::Kind::kPut, 0, "l", own({})},
+        Op{Op::Kind::kPut, 0, "hard", {.kind = Entry::Kind::kHardLink, .target = "l/a"}}}) {
+    REQUIRE(wire.put({Op::Kind::kPut, 0, "l", link}));
+    (void)wire.put(through);
+    REQUIRE(applier.put({Op::Kind::kBarrier}));
+  }
+  CHECK(access((trees.copy + "/hard").c_str(), F_OK) != 0);
+  CHECK(difference(outside, describe(trees.outside)) == "");
+}
+
+TEST_CASE("volumes: a file system that was not tested is refused by name") {
+  const Status refused = check_file_system(open_root("/proc")->get(), "/proc");
+  REQUIRE_FALSE(refused);
+  CHECK(refused.error().message.find("/proc is not on ext4") != std::string::npos);
+}
+
+}  // namespace kith::volumes
