@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Runs the tests that need a kernel on those of other Debian releases, in a virtual machine each.
 
-    tests/kernels.py TEST_PROGRAM LOG_DIR [RELEASE | DIRECTORY]...
+    tests/kernels.py NETWORK_TESTS VOLUME_TESTS LOG_DIR [RELEASE | DIRECTORY]...
 
 A directory is one in which some kernel's packages are unpacked.
 """
@@ -20,10 +20,13 @@ import time
 RELEASES = ["bullseye", "bookworm", "trixie"]  # 5.10, 6.1, 6.12
 PACKAGE = "linux-image-cloud-amd64"
 # Busybox has the rest; its own shell would take its own ip.
-PROGRAMS = ["sh", "ip", "bridge", "nft", "iptables", "iptables-restore", "iptables-legacy", "iptables-legacy-restore", "kmod"]
-MODULES = ["net", "lib", "crypto", "arch/x86/crypto", "drivers/net/veth.*", "drivers/net/vxlan*"]
+PROGRAMS = ["sh", "ip", "bridge", "nft", "iptables", "iptables-restore", "iptables-legacy", "iptables-legacy-restore", "kmod",
+            "mkfs.ext4", "mkfs.xfs", "mkfs.btrfs"]
+MODULES = ["net", "lib", "crypto", "arch/x86/crypto", "drivers/net/veth.*", "drivers/net/vxlan*",
+           "drivers/block/loop.*", "fs/ext4", "fs/jbd2", "fs/mbcache.*", "fs/xfs", "fs/btrfs"]
 INTERRUPTS = [signal.SIGINT, signal.SIGTERM, signal.SIGHUP]
 LIMIT_S = 1800  # without KVM it takes minutes
+SUITES = 4  # the network's, and that of volumes on each file system
 INIT = """#!/bin/sh
 /bin/busybox --install -s /bin
 export PATH=/bin
@@ -34,6 +37,13 @@ mount -t tmpfs run /run
 ip link set lo up
 modprobe br_netfilter
 /test --test-suite=kernel --no-colors
+modprobe loop
+for kind in ext4 xfs btrfs; do
+  echo "volumes on $kind"
+  truncate -s 320M /run/$kind && mkfs.$kind -q /run/$kind && mount -t $kind -o loop /run/$kind /tmp &&
+    TMPDIR=/tmp /test-volumes --test-suite=kernel --no-colors && umount /tmp
+  rm /run/$kind
+done
 poweroff -f
 """
 
@@ -63,7 +73,8 @@ def make_root(root, kernel, test):
         (root / name).mkdir(parents=True)
     (root / "init").write_text(INIT)
     (root / "init").chmod(0o755)
-    shutil.copy(test, root / "test")
+    for program, name in zip(test, ["test", "test-volumes"]):
+        shutil.copy(program, root / name)
     shutil.copy(shutil.which("busybox"), root / "bin")
     files = [shutil.which(name, path=os.environ["PATH"] + ":/usr/sbin:/sbin") for name in PROGRAMS]
     for name, file in zip(PROGRAMS, files):
@@ -111,9 +122,10 @@ def run(kernel, test, logs):
         with open(log, "wb") as file, contextlib.suppress(subprocess.TimeoutExpired):
             subprocess.run(machine, stdin=subprocess.DEVNULL, stdout=file, stderr=file, timeout=LIMIT_S)
         text = log.read_text(errors="replace")
-        end = re.search(r"\[doctest\] test cases:.*\| *(\d+) passed \| *(\d+) failed", text)
-        good = end and end[2] == "0"
-        print(f"{end[1]} passed, {end[2]} failed" if end else "did not end", f"{time.monotonic() - begun:6.0f} s",
+        ends = re.findall(r"\[doctest\] test cases:.*\| *(\d+) passed \| *(\d+) failed", text)
+        passed, failed = (sum(int(end[column]) for end in ends) for column in (0, 1))
+        good = len(ends) == SUITES and failed == 0 and "SKIPPED" not in text.partition("volumes on")[2]
+        print(f"{passed} passed, {failed} failed" if len(ends) == SUITES else "did not end", f"{time.monotonic() - begun:6.0f} s",
               "" if good else f"  ({log})", flush=True)
         return good
 
@@ -125,12 +137,12 @@ def interrupted(*_):
     sys.exit(1)
 
 
-def main(test, logs, *kernels):
+def main(network_tests, volume_tests, logs, *kernels):
     for number in INTERRUPTS:
         signal.signal(number, interrupted)
     logs = pathlib.Path(logs)
     logs.mkdir(parents=True, exist_ok=True)
-    return 0 if all([run(kernel, test, logs) for kernel in kernels or RELEASES]) else 1
+    return 0 if all([run(kernel, [network_tests, volume_tests], logs) for kernel in kernels or RELEASES]) else 1
 
 
 if __name__ == "__main__":

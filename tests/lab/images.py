@@ -19,7 +19,7 @@ from downloads import cached, conda_program, output_of, unpack_debian
 
 APPS = Path(__file__).parent / "apps"
 SUITE = "bookworm"
-PACKAGES = ("busybox-static", "nginx", "postgresql-15", "libpq-dev", "redis-server", "dnsmasq-base")
+PACKAGES = ("busybox-static", "nginx", "postgresql-15", "libpq-dev", "redis-server", "dnsmasq-base", "sqlite3")
 UNUSED_DEPENDENCIES = ("libllvm", "libz3", "perl", "libperl", "locales", "libc-l10n", "libssl-dev")  # large, and slow to unpack
 POSTGRES = "usr/lib/postgresql/15"
 USERS = {"root": 0, "www-data": 33, "postgres": 999, "nobody": 65534}
@@ -42,13 +42,13 @@ RECIPES = {
         files={"etc/nginx/nginx.conf": "nginx.conf", "etc/nginx/conf.d/default.conf": "nginx-default.conf"},
         folders=("var/lib/nginx",)),
     "postgres": Recipe(
-        programs=(*(f"{POSTGRES}/bin/{name}" for name in ("postgres", "initdb", "psql", "pg_isready", "pg_dump")),
-                  f"{POSTGRES}/lib/plpgsql.so", f"{POSTGRES}/lib/dict_snowball.so"),
+        programs=(*(f"{POSTGRES}/bin/{name}" for name in ("postgres", "initdb", "psql", "pg_isready", "pg_dump", "pgbench")),
+                  f"{POSTGRES}/lib/plpgsql.so", f"{POSTGRES}/lib/dict_snowball.so", f"{POSTGRES}/lib/amcheck.so"),
         config={"Entrypoint": ["docker-entrypoint.sh"], "Cmd": ["postgres"], "ExposedPorts": {"5432/tcp": {}}, "StopSignal": "SIGINT",
                 "Env": [f"PATH=/{POSTGRES}/bin:/usr/local/bin:/bin", "PGDATA=/var/lib/postgresql/data"],
                 "Volumes": {"/var/lib/postgresql/data": {}}},
         data=(*(f"usr/share/postgresql/15/{part}" for part in ("*.*", "timezonesets/Default", "extension/plpgsql*", "tsearch_data/*")),
-              "usr/share/zoneinfo/UTC"),
+              "usr/share/postgresql/15/extension/amcheck*", "usr/share/zoneinfo/UTC"),
         files={"usr/local/bin/docker-entrypoint.sh": "postgres-entrypoint.sh"},
         folders=("var/lib/postgresql/data", "var/run/postgresql")),
     "redis": Recipe(
@@ -56,6 +56,7 @@ RECIPES = {
         config={"Cmd": ["redis-server", "--protected-mode", "no"], "ExposedPorts": {"6379/tcp": {}}, "WorkingDir": "/data",
                 "Volumes": {"/data": {}}},
         folders=("data",)),
+    "sqlite": Recipe(programs=("usr/bin/sqlite3",), config={"Cmd": ["sh", "-c", "trap exit TERM; sleep 1d & wait"]}),
     "dnsmasq": Recipe(
         programs=("usr/sbin/dnsmasq",),
         config={"Entrypoint": ["dnsmasq", "--keep-in-foreground", "--log-facility=-", "--no-resolv"],

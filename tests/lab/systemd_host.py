@@ -44,7 +44,8 @@ class SystemdHost(Host):
             (self.units / f"{target}.target").write_text("[Unit]\nDefaultDependencies=no\n")
         (self.units / "modprobe@.service").write_text(MODPROBE_UNIT)
         (self.units / "kith.service.d" / "log.conf").write_text(f"[Service]\nStandardOutput=append:{self.dir}/kith.log\n")
-        shutil.copy(Path(REPO, "config", "kith.service"), self.units)
+        for unit in ("kith.service", "kith-copier.service"):
+            shutil.copy(Path(REPO, "config", unit), self.units)
 
     def path(self, inside: str) -> Path:
         """Where the lab finds an absolute path of this host."""

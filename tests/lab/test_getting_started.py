@@ -8,6 +8,7 @@ from cases import case, down, slots
 from host import REPO
 from lab import wait_for
 
+UNITS = ("kith.service", "kith-copier.service")
 FOLDER = "/tmp/setup"
 WELCOME = "<title>Welcome to nginx!</title>"
 
@@ -46,7 +47,8 @@ class Page:
 
 def prepare(host):
     """A host without kith, with wget, and with the image that a user's host would pull."""
-    (host.units / "kith.service").unlink()
+    for unit in UNITS:
+        (host.units / unit).unlink()
     host.run("mount", "--bind", str(host.units), "/etc/systemd/system")  # the lab's systemd reads only `units`
     host.systemctl("daemon-reload")
     host.run("ln", "-sf", shutil.which("busybox"), "/usr/local/bin/wget")
@@ -54,7 +56,8 @@ def prepare(host):
     host.path(FOLDER).mkdir()
     host.path(f"{FOLDER}/exports").touch()
     shutil.copy(host.binary, host.path(f"{FOLDER}/kith"))
-    shutil.copy(Path(REPO, "config/kith.service"), host.path(FOLDER))
+    for unit in UNITS:
+        shutil.copy(Path(REPO, "config", unit), host.path(FOLDER))
     Path(host.kith_socket).symlink_to(host.path(host.api_socket))
 
 

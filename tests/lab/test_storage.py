@@ -14,7 +14,8 @@ def fill(host, volume, text="years"):
 
 
 def with_mount(host, name, mount, *options, replicas=1):
-    create(host, name, replicas, options=("--no-resolve-image", "--mount", mount if "target=" in mount else f"{mount},target=/data", *options))
+    mount = mount if "target=" in mount else f"{mount},target=/data"
+    create(host, name, replicas, options=("--no-resolve-image", "--mount", mount, *options))
 
 
 def reads(lab, service, path="/data/rows", hosts=None):
@@ -132,10 +133,9 @@ def a_group_shares_one_volume_and_one_network_namespace_and_moves_as_one(lab):
         wait_for(lambda: host.engine.running("vpn") == 1 and namespace("vpn") == namespace("app"), 30, "vpn has app's network", every=0.5)
 
     together(lab["h2"])
-    refused = first.cli("move", "app.1", "h3", check=False)
-    assert refused.returncode == 1 and "worker.1" in refused.stderr and "--no-copy" in refused.stderr, refused
-    first.cli("move", "--no-copy", "app.1", "h3", timeout=90)
+    first.cli("move", "app.1", "h3", timeout=90)
     together(lab["h3"])
+    assert reads(lab, "worker") == ("h3", "years")
     wait_for(lambda: not lab["h2"].engine.containers("worker") and not lab["h2"].engine.containers("vpn"), 30, "nothing stays behind")
 
 

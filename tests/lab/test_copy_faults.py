@@ -1,0 +1,152 @@
+"""Whatever fails at whichever step, one whole copy remains and no container stays frozen."""
+
+import contextlib
+import itertools
+import os
+import re
+import signal
+import time
+
+from cases import case, down
+from copies import copier_pid, copies_folder, freezer_state, full, is_frozen, kept, metric, mount_small_disk, rows, wait_standby, warnings
+from databases import Sqlite
+from folders import own_folders, put
+from lab import wait_for
+from test_copies import COPIES, LABELS
+from test_moves import IMAGES
+from test_storage import reads, with_mount
+
+
+def kill_agent(host):
+    host.kill_agent()
+    host.start_agent()
+
+
+def kill_copier(host):
+    os.kill(copier_pid(host), signal.SIGKILL)
+
+
+def cut_link(host):
+    host.lab.cut(host.name)
+    wait_for(lambda: down(host, host.lab.others(host.name)[0].name), 30, "the link is missed")
+    host.lab.heal(host.name)
+
+
+FAULTS = [(kill_agent, 0), (kill_agent, 1), (kill_copier, 0), (kill_copier, 1), (cut_link, 0)]  # and which side: 0 sends
+
+
+def progress(host):
+    return host.kith.get("/kith/v1/move/progress", slot="db.1")
+
+
+def reach_step(source, target, step):
+    """Holds a move's last step open by stopping the target's agent, which the copier does not need."""
+    wanted = "copying" if step == "copying" else "stopping"
+    wait_for(lambda: progress(source)["state"] == wanted and progress(source)["total_bytes"], 60, f"the move is {wanted}", every=0.005)
+    if step == "switching":
+        target.agent.send_signal(signal.SIGSTOP)
+        with contextlib.suppress(AssertionError):  # under load the target may be declared down first
+            wait_for(lambda: progress(source)["state"] == "switching", 1.5, every=0.005)
+        return lambda: target.agent.send_signal(signal.SIGCONT)
+    return lambda: None
+
+
+@case(hosts=2, seconds=900, needs=IMAGES)
+def a_move_ends_whole_after_a_fault_at_each_step(lab):
+    db = Sqlite(lab, megabytes=30)
+    with db.load(pause=0.02):
+        for step, (fault, side) in itertools.product(("copying", "stopping", "switching"), FAULTS):
+            source = db.host()
+            target, = lab.others(source.name)
+            wait_for(lambda: source.kith.call("POST", "/kith/v1/move", slot="db.1", to=target.name), 30, "the move is taken", every=0.3)
+            release = reach_step(source, target, step)
+            fault((source, target)[side])
+            release()
+            wait_for(lambda: db.place()[0] is target and progress(source)["state"] == "done", 90, f"{fault.__name__} {side} while {step}")
+            db.wait_commits(5)
+    numbers = [number for _, number in db.acks]
+    assert numbers == sorted(set(numbers)) and db.check() >= numbers[-1]
+    assert kept(lab["h1"]) == []
+
+
+@case(hosts=2, seconds=900, needs=IMAGES)
+def a_standby_stays_whole_and_nothing_stays_frozen_after_a_fault_at_each_step(lab):
+    db = Sqlite(lab, *COPIES, megabytes=30)
+    standby = wait_standby(lab["h1"])
+    primary, container = db.place()
+    state, folder = freezer_state(primary, container), copies_folder(standby)
+    # More than a round holds in memory, so that each step lasts long enough to be hit.
+    primary.docker("exec", "-d", container, "sh", "-c", "while :; do dd if=/dev/urandom of=/data/noise bs=64k count=48 conv=notrunc; done")
+
+    def journal(suffix):
+        return any(path.suffix == suffix for path in folder.glob("journal-*"))
+
+    steps = {"frozen": lambda: is_frozen(state), "receiving": lambda: journal(".part"), "applying": lambda: journal("")}
+    with db.load(pause=0.02):
+        for (step, reached), (fault, side) in itertools.product(steps.items(), FAULTS):
+            wait_for(reached, 60, f"a round is {step}", every=0.0005)
+            fault((primary, standby)[side])
+            wait_for(lambda: not is_frozen(state), 3, f"the container runs after {fault.__name__} {side} while {step}", every=0.005)
+            assert [row["role"] for row in wait_for(lambda: rows(standby, "db"), 20)] == ["primary", "standby"]
+            begun = time.monotonic()
+            wait_for(lambda: metric(standby, "kith_volume_copy_lag_seconds") < time.monotonic() - begun, 60, "copying goes on")
+        assert "equal to the primary" in primary.cli("volume", "verify", "db", timeout=90)
+        wait_for(steps["applying"], 60, "a round is applied", every=0.0005)
+        safe = time.monotonic() - 30
+        kill_copier(standby)
+        primary.power_off()
+    wait_for(lambda: down(standby, primary.name), 30, "the primary is seen to be down")
+    standby.cli("move", "db.1", standby.name, timeout=60)
+    assert db.check() >= db.acknowledged(safe) > 0 and kept(standby) == []
+
+
+@case(hosts=2, seconds=400)
+def full_and_missing_disks_change_no_copy(lab):
+    first, second = lab
+    disk = f"{own_folders(lab)}/disk"
+    for host in lab:
+        mount_small_disk(host, disk, 64)
+        mount_small_disk(host, str(copies_folder(host)), 32)
+    put(first, f"{disk}/data/rows", "0")
+    with_mount(first, "db", f"type=bind,source={disk}/data", *LABELS, "--label=io.kith.volume-binds=/data")
+    wait_standby(first, f"{disk}/data")
+
+    def copy():
+        return second.run("cat", f"{disk}/.data.kith-copy/rows")
+
+    for number, (host, path) in enumerate(((second, disk), (second, copies_folder(second)), (first, copies_folder(first))), 1):
+        with full(host, str(path)):
+            put(first, f"{disk}/data/rows", str(number))
+            wait_for(lambda: re.search("is full there|No space left", warnings(first)), 30, f"status warns of {path}", every=0.3)
+            assert copy() == str(number - 1)
+            refused = first.cli("move", "db.1", "h2", check=False, timeout=60)
+            assert refused.returncode == 1 and "was not moved" in refused.stderr, refused
+            assert first.engine.running("db") == 1
+        wait_for(lambda: copy() == str(number) and "data of" not in warnings(first), 30, "copying goes on", every=0.3)
+
+    # A disk that failed to mount looks like a folder whose files were all deleted.
+    first.run("sh", "-c", f"mount -t tmpfs none {disk} && mkdir {disk}/data")
+    wait_for(lambda: "its disk is not mounted" in warnings(second), 30, "status warns", every=0.3)
+    assert copy() == "3"
+    first.run("umount", disk)
+    wait_for(lambda: "data of" not in warnings(first), 30, "copying goes on", every=0.3)
+    first.cli("move", "db.1", "h2", timeout=60)
+    assert reads(lab, "db") == ("h2", "3")
+
+
+@case(hosts=2, seconds=240)
+def a_link_that_leads_elsewhere_now_is_not_called_copied(lab):
+    first, second = lab
+    srv = own_folders(lab)
+    put(first, f"{srv}/old/rows", "old")
+    first.run("ln", "-s", "old", f"{srv}/data")
+    with_mount(first, "db", f"type=bind,source={srv}/data", *LABELS, "--label=io.kith.volume-binds=/data")
+    wait_standby(first, f"{srv}/data")
+    put(first, f"{srv}/new/rows", "new")
+    first.run("ln", "-sfn", "new", f"{srv}/data")
+    wait_for(lambda: f"now leads to {srv}/new" in warnings(second), 30, "status warns", every=0.3)
+    first.kith_docker("service", "update", "-d", "--force", "--no-resolve-image", "db")
+    wait_for(lambda: "now leads to" in first.kith_docker("service", "ps", "--no-trunc", "db"), 30, "the next task does not start")
+    first.cli("move", "--no-copy", "db.1", "h1", timeout=60)
+    wait_for(lambda: reads(lab, "db") == ("h1", "new"), 30, "it runs on the new folder")
+    wait_for(lambda: second.run("cat", f"{srv}/.data.kith-copy/rows") == "new", 30, "the new folder is copied", every=0.3)

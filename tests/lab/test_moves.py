@@ -1,0 +1,133 @@
+"""`kith move` carries a slot's data."""
+
+import functools
+import os
+import re
+import subprocess
+
+import images
+import release
+from cases import case
+from copies import kept, mount_small_disk, rows, volume_path
+from databases import Postgres
+from folders import own_folders, put
+from lab import wait_for
+from test_storage import fill, reads, with_mount
+
+IMAGES = (functools.partial(images.archive, "postgres"),)
+
+
+def refused(host, *arguments):
+    done = host.cli("move", *arguments, check=False, timeout=60)
+    assert done.returncode == 1, done
+    return done.stderr
+
+
+@case(hosts=3, seconds=400, needs=IMAGES)
+def ten_moves_under_load_lose_no_commit(lab):
+    db = Postgres(lab)
+    with db.load():
+        for _ in range(10):
+            hosts = list(lab)
+            to = hosts[(hosts.index(db.host()) + 1) % len(hosts)]
+            assert f"db.1 runs on {to.name}" in lab["h1"].cli("move", "db.1", to.name, timeout=120)
+            db.wait_commits()
+    numbers = [number for _, number in db.acks]
+    assert numbers == sorted(set(numbers)), "a number was given out twice, so its first commit was lost"
+    assert db.check() >= numbers[-1]
+    assert kept(lab["h1"]) == [], "every host's old copy was an ancestor"
+    assert sorted(row["node"] for row in rows(lab["h1"], "db")) == ["h1", "h2", "h3"], "the sources keep their copies"
+
+
+@case(hosts=2, seconds=180)
+def a_move_takes_volumes_and_named_folders_and_overwrites_nothing(lab):
+    source, target = lab
+    srv = own_folders(lab)
+    fill(source, "site")
+    put(source, f"{srv}/uploads/photo", "cat")
+    with_mount(source, "app", "source=site", "--mount", f"type=bind,source={srv}/uploads,target=/uploads")
+    assert reads(lab, "app") == ("h1", "years")
+    fill(target, "site", "another")
+    assert f"--bind {srv}/uploads" in refused(target, "app.1", "h2")
+    assert "binds no such folder" in refused(target, "--bind", "/", "app.1", "h2")
+    assert reads(lab, "app") == ("h1", "years")
+
+    target.cli("move", "--bind", "/uploads", "app.1", "h2", timeout=60)
+    assert reads(lab, "app") == ("h2", "years") and reads(lab, "app", "/uploads/photo") == ("h2", "cat")
+    assert (volume_path(source, "site") / "rows").read_text() == "years\n"
+    (name, host), = wait_for(lambda: kept(source), 10, "the target's own volume is listed")
+    assert host == "h2" and open(rows(source, name)[0]["path"] + "/rows").read() == "another\n"
+    source.cli("volume", "rm", name)
+    wait_for(lambda: kept(source) == [], 10, "it is gone")
+
+    (volume_path(target, "site") / "rows").write_text("later")
+    source.cli("move", "--no-copy", "app.1", "h1", timeout=60)
+    assert reads(lab, "app") == ("h1", "years")
+
+
+@case(hosts=2, seconds=180)
+def a_slow_move_shows_its_progress_and_can_be_cancelled_and_resumed(lab):
+    source, target = lab
+    source.stop_agent()
+    source.start_agent(volumes={"bandwidth_mbit": 80})
+    fill(source, "site")
+    data = os.urandom(60_000_000)
+    (volume_path(source, "site") / "large").write_bytes(data)
+    with_mount(source, "app", "source=site")
+    assert reads(lab, "app") == ("h1", "years")
+    before = source.engine.containers("app")[0]["Id"]
+
+    def progress():
+        return source.kith.get("/kith/v1/move/progress", slot="app.1")
+
+    with subprocess.Popen([source.binary, "move", "app.1", "h2"], env=os.environ | {"KITH_SOCKET": target.kith_socket}, text=True,
+                          stdout=subprocess.PIPE, stderr=subprocess.STDOUT) as first:
+        wait_for(lambda: progress()["sent_bytes"] > 35_000_000, 60, "more than half is sent", every=0.1)
+        source.cli("move", "app.1", "h1")
+        said = first.communicate(timeout=30)[0]
+    assert first.returncode == 1 and "cancelled" in said, said
+    rates = re.findall(r"MB of 60.0 MB, ([\d.]+) MB/s, \d+ s left", said)
+    assert rates and float(rates[-1]) < 12, said
+    assert source.engine.containers("app")[0]["Id"] == before
+    assert [row["role"] for row in rows(source, "site")] == [None, "incomplete"]
+
+    source.kith.call("POST", "/kith/v1/move", slot="app.1", to="h2")
+    sent = []
+    wait_for(lambda: sent.append(progress()) or sent[-1]["state"] == "done", 60, "the move ends", every=0.05)
+    assert max(one.get("sent_bytes", 0) for one in sent) < 35_000_000, "what had arrived is not sent again"
+    assert reads(lab, "app") == ("h2", "years") and (volume_path(target, "site") / "large").read_bytes() == data
+
+
+@case(hosts=2, seconds=180)
+def a_target_that_cannot_take_the_data_is_refused_and_nothing_changes(lab):
+    source, target = lab
+    srv = own_folders(lab)
+    put(source, f"{srv}/disk/data/rows", "years")
+    source.run("sh", "-c", f"head -c 30M /dev/urandom > {srv}/disk/data/large")
+    with_mount(source, "app", f"type=bind,source={srv}/disk/data")
+    assert reads(lab, "app") == ("h1", "years")
+    before = source.engine.containers("app")[0]["Id"]
+    move = ("--bind", f"{srv}/disk/data", "app.1", "h2")
+
+    assert "does not exist there. Create it, or mount its disk" in refused(source, *move)
+    target.run("sh", "-c", f"mkdir {srv}/disk && mount -t tmpfs none {srv}/disk")
+    assert "is not on ext4, XFS or Btrfs" in refused(source, *move)
+    target.run("umount", f"{srv}/disk")
+    mount_small_disk(target, f"{srv}/disk", 20)
+    assert re.search(r"needs 31\.\d MB, and .* has 1\d\.\d MB to spare", refused(source, *move))
+    assert target.run("ls", "-A", f"{srv}/disk").split() == ["lost+found"]
+    assert source.engine.containers("app")[0]["Id"] == before
+
+
+@case(hosts=2, agents=False, seconds=120, needs=(release.binary,))
+def copies_wait_until_every_host_is_upgraded(lab):
+    new, old = lab
+    old.binary = release.binary()
+    lab.start_agents()
+    fill(new, "site")
+    with_mount(new, "app", "source=site")
+    assert reads(lab, "app") == ("h1", "years")
+    assert "h2 runs an older kith" in refused(new, "app.1", "h2")
+    done = new.kith_docker("service", "update", "-d", "--label-add", "io.kith.volume-copies=2", "app", check=False)
+    assert done.returncode == 1 and "Upgrade kith on h2" in done.stderr, done
+    assert reads(lab, "app") == ("h1", "years")
