@@ -6,7 +6,6 @@
 A directory is one in which some kernel's packages are unpacked.
 """
 
-import contextlib
 import os
 import pathlib
 import re
@@ -99,6 +98,18 @@ def make_root(root, kernel, test):
     return modules.name
 
 
+def boot(machine, log):
+    """False if KVM fails, as it can inside another virtual machine. QEMU then waits for ever."""
+    end = time.monotonic() + LIMIT_S
+    with open(log, "wb") as file, subprocess.Popen(machine, stdin=subprocess.DEVNULL, stdout=file, stderr=file) as qemu:
+        try:
+            while qemu.poll() is None and time.monotonic() < end and b"KVM internal error" not in log.read_bytes():
+                time.sleep(0.5)
+        finally:
+            qemu.kill()
+    return b"KVM internal error" not in log.read_bytes()
+
+
 def run(kernel, test, logs):
     """What the tests say at their end."""
     with tempfile.TemporaryDirectory(prefix="kith-kernel-") as scratch:
@@ -116,11 +127,11 @@ def run(kernel, test, logs):
                            stderr=subprocess.DEVNULL)
         image, = pathlib.Path(kernel).glob("boot/vmlinuz-*")
         log = logs / f"kernel-{version}.log"
-        machine = ["qemu-system-x86_64", "-accel", "kvm" if os.access("/dev/kvm", os.W_OK) else "tcg", "-cpu", "max", "-m", "1G",
+        machine = ["qemu-system-x86_64", "-cpu", "max", "-m", "1G",
                    "-nographic", "-no-reboot", "-nic", "none", "-kernel", image, "-initrd", place / "initramfs",
                    "-append", "console=ttyS0 quiet panic=-1 rcupdate.rcu_expedited=1"]
-        with open(log, "wb") as file, contextlib.suppress(subprocess.TimeoutExpired):
-            subprocess.run(machine, stdin=subprocess.DEVNULL, stdout=file, stderr=file, timeout=LIMIT_S)
+        if not (os.access("/dev/kvm", os.W_OK) and boot([*machine, "-accel", "kvm"], log)):
+            boot([*machine, "-accel", "tcg"], log)
         text = log.read_text(errors="replace")
         ends = re.findall(r"\[doctest\] test cases:.*\| *(\d+) passed \| *(\d+) failed", text)
         passed, failed = (sum(int(end[column]) for end in ends) for column in (0, 1))

@@ -22,7 +22,7 @@ inline const std::string kReadOnly = R"(,"ReadOnly":true)";
 inline const std::string kCreate = R"(,"BindOptions":{"CreateMountpoint":true})";
 
 inline std::string mounting(const std::string& name, const std::string& mounts,
-                     const std::string& rest = "") {
+                            const std::string& rest = "") {
   return spec_of(name, R"(,"Mounts":[)" + mounts + "]", rest);
 }
 
