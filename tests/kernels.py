@@ -98,16 +98,16 @@ def make_root(root, kernel, test):
     return modules.name
 
 
-def boot(machine, log):
-    """False if KVM fails, as it can inside another virtual machine. QEMU then waits for ever."""
-    end = time.monotonic() + LIMIT_S
+def boot(machine, log, patience=LIMIT_S):
+    """False if no test has begun within `patience`. Inside another virtual machine, KVM can crawl or hang."""
+    begun = time.monotonic()
     with open(log, "wb") as file, subprocess.Popen(machine, stdin=subprocess.DEVNULL, stdout=file, stderr=file) as qemu:
         try:
-            while qemu.poll() is None and time.monotonic() < end and b"KVM internal error" not in log.read_bytes():
+            while qemu.poll() is None and time.monotonic() - begun < (LIMIT_S if b"[doctest]" in log.read_bytes() else patience):
                 time.sleep(0.5)
         finally:
             qemu.kill()
-    return b"KVM internal error" not in log.read_bytes()
+    return b"[doctest]" in log.read_bytes()
 
 
 def run(kernel, test, logs):
@@ -130,7 +130,7 @@ def run(kernel, test, logs):
         machine = ["qemu-system-x86_64", "-cpu", "max", "-m", "1G",
                    "-nographic", "-no-reboot", "-nic", "none", "-kernel", image, "-initrd", place / "initramfs",
                    "-append", "console=ttyS0 quiet panic=-1 rcupdate.rcu_expedited=1"]
-        if not (os.access("/dev/kvm", os.W_OK) and boot([*machine, "-accel", "kvm"], log)):
+        if not (os.access("/dev/kvm", os.W_OK) and boot([*machine, "-accel", "kvm"], log, patience=20)):
             boot([*machine, "-accel", "tcg"], log)
         text = log.read_text(errors="replace")
         ends = re.findall(r"\[doctest\] test cases:.*\| *(\d+) passed \| *(\d+) failed", text)

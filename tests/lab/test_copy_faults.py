@@ -81,13 +81,17 @@ def a_standby_stays_whole_and_nothing_stays_frozen_after_a_fault_at_each_step(la
     def journal(suffix):
         return any(path.suffix == suffix for path in folder.glob("journal-*"))
 
+    def roles():
+        found = {row["node"]: row["role"] for row in rows(standby, "db")}
+        return len(found) == 2 and all(found.values()) and found
+
     steps = {"frozen": lambda: is_frozen(state), "receiving": lambda: journal(".part"), "applying": lambda: journal("")}
     with db.load(pause=0.02):
         for (step, reached), (fault, side) in itertools.product(steps.items(), FAULTS):
             wait_for(reached, 60, f"a round is {step}", every=0.0005)
             fault((primary, standby)[side])
             wait_for(lambda: not is_frozen(state), 3, f"the container runs after {fault.__name__} {side} while {step}", every=0.005)
-            assert [row["role"] for row in wait_for(lambda: rows(standby, "db"), 20)] == ["primary", "standby"]
+            assert wait_for(roles, 20, "both copies are listed") == {primary.name: "primary", standby.name: "standby"}
             begun = time.monotonic()
             wait_for(lambda: metric(standby, "kith_volume_copy_lag_seconds") < time.monotonic() - begun, 60, "copying goes on")
         assert "equal to the primary" in primary.cli("volume", "verify", "db", timeout=90)
