@@ -204,7 +204,8 @@ void DiscoveryApi::list_containers(const Call& call) {
   std::vector<const ClusterContainer*> chosen;
   for (const auto& [id, container] : index_->containers())
     if (matches(container, *filters)) chosen.push_back(&container);
-  std::ranges::stable_sort(chosen, std::greater(), [](auto* one) { return one->created.ms; });
+  std::ranges::sort(chosen, std::greater(),
+                    [](auto* one) { return std::tie(one->created.ms, one->id); });
   if (limit > 0) chosen.resize(std::min(chosen.size(), static_cast<size_t>(limit)));
   last_list_ = read_now();
   JsonList list;

@@ -29,8 +29,7 @@ class ImageResolver::Resolution {
     for (const NodeEntry& node : roster_)
       if (node.view.liveness == Liveness::kAlive && node.view.engine.up &&
           (!node.self || !cluster_.engine_socket().empty()))
-        hosts_.push_back(&node);
-    std::ranges::stable_partition(hosts_, &NodeEntry::self);
+        hosts_.insert(node.self ? hosts_.begin() : hosts_.end(), &node);
     if (hosts_.size() > kMaxHostsAsked) hosts_.resize(kMaxHostsAsked);
     if (!hosts_.empty() && hosts_.front()->self)
       lookups_.inspect(*hosts_.front(), query_.name, into(evidence_.own));

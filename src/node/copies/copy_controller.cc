@@ -12,7 +12,7 @@
 namespace kith {
 namespace {
 
-using Succession = CopySet::Succession;
+using How = CopySet::Succession;
 
 /// After its own restart a standby learns within this that it is current.
 constexpr Duration kStaleSettles = std::chrono::seconds(20);
@@ -256,8 +256,7 @@ void CopyController::act(const CopySet& set, Part& part) {
     const bool waited = part.owner_lost &&
                         ctx_.now.mono - part.owner_lost->mono >= set.policy.delay &&
                         majority_margin(ctx_) >= 0;
-    if (set.how != Succession::kLease &&
-        (set.how != Succession::kDelay || (waited && !too_old(set, part))))
+    if (set.how != How::kLease && (set.how != How::kDelay || (waited && !too_old(set, part))))
       inherit(set, part);
   } else if (set.contender == self) {
     if (set.primary == self || tasks_of(set).running)
@@ -294,15 +293,15 @@ void CopyController::inherit(const CopySet& set, Part& part) {
   CopyJob job{.kind = CopyJob::Kind::kPromote,
               .items = set.inherits,
               .rank = {last.rank.decisions, set.highest.generation + 1}};
-  const bool chosen = set.how == Succession::kChoice || set.how == Succession::kTake;
+  const bool chosen = set.how == How::kChoice || set.how == How::kTake;
   if (chosen) job.rank.decisions = set.transfer->decisions;
-  if (set.how == Succession::kTake) job.kind = CopyJob::Kind::kTake;
-  if (set.how == Succession::kReinstall) job.kind = CopyJob::Kind::kResume;
-  if (set.how == Succession::kHandover) job.round = last.round;
+  if (set.how == How::kTake) job.kind = CopyJob::Kind::kTake;
+  if (set.how == How::kReinstall) job.kind = CopyJob::Kind::kResume;
+  if (set.how == How::kHandover) job.round = last.round;
   // The host that it was handed over to may have promoted its copy before it went down.
-  if (set.how != Succession::kHandover && last.role == CopyRole::kClosed) ++job.rank.generation;
-  job.rank.automatic = set.how == Succession::kDelay && majority_margin(ctx_) == 0;
-  const auto lag = set.how == Succession::kHandover ? std::nullopt : own_lag(set, part);
+  if (set.how != How::kHandover && last.role == CopyRole::kClosed) ++job.rank.generation;
+  job.rank.automatic = set.how == How::kDelay && majority_margin(ctx_) == 0;
+  const auto lag = set.how == How::kHandover ? std::nullopt : own_lag(set, part);
   const std::string text =
       ctx_.setup.name + " has the primary copy of " + set.name() + " now" +
       (lag ? "; changes of the last " + span_text(*lag) + " on the old primary may be missing"
@@ -425,7 +424,7 @@ Result<bool> CopyController::prepare_start(StartTask& start) {
     if (!facts_.fault.empty()) start.fault = "its data cannot be checked: " + facts_.fault;
     return false;
   }
-  if (set->heir == ctx_.self() && set->how == Succession::kLease) {
+  if (set->heir == ctx_.self() && set->how == How::kLease) {
     if (start.run_until == kNever || part.busy || !record_.settled() || ctx_.pass.requested())
       return false;
     if (ctx_.now.mono < part.retry_at && !part.error.empty())

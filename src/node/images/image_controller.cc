@@ -114,6 +114,7 @@ void ImageController::plan(Instant now) {
 }
 
 void ImageController::want(const std::set<std::string>& services, Instant now) {
+  const auto is_built = [](const ImageRequest& one) { return one.pin.built; };
   std::vector<ImageRequest> wanted;
   std::map<std::string, Attempt> attempts;
   for (const std::string& name : services) {
@@ -127,9 +128,9 @@ void ImageController::want(const std::set<std::string>& services, Instant now) {
         !runs_somewhere(*ctx_.catalog.services().at(name)))
       continue;
     if (attempts.try_emplace(pin.key, attempts_[pin.key]).second)
-      wanted.push_back({pin, request->registry_auth});
+      wanted.insert(pin.built ? std::ranges::partition_point(wanted, is_built) : wanted.end(),
+                    {pin, request->registry_auth});
   }
-  std::ranges::stable_partition(wanted, [](const ImageRequest& one) { return one.pin.built; });
   attempts_ = std::move(attempts);
   if (wanted == wanted_) return;
   wanted_ = std::move(wanted);
