@@ -118,10 +118,24 @@ void StorageController::reconcile(Now now) {
   std::erase_if(running_, [&](const std::string& id) { return !ids.contains(id); });
   std::erase_if(starts_, [&](const auto& start) { return !ids.contains(start.first); });
 
+  // A folder may have been filled on all hosts since. A failover must not see that on one alone.
+  const bool failing_over =
+      std::ranges::count(ctx_.work.nodes(), Liveness::kSuspect, &NodeView::liveness) != 0;
+  const auto reads_empty_folder = [&](const std::string& name) {
+    const auto empty = [&](const StorageNeed* need) {
+      const auto facts = facts_.find(need->item);
+      return need->item.kind == StorageItem::Kind::kPath && facts != facts_.end() &&
+             facts->second.presence == Presence::kEmpty;
+    };
+    const std::vector<const StorageNeed*> needs = needs_of(name);
+    return std::ranges::any_of(needs, empty) && std::ranges::none_of(needs, &StorageNeed::data);
+  };
   std::set<std::string> waiting;
   for (const auto& [name, storage] : ctx_.work.storage().services) {
-    const StorageWait* wait = lasting_wait(storage);
-    if (wait == nullptr) continue;
+    const bool doubtful =
+        (failing_over || std::ranges::binary_search(storage.limits.unfit, ctx_.self())) &&
+        reads_empty_folder(name);
+    if (lasting_wait(storage) == nullptr && !doubtful) continue;
     waiting.insert(name);
     if (!waiting_.contains(name)) look_again_at_ = now.mono;
   }
