@@ -21,9 +21,9 @@ std::string copied_spec(const std::string& name, uint32_t copies, uint32_t repli
 }
 
 void edit_copied_service(World& world, size_t host, Rng& rng) {
-  constexpr std::array kServices = {"kept", "kept", "mate", "quorum", "hasty", "moved"};
+  constexpr std::array kCopied = {"kept", "kept", "mate", "quorum", "hasty", "moved"};
   if (!world.host(host).agent_up()) return;
-  const std::string name = kServices.at(rng.below(kServices.size()));
+  const std::string name = kCopied.at(rng.below(kCopied.size()));
   const bool optional = name == "mate" || name == "moved";
   const uint32_t copies = optional ? (rng.chance(1, 5) ? 2 : 1) : rng.chance(1, 4) ? 3 : 2;
   const Node& node = world.host(host).node();
