@@ -204,8 +204,9 @@ void DiscoveryApi::list_containers(const Call& call) {
   std::vector<const ClusterContainer*> chosen;
   for (const auto& [id, container] : index_->containers())
     if (matches(container, *filters)) chosen.push_back(&container);
-  std::ranges::sort(chosen, std::greater(),
-                    [](auto* one) { return std::tie(one->created.ms, one->id); });
+  std::ranges::sort(chosen, [](auto* a, auto* b) {
+    return std::tie(b->created.ms, a->id) < std::tie(a->created.ms, b->id);
+  });
   if (limit > 0) chosen.resize(std::min(chosen.size(), static_cast<size_t>(limit)));
   last_list_ = read_now();
   JsonList list;
