@@ -3,6 +3,7 @@
 // JSON for the types of copies, shared by documents, the copier's ledger and its messages. The
 // field names are part of those formats. Heavy: for .cc files only.
 
+#include <algorithm>
 #include <nlohmann/json.hpp>
 #include <stdexcept>
 
@@ -102,11 +103,19 @@ template <class T>
   return json_read::write(nlohmann::json(value));
 }
 
+/// No field is one, and converting one beyond an integer's range is undefined.
+[[nodiscard]] inline bool has_float(const nlohmann::json& json) {
+  return json.is_structured() ? std::any_of(json.begin(), json.end(), has_float)
+                              : json.is_number_float();
+}
+
 /// `what` names the text in an error.
 template <class T>
 [[nodiscard]] Result<T> from_json_text(std::string_view text, const char* what) {
   const auto json = json_read::parse_object(text);
   if (!json) return fail(ErrorCode::kInvalid, std::string(what) + ": not a JSON object");
+  if (has_float(*json))
+    return fail(ErrorCode::kInvalid, std::string(what) + ": a number is not a 64-bit integer");
   try {
     return json->template get<T>();
   } catch (const std::exception& error) {
