@@ -260,7 +260,7 @@ void Agent::open_storage(const Identity& identity) {
       },
       [this](Edit one, Created done) { edit(std::move(one), std::move(done)); });
   storage_ = std::make_unique<AgentStorage>(
-      loop_, *node_, *copies_, config_.engine.docker_socket,
+      loop_, *node_, *copies_, config_.engine.docker_socket, config_.data_dir,
       [this](const HostEvent& event) {
         node_->host(event, wake(), effects_);
         soon();
@@ -269,6 +269,10 @@ void Agent::open_storage(const Identity& identity) {
         edit(std::move(one), [done = std::move(done)](const Result<std::string>& outcome) {
           done(outcome ? Status{} : fail(outcome.error()));
         });
+      },
+      [this](uint64_t conflict_id) {
+        node_->dismiss_conflict(conflict_id, wake());
+        soon();
       });
 }
 

@@ -1,22 +1,35 @@
 #include "agent/agent_storage.h"
 
+#include <sys/statvfs.h>
+
 #include <utility>
 
+#include "api/health/disk_use.h"
+#include "api/health/placement_input.h"
 #include "node/store/storage_needs.h"
+#include "node/store/storage_view.h"
 
 namespace kith {
 
 AgentStorage::AgentStorage(Loop& loop, Node& node, ClusterCopies& copies,
-                           const std::string& engine_socket,
-                           std::function<void(const HostEvent&)> tell, Submit submit)
+                           const std::string& engine_socket, std::string data_dir,
+                           std::function<void(const HostEvent&)> tell, Submit submit,
+                           std::function<void(uint64_t)> dismiss)
     : loop_(loop),
       node_(node),
       copies_(copies),
       tell_(std::move(tell)),
-      submit_(std::move(submit)) {
+      submit_(std::move(submit)),
+      dismiss_(std::move(dismiss)),
+      data_dir_(std::move(data_dir)) {
   if (!engine_socket.empty())
     probe_ =
         std::make_unique<StorageProbe>(loop, engine_socket, [this] { tell_(StorageChanged{}); });
+}
+
+void AgentStorage::engine_up(const EngineUp& up) {
+  docker_root_ = up.root_dir;
+  probe_->engine_up(up);
 }
 
 void AgentStorage::run(ProbeStorage command) {
@@ -69,6 +82,34 @@ std::optional<std::vector<SlotKey>> AgentStorage::moved_with(const SlotKey& slot
     return other.service == slot.service && (other.index == 0 || other == slot);
   });
   return others;
+}
+
+PlacementInput AgentStorage::placement() const {
+  const Work& work = node_.work();
+  return {work.view(), work.ring(), work.assignment(), storage_view(node_.catalog(), work.nodes()),
+          work.storage()};
+}
+
+std::vector<DiskUse> AgentStorage::disks() const {
+  std::vector<DiskUse> out;
+  const auto measure = [&](const char* use, const std::string& path) {
+    struct statvfs64 found {};
+    if (statvfs64(path.c_str(), &found) != 0 || found.f_blocks == 0) return;
+    out.push_back({use, path, found.f_blocks * found.f_frsize, found.f_bavail * found.f_frsize,
+                   found.f_files, found.f_favail});
+  };
+  measure("docker", docker_root_);
+  measure("data_dir", data_dir_);
+  return out;
+}
+
+void AgentStorage::dismiss(const ConflictEntry& conflict) {
+  std::vector<uint64_t> ids;
+  for (const Conflict* kept : node_.documents().conflicts())
+    if (kept->lost.key == conflict.key && kept->lost.version.stamp.wall() == conflict.lost_at &&
+        kept->lost.body == conflict.lost_body)
+      ids.push_back(kept->id());
+  for (const uint64_t id : ids) dismiss_(id);
 }
 
 }  // namespace kith

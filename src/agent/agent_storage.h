@@ -18,9 +18,10 @@ class AgentStorage final : public ClusterStorage {
 
   /// `engine_socket`: empty for a witness. `tell` hands an event to the node.
   AgentStorage(Loop& loop, Node& node, ClusterCopies& copies, const std::string& engine_socket,
-               std::function<void(const HostEvent&)> tell, Submit submit);
+               std::string data_dir, std::function<void(const HostEvent&)> tell, Submit submit,
+               std::function<void(uint64_t conflict_id)> dismiss);
 
-  void engine_up(const EngineUp& up) { probe_->engine_up(up); }
+  void engine_up(const EngineUp& up);
   void run(ProbeStorage command);
 
   [[nodiscard]] ClusterCopies& copies() override { return copies_; }
@@ -40,6 +41,9 @@ class AgentStorage final : public ClusterStorage {
     submit_(ForgetStorage{node, item}, std::move(done));
   }
   [[nodiscard]] std::optional<std::vector<SlotKey>> moved_with(const SlotKey& slot) const override;
+  [[nodiscard]] PlacementInput placement() const override;
+  [[nodiscard]] std::vector<DiskUse> disks() const override;
+  void dismiss(const ConflictEntry& conflict) override;
 
  private:
   Loop& loop_;
@@ -47,6 +51,9 @@ class AgentStorage final : public ClusterStorage {
   ClusterCopies& copies_;
   std::function<void(const HostEvent&)> tell_;
   Submit submit_;
+  std::function<void(uint64_t)> dismiss_;
+  std::string data_dir_;
+  std::string docker_root_;              ///< empty until Docker has answered
   std::unique_ptr<StorageProbe> probe_;  ///< null for a witness
 };
 

@@ -173,6 +173,11 @@ Status Node::take_over(const SlotKey& slot, Now now) {
   return tasks_->take_over(slot, now);
 }
 
+void Node::dismiss_conflict(uint64_t id, Now now) {
+  core_.store.change_documents(
+      now, [id](DocStore& docs, DocEffects& effects) { docs.dismiss(id, effects); });
+}
+
 Result<uint64_t> Node::open_tunnel(const NodeId& to, Now now, NodeEffects& out) {
   Result<uint64_t> stream = peers_.tunnels().open(to, now);
   drain(out);

@@ -72,6 +72,8 @@ class Node final : private Peers::Listener {
   /// Starts a copy of a slot here, next to the one that runs elsewhere, which then ends. kConflict:
   /// why not.
   [[nodiscard]] Status take_over(const SlotKey& slot, Now now);
+  /// Forgets an overwritten version, on this node only.
+  void dismiss_conflict(uint64_t id, Now now);
   /// Unless kKeepRunning, hands its work over as a drained host does, and stops what is left after
   /// kMaxHandover. Then says goodbye, and asks the driver to stop.
   void leave(Leave how, Now now, NodeEffects& out);

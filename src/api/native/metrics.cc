@@ -2,7 +2,14 @@
 
 #include <cctype>
 #include <map>
+#include <optional>
+#include <set>
+#include <span>
 
+#include "api/cluster_storage.h"
+#include "api/health/disk_use.h"
+#include "api/health/placement_input.h"
+#include "api/health/service_health.h"
 #include "api/native/native_json.h"
 #include "api/service_view.h"
 
@@ -35,7 +42,7 @@ class Writer {
     out_ += name + (labels.empty() ? "" : "{" + labels + "}") + " " + std::to_string(value) + "\n";
   }
   void seconds(const std::string& name, const std::string& labels, Duration time) {
-    out_ += name + "{" + labels + "} " +
+    out_ += name + (labels.empty() ? "" : "{" + labels + "}") + " " +
             std::to_string(std::chrono::duration<double>(time).count()) + "\n";
   }
   void one(const std::string& name, const char* type, const std::string& help, uint64_t number) {
@@ -80,25 +87,97 @@ void write_copies(const StatusReport& status, Writer& out) {
                 label("volume", copy.volume) + "," + label("node", copy.node), copy.lag);
 }
 
+void write_health(std::span<const ServiceHealth> services, Writer& out) {
+  const auto each = [&](const std::string& name, const char* help, auto number) {
+    out.head(name, "gauge", help);
+    for (const ServiceHealth& one : services)
+      out.value(name, label("service", one.name), static_cast<uint64_t>(number(one)));
+  };
+  each("kith_service_tasks_healthy", "Replicas that run and pass their health check.",
+       [](const ServiceHealth& one) { return one.running; });
+  each("kith_service_crash_looping", "1 if a task of the service keeps failing.",
+       [](const ServiceHealth& one) { return one.problem == ServiceProblem::kCrashLoop; });
+  out.head("kith_service_state", "gauge", "1 for the state that `kith status` shows, else 0.");
+  for (const ServiceHealth& one : services)
+    for (uint8_t i = 0; i <= static_cast<uint8_t>(ServiceState::kCompleted); ++i) {
+      const auto state = static_cast<ServiceState>(i);
+      out.value("kith_service_state",
+                label("service", one.name) + "," + label("state", to_string(state)),
+                state == one.state ? 1 : 0);
+    }
+}
+
+void write_nodes(std::span<const NodeEntry> nodes, Writer& out) {
+  // A reinstalled host is listed twice under one name, and a series must be unique.
+  std::map<std::string, bool> up;
+  std::set<std::string> versions;
+  for (const NodeEntry& node : nodes) {
+    if (node.view.liveness == Liveness::kLeft) continue;
+    const bool reachable = node.view.liveness != Liveness::kDead;
+    up[node.view.name] |= reachable && (node.view.engine.up || !node.view.engine.present);
+    if (reachable && node.info) versions.insert(node.info->version);
+  }
+  out.head("kith_node_up", "gauge", "1 if the node is reachable and its Docker answers.");
+  for (const auto& [name, is_up] : up)
+    out.value("kith_node_up", label("node", name), is_up ? 1 : 0);
+  out.one("kith_cluster_versions", "gauge", "Versions of kith among the reachable nodes.",
+          versions.size());
+}
+
+void write_disks(std::span<const DiskUse> disks, Writer& out) {
+  const auto each = [&](const std::string& name, const char* help, uint64_t DiskUse::*number) {
+    out.head(name, "gauge", help);
+    for (const DiskUse& disk : disks) out.value(name, label("use", disk.use), disk.*number);
+  };
+  each("kith_disk_size_bytes", "Size of the file system under Docker's data or data_dir.",
+       &DiskUse::size_bytes);
+  each("kith_disk_available_bytes", "Free space on that file system.", &DiskUse::available_bytes);
+}
+
+/// StatusReport::counters also holds values that can fall, which 0.1.0 exported as counters.
+void write_counters(const StatusReport& status, Writer& out) {
+  static const std::map<std::string, std::string> kGauges = {
+      {"conflicts", "Overwritten changes that this node lists."},
+      {"documents", "Objects in the desired state, including removed ones."},
+      {"records_skipped", "Objects that this agent is too old to store."},
+      {"records_unreadable", "Objects that this agent stores but cannot decode."},
+  };
+  for (const auto& [name, value] : status.counters) {
+    const std::string total = metric_name(name);
+    const auto gauge = kGauges.find(name);
+    if (gauge == kGauges.end()) {
+      out.one(total, "counter", "Counted since this agent started.", value);
+      continue;
+    }
+    out.one("kith_current_" + name, "gauge", gauge->second, value);
+    out.one(total, "counter", "Deprecated, because it can fall. Use kith_current_" + name + ".",
+            value);
+  }
+}
+
 }  // namespace
 
-std::string metrics_text(const StatusReport& status, std::span<const NodeEntry> nodes,
-                         std::span<const ServiceEntry> services,
-                         std::span<const TaskRecord> tasks) {
+std::string metrics_text(const ClusterReader& cluster, const ClusterStorage* storage,
+                         WallTime now) {
+  const StatusReport status = cluster.status();
+  const std::vector<NodeEntry> nodes = cluster.nodes();
+  const std::vector<ServiceEntry> services = cluster.services();
+  const std::vector<TaskRecord> tasks = cluster.tasks();
   Writer out;
-  out.head("kith_info", "gauge", "What this agent is.");
+  out.head("kith_info", "gauge", "The version and identity of this agent.");
   out.value("kith_info",
             label("version", KITH_VERSION) + "," + label("cluster", status.cluster) + "," +
                 label("node", status.node_name) + "," + label("node_id", status.node.docker_id()),
             1);
   out.one("kith_epoch", "gauge", "How often this node has started.", status.epoch);
-  out.one("kith_health_multiplier", "gauge", "Lifeguard's local health; 0 is well.",
+  out.one("kith_health_multiplier", "gauge",
+          "Above 0 while this host misses probes, and lengthens its timeouts.",
           status.health_multiplier);
-  out.one("kith_warnings", "gauge", "Lines that `kith status` warns with.", status.warnings.size());
+  out.one("kith_warnings", "gauge", "Warnings that `kith status` shows.", status.warnings.size());
 
   std::map<std::string, uint64_t> states = {{"ready", 0}, {"suspect", 0}, {"dead", 0}};
   for (const NodeEntry& node : nodes) ++states[node_state(node)];
-  out.head("kith_nodes", "gauge", "Rostered nodes, by state as this node sees them.");
+  out.head("kith_nodes", "gauge", "Nodes by state, as this node sees them.");
   for (const auto& [state, count] : states) out.value("kith_nodes", label("state", state), count);
 
   out.head("kith_service_tasks_desired", "gauge", "Tasks that a service should run.");
@@ -106,7 +185,7 @@ std::string metrics_text(const StatusReport& status, std::span<const NodeEntry> 
   for (const ServiceEntry& one : services) counts[one.doc.name] = count_tasks(one.doc, tasks);
   for (const auto& [name, count] : counts)
     out.value("kith_service_tasks_desired", label("service", name), count.desired);
-  out.head("kith_service_tasks_running", "gauge", "Slots of a service that run.");
+  out.head("kith_service_tasks_running", "gauge", "Replicas of a service that run.");
   for (const auto& [name, count] : counts)
     out.value("kith_service_tasks_running", label("service", name), count.running);
 
@@ -116,8 +195,16 @@ std::string metrics_text(const StatusReport& status, std::span<const NodeEntry> 
   for (const auto& [state, count] : by_state) out.value("kith_tasks", label("state", state), count);
 
   write_copies(status, out);
-  for (const auto& [name, value] : status.counters)
-    out.one(metric_name(name), "counter", "Since this agent started.", value);
+  std::optional<PlacementInput> placement;
+  if (storage != nullptr) placement.emplace(storage->placement());
+  write_health(service_health(services, tasks, nodes, placement ? &*placement : nullptr, now), out);
+  write_nodes(nodes, out);
+  if (storage != nullptr) write_disks(storage->disks(), out);
+  out.head("kith_time_seconds", "gauge", "This host's clock, in seconds since 1970.");
+  out.seconds("kith_time_seconds", "", std::chrono::milliseconds(now.ms));
+  out.one("kith_start_time_seconds", "gauge", "When this agent started, in seconds since 1970.",
+          static_cast<uint64_t>(status.started.ms / 1000));
+  write_counters(status, out);
   return out.take();
 }
 

@@ -1,15 +1,13 @@
 #pragma once
 
-#include <span>
 #include <string>
 
 #include "api/cluster.h"
 
 namespace kith {
 
-/// Prometheus text format, version 0.0.4.
-[[nodiscard]] std::string metrics_text(const StatusReport& status, std::span<const NodeEntry> nodes,
-                                       std::span<const ServiceEntry> services,
-                                       std::span<const TaskRecord> tasks);
+/// Prometheus text format, version 0.0.4. `storage` may be null.
+[[nodiscard]] std::string metrics_text(const ClusterReader& cluster, const ClusterStorage* storage,
+                                       WallTime now);
 
 }  // namespace kith

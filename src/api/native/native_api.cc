@@ -5,10 +5,13 @@
 
 #include "api/cluster_storage.h"
 #include "api/filters.h"
+#include "api/health/health_json.h"
 #include "api/images/resolve_api.h"
 #include "api/json.h"
 #include "api/lookup.h"
 #include "api/native/check_api.h"
+#include "api/native/conflicts_api.h"
+#include "api/native/metrics.h"
 #include "api/native/native_json.h"
 #include "api/native/public_view.h"
 #include "api/time_text.h"
@@ -177,6 +180,38 @@ void NativeApi::events(const Call& call) {
                                              "seconds since 1970) nor a span such as 10m"});
   }
   events_.open(exchange, std::move(options));
+}
+
+void NativeApi::metrics(const Call& call) {
+  call.exchange->send(200, {{"Content-Type", "text/plain; version=0.0.4; charset=utf-8"}},
+                      metrics_text(call.view, cluster_.storage(), read_now().wall));
+}
+
+void NativeApi::health(const Call& call) {
+  const std::string survival = query_of(call.exchange, "survival");
+  call.exchange->send_json(
+      200, health_json(cluster_, survival.empty() || docker_bool(survival), read_now().wall));
+}
+
+void NativeApi::host(const Call& call) {
+  const auto nodes = cluster_.nodes();
+  const auto node = find_node(nodes, call.argument);
+  if (!node) return refuse_with(call.exchange, node.error());
+  if (!(*node)->self) return forward(call.exchange, (*node)->view.id);
+  call.exchange->send_json(200, host_json(cluster_, (*node)->view.name, read_now().wall));
+}
+
+void NativeApi::conflict(const Call& call) {
+  if (const std::string name = query_of(call.exchange, "node"); !name.empty()) {
+    const auto nodes = cluster_.nodes();
+    const auto node = find_node(nodes, name);
+    if (!node) return refuse_with(call.exchange, node.error());
+    if (!(*node)->self) return forward(call.exchange, (*node)->view.id);
+  }
+  const std::string& method = call.exchange->request().method;
+  if (method == "POST") return restore_conflict(call.exchange, cluster_, call.argument);
+  if (method == "DELETE") return dismiss_conflict(call.exchange, cluster_, call.argument);
+  show_conflict(call.exchange, cluster_, call.argument);
 }
 
 void NativeApi::logs(const Call& call) {

@@ -24,6 +24,8 @@ namespace kith {
 ///   POST check/stack, check/secrets, check/configs: check_api.h; unix socket only
 ///   GET  backup; POST restore[?dry_run=1][&force=1][&skip_unreadable=1]; unix socket only
 ///   GET  logs?service=ID|task=ID&...   this host's part, in Docker's frames; unix socket only
+///   GET  health[?survival=0], nodes/{id}/host    health/health_json.h; unix socket only
+///   GET, DELETE conflicts/{id}[?node=]; POST conflicts/{id}/restore    conflicts_api.h; likewise
 ///   GET  moves                         what would make the load even
 ///   POST move?slot=web.2&to=NODE       answered by that node, or by storage/copies_api.h
 ///   POST leave[?keep_running=1]        `{"pinned":[SLOT]}`: what waits for this host from now on
@@ -58,7 +60,12 @@ class NativeApi {
   static void name(const Call& call);
   /// Public too. It filters each event by `Call::access`.
   void events(const Call& call);
+  /// Public too. Beside `Call::view` it reads placement and disk sizes, and prints only numbers.
+  void metrics(const Call& call);
 
+  void health(const Call& call);
+  void host(const Call& call);
+  void conflict(const Call& call);
   void leave(const Call& call);
   void move(const Call& call);
   void move_progress(const Call& call);

@@ -4,6 +4,7 @@
 #include <unordered_map>
 
 #include "api/json.h"
+#include "api/native/conflicts_api.h"
 #include "api/registry_auth.h"
 #include "api/service_view.h"
 #include "api/time_text.h"
@@ -47,6 +48,21 @@ Json lost_document(const std::string& key, const std::string& body) {
     if (document->is_object() && document->contains(spec)) hide_registry_auth((*document)[spec]);
   if (secret && document->is_object()) document->erase("data");
   return std::move(*document);
+}
+
+Json conflict_fields(const ConflictEntry& one, bool id) {
+  Json out = {{"key", one.key},
+              {"reason", one.reason},
+              {"lost_at", rfc3339(one.lost_at)},
+              {"lost_author", one.lost_author},
+              {"won_at", rfc3339(one.won_at)},
+              {"won_author", one.won_author},
+              {"lost", lost_document(one.key, one.lost_body)}};
+  if (id) {
+    out["id"] = conflict_id(one);
+    out["removal"] = one.lost_body.empty();
+  }
+  return out;
 }
 
 }  // namespace
@@ -232,17 +248,15 @@ std::string name_json(const NameReport& report) {
       {"name", report.name}, {"meanings", std::move(meanings)}, {"resolvers", report.resolvers}});
 }
 
-std::string conflicts_json(std::span<const ConflictEntry> conflicts) {
-  Json out = Json::array();
-  for (const ConflictEntry& one : conflicts) {
-    out.push_back({{"key", one.key},
-                   {"reason", one.reason},
-                   {"lost_at", rfc3339(one.lost_at)},
-                   {"lost_author", one.lost_author},
-                   {"won_at", rfc3339(one.won_at)},
-                   {"won_author", one.won_author},
-                   {"lost", lost_document(one.key, one.lost_body)}});
-  }
+std::string conflicts_json(std::span<const ConflictEntry> conflicts, bool ids) {
+  JsonList out;
+  for (const ConflictEntry& one : conflicts) out.add(conflict_fields(one, ids));
+  return out.finish();
+}
+
+std::string conflict_json(const ConflictEntry& conflict, const std::string& current) {
+  Json out = conflict_fields(conflict, true);
+  out["current"] = current.empty() ? Json() : lost_document(conflict.key, current);
   return dump(out);
 }
 

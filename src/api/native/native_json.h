@@ -22,7 +22,10 @@ namespace kith {
 [[nodiscard]] std::string explanation_json(const Explanation& explanation);
 [[nodiscard]] std::string moves_json(std::span<const MoveEntry> moves);
 [[nodiscard]] std::string name_json(const NameReport& report);
-[[nodiscard]] std::string conflicts_json(std::span<const ConflictEntry> conflicts);
+/// `ids`: false for a filtered view, since an id is a hash of the whole overwritten version.
+[[nodiscard]] std::string conflicts_json(std::span<const ConflictEntry> conflicts, bool ids);
+/// `current`: the document that is in effect; empty: none.
+[[nodiscard]] std::string conflict_json(const ConflictEntry& conflict, const std::string& current);
 [[nodiscard]] std::string keys_json(std::span<const KeyEntry> keys);
 [[nodiscard]] std::string key_json(const std::string& id);
 /// Without a newline.

@@ -2,7 +2,6 @@
 
 #include <variant>
 
-#include "api/native/metrics.h"
 #include "api/native/native_api.h"
 #include "api/native/native_json.h"
 #include "api/native/public_view.h"
@@ -19,12 +18,7 @@ struct NativeApi::Row {
 std::span<const NativeApi::Row> NativeApi::table() {
   using enum Access;
   static const Row kRows[] = {
-      {{"GET", "/metrics", kPublic},
-       [](const Call& c) {
-         c.exchange->send(
-             200, {{"Content-Type", "text/plain; version=0.0.4; charset=utf-8"}},
-             metrics_text(c.view.status(), c.view.nodes(), c.view.services(), c.view.tasks()));
-       }},
+      {{"GET", "/metrics", kPublic}, &NativeApi::metrics},
       {{"GET", "/kith/v1/status", kPublic},
        [](const Call& c) {
          c.exchange->send_json(
@@ -38,7 +32,9 @@ std::span<const NativeApi::Row> NativeApi::table() {
              200, native_services_json(c.view.services(), c.view.tasks(), read_now().wall));
        }},
       {{"GET", "/kith/v1/conflicts", kPublic},
-       [](const Call& c) { c.exchange->send_json(200, conflicts_json(c.view.conflicts())); }},
+       [](const Call& c) {
+         c.exchange->send_json(200, conflicts_json(c.view.conflicts(), c.access == kAdmin));
+       }},
       {{"GET", "/kith/v1/moves", kPublic},
        [](const Call& c) { c.exchange->send_json(200, moves_json(c.view.planned_moves())); }},
       {{"GET", "/kith/v1/keys", kPublic},
@@ -53,6 +49,11 @@ std::span<const NativeApi::Row> NativeApi::table() {
       {{"POST", "/kith/v1/keys/rotate", kAdmin}, &NativeApi::rotate_keys},
       {{"POST", "/kith/v1/keys/{id}/use", kAdmin}, &NativeApi::use_key},
       {{"DELETE", "/kith/v1/keys/{id}", kAdmin}, &NativeApi::remove_key},
+      {{"GET", "/kith/v1/health", kAdmin}, &NativeApi::health},
+      {{"GET", "/kith/v1/nodes/{id}/host", kAdmin}, &NativeApi::host},
+      {{"GET", "/kith/v1/conflicts/{id}", kAdmin}, &NativeApi::conflict},
+      {{"DELETE", "/kith/v1/conflicts/{id}", kAdmin}, &NativeApi::conflict},
+      {{"POST", "/kith/v1/conflicts/{id}/restore", kAdmin}, &NativeApi::conflict},
       {{"GET", "/kith/v1/logs", kAdmin}, &NativeApi::logs},
       {{"GET", "/kith/v1/backup", kAdmin}, &NativeApi::backup},
       {{"POST", "/kith/v1/restore", kAdmin}, &NativeApi::restore},

@@ -1,0 +1,37 @@
+#include "api/health/health_json.h"
+
+#include <optional>
+
+#include "api/cluster_storage.h"
+#include "api/health/disk_use.h"
+#include "api/health/placement_input.h"
+#include "api/health/service_health.h"
+#include "api/json.h"
+
+namespace kith {
+
+std::string health_json(Cluster& cluster, bool survival, WallTime now) {
+  std::optional<PlacementInput> placement;
+  if (cluster.storage() != nullptr) placement.emplace(cluster.storage()->placement());
+  auto services = service_health(cluster.services(), cluster.tasks(), cluster.nodes(),
+                                 placement ? &*placement : nullptr, now);
+  if (survival && placement) add_survival(services, *placement);
+  JsonList out;
+  for (const ServiceHealth& service : services) out.add(to_json(service));
+  return out.finish();
+}
+
+std::string host_json(Cluster& cluster, const std::string& name, WallTime now) {
+  Json disks = Json::array();
+  if (cluster.storage() != nullptr)
+    for (const DiskUse& disk : cluster.storage()->disks())
+      disks.push_back({{"use", disk.use},
+                       {"path", disk.path},
+                       {"size_bytes", disk.size_bytes},
+                       {"available_bytes", disk.available_bytes},
+                       {"inodes", disk.inodes},
+                       {"available_inodes", disk.available_inodes}});
+  return dump(Json{{"node", name}, {"time_ms", now.ms}, {"disks", std::move(disks)}});
+}
+
+}  // namespace kith

@@ -1,0 +1,18 @@
+#pragma once
+
+#include "placement/assign.h"
+#include "placement/storage.h"
+
+namespace kith {
+
+/// The inputs and results of this agent's last placement. It points into the agent's state, so it
+/// is valid only until the caller returns to the event loop.
+struct PlacementInput {
+  const PlacementView& view;  ///< its services carry the limits of `plan`
+  const Ring& ring;
+  const Assignment& assignment;
+  StorageView storage;
+  const StoragePlan& plan;
+};
+
+}  // namespace kith

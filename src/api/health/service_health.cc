@@ -1,0 +1,341 @@
+#include "api/health/service_health.h"
+
+#include <algorithm>
+#include <array>
+#include <chrono>
+#include <map>
+#include <set>
+#include <utility>
+
+#include "api/health/host_loss.h"
+#include "api/json.h"
+#include "api/service_view.h"
+#include "base/size_text.h"
+#include "engine/plan.h"
+#include "engine/task.h"
+
+namespace kith {
+namespace {
+
+/// Failures in a row from which a task is in a crash loop.
+constexpr uint32_t kCrashLoopFailures = 3;
+
+using NodesById = std::map<NodeId, const NodeView*>;
+
+std::string as_sentence(std::string text) {
+  return text.ends_with('.') ? text : text + ".";
+}
+
+struct ReplicaHealth {
+  const TaskRecord* serving = nullptr;
+  bool completed = false;
+  ServiceProblem problem = ServiceProblem::kNone;
+  std::string reason;
+};
+
+/// Judges one slot by its tasks, of which there is at least one.
+class ReplicaJudge {
+ public:
+  ReplicaJudge(const ServiceDoc& doc, const std::vector<const TaskRecord*>& tasks,
+               const NodesById& nodes, WallTime now)
+      : doc_(doc), tasks_(tasks), nodes_(nodes), now_(now) {}
+
+  ReplicaHealth run() {
+    const TaskRecord* coming = nullptr;
+    for (const TaskRecord* task : tasks_) {
+      if (healthy(*task))
+        out_.serving = task;
+      else if (present(*task) && (coming == nullptr || task->failures > coming->failures))
+        coming = task;
+    }
+    if (out_.serving != nullptr) judge_running(*out_.serving);
+    // Beside a running task, only a replacement that keeps failing is worth a word.
+    if (coming != nullptr && (out_.serving == nullptr || coming->failures >= kCrashLoopFailures))
+      judge_coming(*coming);
+    if (coming == nullptr && out_.reason.empty() && out_.serving == nullptr)
+      judge_ended(*tasks_.front());
+    return std::move(out_);
+  }
+
+ private:
+  void judge_running(const TaskRecord& task) {
+    if (const auto node = nodes_.find(task.node);
+        node != nodes_.end() && node->second->engine.present && !node->second->engine.up) {
+      out_.serving = nullptr;
+      return say(ServiceProblem::kWaiting, task, "may not be running: Docker is down" + on(task));
+    }
+    if (task.failures >= kCrashLoopFailures && age(task) < kHealthyRun) crashes(task);
+  }
+
+  void judge_coming(const TaskRecord& task) {
+    if (task.message == kUnscheduledMessage) {
+      if (task.error.empty()) return say(ServiceProblem::kNone, task, "is being scheduled");
+      return say(ServiceProblem::kWaiting, task,
+                 (task.error.starts_with("waits") ? "" : "is pending: ") + task.error);
+    }
+    if (task.failures >= kCrashLoopFailures) return crashes(task);
+    if (!task.error.empty())
+      return say(ServiceProblem::kFailed, task,
+                 "failed" + on(task) + " and is restarting: " + task.error);
+    if (task.health == Health::kUnhealthy)
+      return say(ServiceProblem::kFailed, task, "fails its health check" + on(task));
+    const std::string step =
+        task.health == Health::kStarting ? "its health check has not passed yet" : task.message;
+    const std::string detail = step.empty() || step == "starting" ? "" : ": " + step;
+    if (!task.backing_off && age(task) > doc_.spec.progress_deadline)
+      return say(ServiceProblem::kWaiting, task,
+                 "has been starting" + on(task) + " for " + span_text(age(task)) + detail);
+    say(ServiceProblem::kNone, task, "is starting" + on(task) + detail);
+  }
+
+  void judge_ended(const TaskRecord& task) {
+    if (task.state == TaskState::kComplete)
+      out_.completed = true;
+    else if (task.state == TaskState::kFailed || task.state == TaskState::kRejected)
+      say(ServiceProblem::kFailed, task,
+          "failed" + on(task) + ", and its restart policy does not restart it: " + last_error());
+    else
+      say(ServiceProblem::kWaiting, task, "has stopped" + on(task));
+  }
+
+  void crashes(const TaskRecord& task) {
+    say(ServiceProblem::kCrashLoop, task,
+        "keeps failing" + on(task) + " (" + std::to_string(task.failures) +
+            " times in a row): " + last_error());
+  }
+
+  [[nodiscard]] std::string last_error() const {
+    for (const TaskRecord* task : tasks_) {
+      if (!task->error.empty()) return task->error;
+      if (task->state == TaskState::kComplete) break;
+    }
+    return "its command exits with status 0";
+  }
+
+  [[nodiscard]] Duration age(const TaskRecord& task) const {
+    constexpr int64_t kYearMs = 365LL * 24 * 3600 * 1000;  // a wrong clock must not overflow
+    return std::chrono::milliseconds(std::clamp<int64_t>(now_.ms - task.since.ms, 0, kYearMs));
+  }
+  [[nodiscard]] std::string host(const NodeId& id) const {
+    const auto node = nodes_.find(id);
+    return node == nodes_.end() ? id.docker_id() : node->second->name;
+  }
+  [[nodiscard]] std::string on(const TaskRecord& task) const { return " on " + host(task.node); }
+
+  void say(ServiceProblem problem, const TaskRecord& task, const std::string& text) {
+    const SlotKey& slot = task.slot;
+    out_.problem = problem;
+    out_.reason = as_sentence(
+        (slot.node.none() ? slot.text() : slot.service + "." + host(slot.node)) + " " + text);
+  }
+
+  const ServiceDoc& doc_;
+  const std::vector<const TaskRecord*>& tasks_;  ///< newest first
+  const NodesById& nodes_;
+  WallTime now_;
+  ReplicaHealth out_;
+};
+
+/// The tasks of each slot that the service still asks for.
+std::map<SlotKey, std::vector<const TaskRecord*>> wanted_slots(const ServiceDoc& doc,
+                                                               std::span<const TaskRecord> tasks,
+                                                               const PlacementInput* placement) {
+  std::map<SlotKey, std::vector<const TaskRecord*>> slots;
+  for (const TaskRecord& task : tasks_of(doc, tasks)) {
+    if (task.service_id != doc.id || desired_state(task, &doc) == TaskState::kRemove) continue;
+    if (!is_job(doc.spec) || task.generation == doc.generation) slots[task.slot].push_back(&task);
+  }
+  if (!is_global(doc.spec)) return slots;
+  std::erase_if(slots, [&](const auto& slot) {
+    const auto& [key, records] = slot;
+    if (std::ranges::any_of(records, [](const TaskRecord* task) { return present(*task); }))
+      return false;
+    if (placement != nullptr) return placement->assignment.find(key) == nullptr;
+    return records.front()->state == TaskState::kShutdown;
+  });
+  return slots;
+}
+
+void judge_update(const ServiceEntry& service, const UpdateReport& update, ServiceHealth& out) {
+  const bool paused = update.state.ends_with("paused");
+  if (paused) {
+    const std::string error = service.rollout ? service.rollout->failure.error : "";
+    out.problem = std::max(out.problem, ServiceProblem::kUpdatePaused);
+    out.state = out.running == 0 ? ServiceState::kDown : ServiceState::kDegraded;
+    const std::string what = update.state == "paused" ? "The update" : "The rollback";
+    out.reason = out.reason.empty() && !error.empty()
+                     ? as_sentence(what + " is paused because a task failed: " + error)
+                     : what + " is paused because a task failed." +
+                           (out.reason.empty() ? "" : " " + out.reason);
+  } else if (out.problem != ServiceProblem::kNone) {
+    return;
+  } else if (update.state == "updating" || update.state == "rollback_started") {
+    out.state = ServiceState::kUpdating;
+    out.reason = (update.state == "updating" ? "An update" : "A rollback") +
+                 std::string(" is in progress.") + (out.reason.empty() ? "" : " " + out.reason);
+  } else if (service.doc.rolled_back && service.doc.rollout.step != 0 && out.reason.empty()) {
+    const std::string error = service.rollout ? service.rollout->cause.error : "";
+    out.reason = as_sentence("The last update failed and was rolled back" +
+                             (error.empty() ? "" : ": " + error));
+  }
+}
+
+ServiceHealth judge_service(const ServiceEntry& service, std::span<const TaskRecord> tasks,
+                            const NodesById& nodes, const PlacementInput* placement, WallTime now) {
+  const ServiceDoc& doc = service.doc;
+  ServiceHealth out;
+  out.id = doc.id;
+  out.name = doc.name;
+  if (const auto stack = doc.spec.labels.find("com.docker.stack.namespace");
+      stack != doc.spec.labels.end())
+    out.stack = stack->second;
+
+  const auto slots = wanted_slots(doc, tasks, placement);
+  std::set<std::string> hosts;
+  uint64_t completed = 0;
+  for (const auto& [slot, records] : slots) {
+    ReplicaHealth replica = ReplicaJudge(doc, records, nodes, now).run();
+    if (replica.completed) ++completed;
+    if (replica.serving != nullptr) {
+      ++out.running;
+      if (const auto node = nodes.find(replica.serving->node); node != nodes.end())
+        hosts.insert(node->second->name);
+    }
+    if (replica.problem > out.problem || out.reason.empty()) {
+      out.problem = replica.problem;
+      out.reason = std::move(replica.reason);
+    }
+  }
+  out.hosts.assign(hosts.begin(), hosts.end());
+  out.desired = is_global(doc.spec) ? slots.size() : doc.spec.replicas;
+  uint64_t total = out.desired;
+  if (is_job(doc.spec)) {
+    const ServiceCounts counts = count_tasks(doc, tasks);
+    total = counts.total;
+    completed = counts.completed;
+    out.desired = std::min(counts.desired, total - std::min(total, completed));
+  }
+  if (total == 0 && is_global(doc.spec)) {
+    out.problem = ServiceProblem::kWaiting;
+    out.reason = "No available host meets its constraints and has what it mounts.";
+  }
+
+  if (out.problem != ServiceProblem::kNone)
+    out.state = out.running == 0 ? ServiceState::kDown : ServiceState::kDegraded;
+  else if (total == 0)
+    out.state = ServiceState::kStopped;
+  else if (completed >= total)
+    out.state = ServiceState::kCompleted;
+  else if (out.running + (is_job(doc.spec) ? 0 : completed) < out.desired)
+    out.state = ServiceState::kStarting;
+  if (is_job(doc.spec) || out.state == ServiceState::kStopped) return out;
+  if (const auto update = update_report(service, tasks, now)) judge_update(service, *update, out);
+  return out;
+}
+
+/// `fates` are of one service, and `worst` is set to the one that decides.
+Survival survival_of(std::span<const TaskFate> fates, size_t replicas, const TaskFate*& worst) {
+  size_t lost = 0;
+  worst = &fates.front();
+  const TaskFate* without_data = nullptr;
+  for (const TaskFate& fate : fates) {
+    if (fate.to.none()) ++lost;
+    if (fate.kind > worst->kind) worst = &fate;
+    if (fate.kind == TaskFate::Kind::kMovesWithoutData) without_data = &fate;
+  }
+  if (lost >= replicas) return Survival::kNo;
+  if (without_data == nullptr)
+    return worst->kind == TaskFate::Kind::kWaits ? Survival::kDegraded : Survival::kYes;
+  worst = without_data;
+  return Survival::kLosesData;
+}
+
+}  // namespace
+
+std::string_view to_string(ServiceState state) {
+  constexpr std::array<std::string_view, 7> kWords = {"up",   "starting", "updating", "degraded",
+                                                      "down", "stopped",  "completed"};
+  return kWords.at(static_cast<size_t>(state));
+}
+
+std::string_view to_string(ServiceProblem problem) {
+  constexpr std::array<std::string_view, 5> kWords = {"", "waiting", "update_paused", "failed",
+                                                      "crash_loop"};
+  return kWords.at(static_cast<size_t>(problem));
+}
+
+std::string_view to_string(Survival survival) {
+  constexpr std::array<std::string_view, 5> kWords = {"unknown", "yes", "degraded", "loses_data",
+                                                      "no"};
+  return kWords.at(static_cast<size_t>(survival));
+}
+
+std::vector<ServiceHealth> service_health(std::span<const ServiceEntry> services,
+                                          std::span<const TaskRecord> tasks,
+                                          std::span<const NodeEntry> nodes,
+                                          const PlacementInput* placement, WallTime now) {
+  NodesById by_id;
+  for (const NodeEntry& node : nodes) by_id[node.view.id] = &node.view;
+  std::vector<ServiceHealth> out;
+  out.reserve(services.size());
+  for (const ServiceEntry& service : services)
+    out.push_back(judge_service(service, tasks, by_id, placement, now));
+  return out;
+}
+
+void add_survival(std::span<ServiceHealth> services, const PlacementInput& placement) {
+  std::map<std::string_view, ServiceHealth*> by_name;
+  for (ServiceHealth& service : services)
+    if (service.running != 0) by_name[service.name] = &service;
+  // Only replicas that serve now can keep a service up.
+  std::map<std::string_view, std::set<SlotKey>> serving;
+  for (const Seat& seat : placement.view.seats)
+    if (seat.healthy && placement.assignment.find(seat.slot) != nullptr)
+      serving[seat.slot.service].insert(seat.slot);
+  std::multimap<std::string_view, NodeId> hosts;
+  for (const NodeView& node : placement.view.nodes)
+    if (node.liveness == Liveness::kAlive || node.liveness == Liveness::kSuspect)
+      hosts.emplace(node.name, node.id);
+
+  HostLoss loss(placement);
+  for (const auto& [host, id] : hosts) {
+    std::map<std::string, std::vector<TaskFate>> by_service;
+    for (TaskFate& fate : loss.without({id}))
+      if (const auto at = serving.find(fate.slot.service);
+          at != serving.end() && at->second.contains(fate.slot))
+        by_service[fate.slot.service].push_back(std::move(fate));
+    for (const auto& [name, fates] : by_service) {
+      const auto at = by_name.find(name);
+      if (at == by_name.end()) continue;
+      ServiceHealth& service = *at->second;
+      const TaskFate* worst = nullptr;
+      const Survival survival = survival_of(fates, serving.at(name).size(), worst);
+      if (survival > service.survival) {
+        service.survival = survival;
+        service.critical_hosts.clear();
+        const std::string task = worst->slot.node.none() ? worst->slot.text() : "its task there";
+        service.survival_reason =
+            as_sentence("If " + std::string(host) + " fails, " + task + " " + worst->reason);
+      }
+      if (survival == service.survival && survival != Survival::kYes)
+        service.critical_hosts.emplace_back(host);
+    }
+  }
+}
+
+Json to_json(const ServiceHealth& health) {
+  return {{"id", health.id},
+          {"name", health.name},
+          {"stack", health.stack},
+          {"state", to_string(health.state)},
+          {"problem", to_string(health.problem)},
+          {"running", health.running},
+          {"desired", health.desired},
+          {"reason", health.reason},
+          {"hosts", health.hosts},
+          {"survival", to_string(health.survival)},
+          {"critical_hosts", health.critical_hosts},
+          {"survival_reason", health.survival_reason}};
+}
+
+}  // namespace kith

@@ -1,0 +1,99 @@
+#include "api/native/conflicts_api.h"
+
+#include <optional>
+#include <utility>
+#include <vector>
+
+#include "api/cluster_storage.h"
+#include "api/error.h"
+#include "api/json.h"
+#include "api/native/native_json.h"
+#include "base/hash.h"
+#include "state/kinds.h"
+
+namespace kith {
+namespace {
+
+constexpr std::string_view kKeptCopyPrefix = "volume/";
+
+/// Answers the client if there is not exactly one whose id starts with `id`.
+std::optional<ConflictEntry> find_conflict(const ExchangePtr& exchange, const Cluster& cluster,
+                                           const std::string& id) {
+  std::vector<ConflictEntry> found = cluster.conflicts();
+  std::erase_if(found, [&](const ConflictEntry& one) { return !conflict_id(one).starts_with(id); });
+  if (found.size() == 1) return std::move(found.front());
+  exchange->send_error(found.empty() ? 404 : 400,
+                       "conflict " + id + (found.empty() ? " not found" : " is ambiguous") +
+                           "; list the conflicts with `kith conflicts`");
+  return std::nullopt;
+}
+
+/// Empty if it can be restored.
+std::string why_not_restored(const ConflictEntry& conflict) {
+  const size_t slash = conflict.key.find('/');
+  const std::string kind = conflict.key.substr(0, slash);
+  const std::string name = conflict.key.substr(slash + 1);
+  if (conflict.key.starts_with(kKeptCopyPrefix))
+    return name + " is a copy of a volume. To use its data, run `kith volume export " + name +
+           " | kith volume import NEW_VOLUME` on " + conflict.lost_author;
+  if (!kind_of(conflict.key).in_backups)
+    return conflict.key + " is maintained by the agents and cannot be restored; dismiss it";
+  if (conflict.lost_body.empty())
+    return "the overwritten change was a removal. To repeat it, run `docker " +
+           (kind == "roster" ? "node rm NODE" : kind + " rm " + name) + "`";
+  return {};
+}
+
+}  // namespace
+
+std::string conflict_id(const ConflictEntry& conflict) {
+  const uint64_t hash =
+      hash_combine(hash_combine(stable_hash(conflict.key), stable_hash(conflict.lost_body)),
+                   static_cast<uint64_t>(conflict.lost_at.ms));
+  Bytes bytes;
+  for (int shift = 0; shift < 48; shift += 8) bytes.push_back(static_cast<uint8_t>(hash >> shift));
+  return to_hex(bytes);
+}
+
+void show_conflict(const ExchangePtr& exchange, const Cluster& cluster, const std::string& id) {
+  const auto conflict = find_conflict(exchange, cluster, id);
+  if (!conflict) return;
+  std::string current;
+  for (const auto& document : cluster.backup().documents)
+    if (document->key == conflict->key) current = document->body;
+  exchange->send_json(200, conflict_json(*conflict, current));
+}
+
+void restore_conflict(const ExchangePtr& exchange, Cluster& cluster, const std::string& id) {
+  const auto conflict = find_conflict(exchange, cluster, id);
+  if (!conflict) return;
+  if (const std::string why = why_not_restored(*conflict); !why.empty())
+    return exchange->send_error(409, why);
+  Backup version;
+  version.entries.push_back({conflict->key, {}, conflict->lost_body});
+  cluster.restore(
+      std::move(version), {false, true, false}, [exchange](const Result<std::string>& steps) {
+        if (!steps)
+          return exchange->send_error(to_api_error(steps.error()).status, steps.error().message);
+        // A restore reports what it skips with two leading spaces.
+        if (steps->starts_with("  "))
+          return exchange->send_error(409, steps->substr(2, steps->size() - 3));
+        exchange->send_json(200, dump(Json{{"result", *steps}}));
+      });
+}
+
+void dismiss_conflict(const ExchangePtr& exchange, Cluster& cluster, const std::string& id) {
+  const auto conflict = find_conflict(exchange, cluster, id);
+  if (!conflict) return;
+  if (conflict->key.starts_with(kKeptCopyPrefix)) {
+    const std::string name = conflict->key.substr(kKeptCopyPrefix.size());
+    return exchange->send_error(
+        409, name + " is a copy of a volume, and is listed for as long as it exists. To delete " +
+                 "its data, run `kith volume rm " + name + "`");
+  }
+  if (cluster.storage() == nullptr) return exchange->send_error(404, "page not found");
+  cluster.storage()->dismiss(*conflict);
+  exchange->send_json(200, dump(Json{{"id", conflict_id(*conflict)}}));
+}
+
+}  // namespace kith

@@ -1,0 +1,22 @@
+#pragma once
+
+#include <string>
+
+#include "api/cluster.h"
+#include "io/http_server.h"
+
+namespace kith {
+
+// The routes under /kith/v1/conflicts/{id}.
+
+/// 12 hexadecimal digits, equal on every node.
+[[nodiscard]] std::string conflict_id(const ConflictEntry& conflict);
+
+/// The conflict, with the version that is in effect now as `current`.
+void show_conflict(const ExchangePtr& exchange, const Cluster& cluster, const std::string& id);
+/// Writes the overwritten version again, as a new change. The conflict stays listed.
+void restore_conflict(const ExchangePtr& exchange, Cluster& cluster, const std::string& id);
+/// Removes it from this node's list.
+void dismiss_conflict(const ExchangePtr& exchange, Cluster& cluster, const std::string& id);
+
+}  // namespace kith

@@ -1,0 +1,247 @@
+#include "api/health/service_health.h"
+
+#include <doctest/doctest.h>
+
+#include <deque>
+
+#include "api/health/disk_use.h"
+#include "api/health/host_loss.h"
+#include "base/hash.h"
+#include "fake_cluster.h"
+#include "state/voters_doc.h"
+
+namespace kith {
+namespace {
+
+constexpr WallTime kNow{1'700'000'100'000};
+
+/// Hosts ant, bee and cat, with placement worked out from the tasks as an agent does it.
+struct World {
+  std::vector<NodeEntry> nodes = {test::make_node(1, "ant"), test::make_node(2, "bee"),
+                                  test::make_node(3, "cat")};
+  std::deque<ServiceEntry> services;
+  std::deque<TaskRecord> tasks;
+  std::map<std::string, StorageNeeds> needs;
+  Presence presence = Presence::kData;  ///< of every volume on the first host
+  std::map<NodeId, CopiesDoc> copies;
+
+  /// One running replica on each of `hosts`. Add services in the order of their names.
+  ServiceDoc& add(const std::string& name, const std::vector<size_t>& hosts) {
+    ServiceDoc& doc = services
+                          .emplace_back(test::make_service(
+                              name, R"({"Name":")" + name +
+                                        R"(","TaskTemplate":{"ContainerSpec":{"Image":"i"}}})"))
+                          .doc;
+    doc.spec.replicas = static_cast<uint32_t>(hosts.size());
+    for (uint32_t i = 0; i < hosts.size(); ++i)
+      tasks.emplace_back(test::make_task(doc, i + 1, id(hosts[i]))).since = kNow;
+    return doc;
+  }
+  ServiceDoc& add_with_volume(const std::string& name, Failover failover) {
+    ServiceDoc& doc = add(name, {0});
+    doc.spec.failover = failover;
+    if (failover == Failover::kPinned) doc.homes[1] = id(0);
+    needs[name].items = {{{StorageItem::Kind::kVolume, name}, 0, true, true, true}};
+    return doc;
+  }
+  [[nodiscard]] NodeId id(size_t host) const { return nodes.at(host).view.id; }
+
+  std::vector<ServiceHealth> all() {
+    PlacementView view;
+    for (const NodeEntry& node : nodes) view.nodes.push_back(node.view);
+    StorageView storage;
+    for (const NodeView& node : view.nodes)
+      storage.hosts.push_back(
+          {node.id, &node, nullptr, true, copies.contains(node.id) ? &copies[node.id] : nullptr});
+    std::deque<StorageReport> reports;
+    for (const ServiceEntry& entry : services) {
+      if (!needs.contains(entry.doc.name)) continue;
+      auto& service =
+          storage.services.emplace_back(StorageView::Service{&entry.doc, &needs[entry.doc.name]});
+      for (const NodeView& node : view.nodes) {
+        const bool has = node.id == id(0) || presence == Presence::kShared;
+        service.reports[node.id] = &reports.emplace_back(StorageReport{
+            entry.doc.id,
+            {{service.needs->items[0].item.hash(), has ? presence : Presence::kMissing, -1, {}}}});
+      }
+      service.tasks.push_back({1, id(0), true, 1});
+    }
+    const StoragePlan plan = plan_storage(storage);
+    for (const ServiceEntry& entry : services) view.services.push_back(plan.limited(entry.doc));
+    for (const TaskRecord& task : tasks)
+      if (task.state == TaskState::kRunning)
+        view.seats.push_back(
+            {task.slot, task.node, task.service_id, task.generation, 1, true, false, {}, 0});
+    put_in_order(view);
+    const Ring ring(view);
+    const Assignment assignment = assign(view, ring);
+    const PlacementInput input{view, ring, assignment, storage, plan};
+    auto out = service_health(std::vector(services.begin(), services.end()),
+                              std::vector(tasks.begin(), tasks.end()), nodes, &input, kNow);
+    add_survival(out, input);
+    return out;
+  }
+  ServiceHealth first() { return all().front(); }
+};
+
+void back_off(TaskRecord& task, uint32_t failures) {
+  task.state = TaskState::kReady;
+  task.backing_off = true;
+  task.failures = failures;
+  task.error = "task: non-zero exit (1)";
+}
+
+TEST_CASE("health: a service is up, degraded or down by how many of its replicas run") {
+  World world;
+  world.add("web", {0, 1});
+  CHECK(world.first().state == ServiceState::kUp);
+  CHECK(world.first().reason.empty());
+  CHECK(world.first().hosts == std::vector<std::string>{"ant", "bee"});
+  back_off(world.tasks[1], 1);
+  CHECK(world.first().state == ServiceState::kDegraded);
+  CHECK(world.first().reason == "web.2 failed on bee and is restarting: task: non-zero exit (1).");
+  back_off(world.tasks[0], 4);
+  CHECK(world.first().state == ServiceState::kDown);
+  CHECK(world.first().problem == ServiceProblem::kCrashLoop);
+  CHECK(world.first().reason ==
+        "web.1 keeps failing on ant (4 times in a row): task: non-zero exit (1).");
+}
+
+TEST_CASE("health: a crash loop shows between its crashes, and ends with a long run") {
+  World world;
+  world.add("web", {0});
+  world.tasks[0].failures = 5;
+  CHECK(world.first().problem == ServiceProblem::kCrashLoop);
+  world.tasks[0].since = {kNow.ms - 3'600'000};
+  CHECK(world.first().state == ServiceState::kUp);
+}
+
+TEST_CASE("health: a task that starts is no problem until its deadline, one that waits is") {
+  World world;
+  world.add("web", {0});
+  TaskRecord& task = world.tasks[0];
+  task.state = TaskState::kPreparing;
+  task.message = "pulling 3 of 7 layers";
+  CHECK(world.first().state == ServiceState::kStarting);
+  CHECK(world.first().reason == "web.1 is starting on ant: pulling 3 of 7 layers.");
+  task.since = {kNow.ms - 3'600'000};
+  CHECK(world.first().state == ServiceState::kDown);
+  task.message = kUnscheduledMessage;
+  task.error = "no suitable node (3 nodes: drained)";
+  CHECK(world.first().problem == ServiceProblem::kWaiting);
+  CHECK(world.first().reason == "web.1 is pending: no suitable node (3 nodes: drained).");
+}
+
+TEST_CASE("health: a task on a host whose Docker is down does not count as running") {
+  World world;
+  world.add("web", {0});
+  world.nodes[0].view.engine.up = false;
+  CHECK(world.first().state == ServiceState::kDown);
+}
+
+TEST_CASE("health: zero replicas and a successful exit are no problems, a final failure is") {
+  World world;
+  world.add("idle", {});
+  world.add("init", {0});
+  world.tasks[0].desired = TaskState::kShutdown;
+  world.tasks[0].state = TaskState::kComplete;
+  CHECK(world.all()[0].state == ServiceState::kStopped);
+  CHECK(world.all()[1].state == ServiceState::kCompleted);
+  world.tasks[0].state = TaskState::kFailed;
+  CHECK(world.all()[1].state == ServiceState::kDown);
+}
+
+TEST_CASE("health: a global service that no host may run is down") {
+  World world;
+  ServiceDoc& doc = world.add("agent", {});
+  doc.spec.mode = ServiceMode::kGlobal;
+  doc.spec.constraints = {"node.hostname == dog"};
+  CHECK(world.first().state == ServiceState::kDown);
+}
+
+TEST_CASE("survival: constraints, free memory and manual failover decide") {
+  World world;
+  ServiceSpec& spec = world.add("web", {0}).spec;
+  CHECK(world.first().survival == Survival::kYes);
+  CHECK(world.first().critical_hosts.empty());
+  SUBCASE("a constraint") {
+    spec.constraints = {"node.hostname == ant"};
+  }
+  SUBCASE("manual failover") {
+    spec.failover = Failover::kManual;
+  }
+  SUBCASE("other services have reserved the memory") {
+    spec.reservations.memory_bytes = 5'000'000'000;
+    world.add("zoo", {1, 2}).spec.reservations.memory_bytes = 5'000'000'000;
+    CHECK(world.all()[1].survival == Survival::kDegraded);
+    CHECK(world.all()[1].critical_hosts == std::vector<std::string>{"bee", "cat"});
+  }
+  CHECK(world.first().survival == Survival::kNo);
+  CHECK(world.first().critical_hosts == std::vector<std::string>{"ant"});
+}
+
+TEST_CASE("survival: a local volume ties a service to its host, or stays behind") {
+  World world;
+  world.add_with_volume("db", Failover::kPinned);
+  world.add_with_volume("eager", Failover::kEager);
+  CHECK(world.first().survival == Survival::kNo);
+  CHECK(world.first().survival_reason ==
+        "If ant fails, db.1 waits for ant, which has its volume db.");
+  CHECK(world.all()[1].survival == Survival::kLosesData);
+  world.presence = Presence::kShared;
+  CHECK(world.all()[1].survival == Survival::kYes);
+}
+
+TEST_CASE("survival: a standby copy helps only while it is current") {
+  World world;
+  ServiceDoc& doc = world.add_with_volume("db", Failover::kEager);
+  doc.spec.labels["io.kith.failover"] = "eager";
+  world.needs["db"].copies.count = 2;
+  const StorageItem item = world.needs["db"].items[0].item;
+  PublishedCopy standby;
+  standby.copy.round = 7;
+  standby.since = {hash_combine(stable_hash(doc.id), doc.storage.copies_since) >> 16};
+  world.copies[world.id(1)].copies[item] = standby;
+  PublishedCopy& primary = world.copies[world.id(0)].copies[item] = standby;
+  primary.copy.role = CopyRole::kPrimary;
+  primary.standbys[world.id(1)] = StandbyState::kCurrent;
+  CHECK(world.first().survival == Survival::kYes);
+  CHECK(world.first().survival_reason ==
+        "If ant fails, db.1 starts on the standby copy on bee after 3 min.");
+  primary.standbys[world.id(1)] = StandbyState::kStale;
+  CHECK(world.first().survival == Survival::kNo);
+}
+
+TEST_CASE("survival: a majority service depends on every voter once one is down") {
+  World world;
+  for (NodeEntry& node : world.nodes) node.view.labels[std::string(kVotesLabel)] = "yes";
+  world.add("db", {0}).spec.failover = Failover::kMajority;
+  CHECK(world.first().survival == Survival::kYes);
+  world.nodes[2].view.liveness = Liveness::kDead;
+  CHECK(world.first().survival == Survival::kNo);
+  CHECK(world.first().critical_hosts == std::vector<std::string>{"ant", "bee"});
+}
+
+TEST_CASE("survival: of 1,000 tasks on 50 hosts, exactly those with volumes are at risk") {
+  World world;
+  for (uint8_t i = 4; i <= 50; ++i) world.nodes.push_back(test::make_node(i, std::to_string(i)));
+  for (size_t i = 100; i < 200; ++i)
+    world.add_with_volume("db" + std::to_string(i), Failover::kPinned);
+  for (size_t i = 100; i < 400; ++i)
+    world.add("web" + std::to_string(i), {i % 50, (i + 1) % 50, (i + 2) % 50});
+  for (const ServiceHealth& service : world.all())
+    CHECK(service.survival == (service.name.starts_with("db") ? Survival::kNo : Survival::kYes));
+}
+
+TEST_CASE("disks: a large disk is not full at 95 %, and inodes count") {
+  constexpr uint64_t kGb = 1'000'000'000;
+  CHECK_FALSE(DiskUse{"docker", "/d", 8000 * kGb, 300 * kGb, 0, 0}.nearly_full());
+  CHECK_FALSE(DiskUse{"docker", "/d", 32 * kGb, 2 * kGb, 0, 0}.full());
+  CHECK(DiskUse{"docker", "/d", 32 * kGb, 2 * kGb, 0, 0}.nearly_full());
+  CHECK(DiskUse{"docker", "/d", 32 * kGb, kGb / 2, 0, 0}.full());
+  CHECK(DiskUse{"docker", "/d", 32 * kGb, 20 * kGb, 1'000'000, 3}.text("nas").starts_with(
+      "Docker's disk on nas is full: /d has 3 inodes free."));
+}
+
+}  // namespace
+}  // namespace kith
