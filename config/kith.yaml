@@ -99,9 +99,12 @@ volumes:
 api:
   # Docker's API for the whole cluster: DOCKER_HOST=unix:///run/kith/docker.sock
   socket: /run/kith/docker.sock
-  # Read-only HTTP without authentication: metrics, status, nodes, services, tasks and events.
-  # See docs/reference/http-api.md. off: no listener.
+  # The dashboard, which needs a login from `kith ui`, and read-only HTTP without authentication:
+  # metrics, status, nodes, services, tasks and events (docs/reference/http-api.md). off: no listener.
   listen: 127.0.0.1:7118
+  # The DNS names under which browsers reach that listener, such as [nas.lan]. Addresses, localhost
+  # and the names of nodes always work.
+  names: []
 
 overlay:
   # Where the subnets of overlay networks come from, unless one is named with --subnet. Change it if

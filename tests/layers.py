@@ -21,10 +21,11 @@ MAY_INCLUDE = {
     "report": {"base", "state", "placement"},
     "node": EVERYTHING - {"io", "api"},
     "api": EVERYTHING - {"api"},
+    "dashboard": {"base", "io", "gossip", "state", "placement", "engine", "report", "api"},
     "compose": {"base"},
     "volumes": {"base", "io", "gossip", "state"},
     "cli": {"base", "io", "api", "compose", "volumes"},
-    "agent": EVERYTHING | {"cli", "node", "volumes"},
+    "agent": EVERYTHING | {"cli", "dashboard", "node", "volumes"},
 }
 
 # The words that placement shares with both.

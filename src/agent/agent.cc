@@ -15,6 +15,7 @@
 #include "agent/host_tuning.h"
 #include "agent/identity_file.h"
 #include "agent/log.h"
+#include "dashboard/dashboard.h"
 #include "engine/docker/task_files.h"
 #include "membership/knobs.h"
 
@@ -86,6 +87,7 @@ Agent::Agent(Loop& loop, const Config& config, std::string name, std::string add
 
 Agent::~Agent() {
   cluster_socket_.reset();
+  dashboard_.reset();
   api_.reset();
   storage_.reset();
   copies_.reset();
@@ -211,6 +213,7 @@ Status Agent::start() {
 
   ApiConfig api;
   api.socket = config_.api.socket;
+  api.names = config_.api.names;
   api.socket_options.keep_as = "api";
   api.socket_options.inherited = api_socket.fd();
   if (!config_.api.listen.empty()) {
@@ -221,6 +224,9 @@ Status Agent::start() {
   auto server = ApiServer::open(loop_, *this, api);
   if (!server) return fail(server.error());
   api_ = std::move(*server);
+  dashboard_ = std::make_unique<Dashboard>(
+      loop_, *this, *api_, load_logins(config_.data_dir),
+      [folder = config_.data_dir](const std::string& text) { return save_logins(folder, text); });
   if (!config_.engine.docker_socket.empty()) {
     auto overlay = OverlayDriver::open(loop_, config_.engine.docker_socket, address_,
                                        [this](const OverlayEvent& event) {

@@ -32,6 +32,7 @@ namespace kith {
 
 class AgentCopies;
 class ClusterSocket;
+class Dashboard;
 
 /// The one place where a Node meets sockets, clocks, disk and Docker, all on one loop.
 class Agent final : public Cluster {
@@ -204,6 +205,7 @@ class Agent final : public Cluster {
   std::unique_ptr<TrafficDriver> traffic_;
   std::unique_ptr<PathDriver> paths_;
   std::unique_ptr<ApiServer> api_;
+  std::unique_ptr<Dashboard> dashboard_;
   std::unique_ptr<ClusterSocket> cluster_socket_;  ///< null on a witness
   std::map<uint64_t, Created> waiting_edits_;
   std::map<uint64_t, Attached> waiting_attached_;

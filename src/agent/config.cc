@@ -27,6 +27,7 @@ constexpr size_t kMaxFile = 1 << 20;
 constexpr size_t kMaxKeyFile = 4096;
 constexpr size_t kMaxSeeds = 1024;
 constexpr size_t kMaxLabels = 256;
+constexpr size_t kMaxApiNames = 256;
 
 /// One key of the schema: how its YAML value is put into the Config. An Error's message is the part
 /// after `FILE:LINE: KEY: `.
@@ -188,6 +189,25 @@ Status apply_listen(const YAML::Node& node, Config& config) {
   return {};
 }
 
+Status apply_api_names(const YAML::Node& node, Config& config) {
+  if (!node.IsSequence())
+    return fail(ErrorCode::kInvalid, shown(node) + " where a list of names belongs: [nas.lan]");
+  if (node.size() > kMaxApiNames) return fail(ErrorCode::kInvalid, "more than 256 names");
+  const auto in_name = [](unsigned char letter) {
+    return std::isalnum(letter) != 0 || letter == '-' || letter == '_' || letter == '.';
+  };
+  for (const auto& item : node) {
+    auto text = scalar(item);
+    if (!text) return fail(text.error());
+    if (text->empty() || text->size() > 253 || !std::ranges::all_of(*text, in_name))
+      return fail(
+          ErrorCode::kInvalid,
+          "`" + *text + "` is not a host name like nas.lan; leave out scheme, port and `*`");
+    config.api.names.push_back(*text);
+  }
+  return {};
+}
+
 Status apply_pool(const YAML::Node& node, Config& config) {
   auto text = scalar(node);
   if (!text) return fail(text.error());
@@ -289,6 +309,7 @@ std::vector<Entry> schema() {
                    return apply_path(node, config.api.socket, 107);
                  }});
   all.push_back({"api.listen", "127.0.0.1:7118", apply_listen});
+  all.push_back({"api.names", "[]", apply_api_names});
   const OverlayConfig overlay;
   all.push_back({"overlay.pool", overlay.pool.text(), apply_pool});
   all.push_back(numeric("overlay.network_prefix", overlay.network_prefix, 8, 24,

@@ -43,6 +43,7 @@ struct Config {
   struct Api {
     std::string socket = "/run/kith/docker.sock";
     std::string listen = "127.0.0.1:7118";  ///< empty: off
+    std::vector<std::string> names;
   } api;
 
   OverlayConfig overlay;

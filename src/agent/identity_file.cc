@@ -21,7 +21,7 @@ namespace kith {
 namespace {
 
 /// What this file's functions keep in data_dir.
-constexpr std::array<std::string_view, 4> kFiles = {"identity", "epoch", "ring", "key"};
+constexpr std::array<std::string_view, 5> kFiles = {"identity", "epoch", "ring", "key", "logins"};
 
 const Bytes kUnreadable{0};
 
@@ -175,6 +175,17 @@ Result<std::string> restore_votes(const std::string& data_dir, std::map<std::str
 
 Status save_epoch(const std::string& data_dir, uint64_t epoch) {
   return replace_file(data_dir, data_dir + "/epoch", std::to_string(epoch) + "\n");
+}
+
+std::string load_logins(const std::string& data_dir) {
+  std::ifstream in(data_dir + "/logins");
+  std::string text;
+  std::getline(in, text);
+  return text;
+}
+
+Status save_logins(const std::string& data_dir, const std::string& text) {
+  return replace_file(data_dir, data_dir + "/logins", text + "\n");
 }
 
 Status empty_data_dir(const std::string& data_dir) {

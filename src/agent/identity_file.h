@@ -34,6 +34,10 @@ namespace kith {
 [[nodiscard]] Result<std::string> restore_votes(const std::string& data_dir,
                                                 std::map<std::string, Bytes>& meta);
 
+/// `<data_dir>/logins`: the dashboard's logins, as Logins encodes them. Empty if there are none.
+[[nodiscard]] std::string load_logins(const std::string& data_dir);
+[[nodiscard]] Status save_logins(const std::string& data_dir, const std::string& text);
+
 /// Nothing of kith's stays in `data_dir`, nor the folder if nothing else is in it. No agent may
 /// have it open.
 [[nodiscard]] Status empty_data_dir(const std::string& data_dir);

@@ -7,6 +7,8 @@
 #include <filesystem>
 #include <fstream>
 
+#include "api/network_request.h"
+
 namespace kith {
 namespace {
 
@@ -40,12 +42,17 @@ ApiServer::ApiServer(Loop& loop, Cluster& cluster)
           loop, [this](const ExchangePtr& exchange) { handle(exchange, Access::kAdmin); },
           patient()),
       network_server_(loop, [this, &cluster](const ExchangePtr& exchange) {
-        if (const auto ok = check_network_request(exchange->request(), cluster); !ok)
+        if (const auto ok = check_network_request(exchange->request(), cluster, names_); !ok)
           return exchange->send_error(ok.error().status, ok.error().message);
         handle(exchange, Access::kPublic);
       }) {}
 
 void ApiServer::handle(const ExchangePtr& exchange, Access access) {
+  if (mounted_ && mounted_(exchange, access)) return;
+  const std::string& method = exchange->request().method;
+  if (access == Access::kPublic && method != "GET" && method != "HEAD")
+    return exchange->send_error(405,
+                                "this port answers GET only; changes go through the unix socket");
   if (NativeApi::owns(exchange->request().path))
     native_.handle(exchange, access);
   else
@@ -55,6 +62,7 @@ void ApiServer::handle(const ExchangePtr& exchange, Access access) {
 Result<std::unique_ptr<ApiServer>> ApiServer::open(Loop& loop, Cluster& cluster,
                                                    const ApiConfig& config) {
   std::unique_ptr<ApiServer> server(new ApiServer(loop, cluster));
+  server->names_ = config.names;
   if (auto status = server->listen(loop, config); !status) return fail(status.error());
   return server;
 }

@@ -1,9 +1,11 @@
 #pragma once
 
+#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
 #include <utility>
+#include <vector>
 
 #include "api/cluster.h"
 #include "api/docker/docker_api.h"
@@ -19,6 +21,7 @@ struct ApiConfig {
   std::string group = "docker";    ///< of the socket's file, if the host has such a group
   std::optional<Endpoint> listen;  ///< reads of the native API over TCP; nothing: off
   ListenOptions socket_options = {};
+  std::vector<std::string> names = {};  ///< further values of Host that `listen` accepts
 };
 
 /// Both APIs on the unix socket, and reads of kith's own on TCP. Destroying it cuts every client
@@ -35,6 +38,10 @@ class ApiServer {
   /// As a client of the unix socket.
   void serve(ByteStream stream) { local_server_.serve(std::move(stream)); }
 
+  /// Sees each request before both APIs do, after the Host and Origin checks. True: it answers.
+  using Mounted = std::function<bool(const ExchangePtr&, Access)>;
+  void mount(Mounted handler) { mounted_ = std::move(handler); }
+
   [[nodiscard]] size_t connections() const {
     return local_server_.connections() + network_server_.connections();
   }
@@ -46,6 +53,8 @@ class ApiServer {
   Status listen(Loop& loop, const ApiConfig& config);
   void handle(const ExchangePtr& exchange, Access access);
 
+  std::vector<std::string> names_;
+  Mounted mounted_;
   DockerApi docker_;
   NativeApi native_;
   HttpServer local_server_;

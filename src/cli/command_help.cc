@@ -52,6 +52,9 @@ const std::map<std::string, std::string>& examples() {
       {"kith service ls", "kith service ls"},
       {"kith service ps", "kith service ps web"},
       {"kith status", "kith status"},
+      {"kith ui", "kith ui\nkith ui --url https://kith.example.org --expires 90d"},
+      {"kith ui ls", "kith ui ls"},
+      {"kith ui revoke", "kith ui revoke 3f9c01d2a7be\nkith ui revoke --all"},
       {"kith version", "kith version"},
   };
   return kExamples;

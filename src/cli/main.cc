@@ -5,11 +5,13 @@
 
 #include <CLI/CLI.hpp>
 
+#include "base/listed.h"
 #include "base/suggest.h"
 #include "cli/command_help.h"
 #include "cli/commands.h"
 #include "cli/stack_commands.h"
 #include "cli/terminal.h"
+#include "cli/ui_commands.h"
 #include "cli/volume_commands.h"
 
 namespace kith {
@@ -28,6 +30,7 @@ struct Options {
   std::vector<std::string> names;
   StackChoice stack;
   RestoreOptions restore;
+  UiOptions ui;
   bool check = false;
   bool follow = false;
   bool all = false;
@@ -56,6 +59,7 @@ class CommandLine {
     app_.set_version_flag("--version", "kith " KITH_VERSION);
     host_commands();
     cluster_commands();
+    ui_commands();
     key_commands();
     stack_commands();
     task_commands();
@@ -66,6 +70,7 @@ class CommandLine {
     backup_commands();
     help_commands();
     add_examples(app_, "kith");
+    list_in_one_line({"version", "completions", "man"});
   }
 
   int run(int argc, char** argv) {
@@ -167,6 +172,22 @@ class CommandLine {
               [&o] { return list_service_tasks(o.agent(), o.names, o.shape()); })
         ->add_option("SERVICE", o.names, "Names or ids")
         ->required();
+  }
+
+  void ui_commands() {
+    Options& o = options_;
+    CLI::App* ui = app_.add_subcommand("ui", "Print a one-time login link for the dashboard");
+    ui->fallthrough()->require_subcommand(0, 1)->callback([this, ui, &o] {
+      if (ui->get_subcommands().empty()) run_ = [&o] { return print_login_link(o.agent(), o.ui); };
+    });
+    ui->add_option("--expires", o.ui.expires, "How long the login lasts, such as 12h; default 7d");
+    ui->add_option("--url", o.ui.url, "Where your browser reaches this host's dashboard");
+    add_table(*ui, "ls", "List the logins of this host's dashboard",
+              [&o] { return list_logins(o.agent(), o.shape()); });
+    CLI::App* revoke = add(*ui, "revoke", "End logins of this host's dashboard",
+                           [&o] { return revoke_logins(o.agent(), o.names, o.all); });
+    CLI::Option* ids = revoke->add_option("ID", o.names, "As `kith ui ls` shows them");
+    revoke->add_flag("-a,--all", o.all, "All logins, and unused links")->excludes(ids);
   }
 
   void key_commands() {
@@ -305,6 +326,11 @@ class CommandLine {
     });
   }
 
+  /// Keeps `kith --help` on one screen.
+  void list_in_one_line(const std::vector<std::string>& commands) {
+    for (const std::string& name : commands) app_.get_subcommand(name)->group("");
+    app_.footer("More commands: " + listed(commands) + "\n" + app_.get_footer());
+  }
   static std::vector<CLI::App*> commands_of(CLI::App& of) {
     return of.get_subcommands([](CLI::App*) { return true; });
   }

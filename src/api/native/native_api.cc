@@ -15,7 +15,6 @@
 #include "api/native/native_json.h"
 #include "api/native/public_view.h"
 #include "api/time_text.h"
-#include "io/address.h"
 
 namespace kith {
 namespace {
@@ -48,12 +47,6 @@ Answer<std::string> find_key(const std::vector<KeyEntry>& keys, std::string_view
   return refuse(found.empty() ? 404 : 400, "key " + std::string(text) +
                                                (found.empty() ? " not found" : " is ambiguous") +
                                                "; `kith key ls` lists the ring");
-}
-
-// `[::1]:7118` -> `::1`
-std::string host_of(std::string_view authority) {
-  if (authority.starts_with('[')) return std::string(authority.substr(1, authority.find(']') - 1));
-  return std::string(authority.substr(0, authority.rfind(':')));
 }
 
 /// The slots that wait for this node once it has left.
@@ -97,26 +90,6 @@ Answer<SlotKey> parse_slot(std::string_view text, const ClusterReader& cluster) 
   if (!node) return tl::unexpected(node.error());
   out.node = (*node)->view.id;
   return out;
-}
-
-Answer<void> check_network_request(const HttpRequestHead& request, const Cluster& cluster) {
-  if (request.method != "GET" && request.method != "HEAD")
-    return refuse(405, "this port answers GET only; changes go through the unix socket");
-  const auto allowed = [&](const std::string& host) {
-    if (host == "localhost" || to_sockaddr(Endpoint{host, 1})) return true;
-    const auto nodes = cluster.nodes();
-    return std::any_of(nodes.begin(), nodes.end(),
-                       [&](const NodeEntry& node) { return node.view.name == host; });
-  };
-  const std::string host = host_of(request.headers.get("Host"));
-  if (!allowed(host))
-    return refuse(403, "Host '" + host + "' is neither an address, localhost, nor a node's name");
-  const std::string* origin = request.headers.find("Origin");
-  if (origin == nullptr) return {};
-  const size_t scheme = origin->find("://");
-  if (scheme == origin->npos || host_of(origin->substr(scheme + 3)) != host)
-    return refuse(403, "Origin '" + *origin + "' is another site");
-  return {};
 }
 
 NativeApi::NativeApi(Loop& loop, Cluster& cluster)

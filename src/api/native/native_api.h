@@ -100,10 +100,4 @@ class NativeApi {
 /// `web.2`, or `web.nas` and `web.<node id>` for a global service's slot.
 [[nodiscard]] Answer<SlotKey> parse_slot(std::string_view text, const ClusterReader& cluster);
 
-/// Nothing if a request from the network may be answered. A page of another site that a browser
-/// shows can reach this port under a name of its own, and must be told nothing: Host has to be a
-/// numeric address, `localhost` or a node's name, and Origin, if any, the same host.
-[[nodiscard]] Answer<void> check_network_request(const HttpRequestHead& request,
-                                                 const Cluster& cluster);
-
 }  // namespace kith

@@ -6,6 +6,7 @@
 #include "api/cluster_copies.h"
 #include "api/cluster_storage.h"
 #include "api/error.h"
+#include "api/filters.h"
 #include "api/json.h"
 #include "io/http.h"
 #include "placement/storage_hosts.h"
@@ -151,7 +152,10 @@ StorageQuestion StorageApi::question_about(const std::string& name) const {
 
 void StorageApi::list(const ExchangePtr& exchange, const std::string& name) {
   if (!admit(exchange)) return;
-  survey(question_about(name), [this, exchange, name](const Survey::Outcome& outcome) {
+  StorageQuestion question = question_about(name);
+  if (const std::string* sizes = exchange->request().query_value("sizes"))
+    question.measure = docker_bool(*sizes);
+  survey(question, [this, exchange, name](const Survey::Outcome& outcome) {
     std::vector<VolumeCopy> copies = volume_copies(cluster_, outcome);
     if (!name.empty())
       std::erase_if(copies, [&](const VolumeCopy& copy) { return copy.item != item_named(name); });

@@ -1,0 +1,260 @@
+#include "dashboard/dashboard.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "api/network_request.h"
+#include "dashboard/actions.h"
+#include "dashboard/assets.h"
+#include "dashboard/http_reply.h"
+#include "dashboard/log_relay.h"
+#include "dashboard/login_api.h"
+#include "dashboard/page_json.h"
+#include "dashboard/shared_answers.h"
+#include "dashboard/usage_survey.h"
+
+namespace kith {
+namespace {
+
+// How old an answer may be. The web client polls at least as rarely.
+constexpr Duration kStateAge = std::chrono::milliseconds(500);
+constexpr Duration kOwnUsageAge = std::chrono::seconds(1);
+constexpr Duration kSurveyAge = std::chrono::milliseconds(2500);
+constexpr Duration kSurvivalAge = std::chrono::seconds(4);  ///< runs placement for every host
+constexpr Duration kSizesAge = std::chrono::seconds(60);  ///< measuring reads every volume's files
+
+constexpr Duration kRelayTimeout = std::chrono::seconds(45);
+
+/// The page may load its own script and style and call its own agent, and no other page may frame
+/// it. Trusted Types makes a browser refuse any string as HTML.
+constexpr const char* kPagePolicy =
+    "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; "
+    "base-uri 'none'; form-action 'none'; frame-ancestors 'none'; "
+    "require-trusted-types-for 'script'";
+
+void send_asset(const ExchangePtr& exchange, std::string_view name) {
+  const auto assets = dashboard_assets();
+  const auto asset = std::ranges::find(assets, name, &Asset::name);
+  if (asset == assets.end()) return send_refusal(exchange, {404, "page not found"});
+  const bool gzip = exchange->request().headers.has_token("Accept-Encoding", "gzip");
+  const std::string etag = '"' + std::string(dashboard_build()) + (gzip ? "-gzip\"" : "\"");
+  HttpHeaders headers{{"Content-Type", std::string(asset->content_type)},
+                      {"Content-Security-Policy", kPagePolicy},
+                      {"X-Content-Type-Options", "nosniff"},
+                      {"Referrer-Policy", "same-origin"},
+                      {"Cache-Control", "no-cache"},
+                      {"Vary", "Accept-Encoding"},
+                      {"ETag", etag}};
+  if (client_has(exchange->request(), etag)) return exchange->send(304, headers, {});
+  if (gzip) headers.add("Content-Encoding", "gzip");
+  exchange->send(200, headers, std::string(as_text(gzip ? asset->gzipped : asset->plain)));
+}
+
+}  // namespace
+
+class Dashboard::Server {
+ public:
+  struct Call {
+    const ExchangePtr& exchange;
+    std::string argument;  ///< the path's `{parameter}`
+  };
+  struct Row {
+    Route route;
+    void (*handler)(Server&, const Call&);
+  };
+
+  Server(Loop& loop, Cluster& cluster, ApiServer& api, const std::string& logins, SaveLogins save)
+      : cluster_(cluster),
+        api_(api),
+        logins_(loop, logins, std::move(save)),
+        answers_(loop),
+        calls_(loop, cluster, [&api](ByteStream stream) { api.serve(std::move(stream)); }),
+        actions_(cluster, calls_, [this] { answers_.expire("/ui/api/state"); }),
+        logs_(loop, [this](const HttpRequestHead& request) { return logins_.logged_in(request); }),
+        meter_(loop) {
+    api_.mount([this](const ExchangePtr& exchange, Access access) {
+      return access == Access::kAdmin ? from_socket(exchange) : from_browser(exchange);
+    });
+  }
+  ~Server() { api_.mount({}); }
+
+  static std::span<const Row> browser_rows() {
+    using enum Access;
+    static const Row kRows[] = {
+        {{"GET", "/", kPublic},
+         [](Server&, const Call& c) { send_asset(c.exchange, "index.html"); }},
+        {{"GET", "/ui/assets/{name}", kPublic},
+         [](Server&, const Call& c) { send_asset(c.exchange, c.argument); }},
+        {{"POST", "/ui/api/login", kPublic},
+         [](Server& s, const Call& c) { s.logins_.log_in(c.exchange); }},
+
+        {{"POST", "/ui/api/logout", kAdmin},
+         [](Server& s, const Call& c) { s.logins_.log_out(c.exchange); }},
+        {{"GET", "/ui/api/state", kAdmin},
+         [](Server& s, const Call& c) {
+           s.share(c, [&] { return state_json(s.cluster_, read_now().wall); });
+         }},
+        {{"GET", "/ui/api/survival", kAdmin},
+         [](Server& s, const Call& c) {
+           s.share(
+               c, [&] { return survival_json(s.cluster_, read_now().wall); }, kSurvivalAge);
+         }},
+        {{"GET", "/ui/api/events", kAdmin},
+         [](Server& s, const Call& c) { s.share(c, [&] { return events_json(s.cluster_); }); }},
+        {{"GET", "/ui/api/usage", kAdmin}, [](Server& s, const Call& c) { s.all_usage(c); }},
+        {{"GET", "/ui/api/volumes", kAdmin},
+         [](Server& s, const Call& c) { s.relay(c, "/kith/v1/volumes?sizes=0", kSurveyAge); }},
+        {{"GET", "/ui/api/volume-sizes", kAdmin},
+         [](Server& s, const Call& c) { s.relay(c, "/kith/v1/volumes", kSizesAge); }},
+        {{"GET", "/ui/api/services/{id}", kAdmin},
+         [](Server& s, const Call& c) {
+           s.share(c, [&] { return service_detail_json(s.cluster_, c.argument); });
+         }},
+        {{"GET", "/ui/api/services/{id}/logs", kAdmin},
+         [](Server& s, const Call& c) {
+           s.logs_.open(c.exchange, s.calls_.client_of(s.cluster_.self()), c.argument);
+         }},
+        {{"GET", "/ui/api/hosts/{id}/loss", kAdmin},
+         [](Server& s, const Call& c) {
+           s.share(c, [&] { return host_loss_json(s.cluster_, c.argument); });
+         }},
+        {{"GET", "/ui/api/moves/{slot}", kAdmin},
+         [](Server& s, const Call& c) {
+           s.relay(c, "/kith/v1/move/progress?slot=" + percent_encode(c.argument), kStateAge);
+         }},
+
+        {{"POST", "/ui/api/services/{id}/scale", kAdmin},
+         [](Server& s, const Call& c) { s.actions_.scale(c.exchange, c.argument); }},
+        {{"POST", "/ui/api/services/{id}/restart", kAdmin},
+         [](Server& s, const Call& c) { s.actions_.restart(c.exchange, c.argument); }},
+        {{"POST", "/ui/api/services/{id}/rollback", kAdmin},
+         [](Server& s, const Call& c) { s.actions_.roll_back(c.exchange, c.argument); }},
+        {{"POST", "/ui/api/hosts/{id}/availability", kAdmin},
+         [](Server& s, const Call& c) { s.actions_.set_availability(c.exchange, c.argument); }},
+        {{"POST", "/ui/api/move", kAdmin},
+         [](Server& s, const Call& c) { s.actions_.move(c.exchange); }},
+    };
+    return kRows;
+  }
+
+  static std::span<const Row> socket_rows() {
+    using enum Access;
+    static const Row kRows[] = {
+        {{"POST", "/kith/v1/ui/links", kAdmin}, [](Server& s, const Call& c) { s.make_link(c); }},
+        {{"GET", "/kith/v1/ui/logins", kAdmin},
+         [](Server& s, const Call& c) { s.logins_.list(c.exchange); }},
+        {{"DELETE", "/kith/v1/ui/logins", kAdmin},
+         [](Server& s, const Call& c) { s.logins_.revoke_all(c.exchange); }},
+        {{"DELETE", "/kith/v1/ui/logins/{id}", kAdmin},
+         [](Server& s, const Call& c) { s.logins_.revoke(c.exchange, c.argument); }},
+        {{"GET", "/kith/v1/usage", kAdmin}, [](Server& s, const Call& c) { s.own_usage(c); }},
+    };
+    return kRows;
+  }
+
+ private:
+  /// The row of the request and its call; null if there is none.
+  static std::pair<const Row*, Call> match(std::span<const Row> rows, const ExchangePtr& exchange) {
+    const HttpRequestHead& request = exchange->request();
+    const std::vector<std::string> path = path_segments(request.path);
+    for (const Row& row : rows) {
+      if (!row.route.matches_method(request.method) || !row.route.matches_path(path)) continue;
+      const std::vector<std::string> pattern = path_segments(row.route.path);
+      const auto differs = std::ranges::mismatch(path, pattern).in1;
+      return {&row, {exchange, differs == path.end() ? std::string() : *differs}};
+    }
+    return {nullptr, {exchange, {}}};
+  }
+
+  bool from_socket(const ExchangePtr& exchange) {
+    const auto [row, call] = match(socket_rows(), exchange);
+    if (row != nullptr) row->handler(*this, call);
+    return row != nullptr;
+  }
+
+  bool from_browser(const ExchangePtr& exchange) {
+    const auto [row, call] = match(browser_rows(), exchange);
+    if (row == nullptr) return false;
+    if (const auto admitted = admit(row->route, exchange->request()))
+      row->handler(*this, call);
+    else
+      send_refusal(exchange, admitted.error());
+    return true;
+  }
+
+  Answer<void> admit(const Route& route, const HttpRequestHead& request) const {
+    // Any site may link to the page.
+    if (route.access == Access::kPublic && route.method == "GET") return {};
+    if (auto same = check_same_origin(request); !same) return same;
+    if (route.access == Access::kPublic || logins_.logged_in(request)) return {};
+    return refuse(401, "this needs a login. Run `kith ui` on this host, and open its link");
+  }
+
+  void share(const Call& call, const std::function<Answer<std::string>()>& make,
+             Duration max_age = kStateAge) {
+    answers_.answer(call.exchange, call.exchange->request().path, max_age,
+                    [&](const SharedAnswers::Done& done) { done(make()); });
+  }
+
+  void relay(const Call& call, const std::string& target, Duration max_age) {
+    answers_.answer(call.exchange, target, max_age, [&](SharedAnswers::Done done) {
+      calls_.ask(cluster_.self(), {"GET", target, {}, {}}, kRelayTimeout, std::move(done));
+    });
+  }
+
+  void own_usage(const Call& call) {
+    answers_.answer(call.exchange, "own usage", kOwnUsageAge, [this](SharedAnswers::Done done) {
+      meter_.measure([this, done = std::move(done)](const HostLoad& load) {
+        done(usage_json(load, cluster_));
+      });
+    });
+  }
+
+  void all_usage(const Call& call) {
+    answers_.answer(call.exchange, "all usage", kSurveyAge, [this](SharedAnswers::Done done) {
+      survey_usage(cluster_, calls_, std::move(done));
+    });
+  }
+
+  void make_link(const Call& call) {
+    std::optional<Endpoint> listener = api_.network_address();
+    if (!listener)
+      return send_refusal(call.exchange,
+                          {409,
+                           "the dashboard is off, because api.listen is. Set it to 127.0.0.1:7118 "
+                           "in kith.yaml, and restart the agent"});
+    if (listener->host == "0.0.0.0" || listener->host == "::")
+      for (const NodeEntry& node : cluster_.nodes())
+        if (node.self && node.info) listener->host = node.info->host_address;
+    logins_.make_link(call.exchange, *listener);
+  }
+
+  Cluster& cluster_;
+  ApiServer& api_;
+  LoginApi logins_;
+  SharedAnswers answers_;  ///< before those whose callbacks point into it
+  AgentCalls calls_;
+  Actions actions_;
+  LogRelay logs_;
+  UsageMeter meter_;
+};
+
+Dashboard::Dashboard(Loop& loop, Cluster& cluster, ApiServer& server, const std::string& logins,
+                     SaveLogins save)
+    : server_(std::make_unique<Server>(loop, cluster, server, logins, std::move(save))) {}
+
+Dashboard::~Dashboard() = default;
+
+std::vector<Route> Dashboard::browser_routes() {
+  std::vector<Route> out;
+  for (const Server::Row& row : Server::browser_rows()) out.push_back(row.route);
+  return out;
+}
+
+std::vector<Route> Dashboard::socket_routes() {
+  std::vector<Route> out;
+  for (const Server::Row& row : Server::socket_rows()) out.push_back(row.route);
+  return out;
+}
+
+}  // namespace kith

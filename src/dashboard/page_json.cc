@@ -1,0 +1,199 @@
+#include "dashboard/page_json.h"
+
+#include <algorithm>
+#include <optional>
+#include <set>
+
+#include "api/cluster_storage.h"
+#include "api/health/host_loss.h"
+#include "api/health/service_health.h"
+#include "api/json.h"
+#include "api/lookup.h"
+#include "api/native/native_json.h"
+#include "api/registry_auth.h"
+#include "api/service_view.h"
+#include "api/words.h"
+#include "dashboard/assets.h"
+#include "engine/plan.h"
+#include "state/image_pin.h"
+
+namespace kith {
+namespace {
+
+constexpr size_t kEventsInState = 8;
+
+std::string id_or_empty(const NodeId& node) {
+  return node.none() ? std::string() : node.docker_id();
+}
+
+Json host_row(const NodeEntry& node) {
+  Json labels = Json::array();
+  for (const auto& [key, value] : node.view.labels) labels.push_back(key + "=" + value);
+  return {{"id", node.view.id.docker_id()},
+          {"name", node.view.name},
+          {"version", std::to_string(node.version_index)},  // too large for JavaScript's numbers
+          {"state", node_state(node)},
+          {"availability", availability_word(node.view.availability)},
+          {"address", node.view.address.empty() ? node.address.host : node.view.address},
+          {"kith", node.info ? node.info->version : ""},
+          {"docker", node.view.engine.version},
+          {"docker_error", node.view.engine.error},
+          {"architecture", node.view.engine.architecture},
+          {"cpus", node.view.nano_cpus / 1'000'000'000},
+          {"labels", std::move(labels)}};
+}
+
+Json rollout_row(const ServiceEntry& service, std::span<const TaskRecord> tasks, WallTime now) {
+  const auto report = update_report(service, tasks, now);
+  if (!report) return {};
+  std::set<SlotKey> replaced;
+  for (const TaskRecord& task : tasks_of(service.doc, tasks))
+    if (task.service_id == service.doc.id && task.generation == service.doc.generation &&
+        healthy(task))
+      replaced.insert(task.slot);
+  return {{"state", report->state}, {"message", report->message}, {"done", replaced.size()}};
+}
+
+Json service_row(const ServiceEntry& service, const ServiceHealth& health,
+                 std::span<const TaskRecord> tasks, WallTime now) {
+  const ServiceDoc& doc = service.doc;
+  Json ports = Json::array();
+  for (const PortSpec& port : doc.spec.ports)
+    ports.push_back(
+        {{"published", port.published}, {"target", port.target}, {"protocol", port.protocol}});
+  const ServiceCounts counts = count_tasks(doc, tasks);
+  return {{"id", doc.id},
+          {"name", doc.name},
+          {"stack", health.stack},
+          {"version", std::to_string(service.version_index)},
+          {"mode", mode_word(doc.spec.mode)},
+          {"image", doc.spec.image},
+          {"state", to_string(health.state)},
+          {"reason", health.reason},
+          {"running", health.running},
+          {"desired", health.desired},
+          {"completed", counts.completed},
+          {"total", counts.total},
+          {"hosts", health.hosts},
+          {"ports", std::move(ports)},
+          {"mounts", !doc.spec.mounts.empty()},
+          {"has_previous", !doc.previous_json.empty()},
+          {"rollout", rollout_row(service, tasks, now)}};
+}
+
+Json task_row(const TaskRecord& task, const ServiceDoc& service) {
+  const TaskState desired = desired_state(task, &service);
+  const bool unhealthy = task.state == TaskState::kRunning && task.health == Health::kUnhealthy;
+  return {{"id", task.id},
+          {"service", service.name},
+          {"slot", task.slot.node.none() ? Json(task.slot.index) : Json()},
+          {"host", id_or_empty(task.node)},
+          {"state", unhealthy ? "unhealthy" : to_string(task.state)},
+          {"wanted", desired == TaskState::kRunning || desired == TaskState::kComplete},
+          {"since", task.since.ms},
+          {"error", task.error}};
+}
+
+Json newest_events(const Cluster& cluster, size_t most) {
+  const std::vector<ClusterEvent> events = cluster.recent_events();
+  Json out = Json::array();
+  for (auto one = events.rbegin(); one != events.rend() && out.size() < most; ++one)
+    out.push_back(
+        {{"at", one->at.ms}, {"type", one->type}, {"action", one->action}, {"text", one->text}});
+  return out;
+}
+
+std::string shown_spec(const std::string& spec_json) {
+  auto spec = parse_json(spec_json);
+  if (!spec || !spec->is_object()) return {};
+  hide_registry_auth(*spec);
+  spec->erase(std::string(kImagePinField));
+  return spec->dump(2, ' ', false, Json::error_handler_t::replace);
+}
+
+}  // namespace
+
+std::string state_json(Cluster& cluster, WallTime now) {
+  const StatusReport status = cluster.status();
+  const auto nodes = cluster.nodes();
+  const auto services = cluster.services();
+  const auto tasks = cluster.tasks();
+  std::optional<PlacementInput> placement;
+  if (cluster.storage() != nullptr) placement.emplace(cluster.storage()->placement());
+  const auto health =
+      service_health(services, tasks, nodes, placement ? &*placement : nullptr, now);
+
+  JsonList host_rows;
+  for (const NodeEntry& node : nodes) host_rows.add(host_row(node));
+  JsonList service_rows;
+  JsonList task_rows;
+  for (size_t i = 0; i < services.size(); ++i) {
+    const ServiceDoc& doc = services[i].doc;
+    service_rows.add(service_row(services[i], health[i], tasks, now));
+    for (const TaskRecord& task : tasks_of(doc, tasks))
+      if (task.service_id == doc.id && (task.state <= TaskState::kRunning || present(task)))
+        task_rows.add(task_row(task, doc));
+  }
+  std::string out = dump({{"build", dashboard_build()},
+                          {"cluster", status.cluster},
+                          {"self", status.node_name},
+                          {"warnings", status.warnings},
+                          {"events", newest_events(cluster, kEventsInState)}});
+  out.pop_back();  // the long lists are never held as a tree
+  return out + R"(,"hosts":)" + host_rows.finish() + R"(,"services":)" + service_rows.finish() +
+         R"(,"tasks":)" + task_rows.finish() + "}";
+}
+
+std::string survival_json(Cluster& cluster, WallTime now) {
+  if (cluster.storage() == nullptr) return "{}";
+  const PlacementInput placement = cluster.storage()->placement();
+  auto health =
+      service_health(cluster.services(), cluster.tasks(), cluster.nodes(), &placement, now);
+  add_survival(health, placement);
+  Json out = Json::object();
+  for (const ServiceHealth& one : health)
+    if (one.survival > Survival::kYes)
+      out[one.id] = {{"survival", to_string(one.survival)},
+                     {"hosts", one.critical_hosts},
+                     {"reason", one.survival_reason}};
+  return dump(out);
+}
+
+std::string events_json(const Cluster& cluster) {
+  return dump(newest_events(cluster, kMaxRecentEvents));
+}
+
+Answer<std::string> service_detail_json(const Cluster& cluster, const std::string& service) {
+  const auto services = cluster.services();
+  const auto found = find_service(services, service);
+  if (!found) return tl::unexpected(found.error());
+  const ServiceDoc& doc = (*found)->doc;
+  const auto history = cluster.history();
+  Json tasks = Json::array();
+  for (const TaskRecord& task : tasks_of(doc, history))
+    if (task.service_id == doc.id) tasks.push_back(task_row(task, doc));
+  const auto previous = parse_service_spec(doc.previous_json);
+  return dump(
+      {{"spec", shown_spec(doc.spec_json)},
+       {"previous",
+        previous ? Json{{"image", previous->image}, {"replicas", previous->replicas}} : Json()},
+       {"tasks", std::move(tasks)}});
+}
+
+Answer<std::string> host_loss_json(Cluster& cluster, const std::string& host) {
+  const auto nodes = cluster.nodes();
+  const auto node = find_node(nodes, host);
+  if (!node) return tl::unexpected(node.error());
+  if (cluster.storage() == nullptr) return refuse(404, "page not found");
+  const PlacementInput placement = cluster.storage()->placement();
+  JsonList out;
+  for (const TaskFate& fate : HostLoss(placement).without({(*node)->view.id}))
+    out.add({{"service", fate.slot.service},
+             {"slot", fate.slot.node.none() ? Json(fate.slot.index) : Json()},
+             {"kind", to_string(fate.kind)},
+             {"to", id_or_empty(fate.to)},
+             {"reason", fate.reason}});
+  return out.finish();
+}
+
+}  // namespace kith

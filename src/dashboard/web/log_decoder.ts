@@ -1,0 +1,50 @@
+import { visible } from "./text";
+
+export type LogLine = { at: number; task: string; stderr: boolean; text: string };
+
+const FRAME_HEADER = 8;
+const MAX_LINE = 16_384;
+/** `TIMESTAMP DETAILS TEXT`, where the details are comma-separated pairs. */
+const PREFIX = /^(\d{4}-\S+) \S*com\.docker\.swarm\.task\.id=(\w+)\S* /;
+
+function parse(raw: string, stderr: boolean): LogLine {
+  const prefix = PREFIX.exec(raw);
+  const text = raw.slice(prefix?.[0].length).replace(/\r?\n$/, "");
+  return {
+    at: Date.parse(prefix?.[1] ?? "") || Date.now(),
+    task: prefix?.[2] ?? "",
+    stderr,
+    text: visible(text.length > MAX_LINE ? `${text.slice(0, MAX_LINE)}…` : text),
+  };
+}
+
+/** Cuts Docker's log stream into lines, wherever its chunks end. */
+export class LogDecoder {
+  private rest = new Uint8Array();
+  private readonly utf8 = new TextDecoder();
+
+  /** `framed`: false for a service with a terminal, whose stream is plain lines. */
+  constructor(private readonly framed: boolean) {}
+
+  take(chunk: Uint8Array): LogLine[] {
+    let bytes = new Uint8Array(this.rest.length + chunk.length);
+    bytes.set(this.rest);
+    bytes.set(chunk, this.rest.length);
+    const lines: LogLine[] = [];
+    for (let end = this.endOfFirst(bytes); end > 0; end = this.endOfFirst(bytes)) {
+      const text = this.utf8.decode(bytes.subarray(this.framed ? FRAME_HEADER : 0, end));
+      lines.push(parse(text, this.framed && bytes[0] === 2));
+      bytes = bytes.subarray(end);
+    }
+    this.rest = bytes;
+    return lines;
+  }
+
+  /** 0 if the first frame or line is incomplete. */
+  private endOfFirst(bytes: Uint8Array): number {
+    if (!this.framed) return bytes.indexOf(10) + 1 || (bytes.length > MAX_LINE ? bytes.length : 0);
+    if (bytes.length < FRAME_HEADER) return 0;
+    const end = FRAME_HEADER + new DataView(bytes.buffer, bytes.byteOffset).getUint32(4);
+    return end <= bytes.length ? end : 0;
+  }
+}

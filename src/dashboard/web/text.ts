@@ -1,0 +1,57 @@
+/** Control characters other than tab and newline, and those that reverse the direction of text. */
+const HIDDEN = /[^\P{Cc}\t\n]|[\u202a-\u202e\u2066-\u2069]/gu;
+
+/** Spells them out, as the command line does. */
+export function visible(text: string): string {
+  return text.replace(HIDDEN, (letter) => `\\u${letter.charCodeAt(0).toString(16).padStart(4, "0")}`);
+}
+
+export function count(number: number, noun: string): string {
+  return `${number} ${noun}${number === 1 ? "" : "s"}`;
+}
+
+export function listed(names: string[], most = 3): string {
+  return names.length <= most ? names.join(", ") : `${names.slice(0, most - 1).join(", ")} +${names.length - most + 1}`;
+}
+
+export function size(bytes: number): string {
+  const units = ["B", "KiB", "MiB", "GiB", "TiB", "PiB"];
+  const power = Math.min(Math.floor(Math.log2(Math.max(bytes, 1)) / 10), units.length - 1);
+  const value = bytes / 1024 ** power;
+  return `${value.toFixed(power > 0 && value < 10 ? 1 : 0)} ${units[power]}`;
+}
+
+/** `190 of 252 GiB` */
+export function sizeOf(part: number, whole: number): string {
+  const [number, unit = ""] = size(part).split(" ");
+  return `${size(whole).endsWith(` ${unit}`) ? number : size(part)} of ${size(whole)}`;
+}
+
+export function span(ms: number): string {
+  const seconds = Math.max(0, Math.ceil(ms / 1000));
+  if (seconds < 120) return `${seconds} s`;
+  if (seconds < 7200) return `${Math.floor(seconds / 60)} min`;
+  return seconds < 172800 ? `${Math.floor(seconds / 3600)} h` : `${Math.floor(seconds / 86400)} days`;
+}
+
+const TIME = new Intl.DateTimeFormat(undefined, { timeStyle: "medium", hourCycle: "h23" });
+const DAY = new Intl.DateTimeFormat(undefined, { month: "short", day: "numeric" });
+
+/** With the day unless that is today. */
+export function clock(ms: number): string {
+  const today = new Date(ms).toDateString() === new Date().toDateString();
+  return today ? TIME.format(ms) : `${DAY.format(ms)} ${TIME.format(ms)}`;
+}
+
+export function withoutDigest(image: string): string {
+  return image.replace(/@sha256:\w+$/, "");
+}
+
+/** An event names a global service's task by its host's id, and then names the host again. */
+export function withoutNodeId(event: string): string {
+  return event.replace(/^([\w-]+)\.[0-9a-z]{25}(?= )/, "$1");
+}
+
+export function taskName(task: { service: string; slot: number | null }): string {
+  return task.slot === null ? task.service : `${task.service}.${task.slot}`;
+}

@@ -1,0 +1,110 @@
+// The answers of the agent. page_json.cc and usage_survey.cc write most of them.
+
+export type Host = {
+  id: string;
+  name: string;
+  version: string;
+  state: "ready" | "not ready" | "held down" | "witness" | "engine down" | "suspect" | "dead" | "left";
+  availability: "active" | "pause" | "drain";
+  address: string;
+  kith: string;
+  docker: string;
+  docker_error: string;
+  architecture: string;
+  cpus: number;
+  labels: string[];
+};
+
+export type Service = {
+  id: string;
+  name: string;
+  stack: string;
+  version: string;
+  mode: "replicated" | "global" | "replicated-job" | "global-job";
+  image: string;
+  state: "up" | "starting" | "updating" | "degraded" | "down" | "stopped" | "completed";
+  reason: string;
+  running: number;
+  desired: number;
+  completed: number;
+  total: number;
+  hosts: string[];
+  ports: { published: number; target: number; protocol: string }[];
+  mounts: boolean;
+  has_previous: boolean;
+  rollout: { state: string; message: string; done: number } | null;
+};
+
+export type Task = {
+  id: string;
+  service: string;
+  /** Null in a global service. */
+  slot: number | null;
+  /** An id; empty while it has no host. */
+  host: string;
+  state: string;
+  wanted: boolean;
+  since: number;
+  error: string;
+};
+
+export type ClusterEvent = { at: number; type: string; action: string; text: string };
+
+export type State = {
+  build: string;
+  cluster: string;
+  self: string;
+  warnings: string[];
+  events: ClusterEvent[];
+  hosts: Host[];
+  services: Service[];
+  tasks: Task[];
+};
+
+export type Risk = { survival: "degraded" | "loses_data" | "no"; hosts: string[]; reason: string };
+/** By service id. */
+export type Risks = Record<string, Risk>;
+
+export type ServiceDetail = { spec: string; previous: { image: string; replicas: number } | null; tasks: Task[] };
+
+export type Fate = {
+  service: string;
+  slot: number | null;
+  kind: "moves" | "moves_without_data" | "ends" | "waits";
+  to: string;
+  reason: string;
+};
+
+export type Share = { used: number; total: number };
+export type HostUsage = { cpu?: Share | null; memory?: Share | null; disk?: Share | null; error?: string };
+/** By host id. */
+export type Usage = Record<string, HostUsage>;
+
+export type VolumeCopy = {
+  name: string;
+  node: string;
+  node_id: string;
+  reachable: boolean;
+  bytes: number | null;
+  bytes_partial: boolean;
+  services: string[];
+  containers: string[];
+  role: "primary" | "standby" | "incomplete" | "old" | "kept" | null;
+  lag_ms: number | null;
+};
+export type Volumes = { volumes: VolumeCopy[]; unchecked: { node: string; why: string }[] };
+
+export type MoveBegun = {
+  slot: string;
+  node: string;
+  home?: string;
+  with?: string[];
+  data?: { move: number; age_ms?: number };
+};
+export type MoveProgress = {
+  move: number;
+  state?: "copying" | "stopping" | "switching" | "done" | "ended";
+  error?: string;
+  total_bytes?: number;
+  read_bytes?: number;
+};
