@@ -1,0 +1,250 @@
+"""The dashboard in Chromium. Screenshots of every page go to build/logs/dashboard; look at them after a change to the client."""
+
+import json
+import re
+from pathlib import Path
+
+from browser import DESKTOP, PHONE, Browser, chromium
+from cases import case, containers, slots, wait_each_once, wait_known
+from host import REPO
+from lab import image_tar, wait_for
+
+SHOTS = Path(REPO) / "build" / "logs" / "dashboard"
+SITE = "http://nas.lan:7118"
+MARKUP = "<img src=x onerror=document.title=1><b>bold</b>"
+REQUEST_LOG = 'trap "exit 0" TERM; i=0; while :; do i=$((i+1)); echo "GET /photos/$i 200"; sleep 0.5; done'
+
+
+def start(lab):
+    """The browser runs on the first host."""
+    for host in lab:
+        host.write_config(api={"socket": host.kith_socket, "names": ["nas.lan"]})
+    lab.start_agents()
+    return Browser(lab[0])
+
+
+def log_in(browser, host):
+    link = host.cli("ui", "--url", SITE).strip()
+    browser.open(link)
+    browser.wait_text("nav", "Apps")
+    return link
+
+
+def deploy(host, name, image, *options, command=()):
+    stack = ("--label", f"com.docker.stack.namespace={name.partition('_')[0]}") if "_" in name else ()
+    host.kith_docker("service", "create", "-d", "--name", name, *stack, *options, image, *command)
+
+
+def shoot(browser, name):
+    for size, scheme in ((PHONE, "light"), (PHONE, "dark"), (DESKTOP, "dark"), (DESKTOP, "light")):
+        browser.emulate(size, scheme)
+        wait_for(lambda: browser.js("document.documentElement.dataset.theme") == scheme, 10, f"the {scheme} theme")
+        browser.screenshot(SHOTS / f"{name}-{'phone' if size == PHONE else 'desktop'}-{scheme}.png")
+        assert browser.js("document.documentElement.scrollWidth <= innerWidth"), f"{name} is wider than {size[0]} pixels"
+
+
+def confirm(browser, verb):
+    browser.click("dialog button", verb)
+    wait_for(lambda: not browser.texts("dialog"), 30, f"the dialog of {verb} closes")
+
+
+def open_service(browser, short_name):
+    browser.click("nav a", "Apps")
+    browser.click(".service a", short_name)
+
+
+def open_host(browser, name):
+    browser.click("nav a", "Hosts")
+    browser.click("h2 a", name)
+    browser.wait_text("h1", name)
+
+
+def deploy_apps(lab):
+    nas = lab["nas"]
+    for image in ("photos/web:2.4", "photos/db:16", "home/hub:7.1", "home/broker:2.0", "node-metrics:1.8"):
+        lab.each(lambda host: host.import_image(image_tar(), image))
+    deploy(nas, "photos_web", "photos/web:2.4", "--replicas=3", "-p", "8080:80", "--update-monitor=1s", "--rollback-monitor=1s",
+           command=("sh", "-c", REQUEST_LOG))
+    deploy(nas, "photos_db", "photos/db:16", "--mount=src=photos_db,dst=/data", "--constraint=node.hostname!=pi",
+           "--label=io.kith.volume-copies=2", "--label=io.kith.volume-interval=1s")
+    deploy(nas, "home_hub", "home/hub:7.1", "--mount=src=home_config,dst=/data", "--constraint=node.hostname==pi", "-p", "8123:80")
+    deploy(nas, "home_broker", "home/broker:2.0", "-p", "1883:1883")
+    deploy(nas, "metrics", "node-metrics:1.8", "--mode=global")
+
+
+def look_around(browser):
+    browser.wait_text("h1", "All 5 services are up", 90)
+    browser.wait_text(".verdict", "2 services would not survive the loss of a host")
+    wait_for(lambda: [text.count("%") for text in browser.texts(".meters")] == [3, 3, 3], 30, "CPU, memory and disk of each host")
+    browser.click("nav a", "Volumes")
+    browser.wait_text(".copy", "primary")
+    browser.wait_text(".copy", "s behind", 60)
+    shoot(browser, "volumes")
+    browser.click("nav a", "Hosts")
+    browser.wait_text(".meters", "GiB")
+    shoot(browser, "hosts")
+    browser.click("nav a", "Apps")
+    browser.wait_text(".meters", "%")
+    browser.wait_text(".risk", "no automatic failover")
+    shoot(browser, "overview")
+
+
+def lose_a_host(lab, browser):
+    open_host(browser, "pi")
+    browser.wait_text(".fate", "stays down home_hub.1 waits for pi")
+    forecast = dict(re.findall(r"moves photos_web\.(\d) starts on (\w+)", "\n".join(browser.texts(".fate"))))
+    assert forecast and {int(slot) for slot in forecast} == {slot for slot, on in slots(lab, "photos_web").items() if on == ["pi"]}
+    shoot(browser, "what-if")
+
+    browser.click("nav a", "Apps")
+    lab["pi"].power_off()
+    browser.wait_text("h1", "1 of 5 services is down")
+    browser.wait_text(".verdict", "2 of 3 hosts up (down: pi)")
+    browser.wait_text(".note", "home_hub is down")
+    wait_each_once(lab, "photos_web", 3, 30, lab.others("pi"))
+    placed = slots(lab, "photos_web", lab.others("pi"))
+    assert all(placed[int(slot)] == [host] for slot, host in forecast.items()), (forecast, placed)
+    browser.wait_text(".service", "nas, nuc 3/3")
+    shoot(browser, "host-down")
+    browser.click("nav a", "Events")
+    browser.wait_text(".events .bad", "pi")
+    shoot(browser, "events")
+
+
+def read_logs(browser):
+    open_service(browser, "web")
+    browser.click("nav a", "Logs")
+    for host in ("nas", "nuc"):
+        browser.wait_text(".log", f"@{host} GET /photos/")
+    newest = max(map(int, re.findall(r"/photos/(\d+)", browser.texts(".log")[0])))
+    browser.wait_text(".log", f"/photos/{newest + 2} ")
+    shoot(browser, "logs")
+
+
+def act(lab, browser):
+    alive = lab.others("pi")
+    browser.click("nav a", "Tasks")
+    browser.js("document.querySelector('main').focus()")
+    browser.tab_to("Scale")
+    browser.press("Enter")
+    browser.wait_text("dialog", "Replicas")
+    shoot(browser, "scale")
+    browser.press("2", "Enter")
+    wait_each_once(lab, "photos_web", 2, 30, alive)
+    browser.wait_text(".facts", "2 of 2")
+
+    browser.click("button", "Roll back")
+    browser.wait_text("dialog", "replicas: 3")
+    confirm(browser, "Roll back")
+    wait_each_once(lab, "photos_web", 3, 30, alive)
+    browser.wait_text(".title", "up")
+
+    before = set(containers(lab, "photos_web", alive))
+    browser.click("button", "Restart")
+    confirm(browser, "Restart")
+    browser.wait_text(".rollout", "of 3 replaced")
+    shoot(browser, "rollout")
+    browser.wait_text(".facts", "update completed", 90)
+    assert not before & set(containers(lab, "photos_web", alive))
+
+    open_service(browser, "db")
+    target = "nuc" if slots(lab, "photos_db", alive)[1] == ["nas"] else "nas"
+    browser.click("button", "Move photos_db.1")
+    confirm(browser, "Move")
+    browser.wait_text(".note", f"photos_db.1 has moved to {target}", 90)
+    assert slots(lab, "photos_db", alive) == {1: [target]}
+
+    open_host(browser, "nuc")
+    browser.click("button", "Drain")
+    confirm(browser, "Drain")
+    browser.wait_text(".title", "drained")
+    wait_each_once(lab, "photos_web", 3, 60, [lab["nas"]])
+    wait_for(lambda: not lab["nuc"].engine.running("photos_web"), 30, "nuc runs no replica")
+
+
+@case(agents=False, names=("nas", "nuc", "pi"), seconds=600, needs=(chromium,))
+def a_user_watches_a_host_die_reads_logs_scales_and_drains(lab):
+    browser = start(lab)
+    log_in(browser, lab["nas"])
+    browser.wait_text("h1", "No services yet")
+    deploy_apps(lab)
+    look_around(browser)
+    wait_known(lab, "photos_web")
+    lose_a_host(lab, browser)
+    read_logs(browser)
+    act(lab, browser)
+    assert not browser.errors, browser.errors
+    assert all(url.startswith(SITE + "/") for url in browser.requests), browser.requests
+
+
+def shows_as_text(browser, selector):
+    browser.wait_text(selector, MARKUP + "\\u001b[31m")
+    assert not browser.texts("main img, main b b") and "\x1b" not in browser.js("document.body.textContent")
+
+
+def hostile_text_stays_text(host, browser):
+    text = MARKUP + "\x1b[31m"
+    host.kith_docker("node", "update", "--label-add", f"note={text}", host.name)
+    deploy(host, "loud", host.lab.image, "--label", f"com.docker.stack.namespace={text}",
+           command=("sh", "-c", 'echo "$0"; echo "$0" >&2; exec /lab/term', text))
+    deploy(host, "broken", host.lab.image, "--restart-condition=none", "--user", text)
+    shows_as_text(browser, "h2")
+    shows_as_text(browser, ".note")
+    shoot(browser, "markup")
+    open_service(browser, "loud")
+    browser.click("nav a", "Logs")
+    shows_as_text(browser, ".log .stderr")
+    browser.click("nav a", "Spec")
+    shows_as_text(browser, ".spec")
+    open_host(browser, host.name)
+    shows_as_text(browser, ".facts")
+    browser.click("nav a", "Events")
+    shows_as_text(browser, ".events")
+
+
+def another_port_cannot_act(host, browser):
+    """Not even with the token, which its page cannot read."""
+    token = browser.js("localStorage.getItem('kith-login')")
+    host.spawn("busybox", "httpd", "-f", "-p", "127.0.0.1:8080", "-h", str(Path(REPO) / "config"))
+    wait_for(lambda: browser.open("http://nas.lan:8080/") or browser.js("location.port") == "8080", 30, "the other page")
+    assert browser.js("localStorage.length + document.cookie.length") == 0
+    version = host.kith.get("/services/loud")["Version"]["Index"]
+    for mode in ("cors", "no-cors"):
+        options = json.dumps({"method": "POST", "mode": mode, "headers": {"X-Kith-Login": token}})
+        url = f"{SITE}/ui/api/services/loud/scale?replicas=0&version={version}"
+        assert browser.js(f"fetch('{url}', {options}).then(answer => answer.ok, () => false)") is False
+    assert host.kith.get("/services/loud")["Version"]["Index"] == version
+
+
+@case(agents=False, names=("nas",), seconds=300, needs=(chromium,))
+def logins_end_text_stays_text_and_a_lost_agent_shows(lab):
+    nas = lab["nas"]
+    browser = start(lab)
+    browser.open(SITE)
+    browser.wait_text("pre", f"kith ui --url {SITE}")
+    shoot(browser, "login")
+    assert nas.cli("ui").startswith("http://127.0.0.1:7118/#login=")
+    assert "'soon' is not a time" in nas.cli("ui", "--expires", "soon", check=False).stderr
+    link = log_in(browser, nas)
+    assert "login" not in browser.js("location.href")
+    hostile_text_stays_text(nas, browser)
+    another_port_cannot_act(nas, browser)
+
+    browser.open(SITE)
+    browser.wait_text("h1", "1 of 2 services is down")
+    nas.stop_agent()
+    browser.wait_text(".offline", "Cannot reach the agent on nas")
+    browser.wait_text("h1", "Status unknown")
+    shoot(browser, "unreachable")
+    nas.start_agent()
+    browser.wait_text("h1", "1 of 2 services is down")
+
+    (login,) = json.loads(nas.cli("ui", "ls", "--format", "json"))
+    nas.cli("ui", "revoke", login["id"])
+    browser.wait_text("h1", "Log in to kith")
+    browser.open(link)
+    browser.wait_text(".note", "this link has been used")
+    log_in(browser, nas)
+    browser.click("button", "Log out")
+    wait_for(lambda: nas.cli("ui", "ls", "--format", "json").strip() == "[]", 10, "the login is revoked")
+    assert not browser.errors, browser.errors
