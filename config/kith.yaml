@@ -127,7 +127,7 @@ overlay:
   shortcut: on
 
 log:
-  # info, warn or error. debug and trace are accepted, but log nothing more than info.
+  # error, warn, info, debug or trace. debug adds each step of a task in Docker; trace adds every gossip packet.
   level: info
   # text: for people. json: a line of JSON each.
   format: text

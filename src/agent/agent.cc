@@ -11,6 +11,7 @@
 
 #include "agent/agent_copies.h"
 #include "agent/cluster_socket.h"
+#include "agent/debug_log.h"
 #include "agent/host_address.h"
 #include "agent/host_tuning.h"
 #include "agent/identity_file.h"
@@ -324,6 +325,7 @@ std::string Agent::run() {
   if (!config_.engine.docker_socket.empty()) {
     docker_ = std::make_unique<DockerHost>(loop_, config_.engine.docker_socket,
                                            [this](const HostEvent& event) {
+                                             log_host_event(event);
                                              node_->host(event, wake(), effects_);
                                              cluster_socket_->observe(event);
                                              if (const auto* up = std::get_if<EngineUp>(&event)) {
@@ -404,6 +406,7 @@ void Agent::arm() {
 
 void Agent::carry_out() {
   NodeEffects effects = std::exchange(effects_, {});
+  log_effects(effects);
   for (const SendDatagram& datagram : effects.datagrams) udp_->send(datagram.to, datagram.bytes);
   for (StreamCommand& command : effects.streams)
     std::visit([this](auto& one) { carry_out(one); }, command);

@@ -5,6 +5,7 @@
 #include "agent/agent.h"
 #include "agent/cluster_socket.h"
 #include "agent/log.h"
+#include "api/health/disk_use.h"
 #include "api/time_text.h"
 #include "overlay/plan/path_peers.h"
 
@@ -57,6 +58,8 @@ StatusReport Agent::status() const {
   report_names(report);
   report_paths(report);
   host_checks_.report(config_, read_now().mono, report);
+  for (const DiskUse& disk : storage_->disks())
+    if (disk.full()) report.warnings.push_back(disk.text(name_));
   if (cluster_socket_) cluster_socket_->report(report);
   if (guard_) {
     report.counters["guards_lost"] = guard_->lost_guards();

@@ -41,6 +41,10 @@ void open_log(std::string_view level, bool json) {
   spdlog::set_default_logger(std::move(logger));
 }
 
+bool logs(LogLevel level) {
+  return spdlog::should_log(level_of(level));
+}
+
 void log_line(LogLevel level, const std::string& text) {
   const std::string line =
       as_json ? nlohmann::json(text).dump(-1, ' ', false, nlohmann::json::error_handler_t::replace)

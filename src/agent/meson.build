@@ -6,7 +6,7 @@ config = declare_dependency(link_with: config_lib, include_directories: inc,
   dependencies: [base, gossip, io, membership])
 
 agent_lib = static_library('agent',
-  files('agent.cc', 'agent_cluster.cc', 'agent_copies.cc', 'agent_storage.cc', 'agent_streams.cc', 'agent_tunnels.cc', 'cluster_socket.cc', 'copier_link.cc', 'host_checks.cc', 'host_tuning.cc', 'log.cc'),
+  files('agent.cc', 'agent_cluster.cc', 'agent_copies.cc', 'agent_storage.cc', 'agent_streams.cc', 'agent_tunnels.cc', 'cluster_socket.cc', 'copier_link.cc', 'debug_log.cc', 'host_checks.cc', 'host_tuning.cc', 'log.cc'),
   include_directories: inc, implicit_include_directories: false, override_options: small + unoptimized,
   cpp_args: ['-DSPDLOG_FMT_EXTERNAL', '-DFMT_HEADER_ONLY'],
   cpp_pch: std_pch, dependencies: [node, config, api, dashboard, engine_docker, overlay_dns, overlay_host, overlay_nft, io, json, sodium])

@@ -8,6 +8,7 @@
 
 #include "api/json.h"
 #include "api/time_text.h"
+#include "cli/report.h"
 #include "cli/table.h"
 #include "cli/terminal.h"
 #include "io/http.h"
@@ -19,21 +20,11 @@ namespace {
 constexpr size_t kShortId = 12;
 constexpr size_t kErrorWidth = 60;
 
-int fail_with(const Error& error) {
-  print_err("kith: %s\n", error.message.c_str());
-  return 1;
-}
-
 // The agent's answer, or the exit status.
 tl::expected<Json, int> fetch(const AgentClient& agent, const std::string& target) {
   auto answer = ask_json(agent, target);
-  if (!answer) return tl::unexpected(fail_with(answer.error()));
+  if (!answer) return tl::unexpected(report_failure(answer.error()));
   return std::move(*answer);
-}
-
-int print_json(const Json& json) {
-  print(json.dump(2, ' ', false, Json::error_handler_t::replace) + "\n");
-  return 0;
 }
 
 std::string text(const Json& object, const char* key) {
@@ -42,8 +33,8 @@ std::string text(const Json& object, const char* key) {
   return value->is_string() ? value->get<std::string>() : dump(*value);
 }
 
-std::string short_id(const Json& object, const char* key) {
-  return text(object, key).substr(0, kShortId);
+std::string short_id(const Json& object, const char* key, Format format) {
+  return text(object, key).substr(0, format == Format::kFullTable ? std::string::npos : kShortId);
 }
 
 std::string capital(std::string word) {
@@ -69,45 +60,17 @@ std::string task_state(const Json& task) {
   return out;
 }
 
-std::string error_of(const Json& task) {
+std::string error_of(const Json& task, Format format) {
   const std::string error = text(task, "error");
-  return error.empty() ? error : "\"" + shortened(error, kErrorWidth) + "\"";
+  return error.empty() ? error : "\"" + one_line(error, kErrorWidth, format) + "\"";
 }
 
 }  // namespace
 
-int show_status(const AgentClient& agent, Format format) {
-  const auto status = fetch(agent, "/kith/v1/status");
-  if (!status) return status.error();
-  if (format == Format::kJson) return print_json(*status);
-  std::string states;
-  for (const auto& [state, count] : (*status)["node_states"].items())
-    states += (states.empty() ? "" : ", ") + dump(count) + " " + state;
-  const std::string health = text(*status, "health_multiplier");
-  print("Cluster:   " + text(*status, "cluster") + " (" + text(*status, "cluster_id") + ")\n");
-  print("Node:      " + text(*status, "node") + " (" + text(*status, "node_id") + ")\n");
-  print("Nodes:     " + text(*status, "nodes") + " (" + states + ")\n");
-  print("Services:  " + text(*status, "services") + "\n");
-  std::string voters;  // there are some with the first majority service
-  for (const Json& voter : (*status)["voters"])
-    voters += (voters.empty() ? "" : ", ") + text_of(&voter);
-  if (!voters.empty()) print("Voters:    " + voters + "\n");
-  const std::string well = (*status)["warnings"].empty() ? "well" : "see the warnings below";
-  print("Health:    " + (health == "0" ? well : "slow (" + health + ")") + "\n");
-  print("Started:   " + text(*status, "started") + " (epoch " + text(*status, "epoch") + ")\n");
-  print("Documents: root " + text(*status, "docs_root") + "\n");
-  print("Version:   " + text(*status, "version") + "\n");
-  for (const auto& [name, value] : (*status)["counters"].items())
-    if (value != 0) print("  " + name + ": " + dump(value) + "\n");
-  for (const Json& warning : (*status)["warnings"])
-    print("WARNING: " + shortened(text_of(&warning), 1000) + "\n");
-  return 0;
-}
-
 int list_nodes(const AgentClient& agent, Format format) {
   const auto nodes = fetch(agent, "/kith/v1/nodes");
   if (!nodes) return nodes.error();
-  if (format == Format::kJson) return print_json(*nodes);
+  if (format == Format::kJson) return report_json(*nodes);
   Table table({"ID", "HOSTNAME", "STATUS", "AVAILABILITY", "ADDRESS", "ENGINE VERSION", "VERSION"});
   for (const Json& node : *nodes) {
     const bool self = text(node, "self") == "true";
@@ -130,7 +93,7 @@ int remove_nodes(const AgentClient& agent, const std::vector<std::string>& names
       Error& error = answer.error();
       if (error.message.ends_with("can't be removed"))
         error.message += ": stop its agent (`kith leave` there) first, or ban it with --force";
-      worst = fail_with(answer.error());
+      worst = report_failure(answer.error());
     }
   }
   return worst;
@@ -145,10 +108,10 @@ std::string replicas(const Json& service) {
 int list_services(const AgentClient& agent, Format format) {
   const auto services = fetch(agent, "/kith/v1/services");
   if (!services) return services.error();
-  if (format == Format::kJson) return print_json(*services);
+  if (format == Format::kJson) return report_json(*services);
   Table table({"ID", "NAME", "MODE", "REPLICAS", "IMAGE", "PORTS", "UPDATE"});
   for (const Json& one : *services)
-    table.add({short_id(one, "id"), text(one, "name"), text(one, "mode"), replicas(one),
+    table.add({short_id(one, "id", format), text(one, "name"), text(one, "mode"), replicas(one),
                text(one, "image"), text(one, "ports"), text(one, "update")});
   print(table.text());
   return 0;
@@ -162,14 +125,14 @@ int list_service_tasks(const AgentClient& agent, const std::vector<std::string>&
     if (!tasks) return tasks.error();
     for (Json& task : *tasks) all.push_back(std::move(task));
   }
-  if (format == Format::kJson) return print_json(all);
+  if (format == Format::kJson) return report_json(all);
   Table table({"ID", "NAME", "IMAGE", "NODE", "DESIRED STATE", "CURRENT STATE", "ERROR", "PORTS"});
   std::string last;
   for (const Json& task : all) {
     const std::string slot = text(task, "slot");
-    table.add({short_id(task, "id"), (slot == last ? " \\_ " : "") + slot, text(task, "image"),
-               text(task, "node"), capital(text(task, "desired")), task_state(task), error_of(task),
-               text(task, "ports")});
+    table.add({short_id(task, "id", format), (slot == last ? " \\_ " : "") + slot,
+               text(task, "image"), text(task, "node"), capital(text(task, "desired")),
+               task_state(task), error_of(task, format), text(task, "ports")});
     last = slot;
   }
   print(table.text());
@@ -183,32 +146,12 @@ int list_containers(const AgentClient& agent, bool all, Format format) {
   for (Json& one : *containers)
     if (all || text(one, "state") == "running" || text(one, "state") == "starting")
       shown.push_back(std::move(one));
-  if (format == Format::kJson) return print_json(shown);
+  if (format == Format::kJson) return report_json(shown);
   Table table({"CONTAINER ID", "NAME", "IMAGE", "NODE", "STATUS", "PORTS"});
   for (const Json& one : shown)
-    table.add({short_id(one, "container"), text(one, "slot"), text(one, "image"), text(one, "node"),
-               task_state(one), text(one, "ports")});
+    table.add({short_id(one, "container", format), text(one, "slot"), text(one, "image"),
+               text(one, "node"), task_state(one), text(one, "ports")});
   print(table.text());
-  return 0;
-}
-
-int explain_slot(const AgentClient& agent, const std::string& slot, Format format) {
-  const auto story = fetch(agent, "/kith/v1/explain/" + percent_encode(slot));
-  if (!story) return story.error();
-  if (format == Format::kJson) return print_json(*story);
-  print(text(*story, "slot") + ": " + text(*story, "verdict") + "\n");
-  if (!(*story)["seats"].empty()) {
-    print("\n");
-    Table seats({"SEAT", "STATE", "NOTE"});
-    for (const Json& seat : (*story)["seats"])
-      seats.add({text(seat, "node"), text(seat, "state"), text(seat, "note")});
-    print(seats.text());
-  }
-  if ((*story)["walk"].empty()) return 0;
-  print("\n");
-  Table walk({"WALK", "REASON"});
-  for (const Json& step : (*story)["walk"]) walk.add({text(step, "node"), text(step, "reason")});
-  print(walk.text());
   return 0;
 }
 
@@ -218,7 +161,7 @@ int show_name(const AgentClient& agent, const std::string& name, const std::stri
       fetch(agent, "/kith/v1/dns/" + percent_encode(name) +
                        (network.empty() ? "" : "?network=" + percent_encode(network)));
   if (!report) return report.error();
-  if (format == Format::kJson) return print_json(*report);
+  if (format == Format::kJson) return report_json(*report);
   const auto list = [](const Json& texts) {
     std::string out;
     for (const Json& one : texts) out += (out.empty() ? "" : " ") + text_of(&one);
@@ -254,24 +197,12 @@ int show_events(const AgentClient& agent, bool follow, const std::string& since,
     if (format == Format::kJson) {
       print(std::string(line) + "\n");
     } else if (const auto event = parse_json(line)) {
-      print(text(*event, "at") + "  " + shortened(text(*event, "text"), 1000) + "\n");
+      print(text(*event, "at") + "  " + one_line(text(*event, "text"), 1000, format) + "\n");
     }
     std::fflush(stdout);
   };
   const auto status = agent.follow(target, show);
-  return status ? 0 : fail_with(status.error());
-}
-
-int list_conflicts(const AgentClient& agent, Format format) {
-  const auto conflicts = fetch(agent, "/kith/v1/conflicts");
-  if (!conflicts) return conflicts.error();
-  if (format == Format::kJson) return print_json(*conflicts);
-  Table table({"KEY", "REASON", "LOST EDIT", "BY", "WINNER", "BY"});
-  for (const Json& one : *conflicts)
-    table.add({text(one, "key"), text(one, "reason"), text(one, "lost_at"),
-               text(one, "lost_author"), text(one, "won_at"), text(one, "won_author")});
-  print(table.text());
-  return 0;
+  return status ? 0 : report_failure(status.error());
 }
 
 /// Slots that a host which left was the home of.
@@ -295,7 +226,7 @@ int leave_cluster(const AgentClient& agent, const LeaveOptions& options) {
         "What runs here starts elsewhere first, for a minute at most; `kith ps` shows how far.\n");
   // Containers have their grace periods.
   const auto answer = agent.ask("POST", target, {}, AgentClient::kForEver);
-  if (!answer) return fail_with(answer.error());
+  if (!answer) return report_failure(answer.error());
   print("This host has left the cluster");
   if (options.clean)
     print("; of kith its program and its configuration are left, and the volumes of what ran here");

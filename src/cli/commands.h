@@ -7,11 +7,12 @@
 
 namespace kith {
 
-enum class Format { kTable, kJson };
+/// kFullTable: `--no-trunc`.
+enum class Format { kTable, kFullTable, kJson };
 
 // Each prints to stdout and returns the exit status: 0, or 1 with one line on stderr.
 
-int show_status(const AgentClient& agent, Format format);
+int show_status(const AgentClient& agent, bool verbose, Format format);
 /// What was checked, a line each; 1 if anything is at fault.
 int show_checks(const AgentClient& agent, Format format);
 int list_nodes(const AgentClient& agent, Format format);
@@ -22,7 +23,8 @@ int list_service_tasks(const AgentClient& agent, const std::vector<std::string>&
                        Format format);
 /// `all`: those that have ended too.
 int list_containers(const AgentClient& agent, bool all, Format format);
-int explain_slot(const AgentClient& agent, const std::string& slot, Format format);
+/// `name`: a service or a slot.
+int show_explanation(const AgentClient& agent, const std::string& name, Format format);
 /// `network`: only there; empty: on all of them.
 int show_name(const AgentClient& agent, const std::string& name, const std::string& network,
               Format format);
@@ -60,6 +62,10 @@ int move_slot(const AgentClient& agent, const std::string& slot, const std::stri
 /// One move after the other until all is even; `dry_run`: only says what it would do.
 int rebalance_all(const AgentClient& agent, bool dry_run, Format format);
 int list_conflicts(const AgentClient& agent, Format format);
+/// Applies the overwritten change again, and dismisses its conflict.
+int restore_overwritten(const AgentClient& agent, const std::string& id);
+/// On every reachable node.
+int dismiss_overwritten(const AgentClient& agent, std::vector<std::string> ids, bool all);
 int list_keys(const AgentClient& agent, Format format);
 /// `file`: holds 32 bytes in base64; empty: a fresh key.
 int add_key(const AgentClient& agent, const std::string& file);

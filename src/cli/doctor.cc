@@ -1,18 +1,31 @@
-// kith doctor: what this host checked of itself and of its ways to the others.
+// kith doctor: checks of the services, the hosts, and the paths between them.
 
 #include <sys/stat.h>
 
 #include <algorithm>
+#include <chrono>
+#include <cstdlib>
 #include <filesystem>
+#include <map>
 #include <vector>
 
+#include "api/health/disk_use.h"
 #include "api/json.h"
 #include "api/time_text.h"
+#include "base/escape.h"
+#include "base/listed.h"
+#include "base/size_text.h"
 #include "cli/commands.h"
+#include "cli/json_path.h"
+#include "cli/report.h"
 #include "cli/terminal.h"
+#include "io/loop.h"
 
 namespace kith {
 namespace {
+
+/// Beyond this, the order of logs and of concurrent changes is visibly wrong.
+constexpr int64_t kMaxClockSkewMs = 5000;
 
 struct Check {
   std::string what;
@@ -40,13 +53,14 @@ void check_node(const Json& node, std::vector<Check>& out) {
   } else if (state == "ready" || state == "left" || state == "witness") {
     out.push_back({"node", true, what});
   } else if (state != "dead" && state != "suspect") {
-    out.push_back({"node", false, what + ": `kith status` there says more"});
+    out.push_back({"node", false, what + ": run `kith doctor` there"});
   } else {
-    out.push_back({"node", false,
-                   what +
-                       ": see there whether the host is up and `kith agent` runs, and whether a "
-                       "firewall blocks that port (TCP and UDP); `kith node rm " +
-                       name + "` if it is gone for good"});
+    out.push_back(
+        {"node", false,
+         what +
+             ": check that the host is up, that its agent runs, and that no firewall blocks that "
+             "port (TCP and UDP). If it is gone for good, run `kith node rm " +
+             name + "`"});
   }
 }
 
@@ -99,6 +113,110 @@ void check_socket_mounts(const AgentClient& agent, std::vector<Check>& out) {
   }
 }
 
+void check_services(const AgentClient& agent, std::vector<Check>& out) {
+  const auto services = ask_health(agent, false);
+  if (!services) return out.push_back({"service", false, services.error().message});
+  const size_t before = out.size();
+  for (const Json& service : *services) {
+    if (!has_problem(service)) continue;
+    const std::string name = text(service, "name");
+    const std::string problem = text(service, "problem");
+    const std::string state = problem == "crash_loop" ? "in a crash loop" : text(service, "state");
+    out.push_back({"service", false,
+                   name + " is " + state + " (" + replicas_text(service) +
+                       "): " + text(service, "reason") + " See `kith " +
+                       (problem == "waiting" ? "explain " : "logs ") + name + "`"});
+  }
+  if (out.size() == before && !services->empty())
+    out.push_back(
+        {"service", true, "no task fails or waits in " + counted(services->size(), "service")});
+}
+
+bool is_reachable(const Json& node) {
+  const std::string state = text(node, "state");
+  return state != "dead" && state != "left" && state != "suspect";
+}
+
+void check_versions(const Json& status, const Json& nodes, std::vector<Check>& out) {
+  std::map<std::string, std::vector<std::string>> hosts;
+  for (const Json& node : nodes)
+    if (text(node, "state") != "left" && !text(node, "version").empty())
+      hosts[text(node, "version")].push_back(text(node, "name"));
+  std::string versions;
+  for (const auto& [version, names] : hosts)
+    versions += (versions.empty() ? "" : "; ") + version + " on " + listed(names);
+  if (hosts.size() > 1)
+    out.push_back({"version", true,
+                   "the hosts run different versions of kith (" + versions +
+                       "). Newer features are refused until you upgrade the older hosts",
+                   true});
+  if (text(status, "version") != KITH_VERSION)
+    out.push_back({"version", true,
+                   "this command is kith " KITH_VERSION ", but this host's agent is " +
+                       text(status, "version") + ". After an upgrade, run `systemctl restart kith`",
+                   true});
+}
+
+/// False: a disk is full or nearly so.
+bool check_disks(const Json& host, std::vector<Check>& out) {
+  const size_t before = out.size();
+  for (const Json& one : field(host, {"disks"})) {
+    const auto number = [&](const char* key) { return one.value(key, uint64_t{0}); };
+    const DiskUse disk{text(one, "use"),          text(one, "path"), number("size_bytes"),
+                       number("available_bytes"), number("inodes"),  number("available_inodes")};
+    if (disk.nearly_full())
+      out.push_back({"disk", !disk.full(), disk.text(text(host, "node")), !disk.full()});
+  }
+  return out.size() == before;
+}
+
+/// The host has read its clock at some moment between `asked` and `answered`. False: it is off.
+bool check_clock(const Json& host, const std::string& here, WallTime asked, WallTime answered,
+                 std::vector<Check>& out) {
+  const int64_t time_ms = host.value("time_ms", asked.ms);
+  const int64_t skew_ms = time_ms - std::min(std::max(time_ms, asked.ms), answered.ms);
+  if (std::abs(skew_ms) <= kMaxClockSkewMs) return true;
+  out.push_back({"clock", false,
+                 "the clock of " + text(host, "node") + " is " +
+                     span_text(std::chrono::milliseconds(std::abs(skew_ms))) +
+                     (skew_ms > 0 ? " ahead of" : " behind") + " that of " + here +
+                     ", so the wrong one of two concurrent changes can win. Run `timedatectl "
+                     "set-ntp true` on both"});
+  return false;
+}
+
+void check_clocks_and_disks(const AgentClient& agent, const Json& nodes, const std::string& here,
+                            std::vector<Check>& out) {
+  size_t checked = 0;
+  bool disks_good = true;
+  bool clocks_good = true;
+  std::vector<std::string> unchecked;
+  for (const Json& node : nodes) {
+    if (!is_reachable(node)) continue;
+    const WallTime asked = read_now().wall;
+    const auto body = agent.ask("GET", "/kith/v1/nodes/" + text(node, "id") + "/host", {},
+                                std::chrono::seconds(3));
+    const WallTime answered = read_now().wall;
+    const Json host = body ? parse_json(*body).value_or(Json()) : Json();
+    if (!host.is_object()) {
+      unchecked.push_back(text(node, "name"));
+      continue;
+    }
+    ++checked;
+    disks_good = check_disks(host, out) && disks_good;
+    clocks_good = check_clock(host, here, asked, answered, out) && clocks_good;
+  }
+  if (disks_good && checked > 0)
+    out.push_back({"disk", true, "enough space is free on " + counted(checked, "host")});
+  if (clocks_good && checked > 1)
+    out.push_back({"clock", true, "the clocks of " + counted(checked, "host") + " agree"});
+  if (!unchecked.empty())
+    out.push_back({"host", true,
+                   "disks and clock were not checked on " + listed(unchecked) +
+                       ": no answer, or an older kith",
+                   true});
+}
+
 std::vector<Check> checks(const AgentClient& agent) {
   const auto status = ask_json(agent, "/kith/v1/status");
   if (!status) return {{"agent", false, status.error().message}};
@@ -106,13 +224,18 @@ std::vector<Check> checks(const AgentClient& agent) {
       {"agent", true, text(*status, "version") + " on " + text(*status, "node") + " answers"}};
   const auto nodes = ask_json(agent, "/kith/v1/nodes");
   if (!nodes) return {{"agent", false, nodes.error().message}};
+  check_services(agent, out);
   for (const Json& node : *nodes) check_node(node, out);
+  check_versions(*status, *nodes, out);
+  check_clocks_and_disks(agent, *nodes, text(*status, "node"), out);
   if (const Json* paths = member(*status, "paths")) check_paths(*paths, out);
   check_socket_mounts(agent, out);
   if (const Json* notes = member(*status, "notes"))
     for (const Json& note : *notes) out.push_back({"host", true, text_of(&note), true});
-  for (const Json& warning : (*status)["warnings"])
-    out.push_back({"warning", false, text_of(&warning)});
+  for (const std::string& warning : strings_in(field(*status, {"warnings"})))
+    // The check `disk` has reported this host's full disks.
+    if (warning.find(" on " + text(*status, "node") + " is full: ") == std::string::npos)
+      out.push_back({"warning", false, warning});
   return out;
 }
 
@@ -126,7 +249,8 @@ int show_checks(const AgentClient& agent, Format format) {
     if (format == Format::kJson)
       all.push_back({{"check", one.what}, {"good", one.good}, {"found", one.found}});
     else
-      print_out("%-6s %-8s %s\n", one.verdict(), one.what.c_str(), one.found.c_str());
+      print_out("%-6s %-8s %s\n", one.verdict(), one.what.c_str(),
+                escape_controls(one.found).c_str());
   }
   if (format == Format::kJson) print_out("%s\n", all.dump(2).c_str());
   return worst;

@@ -42,10 +42,14 @@ struct Options {
   bool no_copy = false;
   std::vector<std::string> binds;
   bool orphans = false;
+  bool no_trunc = false;
+  bool verbose = false;
   std::string node;
 
   [[nodiscard]] AgentClient agent() const { return AgentClient(socket_path(socket)); }
-  [[nodiscard]] Format shape() const { return format == "json" ? Format::kJson : Format::kTable; }
+  [[nodiscard]] Format shape() const {
+    return format == "json" ? Format::kJson : no_trunc ? Format::kFullTable : Format::kTable;
+  }
 };
 
 // Commands set `run`, which is called once everything has been understood.
@@ -67,6 +71,7 @@ class CommandLine {
     move_commands();
     volume_commands();
     table_commands();
+    conflict_commands();
     backup_commands();
     help_commands();
     add_examples(app_, "kith");
@@ -118,6 +123,13 @@ class CommandLine {
         ->check(CLI::IsMember({"table", "json"}));
     return command;
   }
+  /// For a table that shortens IDs or long text.
+  CLI::App* add_cut_table(CLI::App& parent, const char* name, const char* help,
+                          std::function<int()> run) {
+    CLI::App* command = add_table(parent, name, help, std::move(run));
+    command->add_flag("--no-trunc", options_.no_trunc, "Do not truncate output");
+    return command;
+  }
   CLI::App& group(const char* name, const char* help) {
     CLI::App* out = app_.add_subcommand(name, help);
     out->require_subcommand(1);
@@ -152,8 +164,9 @@ class CommandLine {
 
   void cluster_commands() {
     Options& o = options_;
-    add_table(app_, "status", "How this host sees the cluster",
-              [&o] { return show_status(o.agent(), o.shape()); });
+    add_cut_table(app_, "status", "Show whether services are up, and would survive a host's loss",
+                  [&o] { return show_status(o.agent(), o.verbose, o.shape()); })
+        ->add_flag("-v,--verbose", o.verbose, "Also show healthy services, IDs and counters");
     add_table(app_, "doctor",
               "Check this host and its ways to the others; each fault with its mend",
               [&o] { return show_checks(o.agent(), o.shape()); });
@@ -166,10 +179,10 @@ class CommandLine {
                       "Whatever its state, and ban it: no host answers it again, and the cluster's "
                       "key is rotated without it");
     CLI::App& service = group("service", "Services of the cluster");
-    add_table(service, "ls", "List the services",
-              [&o] { return list_services(o.agent(), o.shape()); });
-    add_table(service, "ps", "List the tasks of services",
-              [&o] { return list_service_tasks(o.agent(), o.names, o.shape()); })
+    add_cut_table(service, "ls", "List the services",
+                  [&o] { return list_services(o.agent(), o.shape()); });
+    add_cut_table(service, "ps", "List the tasks of services",
+                  [&o] { return list_service_tasks(o.agent(), o.names, o.shape()); })
         ->add_option("SERVICE", o.names, "Names or ids")
         ->required();
   }
@@ -415,25 +428,41 @@ class CommandLine {
 
   void table_commands() {
     Options& o = options_;
-    add_table(app_, "ps", "List the containers of the cluster's services, on all hosts", [&o] {
+    add_cut_table(app_, "ps", "List the containers of the cluster's services, on all hosts", [&o] {
       return list_containers(o.agent(), o.all, o.shape());
     })->add_flag("-a,--all", o.all, "Those that have ended too");
     add_table(app_, "explain", "Say why a slot runs where it does, or what it waits for",
-              [&o] { return explain_slot(o.agent(), o.slot, o.shape()); })
-        ->add_option("SLOT", o.slot, "Such as web.2")
+              [&o] { return show_explanation(o.agent(), o.slot, o.shape()); })
+        ->add_option("NAME", o.slot, "A service, such as web, or a replica, such as web.2")
         ->required();
     CLI::App* dns = add_table(app_, "dns", "Say what a name stands for on the overlay networks",
                               [&o] { return show_name(o.agent(), o.slot, o.network, o.shape()); });
     dns->add_option("NAME", o.slot, "Such as web, tasks.web, 2.web or web.NETWORK")->required();
     dns->add_option("--network", o.network, "On this network only");
-    CLI::App* events = add_table(app_, "events", "What happened in the cluster", [&o] {
+    CLI::App* events = add_cut_table(app_, "events", "What happened in the cluster", [&o] {
       return show_events(o.agent(), o.follow, o.since, o.shape());
     });
     events->add_flag("-f,--follow", o.follow, "Go on as it happens");
     events->add_option("--since", o.since, "A time, or a span such as 10m");
-    add_table(app_, "conflicts",
-              "Edits that lost against a concurrent one, and copies of volumes that were set aside",
-              [&o] { return list_conflicts(o.agent(), o.shape()); });
+  }
+
+  void conflict_commands() {
+    Options& o = options_;
+    CLI::App* conflicts = add_cut_table(
+        app_, "conflicts", "Show overwritten changes, and volume copies that were set aside", {});
+    conflicts->callback([this, conflicts, &o] {
+      if (conflicts->get_subcommands().empty())
+        run_ = [&o] { return list_conflicts(o.agent(), o.shape()); };
+    });
+    add(*conflicts, "restore", "Apply an overwritten change again",
+        [&o] { return restore_overwritten(o.agent(), o.slot); })
+        ->add_option("ID", o.slot, "The conflict's ID, or a prefix of it")
+        ->required();
+    CLI::App* dismiss =
+        add(*conflicts, "dismiss", "Keep the current version, and forget the overwritten one",
+            [&o] { return dismiss_overwritten(o.agent(), o.names, o.all); });
+    CLI::Option* ids = dismiss->add_option("ID", o.names, "IDs, or prefixes of them");
+    dismiss->add_flag("-a,--all", o.all, "Dismiss every overwritten change")->excludes(ids);
   }
 
   const CliHooks& hooks_;

@@ -5,6 +5,7 @@
 
 #include "base/defects.h"
 #include "engine/rollout.h"
+#include "lease/lease.h"
 #include "state/job.h"
 
 namespace kith {
@@ -160,7 +161,10 @@ class Planner {
     }
     if (target) return start(1);
     if (!view_.facts.place || view_.facts.pinned) return;
-    const Duration wait = kTakeoverStep * std::max<uint32_t>(*view_.facts.place, 1);
+    Duration wait = kTakeoverStep * std::max<uint32_t>(*view_.facts.place, 1);
+    // Voters that have just started grant nothing for a lease time. Asking meanwhile would make
+    // the first host of a new slot a matter of chance.
+    if (majority() && view_.peers.empty()) wait += kLeaseTime;
     if (view_.absent_for >= wait && !defective(Defect::kTakeoverNever)) start(2);
   }
 

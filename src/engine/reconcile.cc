@@ -102,8 +102,12 @@ Instant Reconciler::next_deadline() const {
     consider(local.retry_at);
     if (local.refused) consider(local.retry_at + kRefusalLasts);
     const SlotFacts facts = facts_of(slot);
-    if (local.absent_since && facts.place)
-      consider(*local.absent_since + kTakeoverStep * std::max<uint32_t>(*facts.place, 1));
+    if (local.absent_since && facts.place) {
+      const Instant turn =
+          *local.absent_since + kTakeoverStep * std::max<uint32_t>(*facts.place, 1);
+      consider(turn);
+      if (local.leased) consider(turn + kLeaseTime);
+    }
     if (local.leased && !local.tasks.empty() && local.contact != Instant::min())
       consider(local.contact + kLeaseHold);
     const ServiceDoc* service = service_of(slot);

@@ -154,6 +154,18 @@ std::string controllers_words(const Context& ctx, const ServiceDoc& service, boo
   return {};
 }
 
+/// A user has removed the object after the conflict, so the overwritten change no longer matters.
+bool removed_since(const Context& ctx, const Conflict& conflict) {
+  if (conflict.won.author.none()) return false;
+  const Document* now = ctx.store.docs().find_any(conflict.lost.key);
+  if (now == nullptr) return true;
+  if (now->version == conflict.won) return false;
+  if (now->deleted) return true;
+  const auto subject = ctx.catalog.subject_of(conflict.lost.key);
+  return subject && subject->type == "service" &&
+         ctx.catalog.services().at(subject->name)->created > conflict.won.stamp.wall();
+}
+
 }  // namespace
 
 namespace query {
@@ -208,8 +220,12 @@ StatusReport status(const Context& ctx, const Peers& peers, Now now) {
       warn("UDP between this host and " + member.name + " seems to be blocked: open port " +
            std::to_string(member.address.port) + " for UDP too");
   }
-  if (const size_t lost = ctx.store.docs().conflicts().size(); lost > 0)
-    warn(std::to_string(lost) + " edits lost against others: `kith conflicts` shows them");
+  const auto lost = std::ranges::count_if(
+      ctx.store.docs().conflicts(), [&](const Conflict* one) { return !removed_since(ctx, *one); });
+  if (lost > 0)
+    warn(std::to_string(lost) + (lost == 1 ? " change was" : " changes were") +
+         " overwritten by concurrent changes on other nodes. Restore or dismiss each with `kith "
+         "conflicts`");
   if (!ctx.members.ready_allowed(now.mono))
     warn("this node flapped: for now it gets only new work that no other can take");
   return report;

@@ -184,13 +184,15 @@ std::optional<Reason> Explainer::bounded(uint32_t node) const {
     level = load_.level_for(weight_of(view_.nodes[*target]), others_on(*target).slots);
   }
   if (others != counts_.end() && others->second >= spread) {
-    const std::string text = "spread bound " + std::to_string(spread) + " reached";
+    const std::string text =
+        "even spreading allows " + std::to_string(spread) + " of this service's replicas per host";
     return Reason{text, text};
   }
   const uint64_t load = load_.at(weight_of(view), level);
   if (others_on(node).slots >= load) {
-    const std::string text = "load bound " + std::to_string(load) + " reached";
-    return Reason{text, "load bound reached"};
+    const std::string text =
+        "its share of the cluster's tasks (" + std::to_string(load) + ") is used up";
+    return Reason{text, "share of tasks used up"};
   }
   return std::nullopt;
 }

@@ -206,6 +206,18 @@ TEST_CASE("a majority service's copy stops when its lease is gone, and makes way
   CHECK(scene.nothing());
 }
 
+TEST_CASE("row 2: a new majority slot is left to its target while the voters may be silent") {
+  Scene scene;
+  scene.service.spec.failover = Failover::kMajority;
+  scene.view.leased = false;
+  scene.view.facts.target = node(9);
+  scene.view.facts.place = 1;
+  scene.view.absent_for = std::chrono::seconds(22);
+  CHECK(scene.nothing());
+  scene.view.absent_for = std::chrono::seconds(23);
+  CHECK(scene.only(ActionKind::kLease, 2));
+}
+
 TEST_CASE("row 2: who stands at place k waits k times 3 s, then starts") {
   Scene scene;
   scene.view.facts.target = node(9);

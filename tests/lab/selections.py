@@ -48,6 +48,8 @@ QUICK = (
     "logs: logs of all hosts come whole",
     "majority: two hosts and a witness",
     "moves: a move takes volumes",
+    "operating: a conflict is shown",
+    "operating: status doctor and explain",
     "overlay: network prune honours",
     "overlay: reconnected containers",
     "partition: each host alone",

@@ -169,6 +169,8 @@ def copies_are_shown_verified_and_left_alone_while_idle(lab):
     damaged = first.cli("volume", "verify", "db", check=False)
     assert damaged.returncode == 1 and "changed or damaged" in damaged.stdout, damaged
     wait_for(lambda: "equal to the primary" in first.cli("volume", "verify", "db"), 30, "it is made again", every=0.5)
+    wait_for(lambda: kept(first), 10, "the damaged copy is listed")
+    assert "damaged standby copy" in first.cli("conflicts") and "both sides" not in first.cli("conflicts")
 
     first.run("nft", "add table inet lab; add chain inet lab out { type filter hook output priority 0; };"
                      "add rule inet lab out tcp dport 7120 reject with tcp reset")

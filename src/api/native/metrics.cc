@@ -139,7 +139,6 @@ void write_counters(const StatusReport& status, Writer& out) {
   static const std::map<std::string, std::string> kGauges = {
       {"conflicts", "Overwritten changes that this node lists."},
       {"documents", "Objects in the desired state, including removed ones."},
-      {"records_skipped", "Objects that this agent is too old to store."},
       {"records_unreadable", "Objects that this agent stores but cannot decode."},
   };
   for (const auto& [name, value] : status.counters) {

@@ -6,6 +6,7 @@
 #include "base/size_text.h"
 #include "node/copies/primary_role.h"
 #include "node/store/work.h"
+#include "state/damaged_copy.h"
 
 namespace kith {
 namespace {
@@ -66,6 +67,11 @@ void report_set(const Context& ctx, const CopySet& set, const CopierFacts& facts
   report.copy_sets.push_back(std::move(entry));
 }
 
+const char* reason_of(const KeptCopy& kept) {
+  if (kept.id.starts_with(kDamagedCopyPrefix)) return "damaged standby copy";
+  return kept.diverged ? "written on both sides" : "in the way of a copy";
+}
+
 std::string quoted(const std::string& text) {
   std::string out = "\"";
   for (const char c : escape_controls(text))
@@ -101,7 +107,7 @@ std::vector<ConflictEntry> kept_copies(const Context& ctx) {
       out.push_back({"volume/" + kept.name(), kept.since, doc->name, kept.since, winner,
                      "{\"id\":" + quoted(kept.id) + ",\"name\":" + quoted(kept.name()) +
                          ",\"path\":" + quoted(kept.path) + "}",
-                     kept.diverged ? "written on both sides" : "in the way of a copy"});
+                     reason_of(kept)});
     }
   }
   return out;

@@ -92,8 +92,16 @@ void TaskController::carry_out(ReconcileEffects& effects, Now now) {
     // Changes of state are told from the records, of every node alike.
     constexpr std::array<std::string_view, 4> kSteps = {"ask", "stop", "refused", "adopted"};
     if (std::find(kSteps.begin(), kSteps.end(), event.action) == kSteps.end()) continue;
-    std::string text = event.slot.text() + " on " + ctx_.setup.name + ": " + event.action;
-    if (!event.text.empty()) text += ", " + event.text;
+    const std::string& host = ctx_.setup.name;
+    std::string text = event.slot.text();
+    if (event.action == "stop")
+      text += " is stopping on " + host + ": " + event.text;
+    else if (event.action == "refused")
+      text += " cannot start on " + host + ", which has refused it: " + event.text;
+    else if (event.action == "adopted")
+      text += " already has a container on " + host + ", which the agent has adopted";
+    else
+      text += " on " + host + " " + event.text;
     ctx_.events.note("task", event.action, event.task_id, event.slot.text(), std::move(text), now,
                      {{"node", ctx_.setup.name}});
   }

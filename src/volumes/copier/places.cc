@@ -10,6 +10,7 @@
 #include <sstream>
 
 #include "io/loop.h"
+#include "state/damaged_copy.h"
 #include "volumes/tree/files.h"
 
 namespace kith::volumes {
@@ -140,8 +141,8 @@ Status Places::check_replaceable(const StorageItem& item, const std::string& pat
 }
 
 Status Places::keep(const StorageItem& item, const std::string& real, const std::string& from,
-                    bool diverged) {
-  const std::string id = random_id();
+                    bool diverged, bool damaged) {
+  const std::string id = std::string(damaged ? kDamagedCopyPrefix : "") + random_id();
   const KeptCopy kept{
       item, id,
       is_volume(item) ? folder_ + "/kept-" + id + "-" + item.name : real + ".kith-kept-" + id,
@@ -193,12 +194,12 @@ Status Places::withdraw(const StorageItem& item) {
   return {};
 }
 
-Status Places::set_aside(const StorageItem& item) {
+Status Places::set_aside(const StorageItem& item, bool damaged) {
   const Copy copy = *ledger_.find(item);
   if (const std::string from = locate(item, copy); !from.empty() && has_entries(from)) {
     if (from == copy.path)
       if (Status unused = check_unused(item, copy.path); !unused) return unused;
-    if (Status kept = keep(item, copy.path, from, true); !kept) return kept;
+    if (Status kept = keep(item, copy.path, from, true, damaged); !kept) return kept;
     if (from == copy.path) drop_volume(item, from);
   }
   return ledger_.forget(item);

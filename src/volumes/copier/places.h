@@ -48,7 +48,7 @@ class Places {
   /// Renames a standby out of the containers' reach.
   [[nodiscard]] Status withdraw(const StorageItem& item);
   /// Keeps the copy's files for a user to look at, and forgets the copy.
-  [[nodiscard]] Status set_aside(const StorageItem& item);
+  [[nodiscard]] Status set_aside(const StorageItem& item, bool damaged = false);
   /// Deletes a standby's files, and forgets a copy of any role.
   [[nodiscard]] Status discard(const StorageItem& item);
   /// Makes an empty, unfinished standby copy.
@@ -56,7 +56,7 @@ class Places {
 
  private:
   [[nodiscard]] Status keep(const StorageItem& item, const std::string& real,
-                            const std::string& from, bool diverged);
+                            const std::string& from, bool diverged, bool damaged = false);
   void drop_volume(const StorageItem& item, const std::string& mountpoint) const;
 
   std::string folder_;

@@ -214,7 +214,8 @@ class Receiver {
       if (*found == copy.digest) continue;
       differing.push_back(item.text());
       set_verified(0);
-      if (Status kept = host_.places.set_aside(item); !kept) return kept;
+      if (Status kept = host_.places.set_aside(item, copy.role == CopyRole::kStandby); !kept)
+        return kept;
     }
     return wire_.send({kDone, listed(differing)});
   }

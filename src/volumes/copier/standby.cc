@@ -105,6 +105,7 @@ class Preparation {
       if (Status unused = host_.places.check_unused(item_, path_); !unused) return unused;
     if (!found.empty() && (!own_->whole() || own_->lineage.seed == source_.lineage.seed)) {
       if (Status scanned = scan_at(found); !scanned) return scanned;
+      damaged_ = own_->role == CopyRole::kStandby && manifest_.digest(index_) != own_->digest;
       reused_ = rewind_to(*own_, manifest_.digest(index_), source_.lineage);
     }
     const auto has = reused_ ? allocated(found) : Result<int64_t>(0);
@@ -129,7 +130,7 @@ class Preparation {
       return host_.places.withdraw(item_);
     }
     if (own_)
-      if (Status kept = host_.places.set_aside(item_); !kept) return kept;
+      if (Status kept = host_.places.set_aside(item_, damaged_); !kept) return kept;
     const Copy fresh{.path = item_.kind == StorageItem::Kind::kPath ? path_ : "",
                      .labels = source_.labels};
     if (Status begun = host_.places.begin_standby(item_, fresh); !begun) return begun;
@@ -176,6 +177,7 @@ class Preparation {
   std::optional<Copy> own_;
   std::string path_;
   bool reused_ = false;
+  bool damaged_ = false;  ///< a standby whose files are not those that it received
 };
 
 }  // namespace

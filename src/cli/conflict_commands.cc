@@ -1,0 +1,187 @@
+// kith conflicts, and its restore and dismiss.
+
+#include <algorithm>
+#include <chrono>
+
+#include "base/listed.h"
+#include "cli/json_path.h"
+#include "cli/report.h"
+#include "cli/spec_diff.h"
+#include "cli/terminal.h"
+#include "io/http.h"
+
+namespace kith {
+namespace {
+
+// Without --no-trunc.
+constexpr size_t kMaxDifferencesShown = 12;
+constexpr size_t kDifferenceWidth = 200;
+
+constexpr Duration kPeerPatience = std::chrono::seconds(5);
+
+std::string conflict_path(const std::string& id) {
+  return "/kith/v1/conflicts/" + percent_encode(id);
+}
+
+bool is_kept_copy(const Json& conflict) {
+  return text_at(conflict, "key").starts_with("volume/");
+}
+
+void print_detail(const std::string& text) {
+  print("  " + one_line(text, 0, Format::kFullTable) + "\n");
+}
+
+/// The part of a document that users write.
+Json users_part(Json document) {
+  if (!document.is_object()) return Json::object();
+  if (document.contains("spec")) return document["spec"];
+  for (const char* key : {"id", "created", "updated"}) document.erase(key);
+  return document;
+}
+
+void print_differences(const Json& conflict, Format format) {
+  const Json& current = field(conflict, {"current"});
+  if (field(conflict, {"removal"}) == true)
+    return print_detail(current.is_null() ? "That change removed it, and it is removed now."
+                                          : "That change removed it, but it exists now.");
+  const Json& lost = field(conflict, {"lost"});
+  if (!lost.is_object()) return print_detail("This version of kith cannot show that change.");
+  const auto lines = spec_diff(users_part(current), users_part(lost));
+  if (lines.empty())
+    return print_detail("It differs from the current version only in secret or internal fields.");
+  print_detail(current.is_null() ? "It has been removed since. A restore would create it with:"
+                                 : "A restore would change (current -> overwritten):");
+  const size_t shown =
+      format == Format::kFullTable ? lines.size() : std::min(lines.size(), kMaxDifferencesShown);
+  for (size_t i = 0; i < shown; ++i)
+    print_detail("  " + one_line(lines[i], kDifferenceWidth, format));
+  if (shown < lines.size())
+    print_detail("  ... " + std::to_string(lines.size() - shown) + " more with --no-trunc");
+}
+
+void print_conflict(const AgentClient& agent, const Json& conflict, Format format) {
+  const std::string id = text_at(conflict, "id");  // an agent of 0.1.0 gives none
+  const std::string author = text_at(conflict, "lost_author");
+  const std::string at = text_at(conflict, "lost_at");
+  print(one_line((id.empty() ? "" : id + "  ") + text_at(conflict, "key") + ": " +
+                     text_at(conflict, "reason"),
+                 0, Format::kFullTable) +
+        "\n");
+  if (is_kept_copy(conflict)) {
+    const std::string name = text_of(&field(conflict, {"lost", "name"}));
+    print_detail(author + " set this copy aside at " + at + ", in " +
+                 text_of(&field(conflict, {"lost", "path"})) + ".");
+    print_detail("Read it there with `kith volume export " + name +
+                 "`, or delete it with `kith volume rm " + name + "`.");
+    return;
+  }
+  const std::string winner = text_at(conflict, "won_author");
+  print_detail("The change made on " + author + " at " + at +
+               (winner.empty() ? " was not applied."
+                               : " was overwritten by one made on " + winner + " at " +
+                                     text_at(conflict, "won_at") + "."));
+  if (id.empty()) return;
+  const auto details = ask_json(agent, conflict_path(id));
+  if (details)
+    print_differences(*details, format);
+  else
+    print_detail(details.error().message);
+}
+
+/// Each node keeps a list of its own. False: no node has listed it.
+Result<bool> dismiss_everywhere(const AgentClient& agent, const Json& nodes, const std::string& id,
+                                std::vector<std::string>& missed) {
+  bool found = false;
+  for (const bool self : {true, false})
+    for (const Json& node : nodes) {
+      const std::string state = text_at(node, "state");
+      if (node.value("self", false) != self || state == "left") continue;
+      const std::string name = text_at(node, "name");
+      if (state != "dead") {
+        const auto done = agent.ask("DELETE", conflict_path(id) + "?node=" + text_at(node, "id"),
+                                    {}, kPeerPatience);
+        found = found || done.has_value();
+        if (done || done.error().message.starts_with("conflict " + id + " not found")) continue;
+        if (self) return fail(done.error());
+      }
+      if (std::ranges::count(missed, name) == 0) missed.push_back(name);
+    }
+  return found;
+}
+
+void warn_of_missed(const std::vector<std::string>& hosts, const std::string& arguments) {
+  if (hosts.empty()) return;
+  print_err(
+      "warning: not dismissed on %s (unreachable, or an older kith). If it is still listed there "
+      "later, run `kith conflicts dismiss %s` there\n",
+      listed(hosts).c_str(), arguments.c_str());
+}
+
+}  // namespace
+
+int list_conflicts(const AgentClient& agent, Format format) {
+  const auto conflicts = ask_list(agent, "/kith/v1/conflicts");
+  if (!conflicts) return report_failure(conflicts.error());
+  if (format == Format::kJson) return report_json(*conflicts);
+  if (conflicts->empty()) print("No conflicts.\n");
+  for (const Json& conflict : *conflicts) {
+    if (&conflict != &conflicts->front()) print("\n");
+    print_conflict(agent, conflict, format);
+  }
+  if (!std::ranges::all_of(*conflicts, is_kept_copy))
+    print(
+        "\nApply an overwritten change again with `kith conflicts restore ID`, or keep the current "
+        "version with `kith conflicts dismiss ID`.\n");
+  return 0;
+}
+
+int restore_overwritten(const AgentClient& agent, const std::string& id) {
+  if (id.empty()) return report_failure({ErrorCode::kInvalid, "name a conflict by its ID"});
+  const auto conflict = ask_json(agent, conflict_path(id));
+  if (!conflict) return report_failure(conflict.error());
+  const auto nodes = ask_list(agent, "/kith/v1/nodes");
+  if (!nodes) return report_failure(nodes.error());
+  const std::string full_id = text_at(*conflict, "id");
+  if (const auto done = agent.ask("POST", conflict_path(full_id) + "/restore"); !done)
+    return report_failure(done.error());
+  print(one_line("Restored " + text_at(*conflict, "key") + " as it was changed on " +
+                     text_at(*conflict, "lost_author") + ".",
+                 0, Format::kFullTable) +
+        "\n");
+  std::vector<std::string> missed;
+  if (const auto found = dismiss_everywhere(agent, *nodes, full_id, missed); !found)
+    return report_failure(found.error());
+  warn_of_missed(missed, full_id);
+  return 0;
+}
+
+int dismiss_overwritten(const AgentClient& agent, std::vector<std::string> ids, bool all) {
+  if (!all && (ids.empty() || std::ranges::count(ids, "") != 0))
+    return report_failure({ErrorCode::kInvalid, "name conflicts by their IDs, or add --all"});
+  const auto conflicts = ask_list(agent, "/kith/v1/conflicts");
+  if (!conflicts) return report_failure(conflicts.error());
+  const auto nodes = ask_list(agent, "/kith/v1/nodes");
+  if (!nodes) return report_failure(nodes.error());
+  if (all)
+    for (const Json& conflict : *conflicts)
+      if (!is_kept_copy(conflict)) ids.push_back(text_at(conflict, "id"));
+  int worst = 0;
+  std::vector<std::string> missed;
+  for (std::string& id : ids) {
+    // A prefix could mean another conflict on another node.
+    if (const auto known = ask_json(agent, conflict_path(id))) id = text_at(*known, "id");
+    const auto found = dismiss_everywhere(agent, *nodes, id, missed);
+    if (found && *found)
+      print(id + "\n");
+    else if (found)
+      worst = report_failure(
+          {ErrorCode::kNotFound,
+           "conflict " + id + " not found; list the conflicts with `kith conflicts`"});
+    else
+      worst = report_failure(found.error());
+  }
+  warn_of_missed(missed, ids.size() == 1 ? ids.front() : "ID");
+  return worst;
+}
+
+}  // namespace kith

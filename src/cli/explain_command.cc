@@ -1,0 +1,140 @@
+// kith explain: a service or one of its replicas, in sentences.
+
+#include <algorithm>
+#include <map>
+#include <set>
+#include <utility>
+
+#include "base/listed.h"
+#include "cli/json_path.h"
+#include "cli/report.h"
+#include "cli/terminal.h"
+#include "io/http.h"
+
+namespace kith {
+namespace {
+
+/// Of one service, unless the format is JSON.
+constexpr size_t kMaxReplicasExplained = 10;
+
+void print_sentence(const std::string& text, const char* indent = "") {
+  if (text.empty()) return;
+  print(indent + one_line(text, 0, Format::kFullTable) + (text.ends_with('.') ? "\n" : ".\n"));
+}
+
+void print_other_hosts(const Json& walk) {
+  std::map<std::string, std::vector<std::string>> by_reason;
+  for (const Json& step : walk)
+    if (field(step, {"chosen"}) != true)
+      by_reason[text_at(step, "reason")].push_back(text_at(step, "node"));
+  for (auto& [reason, hosts] : by_reason) {
+    std::ranges::sort(hosts);
+    const char* verb = hosts.size() == 1 ? " is not used: " : " are not used: ";
+    print_sentence(listed(hosts) + (reason.empty() ? " could also run it" : verb + reason), "  ");
+  }
+}
+
+/// `name`: the slot as users write it. `brief`: only the verdict.
+void print_replica(const Json& story, const std::string& name, bool brief) {
+  std::string verdict = text_at(story, "verdict");
+  // The agent names a global service's slot by its node's id.
+  if (const std::string slot = text_at(story, "slot"); verdict.starts_with(slot))
+    verdict.replace(0, slot.size(), name);
+  print_sentence(verdict);
+  if (brief) return;
+  for (const Json& task : field(story, {"seats"})) {
+    const std::string note = text_at(task, "note");  // `term 2, healthy`
+    const size_t details = note.find(", ");
+    print_sentence("Its task on " + text_at(task, "node") + " is " + text_at(task, "state") +
+                       (details == std::string::npos ? "" : note.substr(details)),
+                   "  ");
+  }
+  print_other_hosts(field(story, {"walk"}));
+}
+
+void print_service(const Json& service) {
+  const std::string name = text_at(service, "name");
+  const std::string state = text_at(service, "state");
+  if (state == "stopped") return print_sentence(name + " is stopped: it has no replicas");
+  if (state == "completed") return print_sentence(name + " has completed");
+  const auto hosts = strings_in(field(service, {"hosts"}));
+  print_sentence(name + " is " + state + ", with " + dump(field(service, {"running"})) + " of " +
+                 counted(service.value("desired", 0U), "replica") + " running" +
+                 (hosts.empty() ? "" : " on " + listed(hosts)));
+  print_sentence(text_at(service, "reason"));
+  static const std::map<std::string, std::string> kSurvival = {
+      {"yes", "It would survive the loss of any one host. "},
+      {"degraded", "It would survive the loss of any one host, with fewer replicas. "},
+      {"loses_data", "It would lose its data with its host. "},
+      {"no", "It would not survive the loss of a host. "}};
+  if (const auto at = kSurvival.find(text_at(service, "survival")); at != kSurvival.end())
+    print_sentence(at->second + text_at(service, "survival_reason"));
+}
+
+/// The slots that the service still asks for, with whether each runs. Those that do not come first.
+std::vector<std::pair<bool, std::string>> replicas_of(const Json& tasks) {
+  std::vector<std::string> slots;
+  std::set<std::string> running;
+  for (const Json& task : tasks) {
+    if (text_at(task, "desired") == "remove") continue;
+    const std::string slot = text_at(task, "slot");
+    if (slots.empty() || slots.back() != slot) slots.push_back(slot);
+    if (text_at(task, "state") == "running" && text_at(task, "desired") != "shutdown")
+      running.insert(slot);
+  }
+  std::vector<std::pair<bool, std::string>> out;
+  for (const bool runs : {false, true})
+    for (const std::string& slot : slots)
+      if (running.contains(slot) == runs) out.emplace_back(runs, slot);
+  return out;
+}
+
+int explain_service(const AgentClient& agent, const std::string& name, Format format) {
+  // This resolves a name, an id or a prefix of one as Docker does.
+  const auto inspected = ask_json(agent, "/services/" + percent_encode(name));
+  if (!inspected) return report_failure(inspected.error());
+  const std::string id = text_at(*inspected, "ID");
+  const auto tasks = ask_list(agent, "/kith/v1/tasks?service=" + percent_encode(id));
+  if (!tasks) return report_failure(tasks.error());
+  const auto services = ask_health(agent, true);
+  if (!services) return report_failure(services.error());
+  const auto service =
+      std::ranges::find_if(*services, [&](const Json& one) { return text_at(one, "id") == id; });
+  if (service == services->end())
+    return report_failure({ErrorCode::kNotFound, "service " + name + " not found"});
+
+  const bool json = format == Format::kJson;
+  if (!json) print_service(*service);
+  const auto replicas = replicas_of(*tasks);
+  Json stories = Json::array();
+  for (const auto& [runs, slot] : replicas) {
+    if (!json && stories.size() == kMaxReplicasExplained) {
+      print_sentence("For the other replicas, name one: `kith explain " + slot + "`");
+      break;
+    }
+    auto story = ask_json(agent, "/kith/v1/explain/" + percent_encode(slot));
+    // The agent refuses a slot that is no longer placed, such as that of a drained host.
+    if (!story && story.error().code == ErrorCode::kRefused) continue;
+    if (!story) return report_failure(story.error());
+    if (!json && stories.empty()) print("\n");
+    if (!json) print_replica(*story, slot, runs);
+    stories.push_back(std::move(*story));
+  }
+  return json ? report_json({{"service", *service}, {"slots", std::move(stories)}}) : 0;
+}
+
+}  // namespace
+
+int show_explanation(const AgentClient& agent, const std::string& name, Format format) {
+  if (name.empty())
+    return report_failure(
+        {ErrorCode::kInvalid, "name a service, such as web, or a replica, such as web.2"});
+  if (name.find('.') == std::string::npos) return explain_service(agent, name, format);
+  const auto story = ask_json(agent, "/kith/v1/explain/" + percent_encode(name));
+  if (!story) return report_failure(story.error());
+  if (format == Format::kJson) return report_json(*story);
+  print_replica(*story, name, false);
+  return 0;
+}
+
+}  // namespace kith

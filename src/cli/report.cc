@@ -1,0 +1,61 @@
+#include "cli/report.h"
+
+#include "base/escape.h"
+#include "cli/json_path.h"
+#include "cli/table.h"
+#include "cli/terminal.h"
+
+namespace kith {
+
+int report_failure(const Error& error) {
+  print_err("kith: %s\n", error.message.c_str());
+  return 1;
+}
+
+int report_json(const Json& json) {
+  print(json.dump(2, ' ', false, Json::error_handler_t::replace) + "\n");
+  return 0;
+}
+
+std::string one_line(const std::string& text, size_t width, Format format) {
+  const std::string escaped = escape_controls(text);
+  return format == Format::kFullTable ? escaped : shortened(escaped, width);
+}
+
+std::string counted(size_t count, const std::string& noun) {
+  return std::to_string(count) + " " + noun + (count == 1 ? "" : "s");
+}
+
+std::vector<std::string> strings_in(const Json& list) {
+  std::vector<std::string> out;
+  for (const Json& one : list) out.push_back(text_of(&one));
+  return out;
+}
+
+Result<Json> ask_health(const AgentClient& agent, bool survival) {
+  auto health = ask_list(agent, survival ? "/kith/v1/health" : "/kith/v1/health?survival=0");
+  if (health || !unknown_route(health.error())) return health;
+  auto services = ask_list(agent, "/kith/v1/services");
+  if (!services) return services;
+  for (Json& service : *services) {
+    const auto running = service.value("running", 0U);
+    const bool job = text_at(service, "mode").ends_with("job");
+    const bool lacking = !job && running < service.value("desired", 0U);
+    service["state"] = lacking        ? (running == 0 ? "down" : "degraded")
+                       : running == 0 ? "stopped"
+                                      : "up";
+    if (lacking) service["reason"] = "See `kith service ps " + text_at(service, "name") + "`.";
+  }
+  return services;
+}
+
+bool has_problem(const Json& service) {
+  const std::string state = text_at(service, "state");
+  return state == "down" || state == "degraded";
+}
+
+std::string replicas_text(const Json& service) {
+  return dump(field(service, {"running"})) + "/" + dump(field(service, {"desired"}));
+}
+
+}  // namespace kith

@@ -1,0 +1,31 @@
+#pragma once
+
+// Shared by the commands that report on the cluster.
+
+#include <string>
+#include <vector>
+
+#include "cli/commands.h"
+
+namespace kith {
+
+/// Prints the error, and returns the exit status.
+int report_failure(const Error& error);
+int report_json(const Json& json);
+
+/// Text from a spec, Docker or another host, made safe for one line. It is cut to `width`
+/// characters unless `format` is kFullTable.
+[[nodiscard]] std::string one_line(const std::string& text, size_t width, Format format);
+/// `1 service`, `2 services`
+[[nodiscard]] std::string counted(size_t count, const std::string& noun);
+/// Of a JSON list of strings.
+[[nodiscard]] std::vector<std::string> strings_in(const Json& list);
+
+/// GET /kith/v1/health. An agent of 0.1.0 lacks that route, so its replica counts stand in.
+[[nodiscard]] Result<Json> ask_health(const AgentClient& agent, bool survival);
+/// Of one element of that list: it is down or degraded.
+[[nodiscard]] bool has_problem(const Json& service);
+/// `1/2`
+[[nodiscard]] std::string replicas_text(const Json& service);
+
+}  // namespace kith

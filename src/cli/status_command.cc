@@ -1,0 +1,147 @@
+// kith status: services first, then hosts and warnings.
+
+#include <map>
+#include <string_view>
+#include <utility>
+
+#include "base/listed.h"
+#include "cli/json_path.h"
+#include "cli/report.h"
+#include "cli/table.h"
+#include "cli/terminal.h"
+
+namespace kith {
+namespace {
+
+constexpr size_t kReasonWidth = 300;
+constexpr size_t kWarningWidth = 1000;
+/// Of the services at risk, without --verbose.
+constexpr size_t kMaxRisksShown = 10;
+
+void print_field(std::string name, const std::string& value) {
+  constexpr size_t kNameWidth = 12;
+  name += ":";
+  name.resize(kNameWidth, ' ');
+  print(name + one_line(value, 0, Format::kFullTable) + "\n");
+}
+
+void print_indented(const Table& table) {
+  std::string out = "  ";
+  for (const char c : table.text()) out += c == '\n' ? std::string("\n  ") : std::string(1, c);
+  out.resize(out.size() - 2);
+  print(out + "\n");
+}
+
+void print_services(const Json& services, bool verbose, Format format) {
+  std::string summary;
+  Table table({"SERVICE", "STATE", "REPLICAS", "REASON"});
+  bool rows = false;
+  for (const char* state :
+       {"down", "degraded", "updating", "starting", "up", "completed", "stopped"}) {
+    size_t count = 0;
+    for (const Json& service : services) {
+      if (text_at(service, "state") != state) continue;
+      ++count;
+      const std::string reason = text_at(service, "reason");
+      if (reason.empty() && !verbose) continue;
+      rows = true;
+      table.add({text_at(service, "name"), state, replicas_text(service),
+                 one_line(reason, kReasonWidth, format)});
+    }
+    if (count != 0) summary += (summary.empty() ? "" : ", ") + std::to_string(count) + " " + state;
+  }
+  print_field("Services", summary.empty() ? "none" : summary);
+  if (rows) print_indented(table);
+}
+
+void print_survival(const Json& services, const Json& nodes, bool verbose, Format format) {
+  std::vector<const Json*> shown;
+  size_t at_risk = 0;
+  bool known = false;
+  for (const char* survival : {"no", "loses_data", "degraded", "yes"})
+    for (const Json& service : services) {
+      if (text_at(service, "survival") != survival) continue;
+      known = true;
+      const bool risk =
+          std::string_view(survival) == "no" || std::string_view(survival) == "loses_data";
+      if (risk) ++at_risk;
+      if (verbose ? std::string_view(survival) != "yes" : risk && at_risk <= kMaxRisksShown)
+        shown.push_back(&service);
+    }
+  if (!known) return;
+  if (nodes.size() == 1) return print_field("Failover", "none, because the cluster has one host");
+  print_field("Failover",
+              at_risk == 0 ? "every running service would survive the loss of a host"
+                           : counted(at_risk, "service") + " would not survive the loss of a host");
+  if (shown.empty()) return;
+  Table table({"SERVICE", "NEEDS", "REASON"});
+  for (const Json* service : shown)
+    table.add({text_at(*service, "name"), listed(strings_in(field(*service, {"critical_hosts"}))),
+               one_line(text_at(*service, "survival_reason"), kReasonWidth, format)});
+  if (shown.size() < at_risk)
+    table.add({"...", "", std::to_string(at_risk - shown.size()) + " more with --verbose"});
+  print_indented(table);
+}
+
+/// `2 ready, 1 dead (pi)`
+std::string hosts_summary(const Json& nodes) {
+  std::map<std::pair<bool, std::string>, std::vector<std::string>> by_state;
+  for (const Json& node : nodes) {
+    std::string state = text_at(node, "state");
+    const std::string availability = text_at(node, "availability");
+    if (state == "ready" && availability != "active")
+      state = availability == "drain" ? "drained" : "paused";
+    by_state[{state != "ready", state}].push_back(text_at(node, "name"));
+  }
+  std::string out;
+  for (const auto& [state, names] : by_state)
+    out += (out.empty() ? "" : ", ") + std::to_string(names.size()) + " " + state.second +
+           (state.first ? " (" + listed(names) + ")" : "");
+  return out;
+}
+
+void print_internals(const Json& status) {
+  const auto number = [&](const char* key) { return dump(field(status, {key})); };
+  print("\n");
+  print_field("Cluster ID", text_at(status, "cluster_id"));
+  print_field("Node ID", text_at(status, "node_id"));
+  if (const auto voters = strings_in(field(status, {"voters"})); !voters.empty())
+    print_field("Voters", listed(voters));
+  print_field("Started", text_at(status, "started") + " (epoch " + number("epoch") + ")");
+  print_field("Digest", text_at(status, "docs_root") + " (equal on hosts that are in sync)");
+  print("Counters:\n");
+  for (const auto& [name, value] : field(status, {"counters"}).items())
+    if (value != 0) print("  " + name + ": " + dump(value) + "\n");
+}
+
+}  // namespace
+
+int show_status(const AgentClient& agent, bool verbose, Format format) {
+  auto status = ask_json(agent, "/kith/v1/status");
+  if (!status) return report_failure(status.error());
+  auto services = ask_health(agent, true);
+  if (!services) return report_failure(services.error());
+  if (format == Format::kJson) {
+    (*status)["service_health"] = std::move(*services);
+    return report_json(*status);
+  }
+  const auto nodes = ask_list(agent, "/kith/v1/nodes");
+  if (!nodes) return report_failure(nodes.error());
+
+  print_services(*services, verbose, format);
+  print_survival(*services, *nodes, verbose, format);
+  print_field("Hosts", hosts_summary(*nodes));
+  print_field("Cluster", text_at(*status, "cluster") + ", as seen from " +
+                             text_at(*status, "node") + " (kith " + text_at(*status, "version") +
+                             ")");
+  if (const Json& score = field(*status, {"health_multiplier"}); score != 0)
+    print_field("Gossip",
+                "this host misses probes, so it or its network may be overloaded (score " +
+                    dump(score) + ")");
+  for (const std::string& warning : strings_in(field(*status, {"warnings"})))
+    print("WARNING: " + one_line(warning, kWarningWidth, format) + "\n");
+  if (verbose) print_internals(*status);
+  return 0;
+}
+
+}  // namespace kith
