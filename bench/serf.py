@@ -141,10 +141,10 @@ class Serf(Side):
 
 class Kith(Side):
     name, net = "kith", "10.77.2"
-    EVENT = re.compile(r"(?:node (\S+) (joined|is back|is suspect|is alive after all|is dead|has left|removed)"
+    EVENT = re.compile(r"(?:node (\S+) (joined|is back|is suspect|is no longer suspect|is dead|has left|removed)"
                        r"|agent of node (\S+) (restarted)|service (\S+) (created))")
-    STATES = {"joined": "alive", "is back": "alive", "is alive after all": "alive", "restarted": "alive", "is suspect": "suspect",
-              "is dead": "dead", "has left": "left", "removed": "gone"}
+    STATES = {"joined": "alive", "is back": "alive", "is no longer suspect": "alive", "restarted": "alive",
+              "is suspect": "suspect", "is dead": "dead", "has left": "left", "removed": "gone"}
 
     def path(self, agent, ending=""):
         return os.path.join(self.dir, agent.name + ending)

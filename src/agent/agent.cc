@@ -53,8 +53,8 @@ SwimConfig swim_config(const Config& config) {
 }  // namespace
 
 std::string traffic_fault(const TrafficDriver::State& state) {
-  if (state.leads) return "service addresses and published ports: " + state.fault;
-  return "no published ports on this host, and names of services stand for their tasks: " +
+  if (state.leads) return "virtual IPs and published ports: " + state.fault;
+  return "this host has no published ports, and service names resolve to task addresses: " +
          state.fault;
 }
 
@@ -118,18 +118,18 @@ Result<NodeSetup> Agent::set_up() {
   }
   if (!set_aside_.empty())
     log_line(LogLevel::kError, "the database was damaged and is kept as " + set_aside_ +
-                                   "; what it held comes back from the other hosts. Remove that "
-                                   "file once all is there, and this is not said again");
+                                   ". The agent recovers its state from the other hosts. Remove "
+                                   "that file once your services are listed again");
   auto identity = load_identity(config_.data_dir);
   if (!identity) return fail(identity.error());
   database_->seal_with(AtRest(keyed_hash(identity->seed(), "kith at rest", {})));
   auto loaded = database_->load();
   if (!loaded) return fail(loaded.error());
   if (const size_t lost = loaded->unreadable.size(); lost > 0)
-    log_line(LogLevel::kError, std::to_string(lost) +
-                                   " secrets, and services with a registry's credentials, on this "
-                                   "disk were sealed under another identity; they come back from "
-                                   "the hosts that have them");
+    log_line(LogLevel::kError,
+             std::to_string(lost) +
+                 " secrets or services with registry credentials on this disk were encrypted under "
+                 "another node identity. The agent recovers them from the other hosts");
   // Else those would take them for deleted here.
   if (!loaded->unreadable.empty()) loaded->horizon = {};
 
@@ -143,10 +143,10 @@ Result<NodeSetup> Agent::set_up() {
   if (!unreadable->empty())
     log_line(LogLevel::kError,
              *unreadable +
-                 " cannot be read: what this host said as a voter of majority services. It grants "
-                 "no leases until more than half of the voters, without it, have confirmed their "
-                 "list, which it asks them for; start those that are away, or, if they are gone "
-                 "for good, remove that file and restart kith here");
+                 " cannot be read. It holds this host's votes for majority services. This host "
+                 "grants no leases until a majority of the other voters has confirmed the voter "
+                 "list. Start the voters that are down. If they are gone for good, remove that "
+                 "file and restart kith here");
 
   Epoch epoch = 1;
   if (const auto at = loaded->meta.find("epoch"); at != loaded->meta.end())
@@ -247,7 +247,7 @@ Status Agent::start() {
           known = state;
           if (same) return;
           if (state.fault.empty())
-            log_line(LogLevel::kInfo, "service addresses and published ports are right again");
+            log_line(LogLevel::kInfo, "virtual IPs and published ports work again");
           else
             log_line(LogLevel::kError, traffic_fault(state));
           node_->overlay(AddressesLead{state.leads}, wake(), effects_);
@@ -305,16 +305,18 @@ void Agent::warn_of_keys() const {
     log_line(LogLevel::kError, "data_dir: " + config_.data_dir + ": " + keys.damage());
   const uint64_t primary = keys.ring().primary_id();
   if (keys.configured().id() == primary) return;
-  log_line(LogLevel::kWarn, "the ring in " + config_.data_dir + " goes before the key of " +
-                                config_.file + ": the cluster's key is " + key_id_text(primary) +
-                                " now, and stands in " + config_.data_dir +
-                                "/key; put it into the configuration of hosts still to come");
+  log_line(LogLevel::kWarn, "the keyring in " + config_.data_dir +
+                                " takes precedence over the key in " + config_.file +
+                                ": the cluster's key is " + key_id_text(primary) +
+                                " now, and is stored in " + config_.data_dir +
+                                "/key. Use that key to configure new hosts");
 }
 
 std::string Agent::run() {
   const auto quit = [this](int number) {
-    log_line(LogLevel::kInfo, std::string("stopping on ") + strsignal(number) +
-                                  "; containers go on, and are adopted at the next start");
+    log_line(LogLevel::kInfo,
+             std::string("stopping on ") + strsignal(number) +
+                 "; containers keep running, and the agent adopts them at its next start");
     loop_.stop();
   };
   Signals signals(loop_, {SIGTERM, SIGINT}, quit);
@@ -460,7 +462,7 @@ void Agent::finish() {
   if (node_->left_clean()) {
     if (docker_) docker_->keep_no_files();
     if (!left_over.empty())
-      left = fail("this host has left the cluster, but not all was removed: " + left_over);
+      left = fail("this host has left the cluster, but could not remove: " + left_over);
   }
   if (!left) log_line(LogLevel::kError, left.error().message);
   for (const Done& done : farewells_) done(left);
@@ -536,8 +538,7 @@ void Agent::save(Persist persist) {
       });
   if (queued) return;
   loop_.post([this, id] {
-    node_->written(id, fail(ErrorCode::kUnavailable, "the disk does not keep up"), wake(),
-                   effects_);
+    node_->written(id, fail(ErrorCode::kUnavailable, "the disk is too slow"), wake(), effects_);
     soon();
   });
 }

@@ -35,10 +35,10 @@ void Agent::report_names(StatusReport& report) const {
   report.counters["dns_unsent"] = dns_->unsent();
   for (const auto& [address, fault] : dns_->faults())
     report.warnings.push_back(
-        "containers cannot ask for names: " + fault +
-        ". A resolver of this host that listens at every address has to be told which: dnsmasq by "
-        "bind-dynamic, unbound by interface, named by listen-on; a container by the host's own, -p "
-        "192.168.1.5:53:53/udp");
+        "DNS does not work in containers: " + fault +
+        ". If a DNS server on this host listens on all addresses, restrict it: dnsmasq with "
+        "bind-dynamic, unbound with interface, named with listen-on, a container with the host's "
+        "address, as in -p 192.168.1.5:53:53/udp");
 }
 
 void Agent::report_paths(StatusReport& report) const {
@@ -68,11 +68,11 @@ StatusReport Agent::status() const {
   }
   if (address_gone_)
     report.warnings.push_back("this host is not at " + address_ +
-                              " any more, where the others look for it; mend its network, or "
-                              "node.address and restart kith");
+                              " any more, which is where the other hosts connect. Fix its network, "
+                              "or correct node.address and restart kith");
   if (!set_aside_.empty())
     report.warnings.push_back("the database was damaged and is kept as " + set_aside_ +
-                              "; remove that file once all is there again");
+                              ". Remove that file once your services are listed again");
   if (traffic_ && !traffic_->state().fault.empty())
     report.warnings.push_back(traffic_fault(traffic_->state()));
   for (const std::string& warning : config_.warnings) report.warnings.push_back(warning);
@@ -117,7 +117,7 @@ void Agent::edit(Edit edit, Created done) {
   const uint64_t number = node_->edit(std::move(edit));
   if (number == 0) {
     loop_.post([done = std::move(done)] {
-      done(fail(ErrorCode::kUnavailable, "too many edits wait already; try again"));
+      done(fail(ErrorCode::kUnavailable, "too many changes are queued; try again"));
     });
     return;
   }
@@ -202,7 +202,8 @@ void Agent::attach(std::vector<AttachWish> wishes, Attached done) {
   const uint64_t number = node_->attach(std::move(wishes), wake());
   if (number == 0) {
     loop_.post([done = std::move(done)] {
-      done(fail(ErrorCode::kUnavailable, "too many containers wait for their networks already"));
+      done(fail(ErrorCode::kUnavailable,
+                "too many containers are waiting for their networks; try again"));
     });
     return;
   }
@@ -289,7 +290,7 @@ void Agent::restore(Backup contents, const RestoreChoice& choice, Created done) 
 void Agent::leave(Leave how, bool force, Done done) {
   std::string refusal;
   if (node_->leaving())
-    refusal = "this host is leaving already";
+    refusal = "this host is already leaving the cluster";
   else if (how == Leave::kClean && !force)
     refusal = node_->only_here();
   if (!refusal.empty()) {

@@ -45,7 +45,8 @@ std::string shown(const YAML::Node& node) {
 }
 
 Result<std::string> scalar(const YAML::Node& node) {
-  if (!node.IsScalar()) return fail(ErrorCode::kInvalid, shown(node) + " where one value belongs");
+  if (!node.IsScalar())
+    return fail(ErrorCode::kInvalid, shown(node) + ", but a single value is expected");
   return node.Scalar();
 }
 
@@ -66,7 +67,7 @@ Result<std::string> one_of(const YAML::Node& node, const std::vector<std::string
   if (std::find(choices.begin(), choices.end(), *text) != choices.end()) return *text;
   std::string all;
   for (const std::string& choice : choices) all += (all.empty() ? "" : ", ") + choice;
-  return fail(ErrorCode::kInvalid, *text + " is none of: " + all);
+  return fail(ErrorCode::kInvalid, *text + " is not one of: " + all);
 }
 
 Status set_key(std::string_view text, Config& config) {
@@ -76,7 +77,7 @@ Status set_key(std::string_view text, Config& config) {
   if (!bytes) return fail(ErrorCode::kInvalid, "is not base64; `kith init` makes a key");
   if (bytes->size() != config.key.size())
     return fail(ErrorCode::kInvalid, "holds " + std::to_string(bytes->size()) +
-                                         " bytes where 32 belong; `kith init` makes a key");
+                                         " bytes, but 32 are expected; `kith init` makes a key");
   std::copy(bytes->begin(), bytes->end(), config.key.begin());
   return {};
 }
@@ -92,7 +93,7 @@ Status read_key_file(const std::string& path, Config& config) {
   struct stat info {};
   if (stat(path.c_str(), &info) == 0 && (info.st_mode & S_IROTH) != 0)
     config.warnings.push_back("key_file: everybody on this host can read " + path +
-                              "; mend: chmod 600 " + path);
+                              "; fix it with chmod 600 " + path);
   return {};
 }
 
@@ -104,8 +105,9 @@ Status apply_name(const YAML::Node& node, Config& config) {
                         "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ"
                         "0123456789-_.") == std::string::npos;
   if (!good)
-    return fail(ErrorCode::kInvalid,
-                "`" + *text + "` is no name: 1 to 63 letters, digits, `-`, `_` or `.`");
+    return fail(
+        ErrorCode::kInvalid,
+        "`" + *text + "` is not a valid name: use 1 to 63 letters, digits, `-`, `_` or `.`");
   config.node.name = *text;
   return {};
 }
@@ -122,12 +124,12 @@ Status apply_address(const YAML::Node& node, Config& config) {
 
 Status apply_labels(const YAML::Node& node, Config& config) {
   if (!node.IsMap())
-    return fail(ErrorCode::kInvalid, shown(node) + " where `name: value` pairs belong");
+    return fail(ErrorCode::kInvalid, shown(node) + ", but `name: value` pairs are expected");
   if (node.size() > kMaxLabels) return fail(ErrorCode::kInvalid, "more than 256 labels");
   for (const auto& pair : node) {
     if (!pair.second.IsScalar())
       return fail(ErrorCode::kInvalid, "label " + pair.first.Scalar() + " is " +
-                                           shown(pair.second) + " where one value belongs");
+                                           shown(pair.second) + ", but a single value is expected");
     config.node.labels[pair.first.Scalar()] = pair.second.Scalar();
   }
   return {};
@@ -136,7 +138,7 @@ Status apply_labels(const YAML::Node& node, Config& config) {
 Status apply_join(const YAML::Node& node, Config& config) {
   if (!node.IsSequence())
     return fail(ErrorCode::kInvalid,
-                shown(node) + " where a list of hosts belongs: [10.0.0.1, nas.lan]");
+                shown(node) + ", but a list of hosts is expected: [10.0.0.1, nas.lan]");
   if (node.size() > kMaxSeeds) return fail(ErrorCode::kInvalid, "more than 1024 hosts");
   for (const auto& item : node) {
     auto text = scalar(item);
@@ -167,7 +169,7 @@ Status apply_path(const YAML::Node& node, std::string& out, size_t longest) {
   auto text = scalar(node);
   if (!text) return fail(text.error());
   if (text->empty() || text->front() != '/')
-    return fail(ErrorCode::kInvalid, "`" + *text + "` is no absolute path");
+    return fail(ErrorCode::kInvalid, "`" + *text + "` is not an absolute path");
   if (text->size() > longest)
     return fail(ErrorCode::kInvalid, *text + " is longer than the " + std::to_string(longest) +
                                          " bytes that a path may have here");
@@ -212,7 +214,7 @@ Status apply_pool(const YAML::Node& node, Config& config) {
   auto text = scalar(node);
   if (!text) return fail(text.error());
   const auto pool = Ipv4Prefix::parse(*text);
-  if (!pool) return fail(ErrorCode::kInvalid, *text + " is no IPv4 network like 10.192.0.0/10");
+  if (!pool) return fail(ErrorCode::kInvalid, *text + " is not an IPv4 network like 10.192.0.0/10");
   config.overlay.pool = *pool;
   return {};
 }
@@ -253,7 +255,8 @@ std::vector<Entry> schema() {
                    auto text = scalar(node);
                    if (!text) return fail(text.error());
                    if (text->empty() || text->size() > 63)
-                     return fail(ErrorCode::kInvalid, "`" + *text + "` has not 1 to 63 characters");
+                     return fail(ErrorCode::kInvalid,
+                                 "`" + *text + "` must have 1 to 63 characters");
                    config.cluster = *text;
                    return {};
                  }});
@@ -381,7 +384,7 @@ class Reader {
     for (const auto& pair : node) {
       const std::string path = prefix + shown(pair.first);
       if (!seen_.insert(path).second) {
-        fault(pair.first, path, "stands twice; keep one of them");
+        fault(pair.first, path, "appears twice; keep one of them");
         continue;
       }
       const auto entry = std::find_if(entries_.begin(), entries_.end(),
@@ -406,7 +409,7 @@ class Reader {
       } else if (pair.second.IsMap()) {
         group(pair.second, path + ".");
       } else if (!pair.second.IsNull()) {
-        fault(pair.second, path, shown(pair.second) + " where a group of keys belongs");
+        fault(pair.second, path, shown(pair.second) + ", but a group of keys is expected");
       }
     }
   }
@@ -431,7 +434,7 @@ class Reader {
                         std::to_string(overlay.network_prefix) + ") and " +
                         std::to_string(kFewestSliceBits) + " at least");
     if (key && key_file)
-      faults_.push_back(file_ + ": key_file: stands beside key; keep one of them");
+      faults_.push_back(file_ + ": key_file: cannot be combined with key; keep one of them");
   }
 
   std::string file_;
@@ -477,7 +480,7 @@ Result<Config> load_config(const std::string& path) {
   if (text.find("\nkey:") != std::string::npos && stat(path.c_str(), &info) == 0 &&
       (info.st_mode & S_IROTH) != 0)
     config->warnings.push_back("key: everybody on this host can read " + path +
-                               "; mend: chmod 600 " + path);
+                               "; fix it with chmod 600 " + path);
   return config;
 }
 
@@ -497,7 +500,7 @@ Result<Config> parse_config(const std::string& text, const std::string& file) {
 Result<Endpoint> parse_host_port(std::string_view text, uint16_t fallback_port) {
   const auto bad = [&] {
     return fail(ErrorCode::kInvalid,
-                "`" + std::string(text) + "` is no host, host:port or [address]:port");
+                "`" + std::string(text) + "` is not a host, host:port or [address]:port");
   };
   std::string_view host = text;
   std::string_view port;
@@ -526,8 +529,8 @@ Result<Endpoint> parse_host_port(std::string_view text, uint16_t fallback_port) 
 
 std::string initial_config(const std::string& cluster, const std::array<uint8_t, 32>& key) {
   std::ostringstream out;
-  out << "# kith: the same file on every host. Keep it to yourself: who has the key is in.\n"
-         "cluster: "
+  out << "# kith: the same file on every host. Keep it private: anyone with the key can "
+         "join.\ncluster: "
       << cluster
       << "\n"
          "key: "

@@ -173,7 +173,7 @@ Result<std::string> choose_address(const std::string& wanted,
   if (const auto network = parse_network(wanted)) {
     for (const HostAddress& one : all)
       if (network->contains(one.address)) return one.address;
-    return fail("node.address: no address of this host lies in " + wanted + "; it has " +
+    return fail("node.address: no address of this host is in " + wanted + "; it has " +
                 listing(all));
   }
   for (const HostAddress& one : all)

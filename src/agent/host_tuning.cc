@@ -44,7 +44,7 @@ std::vector<std::string> tune_host() {
   if (sched_setscheduler(0, SCHED_RR | SCHED_RESET_ON_FORK, &low) != 0 &&
       setpriority(PRIO_PROCESS, 0, -10) != 0)
     refused.push_back(std::string("priority not raised (") + std::strerror(errno) +
-                      "): on a starved host the others may think this node dead");
+                      "): under heavy load, other hosts may declare this node dead");
   if (!lock_memory())
     refused.push_back(std::string("memory not locked (") + std::strerror(errno) +
                       "): a swapping host may stall this node");

@@ -113,8 +113,8 @@ Result<Identity> load_identity(const std::string& data_dir) {
                      text, std::min<size_t>(static_cast<size_t>(size), Identity::kSeedSize * 2)));
   if (!bytes || bytes->size() != Identity::kSeedSize)
     return fail(path +
-                " is damaged: it does not hold 64 hexadecimal digits. Put it back from a "
-                "backup; or remove it, and this host joins as a new node");
+                " is damaged: it does not hold 64 hexadecimal digits. Restore it from a backup, or "
+                "remove it to join as a new node");
   Identity::Seed seed{};
   std::copy(bytes->begin(), bytes->end(), seed.begin());
   return Identity::from_seed(seed);

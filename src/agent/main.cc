@@ -90,7 +90,7 @@ int main(int argc, char** argv) {
   keep_from_nss();
   std::signal(SIGPIPE, SIG_IGN);
   if (sodium_init() < 0) {
-    std::fputs("kith: the operating system gives no random numbers\n", stderr);
+    std::fputs("kith: cannot get random numbers from the operating system\n", stderr);
     return 1;
   }
   if (argc == 3 && std::string_view(argv[1]) == kith::volumes::kCopierCommand)

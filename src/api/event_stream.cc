@@ -199,7 +199,7 @@ EventStreams::~EventStreams() = default;
 
 void EventStreams::open(ExchangePtr exchange, EventOptions options) {
   if (streams_.size() >= kMaxStreams) {
-    exchange->send_error(503, "too many readers of events");
+    exchange->send_error(503, "too many clients are following events");
     return;
   }
   streams_.push_back(std::make_shared<Stream>(*this, std::move(exchange), std::move(options)));

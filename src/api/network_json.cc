@@ -139,12 +139,12 @@ Answer<void> check_options(const std::map<std::string, std::string>& options) {
                     "tunnel such as WireGuard between the hosts and put its addresses into "
                     "node.address");
     if (key != kMtuOption)
-      return refuse(400, "option " + key + ": kith knows no option of overlay networks but " +
+      return refuse(400, "option " + key + ": the only supported option of overlay networks is " +
                              std::string(kMtuOption));
     unsigned mtu = 0;
     const auto [end, error] = std::from_chars(value.data(), value.data() + value.size(), mtu);
     if (error != std::errc() || end != value.data() + value.size() || mtu < 576 || mtu > 65485)
-      return refuse(400, "option " + key + ": " + value + " is no number from 576 to 65485");
+      return refuse(400, "option " + key + ": " + value + " is not a number from 576 to 65485");
   }
   return {};
 }
@@ -152,7 +152,7 @@ Answer<void> check_options(const std::map<std::string, std::string>& options) {
 Answer<void> read_ipam(const Json& ipam, NewNetwork& out) {
   const std::string driver = text_of(member(ipam, "Driver"));
   if (!driver.empty() && driver != "default")
-    return refuse(400, "IPAM.Driver: '" + driver + "': kith has no IPAM drivers but its own");
+    return refuse(400, "IPAM.Driver: '" + driver + "': kith supports only its own IPAM driver");
   if (const Json& options = at(ipam, "Options"); options.is_object() && !options.empty())
     return refuse(400, "IPAM.Options." + options.begin().key() +
                            ": kith's own IPAM driver has no options; leave it out");
@@ -274,10 +274,10 @@ Answer<NewNetwork> parse_new_network(std::string_view body) {
     return refuse(400, "Driver: '" + driver + "' has no scope swarm; use overlay");
   for (const char* field : {"Ingress", "ConfigOnly", "EnableIPv6"})
     if (is_true(at(*json, field)))
-      return refuse(400,
-                    std::string(field) + ": this version of kith has none of overlay networks");
+      return refuse(400, std::string(field) +
+                             ": this version of kith does not support it on overlay networks");
   if (const Json& from = at(at(*json, "ConfigFrom"), "Network"); !from.is_null() && from != "")
-    return refuse(400, "ConfigFrom: kith has none of overlay networks");
+    return refuse(400, "ConfigFrom: kith does not support it on overlay networks");
   out.attachable = is_true(at(*json, "Attachable"));
   out.internal = is_true(at(*json, "Internal"));
   auto labels = text_map(at(*json, "Labels"), "Labels");

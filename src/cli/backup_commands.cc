@@ -59,7 +59,7 @@ bool sync_folder_of(const std::string& file) {
 Result<std::string> download_to_file(const AgentClient& agent, const std::string& file) {
   struct stat there {};
   if (::lstat(file.c_str(), &there) == 0 && !S_ISREG(there.st_mode))
-    return fail(file + ": is no regular file; name one, or - for stdout");
+    return fail(file + ": is not a regular file; name a file, or - for stdout");
   std::string fresh = file + ".XXXXXX";
   const int fd = ::mkostemp(fresh.data(), O_CLOEXEC);
   if (fd < 0) return fail(because(file));
@@ -89,7 +89,7 @@ Result<std::string> read_whole(const std::string& file) {
   if (broken) return fail(error);
   if (out.size() > kMaxBackupBytes)
     return fail(file + ": larger than " + std::to_string(kMaxBackupBytes >> 20) +
-                " MiB, which no backup is");
+                " MiB, so it is not a backup");
   return out;
 }
 
@@ -102,7 +102,7 @@ int backup_to(const AgentClient& agent, const std::string& file) {
   if (file == "-") return 0;
   const auto header = parse_json(*line);
   const Json* count = header ? member(*header, "documents") : nullptr;
-  print_out("%s: %s documents, sealed with key %s\n", file.c_str(),
+  print_out("%s: %s objects, encrypted with key %s\n", file.c_str(),
             count == nullptr ? "?" : dump(*count).c_str(),
             header ? text_of(member(*header, "key")).c_str() : "?");
   return 0;

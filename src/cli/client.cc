@@ -14,16 +14,17 @@ namespace kith {
 namespace {
 
 constexpr const char* kDefaultSocket = "/run/kith/docker.sock";
-constexpr std::string_view kUnknownRoute = "what answers does not know this command";
+constexpr std::string_view kUnknownRoute = "the server at this socket does not know this command";
 constexpr size_t kMaxLine = 1u << 20;
 
 Error refusal(int status, const std::string& body) {
   const auto json = parse_json(body);
   const std::string message = json ? text_of(member(*json, "message")) : std::string();
   if (message == "page not found")  // Docker's answer, or that of an agent of another version
-    return {ErrorCode::kRefused, std::string(kUnknownRoute) +
-                                     ": is it Docker's own socket? kith's is " +
-                                     std::string(kDefaultSocket) + "; name it with --socket"};
+    return {ErrorCode::kRefused,
+            std::string(kUnknownRoute) +
+                ". It may be an older agent, or Docker itself. kith's socket is " +
+                std::string(kDefaultSocket) + "; name it with --socket"};
   return {ErrorCode::kRefused,
           message.empty() ? "the agent answered with status " + std::to_string(status) : message};
 }
@@ -46,13 +47,13 @@ Result<Json> ask_json(const AgentClient& agent, const std::string& target) {
   const auto body = agent.ask("GET", target);
   if (!body) return fail(body.error());
   Json out = Json::parse(*body, nullptr, false);
-  if (out.is_discarded()) return fail("the agent's answer is no JSON");
+  if (out.is_discarded()) return fail("the agent's answer is not JSON");
   return out;
 }
 
 Result<Json> ask_list(const AgentClient& agent, const std::string& target) {
   auto out = ask_json(agent, target);
-  if (out && !out->is_array()) return fail("the agent's answer to " + target + " is no list");
+  if (out && !out->is_array()) return fail("the agent's answer to " + target + " is not a list");
   return out;
 }
 
@@ -70,10 +71,11 @@ Error AgentClient::explain(const Error& error) const {
   std::string cause = error.message;
   if (const size_t colon = cause.rfind(": "); colon != cause.npos) cause = cause.substr(colon + 2);
   if (cause == "permission denied")
-    return {error.code,
-            "you may not use " + socket_ + ": run this as root, or be in the group docker"};
-  return {error.code, "no agent answers at " + socket_ + " (" + cause +
-                          "): is `kith agent` running? name another with --socket"};
+    return {error.code, "permission denied on " + socket_ +
+                            ": run this as root, or as a member of the group docker"};
+  return {error.code,
+          "no agent answers at " + socket_ + " (" + cause +
+              "). Start it with `systemctl start kith`, or name another socket with --socket"};
 }
 
 Result<std::string> AgentClient::ask(const std::string& method, const std::string& target,

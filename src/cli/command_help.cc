@@ -205,25 +205,19 @@ std::string completions(const CommandHelp& root, const std::string& shell) {
 std::string manual_page(const CommandHelp& root) {
   std::string out =
       ".TH KITH 1 \"\" \"kith " KITH_VERSION
-      "\" \"User commands\"\n"
-      ".SH NAME\nkith \\- Docker hosts as one cluster with nobody in charge\n"
-      ".SH SYNOPSIS\n.B kith\n[\\-\\-socket FILE] COMMAND ...\n"
-      ".SH DESCRIPTION\n"
-      "Every host runs the same binary with the same file, and answers for all of them. The agent "
-      "speaks Docker's API at its socket, so that the stock client works with DOCKER_HOST set to "
-      "it; the commands below are what Docker has no word for.\n"
-      ".SH COMMANDS\n";
+      "\" \"User commands\"\n.SH NAME\nkith \\- a Docker cluster without managers\n.SH "
+      "SYNOPSIS\n.B kith\n[\\-\\-socket FILE] COMMAND ...\n.SH DESCRIPTION\nEvery host runs the "
+      "same binary with the same configuration, and can manage the whole cluster. The agent serves "
+      "Docker's API on its socket, so the docker client works with DOCKER_HOST set to it. The "
+      "commands below cover what that client has no command for.\n.SH COMMANDS\n";
   walk(root, [&](const CommandHelp& one) { manual_of(one, out); });
   return out +
-         ".SH EXIT STATUS\n0: done; 1: it failed, with a line that says why; 2: it was not "
-         "understood. Of kith diff, 1 is that something would change, and 2 that it cannot be "
-         "told.\n"
-         ".SH ENVIRONMENT\n.TP\n.B KITH_SOCKET\nThe agent's socket, where \\-\\-socket does not "
-         "name one.\n"
-         ".SH FILES\n.TP\n.B /etc/kith/kith.yaml\nThe configuration, the same on every host.\n"
-         ".TP\n.B /run/kith/docker.sock\nThe agent's socket.\n"
-         ".TP\n.B /var/lib/kith\nThe agent's data_dir.\n"
-         ".SH SEE ALSO\n.BR docker (1)\n";
+         ".SH EXIT STATUS\n0: success. 1: failure, or kith doctor has found a fault. 2: invalid "
+         "usage. kith diff exits with 1 if something would change, and with 2 if the comparison "
+         "fails.\n.SH ENVIRONMENT\n.TP\n.B KITH_SOCKET\nThe agent's socket, where \\-\\-socket "
+         "does not name one.\n.SH FILES\n.TP\n.B /etc/kith/kith.yaml\nThe configuration, the same "
+         "on every host.\n.TP\n.B /run/kith/docker.sock\nThe agent's socket.\n.TP\n.B "
+         "/var/lib/kith\nThe agent's data_dir.\n.SH SEE ALSO\n.BR docker (1)\n";
 }
 
 }  // namespace kith

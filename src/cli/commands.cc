@@ -172,8 +172,8 @@ int show_name(const AgentClient& agent, const std::string& name, const std::stri
     const std::string resolvers = list((*report)["resolvers"]);
     print(text(*report, "name") + ": nothing on " +
           (network.empty() ? "any overlay network" : "network " + network) + " has this name; " +
-          (resolvers.empty() ? "this host has no resolver to ask"
-                             : "it is asked for at " + resolvers) +
+          (resolvers.empty() ? "this host has no upstream DNS server"
+                             : "queries are forwarded to " + resolvers) +
           "\n");
   }
   for (const Json& one : meanings) {
@@ -210,8 +210,9 @@ void print_waiting(const Json& slots) {
   constexpr size_t kMostShown = 20;
   for (size_t i = 0; i < std::min(slots.size(), kMostShown); ++i) {
     const std::string slot = text_of(&slots[i]);
-    print(slot + " waits for this host, where its data is: `kith move " + slot +
-          " NODE` on another host runs it there\n");
+    print(slot +
+          " waits for this host, which has its data. To start it elsewhere, run `kith move " +
+          slot + " NODE` on another host\n");
   }
   if (slots.size() > kMostShown)
     print("... and so do " + std::to_string(slots.size() - kMostShown) + " more\n");
@@ -223,14 +224,14 @@ int leave_cluster(const AgentClient& agent, const LeaveOptions& options) {
   if (options.clean) target += std::string("?clean=1") + (options.force ? "&force=1" : "");
   if (!options.keep_running && isatty(STDOUT_FILENO) != 0)
     print(
-        "What runs here starts elsewhere first, for a minute at most; `kith ps` shows how far.\n");
+        "Moving this host's tasks to other hosts, for at most a minute. Follow that with `kith "
+        "ps`.\n");
   // Containers have their grace periods.
   const auto answer = agent.ask("POST", target, {}, AgentClient::kForEver);
   if (!answer) return report_failure(answer.error());
   print("This host has left the cluster");
-  if (options.clean)
-    print("; of kith its program and its configuration are left, and the volumes of what ran here");
-  print(". Where systemd starts the agent, `systemctl disable kith` keeps it out for good.\n");
+  if (options.clean) print(". The kith binary, its configuration and all volumes remain");
+  print(". Run `systemctl disable kith`, or it joins again at the next boot.\n");
   const auto left = parse_json(*answer);
   const Json* pinned = left ? member(*left, "pinned") : nullptr;
   if (pinned != nullptr && !options.keep_running) print_waiting(*pinned);

@@ -34,7 +34,7 @@ Result<std::vector<Target>> targets(const AgentClient& agent,
   const auto body = agent.ask("GET", "/kith/v1/nodes");
   if (!body) return fail(body.error());
   const auto nodes = parse_json(*body);
-  if (!nodes || !nodes->is_array()) return fail("the agent's answer is no JSON");
+  if (!nodes || !nodes->is_array()) return fail("the agent's answer is not JSON");
   std::vector<Target> out;
   std::set<std::string> unknown(names.begin(), names.end());
   for (const Json& node : *nodes) {
@@ -74,7 +74,7 @@ bool send(const AgentClient& agent, const std::string& image, const Target& to,
       "POST");
   if (live && came) rewind_line();
   if (!status) fault = status.error().message;
-  if (fault.empty() && !done) fault = "it broke off";
+  if (fault.empty() && !done) fault = "the transfer was interrupted";
   if (fault.empty())
     print_out("%s: %s\n", to.name.c_str(), came ? "sent" : "has it");
   else

@@ -134,20 +134,17 @@ int rotate_keys(const AgentClient& agent) {
     std::this_thread::sleep_for(kLook);
   }
   if (now.alone)
-    print_out(
-        "%s\n",
-        "It is the only key now. Hosts still to come need it in their kith.yaml: it stands in "
-        "DATA_DIR/key of every host.");
+    print_out("%s\n",
+              "It is the only key now. New hosts need it in their kith.yaml. Every host has it in "
+              "DATA_DIR/key.");
   else if (now.primary)
     print_out(
-        "It seals from now on. The old one stays, only to read, until %s has taken up the new one "
-        "or was removed (`kith node rm`); then it goes by itself.\n",
+        "It is the primary key now. The old key still decrypts, and is removed once %s has the new "
+        "key or is removed with `kith node rm`.\n",
         now.needed_by.c_str());
   else
-    print_out(
-        "It waits for %s, which is here but has not stored it yet; then it becomes the primary by "
-        "itself (`kith key ls`).\n",
-        now.lacking.c_str());
+    print_out("It becomes the primary key once %s has stored it. Follow that with `kith key ls`.\n",
+              now.lacking.c_str());
   return 0;
 }
 

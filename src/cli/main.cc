@@ -59,7 +59,7 @@ class CommandLine {
     app_.require_subcommand(1);
     app_.fallthrough();
     app_.add_option("--socket", options_.socket,
-                    "The agent's socket; else KITH_SOCKET, else /run/kith/docker.sock");
+                    "The agent's socket (default: KITH_SOCKET, or /run/kith/docker.sock)");
     app_.set_version_flag("--version", "kith " KITH_VERSION);
     host_commands();
     cluster_commands();
@@ -98,7 +98,7 @@ class CommandLine {
       at = at->get_subcommands().front();
       path += " " + at->get_name();
     }
-    const std::string more = "`" + path + " --help` says more";
+    const std::string more = "`" + path + " --help` shows the usage";
     const auto strange = app_.remaining(true);
     if (strange.empty()) return std::string(e.what()) + "; " + more;
     std::vector<std::string> names;
@@ -107,7 +107,7 @@ class CommandLine {
     for (const CLI::Option* option : at->get_options())
       for (const std::string& name : option->get_lnames()) names.push_back("--" + name);
     const std::string meant = nearest(strange.front(), names);
-    return "'" + strange.front() + "' is not understood here; " +
+    return "'" + strange.front() + "' is not a known command or option; " +
            (meant.empty() ? "" : "did you mean `" + path + " " + meant + "`? ") + more;
   }
   CLI::App* add(CLI::App& parent, const char* name, const char* help, std::function<int()> run) {
@@ -143,23 +143,23 @@ class CommandLine {
                           [this] { return hooks_.agent(options_.config, options_.check); });
     agent->add_option("--config", o.config, "The configuration file, the same on every host")
         ->capture_default_str();
-    agent->add_flag("--check", o.check, "Only say whether the configuration is sound");
-    CLI::App* init = add(app_, "init", "Print a configuration with a fresh cluster key",
+    agent->add_flag("--check", o.check, "Validate the configuration and exit");
+    CLI::App* init = add(app_, "init", "Print a configuration with a new cluster key",
                          [this] { return hooks_.init(options_.cluster); });
     init->add_option("--cluster", o.cluster, "The cluster's name")->capture_default_str();
     add(app_, "version", "Print the version", [] {
       print_out("%s\n", "kith " KITH_VERSION);
       return 0;
     });
-    CLI::App* leave = add(app_, "leave", "Take this host out of the cluster, and end its agent",
+    CLI::App* leave = add(app_, "leave", "Remove this host from the cluster and stop its agent",
                           [&o] { return leave_cluster(o.agent(), o.leave); });
     CLI::Option* keep =
-        leave->add_flag("--keep-running", o.leave.keep_running, "Leave the containers as they are");
+        leave->add_flag("--keep-running", o.leave.keep_running, "Keep the containers running");
     leave
         ->add_flag("--clean", o.leave.clean,
-                   "Leave nothing that kith made: networks, rules, data_dir (not volumes)")
+                   "Also remove kith's networks, firewall rules and data_dir, but no volumes")
         ->excludes(keep);
-    leave->add_flag("-f,--force", o.leave.force, "--clean even where no other host is in reach");
+    leave->add_flag("-f,--force", o.leave.force, "Clean even if no other host is reachable");
   }
 
   void cluster_commands() {
@@ -168,22 +168,21 @@ class CommandLine {
                   [&o] { return show_status(o.agent(), o.verbose, o.shape()); })
         ->add_flag("-v,--verbose", o.verbose, "Also show healthy services, IDs and counters");
     add_table(app_, "doctor",
-              "Check this host and its ways to the others; each fault with its mend",
+              "Check services, hosts, disks, clocks and the network, and suggest fixes",
               [&o] { return show_checks(o.agent(), o.shape()); });
-    CLI::App& node = group("node", "Hosts of the cluster");
-    add_table(node, "ls", "List the hosts", [&o] { return list_nodes(o.agent(), o.shape()); });
-    CLI::App* node_rm = add(node, "rm", "Forget hosts that are dead or have left",
+    CLI::App& node = group("node", "Manage nodes");
+    add_table(node, "ls", "List nodes", [&o] { return list_nodes(o.agent(), o.shape()); });
+    CLI::App* node_rm = add(node, "rm", "Remove nodes that are down or have left",
                             [&o] { return remove_nodes(o.agent(), o.names, o.force); });
-    node_rm->add_option("NODE", o.names, "Names or ids")->required();
+    node_rm->add_option("NODE", o.names, "Names or IDs")->required();
     node_rm->add_flag("-f,--force", o.force,
-                      "Whatever its state, and ban it: no host answers it again, and the cluster's "
-                      "key is rotated without it");
-    CLI::App& service = group("service", "Services of the cluster");
-    add_cut_table(service, "ls", "List the services",
+                      "Remove it in any state, ban it, and rotate the cluster key");
+    CLI::App& service = group("service", "List services and their tasks");
+    add_cut_table(service, "ls", "List services",
                   [&o] { return list_services(o.agent(), o.shape()); });
     add_cut_table(service, "ps", "List the tasks of services",
                   [&o] { return list_service_tasks(o.agent(), o.names, o.shape()); })
-        ->add_option("SERVICE", o.names, "Names or ids")
+        ->add_option("SERVICE", o.names, "Names or IDs")
         ->required();
   }
 
@@ -205,127 +204,128 @@ class CommandLine {
 
   void key_commands() {
     Options& o = options_;
-    CLI::App& key = group("key", "The cluster's keys: one seals, the others only read");
+    CLI::App& key = group("key", "Manage the cluster's encryption keys");
     add_table(key, "ls", "List the keys, and which hosts lack each",
               [&o] { return list_keys(o.agent(), o.shape()); });
-    add(key, "rotate", "Replace the key: add, use and rm in their order, as it is safe",
+    add(key, "rotate", "Replace the primary key on all hosts, without downtime",
         [&o] { return rotate_keys(o.agent()); });
-    add(key, "add", "Hand out a further key, which only reads for now", [&o] {
+    add(key, "add", "Add a key, which only decrypts until it is made primary", [&o] {
       return add_key(o.agent(), o.file);
-    })->add_option("FILE", o.file, "Holds the key, 32 bytes in base64; without it, a fresh one");
-    CLI::App* use = add(key, "use", "Seal with this key from now on",
+    })->add_option("FILE", o.file, "A file with 32 bytes in base64 (default: a new key)");
+    CLI::App* use = add(key, "use", "Make a key the primary, which encrypts",
                         [&o] { return use_key(o.agent(), o.slot, o.force); });
-    use->add_option("ID", o.slot, "The key's id, or its beginning")->required();
+    use->add_option("ID", o.slot, "The key's ID, or a prefix of it")->required();
     use->add_flag("-f,--force", o.force,
-                  "Even if hosts that are here lack it: they are cut off "
-                  "until they have fetched it");
-    CLI::App* rm = add(key, "rm", "Forget keys that nobody needs any more",
+                  "Even if reachable hosts lack it; they are cut off until they fetch it");
+    CLI::App* rm = add(key, "rm", "Remove keys that are no longer needed",
                        [&o] { return remove_keys(o.agent(), o.names, o.force); });
-    rm->add_option("ID", o.names, "Ids, or their beginnings")->required();
+    rm->add_option("ID", o.names, "IDs, or prefixes of them")->required();
     rm->add_flag("-f,--force", o.force,
-                 "Even if hosts may have no newer one: these come back only "
-                 "with the new key in their kith.yaml");
+                 "Even if a host has no newer key; it then needs the new key in its kith.yaml");
   }
 
   void stack_commands() {
     Options& o = options_;
-    CLI::App* deploy = add(app_, "deploy", "Make the cluster as a Compose file says",
+    CLI::App* deploy = add(app_, "deploy", "Deploy or update a stack from a Compose file",
                            [&o] { return deploy_stack(o.agent(), o.stack); });
     CLI::App* diff = add(app_, "diff", "Show what deploying a Compose file would change",
                          [&o] { return diff_stack(o.agent(), o.stack); });
     for (CLI::App* command : {deploy, diff}) {
       command
           ->add_option("-f,--file", o.stack.files,
-                       "A Compose file, and what goes over it; else compose.yaml here; - is stdin")
+                       "Compose file, or - for stdin; repeat for overrides (default: compose.yaml)")
           ->allow_extra_args(false);
       command
           ->add_option("--env-file", o.stack.env_files, "Read variables from this file, not .env")
           ->allow_extra_args(false);
       command->add_option("--project-directory", o.stack.project_directory,
-                          "Where relative paths begin; else the first file's folder");
-      command->add_option("--profile", o.stack.profiles, "Services of this profile too; * for all")
+                          "Base of relative paths (default: the first file's directory)");
+      command->add_option("--profile", o.stack.profiles, "Enable a profile, or * for all")
           ->allow_extra_args(false);
-      command->add_flag("--prune", o.stack.prune, "Remove services that the file has no more");
-      command->add_option("NAME", o.stack.name, "The stack; else the file's name, or its folder's");
+      command->add_flag("--prune", o.stack.prune, "Remove services that are no longer in the file");
+      command->add_option("NAME", o.stack.name,
+                          "The stack's name (default: the file's name key, or its directory)");
     }
     CLI::Option* build = deploy->add_flag("--build", o.stack.build,
                                           "Also build images that exist here or in a registry");
     deploy->add_flag("--no-build", o.stack.no_build, "Build no image")->excludes(build);
     deploy->add_flag("--dry-run", o.stack.dry_run, "Only show what would change");
     CLI::Option* detach =
-        deploy->add_flag("-d,--detach", o.stack.detach, "Do not wait until it runs");
+        deploy->add_flag("-d,--detach", o.stack.detach, "Do not wait for the services to converge");
     deploy
         ->add_flag("--adopt", o.stack.adopt,
                    "Take over the Compose project of this name on this host, with its data")
         ->excludes(detach);
     deploy->add_flag("--with-registry-auth", o.stack.with_registry_auth,
-                     "Hand the credentials of docker login to the hosts, which pull with them");
-    deploy->add_option("--timeout", o.stack.timeout_s, "Seconds to wait until it runs")
+                     "Send registry credentials to the hosts");
+    deploy
+        ->add_option("--timeout", o.stack.timeout_s, "Seconds to wait for the services to converge")
         ->capture_default_str();
   }
 
   void task_commands() {
     Options& o = options_;
-    CLI::App* logs = add(app_, "logs", "What a service, a slot or a task says, on all hosts", [&o] {
+    CLI::App* logs = add(app_, "logs", "Fetch the logs of a service, replica or task", [&o] {
       return show_logs(o.agent(), o.slot, {o.follow, o.timestamps, o.since, o.tail});
     });
     logs->add_option("NAME", o.slot, "Such as web, or web.2")->required();
-    logs->add_flag("-f,--follow", o.follow, "Go on as it comes");
-    logs->add_flag("-t,--timestamps", o.timestamps, "With the time of each line");
-    logs->add_option("--since", o.since, "A time, or a span such as 10m");
-    logs->add_option("-n,--tail", o.tail, "So many of the last lines of each task");
-    CLI::App* exec =
-        app_.add_subcommand("exec", "Run a command in a task's container, whatever host has it");
+    logs->add_flag("-f,--follow", o.follow, "Follow log output");
+    logs->add_flag("-t,--timestamps", o.timestamps, "Show timestamps");
+    logs->add_option("--since", o.since, "A timestamp, or a relative time such as 10m");
+    logs->add_option("-n,--tail", o.tail,
+                     "Number of lines to show from the end of each task's log");
+    CLI::App* exec = app_.add_subcommand("exec", "Run a command in a task's container on any host");
     exec->callback([this, exec, &o] {
       run_ = [exec, &o] { return exec_in(o.agent(), o.slot, exec->remaining(), o.exec); };
     });
     exec->prefix_command()->fallthrough(false);
     // What follows the slot is the container's, and no option of ours.
-    exec->add_option("SLOT COMMAND...", o.slot, "Such as web.2, and what to run there")->required();
-    exec->add_flag("-i,--interactive", o.exec.interactive, "Hand stdin on");
-    exec->add_flag("-t,--tty", o.exec.terminal, "With a terminal");
-    exec->add_flag("-d,--detach", o.exec.detach, "Do not wait for its end");
-    exec->add_option("-u,--user", o.exec.user, "As this user, or USER:GROUP");
-    exec->add_option("-w,--workdir", o.exec.directory, "In this folder of the container");
-    exec->add_option("-e,--env", o.exec.environment, "With this variable, as NAME=VALUE")
+    exec->add_option("SLOT COMMAND...", o.slot, "A replica, such as web.2, and the command to run")
+        ->required();
+    exec->add_flag("-i,--interactive", o.exec.interactive, "Keep stdin open");
+    exec->add_flag("-t,--tty", o.exec.terminal, "Allocate a pseudo-TTY");
+    exec->add_flag("-d,--detach", o.exec.detach, "Run the command in the background");
+    exec->add_option("-u,--user", o.exec.user, "User, as NAME or NAME:GROUP");
+    exec->add_option("-w,--workdir", o.exec.directory, "Working directory inside the container");
+    exec->add_option("-e,--env", o.exec.environment, "Set an environment variable, as NAME=VALUE")
         ->allow_extra_args(false);
-    CLI::App* cp =
-        add(app_, "cp", "Copy files to and from a task's container: kith cp a web.2:/tmp",
-            [&o] { return copy_files(o.agent(), o.names[0], o.names[1]); });
-    cp->add_option("PATH", o.names, "From and to; one of them is SLOT:PATH")
+    CLI::App* cp = add(app_, "cp", "Copy files to or from a task's container",
+                       [&o] { return copy_files(o.agent(), o.names[0], o.names[1]); });
+    cp->add_option("PATH", o.names, "Source and destination; one of them is SLOT:PATH")
         ->required()
         ->expected(2);
   }
 
   void image_commands() {
     Options& o = options_;
-    CLI::App& images = group("images", "Images of the hosts' engines");
+    CLI::App& images = group("images", "Copy images between hosts");
     CLI::App* push = add(images, "push", "Send an image of this host to others",
                          [&o] { return push_image(o.agent(), o.slot, o.names); });
-    push->add_option("IMAGE", o.slot, "As this host's engine knows it")->required();
-    push->add_option("NODE", o.names, "Names or ids; without any, all hosts that are here");
+    push->add_option("IMAGE", o.slot, "An image on this host")->required();
+    push->add_option("NODE", o.names, "Names or IDs (default: all reachable hosts)");
   }
 
   void backup_commands() {
     Options& o = options_;
-    add(app_, "backup", "Write all that people asked for to a file, sealed with the cluster's key",
+    add(app_, "backup", "Back up services, networks, secrets, configs and node labels",
         [&o] { return backup_to(o.agent(), o.file); })
-        ->add_option("FILE", o.file, "Where to; - is stdout")
+        ->add_option("FILE", o.file, "The encrypted file to write, or - for stdout")
         ->required();
-    CLI::App* restore = add(app_, "restore", "Put a backup's documents back: all, or nothing",
+    CLI::App* restore = add(app_, "restore", "Restore a backup completely, or change nothing",
                             [&o] { return restore_from(o.agent(), o.file, o.restore); });
-    restore->add_option("FILE", o.file, "Made by kith backup; - is stdin")->required();
-    restore->add_flag("--dry-run", o.restore.dry_run, "Only say what would become of each");
-    restore->add_flag("-f,--force", o.restore.force, "Over what was edited since the backup, too");
+    restore->add_option("FILE", o.file, "A file from kith backup, or - for stdin")->required();
+    restore->add_flag("--dry-run", o.restore.dry_run, "Only show what would change");
+    restore->add_flag("-f,--force", o.restore.force,
+                      "Overwrite objects that were changed after the backup");
     restore->add_flag("--skip-unreadable", o.restore.skip_unreadable,
-                      "Leave out and list documents that this version cannot read");
+                      "Skip and list objects that this version cannot read");
     restore->add_option("--key-file", o.restore.key_file,
-                        "Holds the key of the cluster it was made in, if that is another");
+                        "A file with the key of the cluster that made the backup");
   }
 
   void help_commands() {
     Options& o = options_;
-    add(app_, "completions", "Print what a shell needs to complete kith's words",
+    add(app_, "completions", "Print a shell completion script",
         [this] {
           print_out("%s", completions(described(app_, "kith"), options_.slot).c_str());
           return 0;
@@ -378,7 +378,7 @@ class CommandLine {
 
   void volume_commands() {
     Options& o = options_;
-    CLI::App& volume = group("volume", "Volumes of every host");
+    CLI::App& volume = group("volume", "Manage the volumes of all hosts");
     add_table(volume, "ls", "List volumes, and the folders that services write to", [&o] {
       return list_volumes(o.agent(), o.orphans, o.shape());
     })->add_flag("--orphans", o.orphans, "Only those that no service or container uses");
@@ -410,7 +410,7 @@ class CommandLine {
 
   void move_commands() {
     Options& o = options_;
-    CLI::App* move = add(app_, "move", "Run a slot on another host, with its volumes", [&o] {
+    CLI::App* move = add(app_, "move", "Move a replica to another host, with its volumes", [&o] {
       return move_slot(o.agent(), o.slot, o.names.empty() ? "" : o.names[0], o.no_copy, o.binds);
     });
     move->add_flag("--no-copy", o.no_copy,
@@ -418,32 +418,32 @@ class CommandLine {
     move->add_option("--bind", o.binds, "Also copy this bind-mounted folder; may be repeated")
         ->allow_extra_args(false)
         ->type_name("PATH");
-    move->add_option("SLOT", o.slot, "Such as web.2")->required();
-    move->add_option("NODE", o.names, "Where to; without it, where a slot that waits would go")
+    move->add_option("SLOT", o.slot, "A replica, such as web.2")->required();
+    move->add_option("NODE", o.names, "The target (default: the host that placement would choose)")
         ->expected(1);
-    add_table(app_, "rebalance", "Even out the load, of services that are left alone too", [&o] {
-      return rebalance_all(o.agent(), o.dry_run, o.shape());
-    })->add_flag("--dry-run", o.dry_run, "Only say what would move");
+    add_table(app_, "rebalance", "Spread tasks evenly, including manually rebalanced services",
+              [&o] { return rebalance_all(o.agent(), o.dry_run, o.shape()); })
+        ->add_flag("--dry-run", o.dry_run, "Only show what would move");
   }
 
   void table_commands() {
     Options& o = options_;
     add_cut_table(app_, "ps", "List the containers of the cluster's services, on all hosts", [&o] {
       return list_containers(o.agent(), o.all, o.shape());
-    })->add_flag("-a,--all", o.all, "Those that have ended too");
-    add_table(app_, "explain", "Say why a slot runs where it does, or what it waits for",
+    })->add_flag("-a,--all", o.all, "Also show stopped containers");
+    add_table(app_, "explain", "Explain a service's state, and why its tasks run where they do",
               [&o] { return show_explanation(o.agent(), o.slot, o.shape()); })
         ->add_option("NAME", o.slot, "A service, such as web, or a replica, such as web.2")
         ->required();
-    CLI::App* dns = add_table(app_, "dns", "Say what a name stands for on the overlay networks",
+    CLI::App* dns = add_table(app_, "dns", "Show what a name resolves to on the overlay networks",
                               [&o] { return show_name(o.agent(), o.slot, o.network, o.shape()); });
     dns->add_option("NAME", o.slot, "Such as web, tasks.web, 2.web or web.NETWORK")->required();
     dns->add_option("--network", o.network, "On this network only");
-    CLI::App* events = add_cut_table(app_, "events", "What happened in the cluster", [&o] {
+    CLI::App* events = add_cut_table(app_, "events", "Show cluster events", [&o] {
       return show_events(o.agent(), o.follow, o.since, o.shape());
     });
-    events->add_flag("-f,--follow", o.follow, "Go on as it happens");
-    events->add_option("--since", o.since, "A time, or a span such as 10m");
+    events->add_flag("-f,--follow", o.follow, "Follow new events");
+    events->add_option("--since", o.since, "A timestamp, or a relative time such as 10m");
   }
 
   void conflict_commands() {
@@ -467,7 +467,7 @@ class CommandLine {
 
   const CliHooks& hooks_;
   Options options_;
-  CLI::App app_{"kith: Docker hosts as one cluster with nobody in charge"};
+  CLI::App app_{"kith: a Docker cluster without managers"};
   std::function<int()> run_ = [] { return 2; };
 };
 

@@ -49,7 +49,8 @@ Result<std::string> chosen(const AgentClient& agent, const std::string& slot) {
   if (!story) return fail(story.error());
   for (const Json& step : (*story)["walk"])
     if (step["chosen"] == true) return text_of(member(step, "node"));
-  return fail("no host is chosen for " + slot + ", as `kith explain " + slot + "` says: name one");
+  return fail("no host is chosen for " + slot + ", as `kith explain " + slot +
+              "` shows. Name a host");
 }
 
 Status move(const AgentClient& agent, const std::string& slot, const std::string& node,
@@ -81,7 +82,7 @@ Status move(const AgentClient& agent, const std::string& slot, const std::string
     if (!trouble.empty()) said = trouble;
     std::this_thread::sleep_for(kLook);
   }
-  return fail(slot + " does not come up on " + node + "; `kith explain " + slot + "` says more");
+  return fail(slot + " did not start on " + node + "; `kith explain " + slot + "` shows why");
 }
 
 /// No moves are planned for a service while a slot of it is unsettled. Names each; true: none is.
@@ -94,8 +95,7 @@ Result<bool> check_settled(const AgentClient& agent) {
     if (slot.empty()) continue;
     settled = false;
     print_err(
-        "%s is not evened out while %s is down, moving or being updated: "
-        "see `kith explain %s`\n",
+        "%s is not rebalanced while %s is down, moving or being updated: see `kith explain %s`\n",
         text_of(member(service, "name")).c_str(), slot.c_str(), slot.c_str());
   }
   return settled;
@@ -113,8 +113,9 @@ int show_moves(const AgentClient& agent, Format format) {
   Table table({"SLOT", "FROM", "TO", "WHEN"});
   for (const Json& one : *moves)
     table.add({text_of(member(one, "slot")), text_of(member(one, "from")),
-               text_of(member(one, "to")), one["by_itself"] == true ? "by itself" : "asked for"});
-  const char* none = *settled ? "All is even: nothing to move.\n" : "Nothing can move now.\n";
+               text_of(member(one, "to")), one["by_itself"] == true ? "automatic" : "on request"});
+  const char* none =
+      *settled ? "The cluster is balanced: nothing to move.\n" : "Nothing can move now.\n";
   print_out("%s", moves->empty() ? none : table.text().c_str());
   return 0;
 }
@@ -143,8 +144,10 @@ int rebalance_all(const AgentClient& agent, bool dry_run, Format format) {
       const auto settled = check_settled(agent);
       if (!settled) return fail_with(settled.error().message);
       if (!*settled) return fail_with("run `kith rebalance` again when that is over");
-      const char* even = done == 0 ? "All is even: nothing to move." : "All is even.";
-      print_out("%s\n", moves->empty() ? even : "What is still uneven moves by itself.");
+      const char* even =
+          done == 0 ? "The cluster is balanced: nothing to move." : "The cluster is balanced.";
+      print_out("%s\n",
+                moves->empty() ? even : "The remaining tasks are rebalanced automatically.");
       return 0;
     }
     const std::string slot = text_of(member(*next, "slot"));
@@ -153,7 +156,7 @@ int rebalance_all(const AgentClient& agent, bool dry_run, Format format) {
     print_out("%s runs on %s\n", slot.c_str(), to.c_str());
     std::fflush(stdout);
   }
-  return fail_with("still uneven after " + std::to_string(kMost) + " moves");
+  return fail_with("still unbalanced after " + std::to_string(kMost) + " moves");
 }
 
 }  // namespace kith

@@ -66,9 +66,9 @@ Result<Login> ask_helper(const std::string& helper, const std::string& registry)
     return Login{};
   const auto said = parse_json(end->output);
   if (end->status != 0 || !said)
-    return fail(program + " gives no credentials of " + registry + ": " +
+    return fail(program + " has no credentials for " + registry + ": " +
                 (end->output.empty() ? end->errors : end->output) +
-                "; mend it, or leave --with-registry-auth out");
+                "; fix it, or leave --with-registry-auth out");
   Login out{text_of(member(*said, "Username")), text_of(member(*said, "Secret")), {}, {}};
   if (out.user == "<token>") out = {{}, {}, std::move(out.password), {}};
   return out;
@@ -105,7 +105,7 @@ Result<std::string> registry_login(const std::string& image) {
   text << file.rdbuf();
   const auto config = parse_json(text.str());
   if (!config)
-    return fail(path + ": " + config.error().message + "; `docker login` writes it anew");
+    return fail(path + ": " + config.error().message + "; run `docker login` to rewrite it");
   const std::string registry = registry_key(image);
   std::string helper = text_of(member(*config, "credsStore"));
   if (const Json* helpers = member(*config, "credHelpers");

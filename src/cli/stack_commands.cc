@@ -116,7 +116,7 @@ Status add_logins(StackPlan& plan) {
     if (change.kind == ChangeKind::kKeep && job) continue;
     if (change.kind == ChangeKind::kKeep) {
       change.kind = ChangeKind::kUpdate;
-      change.lines = {"its registry's credentials are handed on anew"};
+      change.lines = {"its registry credentials are updated"};
     }
     change.registry_auth = std::move(*login);
   }
@@ -135,12 +135,12 @@ class Deployment {
     for (Change& change : plan.changes) {
       if (change.service != nullptr && !choice_.detach)
         if (auto ready = wait_for_dependencies(*change.service); !ready)
-          return fail_with({ready.error().code,
-                            ready.error().message + "; " + change.name +
-                                ", which waits for it, and what comes after are not deployed yet: "
-                                "run it again to go on"});
+          return fail_with(
+              {ready.error().code, ready.error().message + "; " + change.name +
+                                       ", which depends on it, and later services are not deployed "
+                                       "yet. Run the command again to continue"});
       if (auto done = apply(change); !done) {
-        print_err("%s: %s; what stands before it is done: run it again to go on\n",
+        print_err("%s: %s; the earlier changes are applied. Run the command again to continue\n",
                   change.at.empty() ? (change.what + " " + change.name).c_str() : change.at.c_str(),
                   done.error().message.c_str());
         return 1;
@@ -320,7 +320,7 @@ int deploy_stack(const AgentClient& agent, const StackChoice& choice) {
     return 0;
   }
   if (choice.detach && waits_for_conditions(*stack))
-    warn({"with --detach nothing waits for what depends_on asks; only the order is kept"});
+    warn({"with --detach, depends_on only orders the services; its conditions are not awaited"});
   if (!in_the_way.empty()) return adopt(agent, choice, *stack, *plan, *project);
   return Deployment(agent, choice, *stack).run(*plan);
 }

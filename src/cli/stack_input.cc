@@ -87,7 +87,7 @@ Result<compose::StackInput> stack_input(const StackChoice& choice) {
   }
   std::error_code error;
   input.directory = std::filesystem::current_path(error).string();
-  if (error) return fail("the working directory is gone: " + error.message());
+  if (error) return fail("the working directory no longer exists: " + error.message());
   input.read = read_file;
   return input;
 }

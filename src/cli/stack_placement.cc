@@ -42,7 +42,8 @@ std::vector<std::string> anonymous_paths(const Change& change) {
 
 std::string after_loss(const Change& change, const Json& service) {
   const Json& mode = field(change.body, {"Mode"});
-  if (mode.contains("Global") || mode.contains("GlobalJob")) return "goes on on the other hosts";
+  if (mode.contains("Global") || mode.contains("GlobalJob"))
+    return "keeps running on the other hosts";
   if (const std::string tied = text_at(service, "tied_by"); !tied.empty()) return "waits: " + tied;
   const std::vector<std::string> left = anonymous_paths(change);
   return left.empty() ? "fails over" : "fails over without the data in " + listed(left);

@@ -88,19 +88,18 @@ class Planner {
                   .at = network.at};
     if (!found->is_null() && !options_.freed_networks.contains(network.name)) {
       if (network.external && text(*found, "Driver") == "bridge" && several_hosts())
-        plan_.warnings.push_back(network.at + ": network " + network.name +
-                                 " is a bridge of this host alone: what is on it has to run here, "
-                                 "and meets nothing of the other hosts; for them all: docker "
-                                 "network rm " +
-                                 network.name + ", then docker network create -d overlay " +
-                                 network.name);
+        plan_.warnings.push_back(
+            network.at + ": network " + network.name +
+            " is a local bridge: its services must run on this host and cannot reach containers on "
+            "others. To span all hosts: docker network rm " +
+            network.name + ", then docker network create -d overlay " + network.name);
       change.id = text(*found, "Id");
       ids_["network/" + network.name] = change.id;
       if (!network.external) compare(network, *found);
     } else if (network.external) {
       wrong(network.at, "network \"" + network.name +
-                            "\" is external, and not in the cluster; make it: docker "
-                            "network create -d overlay " +
+                            "\" is external, and not in the cluster; create it: docker network "
+                            "create -d overlay " +
                             network.name);
       return {};
     } else {
@@ -120,8 +119,8 @@ class Planner {
                                    network.name);
     if (inside(found, {"Labels", compose::kNamespaceLabel}) != stack_.name)
       return wrong(network.at, "network " + network.name +
-                                   " is there and not of this stack; give this one another name, "
-                                   "or say external: true");
+                                   " already exists and belongs to another stack or to none; "
+                                   "rename this one, or set external: true");
     const auto subnets = [](const Json& of) {
       Json out = Json::array();
       for (const Json& one : inside(of, {"IPAM", "Config"})) out.push_back(text(one, "Subnet"));
@@ -146,14 +145,13 @@ class Planner {
     std::string what = lines.front();
     what.erase(0, what.find_first_not_of(' '));
     wrong(network.at, "network " + network.name +
-                          " is there with other settings, which never change (" + what +
-                          "); remove it first, or give this one another name");
+                          " already exists with different settings, which cannot be changed (" +
+                          what + "); remove it first, or give this one another name");
   }
 
   Status data_change(const std::string& kind, const StackData& data) {
     if (!data.external && ids_.contains(kind + "/" + data.name))
-      return wrong(data.at, kind + " " + data.name + " stands twice; give one another name"),
-             Status{};
+      return wrong(data.at, kind + " " + data.name + " appears twice; rename one"), Status{};
     const Json asked = data_body(data);
     const auto body = agent_.ask("POST", "/kith/v1/check/" + kind + "s", dump(asked));
     if (!body && body.error().code == ErrorCode::kUnavailable) return fail(body.error());
@@ -170,7 +168,7 @@ class Planner {
     if (data.external) {
       if (change.id.empty())
         wrong(data.at, kind + " \"" + data.name +
-                           "\" is external, and not in the cluster; make it: docker " + kind +
+                           "\" is external, and not in the cluster; create it: docker " + kind +
                            " create " + data.name + " FILE");
       ids_[kind + "/" + data.name] = change.id;
       return {};
@@ -181,7 +179,7 @@ class Planner {
       change.kind = ChangeKind::kCreate;
     } else if (inside(answer, {"same"}) != true) {
       wrong(data.at, kind + " " + data.name +
-                         " was created meanwhile, with another content; run this again");
+                         " was created meanwhile with different content; run this again");
       return {};
     } else if (auto done = labels_change(change); !done) {
       return done;
@@ -222,7 +220,7 @@ class Planner {
       const Json& theirs = inside(*now, {"Spec", "Labels", compose::kNamespaceLabel});
       if (theirs != stack_.name) {
         wrong(service.at, "service " + service.name +
-                              " is there already, and not of this stack; give the stack "
+                              " already exists and is not part of this stack; give the stack "
                               "another name, or remove it: docker service rm " +
                               service.name);
         return;
@@ -280,7 +278,7 @@ class Planner {
     if (!body) return fail(body.error());
     const Json answers = Json::parse(*body, nullptr, false);
     if (!answers.is_array() || answers.size() != places_.size())
-      return fail("the agent answers no list: is it of another version?");
+      return fail("the agent's answer is not a list; it may run another version");
     for (size_t i = 0; i < places_.size(); ++i) {
       if (places_[i] == kNowhere) continue;
       Change& change = plan_.changes[places_[i]];

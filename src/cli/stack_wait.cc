@@ -101,7 +101,7 @@ std::string reached(const std::string& name, const Progress& now, compose::Condi
 std::string late(const std::string& name, const Progress& now, compose::Condition condition) {
   const bool end = condition == compose::Condition::kCompleted;
   return name + ": only " + std::to_string(end ? now.ended.size() : now.there.size()) + " of " +
-         std::to_string(now.wanted) + (end ? " have completed" : " run") + " when the time is up" +
+         std::to_string(now.wanted) + (end ? " have completed" : " run") + " at the timeout" +
          (now.trouble.empty() ? "" : "; " + now.trouble) + "; `kith service ps " + name +
          "` shows more";
 }

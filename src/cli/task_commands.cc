@@ -59,11 +59,12 @@ Result<std::string> container_of(const AgentClient& agent, const std::string& na
   if (!tasks) return fail(tasks.error());
   const Json* task = find_in(*tasks, name);
   if (task == nullptr)
-    return fail("'" + name +
-                "' is no slot or task: name one as web.2; `kith service ps` lists them");
+    return fail(
+        "'" + name +
+        "' is not a replica or a task ID. Name one such as web.2; `kith service ps` lists them");
   const std::string container = text(*task, "container");
   if (!runs(*task) || container.empty())
-    return fail(name + " does not run: it is " + text(*task, "state") +
+    return fail(name + " is not running: it is " + text(*task, "state") +
                 (text(*task, "error").empty() ? "" : ", " + text(*task, "error")));
   return container;
 }
@@ -132,7 +133,7 @@ int become_docker(const AgentClient& agent, std::vector<std::string> words) {
   for (std::string& word : words) argv.push_back(word.data());
   argv.push_back(nullptr);
   ::execvp("docker", argv.data());
-  return fail_with("cannot run the docker client, which does this: " +
+  return fail_with("cannot run the docker client, which this command needs: " +
                    std::string(std::strerror(errno)) + "; install it (Debian: docker-cli)");
 }
 
@@ -181,10 +182,11 @@ int show_logs(const AgentClient& agent, const std::string& name, const LogChoice
 int exec_in(const AgentClient& agent, const std::string& slot,
             const std::vector<std::string>& command, const ExecChoice& choice) {
   if (command.empty())
-    return fail_with("name a command behind the slot: kith exec " + slot + " sh");
+    return fail_with("name a command after the replica: kith exec " + slot + " sh");
   // An unknown option is put before the command, wherever the slot stood.
   if (command.front().starts_with('-'))
-    return fail_with("exec has no option '" + command.front() + "'; `kith exec --help` says more");
+    return fail_with("exec has no option '" + command.front() +
+                     "'; `kith exec --help` shows the usage");
   const auto container = container_of(agent, slot);
   if (!container) return fail_with(container.error().message);
   std::vector<std::string> out = {"exec"};

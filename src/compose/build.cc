@@ -65,7 +65,7 @@ class BuildReader {
     out_.dockerfile = from_["dockerfile_inline"].text_or("");
     const std::string name = file.text_or("");
     if (!out_.dockerfile.empty() && !name.empty())
-      file.refuse("stands beside dockerfile_inline; keep one of them");
+      file.refuse("cannot be combined with dockerfile_inline; keep one of them");
     else if (!out_.dockerfile.empty())
       add("--file", "-");
     else if (!name.empty())

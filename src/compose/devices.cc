@@ -21,7 +21,8 @@ Json read_request(const Field& from, bool gpu) {
     capabilities.emplace_back("gpu");
   const Field ids = from["device_ids"];
   const Field count = from["count"];
-  if (ids.present() && count.present()) ids.refuse("stands beside count; keep one of them");
+  if (ids.present() && count.present())
+    ids.refuse("cannot be combined with count; keep one of them");
   const bool all = count.text_or("all") == "all";
   return {{"Driver", from["driver"].text_or("")},
           {"Count", ids.present() ? 0 : (all ? -1 : count.integer(-1, 1024).value_or(-1))},

@@ -203,7 +203,7 @@ std::optional<std::string> Field::word(std::initializer_list<std::string_view> w
   const auto found = text();
   if (!found || std::ranges::find(words, *found) != words.end()) return found;
   const std::string meant = nearest(*found, std::vector<std::string>(words.begin(), words.end()));
-  refuse(shown(*node_) + " is none of " + joined(words) +
+  refuse(shown(*node_) + " is not one of " + joined(words) +
          (meant.empty() ? "" : "; did you mean " + meant + "?"));
   return std::nullopt;
 }

@@ -12,7 +12,7 @@
 namespace kith::compose {
 namespace {
 
-constexpr const char* kShort = "a mount; write SOURCE:TARGET, with :ro behind it for reading only";
+constexpr const char* kShort = "a mount; write SOURCE:TARGET, and append :ro for read-only";
 
 bool is_path(const std::string& source) {
   return source.starts_with('/') || source.starts_with('.') || source.starts_with('~');
@@ -74,7 +74,8 @@ Json read_short(const Field& from, Surroundings& around) {
                      std::ranges::none_of(parts, &std::string::empty);
   const std::string target = !whole ? "" : parts.size() == 1 ? parts[0] : parts[1];
   if (!target.starts_with('/')) {
-    from.refuse_value(whole ? "a mount: its target is no absolute path in the container" : kShort);
+    from.refuse_value(whole ? "a mount: its target is not an absolute path in the container"
+                            : kShort);
     return {};
   }
   if (parts.size() == 1) return {{"Type", "volume"}, {"Target", target}};
@@ -170,7 +171,8 @@ Json read_long(const Field& from, Surroundings& around) {
 Json read_tmpfs(const Field& from, const std::string& text, const Surroundings& around) {
   const size_t colon = text.find(':');
   Json mount = {{"Type", "tmpfs"}, {"Target", text.substr(0, colon)}};
-  if (!text.starts_with('/')) from.refuse("\"" + text + "\" is no absolute path in the container");
+  if (!text.starts_with('/'))
+    from.refuse("\"" + text + "\" is not an absolute path in the container");
   Node options;
   options.kind = Node::Kind::kMap;
   options.place = from.place();
@@ -210,7 +212,7 @@ Json read_reference(const Field& from, bool secret, Surroundings& around) {
   if (from.is(Node::Kind::kMap)) {
     from.only({"source", "target", "uid", "gid", "mode"});
     if (!from["source"].present())
-      from.refuse("says not which of the " + std::string(word) + " it is; add `source: ...`");
+      from.refuse("does not say which of the " + std::string(word) + " it is; add `source: ...`");
     named = from["source"];
     source = named.text_or("");
     target = from["target"].text_or("");

@@ -12,7 +12,7 @@ namespace kith::compose {
 namespace {
 
 constexpr const char* kShort =
-    "a port mapping; write HOST:CONTAINER or CONTAINER, with /udp behind it for UDP";
+    "a port mapping; write HOST:CONTAINER or CONTAINER, and append /udp for UDP";
 constexpr int kMaxRange = 256;
 
 struct Range {
@@ -61,7 +61,7 @@ void read_short(const Field& from, std::vector<Port>& out) {
   }
   if (protocol != "tcp" && protocol != "udp" && protocol != "sctp")
     return from.refuse(shown(*from.node()) + ": protocol " + protocol +
-                       " is none of tcp, udp, sctp");
+                       " is not one of tcp, udp, sctp");
   const size_t last = text.rfind(':');
   const auto target = port_range(std::string_view(text).substr(last == text.npos ? 0 : last + 1));
   if (!target) return from.refuse_value(kShort);
@@ -83,7 +83,7 @@ void read_short(const Field& from, std::vector<Port>& out) {
   }
   if (!published) return from.refuse_value(kShort);
   if (published->first != 0 && published->count() != target->count())
-    return from.refuse(shown(*from.node()) + ": the two ranges have not the same length");
+    return from.refuse(shown(*from.node()) + ": the two ranges differ in length");
   if (target->count() > kMaxRange)
     return from.refuse(shown(*from.node()) + ": a range holds at most " +
                        std::to_string(kMaxRange) + " ports");

@@ -86,8 +86,8 @@ class ProjectReader {
     if (!faults_.any() && !is_stack_name(project.name))
       faults_.add({}, "",
                   "\"" + project.name +
-                      "\" is no name of a stack: give it one of letters, digits, - and _, at most "
-                      "50, behind the files: kith deploy -f compose.yaml NAME");
+                      "\" is not a valid stack name. Give one of at most 50 letters, digits, - and "
+                      "_ after the files: kith deploy -f compose.yaml NAME");
     return faults_.any() ? std::nullopt : std::optional(std::move(project));
   }
 

@@ -48,7 +48,7 @@ constexpr std::array<Untaken, 7> kRefused = {{
     {"pre_start", "kith runs no hooks; make it a service, and wait for it with depends_on"},
     {"pre_stop", "kith runs no hooks; handle the stop signal in the entrypoint"},
     {"provider", "kith runs only containers; give the service an image"},
-    {"volume_driver", "stands under the top-level volumes, as driver"},
+    {"volume_driver", "belongs under the top-level volumes, as driver"},
 }};
 
 void check_keys(const Field& from) {
@@ -207,7 +207,7 @@ void read_networks(const std::string& key, const Field& from, Surroundings& arou
   const Field mode = from["network_mode"];
   const std::string text = mode.text_or("");
   if (!text.empty() && has_networks)
-    networks.refuse("stands beside network_mode; keep one of them");
+    networks.refuse("cannot be combined with network_mode; keep one of them");
   if (joins_namespace(text)) return;
   if (of_the_host(text) || text == "default") {
     out.push_back(attachment(text == "default" ? "bridge" : text, {}));

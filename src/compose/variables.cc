@@ -96,7 +96,7 @@ class Interpolation {
     if (how != '-' && how != '?' && how != '+')
       return fail(ErrorCode::kInvalid,
                   "${" + std::string(inside) +
-                      "} is not understood; behind a name may stand :- - :? ? :+ or +");
+                      "} is not understood; a name may be followed by :- - :? ? :+ or +");
     const std::string_view word = rest.substr(1);
     const std::string* value = variables_.find(std::string(name));
     const bool given = value != nullptr && !(empty_counts && value->empty());

@@ -80,7 +80,7 @@ class Reader {
   void charge(const Place& at, const std::string& path, size_t text) {
     if (budget_.nodes == 0 || budget_.text < text)
       stop(at, path,
-           "with every anchor's copies it comes to more than " + std::to_string(kMaxNodes) +
+           "with its anchors expanded it has more than " + std::to_string(kMaxNodes) +
                " values or 8 MiB; repeat less of it");
     budget_.nodes -= 1;
     budget_.text -= text;
@@ -115,7 +115,7 @@ class Reader {
         continue;
       }
       if (out.find(key) != nullptr) {
-        faults_.add(place(pair.first), prefix + key, "stands twice; keep one of them");
+        faults_.add(place(pair.first), prefix + key, "appears twice; keep one of them");
         continue;
       }
       Node value = node(pair.second, prefix + key, depth + 1);

@@ -77,7 +77,7 @@ class Expansion {
 
   void add(std::string_view piece) {
     if (piece.size() > limit_ - out_.size())
-      refuse("more than " + std::to_string(limit_) + " bytes come of it");
+      refuse("more than " + std::to_string(limit_) + " bytes result from it");
     else
       out_ += piece;
   }
@@ -135,7 +135,7 @@ class Expansion {
         out += c;
       }
     }
-    refuse("a text in quotes does not end, or has an escape that Go has not");
+    refuse("a quoted string is not closed, or has an invalid escape");
     return out;
   }
 
@@ -167,7 +167,7 @@ class Expansion {
   }
 
   void evaluate(const std::vector<Word>& words) {
-    if (words.empty()) return refuse("nothing stands between the braces");
+    if (words.empty()) return refuse("the braces are empty");
     const Word& first = words.front();
     const std::string_view name = first.quoted ? std::string_view() : first.text;
     if (words.size() == 1) {

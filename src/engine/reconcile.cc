@@ -16,12 +16,12 @@ bool ending(const Task& task) {
 }
 
 std::string_view why_of(const Action& action) {
-  if (action.kind == ActionKind::kYield) return "a newer copy runs elsewhere";
-  if (action.kind == ActionKind::kDrop) return "a healthy copy runs elsewhere";
+  if (action.kind == ActionKind::kYield) return "a newer task runs elsewhere";
+  if (action.kind == ActionKind::kDrop) return "a healthy task runs elsewhere";
   if (action.kind == ActionKind::kReplace) return "updated";
-  if (action.kind == ActionKind::kLapse) return "no majority of its voters is in reach";
+  if (action.kind == ActionKind::kLapse) return "no majority of its voters is reachable";
   if (action.row == 4) return "it moves";
-  return action.row == 7 ? "not wanted any more" : "replaced";
+  return action.row == 7 ? "it is no longer needed here" : "replaced";
 }
 
 /// Of the copy that was started last; nothing if there was none.
@@ -352,8 +352,8 @@ void Reconciler::apply(const Action& action, const SlotView& view, LocalSlot& lo
     }
     case ActionKind::kStop:
     case ActionKind::kYield:
-      return stop(local, action.task_id, true, leaving_ ? "its host leaves" : why_of(action), now,
-                  out);
+      return stop(local, action.task_id, true,
+                  leaving_ ? "its host is leaving the cluster" : why_of(action), now, out);
     case ActionKind::kDrop:
     case ActionKind::kLapse:
       return stop(local, action.task_id, false, why_of(action), now, out);
@@ -362,7 +362,8 @@ void Reconciler::apply(const Action& action, const SlotView& view, LocalSlot& lo
       while (task.record.ask == 0);
       task.record.confirmations.clear();
       task.asked = action.asked;
-      return say(task.record, "ask", "asks the newer copy whether it stays", out);
+      return say(task.record, "ask",
+                 "has a newer duplicate, and stops once that is confirmed to run", out);
     case ActionKind::kUnask:
       task.record.ask = 0;
       task.asked.clear();

@@ -67,7 +67,7 @@ const ClusterKey* KeyRing::find(uint64_t key_id) const {
 Status KeyRing::add(const ClusterKey& key) {
   if (key == primary_ || std::find(others_.begin(), others_.end(), key) != others_.end()) return {};
   if (others_.size() + 1 >= kMaxKeys) {
-    return fail(ErrorCode::kTooLarge, "the key ring holds " + std::to_string(kMaxKeys) +
+    return fail(ErrorCode::kTooLarge, "the keyring holds " + std::to_string(kMaxKeys) +
                                           " keys already; retire one first (`kith key rm`)");
   }
   others_.push_back(key);

@@ -183,19 +183,19 @@ Result<Stamp> SharedRing::after_all(WallTime now) const {
     stamp = std::max(stamp, Stamp{std::max(key.order(), key.removed).value + 1});
   if (stamp > kLastStamp)
     return fail(ErrorCode::kInvalid,
-                "a key of this ring is stamped at the end of time, and no edit can come after it: "
-                "stop the agent, delete `ring` in its data_dir, and start it with the key of the "
-                "others in its kith.yaml");
+                "a key in this keyring has the highest possible timestamp, so no change can follow "
+                "it. Stop the agent, delete `ring` in its data_dir, and start it with the key of "
+                "the others in its kith.yaml");
   return stamp;
 }
 
 Status SharedRing::add(const ClusterKey& key, WallTime now) {
   const uint64_t id = key.id();
   if (standing(id) != KeyStanding::kUnknown)
-    return fail(ErrorCode::kConflict, "key " + key_id_text(id) + " is in the ring already");
+    return fail(ErrorCode::kConflict, "key " + key_id_text(id) + " is already in the keyring");
   if (live_.size() >= kMaxLive)
     return fail(ErrorCode::kTooLarge,
-                "the key ring holds " + std::to_string(kMaxLive) +
+                "the keyring holds " + std::to_string(kMaxLive) +
                     " keys already, its limit; remove one first (`kith key rm ID`)");
   const auto stamp = after_all(now);
   if (!stamp) return fail(stamp.error());
@@ -220,7 +220,7 @@ std::set<uint64_t> SharedRing::all_but(uint64_t key_id) const {
 Status SharedRing::use(uint64_t key_id, WallTime now, std::set<NodeId> members) {
   if (standing(key_id) == KeyStanding::kUnknown)
     return fail(ErrorCode::kNotFound, "there is no key " + key_id_text(key_id) +
-                                          " in the ring; `kith key ls` lists them");
+                                          " in the keyring; `kith key ls` lists them");
   if (key_id == primary_) return {};
   const auto stamp = after_all(now);
   if (!stamp) return fail(stamp.error());
@@ -235,11 +235,11 @@ Status SharedRing::use(uint64_t key_id, WallTime now, std::set<NodeId> members) 
 Status SharedRing::remove(uint64_t key_id) {
   if (standing(key_id) == KeyStanding::kUnknown)
     return fail(ErrorCode::kNotFound, "there is no key " + key_id_text(key_id) +
-                                          " in the ring; `kith key ls` lists them");
+                                          " in the keyring; `kith key ls` lists them");
   if (key_id == primary_)
     return fail(ErrorCode::kConflict, "key " + key_id_text(key_id) +
-                                          " is the primary, which seals; make another one primary "
-                                          "first (`kith key use ID`, or `kith key rotate`)");
+                                          " is the primary key; make another one primary first "
+                                          "(`kith key use ID`, or `kith key rotate`)");
   SharedKey& key = keys_.at(key_id);
   key.removed = at_least_one(key.order());
   settle_primary();
@@ -258,8 +258,8 @@ Status SharedRing::rotate(const ClusterKey& fresh, WallTime now) {
 Status SharedRing::ban(const NodeId& node, const ClusterKey& fresh, WallTime now) {
   if (banned_.size() >= kMaxBanned && !banned(node))
     return fail(ErrorCode::kTooLarge, std::to_string(kMaxBanned) +
-                                          " nodes are banned already, the limit; a rotation "
-                                          "(`kith key rotate`) keeps out who is not rostered");
+                                          " nodes are banned already, the limit; a rotation (`kith "
+                                          "key rotate`) also keeps removed nodes out");
   SharedRing drafted = *this;
   for (const uint64_t id : oldest_first())
     if (drafted.live_.size() >= kMaxLive && drafted.live_.contains(id)) (void)drafted.remove(id);

@@ -111,7 +111,7 @@ Result<CommandEnd> run_command(const std::vector<std::string>& words, const std:
     return fail(words.front() + ": took longer than " + std::to_string(kMaxCommandTime.count()) +
                 " s, and was killed");
   if (std::max(out.size(), errors.size()) > kMaxCommandOutput)
-    return fail(words.front() + ": says more than " + std::to_string(kMaxCommandOutput >> 20) +
+    return fail(words.front() + ": printed more than " + std::to_string(kMaxCommandOutput >> 20) +
                 " MiB");
   return CommandEnd{WIFEXITED(status) ? WEXITSTATUS(status) : 128 + WTERMSIG(status), out.read(),
                     errors.read()};

@@ -178,7 +178,7 @@ void HttpCall::Impl::on_end() {
   if (parser->finish()) {
     finish({});
   } else {
-    finish(fail(trouble(parser->begun() ? "it broke off in the middle of its answer"
+    finish(fail(trouble(parser->begun() ? "the connection closed in the middle of its answer"
                                         : "it closed the connection without an answer")));
   }
 }
@@ -192,8 +192,9 @@ void HttpCall::Impl::on_timeout() {
   const bool sending = uploads && stream;
   const Duration limit = streaming || sending ? limits.silence : limits.timeout;
   const auto ms = std::chrono::duration_cast<std::chrono::milliseconds>(limit).count();
-  if (sending) return finish(fail(trouble("it took nothing for " + std::to_string(ms) + " ms")));
-  finish(fail(trouble(streaming ? "nothing more came for " + std::to_string(ms) + " ms"
+  if (sending)
+    return finish(fail(trouble("it accepted no data for " + std::to_string(ms) + " ms")));
+  finish(fail(trouble(streaming ? "no more data arrived for " + std::to_string(ms) + " ms"
                                 : "no answer within " + std::to_string(ms) + " ms")));
 }
 

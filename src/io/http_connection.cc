@@ -228,7 +228,7 @@ void HttpConnection::collect(size_t limit, std::function<void(Bytes)> then) {
   const auto held = exchange();
   if (held->request().content_length.value_or(0) > limit) {
     held->send_error(413, "the request body is too large: at most " + std::to_string(limit) +
-                              " bytes are taken here");
+                              " bytes are accepted");
     return;
   }
   body_mode_ = BodyMode::kCollect;

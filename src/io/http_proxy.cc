@@ -220,7 +220,7 @@ void HttpProxy::Run::on_upstream_end() {
   if (parser_->finish()) {
     answer_complete(false);
   } else {
-    on_upstream_close("it broke off in the middle of an answer");
+    on_upstream_close("the connection closed in the middle of an answer");
   }
 }
 

@@ -11,9 +11,9 @@ void EngineState::handle(const HostEvent& event, Now now) {
     engine_fault_.clear();
     std::string text = "Docker " + up->info.version + " answers on " + ctx_.setup.name;
     if (const size_t dropped = keep_within_limits(engine_.generic); dropped > 0)
-      text += "; " + std::to_string(dropped) +
-              " of its generic resources do not count: " + std::to_string(kMaxGenericResources) +
-              " are the most, of " + std::to_string(kMaxGenericResourceSize) + " bytes each";
+      text += "; " + std::to_string(dropped) + " of its generic resources are ignored: at most " +
+              std::to_string(kMaxGenericResources) + " are supported, of " +
+              std::to_string(kMaxGenericResourceSize) + " bytes each";
     ctx_.events.note("node", "engine up", ctx_.self().docker_id(), ctx_.setup.name, std::move(text),
                      now);
   } else if (const auto* down = std::get_if<EngineDown>(&event)) {

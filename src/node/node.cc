@@ -254,8 +254,8 @@ std::string Node::only_here() const {
     return one.first != self() && one.second.state == MemberState::kAlive;
   });
   if (others && core_.life.synced) return {};
-  return "no other host is in reach: services, networks and secrets that only this one knows would "
-         "go with its data_dir; keep them with `kith backup`, or add --force";
+  return "no other host is reachable, so services, networks and secrets that only this host stores "
+         "would be deleted with its data_dir. Save them with `kith backup`, or add --force";
 }
 
 void Node::leave(Leave how, Now now, NodeEffects& out) {

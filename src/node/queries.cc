@@ -100,7 +100,7 @@ std::string seat_note(const TaskRecord& task) {
   std::string note = "term " + std::to_string(task.term);
   if (healthy(task)) note += ", healthy";
   if (task.moving) note += ", moving here";
-  if (task.ask != 0) note += ", asks to stop";
+  if (task.ask != 0) note += ", waiting to stop in favour of a newer task";
   if (task.backing_off) note += ", " + task.message;
   return note;
 }
@@ -190,32 +190,32 @@ StatusReport status(const Context& ctx, const Peers& peers, Now now) {
   for (std::string& lost : lost_ports(ctx.catalog)) warn(std::move(lost));
   for (std::string& text : ctx.store.compatibility().warnings()) warn(std::move(text));
   if (!ctx.life.synced)
-    warn("not in step with the cluster yet: nothing is started or stopped here");
+    warn("this host has not synced with the cluster yet, and starts or stops no task until it has");
   if (ctx.members.present_count() <= 1)
     for (std::string& fault : peers.seed_faults()) warn(std::move(fault));
   if (ctx.keys.configured().id() != ctx.keys.ring().primary_id())
-    warn("the key in this host's configuration is not the cluster's key of today (" +
+    warn("the key in this host's configuration is not the cluster's current key (" +
          key_id_text(ctx.keys.ring().primary_id()) +
-         "): the ring in data_dir goes before it. Put the new one into the configuration: hosts "
-         "that are still to come need it");
+         "). The keyring in data_dir takes precedence. Put the current key into the configuration, "
+         "because new hosts need it");
   if (!ctx.keys.damage().empty())
-    warn("the key ring in data_dir was damaged (" + ctx.keys.damage() +
-         "): the configuration's key is used until another host hands out the ring");
+    warn("the keyring in data_dir was damaged (" + ctx.keys.damage() +
+         "): the configuration's key is used until another host sends the keyring");
   for (const auto& controller : ctx.controllers) controller->report(report);
   // Controllers know only the time of the last event.
   for (CopyEntry& copy : report.copies) copy.lag += now.mono - ctx.now.mono;
   if (!ctx.disk.fault().empty())
-    warn("edits are refused, the disk does not take them: " + ctx.disk.fault());
+    warn("changes are refused because data_dir cannot be written: " + ctx.disk.fault());
   if (ctx.members.isolated())
-    warn("most of the cluster vanished at once: this host may be cut off");
+    warn("most hosts became unreachable at once: this host may be cut off from the network");
   peers.report(report);
   for (const auto& [id, member] : ctx.members.members()) {
     if (!member.present()) continue;
     if (is_ipv6(member.address.host) != is_ipv6(ctx.setup.address.host))
       warn(member.name + " is at " + member.address.host + " and this host at " +
            ctx.setup.address.host +
-           ": neither UDP nor overlay networks lead from one to the other; give every host an "
-           "address of one family, IPv4 or IPv6, by node.address");
+           ": UDP and overlay networks do not work between them. Use node.address to give every "
+           "host an address of one family, IPv4 or IPv6");
     else if (member.stream_only)
       warn("UDP between this host and " + member.name + " seems to be blocked: open port " +
            std::to_string(member.address.port) + " for UDP too");
@@ -227,7 +227,9 @@ StatusReport status(const Context& ctx, const Peers& peers, Now now) {
          " overwritten by concurrent changes on other nodes. Restore or dismiss each with `kith "
          "conflicts`");
   if (!ctx.members.ready_allowed(now.mono))
-    warn("this node flapped: for now it gets only new work that no other can take");
+    warn(
+        "this node flapped (it was declared dead repeatedly), so for now it gets only tasks that "
+        "no other node can run");
   return report;
 }
 
@@ -392,7 +394,7 @@ Result<Explanation> explain(const Context& ctx, const SlotKey& slot) {
     for (const auto& [id, task] : tasks) {
       if (task.record->slot != slot || !present(*task.record)) continue;
       std::string note = seat_note(*task.record);
-      if (ctx.work.hidden(node)) note += ", hidden: its node is away";
+      if (ctx.work.hidden(node)) note += ", but its node is unreachable";
       out.seats.push_back(
           {ctx.catalog.name_of(node), std::string(to_string(task.record->state)), std::move(note)});
     }

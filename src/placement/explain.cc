@@ -200,9 +200,10 @@ std::optional<Reason> Explainer::bounded(uint32_t node) const {
 std::optional<Reason> Explainer::judge(uint32_t node) const {
   const NodeId& id = view_.nodes[node].id;
   if (is_global(doc_) && id != slot_.slot.node)
-    return Reason{"another node's slot", "another node's slot"};
+    return Reason{"it has its own task of this global service",
+                  "it has its own task of this global service"};
   if (!slot_.waits_for.none() && id != slot_.waits_for)
-    return Reason{"not the slot's home", "not the slot's home"};
+    return Reason{"the task is pinned to another host", "the task is pinned to another host"};
   if (auto reason = barred(node)) return reason;
   if (const Refusal* refused = refusal(view_, doc_, slot_.slot, id))
     return Reason{"refused: " + refused->reason, "refused: " + refused->reason};
@@ -216,14 +217,17 @@ std::string Explainer::verdict(const SlotExplanation& so_far) const {
   const std::string where = name_of(slot_.target);
   if (slot_.all_refused)
     return slot + " is tried again on " + where + ": every node that could run it refused";
-  if (slot_.seated) return slot + " stays on " + where + ", where it has a copy";
-  if (slot_.move) return slot + " moves to " + where + ", since it may not stay where it is";
+  if (slot_.seated) return slot + " stays on " + where + ", where it already has a task";
+  if (slot_.move)
+    return slot + " moves to " + where +
+           ", because its current host is drained or no longer suits it";
   const auto homed = doc_.homes.find(slot_.slot.index);
   if (doc_.spec.failover == Failover::kPinned && homed != doc_.homes.end() &&
       homed->second == slot_.target)
-    return slot + " goes to " + where + ", its home";
-  if (is_global(doc_)) return slot + " goes to " + where + ": a copy on every node";
-  return slot + " goes to " + where + ", the first in its walk that can run it";
+    return slot + " goes to " + where + ", to which it is pinned";
+  if (is_global(doc_))
+    return slot + " goes to " + where + ", because a global service runs on every node";
+  return slot + " goes to " + where + ", the first suitable host";
 }
 
 std::string Explainer::error(const std::map<std::string, size_t>& reasons) const {
@@ -235,8 +239,8 @@ std::string Explainer::error(const std::map<std::string, size_t>& reasons) const
   if (!slot_.target.none()) return "";
   if (slot_.waiting == Waiting::kHomeAway) {
     const auto node = find_node(view_, slot_.waits_for);
-    std::string why =
-        "not in the cluster any more; `kith move " + slot_.slot.text() + " NODE` gives it another";
+    std::string why = "no longer in the cluster; `kith move " + slot_.slot.text() +
+                      " NODE` moves it to another host";
     if (node) {
       const auto reason = judge(*node);
       why = reason ? reason->full : "not available";
@@ -290,10 +294,10 @@ std::string without_place(const PlacementView& view, const SlotKey& slot) {
     if (doc.name != slot.service || !is_job(doc.spec)) continue;
     if (completed(doc, slot)) return slot.text() + " has completed";
     if (slot.node.none() && slot.index < doc.spec.replicas)
-      return slot.text() + " is still to come: " + std::to_string(doc.spec.max_concurrent) +
+      return slot.text() + " has not started yet: " + std::to_string(doc.spec.max_concurrent) +
              " run at a time";
   }
-  return "no slot " + slot.text() + " is asked for";
+  return "no slot " + slot.text() + " is wanted";
 }
 
 }  // namespace

@@ -31,14 +31,15 @@ Result<Bytes> AtRest::open(std::string_view row, ByteView stored) const {
   if (stored.size() < kMark.size() || !std::equal(kMark.begin(), kMark.end(), stored.begin()))
     return Bytes(stored.begin(), stored.end());
   stored = stored.subspan(kMark.size());
-  if (stored.size() < kNonce + kTag) return fail(ErrorCode::kUnauthentic, "sealed, and cut short");
+  if (stored.size() < kNonce + kTag)
+    return fail(ErrorCode::kUnauthentic, "encrypted, and truncated");
   const ByteView sealed = stored.subspan(kNonce);
   const ByteView name = as_bytes(row);
   Bytes out(sealed.size() - kTag);
   if (crypto_aead_xchacha20poly1305_ietf_decrypt(out.data(), nullptr, nullptr, sealed.data(),
                                                  sealed.size(), name.data(), name.size(),
                                                  stored.data(), key_.data()) != 0)
-    return fail(ErrorCode::kUnauthentic, "sealed by another node's key, or damaged");
+    return fail(ErrorCode::kUnauthentic, "encrypted with another node's key, or damaged");
   return out;
 }
 

@@ -47,11 +47,11 @@ std::string entry_json(const Document& document) {
 
 Result<Backup> entries_of(std::string_view plain, Backup out) {
   Json payload = Json::parse(plain, nullptr, false);
-  if (!payload.is_array()) return fail(ErrorCode::kInvalid, "what was sealed is no list");
+  if (!payload.is_array()) return fail(ErrorCode::kInvalid, "its decrypted content is not a list");
   for (Json& one : payload) {
     const auto binary = from_base64(text(one, "body_base64"));
     if (!one.is_object() || !one["stamp"].is_number_unsigned() || !binary)
-      return fail(ErrorCode::kInvalid, "an entry of it is no document");
+      return fail(ErrorCode::kInvalid, "one of its entries is not a valid object");
     Backup::Entry entry;
     entry.key = text(one, "key");
     entry.body = binary->empty() ? text(one, "body") : std::string(as_text(*binary));
@@ -176,17 +176,17 @@ Result<Backup> open_backup(std::string file, std::span<const ClusterKey> keys) {
   const std::string line = file.substr(0, end);
   const auto header = json_read::parse_object(line);
   if (!header || end == file.npos || !header->contains("kith_backup"))
-    return fail(ErrorCode::kInvalid, "is no backup of kith's");
+    return fail(ErrorCode::kInvalid, "is not a kith backup");
   if ((*header)["kith_backup"] != kFormat)
     return fail(ErrorCode::kInvalid, "is a backup of format " +
                                          json_read::write((*header)["kith_backup"]) +
-                                         "; this kith reads 1: take a newer one");
+                                         ", but this kith reads only format 1. Upgrade kith");
   std::string_view body = std::string_view(file).substr(end + 1);
   while (body.ends_with('\n') || body.ends_with('\r')) body.remove_suffix(1);
   auto sealed = from_base64(body);
   std::string().swap(file);  // it can be hundreds of megabytes
   if (!sealed || sealed->size() < kNonce + kTag)
-    return fail(ErrorCode::kUnauthentic, "is damaged: its second line is cut off, or no base64");
+    return fail(ErrorCode::kUnauthentic, "is damaged: its second line is truncated, or not base64");
   const std::string id = text(*header, "key");
   for (const ClusterKey& key : keys) {
     if (id_text(key) != id) continue;
@@ -200,11 +200,10 @@ Result<Backup> open_backup(std::string file, std::span<const ClusterKey> keys) {
     return entries_of(as_text(plain),
                       {text(*header, "cluster"), text(*header, "node"), text(*header, "made"), {}});
   }
-  return fail(
-      ErrorCode::kUnauthentic,
-      "is sealed with key " + id +
-          ", which this cluster has not: name a file that holds it with --key-file (it stood "
-          "in kith.yaml, or in DATA_DIR/key)");
+  return fail(ErrorCode::kUnauthentic,
+              "is encrypted with key " + id +
+                  ", which this cluster does not have. Name a file that holds it with --key-file "
+                  "(it was in kith.yaml, or in DATA_DIR/key)");
 }
 
 }  // namespace kith

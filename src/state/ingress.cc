@@ -77,8 +77,7 @@ Status check_own_ports(const ServiceSpec& spec, const OwnPorts& own) {
     if (own.has(port.protocol, port.published))
       return fail(ErrorCode::kInvalid, "port '" + std::to_string(port.published) + "/" +
                                            port.protocol +
-                                           "' is the one by which this cluster's hosts reach each "
-                                           "other; publish another");
+                                           "' is used by kith between the hosts; publish another");
   return {};
 }
 

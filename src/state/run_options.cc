@@ -96,7 +96,7 @@ Status read_devices(const std::string& value, RunOptions& out) {
     RunOptions::Device device;
     if (!read_device(one, device) || out.devices.size() >= kMaxListed)
       return bad("devices", one,
-                 "HOST[:CONTAINER[:rwm]], with absolute paths; a comma between two");
+                 "HOST[:CONTAINER[:rwm]], with absolute paths, separated by commas");
     out.devices.push_back(std::move(device));
   }
   return {};
@@ -148,7 +148,7 @@ Status read_cpuset(const std::string& value, RunOptions& out) {
                           ? first
                           : whole_number(std::string_view(one).substr(dash + 1), 0, kLastCpu);
     if (!first || !last || *last < *first)
-      return bad("cpuset", one, "a CPU such as 0 or a range such as 0-3; a comma between two");
+      return bad("cpuset", one, "a CPU such as 0 or a range such as 0-3, separated by commas");
     out.cpuset += (out.cpuset.empty() ? "" : ",") + one;
   }
   return {};
@@ -284,7 +284,7 @@ Status check_label_names(const std::map<std::string, std::string>& labels) {
     std::vector<std::string> names = engine_option_labels();
     for (const Known& one : kKnown) names.push_back(std::string(kPrefix) + std::string(one.name));
     const std::string meant = nearest(name, names);
-    return fail(ErrorCode::kInvalid, "Labels: " + name + ": no such label of kith's" +
+    return fail(ErrorCode::kInvalid, "Labels: " + name + ": kith has no such label" +
                                          (meant.empty() ? ", whose names begin with io.kith."
                                                         : "; did you mean " + meant + "?"));
   }

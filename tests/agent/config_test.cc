@@ -92,14 +92,14 @@ TEST_CASE("config: a fault names file, line, key, value and mend") {
                "kith.yaml:3: gossip.prot: no such key; did you mean `gossip.port`?"},
            Row{"gosip: {port: 1}\n", "kith.yaml:3: gosip: no such key; did you mean `gossip`?"},
            Row{"gossip: {port: 70000}\n", "70000 is not a whole number from 1 to 65535"},
-           Row{"gossip: {profile: fast}\n", "fast is none of: lan, wan, edge"},
-           Row{"gossip: 7117\n", "kith.yaml:3: gossip: 7117 where a group of keys belongs"},
+           Row{"gossip: {profile: fast}\n", "fast is not one of: lan, wan, edge"},
+           Row{"gossip: 7117\n", "kith.yaml:3: gossip: 7117, but a group of keys is expected"},
            Row{"node: {weight: 0}\n", "0 is not a whole number from 1 to 1000, or `auto`"},
-           Row{"node: {name: 'a b'}\n", "`a b` is no name"},
+           Row{"node: {name: 'a b'}\n", "`a b` is not a valid name"},
            Row{"node: {address: nonsense}\n", "nonsense is neither `auto`"},
-           Row{"join: 10.0.0.1\n", "10.0.0.1 where a list of hosts belongs"},
-           Row{"join: ['10.0.0.1:0']\n", "`10.0.0.1:0` is no host"},
-           Row{"data_dir: var\n", "`var` is no absolute path"},
+           Row{"join: 10.0.0.1\n", "10.0.0.1, but a list of hosts is expected"},
+           Row{"join: ['10.0.0.1:0']\n", "`10.0.0.1:0` is not a host"},
+           Row{"data_dir: var\n", "`var` is not an absolute path"},
            Row{"engine: {docker: tcp://x}\n", "tcp://x is neither `none`"},
            Row{"api: {listen: '80'}\n", "80 is neither `off`"},
            Row{"api: {names: nas.lan}\n", "nas.lan where a list of names belongs"},
@@ -117,7 +117,7 @@ TEST_CASE("config: a fault names file, line, key, value and mend") {
 
 TEST_CASE("config: a key of the wrong length says what it holds, and never shows it") {
   const std::string fault = fault_of("cluster: home\nkey: c2VjcmV0\n");
-  CHECK(fault == "kith.yaml:2: key: holds 6 bytes where 32 belong; `kith init` makes a key");
+  CHECK(fault == "kith.yaml:2: key: holds 6 bytes, but 32 are expected; `kith init` makes a key");
 }
 
 TEST_CASE("config: cluster and key must be there") {
@@ -168,7 +168,7 @@ TEST_CASE("address: one that is not on this host is refused with those that are"
   CHECK(choose_address("127.0.0.0/8") == std::string("127.0.0.1"));
   const auto none = choose_address("240.0.0.0/8");
   REQUIRE_FALSE(none);
-  CHECK(none.error().message.find("no address of this host lies in 240.0.0.0/8") !=
+  CHECK(none.error().message.find("no address of this host is in 240.0.0.0/8") !=
         std::string::npos);
   const auto chosen_of_all = choose_address("auto", {"10.0.0.1:7117", "nas"});
   CHECK((!chosen_of_all || chosen_of_all->find(':') == std::string::npos));

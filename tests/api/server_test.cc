@@ -241,7 +241,8 @@ TEST_CASE("api: the lives of a secret and a config") {
              {R"({"Name":"a","Data":"?"})", "base64"},
              {R"({"Name":"a","Data":")" + std::string(700'000, 'A') + "\"}",
               "at most 512000 bytes"},
-             {R"({"Name":"a","Data":"eA==","Driver":{"Name":"vault"}})", "no Driver"},
+             {R"({"Name":"a","Data":"eA==","Driver":{"Name":"vault"}})",
+              "does not support drivers"},
              {R"({"Name":"a","Data":"eA==","Templating":{"Name":"jinja"}})",
               "unrecognized template type 'jinja'"},
              {R"({"Name":"a","Data":"eA==","Templating":{"Name":"golang","Options":{"a":"b"}}})",
@@ -375,7 +376,7 @@ TEST_CASE("api: what this version has not is refused by name") {
        R"({"Name":"app","Driver":"overlay","Options":{"encrypted":""}})", 400, "option encrypted"},
       {"POST", "/networks/create",
        R"({"Name":"app","Driver":"overlay","Options":{"com.docker.network.driver.mtu":"9"}})", 400,
-       "9 is no number"},
+       "9 is not a number"},
       {"POST", "/networks/create",
        R"({"Name":"app","Driver":"overlay","IPAM":{"Config":[{"Subnet":"fd00::/64"}]}})", 400,
        "must be IPv4"},
@@ -583,7 +584,7 @@ TEST_CASE("native api: keys by their ids, or the beginning of one") {
   CHECK(bench.ask("POST", "/kith/v1/keys/cc/use").status == 404);
   CHECK(bench.ask("POST", "/kith/v1/keys/rotate").status == 200);
   CHECK(bench.words(bench.ask("DELETE", "/kith/v1/keys/ad")) ==
-        "key ad is ambiguous; `kith key ls` lists the ring");
+        "key ad is ambiguous; `kith key ls` lists the keys");
   CHECK(bench.ask("DELETE", "/kith/v1/keys/00").status == 200);
   CHECK(bench.get("/kith/v1/keys").size() == 2);
   CHECK(bench.ask("DELETE", "/kith/v1/keys").status == 404);

@@ -47,23 +47,24 @@ TEST_CASE("command line: a mistyped subcommand is told which one may be meant, a
     const Said said = kith({group, "lss"});
     INFO(said.error);
     CHECK(said.status == 2);
-    CHECK(has(said, "'lss' is not understood here"));
+    CHECK(has(said, "'lss' is not a known command or option"));
     CHECK(has(said, "did you mean `" + path + " ls`?"));
-    CHECK(has(said, "`" + path + " --help` says more"));
+    CHECK(has(said, "`" + path + " --help` shows the usage"));
   }
-  CHECK(has(kith({"staus"}), "did you mean `kith status`? `kith --help` says more"));
+  CHECK(has(kith({"staus"}), "did you mean `kith status`? `kith --help` shows the usage"));
 }
 
 TEST_CASE("command line: what is near nothing is only told where to look") {
   const Said nothing = kith({"key", "frobnicate"});
   CHECK(nothing.status == 2);
   CHECK_FALSE(has(nothing, "did you mean"));
-  CHECK(has(nothing, "`kith key --help` says more"));
-  CHECK(has(kith({"key"}), "`kith key --help` says more"));
-  CHECK(has(kith({"key", "use"}), "`kith key use --help` says more"));
+  CHECK(has(nothing, "`kith key --help` shows the usage"));
+  CHECK(has(kith({"key"}), "`kith key --help` shows the usage"));
+  CHECK(has(kith({"key", "use"}), "`kith key use --help` shows the usage"));
   CHECK(has(kith({"deploy", "--prun"}), "did you mean `kith deploy --prune`?"));
-  CHECK(has(kith({"deploy", "-f"}), "`kith deploy --help` says more"));
-  CHECK(has(kith({"node", "ls", "--bogus"}), "'--bogus' is not understood here; `kith node ls "));
+  CHECK(has(kith({"deploy", "-f"}), "`kith deploy --help` shows the usage"));
+  CHECK(has(kith({"node", "ls", "--bogus"}),
+            "'--bogus' is not a known command or option; `kith node ls "));
 }
 
 TEST_CASE("help: every command has one screen, with an example that is understood") {
@@ -86,7 +87,7 @@ TEST_CASE("help: exec says what it takes, and what follows the slot is the comma
   CHECK(kith({"exec", "--help"}).out.find("Usage: kith exec [OPTIONS] SLOT COMMAND...\n") !=
         std::string::npos);
   CHECK(has(kith({"exec"}), "SLOT COMMAND... is required"));
-  CHECK(has(kith({"exec", "web.2"}), "name a command behind the slot: kith exec web.2 sh"));
+  CHECK(has(kith({"exec", "web.2"}), "name a command after the replica: kith exec web.2 sh"));
   const Said asked = kith({"--socket", "/nosuch", "exec", "-i", "web.2", "ps", "--bogus", "-t"});
   CHECK_MESSAGE(has(asked, "no agent answers at /nosuch"), asked.error);
   CHECK(has(kith({"exec", "--privileged", "web.1", "id"}), "exec has no option '--privileged'"));

@@ -128,7 +128,7 @@ TEST_CASE(
   std::string two = std::string(kStack) + "  again: {name: s_motd, content: bye}\n";
   two.replace(two.find("[motd]"), 6, "[motd, again]");
   const Said twice = agent.deploy(two);
-  CHECK(twice.error.find(":12: configs.motd: config s_motd stands twice") != std::string::npos);
+  CHECK(twice.error.find(":12: configs.motd: config s_motd appears twice") != std::string::npos);
   CHECK(agent.objects() == 0);
   agent.with([](FakeCluster& cluster) { return cluster.refused.clear(), true; });
   const Said done = agent.deploy(kStack);

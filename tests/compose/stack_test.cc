@@ -26,7 +26,7 @@ TEST_CASE("compose: a stack's name is given, else the file's, else its folder's"
   folder.files["/s/sub/My Stack/compose.yaml"] = web("");
   CHECK(folder.good().name == "mystack");
   folder.input.name = "bad name";
-  CHECK(has(folder.wrong(), "\"bad name\" is no name of a stack"));
+  CHECK(has(folder.wrong(), "\"bad name\" is not a valid stack name"));
 }
 
 TEST_CASE("compose: COMPOSE_PROFILES switches parts on where nobody names any") {
@@ -62,7 +62,7 @@ TEST_CASE("compose: an anchor bomb is found before it goes off") {
     for (int k = 0; k < 9; ++k) bomb += "," + last;
     bomb += "]\n";
   }
-  CHECK(has(Folder(bomb + web("")).wrong(), "with every anchor's copies it comes to more than"));
+  CHECK(has(Folder(bomb + web("")).wrong(), "with its anchors expanded it has more than"));
   CHECK(has(Folder("x-a: &a [*a]\n" + web("")).wrong(), "nested more than 64 deep"));
   std::string text =
       "x-t: &t \"" + std::string(900'000, 'x') + "\"\nx-u: [*t,*t,*t,*t,*t,*t,*t,*t,*t,*t]\n";

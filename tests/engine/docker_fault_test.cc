@@ -382,7 +382,7 @@ TEST_CASE("docker faults: a pull that stands still is given up, one that goes on
   s.host.run(start_of("t1", pulling("far:1")));
   const TaskFailed& failed = s.host.failure("t1");
   CHECK(failed.error.find("pull of far:1: ") == 0);
-  CHECK(failed.error.find("nothing more came for 1000 ms") != std::string::npos);
+  CHECK(failed.error.find("no more data arrived for 1000 ms") != std::string::npos);
   // Others are in nobody's way meanwhile, and a byte now and then is progress enough.
   s.host.run(start_of("t2", pulling("far:1"), 2));
   s.host.run(start_of("t3", service({"sleep"}), 3));

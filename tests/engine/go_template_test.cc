@@ -82,18 +82,18 @@ TEST_CASE("template: what it may not say is refused with its line and its name")
            {"{{index \".Service.Labels\" \"a\"}}", "line 1: index is not known, or not in this"},
            {"{{.Service.Labels.no}}", "line 1: .Service.Labels.no: the service has no such label"},
            {"\n{{config \"gone\"}}", "line 2: no config gone"},
-           {"{{}}", "line 1: nothing stands between"},
+           {"{{}}", "line 1: the braces are empty"},
            {"x{{.Task.Slot", "line 1: unclosed action"},
            {"x{{", "line 1: unclosed action"},
            {"{{.Task.Slot-}}", "line 1: .Task.Slot- is not known"},
            {"{{/* a", "line 1: unclosed action"},
            {"{{/* a */ .Task.Slot}}", "line 1: a comment ends with */}}"},
-           {"{{\"a\nb\"}}", "line 1: a text in quotes"},
-           {R"({{"\q"}})", "line 1: a text in quotes"},
-           {R"({{"\x4"}})", "line 1: a text in quotes"},
-           {R"({{"\777"}})", "line 1: a text in quotes"},
-           {R"({{"\ud800"}})", "line 1: a text in quotes"},
-           {"{{`a", "line 1: a text in quotes"},
+           {"{{\"a\nb\"}}", "line 1: a quoted string"},
+           {R"({{"\q"}})", "line 1: a quoted string"},
+           {R"({{"\x4"}})", "line 1: a quoted string"},
+           {R"({{"\777"}})", "line 1: a quoted string"},
+           {R"({{"\ud800"}})", "line 1: a quoted string"},
+           {"{{`a", "line 1: a quoted string"},
        }) {
     CAPTURE(row.in);
     const std::string said = expanded(row.in);
@@ -117,7 +117,7 @@ TEST_CASE("template: without functions in its scope there are none, without labe
 TEST_CASE("template: nothing grows beyond the limit") {
   const std::string text(10, 'x');
   CHECK(expanded(text, 10) == text);
-  CHECK(expanded(text, 9).find("more than 9 bytes come of it") != std::string::npos);
+  CHECK(expanded(text, 9).find("more than 9 bytes result from it") != std::string::npos);
   std::string much = "{{join `" + std::string(500, '-') + "`";
   for (int i = 0; i < 500; ++i) much += " ``";
   CHECK(expanded(much + "}}").find("more than 1000 bytes") != std::string::npos);

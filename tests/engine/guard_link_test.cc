@@ -101,7 +101,8 @@ TEST_CASE("guard link: a guard that is killed or hangs is started anew, and noth
   }
 }
 
-TEST_CASE("guard link: where no guard can be started, the cause is told and nothing starts") {
+TEST_CASE(
+    "guard link: where no fencing watchdog can be started, the cause is told and nothing starts") {
   Loop loop;
   Linked missing(loop, "/nowhere/kith");
   Linked taken(loop);
@@ -111,11 +112,13 @@ TEST_CASE("guard link: where no guard can be started, the cause is told and noth
   REQUIRE(loop.run_until([&] { return missing.answer && taken.answer; },
                          GuardLink::kPatience + seconds(5)));
   REQUIRE_FALSE(*missing.answer);
-  CHECK(missing.answer->error().message ==
-        "no guard can be started for its lease: /nowhere/kith: No such file or directory");
+  CHECK(
+      missing.answer->error().message ==
+      "no fencing watchdog can be started for its lease: /nowhere/kith: No such file or directory");
   REQUIRE_FALSE(*taken.answer);
-  CHECK(taken.answer->error().message == "no guard can be started for its lease: kith guard: " +
-                                             taken.socket + ": Address already in use");
+  CHECK(taken.answer->error().message ==
+        "no fencing watchdog can be started for its lease: kith guard: " + taken.socket +
+            ": Address already in use");
   CHECK(taken.link.fault() == taken.answer->error().message);
   CHECK(taken.log.size() == 1);
   CHECK(taken.link.guarded().empty());

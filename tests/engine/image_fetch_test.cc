@@ -181,7 +181,7 @@ TEST_CASE("image fetch: an engine that cannot take it, or makes something else o
   }
   SUBCASE("something else") {
     t.here.loads_as = "sha256:other";
-    words = "what came is not the sha256:good that it has";
+    words = "the received image is not the sha256:good that it has";
   }
   const auto from = t.fetch("own:1");
   REQUIRE_FALSE(from);

@@ -233,5 +233,5 @@ TEST_CASE("http client: a stream that falls silent ends, one that is paused does
   call.resume();
   REQUIRE(loop.run_until([&] { return ended.has_value(); }, kPatience));
   REQUIRE_FALSE(*ended);
-  CHECK(ended->error().message.find("nothing more came for 300 ms") != std::string::npos);
+  CHECK(ended->error().message.find("no more data arrived for 300 ms") != std::string::npos);
 }

@@ -32,7 +32,7 @@ def a_backup_brings_a_cluster_back(lab):
     first.kith_docker("service", "create", "-d", "--name", "web", "--replicas", "2", "--secret", "word", "--config", "motd", lab.image)
     settled(lab)
     said = first.cli("backup", file)
-    assert said.startswith(f"{file}: 5 documents, sealed with key "), said
+    assert said.startswith(f"{file}: 5 objects, encrypted with key "), said
     with open(file) as text:
         content = text.read()
     assert os.stat(file).st_mode & 0o777 == 0o600 and "TaskTemplate" not in content and WORD not in content
@@ -63,7 +63,7 @@ def a_backup_brings_a_cluster_back(lab):
     lab.start_agents()
     settled(lab)
     done = first.cli("restore", file, check=False)
-    assert done.returncode == 1 and "kith.backup is sealed with key" in done.stderr and "--key-file" in done.stderr, done
+    assert done.returncode == 1 and "kith.backup is encrypted with key" in done.stderr and "--key-file" in done.stderr, done
     listed = first.cli("restore", "--dry-run", "--key-file", old_key, file)
     assert sorted(listed.split("\n")[:-2]) == ["+ config motd", "+ secret word", "+ service web", "= node h1", "~ node h2"], listed
     assert first.services() == []
@@ -72,7 +72,7 @@ def a_backup_brings_a_cluster_back(lab):
     wait_for(lambda: reads(lab["h2"], "web.2") == WORD, 5)
     wait_for(lambda: "ssd" in lab["h2"].kith_docker("node", "inspect", "h2", "--format", "{{.Spec.Labels.disk}}"), 5)
 
-    for text, words in (("services: {}\n", "is no backup of kith's"), (content[:-40], "is damaged"), (content.replace('"h1"', '"h7"'), "is damaged")):
+    for text, words in (("services: {}\n", "is not a kith backup"), (content[:-40], "is damaged"), (content.replace('"h1"', '"h7"'), "is damaged")):
         broken = os.path.join(lab.dir, "broken")
         with open(broken, "w") as out:
             out.write(text)
@@ -93,7 +93,7 @@ def a_large_backup_is_made_and_restored_without_a_suspicion(lab):
         first.kith.call("POST", "/configs/create", {"Name": name, "Data": data})
     wait_for(lambda: views_agree(list(lab)), 60)
     with Accusations(lab) as events:
-        assert "92 documents" in first.cli("backup", file, timeout=120)
+        assert "92 objects" in first.cli("backup", file, timeout=120)
         assert os.path.getsize(file) > 64 << 20, "larger than a stream's write queue"
         for name in contents:
             first.kith.call("DELETE", f"/configs/{name}")

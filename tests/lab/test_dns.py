@@ -120,7 +120,7 @@ def containers_find_each_other_by_name(lab):
         wait_for(lambda: host.docker("exec", f"box-{host.name}", "wget", "-q", "-O", "-", "http://shop/", check=False).returncode == 0, 10,
                  f"shop answers on {host.name}")
     assert f"by its own address {own}" in third.cli("dns", "shop")
-    assert "by its tasks" in third.cli("dns", "web") and "asked for at 127.0.0.53" in third.cli("dns", "nas.lan")
+    assert "by its tasks" in third.cli("dns", "web") and "forwarded to 127.0.0.53" in third.cli("dns", "nas.lan")
     assert "network nope not found" in third.cli("dns", "web", "--network", "nope", check=False).stderr
     counters = first.kith.get("/kith/v1/status")["counters"]
     assert counters["dns_known"] > 0 and counters["dns_forwarded"] > 0 and counters["dns_malformed"] == 0, counters
@@ -128,7 +128,7 @@ def containers_find_each_other_by_name(lab):
     first.kith_docker("service", "scale", "-d", "web=45")
     wait_each_once(lab, "web", 45, 60)
     wait_for(lambda: len(first.kith.get("/kith/v1/dns/web")["meanings"][0]["answer"]) == 45, 10)
-    assert "dns_unanswered" not in first.cli("status")
+    assert "dns_unanswered" not in first.cli("status", "--verbose")
 
 
 @case(hosts=3, seconds=240)

@@ -21,7 +21,7 @@ def said(host, text):
     """Whether status and doctor say it, in one line each."""
     lines = [line for line in host.cli("status").splitlines() if line.startswith("WARNING") and text in line]
     done = host.cli("doctor", check=False)
-    faults = [line for line in done.stdout.splitlines() if line.startswith("FAULT") and text in line]
+    faults = [line for line in done.stdout.splitlines() if line.startswith("FAULT  warning") and text in line]
     assert len(lines) == len(faults) and bool(faults) <= (done.returncode == 1), (lines, done.stdout)
     return len(lines) == 1
 

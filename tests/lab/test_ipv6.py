@@ -89,5 +89,5 @@ def a_host_of_the_other_family_is_named(lab):
     first.start_agent()
     second.start_agent(node={"name": "h2", "address": "10.77.0.2"})
     for host, other, here, there in ((first, "h2", "fd77::1", "10.77.0.2"), (second, "h1", "10.77.0.2", "fd77::1")):
-        wait_for(lambda: f"WARNING: {other} is at {there} and this host at {here}: neither UDP nor overlay networks lead from one to the other; "
-                 "give every host an address of one family" in host.cli("status"), 15, every=0.2)
+        wait_for(lambda: f"WARNING: {other} is at {there} and this host at {here}: UDP and overlay networks do not work between them. "
+                 "Use node.address to give every host an address of one family" in host.cli("status"), 15, every=0.2)

@@ -216,7 +216,7 @@ def a_container_is_reached_from_every_host(lab):
             assert host.cli("exec", slot, "cat", "/tmp/other").startswith("from ")
     assert lab["h1"].cli("exec", "web.1", "sh", "-c", "exit 7", check=False).returncode == 7
     missing = lab["h1"].cli("exec", "web.9", "true", check=False)
-    assert missing.returncode == 1 and "'web.9' is no slot or task" in missing.stderr, missing
+    assert missing.returncode == 1 and "'web.9' is not a replica or a task ID" in missing.stderr, missing
     gone = lab["h1"].kith_docker("exec", "web.1.nosuch", "true", check=False)
     assert gone.returncode == 1 and "No such container" in gone.stderr, gone.stderr
 

@@ -125,7 +125,7 @@ def a_minority_runs_none(lab):
     before = len(log.lines())
     time.sleep(8)  # nothing may happen: there is no condition to poll for
     assert len(log.lines()) == before
-    assert "fewer are in reach" in lab["h2"].cli("explain", "db.1")
+    assert "fewer are reachable" in lab["h2"].cli("explain", "db.1")
     for host in lab:
         lab.heal(host.name)
     wait_for(lambda: len(log.lines()) > before, BACK_WITHIN, "it runs again")
@@ -208,7 +208,7 @@ def a_killed_guard_is_started_anew(lab):
     first = guard_of(lab[name])
     os.kill(first, signal.SIGKILL)
     wait_for(lambda: guard_of(lab[name]) not in (None, first), 5, "another guard")
-    wait_for(lambda: "guards_lost: 1" in lab[name].cli("status"), 5, "it is told")
+    wait_for(lambda: "guards_lost: 1" in lab[name].cli("status", "--verbose"), 5, "it is told")
     wait_for(lambda: guarded(lab[name], container), 5, "the second knows what the first knew")
     before = len(log.lines())
     lab[name].kill_agent()
@@ -234,14 +234,14 @@ def without_a_guard_nothing_runs_and_the_cause_is_told(lab):
     container, name = log.last()
     end = block_guard(lab[name])
     os.kill(guard_of(lab[name]), signal.SIGKILL)
-    wait_for(lambda: "no guard can be started" in errors(lab["h1"], "db"), 15, "docker service ps says why it ended")
+    wait_for(lambda: "no fencing watchdog can be started" in errors(lab["h1"], "db"), 15, "docker service ps says why it ended")
     assert "Address already in use" in errors(lab["h1"], "db"), errors(lab["h1"], "db")
-    assert "majority services do not run on this host: no guard" in lab[name].cli("status")
+    assert "majority services do not run on this host: no fencing watchdog" in lab[name].cli("status")
     wait_for(lambda: log.last()[0] != container, 120, "db runs again")
     assert log.last()[1] != name
     assert log.check() == 2
     end()
-    wait_for(lambda: "no guard" not in lab[name].cli("status"), 45, "the host is well again")
+    wait_for(lambda: "no fencing watchdog" not in lab[name].cli("status"), 45, "the host is well again")
 
 
 @case(hosts=2, seconds=60)

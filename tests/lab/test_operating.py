@@ -45,7 +45,8 @@ def status_doctor_and_explain_name_what_is_down_and_what_a_lost_host_would_stop(
     create(first, "loop", 1, "sh", "-c", "exit 3")
     create(first, "picky", 1, options=("--constraint", "node.labels.disk==ssd"))
     wait_for(lambda: health(first)["loop"]["problem"] == "crash_loop", 30, "the crash loop is seen", every=0.3)
-    status = wait_for(lambda: (text := first.cli("status")).startswith("Services:   3 down, 2 up\n") and text, 30, "three are down", every=0.3)
+    status = wait_for(lambda: (text := first.cli("status")).startswith("Services:   3 down, 2 up\n") and text, 30,
+                      "three are down", every=0.3)
     assert "/no/such/program" in status and "non-zero exit (3)" in status and "node.labels.disk" in status, status
     doctor = second.cli("doctor", check=False)
     assert doctor.returncode == 1 and all(f"FAULT  service  {name} is" in doctor.stdout for name in ("photos", "loop", "picky")), doctor
@@ -107,7 +108,8 @@ def a_full_docker_disk_is_a_fault(lab):
     (host,) = lab
     host.run("sh", "-c", "mkdir /run/small && mount -t tmpfs -o size=1m tmpfs /run/small")
     path = f"{host.dir}/mock.sock"
-    with mock_engine(path, "1.51", {"ServerVersion": "28.5.2", "OSType": "linux", "NCPU": 1, "MemTotal": 1 << 30, "DockerRootDir": "/run/small"}):
+    info = {"ServerVersion": "28.5.2", "OSType": "linux", "NCPU": 1, "MemTotal": 1 << 30, "DockerRootDir": "/run/small"}
+    with mock_engine(path, "1.51", info):
         host.start_agent(engine={"docker": f"unix://{path}"})
         wait_for(lambda: host.cli("doctor", check=False).returncode == 0 and "28.5.2" in host.cli("doctor"), 10, "no fault", every=0.2)
         host.run("fallocate", "-l", "1M", "/run/small/ballast")
@@ -121,7 +123,8 @@ def a_full_docker_disk_is_a_fault(lab):
 def promtool_accepts_the_metrics_and_the_alerts(lab):
     (host,) = lab
     create(host, "web", 1, options=("--mount", "source=web,target=/data", "--label", "io.kith.volume-copies=2"))
-    page = wait_for(lambda: 'service="web",state="up"} 1' in (text := host.kith.raw("GET", "/metrics")[1].decode()) and text, 30, "web is up")
+    page = wait_for(lambda: 'service="web",state="up"} 1' in (text := host.kith.raw("GET", "/metrics")[1].decode()) and text, 30,
+                    "web is up")
     for arguments in (("check", "metrics"), ("check", "rules", ALERTS), ("test", "rules", HERE / "alert_cases.yaml")):
         done = subprocess.run([promtool(), *arguments], input=page, capture_output=True, text=True, timeout=60)
         assert done.returncode == 0, done

@@ -368,7 +368,7 @@ def the_last_host_leaves_clean_if_it_is_told_to(lab):
     wait_for(lambda: h1.kith_docker("network", "rm", "app", check=False).returncode == 0, 10, "nobody uses it", every=0.2)
     wait_for(lambda: ours(h1) == [], 10, "its network is gone already", every=0.2)
     refused = h1.cli("leave", "--clean", check=False)
-    assert refused.returncode == 1 and "no other host is in reach" in refused.stderr and "--force" in refused.stderr, refused
+    assert refused.returncode == 1 and "no other host is reachable" in refused.stderr and "--force" in refused.stderr, refused
     assert h1.agent.poll() is None
     assert "has left the cluster" in h1.cli("leave", "--clean", "--force")
     wait_for(lambda: h1.agent.poll() is not None, 10, "its agent has ended")
@@ -388,7 +388,7 @@ def a_port_that_two_sides_of_a_split_gave_away_is_the_elders(lab):
     lab.heal_all()
     leads_to = lambda port, name: all(ask_once(host, "127.0.0.1", port, patience=1) in containers_of(lab, name) for host in lab)
     wait_for(lambda: leads_to(8080, "old"), 30, "the elder's on every host", every=0.3)
-    named = "service young: port 8080/tcp is that of service old, which is older"
+    named = "service young: port 8080/tcp is already published by service old, which is older"
     wait_for(lambda: all(named in host.cli("status") for host in lab), 10, "the loser is named")
     # The mend that it names.
     h2.kith_docker("service", "update", "-d", "--publish-rm", "80", "--publish-add", "published=8081,target=80", "young")

@@ -247,7 +247,7 @@ def a_stack_is_refused_whole(lab):
     for text, words in (
             (good + "  b:\n    image: lab:1\n    ports: [\"80:80:80:80\"]\n",
              'stdin:6: services.b.ports[0]: "80:80:80:80" is not a port mapping; write HOST:CONTAINER'),
-            (good + "  b:\n    image: lab:1\n    ports: [\"7117:80\"]\n", "stdin:4: services.b: port '7117/tcp' is the one by which this cluster's hosts reach each other"),
+            (good + "  b:\n    image: lab:1\n    ports: [\"7117:80\"]\n", "stdin:4: services.b: port '7117/tcp' is used by kith between the hosts"),
             (good + "    imag: x\n", "stdin:4: services.a.imag: no such key; did you mean `image`?"),
             (good + "  b: {image: \"lab:1:2\"}\n", 'stdin:4: services.b: ContainerSpec: "lab:1:2" is not a valid repository/tag'),
             (good + "    deploy: {labels: {io.kith.privilegd: \"true\"}}\n", "stdin:2: services.a: Labels: io.kith.privilegd: no such label"),
@@ -273,7 +273,7 @@ def a_stack_is_refused_whole(lab):
     # What is there under the same name, and not the stack's, is left alone.
     first.kith_docker("service", "create", "-d", "--name", "s_a", "--replicas", "0", lab.image)
     done = kith(lab, first, "deploy", "-f", "-", "s", text=good, check=False)
-    assert done.returncode == 1 and "stdin:2: services.a: service s_a is there already, and not of this stack" in done.stderr, done
+    assert done.returncode == 1 and "stdin:2: services.a: service s_a already exists and is not part of this stack" in done.stderr, done
 
 
 @case(hosts=2)
@@ -292,11 +292,11 @@ services:
     # What never comes up is said, and how to see more.
     done = kith(lab, first, "deploy", "-f", "-", "--timeout", "4", "t", check=False,
                 text="services: {a: {image: lab:1, command: [/lab/exit, \"3\"]}}")
-    assert done.returncode == 1 and "t_a: only 0 of 1 run when the time is up" in done.stderr and "kith service ps t_a" in done.stderr, done
+    assert done.returncode == 1 and "t_a: only 0 of 1 run at the timeout" in done.stderr and "kith service ps t_a" in done.stderr, done
     done = kith(lab, first, "deploy", "-f", "-", "--timeout", "4", "u", check=False,
                 text="services: {a: {image: lab:1, command: [/lab/exit, \"3\"], restart: on-failure}, "
                      "b: {image: lab:1, depends_on: {a: {condition: service_completed_successfully}}}}")
-    assert done.returncode == 1 and "u_a: only 0 of 1 have completed when the time is up" in done.stderr, done
+    assert done.returncode == 1 and "u_a: only 0 of 1 have completed at the timeout" in done.stderr, done
     assert "u_b" not in first.services()
     done = kith(lab, first, "deploy", "-f", "-", "--prune", "s", text="services: {db: {image: lab:1}}")
     assert "Removing service s_app" in done.stdout, done.stdout

@@ -284,7 +284,7 @@ def work_moves_when_somebody_asks_for_it(lab):
         assert "io.kith.rebalance=manual" in refused.stderr + again.stderr, (refused, again)
         assert "it runs here" in lab["h1"].cli("move", "web.6", "h3", check=False).stderr
         said = lab["h2"].cli("rebalance", timeout=120)
-        assert said.count("web.") == 3 and said.endswith("All is even.\n"), said
+        assert said.count("web.") == 3 and said.endswith("The cluster is balanced.\n"), said
         assert [host.engine.running("web") for host in lab] == [2, 2, 2]
         wait_known(lab, "web")
         assert "nothing to move" in lab["h1"].cli("rebalance")
@@ -309,10 +309,10 @@ def a_rebalance_names_what_it_has_to_leave(lab):
     wait_for(lambda: serving(lab["h1"], "web") == 2, 10, "one is missed")
     for options, status in ((["--dry-run"], 0), ([], 1)):
         done = lab["h1"].cli("rebalance", *options, check=False)
-        assert done.returncode == status and "All is even" not in done.stdout and "web.3" in done.stderr, done
+        assert done.returncode == status and "The cluster is balanced" not in done.stdout and "web.3" in done.stderr, done
     lab["h1"].kith_docker("service", "scale", "web=2")
     said = lab["h1"].cli("rebalance", timeout=60)
-    assert said.count("web.") == 1 and said.endswith("All is even.\n"), said
+    assert said.count("web.") == 1 and said.endswith("The cluster is balanced.\n"), said
 
 
 @case(hosts=2)

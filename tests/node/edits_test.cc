@@ -83,7 +83,7 @@ TEST_CASE("edits: what a node's configuration says is not made an operator's wor
     REQUIRE_FALSE(refused);
     CHECK(refused.error().code == ErrorCode::kInvalid);
     CHECK(refused.error().message ==
-          "label zone stands in node n1's own configuration: remove it under node.labels there "
+          "label zone is set in node n1's own configuration: remove it under node.labels there "
           "and restart its agent, or give it another value here");
     CHECK(alone.entry().labels == Labels{{"disk", "hdd"}, {"rack", "2"}});
   }
@@ -391,7 +391,7 @@ TEST_CASE("edits: a port by which hosts reach each other is never a service's") 
   };
   const auto refused = alone.ask(CreateService{publishing("web", port(own.tunnel, "udp"))});
   REQUIRE_FALSE(refused);
-  CHECK(refused.error().message.find("/udp' is the one by which") != std::string::npos);
+  CHECK(refused.error().message.find("/udp' is used by kith") != std::string::npos);
   const auto web = alone.ask(CreateService{publishing("web", port(own.tunnel, "tcp"))});
   REQUIRE(web);
   CHECK_FALSE(alone.ask(UpdateService{*web, index_of(alone.node->documents(), service_key("web")),
@@ -452,9 +452,10 @@ TEST_CASE("edits: of two services that came to one port apart, the younger is na
   alone.settle();
   const auto warnings = alone.node->status(alone.now()).warnings;
   REQUIRE(warnings.size() == 2);
-  CHECK(warnings[0].starts_with("service own: port 8080/tcp is that of service old"));
+  CHECK(warnings[0].starts_with("service own: port 8080/tcp is already published by service old"));
   CHECK(warnings[0].ends_with("--publish-add published=OTHER,target=80,mode=host own"));
-  CHECK(warnings[1].starts_with("service young: port 8080/tcp is that of service old"));
+  CHECK(
+      warnings[1].starts_with("service young: port 8080/tcp is already published by service old"));
 }
 
 TEST_CASE("edits: a service whose row cannot be decrypted is left alone until it is written") {

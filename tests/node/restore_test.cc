@@ -89,7 +89,7 @@ TEST_CASE("restore: a template is not the same as one that is none") {
   REQUIRE(fresh.ask(secret("page", "eA==")));
   const auto refused = restore(fresh, backup);
   REQUIRE_FALSE(refused);
-  CHECK(refused.error().message.starts_with("secret page: is there with another content"));
+  CHECK(refused.error().message.starts_with("secret page: already exists with different content"));
 }
 
 TEST_CASE("restore: what was edited since is named, and nothing of the rest is done") {
@@ -130,7 +130,8 @@ TEST_CASE("restore: a secret's content is never changed, not even by force") {
     const auto refused = restore(other, backup, force);
     REQUIRE_FALSE(refused);
     CHECK(refused.error().message ==
-          "secret word: is there with another content, which never changes; remove that one first");
+          "secret word: already exists with different content, which cannot be changed; remove it "
+          "first");
   }
   CHECK(other.node->catalog().services().empty());
 }
@@ -151,7 +152,7 @@ TEST_CASE("restore: a network comes back as it was, and over no other") {
   backup.entries[0].body = to_json(app);
   const auto refused = restore(alone, backup, true);
   REQUIRE_FALSE(refused);
-  CHECK(refused.error().message.starts_with("network app: is there with other settings"));
+  CHECK(refused.error().message.starts_with("network app: already exists with different settings"));
 }
 
 TEST_CASE("restore: services with ports come to the cluster's own ingress network") {
@@ -184,7 +185,7 @@ TEST_CASE("restore: nodes that are not here are passed over, and said") {
   fresh.settle();
   const auto done = restore(fresh, backup);
   REQUIRE(done);
-  CHECK(done->find("  node n9: is not here") != std::string::npos);
+  CHECK(done->find("  node n9: is not in the cluster") != std::string::npos);
 }
 
 TEST_CASE("restore: a pinned slot's home is the node that has its name now") {
@@ -208,9 +209,10 @@ TEST_CASE("restore: a pinned slot's home is the node that has its name now") {
   CHECK(fresh.node->catalog().services().at("db")->homes.at(1) == fresh.node->self());
   host.name = "n9";
   Alone without;
-  CHECK(restored(without).ends_with(
-      "+ service db: the data of db.1 is on n9, which is not here: `kith move db.1 n9` once it has "
-      "joined\n"));
+  CHECK(
+      restored(without).ends_with("+ service db: the data of db.1 is on n9, which is not in the "
+                                  "cluster. Run `kith move db.1 n9` once it has "
+                                  "joined\n"));
   CHECK(without.node->catalog().services().at("db")->homes.at(1) == old.node->self());
 }
 

@@ -133,9 +133,9 @@ TEST_CASE("explain: bounds are named") {
   view.services = {web};
   view.seats = {seat(web, 1, 1), seat(web, 2, 1)};
   const SlotExplanation out = explained(view, {"web", 3, {}});
-  CHECK(reasons(out).at("n1") == "spread bound 2 reached");
+  CHECK(reasons(out).at("n1") == "even spreading allows 2 of this service's replicas per host");
   CHECK(reasons(out).at("n2").empty());
-  CHECK(out.verdict == "web.3 goes to n2, the first in its walk that can run it");
+  CHECK(out.verdict == "web.3 goes to n2, the first suitable host");
 }
 
 TEST_CASE("explain: a host that has nothing is not full") {
@@ -153,7 +153,8 @@ TEST_CASE("explain: a load bound is named") {
   for (uint32_t i = 1; i <= 4; ++i) view.seats.push_back(seat(a, i, 1));
   const Assignment all = assign(view);
   CHECK(target(all, "b", 1) == node_id(2));
-  CHECK(reasons(explained(view, {"b", 1, {}})).at("n1") == "load bound 2 reached");
+  CHECK(reasons(explained(view, {"b", 1, {}})).at("n1") ==
+        "its share of the cluster's tasks (2) is used up");
 }
 
 TEST_CASE("explain: seats come highest rank first, and hold the slot") {
@@ -165,14 +166,14 @@ TEST_CASE("explain: seats come highest rank first, and hold the slot") {
   const SlotExplanation out = explained(view, {"web", 1, {}});
   REQUIRE(out.seats.size() == 2);
   CHECK(out.seats[0].node == node_id(1));
-  CHECK(out.verdict == "web.1 stays on n1, where it has a copy");
+  CHECK(out.verdict == "web.1 stays on n1, where it already has a task");
   size_t seated = 0;
   for (const NodeVerdict& line : out.walk) seated += line.seated;
   CHECK(seated == 2);
   view.nodes[0].availability = Availability::kDrain;
   view.nodes[2].availability = Availability::kDrain;
   CHECK(explained(view, {"web", 1, {}}).verdict ==
-        "web.1 moves to n2, since it may not stay where it is");
+        "web.1 moves to n2, because its current host is drained or no longer suits it");
 }
 
 TEST_CASE("explain: a pinned slot says what it waits for") {
@@ -181,15 +182,15 @@ TEST_CASE("explain: a pinned slot says what it waits for") {
   db.spec.failover = Failover::kPinned;
   db.homes[1] = node_id(2);
   view.services = {db};
-  CHECK(explained(view, {"db", 1, {}}).verdict == "db.1 goes to n2, its home");
+  CHECK(explained(view, {"db", 1, {}}).verdict == "db.1 goes to n2, to which it is pinned");
   view.nodes[1].liveness = Liveness::kDead;
   SlotExplanation out = explained(view, {"db", 1, {}});
   CHECK(out.error == "waits for its home n2: dead");
-  CHECK(reasons(out).at("n1") == "not the slot's home");
+  CHECK(reasons(out).at("n1") == "the task is pinned to another host");
   view.services[0].homes[1] = node_id(50);
   CHECK(explained(view, {"db", 1, {}}).error ==
         "waits for its home " + node_id(50).docker_id() +
-            ": not in the cluster any more; `kith move db.1 NODE` gives it another");
+            ": no longer in the cluster; `kith move db.1 NODE` moves it to another host");
 }
 
 TEST_CASE("explain: a global slot speaks of its own node only") {
@@ -201,7 +202,8 @@ TEST_CASE("explain: a global slot speaks of its own node only") {
   CHECK(explained(view, {"agent", 0, node_id(2)}).error ==
         "no suitable node (1 node: insufficient memory)");
   CHECK(explained(view, {"agent", 0, node_id(1)}).verdict ==
-        "agent." + node_id(1).docker_id() + " goes to n1: a copy on every node");
+        "agent." + node_id(1).docker_id() +
+            " goes to n1, because a global service runs on every node");
 }
 
 TEST_CASE("explain: a slot nobody asked for is not found") {

@@ -82,13 +82,13 @@ TEST_CASE("backup: a file that is cut off anywhere is refused") {
 
 TEST_CASE("backup: what cannot be opened says why") {
   const std::string text = seal_backup(some(), key(1));
-  CHECK(refusal("", key(1)) == "is no backup of kith's");
-  CHECK(refusal("{}\n", key(1)) == "is no backup of kith's");
-  CHECK(refusal("services:\n  web: {}\n", key(1)) == "is no backup of kith's");
+  CHECK(refusal("", key(1)) == "is not a kith backup");
+  CHECK(refusal("{}\n", key(1)) == "is not a kith backup");
+  CHECK(refusal("services:\n  web: {}\n", key(1)) == "is not a kith backup");
   CHECK(refusal("{\"kith_backup\":2}\nx\n", key(1))
-            .starts_with("is a backup of format 2; this kith reads 1"));
+            .starts_with("is a backup of format 2, but this kith reads only format 1"));
   const std::string other = refusal(text, key(2));
-  CHECK(other.starts_with("is sealed with key "));
+  CHECK(other.starts_with("is encrypted with key "));
   CHECK(other.find("--key-file") != std::string::npos);
   CHECK(refusal(text.substr(0, text.size() / 2), key(1)).starts_with("is damaged"));
   // Each byte counts, those of the first line too.

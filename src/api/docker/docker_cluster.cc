@@ -27,7 +27,7 @@ Answer<NodeUpdate> parse_node_update(const std::string& body) {
   NodeUpdate out;
   const std::string role = text_of(member(*json, "Role"));
   if (role != "manager")
-    return refuse(501, "kith has no managers and no workers: every node answers for all");
+    return refuse(501, "kith has no managers and no workers: every node can manage the cluster");
   const std::string availability = text_of(member(*json, "Availability"));
   if (availability == "pause") {
     out.availability = Availability::kPause;

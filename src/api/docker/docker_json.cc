@@ -59,9 +59,9 @@ Json node_status(const NodeEntry& node) {
     out["State"] = "unknown";
     message = "suspect: does not answer";
   } else if (!engine.present) {
-    message = "a witness: runs nothing";
+    message = "witness: runs no containers";
   } else if (node.view.held_down) {
-    message = "held down after flapping: gets only what no other node can take";
+    message = "held down after flapping: gets only tasks that no other node can run";
   }
   if (!message.empty()) out["Message"] = one_line(message);
   out["Addr"] =
@@ -389,7 +389,7 @@ std::string swarm_info_json(const StatusReport& status, std::span<const NodeEntr
 }
 
 std::string swarm_json(const StatusReport& status) {
-  constexpr const char* kNoTokens = "kith has no tokens, the YAML admits";
+  constexpr const char* kNoTokens = "kith has no join tokens; hosts join with the cluster key";
   Json out = cluster_object(status);
   out["JoinTokens"] = {{"Worker", kNoTokens}, {"Manager", kNoTokens}};
   return dump(out);
@@ -414,8 +414,7 @@ std::string info_json(std::string_view engine, bool engine_up, const StatusRepor
     Json& warnings = out["Warnings"];
     if (!warnings.is_array()) warnings = Json::array();
     warnings.push_back(
-        "WARNING: the Docker engine of this host does not answer; what is shown of "
-        "it is from memory");
+        "WARNING: the Docker engine of this host does not answer; its details are cached");
   }
   return dump(out);
 }

@@ -131,10 +131,9 @@ void DockerApi::inspect_swarm(const Call& call) {
 void DockerApi::refuse_swarm(const Call& call) {
   const std::string_view what = call.segment(1);
   if (what == "init" || what == "join") {
-    reply(call.exchange,
-          {503,
-           "This node is already part of a swarm: kith made it so. The YAML file admits a "
-           "host; use `kith leave` to take this one out"});
+    reply(call.exchange, {503,
+                          "This node is already part of a swarm, which kith manages. Hosts join "
+                          "with the key in kith.yaml; use `kith leave` to remove this one"});
     return;
   }
   if (what == "leave") {
@@ -145,8 +144,8 @@ void DockerApi::refuse_swarm(const Call& call) {
     return;
   }
   reply(call.exchange, {501,
-                        "kith has no swarm settings, tokens or unlock keys: the YAML file on "
-                        "each host says it all"});
+                        "kith has no swarm settings, tokens or unlock keys: each host is "
+                        "configured in its kith.yaml"});
 }
 
 void DockerApi::forward(const ExchangePtr& exchange, ForwardOptions options) {

@@ -15,7 +15,7 @@ void EngineMemory::ask(std::string target, Done done, HttpHeaders headers, std::
   const std::string socket = cluster_.engine_socket();
   if (socket.empty() || calls_.size() >= kMaxCalls) {
     const char* why = socket.empty() ? "this node is a witness: it has no engine"
-                                     : "too many questions under way";
+                                     : "too many requests are in progress; try again";
     loop_.post([done = std::move(done), why] { done(fail(ErrorCode::kUnavailable, why)); });
     return;
   }

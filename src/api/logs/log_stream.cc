@@ -153,7 +153,7 @@ class LogStreams::Stream {
         std::ranges::count_if(sources_, [](const auto& item) { return !item.second.over; });
     if (static_cast<size_t>(open) > kMaxTasks) {
       sources_[task.id].over = true;
-      return say(task.id, origin.node_id, "too many tasks for one reader; name one of them");
+      return say(task.id, origin.node_id, "too many tasks for one log request; name one of them");
     }
     const bool stamped = query_.timestamps || !query_.tty;
     const auto take = [this, origin, stamped](LogOutput output, std::string_view line) {
@@ -401,7 +401,7 @@ LogStreams::~LogStreams() = default;
 
 void LogStreams::open(ExchangePtr exchange, LogQuery query, Reach reach) {
   if (streams_.size() >= kMaxStreams) {
-    exchange->send_error(503, "too many readers of logs");
+    exchange->send_error(503, "too many clients are reading logs");
     return;
   }
   streams_.push_back(std::make_shared<Stream>(*this, std::move(exchange), std::move(query), reach));

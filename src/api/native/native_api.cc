@@ -46,7 +46,7 @@ Answer<std::string> find_key(const std::vector<KeyEntry>& keys, std::string_view
   if (found.size() == 1) return found.front();
   return refuse(found.empty() ? 404 : 400, "key " + std::string(text) +
                                                (found.empty() ? " not found" : " is ambiguous") +
-                                               "; `kith key ls` lists the ring");
+                                               "; `kith key ls` lists the keys");
 }
 
 /// The slots that wait for this node once it has left.
@@ -67,9 +67,9 @@ Json pinned_here(const Cluster& cluster) {
 Answer<SlotKey> parse_slot(std::string_view text, const ClusterReader& cluster) {
   const size_t dot = text.find('.');
   if (dot == text.npos || dot + 1 == text.size())
-    return refuse(400, "'" + std::string(text) +
-                           "' is no slot: name one as web.2, or web.NODE of "
-                           "a global service");
+    return refuse(
+        400, "'" + std::string(text) +
+                 "' is not a replica. Name one such as web.2, or web.NODE for a global service");
   const auto services = cluster.services();
   const auto service = find_service(services, text.substr(0, dot));
   if (!service) return tl::unexpected(service.error());
@@ -81,8 +81,8 @@ Answer<SlotKey> parse_slot(std::string_view text, const ClusterReader& cluster) 
     const auto [end, error] = std::from_chars(place.data(), last, out.index);
     const uint32_t first = is_job(spec) ? 0 : 1;
     if (error != std::errc() || end != last || out.index < first)
-      return refuse(400, "'" + std::string(place) + "' is no slot of " + out.service +
-                             ": they count from " + std::to_string(first));
+      return refuse(400, "'" + std::string(place) + "' is not a replica number of " + out.service +
+                             ": the numbers start at " + std::to_string(first));
     return out;
   }
   const auto nodes = cluster.nodes();
@@ -346,7 +346,7 @@ void NativeApi::leave(const Call& call) {
   const bool keep = docker_bool(query_of(exchange, "keep_running"));
   const bool clean = docker_bool(query_of(exchange, "clean"));
   if (keep && clean)
-    return refuse_with(exchange, {400, "clean: what kith made cannot keep running; ask for one"});
+    return refuse_with(exchange, {400, "clean and keep_running cannot be combined"});
   const Leave how = keep ? Leave::kKeepRunning : clean ? Leave::kClean : Leave::kStop;
   const bool force = docker_bool(query_of(exchange, "force"));
   cluster_.leave(how, force, [this, exchange](const Status& status) {

@@ -63,8 +63,8 @@ Answer<void> check_mode(const Json& spec) {
     return invalid("Jobs may not have an update config");
   if (at(at(spec, "Labels"), "io.kith.failover") == "pinned")
     return refuse(400,
-                  "Labels: io.kith.failover=pinned: a job's slots are to complete on whatever "
-                  "host; use eager or manual, or a constraint");
+                  "Labels: io.kith.failover=pinned: a job's tasks cannot be pinned; use eager or "
+                  "manual, or a constraint");
   return {};
 }
 

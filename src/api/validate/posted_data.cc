@@ -43,7 +43,7 @@ Answer<PostedData> parse_posted_data(const std::string& body, DataKind kind) {
   out.data = text_of(member(*json, "Data"));
   if (const Json* driver = member(*json, "Driver"); driver != nullptr && !driver->is_null())
     return refuse(501, std::string(to_string(kind)) + " " + out.name +
-                           ": kith has no Driver of secrets and configs");
+                           ": kith does not support drivers for secrets and configs");
   auto templating = templating_of(*json);
   if (!templating) return tl::unexpected(templating.error());
   out.templating = std::move(*templating);

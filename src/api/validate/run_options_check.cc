@@ -31,7 +31,7 @@ Answer<void> check_word(const std::string& field, const Json& value,
     if (value == word) return {};
     all += (all.empty() ? "" : ", ") + std::string(word);
   }
-  return no_good(field, value.dump() + " is none of " + all);
+  return no_good(field, value.dump() + " is not one of " + all);
 }
 
 /// The one label of kith's that may also be a container label. A misspelling is refused, because
@@ -67,7 +67,7 @@ Answer<void> check_privileges(const Json& privileges) {
   const bool custom = at(seccomp, "Mode") == "custom";
   const std::string profile = text_of(member(seccomp, "Profile"));
   if (custom != !profile.empty() || !from_base64(profile))
-    return no_good(path + "Seccomp.Profile", "goes with Mode custom, and is base64");
+    return no_good(path + "Seccomp.Profile", "needs Mode custom, and must be base64");
   return check_word(path + "AppArmor.Mode", at(at(privileges, "AppArmor"), "Mode"),
                     {"default", "disabled"});
 }
@@ -77,18 +77,22 @@ Answer<void> check_majority(const Json& spec) {
   const std::string with = " with the label io.kith.failover=majority";
   const Json& mode = at(spec, "Mode");
   if (member(mode, "ReplicatedJob") != nullptr || member(mode, "GlobalJob") != nullptr)
-    return no_good("Mode", "a job does not go" + with + ": leases are for what keeps running");
+    return no_good("Mode",
+                   "a job is not allowed" + with + ": leases are for long-running services");
   if (member(mode, "Replicated") == nullptr)
-    return no_good("Mode", "only Replicated goes" + with + ": no other slot is ever taken over");
+    return no_good("Mode",
+                   "only Replicated is allowed" + with + ": tasks of other modes never fail over");
   const Json& grace = at(at(at(spec, "TaskTemplate"), "ContainerSpec"), "StopGracePeriod");
   if (grace.is_number() && grace.get<double>() > static_cast<double>(kLeaseGrace.count()))
     return no_good("ContainerSpec.StopGracePeriod",
-                   std::to_string(grace.get<int64_t>() / 1'000'000) + " ms: 10 s is the most" +
-                       with + ": after that its lease may be another host's");
+                   std::to_string(grace.get<int64_t>() / 1'000'000) +
+                       " ms: at most 10 s is allowed" + with +
+                       ": after that its lease may be another host's");
   for (const char* config : {"UpdateConfig", "RollbackConfig"})
     if (at(at(spec, config), "Order") == "start-first")
-      return no_good(std::string(config) + ".Order",
-                     "only stop-first goes" + with + ": there is never a second copy");
+      return no_good(
+          std::string(config) + ".Order",
+          "only stop-first is allowed" + with + ": two tasks of one replica must never overlap");
   return {};
 }
 

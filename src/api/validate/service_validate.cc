@@ -142,7 +142,8 @@ Refused check_container(const Json& container) {
   if (auto ok = check_references(container); !ok) return ok;
   const Json& privileges = at(container, "Privileges");
   if (!empty(at(privileges, "CredentialSpec")))
-    return not_yet("ContainerSpec.Privileges.CredentialSpec", "is for Windows, which kith is not");
+    return not_yet("ContainerSpec.Privileges.CredentialSpec",
+                   "applies only to Windows, which kith does not support");
   if (auto ok = check_privileges(privileges); !ok) return ok;
   const Json& oom = at(container, "OomScoreAdj");
   if (!oom.is_null() && (!oom.is_number_integer() || oom < -kMaxOomScore || oom > kMaxOomScore))
@@ -209,7 +210,7 @@ Refused check_networks(const Json& networks) {
     if (options.is_object() && !options.empty())
       return not_yet("Networks.DriverOpts",
                      options.begin().key() + ": network " + target +
-                         " takes no options of a single service; leave driver-opt out");
+                         " takes no per-service options; leave driver-opt out");
   }
   if (networks.size() > kMaxAttachments)
     return invalid("networks: " + std::to_string(networks.size()) + " are named; at most " +

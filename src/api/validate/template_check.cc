@@ -53,7 +53,7 @@ Answer<std::string> templating_of(const Json& posted) {
   if (templating.is_null()) return "";
   const std::string driver = text_of(member(templating, "Name"));
   if (driver != kGoTemplates)
-    return invalid("unrecognized template type '" + driver + "': the one there is is golang");
+    return invalid("unrecognized template type '" + driver + "': only golang is supported");
   if (!at(templating, "Options").empty()) return invalid("template driver golang has no options");
   TemplateScope scope = template_scope({});
   scope.look_up = [](std::string_view, const std::string&) { return std::string(); };

@@ -22,7 +22,8 @@ bool DockerHost::leased(const Task& task) const {
 void DockerHost::add_gate(StartTask& start) const {
   if (start.run_until == kNever) return;
   start.files.push_back({std::string(kGatePath), 0, 0, 0444, {}});
-  if (guard_ == nullptr) start.fault = "its lease cannot be guarded on this host";
+  if (guard_ == nullptr)
+    start.fault = "the fencing watchdog for its lease does not run on this host";
 }
 
 void DockerHost::start_guarded(Task& task) {

@@ -96,7 +96,7 @@ Result<ContainerInfo> labelled_info(std::string container, const Json& labels) {
   info.task_id = text(at(labels, kTaskLabel.data()));
   info.slot.service = text(at(labels, kServiceLabel.data()));
   if (info.container_id.empty() || info.task_id.empty() || info.slot.service.empty())
-    return fail(ErrorCode::kInvalid, "not a container of ours");
+    return fail(ErrorCode::kInvalid, "not a container of a task");
   const std::string slot = text(at(labels, kSlotLabel.data()));
   if (const auto node = NodeId::from_hex(slot))
     info.slot.node = *node;

@@ -124,7 +124,7 @@ void DockerHost::fetched(const std::string& image, const Result<std::string>& fr
 void DockerHost::fetch_image(const std::string& image, ImagePeer from,
                              ImageFetch::Progress progress, ImageFetch::Done done) {
   if (wanted_.size() >= kMaxWanted)
-    return done(fail(ErrorCode::kUnavailable, "too many images are on their way to this host"));
+    return done(fail(ErrorCode::kUnavailable, "too many images are being pulled on this host"));
   const auto at = wanted_.emplace(wanted_.end());
   std::vector<ImagePeer> peers;
   peers.push_back(std::move(from));

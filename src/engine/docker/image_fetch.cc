@@ -181,7 +181,7 @@ void ImageFetch::loaded(const Result<HttpResponse>& answer) {
 
 void ImageFetch::verify() {
   look_here([this](bool same) {
-    if (!same) return next_after("what came is not the " + has_.id + " that it has");
+    if (!same) return next_after("the received image is not the " + has_.id + " that it has");
     const Done done = std::move(done_);
     done(peer());
   });

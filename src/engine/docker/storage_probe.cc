@@ -127,7 +127,7 @@ void StorageProbe::event_line(std::string_view line) {
 void StorageProbe::ask(StorageQuestion question, Done done) {
   if (jobs_.size() >= kMaxQuestions)
     return loop_.post([done = std::move(done)] {
-      done(fail(ErrorCode::kUnavailable, "too many looks at storage are under way; try again"));
+      done(fail(ErrorCode::kUnavailable, "too many storage checks are in progress; try again"));
     });
   Job& job = jobs_.emplace_back(Job{std::move(question), std::move(done)});
   if (job.question.measure) job.measure_until = read_now().mono + kMeasureTime;

@@ -74,13 +74,14 @@ std::string task_files_dir(const std::string& preferred, const char* runtime_dir
 }
 
 Status TaskFiles::prepare() const {
-  if (dir_.empty()) return fail(ErrorCode::kUnavailable, "no folder for files of tasks");
+  if (dir_.empty())
+    return fail(ErrorCode::kUnavailable, "there is no directory for secrets and configs");
   if (::mkdir(dir_.c_str(), 0700) != 0 && errno != EEXIST) return failed(dir_, "make");
   struct stat is {};
   if (::lstat(dir_.c_str(), &is) != 0) return failed(dir_, "look at");
   if (!S_ISDIR(is.st_mode) || is.st_uid != ::geteuid() || (is.st_mode & 0077) != 0)
     return fail(ErrorCode::kUnavailable,
-                dir_ + ": is not a folder of this agent's alone; move it away");
+                dir_ + ": is not a directory that only this agent can use; move it away");
   if (!in_memory(dir_) &&
       ::mount("tmpfs", dir_.c_str(), "tmpfs", MS_NOSUID | MS_NODEV, "mode=0700") != 0)
     return failed(dir_, "mount a tmpfs (or put api.socket below /run, which is one)");
@@ -92,7 +93,7 @@ Result<std::vector<PlacedFile>> TaskFiles::place(const std::string& task_id,
                                                  const FileAccess& access) const {
   std::vector<PlacedFile> out;
   if (files.empty()) return out;
-  if (!is_task_id(task_id)) return fail(ErrorCode::kInvalid, "'" + task_id + "' is no task's id");
+  if (!is_task_id(task_id)) return fail(ErrorCode::kInvalid, "'" + task_id + "' is not a task ID");
   if (auto ready = prepare(); !ready) return fail(ready.error());
   remove(task_id);
   const std::string folder = dir_ + "/" + task_id;

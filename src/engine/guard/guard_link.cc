@@ -83,7 +83,7 @@ void GuardLink::drop(const std::string& task) {
   if (guarded_.erase(task) == 0) return;
   if (auto node = waiting_.extract(task))
     loop_.post([here = std::weak_ptr(here_), done = std::move(node.mapped())] {
-      if (!here.expired()) done(fail(ErrorCode::kUnavailable, "its guard was given up"));
+      if (!here.expired()) done(fail(ErrorCode::kUnavailable, "its fencing watchdog has failed"));
     });
   say("drop " + task);
   if (guarded_.empty()) rest();
@@ -191,8 +191,8 @@ void GuardLink::end_overdue(Instant now) {
 
 void GuardLink::give_up(Instant now) {
   const std::string before =
-      std::exchange(fault_, "no guard can be started for its lease: " +
-                                (cause_.empty() ? std::string("it does not come up") : cause_));
+      std::exchange(fault_, "no fencing watchdog can be started for its lease: " +
+                                (cause_.empty() ? std::string("it does not start") : cause_));
   if (fault_ != before) log_(fault_);
   since_ = kNever;
   const Status status = fail(ErrorCode::kUnavailable, fault_);
@@ -251,7 +251,7 @@ void GuardLink::lost() {
   close(std::exchange(fd_, -1));
   if (guarded_.empty()) return rest();
   ++lost_guards_;
-  log_("the guard of leased containers was lost, and is started anew");
+  log_("the fencing watchdog has stopped and is being restarted");
   if (since_ == kNever) since_ = read_now().mono;
   timer_.start(kRetry);
 }

@@ -92,7 +92,7 @@ void report_copies(const Context& ctx, const CopierFacts& facts, StatusReport& r
   if (const size_t kept = kept_copies(ctx).size(); kept > 0)
     report.warnings.push_back(
         std::to_string(kept) + (kept == 1 ? " copy of a volume was" : " copies of volumes were") +
-        " set aside with data that no other copy has: `kith conflicts` shows them");
+        " set aside instead of being overwritten. Review and remove each with `kith conflicts`");
 }
 
 std::vector<ConflictEntry> kept_copies(const Context& ctx) {

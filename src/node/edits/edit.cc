@@ -80,7 +80,7 @@ Status check_failover(const ServiceSpec& before, const ServiceSpec& after) {
   return fail(ErrorCode::kInvalid, "label io.kith.failover: service " + after.name +
                                        (needs ? " cannot become" : " is") + " a majority service" +
                                        (needs ? "" : " for good") +
-                                       "; remove it and create it anew, which keeps its volumes");
+                                       "; remove it and create it again, which keeps its volumes");
 }
 
 /// `before`: null for a new service.
@@ -257,10 +257,11 @@ Status check_subnet(const NetworkDoc& doc, const Catalog& catalog) {
                 subnet + " overlaps " + other->name + "; name another --subnet, or leave it out");
   for (const auto& [node, claim] : catalog.claims())
     if (catalog.roster().contains(node) && claim.index > last_index(doc))
-      return fail(ErrorCode::kInvalid,
-                  subnet + " has slices for node indexes up to " + std::to_string(last_index(doc)) +
-                      ", and node " + catalog.name_of(node) + " has index " +
-                      std::to_string(claim.index) + "; name a larger --subnet, or leave it out");
+      return fail(ErrorCode::kInvalid, subnet + " has per-host subnets for node indexes up to " +
+                                           std::to_string(last_index(doc)) + ", and node " +
+                                           catalog.name_of(node) + " has index " +
+                                           std::to_string(claim.index) +
+                                           "; name a larger --subnet, or leave it out");
   if (const auto first = Ipv4Prefix{doc.subnet.base, doc.slice_bits};
       !first.contains(doc.gateway) || doc.gateway == first.base)
     return fail(ErrorCode::kInvalid, "gateway " + doc.gateway.text() + " is not in " +
@@ -293,7 +294,7 @@ Result<Drafted> make(const CreateNetwork& edit, const Catalog& catalog, const Do
   const auto bits = slice_bits_of(config, doc.subnet);
   if (!bits)
     return fail(ErrorCode::kInvalid, "subnet " + doc.subnet.text() +
-                                         " is too small to give each host a slice of it; name a /" +
+                                         " is too small to give each host a part of it; use a /" +
                                          std::to_string(kSmallSlice - kFewestSliceBits) +
                                          " or larger, or leave it out");
   doc.slice_bits = *bits;
@@ -306,7 +307,7 @@ Result<Drafted> make(const CreateNetwork& edit, const Catalog& catalog, const Do
 Result<Drafted> make(const MoveNetwork& edit, const Catalog& catalog, const OverlayConfig& config) {
   const NetworkDoc* old = displaced(catalog.networks());
   if (old == nullptr || old->id != edit.id)
-    return fail(ErrorCode::kConflict, "network " + edit.id + " has its subnet for itself");
+    return fail(ErrorCode::kConflict, "network " + edit.id + " no longer overlaps another network");
   NetworkDoc doc = *old;
   const auto subnet = choose_subnet(config, doc.id, taken_prefixes(catalog));
   if (!subnet) return fail(subnet.error());
@@ -354,7 +355,7 @@ Result<std::map<std::string, std::string>> operators_labels(const UpdateNode& ed
     if (before.labels.contains(name) || name == kVotesLabel) continue;
     const auto at = labels.find(name);
     if (at == labels.end())
-      return fail(ErrorCode::kInvalid, "label " + name + " stands in node " + info->name +
+      return fail(ErrorCode::kInvalid, "label " + name + " is set in node " + info->name +
                                            "'s own configuration: remove it under node.labels "
                                            "there and restart its agent, or give it another "
                                            "value here");
@@ -396,7 +397,8 @@ Result<Drafted> make(const WriteHomes& edit, const Catalog& catalog, const Work&
     return fail(ErrorCode::kNotFound, "service " + edit.service + " not found");
   const auto doc = rehomed(*at->second, catalog, work, self);
   if (!doc)
-    return fail(ErrorCode::kConflict, "service " + edit.service + ": no home to write any more");
+    return fail(ErrorCode::kConflict,
+                "service " + edit.service + ": its pinned hosts are already recorded");
   Drafted out = drafted(*doc);
   out.yields = true;
   return out;
@@ -425,7 +427,7 @@ Result<Drafted> make(const MoveHome& edit, const Catalog& catalog, const DocStor
     return fail(ErrorCode::kNotFound, "slot " + edit.slot.text() + " not found");
   if (!catalog.roster().contains(edit.to) || work.hidden(edit.to))
     return fail(ErrorCode::kConflict, "node " + catalog.name_of(edit.to) +
-                                          " is not here: nothing can be moved to it now");
+                                          " is unreachable, so nothing can be moved to it");
   std::map<std::string, ServiceDoc> moved;
   for (const SlotKey& slot : moved_with(edit.slot, catalog, work)) {
     ServiceDoc& doc =

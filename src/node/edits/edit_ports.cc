@@ -58,8 +58,8 @@ std::vector<std::string> lost_ports(const Catalog& catalog) {
       if (port.host_mode && owner->second.host_mode) continue;  // each where its tasks are
       const std::string target = std::to_string(port.target);
       out.push_back("service " + name + ": port " + std::to_string(port.published) + "/" +
-                    port.protocol + " is that of service " + owner->second.service +
-                    ", which is older; give it another: docker service update --publish-rm " +
+                    port.protocol + " is already published by service " + owner->second.service +
+                    ", which is older. Choose another port: docker service update --publish-rm " +
                     target + " --publish-add published=OTHER,target=" + target +
                     (port.host_mode ? ",mode=host " : " ") + name);
     }

@@ -75,8 +75,8 @@ void EditQueue::await_voters(PendingEdit pending, Now now) {
   if (std::exchange(pending.voters_first, true)) {
     const std::string why =
         ctx_.disk.fault().empty() ? "its voters are gone; try again" : ctx_.disk.fault();
-    return answer(pending.id,
-                  fail(ErrorCode::kUnavailable, "not stored, nothing was changed: " + why));
+    return answer(pending.id, fail(ErrorCode::kUnavailable,
+                                   "the change could not be stored and was not applied: " + why));
   }
   awaiting_voters_.push_back(std::move(pending));
   if (awaiting_voters_.size() == 1) gate_->begin_opening(now);
@@ -176,9 +176,11 @@ Status EditQueue::prepare(Result<Drafted> drafted, EditInFlight& flight, StoreBa
 void EditQueue::edit_keys(uint64_t edit, const KeyEdit& keys, Now now) {
   const bool ban = keys.what == KeyEdit::kBan;
   if (ban && keys.node == ctx_.self())
-    return answer(edit, fail(ErrorCode::kConflict,
-                             "node " + ctx_.setup.name +
-                                 " cannot ban itself: ask another node to, or `kith leave` here"));
+    return answer(
+        edit,
+        fail(ErrorCode::kConflict,
+             "node " + ctx_.setup.name +
+                 " cannot ban itself. Run the command on another node, or run `kith leave` here"));
   if (ban && !ctx_.catalog.roster().contains(keys.node))
     return answer(edit, fail(ErrorCode::kNotFound, "node " + keys.node.docker_id() + " not found"));
   auto ring = ctx_.peers->draft_ring(keys, now);
@@ -251,7 +253,8 @@ void EditQueue::finish_edit(const Status& status, Now now) {
   if (!status) {
     ctx_.disk.set_fault(status.error().message);
     answer(flight.edit,
-           fail(ErrorCode::kUnavailable, "not stored, nothing was changed: " + ctx_.disk.fault()));
+           fail(ErrorCode::kUnavailable,
+                "the change could not be stored and was not applied: " + ctx_.disk.fault()));
     return;
   }
   ctx_.disk.set_fault({});

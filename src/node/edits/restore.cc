@@ -58,7 +58,7 @@ class Plan {
     if (entry.key.starts_with("roster/")) return node(entry);
     if (const auto data = data_of_key(entry.key)) return datum(entry, data->first);
     if (entry.key.starts_with("network/")) return network(entry);
-    return unreadable(entry, "it knows no documents of this kind");
+    return unreadable(entry, "it does not know this kind of object");
   }
 
  private:
@@ -87,7 +87,7 @@ class Plan {
     if (newer)
       step.note = "edited after the backup, " + time_text(now->version.stamp) + ", by " +
                   catalog_.name_of(now->version.author);
-    if (step.what == What::kConflict) step.note += "; --force puts the backup's in its place";
+    if (step.what == What::kConflict) step.note += "; add --force to overwrite it";
   }
 
   /// A new cluster has new identities: its nodes are the backup's by their names.
@@ -118,8 +118,9 @@ class Plan {
       if (!wants(doc, slot) || catalog_.roster().contains(home)) continue;
       const auto name = names_.find(home);
       const std::string host = name == names_.end() ? home.docker_id() : name->second;
-      note = "the data of " + slot.text() + " is on " + host + ", which is not here: `kith move " +
-             slot.text() + " " + host + "` once it has joined";
+      note = "the data of " + slot.text() + " is on " + host +
+             ", which is not in the cluster. Run `kith move " + slot.text() + " " + host +
+             "` once it has joined";
       return;  // `kith explain` tells of the others
     }
   }
@@ -169,14 +170,14 @@ class Plan {
     if (found == catalog_.data().end()) return out;
     if (found->second->data != doc->data || found->second->templating != doc->templating) {
       out.what = What::kConflict;
-      out.note = "is there with another content, which never changes; remove that one first";
+      out.note = "already exists with different content, which cannot be changed; remove it first";
       return out;
     }
     if (found->second->id != doc->id) {  // by which services hold it
       out.what = What::kConflict;
       out.note =
-          "is there under another id, which services of the backup do not find; remove that "
-          "one first";
+          "already exists with another ID, so the restored services would not find it; remove it "
+          "first";
       return out;
     }
     out.what = What::kSame;
@@ -202,7 +203,7 @@ class Plan {
     }
     out.what = now->body == entry.body ? What::kSame : What::kConflict;
     if (out.what == What::kConflict)
-      out.note = "is there with other settings, which never change; remove that one first";
+      out.note = "already exists with different settings, which cannot be changed; remove it first";
     return out;
   }
 
@@ -214,7 +215,7 @@ class Plan {
     const RosterDoc* found = node_named(doc->name);
     if (found == nullptr) {
       out.what = What::kSkip;
-      out.note = "is not here: its labels and availability are left out";
+      out.note = "is not in the cluster, so its labels and availability are skipped";
       return out;
     }
     RosterDoc next = *found;

@@ -74,11 +74,11 @@ std::string LeaseController::explain(const ServiceDoc& service, bool waits) cons
   const std::string names = names_of(ctx_, list);
   if (!can_vote(ctx_, list))
     return "needs a lease from " + std::to_string(list.majority()) + " of its voters (" + names +
-           "), and fewer are in reach; if they are gone for good, `kith node rm` them, then remove "
-           "the service and create it anew";
+           "), and fewer are reachable. If they are gone for good, remove them with `kith node "
+           "rm`, then recreate the service";
   if (waits)
     return "waits for its lease from its voters (" + names +
-           "): whoever had it before may run it for 20 s more";
+           "): a previous holder may keep it for up to 20 s";
   return "it has a lease from its voters (" + names + ")";
 }
 

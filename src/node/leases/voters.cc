@@ -58,20 +58,20 @@ Result<std::vector<NodeId>> first_voters(const Context& ctx) {
   const std::string label = "io.kith.failover=majority: ";
   if (!ctx.life.synced)
     return fail(ErrorCode::kConflict,
-                label + "this host does not know yet what the others know; try again in a moment");
+                label + "this host has not synced with the cluster yet; try again in a moment");
   if (nodes.size() < kFewestVoters)
     return fail(ErrorCode::kConflict,
                 label + "three hosts have to vote, and this cluster has " +
                     std::to_string(nodes.size()) +
-                    ": of two, neither can tell whether the other is dead or cut off. Add a "
+                    ". With two, neither can tell a dead host from a network partition. Add a "
                     "witness: any machine that runs kith with `engine: {docker: none}`");
   if (here.size() < kFewestVoters || here.size() * 2 <= nodes.size())
     return fail(ErrorCode::kConflict,
                 label +
-                    "the first voters are chosen by more than half of the hosts, at least three, "
-                    "and in reach are " +
+                    "choosing the first voters needs more than half of the hosts, and at least "
+                    "three. Reachable hosts: " +
                     std::to_string(here.size()) + " of " + std::to_string(nodes.size()) +
-                    "; `kith node rm` those that are gone for good");
+                    ". Remove hosts that are gone for good with `kith node rm`");
   std::sort(here.begin(), here.end());
   here.resize(here.size() >= kUsualVoters ? kUsualVoters : kFewestVoters);
   return here;

@@ -76,12 +76,11 @@ void KeyManager::recheck_roster(bool primary_changed, Now now) {
       leave.push_back(node);
   for (const NodeId& node : leave) {
     const std::string name = ctx_.catalog.name_of(node);
-    ctx_.events.note(
-        "node", "turn out", node.docker_id(), name,
-        "node " + name +
-            " came in with a key that had been replaced; it can join again with today's key in its "
-            "kith.yaml",
-        now);
+    ctx_.events.note("node", "turn out", node.docker_id(), name,
+                     "node " + name +
+                         " joined with a key that had been replaced. Put the current key into its "
+                         "kith.yaml to let it join again",
+                     now);
     part_with_(node, now);
   }
 }
@@ -236,10 +235,9 @@ Result<SharedRing> KeyManager::draft_ring(const KeyEdit& edit, Now now) const {
     case KeyEdit::kUse:
       if (const std::string names = names_of_lacking(lacks);
           !names.empty() && !edit.force && ring.standing(edit.key_id) != KeyStanding::kUnknown)
-        return fail(ErrorCode::kConflict,
-                    "key " + id + " has not reached " + names +
-                        " yet, and would cut them off until it has; wait for it (`kith key ls`), "
-                        "or --force");
+        return fail(ErrorCode::kConflict, "key " + id + " has not reached " + names +
+                                              " yet, and using it would cut them off. Wait until "
+                                              "`kith key ls` shows that it has, or add --force");
       if (!ctx_.life.synced)
         return fail(ErrorCode::kUnavailable,
                     "this host has not heard from the others since it started, and cannot tell who "
@@ -250,12 +248,12 @@ Result<SharedRing> KeyManager::draft_ring(const KeyEdit& edit, Now now) const {
     case KeyEdit::kRemove:
       if (const std::string names = names_of_lacking(names_another);
           !names.empty() && !edit.force && ring.standing(edit.key_id) == KeyStanding::kOlder)
-        return fail(ErrorCode::kConflict,
-                    "key " + id + " is the last that " + names + " may have: " + names +
-                        " never said to use the primary " + key_id_text(ring.primary_id()) +
-                        ", and without this key cannot come back by itself. Start the agent "
-                        "there, or forget the node (`kith node rm`), or --force: then put the "
-                        "new key into the kith.yaml there");
+        return fail(
+            ErrorCode::kConflict,
+            "key " + id + " is the last that " + names + " may have: " + names +
+                " has not confirmed the primary key " + key_id_text(ring.primary_id()) +
+                ", and cannot rejoin without this key. Start the agent there, remove the node with "
+                "`kith node rm`, or add --force and put the new key into its kith.yaml");
       done = ring.remove(edit.key_id);
       break;
   }

@@ -29,13 +29,13 @@ void note_member_event(const Context& ctx, const MemberEvent& event, Now now) {
       say("restart", "the agent of node " + name + " restarted");
       break;
     case MemberEventKind::kSuspect:
-      say("suspect", "node " + name + " is suspect" + (by.empty() ? "" : ", says " + by));
+      say("suspect", "node " + name + " is suspect" + (by.empty() ? "" : ", reported by " + by));
       break;
     case MemberEventKind::kRefuted:
-      say("alive", "node " + name + " is alive after all");
+      say("alive", "node " + name + " is no longer suspect");
       break;
     case MemberEventKind::kDead:
-      say("dead", "node " + name + " is dead" + (by.empty() ? "" : ", says " + by));
+      say("dead", "node " + name + " is dead" + (by.empty() ? "" : ", reported by " + by));
       break;
     case MemberEventKind::kLeft:
       say("left", "node " + name + " has left");
@@ -48,7 +48,7 @@ void note_member_event(const Context& ctx, const MemberEvent& event, Now now) {
       break;
     case MemberEventKind::kNameClash:
       say("name clash", "two nodes are named " + name + ": " + event.node.docker_id() + " and " +
-                            event.by.docker_id() + "; both are kept, give one another node.name");
+                            event.by.docker_id() + "; change node.name on one of them");
       break;
     case MemberEventKind::kIdentityClash:
       say("identity clash", "two agents run with the identity of " + name +
@@ -57,10 +57,11 @@ void note_member_event(const Context& ctx, const MemberEvent& event, Now now) {
     case MemberEventKind::kEpochRaised:
       break;
     case MemberEventKind::kIsolated:
-      say("isolated", "most of the cluster vanished at once: this host may be cut off");
+      say("isolated",
+          "most hosts became unreachable at once: this host may be cut off from the network");
       break;
     case MemberEventKind::kReunited:
-      say("reunited", "this host sees most of the cluster again");
+      say("reunited", "most hosts are reachable again");
       break;
   }
 }

@@ -66,7 +66,7 @@ void Peers::report(StatusReport& report) const {
     if (a == nullptr || b == nullptr || a->name != b->name || !a->present() || !b->present())
       continue;
     report.warnings.push_back("two nodes are named " + a->name + ": " + node.docker_id() + " and " +
-                              other.docker_id() + "; give one another node.name");
+                              other.docker_id() + "; change node.name on one of them");
   }
 }
 
@@ -117,9 +117,9 @@ void Peers::member_event(const MemberEvent& event, Now now) {
       break;
     case MemberEventKind::kIdentityClash:
       if (event.node == ctx_.self() && event.by == ctx_.self())
-        ctx_.out.stop = "another agent that runs longer has this node's identity (" +
+        ctx_.out.stop = "an agent that started earlier has this node's identity (" +
                         ctx_.self().docker_id() +
-                        "): this data_dir is a copy; empty it, and this host joins as a new node";
+                        "): this data_dir is a copy. Empty it to join as a new node";
       break;
     case MemberEventKind::kEpochRaised:
       if (ctx_.setup.epoch != swim_.self().epoch) listener_.epoch_raised(swim_.self().epoch, now);

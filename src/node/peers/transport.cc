@@ -82,7 +82,7 @@ void Transport::report(StatusReport& report) const {
       refused > 0)
     report.warnings.push_back(
         std::to_string(refused) +
-        " packets or streams from strangers with another key or cluster name were refused");
+        " packets or connections with another key or cluster name were refused");
 }
 
 // --- Out ---------------------------------------------------------------------------------------

@@ -25,9 +25,9 @@ Bytes framed(uint8_t what, ByteView bytes = {}) {
 
 Result<uint64_t> Tunnels::open(const NodeId& to, Now now) {
   const Member* member = ctx_.members.find(to);
-  if (to == ctx_.self()) return fail(ErrorCode::kInvalid, "a tunnel to oneself");
+  if (to == ctx_.self()) return fail(ErrorCode::kInvalid, "a node cannot connect to itself");
   if (member == nullptr || !member->present() || ctx_.keys.banned(to))
-    return fail(ErrorCode::kUnavailable, "node " + ctx_.catalog.name_of(to) + " is not here");
+    return fail(ErrorCode::kUnavailable, "node " + ctx_.catalog.name_of(to) + " is unreachable");
   const uint64_t stream = streams_.dial(member->address, to, LinkPurpose::kTunnel, now);
   if (stream == 0) return fail(ErrorCode::kUnavailable, "too many connections to other nodes");
   tunnels_[stream] = to;

@@ -131,18 +131,17 @@ void TaskController::report(StatusReport& report) const {
 /// Why a copy that is there may not be moved here; empty: it may.
 std::string TaskController::stays(const ServiceDoc& service, const SlotKey& slot) const {
   const ServiceSpec& spec = service.spec;
-  if (spec.mode != ServiceMode::kReplicated)
-    return "its service has a slot on each node, and one that ends";
+  if (spec.mode != ServiceMode::kReplicated) return "it belongs to a global service or a job";
   const bool manual = spec.failover == Failover::kManual;
   if (spec.failover != Failover::kEager && !manual)
     return "its service's failover is neither eager nor manual";
   if (spec.rebalanced && !manual)
-    return "its service is kept even by itself, which would move it back; give the service the "
-           "label io.kith.rebalance=manual first";
+    return "its service is rebalanced automatically, which would move it back; give the service "
+           "the label io.kith.rebalance=manual first";
   if (!rollout_over(service, ctx_.catalog.rollout_of(service), {}))
     return "its service is being updated";
   const SlotTarget* target = work_.assignment().find(slot);
-  if (target == nullptr || !target->seated) return "it does not run anywhere now";
+  if (target == nullptr || !target->seated) return "it is not running";
   return target->target == ctx_.self() ? "it runs here" : "";
 }
 
@@ -158,7 +157,8 @@ Status TaskController::take_over(const SlotKey& slot, Now now) {
     if (const std::string why = stays(*at->second, slot); !why.empty()) return no(why);
   if (!work_.can_run(slot))
     return no("this node cannot run it, as `kith explain " + slot.text() + "` says");
-  if (takeovers_.size() >= kMaxTakeovers) return no("too many are on their way here");
+  if (takeovers_.size() >= kMaxTakeovers)
+    return no("too many tasks are already moving to this node");
   takeovers_[slot] = now.mono + kTakeover;
   ctx_.pass.request();
   return {};
