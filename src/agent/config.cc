@@ -193,7 +193,7 @@ Status apply_listen(const YAML::Node& node, Config& config) {
 
 Status apply_api_names(const YAML::Node& node, Config& config) {
   if (!node.IsSequence())
-    return fail(ErrorCode::kInvalid, shown(node) + " where a list of names belongs: [nas.lan]");
+    return fail(ErrorCode::kInvalid, shown(node) + ", but a list of names is expected: [nas.lan]");
   if (node.size() > kMaxApiNames) return fail(ErrorCode::kInvalid, "more than 256 names");
   const auto in_name = [](unsigned char letter) {
     return std::isalnum(letter) != 0 || letter == '-' || letter == '_' || letter == '.';

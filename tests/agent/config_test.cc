@@ -102,9 +102,9 @@ TEST_CASE("config: a fault names file, line, key, value and mend") {
            Row{"data_dir: var\n", "`var` is not an absolute path"},
            Row{"engine: {docker: tcp://x}\n", "tcp://x is neither `none`"},
            Row{"api: {listen: '80'}\n", "80 is neither `off`"},
-           Row{"api: {names: nas.lan}\n", "nas.lan where a list of names belongs"},
+           Row{"api: {names: nas.lan}\n", "nas.lan, but a list of names is expected"},
            Row{"api: {names: ['nas.lan:80']}\n", "`nas.lan:80` is not a host name"},
-           Row{"cluster: twice\n", "kith.yaml:3: cluster: stands twice"},
+           Row{"cluster: twice\n", "kith.yaml:3: cluster: appears twice"},
            Row{"key_file: /nowhere/key\n", "/nowhere/key cannot be read"},
            Row{"log: {level: [}\n", "not YAML"},
        }) {
