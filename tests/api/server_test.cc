@@ -393,7 +393,7 @@ TEST_CASE("api: what this version has not is refused by name") {
       {"POST", "/swarm/init", "{}", 503, "already part of a swarm"},
       {"POST", "/swarm/join", "{}", 503, "already part of a swarm"},
       {"POST", "/swarm/leave", "", 501, "kith leave"},
-      {"POST", "/swarm/update?version=1", "{}", 501, "YAML"},
+      {"POST", "/swarm/update?version=1", "{}", 501, "kith.yaml"},
       {"GET", "/networks/nope?scope=swarm", "", 404, "network nope not found"},
       {"GET", "/v1.23/nodes", "", 400, "too old"},
       {"GET", "/services?filters=%7B%22bogus%22:[%22x%22]%7D", "", 400, "invalid filter 'bogus'"},
