@@ -23,7 +23,8 @@ class Order {
         nodes_(nodes),
         size_(global_ ? nodes.size() : service.spec.replicas) {
     const uint64_t parallelism = rollout_config(service).parallelism;
-    batch_ = parallelism == 0 ? std::max<size_t>(size_, 1) : parallelism;
+    batch_ = parallelism == 0 ? std::max<size_t>(size_, 1)
+                              : static_cast<size_t>(std::min<uint64_t>(parallelism, UINT32_MAX));
   }
   [[nodiscard]] bool global() const { return global_; }
   [[nodiscard]] size_t size() const { return size_; }

@@ -14,7 +14,7 @@ netlink = declare_dependency(link_with: netlink_lib, include_directories: inc, d
 # For the kernel's own machine, whatever the host's is; headers are the same on all.
 bpf_compiler = find_program('bpf-gcc', 'bpf-unknown-none-gcc', 'clang')
 bpf_args = bpf_compiler.full_path().endswith('clang') ? ['-target', 'bpf'] : []
-foreach place : [host_machine.cpu_family() + '-linux-gnu', 'arm-linux-gnueabihf', 'i386-linux-gnu', '.']
+foreach place : [build_machine.cpu_family() + '-linux-gnu', 'arm-linux-gnueabihf', 'i386-linux-gnu', '.']
   bpf_args += ['-idirafter', '/usr/include' / place]
 endforeach
 shortcut_object = custom_target('shortcut_program', input: 'bpf/shortcut_program.c', output: 'shortcut_program.o',

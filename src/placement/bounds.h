@@ -3,10 +3,17 @@
 #include <algorithm>
 #include <cstdint>
 
+#include "base/uint128.h"
+
 namespace kith {
 
+#ifdef __SIZEOF_INT128__
 __extension__ using Wide = unsigned __int128;
 __extension__ using SignedWide = __int128;
+#else
+using Wide = Uint128;
+using SignedWide = Int128;
+#endif
 
 /// Copies of one service that every node gets if they spread evenly; what is left over goes beyond.
 [[nodiscard]] inline uint64_t spread_bound(uint64_t replicas, uint64_t eligible) {

@@ -22,13 +22,14 @@ bool number(ByteView bytes, size_t at, size_t width, uint64_t& out) {
 
 Head sized(ByteView bytes, size_t width, size_t extra) {
   uint64_t length = 0;
-  if (!number(bytes, 1, width, length)) return {};
+  if (!number(bytes, 1, width, length) || length > bytes.size())
+    return {};  // size_t may be 32 bits
   return {true, 1 + width + extra + static_cast<size_t>(length), 0};
 }
 
 Head holding(ByteView bytes, size_t width, size_t a_pair) {
   uint64_t count = 0;
-  if (!number(bytes, 1, width, count)) return {};
+  if (!number(bytes, 1, width, count) || count > bytes.size()) return {};
   return {true, 1 + width, static_cast<size_t>(count) * a_pair};
 }
 

@@ -173,6 +173,9 @@ TEST_CASE("wire: what is well formed is what msgpack can read, and nothing is ma
   }
   CHECK(good > 1'000);
   CHECK(bad > 1'000);
+  // Sizes that wrap around in 32 bits.
+  CHECK_FALSE(wire::well_formed(Bytes{0xdf, 0x80, 0, 0, 0}));
+  CHECK_FALSE(wire::well_formed(Bytes{0x92, 0xc6, 0xff, 0xff, 0xff, 0xff}));
   CHECK(wire::well_formed(Bytes(wire::kMaxDepth, 0x91)) == false);  // the innermost is missing
   Bytes deep(wire::kMaxDepth, 0x91);
   deep.push_back(1);

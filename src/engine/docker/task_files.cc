@@ -25,7 +25,9 @@ tl::unexpected<Error> failed(const std::string& path, const char* what) {
 
 bool in_memory(const fs::path& path) {
   struct statfs on {};
-  return ::statfs(path.c_str(), &on) == 0 && (on.f_type == TMPFS_MAGIC || on.f_type == RAMFS_MAGIC);
+  if (::statfs(path.c_str(), &on) != 0) return false;
+  const auto type = static_cast<uint32_t>(on.f_type);
+  return type == TMPFS_MAGIC || type == RAMFS_MAGIC;
 }
 
 /// The label that the `z` option of a bind gives. That option exists only for binds that create a

@@ -65,7 +65,7 @@ class Guard {
     itimerspec when{};
     if (at != kNever) {
       const int64_t ns = std::max<int64_t>(at.time_since_epoch().count(), 1);
-      when.it_value = {ns / 1'000'000'000, ns % 1'000'000'000};
+      when.it_value = {ns / 1'000'000'000, static_cast<long>(ns % 1'000'000'000)};
     }
     timerfd_settime(timer_, TFD_TIMER_ABSTIME, &when, nullptr);
   }
