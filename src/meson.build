@@ -4,7 +4,7 @@ inc = include_directories('.')
 
 # What a person or an engine waits for anyway is built for size: the shipped binary has a limit.
 # The simulator's own build has none.
-small = get_option('buildtype') == 'release' and not get_option('defects') ? ['optimization=s'] : []
+small = get_option('buildtype') == 'release' and get_option('optimization') != '0' and not get_option('defects') ? ['optimization=s'] : []
 
 subdir('base')
 subdir('io')
@@ -22,7 +22,11 @@ subdir('dashboard')
 subdir('compose')
 subdir('cli')
 subdir('agent')
+subdir('agent/setup')
 
-kith = executable('kith', 'agent/main.cc',
+commit = vcs_tag(input: 'agent/commit.cc.in', output: 'commit.cc', fallback: 'unknown',
+  command: ['sh', '-c', 'git -C "$0" --git-dir=.git describe --always --dirty --abbrev=12 --exclude=*', meson.project_source_root()])
+
+kith = executable('kith', 'agent/main.cc', commit,
   include_directories: inc, implicit_include_directories: false,
-  dependencies: [agent, cli, sodium], link_args: exe_link_args, install: true)
+  dependencies: [agent, cli, setup, sodium], link_args: exe_link_args, install: true)

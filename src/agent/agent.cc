@@ -480,11 +480,13 @@ void Agent::look_at_address() {
   if (!for_long || stopping_ || device_.empty()) return;
   const auto now = choose_address(config_.node.address, config_.join);
   if (!now || !can_replace(*now, address_)) return;
-  if (std::ranges::none_of(all, [&](const HostAddress& one) {
-        return one.address == *now && one.interface == device_;
-      }))
-    return;
-  restart_at(*now);
+  const bool same_device = std::ranges::any_of(
+      all, [&](const HostAddress& one) { return one.address == *now && one.interface == device_; });
+  // Another device will do if it is on the network of the cluster, as after a move to a bridge.
+  std::vector<std::string> known = config_.join;
+  for (const NodeEntry& node : nodes()) known.push_back(node.address.host);
+  if (same_device || address_evidence(*now, known) == AddressEvidence::kOnLinkWithSeed)
+    restart_at(*now);
 }
 
 /// An agent that started before DHCP answered may have chosen another interface, such as virbr0.

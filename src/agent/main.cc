@@ -13,6 +13,7 @@
 #include "agent/host_tuning.h"
 #include "agent/identity_file.h"
 #include "agent/log.h"
+#include "agent/setup/commands.h"
 #include "cli/main.h"
 #include "cli/terminal.h"
 #include "engine/guard/guard.h"
@@ -23,6 +24,10 @@
 
 // glibc's own, in no header: a static program must not load the host's NSS modules.
 extern "C" int __nss_configure_lookup(const char* database, const char* services);
+
+namespace kith {
+extern const char* const kCommit;  // commit.cc.in
+}
 
 namespace {
 
@@ -95,5 +100,8 @@ int main(int argc, char** argv) {
   }
   if (argc == 3 && std::string_view(argv[1]) == kith::volumes::kCopierCommand)
     return kith::volumes::run_copier(argv[2]);
-  return kith::run_cli(argc, argv, {run_agent, print_initial_config});
+  namespace setup = kith::setup;
+  const kith::SetupHooks setup_hooks{setup::install, setup::uninstall, setup::invite,
+                                     setup::hand_over};
+  return kith::run_cli(argc, argv, {run_agent, print_initial_config, setup_hooks, kith::kCommit});
 }

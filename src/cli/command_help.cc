@@ -7,7 +7,7 @@ namespace {
 
 const std::map<std::string, std::string>& examples() {
   static const std::map<std::string, std::string> kExamples = {
-      {"kith", "(umask 077; kith init > kith.yaml)\nkith agent --config kith.yaml"},
+      {"kith", "kith install\nkith status"},
       {"kith agent", "kith agent --config /etc/kith/kith.yaml"},
       {"kith backup", "kith backup /srv/backup/kith.backup"},
       {"kith completions", "kith completions bash > /etc/bash_completion.d/kith"},
@@ -26,6 +26,9 @@ const std::map<std::string, std::string>& examples() {
       {"kith images", "kith images push own:1"},
       {"kith images push", "kith images push own:1\nkith images push own:1 nas"},
       {"kith init", "(umask 077; kith init --cluster home > kith.yaml)"},
+      {"kith install", "kith install\nssh root@h1 kith invite | ./kith install --join -"},
+      {"kith invite", "kith invite"},
+      {"kith uninstall", "kith uninstall"},
       {"kith volume", "kith volume ls"},
       {"kith volume export",
        "kith volume export shop_db | restic backup --stdin --stdin-filename shop_db.tar"},

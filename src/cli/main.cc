@@ -35,6 +35,8 @@ struct Options {
   bool follow = false;
   bool all = false;
   LeaveOptions leave;
+  bool shutdown = false;
+  InstallOptions install;
   bool dry_run = false;
   bool timestamps = false;
   ExecChoice exec;
@@ -61,6 +63,7 @@ class CommandLine {
     app_.add_option("--socket", options_.socket,
                     "The agent's socket (default: KITH_SOCKET, or /run/kith/docker.sock)");
     app_.set_version_flag("--version", "kith " KITH_VERSION);
+    setup_commands();
     host_commands();
     cluster_commands();
     ui_commands();
@@ -75,7 +78,7 @@ class CommandLine {
     backup_commands();
     help_commands();
     add_examples(app_, "kith");
-    list_in_one_line({"version", "completions", "man"});
+    list_in_one_line({"init", "uninstall", "version", "completions", "man"});
   }
 
   int run(int argc, char** argv) {
@@ -137,6 +140,33 @@ class CommandLine {
     return *out;
   }
 
+  void setup_commands() {
+    InstallOptions& o = options_.install;
+    CLI::App* install = add(app_, "install", "Install or upgrade kith on this host, and start it",
+                            [this, &o] { return hooks_.setup.install(o); });
+    CLI::Option* join = install->add_option_function<std::string>(
+        "--join", [&o](const std::string& file) { o.join = file; },
+        "Join a cluster with the invitation in this file; - is standard input");
+    join->type_name("FILE");
+    install->add_option("--cluster", o.cluster, "The name of a new cluster (default: home)")
+        ->excludes(join);
+    install->add_option("--name", o.name, "The node's name (default: the hostname)");
+    install->add_option("--address", o.address,
+                        "The address that other hosts use, or a subnet that selects it");
+    install->add_flag("--witness", o.witness, "Run no containers here, and need no Docker");
+    CLI::Option* context =
+        install->add_flag("--context", o.context, "Create and select the Docker context kith");
+    install->add_flag("--no-context", o.no_context, "Do not offer the Docker context")
+        ->excludes(context);
+    install->add_flag("-f,--force", o.force, "Replace an edited unit or a newer version");
+    add(app_, "invite", "Print the invitation that `kith install --join` needs",
+        [this] { return hooks_.setup.invite(options_.config); })
+        ->add_option("--config", options_.config, "The agent's configuration file")
+        ->capture_default_str();
+    add(app_, "uninstall", "Move this host's tasks away and remove kith, keeping all data",
+        [this] { return hooks_.setup.uninstall(); });
+  }
+
   void host_commands() {
     Options& o = options_;
     CLI::App* agent = add(app_, "agent", "Run the agent of this host",
@@ -147,12 +177,14 @@ class CommandLine {
     CLI::App* init = add(app_, "init", "Print a configuration with a new cluster key",
                          [this] { return hooks_.init(options_.cluster); });
     init->add_option("--cluster", o.cluster, "The cluster's name")->capture_default_str();
-    add(app_, "version", "Print the version", [] {
-      print_out("%s\n", "kith " KITH_VERSION);
+    add(app_, "version", "Print the version and the commit", [this] {
+      print_out("kith %s (commit %s)\n", KITH_VERSION, hooks_.commit.c_str());
       return 0;
     });
-    CLI::App* leave = add(app_, "leave", "Remove this host from the cluster and stop its agent",
-                          [&o] { return leave_cluster(o.agent(), o.leave); });
+    CLI::App* leave =
+        add(app_, "leave", "Remove this host from the cluster and stop its agent", [this, &o] {
+          return o.shutdown ? hooks_.setup.hand_over(o.socket) : leave_cluster(o.agent(), o.leave);
+        });
     CLI::Option* keep =
         leave->add_flag("--keep-running", o.leave.keep_running, "Keep the containers running");
     leave
@@ -160,6 +192,11 @@ class CommandLine {
                    "Also remove kith's networks, firewall rules and data_dir, but no volumes")
         ->excludes(keep);
     leave->add_flag("-f,--force", o.leave.force, "Clean even if no other host is reachable");
+    leave
+        ->add_flag(
+            "--shutdown", o.shutdown,
+            "For kith.service: if the host is shutting down, move its tasks but stay a member")
+        ->excludes("--keep-running", "--clean");
   }
 
   void cluster_commands() {

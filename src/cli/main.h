@@ -3,6 +3,8 @@
 #include <functional>
 #include <string>
 
+#include "cli/setup_hooks.h"
+
 namespace kith {
 
 /// What the command line starts but does not know. Each returns the exit status.
@@ -12,6 +14,8 @@ struct CliHooks {
   std::function<int(const std::string& config, bool check)> agent;
   /// `kith init [--cluster NAME]`: prints a fresh configuration.
   std::function<int(const std::string& cluster)> init;
+  SetupHooks setup = {};
+  std::string commit = "unknown";  ///< that the program was built from
 };
 
 /// The whole command line. 0: done; 1: it failed, one line on stderr; 2: it was not understood.

@@ -279,6 +279,10 @@ void Node::go_on_leaving(Now now) {
         (std::ranges::any_of(reconciler().tasks(), stays) ||
          std::ranges::any_of(core_.controllers, &Controller::hands_over)))
       return;
+    if (core_.life.handover->then == Leave::kShutdown) {
+      core_.out.stop = "";  // no goodbye: it is expected back, and keeps its standby copies
+      return;
+    }
     core_.life.leaving = core_.life.handover->then;
     core_.life.handover.reset();
     core_.pass.request();

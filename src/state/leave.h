@@ -10,6 +10,7 @@ enum class Leave : uint8_t {
   kStop,         ///< its work is handed over; who it is and what it knows stays in data_dir
   kKeepRunning,  ///< containers go on
   kClean,        ///< as kStop, and nothing that kith made stays on it
+  kShutdown,     ///< its work is handed over, and it stays a member that is down
 };
 
 /// How long a host that leaves waits for its work to be healthy elsewhere.

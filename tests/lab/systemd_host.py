@@ -18,7 +18,7 @@ from polling import wait_for
 
 SYSTEMD = "/lib/systemd/systemd"
 DEFAULT_SOCKET = "/run/kith/docker.sock"
-TARGETS = ("default", "sysinit", "basic", "sockets", "network-online", "multi-user", "shutdown")
+TARGETS = ("sysinit", "basic", "sockets", "network-online", "multi-user", "shutdown")
 MODPROBE_UNIT = "[Unit]\nDefaultDependencies=no\n[Service]\nType=oneshot\nExecStart=-/usr/sbin/modprobe -abq %i\n"
 # Unlike host_init.py, systemd does not exit when the lab is killed. This program ends it when the lab's end of a pipe closes.
 WATCHDOG = "import signal, sys; sys.stdin.read(); signal.pidfd_send_signal(int(sys.argv[1]), signal.SIGKILL)"
@@ -42,6 +42,7 @@ class SystemdHost(Host):
         os.mkdir(self.data_dir, 0o700)
         for target in TARGETS:
             (self.units / f"{target}.target").write_text("[Unit]\nDefaultDependencies=no\n")
+        (self.units / "default.target").write_text("[Unit]\nDefaultDependencies=no\nWants=multi-user.target\n")
         (self.units / "modprobe@.service").write_text(MODPROBE_UNIT)
         (self.units / "kith.service.d" / "log.conf").write_text(f"[Service]\nStandardOutput=append:{self.dir}/kith.log\n")
         for unit in ("kith.service", "kith-copier.service"):

@@ -15,6 +15,7 @@ from host_init import MS_BIND, MS_RDONLY, hide_br_netfilter, mount, replace_reso
 
 CLONE_NEWCGROUP = 0x02000000
 MS_REMOUNT = 32
+UNIT_FOLDERS = {"etc": "/etc/systemd/system", "usr": "/usr/lib/systemd/system"}
 DEVICES = {"null": (1, 3), "zero": (1, 5), "full": (1, 7), "random": (1, 8), "urandom": (1, 9), "tty": (5, 0)}
 
 
@@ -50,6 +51,10 @@ def mount_disk(folder: Path, visible: list[str]) -> None:
         upper.mkdir(parents=True, exist_ok=True)
         work.mkdir(exist_ok=True)
         mount(b"overlay", f"/{name}".encode(), f"lowerdir=/{name},upperdir={upper},workdir={work}".encode())
+    for name, path in UNIT_FOLDERS.items():  # empty at first, so that none of the machine's units runs
+        (folder / "disk" / "units" / name).mkdir(parents=True, exist_ok=True)
+        os.makedirs(path, exist_ok=True)
+        mount(bytes(folder / "disk" / "units" / name), path.encode(), flags=MS_BIND)
     mount(b"tmpfs", b"/run", b"mode=755")
     mount(b"tmpfs", b"/tmp")
     for path, descriptor in binds.items():
@@ -73,8 +78,8 @@ def main(hostname: str, folder: str, cgroup: str, systemd: str, *visible: str) -
     os.chdir("/")
     os.write(1, b"ready\n")
     os.execve(systemd, [systemd, "--system", "--log-target=null"],
-              {"container": "other", "SYSTEMD_UNIT_PATH": f"{folder}/units", "SYSTEMD_GENERATOR_PATH": "/run/no-generators",
-               "SYSTEMD_ENVIRONMENT_GENERATOR_PATH": "/run/no-generators"})
+              {"container": "other", "SYSTEMD_UNIT_PATH": ":".join([f"{folder}/units", *UNIT_FOLDERS.values()]),
+               "SYSTEMD_GENERATOR_PATH": "/run/no-generators", "SYSTEMD_ENVIRONMENT_GENERATOR_PATH": "/run/no-generators"})
 
 
 if __name__ == "__main__":

@@ -4,12 +4,11 @@ import re
 import shutil
 from pathlib import Path
 
+from bare_host import HOME, strip
 from cases import case, down, slots
 from host import REPO
 from lab import wait_for
 
-UNITS = ("kith.service", "kith-copier.service")
-FOLDER = "/tmp/setup"
 WELCOME = "<title>Welcome to nginx!</title>"
 
 
@@ -30,9 +29,9 @@ class Page:
     def run(self, script):
         """The standard output. Exported variables carry over to the host's next block, as in one terminal."""
         path = f"PATH={self.lab.client.parent}:/usr/local/bin:/usr/bin:/bin"
-        session = f"cd {FOLDER}; . ./exports\n{script}\nexport -p > exports"
+        session = f"cd {HOME}; . ./exports\n{script}\nexport -p > exports"
         names = re.match(r"# on (.+)", script)[1].split(" and ")
-        return "".join(self.lab[name].run("env", "-i", path, f"HOME={FOLDER}", "bash", "-ec", session, timeout=120) for name in names)
+        return "".join(self.lab[name].run("env", "-i", path, f"HOME={HOME}", "bash", "-ec", session, timeout=120) for name in names)
 
     def repeat_until(self, heading, expected):
         script = self.take(heading)
@@ -47,18 +46,10 @@ class Page:
 
 def prepare(host):
     """A host without kith, with wget, and with the image that a user's host would pull."""
-    for unit in UNITS:
-        (host.units / unit).unlink()
-    host.run("mount", "--bind", str(host.units), "/etc/systemd/system")  # the lab's systemd reads only `units`
-    host.systemctl("daemon-reload")
+    strip(host)
     host.run("ln", "-sf", shutil.which("busybox"), "/usr/local/bin/wget")
     host.docker("tag", "lab/nginx:1", "nginx")
-    host.path(FOLDER).mkdir()
-    host.path(f"{FOLDER}/exports").touch()
-    shutil.copy(host.binary, host.path(f"{FOLDER}/kith"))
-    for unit in UNITS:
-        shutil.copy(Path(REPO, "config", unit), host.path(FOLDER))
-    Path(host.kith_socket).symlink_to(host.path(host.api_socket))
+    host.path(f"{HOME}/exports").touch()
 
 
 def one_replica_each(lab):
@@ -71,9 +62,9 @@ def the_commands_of_the_page_work(lab):
     page = Page(lab)
     lab.each(prepare)
 
-    page.run(page.take("Create the configuration"))
-    shutil.copy(h1.path(f"{FOLDER}/kith.yaml"), h2.path(FOLDER))
-    page.run(page.take("Start the agents"))
+    page.run(page.take("Start the cluster"))
+    invitation = page.run(page.take("Add the second host"))
+    page.run(page.take("Add the second host").rstrip() + f" <<< {invitation}")
     page.repeat_until("Check the cluster", lambda output: len(re.findall(r"h[12] +Ready", output)) == 2)
 
     page.run(page.take("Run a service"))

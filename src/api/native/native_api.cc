@@ -347,7 +347,11 @@ void NativeApi::leave(const Call& call) {
   const bool clean = docker_bool(query_of(exchange, "clean"));
   if (keep && clean)
     return refuse_with(exchange, {400, "clean and keep_running cannot be combined"});
-  const Leave how = keep ? Leave::kKeepRunning : clean ? Leave::kClean : Leave::kStop;
+  const bool shutdown = docker_bool(query_of(exchange, "shutdown"));
+  if (shutdown && (keep || clean))
+    return refuse_with(exchange, {400, "shutdown cannot be combined with keep_running or clean"});
+  const Leave plain = shutdown ? Leave::kShutdown : Leave::kStop;
+  const Leave how = keep ? Leave::kKeepRunning : clean ? Leave::kClean : plain;
   const bool force = docker_bool(query_of(exchange, "force"));
   cluster_.leave(how, force, [this, exchange](const Status& status) {
     if (!status) return refuse_with(exchange, to_api_error(status.error()));

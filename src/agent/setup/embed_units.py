@@ -1,0 +1,15 @@
+#!/usr/bin/env python3
+"""Writes the systemd units into a C++ file: embed_units.py AGENT_UNIT COPIER_UNIT OUTPUT"""
+
+import sys
+from pathlib import Path
+
+
+def main(agent: str, copier: str, output: str) -> None:
+    constants = "".join(f'extern const char* const {name} = R"unit({Path(path).read_text()})unit";\n'
+                        for name, path in (("kAgentUnit", agent), ("kCopierUnit", copier)))
+    Path(output).write_text(f"namespace kith::setup {{\n{constants}}}\n")
+
+
+if __name__ == "__main__":
+    main(*sys.argv[1:])

@@ -1,0 +1,140 @@
+// kith invite, kith uninstall and kith leave --shutdown
+
+#include <unistd.h>
+
+#include <algorithm>
+#include <cerrno>
+
+#include "agent/setup/commands.h"
+#include "agent/setup/docker_context.h"
+#include "agent/setup/file_changes.h"
+#include "agent/setup/invitation.h"
+#include "agent/setup/layout.h"
+#include "agent/setup/preflight.h"
+#include "agent/setup/systemd.h"
+#include "api/json.h"
+#include "cli/client.h"
+#include "cli/terminal.h"
+
+namespace kith::setup {
+namespace {
+
+constexpr size_t kMaxInvitedSeeds = 4;
+
+int exit_status(const Status& status) {
+  if (!status) print_err("kith: %s\n", status.error().message.c_str());
+  return status ? 0 : 1;
+}
+
+Status print_invitation(const std::string& config_path) {
+  auto config = load_config(config_path);
+  if (!config && access(config_path.c_str(), F_OK) != 0 && errno == ENOENT)
+    return fail("there is no " + config_path +
+                "; run `kith install` first, or name the file with --config");
+  if (!config) return fail(config.error());
+  const auto nodes = ask_list(AgentClient(config->api.socket), "/kith/v1/nodes");
+  if (!nodes) return fail(nodes.error());
+  config->join.clear();
+  for (const bool self : {true, false})
+    for (const Json& node : *nodes) {
+      const std::string state = text_of(member(node, "state"));
+      if (node.value("self", false) == self && state != "dead" && state != "left" &&
+          config->join.size() < kMaxInvitedSeeds)
+        config->join.push_back(text_of(member(node, "address")));
+    }
+  if (config->join.empty()) return fail("the agent is still starting; try again in a few seconds");
+  if (const auto key = stored_key(config->data_dir)) config->key = key->secret;
+  // Only root can read the stored key, and the configured one may be out of date.
+  if (const auto accepted = reach_cluster(*config); !accepted)
+    return fail("cannot make an invitation that the cluster accepts" +
+                (geteuid() == 0 ? ": " + accepted.error().message : "; run this as root"));
+  if (isatty(STDOUT_FILENO) != 0)
+    print(
+        "On the new host, run `kith install --join -` as root and paste the line below.\n"
+        "Keep it private: it holds the cluster key, which gives root access to every host.\n\n",
+        stderr);
+  print(write_invitation(*config) + "\n");
+  return {};
+}
+
+/// Without an agent here, the other hosts would start second replicas of what kept running.
+Status leave(const std::string& socket) {
+  print("Moving this host's tasks to the other hosts, for a minute at most.\n");
+  const auto answer = AgentClient(socket).ask("POST", "/kith/v1/leave", {}, AgentClient::kForEver);
+  if (!answer)
+    return fail(answer.error().message +
+                "; to uninstall without moving tasks, run `systemctl stop kith` first");
+  const auto left = parse_json(*answer);
+  if (const Json* pinned = left ? member(*left, "pinned") : nullptr)
+    for (const Json& slot : *pinned)
+      print(text_of(&slot) + " is stopped, and waits for this host because its data is here.\n");
+  return {};
+}
+
+Status remove_installation() {
+  const auto lock = take_host("uninstall");
+  if (!lock) return fail(lock.error());
+  const auto package = packaged_program();
+  const Config config = load_config(kConfigPath).value_or(Config{});
+  const bool running = unit_property("ActiveState") == "active";
+  const bool has_unit = unit_property("LoadState") == "loaded";
+  if (!has_unit && AgentClient(config.api.socket).ask("GET", "/kith/v1/status"))
+    return fail("the agent on this host does not run under kith.service; run `kith leave` first");
+  if (running)
+    if (Status left = leave(config.api.socket); !left) return left;
+  if (has_unit)
+    if (Status stopped = systemctl({"disable", "--now", "kith.service"}); !stopped) return stopped;
+  (void)systemctl({"stop", "kith-copier.service"});
+  FileChanges files;
+  for (const Unit& unit : own_units())
+    if (const auto text = volumes::read_file(unit.path); text && !is_unedited_unit(*text)) {
+      if (Status kept = files.write(unit.path + ".edited", *text, 0644); !kept) return kept;
+      print("Your edited unit is kept as " + unit.path + ".edited.\n");
+    }
+  for (const std::string& path : own_files())
+    if (package != kProgramPath || path.starts_with("/etc/"))
+      if (Status removed = files.remove(path); !removed) return removed;
+  files.keep();
+  if (Status reloaded = systemctl({"daemon-reload"}); !reloaded) return reloaded;
+  remove_context(config.api.socket);
+  print(package ? "kith is stopped and disabled. " + *package + " goes with its package.\n"
+                : "kith is uninstalled.\n");
+  if (!running && has_unit)
+    print(
+        "The agent was not running, so its containers were left alone: `docker ps --filter "
+        "label=io.kith.task` lists them.\n");
+  print(std::string("All volumes, ") + kConfigPath + " and " + config.data_dir +
+        " are kept. `kith install` brings this host back.\n");
+  return {};
+}
+
+Status hand_over_at_shutdown(const std::string& socket) {
+  if (!host_is_shutting_down()) return {};
+  const auto config = load_config(kConfigPath);
+  const AgentClient agent(socket.empty() && config ? config->api.socket : socket_path(socket));
+  const auto nodes = ask_list(agent, "/kith/v1/nodes");
+  if (!nodes) return fail(nodes.error());
+  const auto takes_tasks = [](const Json& node) {
+    return !node.value("self", false) && text_of(member(node, "state")) == "ready" &&
+           text_of(member(node, "availability")) == "active";
+  };
+  if (std::none_of(nodes->begin(), nodes->end(), takes_tasks)) return {};
+  const auto answer = agent.ask("POST", "/kith/v1/leave?shutdown=1", {}, AgentClient::kForEver);
+  return answer ? Status{} : fail(answer.error());
+}
+
+}  // namespace
+
+int invite(const std::string& config_path) {
+  return exit_status(print_invitation(config_path));
+}
+
+int uninstall() {
+  return exit_status(remove_installation());
+}
+
+int hand_over(const std::string& socket) {
+  return exit_status(hand_over_at_shutdown(socket));
+}
+
+}  // namespace kith::setup

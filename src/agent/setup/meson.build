@@ -1,0 +1,10 @@
+unit_files = files('../../../config/kith.service', '../../../config/kith-copier.service')
+embedded_units = custom_target('embedded_units', input: unit_files, output: 'units.cc',
+  command: [import('python').find_installation(), files('embed_units.py'), '@INPUT@', '@OUTPUT@'])
+
+setup_lib = static_library('setup',
+  files('docker_context.cc', 'file_changes.cc', 'install.cc', 'invitation.cc', 'layout.cc', 'membership.cc', 'preflight.cc', 'systemd.cc'),
+  embedded_units,
+  include_directories: inc, implicit_include_directories: false, override_options: small + unoptimized,
+  dependencies: [base, io, json])
+setup = declare_dependency(link_with: setup_lib, include_directories: inc, dependencies: [config, cli, gossip, volumes])

@@ -1,0 +1,21 @@
+#pragma once
+
+#include <string>
+#include <vector>
+
+#include "base/result.h"
+#include "volumes/tree/files.h"
+
+namespace kith::setup {
+
+/// Checks for root and systemd. The result keeps other installations waiting while it lives.
+[[nodiscard]] Result<volumes::Fd> take_host(const std::string& command);
+
+/// Its output. A status other than 0 is a failure, with what the program said.
+[[nodiscard]] Result<std::string> output_of(const std::vector<std::string>& words);
+[[nodiscard]] Status systemctl(std::vector<std::string> words);
+/// A property of kith.service; empty if systemd does not answer.
+[[nodiscard]] std::string unit_property(const std::string& name);
+[[nodiscard]] bool host_is_shutting_down();
+
+}  // namespace kith::setup

@@ -1,0 +1,28 @@
+#pragma once
+
+#include <functional>
+#include <optional>
+#include <string>
+
+namespace kith {
+
+struct InstallOptions {
+  std::optional<std::string> join;  ///< the file with the invitation; `-` is standard input
+  std::string cluster;              ///< empty: not given, as are the next two
+  std::string name;
+  std::string address;
+  bool witness = false;
+  bool force = false;
+  bool context = false;
+  bool no_context = false;
+};
+
+/// The commands that set a host up. Each returns the exit status.
+struct SetupHooks {
+  std::function<int(const InstallOptions&)> install;
+  std::function<int()> uninstall;
+  std::function<int(const std::string& config)> invite;
+  std::function<int(const std::string& socket)> hand_over;
+};
+
+}  // namespace kith
