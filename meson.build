@@ -19,7 +19,20 @@ add_project_arguments(
 add_project_arguments(cxx.get_supported_arguments('-Wno-maybe-uninitialized'), language: 'cpp')
 # With _GLIBCXX_ASSERTIONS it also reports overlaps in plain string concatenation.
 add_project_arguments(cxx.get_supported_arguments('-Wno-restrict'), language: 'cpp')
+# The optimiser's warnings differ with each version of g++, and many are false. They stop only the build with Debian 12's.
+if cxx.get_id() == 'gcc' and cxx.version().version_compare('>= 13')
+  foreach warning : ['array-bounds', 'stringop-overflow', 'stringop-overread', 'free-nonheap-object', 'use-after-free', 'dangling-pointer',
+                     'format-truncation', 'alloc-size-larger-than', 'nonnull', 'uninitialized']
+    add_project_arguments(cxx.get_supported_arguments('-Wno-error=' + warning), language: 'cpp')
+  endforeach
+endif
 add_project_arguments('-DKITH_VERSION="@0@"'.format(meson.project_version()), language: 'cpp')
+
+# Hosts of one cluster must compute the same results, whatever their processors. ARM's char is unsigned, and its compilers fuse
+# multiplications with additions.
+if host_machine.cpu_family() != 'x86_64'
+  add_project_arguments('-fsigned-char', '-ffp-contract=off', '-Wno-psabi', language: ['c', 'cpp'])
+endif
 
 add_project_arguments('-fstack-protector-strong', language: ['c', 'cpp'])
 add_project_arguments('-D_GLIBCXX_ASSERTIONS', language: 'cpp')
@@ -48,7 +61,7 @@ endif
 # Under sanitizers, compiling takes longer than all the tests: CONTRIBUTING.md, "The build".
 sanitized = get_option('b_sanitize') != 'none'
 unoptimized = sanitized ? ['optimization=0'] : []
-unity = sanitized ? ['unity=on', 'unity_size=16'] : []
+unity = sanitized or get_option('optimization') == '0' ? ['unity=on', 'unity_size=16'] : []
 if sanitized
   # A report needs lines and no types. Unity files name their parts by full paths, which ccache must not see.
   add_project_arguments('-g1', '-fmacro-prefix-map=@0@/='.format(meson.project_build_root()), language: 'cpp')
@@ -74,4 +87,5 @@ if static
 endif
 
 subdir('src')
+subdir('packaging')
 subdir('tests')

@@ -69,10 +69,11 @@ def _debian_mirror() -> str:
     return mirrors[0]
 
 
-def unpack_debian(suite: str, packages: Iterable[str], root: Path, dependencies: bool = False, omit: tuple[str, ...] = ()) -> None:
+def unpack_debian(suite: str, packages: Iterable[str], root: Path, dependencies: bool = False, omit: tuple[str, ...] = (),
+                  architecture: str | None = None) -> None:
     """Unpacks packages of a Debian suite into `root`. Installs nothing and leaves the machine's package lists alone.
 
-    `omit`: prefixes of the names of dependencies to leave out.
+    `omit`: prefixes of the names of dependencies to leave out. `architecture`: Debian's name for another than the machine's.
     """
     with tempfile.TemporaryDirectory(dir=cache_folder()) as name:
         state = Path(name)
@@ -83,6 +84,8 @@ def unpack_debian(suite: str, packages: Iterable[str], root: Path, dependencies:
         settings = {"Dir::Etc::SourceList": state / "sources.list", "Dir::Etc::SourceParts": "/dev/null", "Dir::Cache": state,
                     "Dir::State::Lists": state / "lists", "Dir::State::status": state / "status", "APT::Sandbox::User": "root",
                     "Dir::Cache::pkgcache": "pkgcache.bin", "Acquire::Retries": 2}
+        if architecture:
+            settings |= {"APT::Architecture": architecture, "APT::Architectures": architecture}
         apt = ["apt-get", "-qq", *(f"-o{key}={value}" for key, value in settings.items())]
         output_of(*apt, "update", "--error-on=any")
         if dependencies:

@@ -1,0 +1,100 @@
+"""Builds kith for the processors of a release, with Debian's cross compilers and libraries."""
+
+import dataclasses
+import os
+import platform
+import subprocess
+import sys
+from collections.abc import Sequence
+from pathlib import Path
+
+ROOT = Path(__file__).resolve().parent.parent
+sys.path.insert(0, str(ROOT / "tests" / "lab"))
+
+from downloads import cached, output_of, unpack_debian  # noqa: E402
+
+# What meson finds through pkg-config. The other libraries are headers or sources, and the machine's own serve every processor.
+SYSROOT_PACKAGES = ("libuv1-dev", "libsodium-dev", "libyaml-cpp-dev", "libc-ares-dev", "libsqlite3-dev", "zlib1g-dev", "libxxhash-dev",
+                    "nlohmann-json3-dev", "libcli11-dev")
+
+
+@dataclasses.dataclass(frozen=True)
+class Target:
+    name: str  # in the name of a tarball
+    debian: str
+    triplet: str
+    family: str  # meson's and qemu's name
+    link: str = "static-pie"
+    flags: tuple[str, ...] = ()
+
+    @property
+    def native(self) -> bool:
+        return output_of("dpkg", "--print-architecture").strip() == self.debian
+
+    @property
+    def emulator(self) -> list[str]:
+        """What to put before a program of this target in order to run it here."""
+        return [] if self.native else [f"qemu-{self.family}-static", "-L", f"/usr/{self.triplet}"]
+
+
+TARGETS = {target.name: target for target in (
+    Target("x86-64", "amd64", "x86_64-linux-gnu", "x86_64"),
+    Target("arm64", "arm64", "aarch64-linux-gnu", "aarch64"),
+    # Its C library has no start file for static PIE. Users' files may be dated after 2038.
+    Target("armv7", "armhf", "arm-linux-gnueabihf", "arm", link="static", flags=("-D_TIME_BITS=64",)),
+)}
+
+
+def sysroot(target: Target) -> Path:
+    """Unpacked instead of installed, because some packages of two architectures conflict."""
+    suite = platform.freedesktop_os_release()["VERSION_CODENAME"]
+    return Path(cached(f"sysroot-{target.debian}", (suite, SYSROOT_PACKAGES),
+                       lambda folder: unpack_debian(suite, SYSROOT_PACKAGES, folder, architecture=target.debian)))
+
+
+def cross_file(target: Target) -> str:
+    root = sysroot(target)
+    flags = ["-isystem", f"{root}/usr/include", "-isystem", f"{root}/usr/include/{target.triplet}", *target.flags]
+    return f"""[binaries]
+c = ['ccache', '{target.triplet}-gcc']
+cpp = ['ccache', '{target.triplet}-g++']
+ar = '{target.triplet}-ar'
+strip = '{target.triplet}-strip'
+pkgconfig = 'pkg-config'
+exe_wrapper = {target.emulator}
+[built-in options]
+c_args = {list(target.flags)}
+cpp_args = {flags}
+cpp_link_args = ['-L{root}/usr/lib/{target.triplet}']
+[properties]
+sys_root = '{root}'
+pkg_config_libdir = ['{root}/usr/lib/{target.triplet}/pkgconfig', '{root}/usr/share/pkgconfig']
+needs_exe_wrapper = true
+[host_machine]
+system = 'linux'
+cpu_family = '{target.family}'
+cpu = '{target.family}'
+endian = 'little'
+"""
+
+
+def build_folder(target: Target, draft: bool) -> Path:
+    return ROOT / f"build-{'draft' if draft and not target.native else 'release'}-{target.name}"
+
+
+def build(target: Target, programs: Sequence[str], draft: bool = False) -> Path:
+    """Returns the build folder. `draft`: cross builds are not optimised, and take a third of the time."""
+    folder = build_folder(target, draft)
+    if not (folder / "build.ninja").exists():
+        folder.mkdir(exist_ok=True)
+        options = ["--prefix=/usr", f"-Dlink={target.link}", f"-Db_pie={str(target.link == 'static-pie').lower()}"]
+        if not target.native:
+            (folder / "cross.ini").write_text(cross_file(target))
+            # A 32-bit compiler warns of every index that is computed in 64 bits.
+            options += ["--cross-file", str(folder / "cross.ini"), "-Dwerror=false"]
+            if draft:
+                options += ["-Doptimization=0"]
+        subprocess.run(["meson", "setup", folder, ROOT, *options], check=True)
+    jobs = os.environ.get("KITH_JOBS") or str(os.cpu_count())
+    subprocess.run(["ninja", "-C", folder, "-j", jobs, "-k", "0", *programs], check=True)
+    return folder
