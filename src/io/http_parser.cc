@@ -1,6 +1,10 @@
 #include "io/http_parser.h"
 
+#if __has_include(<llhttp/llhttp.h>)
 #include <llhttp/llhttp.h>
+#else
+#include <llhttp.h>
+#endif
 
 #include <string>
 

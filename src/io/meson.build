@@ -1,17 +1,19 @@
-# llhttp comes as C sources (Debian: node-llhttp), not as a library.
+# Debian 12 has llhttp as C sources (node-llhttp), and Debian 13 as a library (libllhttp-dev).
 llhttp_prefix = get_option('llhttp_prefix')
 llhttp_sources = []
 foreach name : ['llhttp.c', 'http.c', 'api.c']
   llhttp_sources += llhttp_prefix / 'llhttp' / name
 endforeach
-if not import('fs').exists(llhttp_sources[0])
-  error('llhttp\'s sources are not in @0@; install node-llhttp or set -Dllhttp_prefix'.format(llhttp_prefix))
+if import('fs').exists(llhttp_sources[0])
+  llhttp_lib = static_library('llhttp', llhttp_sources,
+    c_args: ['-I' + llhttp_prefix / 'include/llhttp', '-DLLHTTP_STRICT_MODE=1', '-w'],
+    override_options: ['warning_level=0', 'werror=false'], implicit_include_directories: false)
+  llhttp = declare_dependency(link_with: llhttp_lib,
+    compile_args: ['-isystem' + llhttp_prefix / 'include', '-DLLHTTP_STRICT_MODE=1'])
+else
+  llhttp = dependency('libllhttp', static: static, include_type: system,
+    not_found_message: 'install libllhttp-dev or node-llhttp, or set -Dllhttp_prefix')
 endif
-llhttp_lib = static_library('llhttp', llhttp_sources,
-  c_args: ['-I' + llhttp_prefix / 'include/llhttp', '-DLLHTTP_STRICT_MODE=1', '-w'],
-  override_options: ['warning_level=0', 'werror=false'], implicit_include_directories: false)
-llhttp = declare_dependency(link_with: llhttp_lib,
-  compile_args: ['-isystem' + llhttp_prefix / 'include', '-DLLHTTP_STRICT_MODE=1'])
 
 io_lib = static_library('io',
   files('address.cc', 'command.cc', 'connect.cc', 'handover.cc', 'http.cc', 'http_client.cc', 'http_connection.cc',
