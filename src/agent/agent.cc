@@ -10,6 +10,8 @@
 #include <utility>
 
 #include "agent/agent_copies.h"
+#include "agent/agent_lan.h"
+#include "agent/agent_names.h"
 #include "agent/cluster_socket.h"
 #include "agent/debug_log.h"
 #include "agent/host_address.h"
@@ -94,6 +96,7 @@ Agent::~Agent() {
   copies_.reset();
   docker_.reset();
   guard_.reset();
+  lan_.reset();
   traffic_.reset();
   overlay_.reset();
 }
@@ -208,9 +211,12 @@ Status Agent::start() {
   open_storage(identity);
   std::vector<BoundSocket> inherited = inherited_sockets();
   const BoundSocket api_socket = take_unix_socket(inherited);
-  dns_ = std::make_unique<DnsServer>(loop_, node_->names(), Rng(draw()),
-                                     DnsServer::Options{.inherited = std::move(inherited)});
-  paths_ = std::make_unique<PathDriver>(loop_, Rng(draw()));
+  names_ = std::make_unique<AgentNames>(loop_, node_->names(), Rng(draw()), std::move(inherited));
+  const auto tell_node = [this](const OverlayEvent& event) {
+    node_->overlay(event, wake(), effects_);
+    soon();
+  };
+  paths_ = std::make_unique<PathDriver>(loop_, Rng(draw()), tell_node);
 
   ApiConfig api;
   api.socket = config_.api.socket;
@@ -229,18 +235,23 @@ Status Agent::start() {
       loop_, *this, *api_, load_logins(config_.data_dir),
       [folder = config_.data_dir](const std::string& text) { return save_logins(folder, text); });
   if (!config_.engine.docker_socket.empty()) {
-    auto overlay = OverlayDriver::open(loop_, config_.engine.docker_socket, address_,
-                                       [this](const OverlayEvent& event) {
-                                         traffic_->look_at_bridges();
-                                         node_->overlay(event, wake(), effects_);
-                                         soon();
-                                       });
+    auto overlay =
+        OverlayDriver::open(loop_, config_.engine.docker_socket, address_,
+                            [this, tell_node](const OverlayEvent& event) {
+                              traffic_->look_at_bridges();
+                              if (const auto* listed = std::get_if<HostContainers>(&event))
+                                names_->containers_listed(listed->containers);
+                              tell_node(event);
+                            });
     if (!overlay) return fail(overlay.error());
     overlay_ = std::move(*overlay);
+    lan_ = std::make_unique<AgentLan>(loop_, node_->catalog(), config_.engine.docker_socket,
+                                      tell_node);
     open_cluster_socket();
     traffic_ = std::make_unique<TrafficDriver>(
         loop_, config_.overlay.shortcut,
         [this, known = TrafficDriver::State{}](const TrafficDriver::State& state) mutable {
+          names_->traffic_changed(state);
           if (state.shortcut != known.shortcut && !state.shortcut.empty())
             log_line(LogLevel::kInfo, state.shortcut);
           const bool same = state.fault == known.fault && state.leads == known.leads;
@@ -332,6 +343,8 @@ std::string Agent::run() {
                                              cluster_socket_->observe(event);
                                              if (const auto* up = std::get_if<EngineUp>(&event)) {
                                                overlay_->engine_up(up->info.api_version);
+                                               lan_->engine_up(up->info.api_version);
+                                               names_->engine_up(config_.engine.docker_socket);
                                                host_checks_.engine_up(*up);
                                                storage_->engine_up(*up);
                                                copies_->engine_up(*up);
@@ -427,7 +440,8 @@ void Agent::carry_out() {
   for (const CopierCommand& command : effects.copier) copies_->link().run(command);
   if (overlay_ && effects.overlay) overlay_->make(std::move(*effects.overlay));
   if (effects.paths) paths_->set(std::move(*effects.paths));
-  if (effects.names) dns_->serve(effects.names->addresses, effects.names->known);
+  if (lan_) lan_->carry_out(effects);
+  if (effects.names) names_->serve(*effects.names);
   if (effects.names) others_known_ = effects.names->known;
   if (cluster_socket_) cluster_socket_->records_at({node_->observed().root(), others_known_});
   if (traffic_ && effects.traffic && !stopping_) traffic_->want(std::move(*effects.traffic));
@@ -514,7 +528,8 @@ std::string Agent::leftovers() const {
   std::string out;
   const auto add = [&out](const std::string& what) { out += (out.empty() ? "" : "; ") + what; };
   if (docker_ && docker_->removing()) add("containers (docker ps -a --filter label=io.kith.task)");
-  if (overlay_ && (overlay_->removing() || (node_->left_clean() && !overlay_->evicted())))
+  if (overlay_ &&
+      (overlay_->removing() || lan_->removing() || (node_->left_clean() && !overlay_->evicted())))
     add("networks (docker network ls --filter label=io.kith.network; does Docker answer?)");
   if (traffic_ && !traffic_->settled())
     add("rules: " +

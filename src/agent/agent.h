@@ -22,7 +22,6 @@
 #include "io/udp.h"
 #include "io/worker.h"
 #include "node/node.h"
-#include "overlay/dns/dns_server.h"
 #include "overlay/nat/traffic_driver.h"
 #include "overlay/vxlan/overlay_driver.h"
 #include "overlay/vxlan/path_driver.h"
@@ -31,6 +30,8 @@
 namespace kith {
 
 class AgentCopies;
+class AgentLan;
+class AgentNames;
 class ClusterSocket;
 class Dashboard;
 
@@ -78,6 +79,7 @@ class Agent final : public Cluster {
   void create_network(NewNetwork network, Created done) override;
   void look_at_networks(std::function<void()> done) override;
   void remove_network(std::string_view id, Done done) override;
+  void test_paths() override { paths_->retest(); }
   [[nodiscard]] std::vector<Status> rehearse(std::vector<StackEdit> edits) override;
   [[nodiscard]] bool may_use(std::string_view feature) const override {
     return node_->may_use(feature);
@@ -166,7 +168,8 @@ class Agent final : public Cluster {
   [[nodiscard]] std::vector<ImagePeer> image_peers(const std::string& image);
   void save(Persist persist);
   void warn_of_keys() const;
-  void report_names(StatusReport& report) const;
+  /// Makes the edit unless another device has a floating address that it names.
+  void edit_service(const std::string& spec_json, Edit change, Created done);
   void report_paths(StatusReport& report) const;
   void publish(const ClusterEvent& event);
   void edit(Edit edit, Created done);
@@ -201,7 +204,8 @@ class Agent final : public Cluster {
   std::unique_ptr<AgentCopies> copies_;
   std::unique_ptr<AgentStorage> storage_;
   std::unique_ptr<OverlayDriver> overlay_;
-  std::unique_ptr<DnsServer> dns_;
+  std::unique_ptr<AgentNames> names_;
+  std::unique_ptr<AgentLan> lan_;  ///< null on a witness
   std::unique_ptr<TrafficDriver> traffic_;
   std::unique_ptr<PathDriver> paths_;
   std::unique_ptr<ApiServer> api_;

@@ -3,6 +3,8 @@
 #include <utility>
 
 #include "agent/agent.h"
+#include "agent/agent_lan.h"
+#include "agent/agent_names.h"
 #include "agent/cluster_socket.h"
 #include "agent/log.h"
 #include "api/health/disk_use.h"
@@ -21,30 +23,10 @@ Cluster::Created then_done(Then done) {
 
 }  // namespace
 
-/// Of the questions that were answered, and of those that cannot come.
-void Agent::report_names(StatusReport& report) const {
-  const DnsCounters& count = dns_->responder().counters();
-  report.counters["dns_queries"] = count.queries;
-  report.counters["dns_known"] = count.known;
-  report.counters["dns_no_such_name"] = count.no_such_name;
-  report.counters["dns_forwarded"] = count.forwarded;
-  report.counters["dns_cached"] = count.cached;
-  report.counters["dns_unanswered"] = count.unanswered;
-  report.counters["dns_malformed"] = count.malformed;
-  report.counters["dns_refused"] = count.refused;
-  report.counters["dns_unsent"] = dns_->unsent();
-  for (const auto& [address, fault] : dns_->faults())
-    report.warnings.push_back(
-        "DNS does not work in containers: " + fault +
-        ". If a DNS server on this host listens on all addresses, restrict it: dnsmasq with "
-        "bind-dynamic, unbound with interface, named with listen-on, a container with the host's "
-        "address, as in -p 192.168.1.5:53:53/udp");
-}
-
 void Agent::report_paths(StatusReport& report) const {
   for (const PathState& path : paths_->states()) {
     report.paths.push_back(
-        {path.peer.name, path.peer.network, path.peer.mtu, path.tested, path.passes});
+        {path.peer.name, path.peer.network, path.peer.mtu, path.tested, path.passes, path.testing});
     if (path.faulty())
       report.warnings.push_back(path_fault_text(path, config_.overlay.port, address_));
   }
@@ -55,7 +37,8 @@ void Agent::report_paths(StatusReport& report) const {
 StatusReport Agent::status() const {
   StatusReport report = node_->status(read_now());
   report.counters["datagrams_unsent"] = udp_->dropped();
-  report_names(report);
+  names_->report(report);
+  if (lan_) lan_->report(report);
   report_paths(report);
   host_checks_.report(config_, read_now().mono, report);
   for (const DiskUse& disk : storage_->disks())
@@ -75,6 +58,11 @@ StatusReport Agent::status() const {
                               ". Remove that file once your services are listed again");
   if (traffic_ && !traffic_->state().fault.empty())
     report.warnings.push_back(traffic_fault(traffic_->state()));
+  if (traffic_ && !traffic_->state().ipv6.empty())
+    report.notes.push_back(
+        "published ports do not answer over IPv6, which needs the kernel modules nft_tproxy and "
+        "nft_fib_ipv6: " +
+        traffic_->state().ipv6);
   for (const std::string& warning : config_.warnings) report.warnings.push_back(warning);
   return report;
 }
@@ -105,8 +93,7 @@ std::vector<ConflictEntry> Agent::conflicts() const {
 }
 Result<NameReport> Agent::name(std::string_view name, std::string_view network) const {
   auto report = node_->name(name, network);
-  if (report)
-    for (const Endpoint& one : dns_->responder().resolvers()) report->resolvers.push_back(one.host);
+  if (report) report->resolvers = names_->upstream_servers();
   return report;
 }
 std::string Agent::engine_socket() const {
@@ -125,14 +112,25 @@ void Agent::edit(Edit edit, Created done) {
   soon();
 }
 
+void Agent::edit_service(const std::string& spec_json, Edit change, Created done) {
+  if (!lan_) return edit(std::move(change), std::move(done));
+  lan_->check_floating(
+      spec_json, [this, asked = std::move(change), then = std::move(done)](const Status& free) {
+        if (free)
+          edit(asked, then);
+        else
+          then(fail(free.error()));
+      });
+}
+
 void Agent::create_service(std::string spec_json, Created done) {
-  edit(CreateService{std::move(spec_json)}, std::move(done));
+  edit_service(spec_json, CreateService{spec_json}, std::move(done));
 }
 
 void Agent::update_service(std::string_view id, uint64_t expected_index, std::string spec_json,
                            bool rollback, Done done) {
-  edit(UpdateService{std::string(id), expected_index, std::move(spec_json), rollback},
-       then_done(std::move(done)));
+  edit_service(spec_json, UpdateService{std::string(id), expected_index, spec_json, rollback},
+               then_done(std::move(done)));
 }
 
 void Agent::remove_service(std::string_view id, Done done) {

@@ -15,6 +15,7 @@
 #include <cstring>
 
 #include "io/address.h"
+#include "overlay/lan/lan_links.h"
 #include "overlay/plan/forwarding.h"
 
 namespace kith {
@@ -115,6 +116,7 @@ std::vector<HostAddress> host_addresses() {
   if (getifaddrs(&list) != 0) return all;
   for (const ifaddrs* at = list; at != nullptr; at = at->ifa_next) {
     if (at->ifa_addr == nullptr || (at->ifa_flags & IFF_UP) == 0) continue;
+    if (std::string_view(at->ifa_name).ends_with(kFloatingSuffix)) continue;
     char text[INET6_ADDRSTRLEN];
     if (at->ifa_addr->sa_family == AF_INET) {
       const auto* v4 = reinterpret_cast<const sockaddr_in*>(at->ifa_addr);

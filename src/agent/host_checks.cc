@@ -54,7 +54,7 @@ void HostChecks::report_firewall(const Config& config, Instant now, StatusReport
           subject + "; it must accept port " + std::to_string(config.gossip.port) +
           " (TCP and UDP) and UDP port " + std::to_string(config.overlay.port) +
           " from the other hosts, and needs the rule `iifname \"kbr*\" th dport { 53, " +
-          std::to_string(kPathPort) + " } accept`");
+          std::to_string(kPathPort) + ", " + std::to_string(kResolverTcpPort) + " } accept`");
     else if (chain.blocks_ports && if_nametoindex(ingress.c_str()) != 0)
       out.warnings.push_back(subject + " and blocks published ports" + kForwardFix);
     else if (engine_.info.up)

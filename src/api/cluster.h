@@ -95,6 +95,8 @@ class Cluster : public ClusterReader {
   virtual void create_network(NewNetwork network, Created done) = 0;
   /// Calls back when `networks` knows of the containers that this host's engine has by now.
   virtual void look_at_networks(std::function<void()> done) = 0;
+  /// Tests the paths to the other hosts now. `status` shows them as `testing` until that is done.
+  virtual void test_paths() {}
   /// kInvalid, with the names: services or containers use it.
   virtual void remove_network(std::string_view id, Done done) = 0;
   /// What becomes of each if all are made in this order, as far as one can tell. Nothing changes.

@@ -14,7 +14,7 @@ bool same_letters(std::string_view a, std::string_view b) {
 }
 
 // Counts before anything is built of it. What is malformed is left to the parser.
-Status check_limits(std::string_view text) {
+Status check_limits(std::string_view text, size_t max_values) {
   size_t depth = 0;
   size_t values = 0;
   bool in_string = false;
@@ -32,17 +32,17 @@ Status check_limits(std::string_view text) {
     if (depth > kMaxJsonDepth)
       return fail(ErrorCode::kInvalid,
                   "JSON is nested deeper than " + std::to_string(kMaxJsonDepth) + " levels");
-    if (values > kMaxJsonValues)
+    if (values > max_values)
       return fail(ErrorCode::kInvalid,
-                  "JSON holds more than " + std::to_string(kMaxJsonValues) + " values");
+                  "JSON holds more than " + std::to_string(max_values) + " values");
   }
   return {};
 }
 
 }  // namespace
 
-Result<Json> parse_json(std::string_view text) {
-  if (auto limits = check_limits(text); !limits) return fail(limits.error());
+Result<Json> parse_json(std::string_view text, size_t max_values) {
+  if (auto limits = check_limits(text, max_values); !limits) return fail(limits.error());
   try {
     return Json::parse(text);
   } catch (const Json::exception& e) {

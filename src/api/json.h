@@ -17,7 +17,7 @@ constexpr size_t kMaxJsonDepth = 64;
 constexpr size_t kMaxJsonValues = 8192;
 
 /// kInvalid on garbage, on what is not UTF-8, and past the limits above. Never throws.
-[[nodiscard]] Result<Json> parse_json(std::string_view text);
+[[nodiscard]] Result<Json> parse_json(std::string_view text, size_t max_values = kMaxJsonValues);
 /// Never throws; what is not UTF-8 is replaced.
 [[nodiscard]] std::string dump(const Json& value);
 

@@ -1,6 +1,6 @@
 api_lib = static_library('api',
   files('api_server.cc', 'container_names.cc', 'native/backup_api.cc', 'native/check_api.cc', 'docker/docker_api.cc', 'docker/docker_cluster.cc', 'docker/docker_data.cc', 'docker/docker_elsewhere.cc',
-        'docker/docker_distribution.cc', 'docker/docker_json.cc', 'docker/docker_networks.cc', 'docker/docker_routes.cc', 'network_json.cc',
+        'docker/docker_distribution.cc', 'docker/docker_json.cc', 'docker/docker_networks.cc', 'docker/docker_routes.cc', 'network_json.cc', 'port_ranges.cc',
         'docker/engine_memory.cc', 'event_stream.cc', 'filters.cc', 'validate/home_check.cc', 'validate/image_reference.cc', 'json.cc',
         'health/disk_use.cc', 'health/health_json.cc', 'health/host_loss.cc', 'health/service_health.cc', 'native/conflicts_api.cc',
         'images/image_choice.cc', 'images/image_lookups.cc', 'images/image_resolver.cc', 'images/resolve_api.cc', 'images/spec_pinner.cc',

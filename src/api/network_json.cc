@@ -78,6 +78,19 @@ bool labels_allow_prune(const Filters& filters, const std::map<std::string, std:
          !(filters.has("label!") && filters.labels("label!", labels));
 }
 
+std::string driver_of(const NetworkDoc& doc) {
+  return doc.lan ? doc.lan->driver : "overlay";
+}
+
+void show_lan(const NetworkDoc& doc, Json& out) {
+  out["Options"] = text_map(doc.options);
+  out["ConfigFrom"]["Network"] = doc.lan->config_from;
+  Json& config = out["IPAM"]["Config"];
+  if (doc.lan->range) config[0]["IPRange"] = doc.lan->range->text();
+  if (!doc.lan->reserved.empty()) config[0]["AuxiliaryAddresses"] = text_map(doc.lan->reserved);
+  if (!doc.lan->config_from.empty()) config = Json::array();
+}
+
 Json network_object(const NetworkEntry& network, bool whole) {
   const NetworkDoc& doc = network.doc;
   Json options = text_map(doc.options);
@@ -86,7 +99,7 @@ Json network_object(const NetworkEntry& network, bool whole) {
               {"Id", doc.id},
               {"Created", rfc3339(doc.created)},
               {"Scope", "swarm"},
-              {"Driver", "overlay"},
+              {"Driver", driver_of(doc)},
               {"EnableIPv6", false},
               {"IPAM",
                {{"Driver", "default"},
@@ -101,6 +114,7 @@ Json network_object(const NetworkEntry& network, bool whole) {
               {"Containers", Json::object()},
               {"Options", std::move(options)},
               {"Labels", text_map(doc.labels)}};
+  if (doc.lan) show_lan(doc, out);
   if (!whole) return out;
   const std::string bits = "/" + std::to_string(doc.subnet.bits);
   for (const NetworkEntry::Container& one : network.containers)
@@ -149,6 +163,27 @@ Answer<void> check_options(const std::map<std::string, std::string>& options) {
   return {};
 }
 
+/// The part of a LAN's subnet that containers get.
+Answer<void> read_lan_pool(const Json& config, NewNetwork& out) {
+  if (const std::string range = text_of(member(config, "IPRange")); !range.empty()) {
+    // Docker also takes an address within the range before the slash.
+    const size_t slash = std::min(range.find('/'), range.size());
+    const auto address = Ipv4::parse(range.substr(0, slash));
+    const auto size = Ipv4Prefix::parse("0.0.0.0" + range.substr(slash));
+    if (address && size) out.lan->range = Ipv4Prefix::around(*address, size->bits);
+    if (!out.lan->range || !out.subnet || !out.subnet->contains(*out.lan->range))
+      return invalid("invalid ip-range " + range + ": it must be a part of the subnet");
+  }
+  auto reserved = text_map(at(config, "AuxiliaryAddresses"), "AuxiliaryAddresses");
+  if (!reserved) return tl::unexpected(reserved.error());
+  for (const auto& [name, text] : *reserved)
+    if (const auto address = Ipv4::parse(text);
+        !address || !out.subnet || !out.subnet->contains(*address))
+      return invalid("invalid auxiliary address " + text + ": it must be an address of the subnet");
+  out.lan->reserved = std::move(*reserved);
+  return {};
+}
+
 Answer<void> read_ipam(const Json& ipam, NewNetwork& out) {
   const std::string driver = text_of(member(ipam, "Driver"));
   if (!driver.empty() && driver != "default")
@@ -159,10 +194,12 @@ Answer<void> read_ipam(const Json& ipam, NewNetwork& out) {
   const Json& configs = at(ipam, "Config");
   if (configs.is_null() || configs.empty()) return {};
   if (!configs.is_array() || configs.size() != 1)
-    return refuse(400, "IPAM.Config: an overlay network has one IPv4 subnet");
+    return refuse(400, out.lan ? "IPAM.Config: a network of the cluster has one IPv4 subnet"
+                               : "IPAM.Config: an overlay network has one IPv4 subnet");
   const Json& config = configs.front();
   for (const char* field : {"IPRange", "AuxiliaryAddresses", "AuxAddress"})
-    if (const Json& asked = at(config, field); !asked.is_null() && !asked.empty() && asked != "")
+    if (const Json& asked = at(config, field);
+        !out.lan && !asked.is_null() && !asked.empty() && asked != "")
       return refuse(400, "IPAM.Config." + std::string(field) +
                              ": kith gives each host a part of the subnet; leave it out");
   const std::string subnet = text_of(member(config, "Subnet"));
@@ -177,13 +214,13 @@ Answer<void> read_ipam(const Json& ipam, NewNetwork& out) {
     if (!out.gateway || !out.subnet || !out.subnet->contains(*out.gateway))
       return invalid("invalid gateway " + gateway + ": it must be an address of the subnet");
   }
-  return {};
+  return out.lan ? read_lan_pool(config, out) : Answer<void>();
 }
 
-/// Docker's rule; null: none of these.
+/// Docker's rule; null: none of these, or one that the engine attaches containers to by itself.
 const NetworkEntry* find_entry(const std::vector<NetworkEntry>& networks, std::string_view key) {
   const auto found = find_network(networks, key);
-  return found ? *found : nullptr;
+  return found && !(*found)->doc.lan ? *found : nullptr;
 }
 
 }  // namespace
@@ -199,7 +236,11 @@ std::optional<std::string> merged_networks(std::string_view engine,
   Json out = Json::array();
   for (const NetworkEntry& network : networks) out.push_back(network_object(network, false));
   for (const Json& one : *list)
-    if (member(at(one, "Labels"), kNetworkLabel) == nullptr) out.push_back(one);
+    if (member(at(one, "Labels"), kNetworkLabel) == nullptr &&
+        std::ranges::none_of(networks, [&](const NetworkEntry& ours) {
+          return ours.doc.lan && at(one, "Name") == ours.doc.name;
+        }))
+      out.push_back(one);
   return dump(out);
 }
 
@@ -214,7 +255,7 @@ std::vector<NetworkEntry> filter_networks(std::vector<NetworkEntry> networks,
     const bool dangling =
         !filters.has("dangling") || filters.exact("dangling", one.peers.empty() ? "true" : "false");
     return !(name && dangling && filters.prefix("id", one.doc.id) &&
-             filters.exact("driver", "overlay") && filters.exact("scope", "swarm") &&
+             filters.exact("driver", driver_of(one.doc)) && filters.exact("scope", "swarm") &&
              filters.exact("type", "custom") && filters.labels("label", one.doc.labels));
   });
   return networks;
@@ -270,13 +311,18 @@ Answer<NewNetwork> parse_new_network(std::string_view body) {
   NewNetwork out;
   out.name = text_of(member(*json, "Name"));
   if (auto good = check_name(out.name); !good) return tl::unexpected(good.error());
-  if (const std::string driver = text_of(member(*json, "Driver")); driver != "overlay")
-    return refuse(400, "Driver: '" + driver + "' has no scope swarm; use overlay");
+  const std::string driver = text_of(member(*json, "Driver"));
+  if (driver == "macvlan" || driver == "ipvlan")
+    out.lan = LanSettings{driver, text_of(member(at(*json, "ConfigFrom"), "Network"))};
+  else if (driver != "overlay")
+    return refuse(400,
+                  "Driver: '" + driver + "' has no scope swarm; use overlay, macvlan or ipvlan");
   for (const char* field : {"Ingress", "ConfigOnly", "EnableIPv6"})
     if (is_true(at(*json, field)))
       return refuse(400, std::string(field) +
                              ": this version of kith does not support it on overlay networks");
-  if (const Json& from = at(at(*json, "ConfigFrom"), "Network"); !from.is_null() && from != "")
+  if (const Json& from = at(at(*json, "ConfigFrom"), "Network");
+      !out.lan && !from.is_null() && from != "")
     return refuse(400, "ConfigFrom: kith does not support it on overlay networks");
   out.attachable = is_true(at(*json, "Attachable"));
   out.internal = is_true(at(*json, "Internal"));
@@ -284,10 +330,13 @@ Answer<NewNetwork> parse_new_network(std::string_view body) {
   auto options = text_map(at(*json, "Options"), "Options");
   if (!labels) return tl::unexpected(labels.error());
   if (!options) return tl::unexpected(options.error());
-  if (auto good = check_options(*options); !good) return tl::unexpected(good.error());
+  if (auto good = check_options(*options); !good && !out.lan) return tl::unexpected(good.error());
   out.labels = std::move(*labels);
   out.options = std::move(*options);
   if (auto good = read_ipam(at(*json, "IPAM"), out); !good) return tl::unexpected(good.error());
+  if (out.lan && !out.lan->config_from.empty() && (out.subnet || !out.options.empty()))
+    return invalid(
+        "a network with --config-from takes its subnet and options from there; leave them out");
   return out;
 }
 
@@ -299,8 +348,8 @@ NamedNetworks name_networks(std::string_view spec_json, const std::vector<Networ
   if (!task.contains("Networks") || !task["Networks"].is_array()) return out;
   for (Json& network : task["Networks"]) {
     const std::string target = text_of(member(network, "Target"));
-    if (const NetworkEntry* entry = find_entry(networks, target))
-      network["Target"] = entry->doc.id;
+    if (const auto entry = find_network(networks, target))
+      network["Target"] = (*entry)->doc.id;
     else
       out.local.push_back(target);
   }
@@ -325,7 +374,8 @@ std::string with_network_ids(std::string engine, const std::vector<NetworkEntry>
     for (const NetworkEntry& network : networks) {
       const auto id =
           Json::json_pointer("/NetworkSettings/Networks") / network.doc.name / "NetworkID";
-      if (container.contains(id) && container[id] != "") container[id] = network.doc.id;
+      if (!network.doc.lan && container.contains(id) && container[id] != "")
+        container[id] = network.doc.id;
     }
   };
   if (shown.is_array())
@@ -372,6 +422,7 @@ Answer<std::vector<AttachWish>> wished_networks(std::string_view body,
     if (!one.mac) one.mac = Mac::parse(mac);
     for (const Json& alias : at(endpoint, "Aliases"))
       if (alias.is_string()) one.aliases.push_back(alias.get<std::string>());
+    one.own_dns = !at(at(*json, "HostConfig"), "Dns").empty();
     out.push_back(std::move(one));
   };
   if (connect_to != nullptr) {

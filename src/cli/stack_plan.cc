@@ -5,6 +5,7 @@
 #include <optional>
 
 #include "api/native/check_api.h"
+#include "api/port_ranges.h"
 #include "cli/socket_hint.h"
 #include "cli/spec_diff.h"
 #include "cli/stack_data.h"
@@ -45,6 +46,7 @@ class Planner {
     auto services = ask_list(agent_, "/services");
     if (!services) return fail(services.error());
     services_ = std::move(*services);
+    for (Json& service : services_) fold_ports(service["Spec"]);
     // Those that leave their subnet to the agent get what the others leave.
     for (const bool leave_it : {false, true})
       for (const StackNetwork& network : stack_.networks)

@@ -1,5 +1,7 @@
 // Ports of a service.
 
+#include <arpa/inet.h>
+
 #include <algorithm>
 #include <charconv>
 #include <map>
@@ -12,8 +14,9 @@ namespace kith::compose {
 namespace {
 
 constexpr const char* kShort =
-    "a port mapping; write HOST:CONTAINER or CONTAINER, and append /udp for UDP";
-constexpr int kMaxRange = 256;
+    "a port mapping; write HOST:CONTAINER or CONTAINER, with /udp behind it for UDP";
+/// Docker's API lists ports one by one. A longer list is sent as ranges: api/port_ranges.h.
+constexpr int kMaxListed = 256;
 
 struct Range {
   int first = 0;
@@ -26,7 +29,7 @@ struct Port {
   int published = 0;
   std::string protocol = "tcp";
   std::string mode = "ingress";
-  bool operator==(const Port&) const = default;
+  std::set<std::string> addresses = {};  ///< that it is bound to; "" stands for all
 };
 
 std::optional<int> port_number(std::string_view text) {
@@ -46,9 +49,14 @@ std::optional<Range> port_range(std::string_view text) {
   return Range{*first, *last};
 }
 
-void refuse_address(const Field& from, const std::string& address) {
-  from.refuse(shown(*from.node()) + ": a port cannot be bound to an address (" + address +
-              ") in a cluster; leave the address out, or do not publish the port");
+/// As io.kith.port-addresses has it; empty for all addresses. Nothing if it is no address.
+std::optional<std::string> bind_address(std::string text) {
+  if (text.starts_with('[') && text.ends_with(']')) text = text.substr(1, text.size() - 2);
+  if (text.empty() || text == "0.0.0.0" || text == "::") return "";
+  in6_addr parsed{};
+  if (inet_pton(AF_INET, text.c_str(), &parsed) == 1) return text;
+  if (inet_pton(AF_INET6, text.c_str(), &parsed) == 1) return "[" + text + "]";
+  return std::nullopt;
 }
 
 void read_short(const Field& from, std::vector<Port>& out) {
@@ -65,31 +73,30 @@ void read_short(const Field& from, std::vector<Port>& out) {
   const size_t last = text.rfind(':');
   const auto target = port_range(std::string_view(text).substr(last == text.npos ? 0 : last + 1));
   if (!target) return from.refuse_value(kShort);
+
   std::optional<Range> published = Range{0, 0};
+  std::optional<std::string> address = "";
   if (last != text.npos) {
     text.resize(last);
-    const bool bracket = text.starts_with('[');  // an IPv6 address
-    const size_t address = text.rfind(':');
-    if (address != text.npos) {
-      const std::string host = text.substr(0, address);
-      if (!bracket && std::ranges::count(host, ':') != 0) return from.refuse_value(kShort);
-      const auto of_host = port_range(std::string_view(text).substr(address + 1));
-      if (!of_host && address + 1 != text.size()) return from.refuse_value(kShort);
-      if (!bracket && port_range(host)) return from.refuse_value(kShort);
-      if (host != "0.0.0.0") return refuse_address(from, host);
-      text.erase(0, address + 1);
+    if (const size_t colon = text.rfind(':'); colon != text.npos) {
+      address = bind_address(text.substr(0, colon));
+      text.erase(0, colon + 1);
     }
     published = text.empty() ? Range{0, 0} : port_range(text);
   }
-  if (!published) return from.refuse_value(kShort);
-  if (published->first != 0 && published->count() != target->count())
+  if (!published || !address) return from.refuse_value(kShort);
+  // For one target, Docker publishes the first free port of a range.
+  if (published->first != 0 && published->count() != target->count() && target->count() != 1)
     return from.refuse(shown(*from.node()) + ": the two ranges differ in length");
-  if (target->count() > kMaxRange)
-    return from.refuse(shown(*from.node()) + ": a range holds at most " +
-                       std::to_string(kMaxRange) + " ports");
+  if (published->first == 0 && target->count() > kMaxListed)
+    return from.refuse(shown(*from.node()) + ": a range without published ports holds at most " +
+                       std::to_string(kMaxListed) + " ports; write HOST-RANGE:CONTAINER-RANGE");
   for (int i = 0; i < target->count(); ++i)
-    out.push_back(
-        {target->first + i, published->first == 0 ? 0 : published->first + i, protocol, "ingress"});
+    out.push_back({target->first + i,
+                   published->first == 0 ? 0 : published->first + i,
+                   protocol,
+                   "ingress",
+                   {*address}});
 }
 
 void read_long(const Field& from, std::vector<Port>& out) {
@@ -101,43 +108,107 @@ void read_long(const Field& from, std::vector<Port>& out) {
   const Field published = from["published"];
   if (const auto text = published.text()) {
     const auto range = port_range(*text);
-    if (*text != "0" && !text->empty() && (!range || range->count() != 1))
+    if (*text != "0" && !text->empty() && !range)
       published.refuse_value("a port number from 0 to 65535");
     else if (range)
       port.published = range->first;
   }
   port.protocol = from["protocol"].word({"tcp", "udp", "sctp"}).value_or("tcp");
   port.mode = from["mode"].word({"ingress", "host"}).value_or("ingress");
-  if (const auto address = from["host_ip"].text(); address && *address != "0.0.0.0")
-    from["host_ip"].refuse("a port cannot be bound to an address (" + *address +
-                           ") in a cluster; leave it out");
+  const auto address = bind_address(from["host_ip"].text_or(""));
+  if (!address) from["host_ip"].refuse_value("an IP address");
+  port.addresses = {address.value_or("")};
   out.push_back(std::move(port));
+}
+
+/// In order of their published ports, as Docker's client sorts them. A port that is listed again,
+/// also with another address, counts once.
+std::vector<Port> read_all(const Field& list) {
+  std::multimap<int, Port> sorted;
+  for (const Field& one : list.list()) {
+    std::vector<Port> more;
+    if (one.is(Node::Kind::kMap))
+      read_long(one, more);
+    else if (one.is(Node::Kind::kScalar))
+      read_short(one, more);
+    else
+      one.refuse_value(kShort);
+    for (Port& port : more) {
+      auto [same, end] = sorted.equal_range(port.published);
+      while (same != end && same->second.protocol != port.protocol) ++same;
+      if (port.published == 0 || same == end) {
+        sorted.emplace(port.published, std::move(port));
+      } else if (same->second.target == port.target && same->second.mode == port.mode) {
+        same->second.addresses.merge(port.addresses);
+      } else {
+        one.refuse("port " + std::to_string(port.published) + "/" + port.protocol +
+                   " is published twice by this service; keep one of them");
+        break;
+      }
+    }
+  }
+  std::vector<Port> ports;
+  for (auto& [number, port] : sorted) {
+    if (port.addresses.contains("")) port.addresses.clear();
+    ports.push_back(std::move(port));
+  }
+  return ports;
+}
+
+/// The first port of each run of consecutive ones that are alike, and how many it has.
+std::vector<std::pair<const Port*, int>> runs_of(const std::vector<Port>& ports) {
+  std::vector<std::pair<const Port*, int>> runs;
+  std::map<std::string, size_t> latest;  // by protocol
+  for (const Port& port : ports) {
+    if (const auto at = latest.find(port.protocol); at != latest.end()) {
+      auto& [first, count] = runs[at->second];
+      if (first->published != 0 && port.published == first->published + count &&
+          port.target == first->target + count && port.mode == "ingress" &&
+          first->mode == port.mode && port.addresses == first->addresses) {
+        ++count;
+        continue;
+      }
+    }
+    latest[port.protocol] = runs.size();
+    runs.emplace_back(&port, 1);
+  }
+  return runs;
+}
+
+Json port_list(const std::vector<Port>& ports) {
+  Json list = Json::array();
+  const auto add = [&](const Port& port, int count) {
+    list.push_back({{"Protocol", port.protocol},
+                    {"TargetPort", port.target},
+                    {"PublishedPort", port.published},
+                    {"PublishMode", port.mode}});
+    if (count > 1) list.back()["KithCount"] = count;
+  };
+  if (ports.size() <= kMaxListed)
+    for (const Port& port : ports) add(port, 1);
+  else
+    for (const auto& [first, count] : runs_of(ports)) add(*first, count);
+  return list;
+}
+
+void add_bound_addresses(const std::vector<Port>& ports, Json& spec) {
+  constexpr const char* kLabel = "io.kith.port-addresses";
+  for (const auto& [port, count] : runs_of(ports))
+    for (const std::string& address : port->addresses) {
+      std::string item = address + ":" +
+                         (port->published == 0 ? ":" + std::to_string(port->target)
+                                               : std::to_string(port->published));
+      if (count > 1) item += "-" + std::to_string(port->published + count - 1);
+      if (port->protocol != "tcp") item += "/" + port->protocol;
+      const std::string before = spec["Labels"].value(kLabel, "");
+      spec["Labels"][kLabel] = before.empty() ? item : before + "," + item;
+    }
 }
 
 }  // namespace
 
 void read_ports(const Field& from, Json& spec) {
-  std::vector<Port> ports;
-  std::set<std::string> published;
-  for (const Field& one : from["ports"].list()) {
-    const size_t before = ports.size();
-    if (one.is(Node::Kind::kMap))
-      read_long(one, ports);
-    else if (one.is(Node::Kind::kScalar))
-      read_short(one, ports);
-    else
-      one.refuse_value(kShort);
-    const auto earlier = ports.begin() + static_cast<ptrdiff_t>(before);
-    const auto repeated = [&](const Port& port) {
-      return port.published != 0 && std::find(ports.begin(), earlier, port) != earlier;
-    };
-    ports.erase(std::remove_if(earlier, ports.end(), repeated), ports.end());
-    for (size_t i = before; i < ports.size(); ++i)
-      if (ports[i].published != 0 &&
-          !published.insert(std::to_string(ports[i].published) + "/" + ports[i].protocol).second)
-        one.refuse("port " + std::to_string(ports[i].published) + "/" + ports[i].protocol +
-                   " is published twice by this service; keep one of them");
-  }
+  std::vector<Port> ports = read_all(from["ports"]);
   const bool of_host =
       std::ranges::any_of(spec["TaskTemplate"]["Networks"], [](const Json& network) {
         return network["Target"] == "host" || network["Target"] == "none";
@@ -147,18 +218,12 @@ void read_ports(const Field& from, Json& spec) {
       }))
     from["ports"].warn("is ignored with this network_mode, so the port is not mapped to another");
   if (of_host) std::erase_if(ports, [](const Port& one) { return one.mode == "ingress"; });
-  std::multimap<int, Port> sorted;  // as Docker's client sorts them
-  for (Port& port : ports) sorted.emplace(port.published, std::move(port));
-  Json list = Json::array();
-  for (const auto& [number, port] : sorted)
-    list.push_back({{"Protocol", port.protocol},
-                    {"TargetPort", port.target},
-                    {"PublishedPort", port.published},
-                    {"PublishMode", port.mode}});
+  add_bound_addresses(ports, spec);
+
   Json endpoint = Json::object();
   if (const auto mode = from["deploy"]["endpoint_mode"].word({"vip", "dnsrr"}))
     endpoint["Mode"] = *mode;
-  if (!list.empty()) endpoint["Ports"] = std::move(list);
+  if (!ports.empty()) endpoint["Ports"] = port_list(ports);
   spec["EndpointSpec"] = std::move(endpoint);
 }
 

@@ -5,6 +5,7 @@
 #include <set>
 
 #include "base/hash.h"
+#include "base/ipv4.h"
 #include "compose/parts.h"
 
 namespace kith::compose {
@@ -17,7 +18,8 @@ const std::vector<std::string>& taken_keys() {
       "annotations attach blkio_config build cap_add cap_drop cgroup cgroup_parent command "
       "configs container_name cpu_period cpu_quota cpu_rt_period cpu_rt_runtime cpu_shares cpus "
       "cpuset depends_on deploy develop device_cgroup_rules devices dns dns_opt dns_search "
-      "domainname entrypoint env_file environment expose extends extra_hosts gpus group_add "
+      "domainname entrypoint env_file environment expose extends external_links extra_hosts gpus "
+      "group_add "
       "healthcheck hostname image init ipc label_file labels links logging mem_limit "
       "mem_reservation mem_swappiness memswap_limit network_mode networks oom_kill_disable "
       "oom_score_adj pid pids_limit platform ports privileged profiles pull_policy read_only "
@@ -33,12 +35,11 @@ struct Untaken {
   const char* words;
 };
 constexpr const char* kWindows = "is ignored, because it applies only to Windows containers";
-constexpr std::array<Untaken, 6> kPassedOver = {{
+constexpr std::array<Untaken, 5> kPassedOver = {{
     {"cpu_count", "is ignored, because it applies only to Windows containers; use cpus"},
     {"cpu_percent", "is ignored, because it applies only to Windows containers; use cpus"},
     {"credential_spec", kWindows},
     {"isolation", kWindows},
-    {"external_links", "is ignored; put both services on one network, and use their names"},
     {"pull_refresh_after", "is ignored, because a tag is resolved once per deployment"},
 }};
 constexpr std::array<Untaken, 7> kRefused = {{
@@ -86,12 +87,20 @@ void read_implied_depends(const Field& from, StackService& out) {
   for (const char* key : {"links", "volumes_from"})
     for (const Field& one : from[key].list()) {
       const std::vector<std::string> parts = split_list(one.text_or(""), ':');
-      if (parts.empty()) continue;
-      out.depends_on.emplace(parts.front(), Condition::kStarted);
-      if (key == std::string_view("links") && parts.back() != parts.front())
-        one.warn("the alias " + parts.back() + " is ignored; add it to the aliases of " +
-                 parts.front() + " under networks");
+      if (!parts.empty()) out.depends_on.emplace(parts.front(), Condition::kStarted);
     }
+}
+
+/// Aliases that only this service's containers see.
+void read_links(const Field& from, const Surroundings& around, Json& spec) {
+  std::string links;
+  for (const char* key : {"links", "external_links"})
+    for (const Field& one : from[key].list()) {
+      const std::vector<std::string> parts = split_list(one.text_or(""), ':');
+      if (parts.size() > 1 && parts.back() != parts.front() && around.supported(one))
+        links += (links.empty() ? "" : ",") + parts.front() + ":" + parts.back();
+    }
+  if (!links.empty()) spec["Labels"]["io.kith.links"] = links;
 }
 
 /// Docker's names of services have no dots, end in a letter or digit, and are short. On its
@@ -165,7 +174,9 @@ Json attach(const std::vector<std::string>& names, const std::string& network, c
     at.only({"aliases", "priority", "ipv4_address", "ipv6_address", "driver_opts", "gw_priority",
              "interface_name", "link_local_ips", "mac_address"});
     aliases = at["aliases"].texts();
-    for (const char* fixed : {"ipv4_address", "ipv6_address", "mac_address", "link_local_ips"})
+    if (at["ipv6_address"].present())
+      at["ipv6_address"].warn("is ignored, because containers get only IPv4 addresses");
+    for (const char* fixed : {"mac_address", "link_local_ips"})
       if (at[fixed].present())
         at[fixed].refuse("addresses of tasks are given by the cluster; use the service's name");
     for (const char* ignored : {"driver_opts", "interface_name", "gw_priority", "priority"})
@@ -175,7 +186,13 @@ Json attach(const std::vector<std::string>& names, const std::string& network, c
   if (!of_the_host(found->second.name))
     for (const std::string& name : names)
       if (std::ranges::find(aliases, name) == aliases.end()) aliases.push_back(name);
-  return attachment(found->second.name, aliases);
+  Json out = attachment(found->second.name, aliases);
+  if (const std::string fixed = at.is(Node::Kind::kMap) ? at["ipv4_address"].text_or("") : "";
+      !fixed.empty()) {
+    if (!Ipv4::parse(fixed)) at["ipv4_address"].refuse_value("an IPv4 address");
+    out["DriverOpts"]["io.kith.ipv4-address"] = fixed;
+  }
+  return out;
 }
 
 /// The key of the network that `network_mode` names: one of the file's, or else an external one.
@@ -263,6 +280,7 @@ StackService read_service(const std::string& key, const Field& services, Surroun
   out.only_built = from["build"].present() && from["image"].text_or("").empty();
   read_depends(from, out);
   read_implied_depends(from, out);
+  read_links(from, around, out.spec);
   read_namespaces(services, around, out);
   return out;
 }

@@ -35,7 +35,8 @@ Volume read_volume(const std::string& key, const Field& from, const Surroundings
   return out;
 }
 
-Json read_ipam(const Field& from) {
+/// `lan`: of a macvlan or ipvlan network.
+Json read_ipam(const Field& from, bool lan) {
   from.only({"driver", "config", "options"});
   Json out = Json::object();
   if (auto driver = from["driver"].text()) out["Driver"] = *driver;
@@ -43,13 +44,21 @@ Json read_ipam(const Field& from) {
     from["options"].refuse("kith's address management has no options; leave them out");
   for (const Field& one : from["config"].list()) {
     one.only({"subnet", "ip_range", "gateway", "aux_addresses"});
+    if (one["subnet"].text_or("").find(':') != std::string::npos) {
+      one["subnet"].warn("is ignored, because containers get only IPv4 addresses");
+      continue;
+    }
     Json config = Json::object();
     for (const auto& [key, as] : {std::pair("subnet", "Subnet"), {"gateway", "Gateway"}})
       if (auto text = one[key].text()) config[as] = *text;
-    if (!one["ip_range"].text_or("").empty())
-      one["ip_range"].refuse("kith gives each host a part of the subnet; leave it out");
-    if (!one["aux_addresses"].texts_by_name().empty())
-      one["aux_addresses"].refuse("kith gives each host a part of the subnet; leave it out");
+    const std::string range = one["ip_range"].text_or("");
+    const auto reserved = one["aux_addresses"].texts_by_name();
+    constexpr const char* kOwnParts =
+        "is ignored, because kith gives each host a part of the subnet";
+    if (!range.empty() && lan) config["IPRange"] = range;
+    if (!range.empty() && !lan) one["ip_range"].warn(kOwnParts);
+    if (!reserved.empty() && lan) config["AuxiliaryAddresses"] = reserved;
+    if (!reserved.empty() && !lan) one["aux_addresses"].warn(kOwnParts);
     out["Config"].push_back(std::move(config));
   }
   return out;
@@ -85,16 +94,26 @@ StackNetwork read_network(const std::string& key, const Field& from, const Surro
               {"Labels", std::move(labels)}};
   const std::string driver = from["driver"].text_or("");
   const bool bridge = driver.empty() || driver == "bridge" || driver == "default";
+  const bool lan = driver == "macvlan" || driver == "ipvlan";
   if (bridge) out.body["Driver"] = "overlay";
   if (!from["enable_ipv4"].boolean().value_or(true))
     from["enable_ipv4"].warn("is ignored, because overlay networks always have IPv4");
   if (from["attachable"].boolean().value_or(false)) out.body["Attachable"] = true;
   if (from["internal"].boolean().value_or(false)) out.body["Internal"] = true;
   if (from["enable_ipv6"].boolean().value_or(false))
-    from["enable_ipv6"].refuse("overlay networks have only IPv4; leave it out");
+    from["enable_ipv6"].warn(
+        "is ignored, because containers get only IPv4 addresses; published ports answer over IPv6 "
+        "anyway");
   if (from["driver_opts"].present())
     out.body["Options"] = read_network_options(from["driver_opts"], bridge);
-  if (from["ipam"].present()) out.body["IPAM"] = read_ipam(from["ipam"]);
+  if (from["ipam"].present()) out.body["IPAM"] = read_ipam(from["ipam"], lan);
+  if (!lan) return out;
+  out.body["Scope"] = "swarm";
+  if (!out.body.contains(Json::json_pointer("/IPAM/Config/0/IPRange")))
+    from.warn(
+        "has no ip_range, so services without an ipv4_address get the highest addresses of "
+        "the LAN; set ipam.config with the subnet, the gateway and an ip_range that no other "
+        "device uses");
   return out;
 }
 

@@ -58,6 +58,7 @@ struct StartTask {
   Instant run_until = kNever;
   /// The container of each service whose namespaces it joins.
   std::map<std::string, std::string> partners = {};
+  std::map<std::string, Ipv4> addresses = {};  ///< on networks that are not overlays, by name
 };
 
 /// The lease was renewed: what was started with a `run_until` has another.

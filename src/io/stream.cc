@@ -195,6 +195,14 @@ bool ByteStream::peer_gone() const {
   return poll(&query, 1, 0) > 0 && (query.revents & (POLLHUP | POLLERR)) != 0;
 }
 
+Endpoint ByteStream::local() const {
+  if (impl_->handle.type != UV_TCP) return {};
+  sockaddr_storage own{};
+  int length = sizeof own;
+  const int rc = uv_tcp_getsockname(&impl_->tcp, reinterpret_cast<sockaddr*>(&own), &length);
+  return rc == 0 ? from_sockaddr(reinterpret_cast<const sockaddr*>(&own)) : Endpoint();
+}
+
 Endpoint ByteStream::peer() const {
   if (impl_->handle.type != UV_TCP) return {};
   sockaddr_storage storage{};

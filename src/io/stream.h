@@ -59,6 +59,8 @@ class ByteStream {
   [[nodiscard]] bool peer_gone() const;
   /// The peer's address; none for unix sockets.
   [[nodiscard]] Endpoint peer() const;
+  /// The address that the peer connected to; none for unix sockets.
+  [[nodiscard]] Endpoint local() const;
 
  private:
   friend struct StreamAccess;

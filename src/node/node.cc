@@ -75,6 +75,8 @@ void Node::drain(NodeEffects& out) {
   if (core_.out.names) out.names = std::exchange(core_.out.names, std::nullopt);
   if (core_.out.traffic) out.traffic = std::exchange(core_.out.traffic, std::nullopt);
   if (core_.out.paths) out.paths = std::exchange(core_.out.paths, std::nullopt);
+  if (core_.out.floating) out.floating = std::exchange(core_.out.floating, std::nullopt);
+  if (core_.out.lans) out.lans = std::exchange(core_.out.lans, std::nullopt);
   move_to(core_.out.edits, out.edits);
   move_to(core_.out.attached, out.attached);
   move_to(core_.out.events, out.events);

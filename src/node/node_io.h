@@ -17,6 +17,7 @@
 #include "gossip/key_ring.h"
 #include "membership/swim.h"
 #include "node/peers/links.h"
+#include "overlay/plan/floating.h"
 #include "overlay/plan/forwarding.h"
 #include "overlay/plan/nft_ruleset.h"
 #include "overlay/plan/path_peers.h"
@@ -127,6 +128,8 @@ struct NodeEffects {
   std::optional<NamesServed> names;
   std::optional<Ruleset> traffic;  ///< where connections go, from now on
   std::optional<PathPlan> paths;   ///< to be tested from now on
+  std::optional<FloatingPlan> floating;
+  std::optional<std::vector<LanNetwork>> lans;
   std::vector<EditDone> edits;
   std::vector<AttachDone> attached;
   std::vector<ClusterEvent> events;

@@ -1,7 +1,8 @@
 # What should be is pure and leans on no kernel; how to make it so talks to one.
 overlay_plan_lib = static_library('overlay_plan',
   files('plan/address_plan.cc', 'plan/addresses.cc', 'plan/forwarding.cc', 'plan/host_records.cc', 'plan/index_claim.cc', 'plan/nft_ruleset.cc',
-        'plan/path_peers.cc', 'plan/path_probe.cc', 'bpf/shortcut_ends.cc', 'plan/traffic.cc'),
+        'plan/path_peers.cc', 'plan/path_probe.cc', 'bpf/shortcut_ends.cc', 'plan/traffic.cc', 'plan/echo_probe.cc',
+        'plan/floating.cc', 'plan/floating_claim.cc', 'plan/reserved_addresses.cc'),
   include_directories: inc, implicit_include_directories: false, override_options: small + unity,
   cpp_pch: std_pch, dependencies: [base])
 overlay_plan = declare_dependency(link_with: overlay_plan_lib, include_directories: inc,
@@ -26,7 +27,7 @@ shortcut_programs = custom_target('shortcut_programs', input: shortcut_object, o
 overlay_nft_lib = static_library('overlay_nft',
   files('bpf/bpf.cc', 'bpf/bpf_hook.cc', 'netlink/bridge_settings.cc', 'nat/conntrack.cc', 'nat/docker_nftables.cc', 'nat/dropping_chains.cc',
         'nat/host_firewall.cc', 'nat/nft_batch.cc',
-        'nat/nft_expressions.cc', 'nat/nft_frame.cc', 'nat/nft_socket.cc', 'nat/nft_table.cc', 'bpf/shortcut.cc',
+        'nat/nft_expressions.cc', 'nat/nft_frame.cc', 'nat/nft_ipv6_ports.cc', 'nat/nft_socket.cc', 'nat/nft_table.cc', 'bpf/shortcut.cc',
         'nat/traffic_driver.cc'), shortcut_programs,
   include_directories: inc, implicit_include_directories: false, override_options: small + unoptimized,
   cpp_pch: std_pch, dependencies: [base, io])
@@ -55,3 +56,11 @@ overlay_dns_lib = static_library('overlay_dns',
   cpp_pch: std_pch, dependencies: [base, io])
 overlay_dns = declare_dependency(link_with: overlay_dns_lib, include_directories: inc,
   dependencies: [overlay_names, base, io])
+
+# What meets the LAN, or the inside of a container, instead of an overlay network.
+overlay_edge_lib = static_library('overlay_edge',
+  files('dns/dns_relay.cc', 'lan/floating_driver.cc', 'lan/lan_links.cc', 'lan/lan_networks.cc', 'proxy/ipv6_proxy.cc'),
+  include_directories: inc, implicit_include_directories: false, override_options: small + unoptimized,
+  cpp_pch: json_pch, dependencies: [base, io, json])
+overlay_edge = declare_dependency(link_with: overlay_edge_lib, include_directories: inc,
+  dependencies: [overlay_dns, overlay_host, overlay_nft, threads])

@@ -66,6 +66,7 @@ struct AttachWish {
   std::optional<Ipv4> address{};  ///< of this host's slice
   std::optional<Mac> mac{};
   std::vector<std::string> aliases{};
+  bool own_dns = false;  ///< the container names DNS servers
 };
 
 /// What a stack would write: a network, or a service; or the removal of one, without a spec.
@@ -178,7 +179,14 @@ struct PathEntry {
   std::string network;
   uint32_t mtu = 0;
   bool tested = false;
-  uint32_t passes = 0;  ///< bytes of the largest packet; 0: none
+  uint32_t passes = 0;   ///< bytes of the largest packet; 0: none
+  bool testing = false;  ///< a test that was asked for has not finished
+};
+
+struct FloatingEntry {
+  std::string address;
+  std::vector<std::string> holders;  ///< one node, except during a handover or a fault
+  std::vector<std::string> services;
 };
 
 /// A standby copy, as the primary or the standby itself knows it.
@@ -214,6 +222,7 @@ struct StatusReport {
   std::vector<std::string> notes = {};  ///< advice for `kith doctor`; not faults
   std::vector<CopyEntry> copies = {};
   std::vector<CopySetEntry> copy_sets = {};
+  std::vector<FloatingEntry> floating = {};
 };
 
 /// A slot that would run better elsewhere.

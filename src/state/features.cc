@@ -10,6 +10,8 @@
 #include "state/engine_options.h"
 #include "state/image_pin.h"
 #include "state/json_read.h"
+#include "state/network_doc.h"
+#include "state/network_options.h"
 #include "state/run_options.h"
 #include "state/storage.h"
 
@@ -68,6 +70,10 @@ bool asks_for_copies(const Value& service) {
   });
 }
 
+bool sets_network_options(const Value& service) {
+  return uses_network_options(service["spec"]) || uses_network_options(service["previous"]);
+}
+
 // Add a row for every field, label, option or document kind that an older agent would ignore or
 // misread. Released names are never changed or removed.
 constexpr std::array kFeatures = {
@@ -80,6 +86,8 @@ constexpr std::array kFeatures = {
     Feature{kCopiesFeature, "service/", asks_for_copies},
     Feature{kCopiesFeature, kCopiesPrefix, [](const Value&) { return true; }},
     Feature{kCopiesFeature, kTransferPrefix, [](const Value&) { return true; }},
+    Feature{kNetworkFeature, "service/", sets_network_options},
+    Feature{kNetworkFeature, kNetworkPrefix, [](const Value& doc) { return doc["lan"].present(); }},
 };
 
 Features used_features(std::string_view key, std::string_view body) {

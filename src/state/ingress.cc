@@ -20,15 +20,20 @@ bool uses_ingress(const ServiceSpec& spec) {
 
 namespace {
 
-using Own = std::set<std::pair<std::string, uint16_t>>;
+using Own = std::vector<PortSpec>;
+
+bool has_port(const Own& own, const std::string& protocol, uint16_t number) {
+  return std::ranges::any_of(own, [&](const PortSpec& port) {
+    return port.protocol == protocol && port.published <= number && number <= port.last();
+  });
+}
 
 /// `choose(port, own ports)` for each port of every host that names none; 0: it goes on without.
 template <class Choose>
 Result<std::string> fill_in(std::string_view spec_json, Choose choose) {
   const auto spec = parse_service_spec(spec_json);
   if (!spec) return fail(spec.error());
-  Own own;
-  for (const PortSpec& port : spec->ports) own.emplace(port.protocol, port.published);
+  Own own = spec->ports;
   std::optional<Json> json = json_read::parse_object(spec_json);
   bool changed = false;
   for (size_t i = 0; i < spec->ports.size(); ++i) {
@@ -37,7 +42,7 @@ Result<std::string> fill_in(std::string_view spec_json, Choose choose) {
     const Result<uint16_t> chosen = choose(port, own);
     if (!chosen) return fail(chosen.error());
     if (*chosen == 0) continue;
-    own.emplace(port.protocol, *chosen);
+    own[i].published = *chosen;
     (*json)["EndpointSpec"]["Ports"][i]["PublishedPort"] = *chosen;
     changed = true;
   }
@@ -49,7 +54,7 @@ Result<std::string> fill_in(std::string_view spec_json, Choose choose) {
 Result<std::string> with_ports(std::string_view spec_json, const PortTaken& taken) {
   return fill_in(spec_json, [&](const PortSpec& port, const Own& own) -> Result<uint16_t> {
     for (uint16_t free = kFirstFreePort; free <= kLastFreePort; ++free)
-      if (!own.contains({port.protocol, free}) && !taken(port.protocol, free)) return free;
+      if (!has_port(own, port.protocol, free) && !taken(port.protocol, free)) return free;
     return fail(ErrorCode::kUnavailable, "EndpointSpec: all " + port.protocol + " ports from " +
                                              std::to_string(kFirstFreePort) + " to " +
                                              std::to_string(kLastFreePort) +
@@ -61,22 +66,30 @@ Result<std::string> with_kept_ports(std::string_view spec_json, const ServiceSpe
   return fill_in(spec_json, [&](const PortSpec& port, const Own& own) -> Result<uint16_t> {
     for (const PortSpec& had : before.ports)
       if (!had.host_mode && had.protocol == port.protocol && had.target == port.target &&
-          !own.contains({had.protocol, had.published}))
+          !has_port(own, had.protocol, had.published))
         return had.published;
     return uint16_t{0};
   });
 }
 
 bool clash(const PortSpec& a, const PortSpec& b) {
-  return a.published != 0 && a.published == b.published && a.protocol == b.protocol &&
-         !(a.host_mode && b.host_mode);
+  if (a.published == 0 || b.published == 0 || a.published > b.last() || b.published > a.last() ||
+      a.protocol != b.protocol || (a.host_mode && b.host_mode))
+    return false;
+  return a.addresses.empty() || b.addresses.empty() ||
+         std::ranges::find_first_of(a.addresses, b.addresses) != a.addresses.end();
+}
+
+uint16_t OwnPorts::among(const PortSpec& port) const {
+  for (const uint16_t own : {gossip, tunnel})
+    if (port.published <= own && own <= port.last() && has(port.protocol, own)) return own;
+  return 0;
 }
 
 Status check_own_ports(const ServiceSpec& spec, const OwnPorts& own) {
   for (const PortSpec& port : spec.ports)
-    if (own.has(port.protocol, port.published))
-      return fail(ErrorCode::kInvalid, "port '" + std::to_string(port.published) + "/" +
-                                           port.protocol +
+    if (const uint16_t taken = own.among(port); taken != 0)
+      return fail(ErrorCode::kInvalid, "port '" + std::to_string(taken) + "/" + port.protocol +
                                            "' is used by kith between the hosts; publish another");
   return {};
 }
@@ -87,16 +100,17 @@ Status check_ports(const ServiceSpec& spec, const ServiceDoc* before, const Serv
   const auto had = [&](const PortSpec& port) {
     return elder && std::ranges::any_of(before->spec.ports, [&](const PortSpec& one) {
              return one.published == port.published && one.protocol == port.protocol &&
-                    one.host_mode == port.host_mode;
+                    one.host_mode == port.host_mode && one.count == port.count &&
+                    one.addresses == port.addresses;
            });
   };
   for (const PortSpec& port : spec.ports)
     for (const PortSpec& theirs : other.spec.ports)
       if (clash(port, theirs) && !had(port))
         return fail(ErrorCode::kInvalid,
-                    "port '" + std::to_string(port.published) + "' is already in use by service '" +
-                        other.name + "' (" + other.id + ") as " +
-                        (theirs.host_mode ? "a host-published port" : "an ingress port"));
+                    "port '" + std::to_string(std::max(port.published, theirs.published)) +
+                        "' is already in use by service '" + other.name + "' (" + other.id +
+                        ") as " + (theirs.host_mode ? "a host-published port" : "an ingress port"));
   return {};
 }
 

@@ -28,6 +28,8 @@ struct OwnPorts {
   [[nodiscard]] bool has(std::string_view protocol, uint16_t port) const {
     return (port == gossip && protocol != "sctp") || (port == tunnel && protocol == "udp");
   }
+  /// The one that a port or range would take; 0: none.
+  [[nodiscard]] uint16_t among(const PortSpec& port) const;
 };
 [[nodiscard]] Status check_own_ports(const ServiceSpec& spec, const OwnPorts& own);
 

@@ -16,7 +16,7 @@ using json_read::Value;
 
 constexpr std::array kFields = {"id",      "name",    "attachable", "internal",
                                 "labels",  "options", "subnet",     "slice_bits",
-                                "gateway", "vni",     "created"};
+                                "gateway", "vni",     "created",    "lan"};
 
 template <class T>
 void read_as(const Value& from, T& out, const char* what) {
@@ -27,6 +27,21 @@ void read_as(const Value& from, T& out, const char* what) {
     out = *parsed;
   else
     refuse();
+}
+
+Json lan_json(const LanSettings& lan) {
+  Json out = {{"driver", lan.driver}, {"config_from", lan.config_from}, {"reserved", lan.reserved}};
+  if (lan.range) out["range"] = lan.range->text();
+  return out;
+}
+
+LanSettings read_lan(const Value& from) {
+  LanSettings out;
+  if (!from["driver"].read(out.driver)) from.refuse("needs a driver");
+  from["config_from"].read(out.config_from);
+  from["reserved"].read(out.reserved);
+  if (from["range"].present()) read_as(from["range"], out.range.emplace(), "a network");
+  return out;
 }
 
 }  // namespace
@@ -45,7 +60,10 @@ std::string to_json(const NetworkDoc& doc) {
   json["labels"] = Json(doc.labels);
   json["options"] = Json(doc.options);
   json["subnet"] = doc.subnet.text();
-  json["slice_bits"] = doc.slice_bits;
+  if (doc.lan)
+    json["lan"] = lan_json(*doc.lan);
+  else
+    json["slice_bits"] = doc.slice_bits;
   json["gateway"] = doc.gateway.text();
   json["vni"] = doc.vni;
   json["created"] = doc.created.ms;
@@ -67,8 +85,9 @@ Result<NetworkDoc> network_from_json(std::string_view text) {
   root["labels"].read(doc.labels);
   root["options"].read(doc.options);
   read_as(root["subnet"], doc.subnet, "a network such as 10.192.0.0/16");
+  if (root["lan"].present()) doc.lan = read_lan(root["lan"]);
   // At least four slices, of at least four addresses.
-  if (!root["slice_bits"].read_number(doc.slice_bits, doc.subnet.bits + 2, 30))
+  if (!doc.lan && !root["slice_bits"].read_number(doc.slice_bits, doc.subnet.bits + 2, 30))
     root["slice_bits"].refuse("must be 2 more than the subnet's bits at least, 30 at most");
   read_as(root["gateway"], doc.gateway, "an address");
   root["vni"].read_number(doc.vni, 0, kMostVni);

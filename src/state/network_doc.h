@@ -12,6 +12,14 @@
 
 namespace kith {
 
+/// A macvlan or ipvlan network, which each host creates on its own LAN interface.
+struct LanSettings {
+  std::string driver;
+  std::string config_from = {};  ///< each host's config-only network; then there is no subnet
+  std::optional<Ipv4Prefix> range = {};              ///< the part of the subnet for containers
+  std::map<std::string, std::string> reserved = {};  ///< Docker's auxiliary addresses, by name
+};
+
 /// What somebody asks for.
 struct NewNetwork {
   std::string name;
@@ -19,8 +27,9 @@ struct NewNetwork {
   bool internal = false;
   std::map<std::string, std::string> labels;
   std::map<std::string, std::string> options;
-  std::optional<Ipv4Prefix> subnet;  ///< none: one of the pool
-  std::optional<Ipv4> gateway;       ///< none: the first address
+  std::optional<Ipv4Prefix> subnet;     ///< none: one of the pool
+  std::optional<Ipv4> gateway;          ///< none: the first address
+  std::optional<LanSettings> lan = {};  ///< none: an overlay network
 };
 
 /// The option of a network that says how large its packets may be.
@@ -39,6 +48,9 @@ struct NetworkDoc {
   Ipv4 gateway;             ///< as shown; every host's bridge answers at it
   uint32_t vni = 0;         ///< as wished for when it was made: address_plan.h settles clashes
   WallTime created;
+  /// If set, this is no overlay network. Its id is its name, so a service treats it like any
+  /// network of the host's own. It has no slices and no VNI.
+  std::optional<LanSettings> lan = {};
   std::string unknown;  ///< JSON object of fields this version does not know
 };
 

@@ -160,6 +160,18 @@ constexpr auto kRouteFields = [](auto& field, auto& route) {
   field("device", route.device);
 };
 
+constexpr auto kLanAddressFields = [](auto& field, auto& lan) {
+  field("address", lan.address);
+  field("bits", lan.bits);
+  field("mac", lan.mac);
+};
+
+constexpr auto kFloatingFields = [](auto& field, auto& floating) {
+  field("address", floating.address);
+  field("term", floating.term);
+  field("other", floating.other);
+};
+
 constexpr auto kCapabilityFields = [](auto& field, auto& capabilities) {
   field("min_protocol", capabilities.min_protocol);
   field("max_protocol", capabilities.max_protocol);
@@ -194,6 +206,8 @@ constexpr auto kInfoFields = [](auto& field, auto& info) {
   field.list("routes", info.routes, kRouteFields);
   field("mtu", info.mtu);
   kCapabilityFields(field, info.capabilities);
+  field.list("addresses", info.addresses, kLanAddressFields);
+  field.list("floating", info.floating, kFloatingFields);
 };
 
 constexpr auto kSlotFields = [](auto& field, auto& slot) {
@@ -344,6 +358,10 @@ Result<NodeInfo> decode_node_info(ByteView bytes) {
     return fail(ErrorCode::kInvalid, "not a node's info: too many keys");
   if (info && (info->routes.size() > kMaxHostRoutes || !std::ranges::all_of(info->routes, valid)))
     return fail(ErrorCode::kInvalid, "not a node's info: bad routes");
+  const auto too_long = [](const LanAddress& lan) { return lan.bits > 32; };
+  if (info && (info->addresses.size() > kMaxLanAddresses || info->floating.size() > kMaxFloating ||
+               std::ranges::any_of(info->addresses, too_long)))
+    return fail(ErrorCode::kInvalid, "not a node's info: bad addresses");
   if (info && info->generic.size() > kMaxGenericResources)
     return fail(ErrorCode::kInvalid, "not a node's info: too many generic resources");
   if (info && !within_limits(info->capabilities.features))

@@ -111,6 +111,28 @@ struct HostRoute {
 };
 constexpr size_t kMaxHostRoutes = 64;  ///< of one node; the widest
 
+/// One of a host's own IPv4 addresses, other than those of container networks.
+struct LanAddress {
+  Ipv4 address;
+  uint8_t bits = 32;
+  Mac mac = {};  ///< none: its link has no carrier or no ARP
+
+  bool operator==(const LanAddress&) const = default;
+  [[nodiscard]] Ipv4Prefix subnet() const { return Ipv4Prefix::around(address, bits); }
+};
+
+/// A floating address that a host holds, or is trying to take.
+struct FloatingState {
+  Ipv4 address;
+  uint64_t term = 0;  ///< higher than that of each holder before; 0: it is not held here
+  Mac other = {};     ///< who else answers ARP for it; none: nobody
+
+  bool operator==(const FloatingState&) const = default;
+};
+
+constexpr size_t kMaxLanAddresses = 64;  ///< of one node
+constexpr size_t kMaxFloating = 64;      ///< of a cluster
+
 /// `node/<node>/info`
 struct NodeInfo {
   NodeId node;
@@ -135,6 +157,8 @@ struct NodeInfo {
   std::vector<HostRoute> routes;  ///< without its overlay networks
   uint32_t mtu = 0;               ///< of the device that `host_address` is on; 0: not known
   Capabilities capabilities;
+  std::vector<LanAddress> addresses = {};
+  std::vector<FloatingState> floating = {};
 };
 
 /// Swarm's, in Swarm's order.

@@ -231,7 +231,11 @@ Status read_docker_socket(const std::string& value, RunOptions& out) {
   return {};
 }
 
-constexpr std::array<Known, 26> kKnown = {{{"container-name", nullptr},
+constexpr std::array<Known, 30> kKnown = {{{"container-name", nullptr},
+                                           {"floating-ip", nullptr},
+                                           {"links", nullptr},
+                                           {"port-addresses", nullptr},
+                                           {"preserve-client-ip", nullptr},
                                            {"restart", nullptr},
                                            {"failover", nullptr},
                                            {"volume-copies", nullptr},

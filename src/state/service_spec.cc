@@ -11,6 +11,7 @@
 #include "state/image_pin.h"
 #include "state/ingress.h"
 #include "state/json_read.h"
+#include "state/network_options.h"
 #include "state/run_options.h"
 
 namespace kith {
@@ -158,6 +159,8 @@ void read_port(const Value& from, std::vector<PortSpec>& out) {
     from["TargetPort"].refuse("a port needs its target");
   from["PublishedPort"].read_number(port.published, 0, 65535);
   read_word<bool, 2>(from["PublishMode"], port.host_mode, {{{"ingress", false}, {"host", true}}});
+  if (port.published != 0 && !port.host_mode)
+    from[kPortCountField].read_number(port.count, 1, 65536 - std::max(port.target, port.published));
   out.push_back(std::move(port));
 }
 
@@ -189,6 +192,7 @@ void read_network(const Value& from, std::vector<NetworkRef>& out) {
     std::string text;
     if (alias.read(text)) network.aliases.push_back(std::move(text));
   });
+  network.address = fixed_address_of(from);
   if (!network.target.empty()) out.push_back(std::move(network));
 }
 
@@ -364,6 +368,7 @@ Result<ServiceSpec> parse_service_spec(std::string_view json) {
   if (uses_ingress(spec)) spec.networks.push_back({std::string(kIngressId), {}});
   read_failover(labels, spec);
   read_own_labels(labels, spec);
+  read_network_options(root, spec);
   if (fault.any()) return fail(ErrorCode::kInvalid, fault.message);
   return spec;
 }
@@ -408,6 +413,8 @@ Result<std::string> task_template_of(std::string_view spec_json) {
   std::map<std::string, std::string> labels;
   root["Labels"].read(labels);
   if (fault.any()) return fail(ErrorCode::kInvalid, fault.message);
+  if (!host_ports.empty() && labels.contains(kPortAddressesLabel))
+    result["HostAddresses"] = labels[kPortAddressesLabel];
   result["HostPorts"] = std::move(host_ports);
   for (const auto& [name, value] : labels)
     if (shapes_container(name)) result["RunOptions"][name] = value;

@@ -11,6 +11,7 @@
 
 #include "base/ids.h"
 #include "base/instant.h"
+#include "base/ipv4.h"
 #include "base/result.h"
 #include "state/data_doc.h"
 #include "state/generic_resources.h"
@@ -57,6 +58,10 @@ struct PortSpec {
   uint16_t target = 0;
   uint16_t published = 0;  ///< 0: the engine picks
   bool host_mode = false;  ///< published on the task's own host only
+  uint16_t count = 1;      ///< of a range, which begins at `published` and at `target`
+  std::vector<std::string> addresses = {};  ///< IPv4 or IPv6, that it is bound to; empty: all
+
+  [[nodiscard]] uint16_t last() const { return static_cast<uint16_t>(published + count - 1); }
 };
 
 struct Platform {
@@ -90,6 +95,7 @@ struct DataRef {
 struct NetworkRef {
   std::string target;  ///< id of an overlay network, or name of a network of each host's own
   std::vector<std::string> aliases;
+  Ipv4 address = {};  ///< the fixed address of its one replica; none: any
 };
 
 /// Where storage lets a service's tasks start. `plan_storage` works it out; no spec says it.
@@ -131,6 +137,12 @@ struct ServiceSpec {
   Duration progress_deadline = std::chrono::minutes(10);
   StorageLimits storage = {};
   bool rebalanced = true;  ///< the label io.kith.rebalance: auto, or manual
+  // See network_options.h.
+  std::string hostname = {};                      ///< a template
+  bool own_dns = false;                           ///< it names DNS servers
+  std::map<std::string, std::string> links = {};  ///< names that its containers see, by alias
+  std::vector<Ipv4> floating = {};
+  bool preserves_client_ip = false;
 };
 
 constexpr uint32_t kMaxReplicas = 10'000;

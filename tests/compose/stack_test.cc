@@ -159,6 +159,19 @@ TEST_CASE("compose: a service extends another, of this file or another") {
             "mean base?"));
 }
 
+TEST_CASE("compose: ports keep their addresses, and a long range stays a range") {
+  const Json bound =
+      spec_of("    ports: ['127.0.0.1:80:80', '[::1]:80:80', '127.0.0.1::53/udp']\n");
+  CHECK(bound["EndpointSpec"]["Ports"].size() == 2);
+  CHECK(bound["Labels"]["io.kith.port-addresses"] == "127.0.0.1::53/udp,127.0.0.1:80,[::1]:80");
+  for (const std::string any : {":8080:80", "[::]:8080:80", "0.0.0.0:8080:80"})
+    CHECK(spec_of("    ports: ['" + any + "']\n") == spec_of("    ports: ['8080:80']\n"));
+  const Json range =
+      spec_of("    ports: ['50000-50300:50000-50300/udp']\n")["EndpointSpec"]["Ports"];
+  REQUIRE(range.size() == 1);
+  CHECK(range[0]["KithCount"] == 301);
+}
+
 TEST_CASE("compose: only what needs action is warned of") {
   const std::string bridge = "networks: {default: {driver: bridge}}\n";
   CHECK(
@@ -167,7 +180,8 @@ TEST_CASE("compose: only what needs action is warned of") {
                bridge)
           .warnings.empty());
   for (const auto& [lines, words] : std::vector<std::pair<std::string, std::string>>{
-           {"    links: ['db:sql']\n", "links[0]: the alias sql is ignored"},
+           {"networks: {default: {enable_ipv6: true}}\n", "containers get only IPv4"},
+           {"networks: {default: {driver: macvlan}}\n", "has no ip_range"},
            {"    command: a && b\n", "command: everything from the first & on is dropped"},
            {"    environment: {UMASK: 022}\n", "UMASK: is read as a number and changes"},
            {"    volumes: ['/a:/b:rx']\n", "mode rx is ignored"},

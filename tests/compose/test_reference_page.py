@@ -63,14 +63,15 @@ SERVICE = {
     "depends_on": {"job": {"condition": "service_healthy", "restart": True}, "off": {"condition": "service_started", "required": False}},
     "device_cgroup_rules": ["c 1:* r"], "devices": [{"source": "/dev/a", "target": "/dev/b", "permissions": "r"}], "dns": "10.0.0.1",
     "dns_opt": ["ndots:1"], "dns_search": "lan", "domainname": "lan", "entrypoint": ["e"], "label_file": "a.env", "environment": PAIRS,
-    "env_file": [{"path": "a.env", "format": "raw"}, {"path": "none", "required": False}], "expose": [80], "external_links": ["a"],
+    "env_file": [{"path": "a.env", "format": "raw"}, {"path": "none", "required": False}], "expose": [80], "external_links": ["a:b"],
     "extra_hosts": ["a:10.0.0.1"], "gpus": REQUESTS, "group_add": ["1"], "hostname": "h", "image": "i", "init": True, "ipc": "host",
     "healthcheck": {"test": "t", "interval": "1s", "retries": 1, "timeout": "1s", "start_period": "1s", "start_interval": "1s"},
     "isolation": "default", "labels": PAIRS, "links": ["built"], "logging": {"driver": "local", "options": PAIRS}, "mem_limit": "1g",
     "mem_reservation": "1g", "mem_swappiness": 1, "memswap_limit": "2g", "oom_kill_disable": True, "oom_score_adj": 1, "pid": "host",
-    "networks": {"own": {"aliases": ["a"], "interface_name": "i", "driver_opts": PAIRS, "priority": 1, "gw_priority": 1}, "outside": {}},
+    "networks": {"own": {"aliases": ["a"], "interface_name": "i", "driver_opts": PAIRS, "priority": 1, "gw_priority": 1,
+                         "ipv4_address": "10.1.0.5", "ipv6_address": "fd00::5"}, "outside": {}, "lan": {}},
     "pids_limit": 5, "platform": "linux/arm64", "privileged": True, "pull_policy": "always", "pull_refresh_after": "1h",
-    "ports": [{"name": "n", "mode": "host", "target": 80, "published": "81", "protocol": "udp", "app_protocol": "http"}],
+    "ports": [{"name": "n", "mode": "host", "target": 80, "published": "81", "protocol": "udp", "app_protocol": "http", "host_ip": "127.0.0.1"}],
     "read_only": True, "restart": "always", "runtime": "r", "security_opt": ["label=disable"], "shm_size": "1m",
     "secrets": [REFERENCE, "env", "outside"], "sysctls": PAIRS, "stdin_open": True, "stop_grace_period": "1s", "stop_signal": "INT",
     "storage_opt": PAIRS, "tmpfs": "/run", "tty": True, "ulimits": ULIMITS, "use_api_socket": True, "user": "1", "uts": "host",
@@ -84,7 +85,10 @@ ACCEPTED = {
         "inline": {"build": {"dockerfile_inline": "FROM i"}, "extends": {"file": "base.yaml", "service": "base"},
                    "volumes_from": ["part"]}},
     "networks": {"own": {"name": "n", "driver": "overlay", "driver_opts": PAIRS, "internal": True, "enable_ipv4": False, "attachable": True,
-                         "labels": PAIRS, "ipam": {"driver": "default", "config": [{"subnet": "10.1.0.0/16", "gateway": "10.1.0.1"}]}},
+                         "labels": PAIRS, "ipam": {"driver": "default", "config": [{"subnet": "10.1.0.0/16", "gateway": "10.1.0.1"}]},
+                         "enable_ipv6": True},
+                 "lan": {"driver": "macvlan",
+                         "ipam": {"config": [{"subnet": "10.2.0.0/16", "ip_range": "10.2.1.0/24", "aux_addresses": {"a": "10.2.0.5"}}]}},
                  "outside": {"external": {"name": "theirs"}}},
     "volumes": {"data": {"name": "n", "driver": "d", "driver_opts": PAIRS, "labels": PAIRS}, "outside": {"external": {"name": "theirs"}}},
     "secrets": DATA, "configs": DATA | {"text": {"content": "c"}}}
@@ -102,14 +106,10 @@ HOOK = [{"command": "c"}]
 REFUSED = [
     one_service(mac_address="02:00:00:00:00:01"), one_service({"models": {"m": {"model": "m"}}}, models=["m"]),
     one_service(post_start=HOOK), one_service(pre_start=HOOK), one_service(pre_stop=HOOK), one_service(provider={"type": "t"}),
-    one_service(ports=[{"target": 80, "host_ip": "127.0.0.1"}]),
     one_service(volumes=[{"type": "volume", "target": "/a", "image": {"subpath": "s"}}]),
     *(one_service(networks={"default": {key: value}}) for key, value in (
-        ("ipv4_address", "10.1.0.5"), ("ipv6_address", "fd00::5"), ("link_local_ips", ["169.254.0.5"]),
-        ("mac_address", "02:00:00:00:00:01"))),
-    on_network(enable_ipv6=True), on_network(ipam={"options": PAIRS}),
-    *(on_network(ipam={"config": [{"subnet": "10.1.0.0/16", key: value}]}) for key, value in (
-        ("ip_range", "10.1.1.0/24"), ("aux_addresses", {"a": "10.1.0.5"}))),
+        ("link_local_ips", ["169.254.0.5"]), ("mac_address", "02:00:00:00:00:01"))),
+    on_network(ipam={"options": PAIRS}),
     *(one_service({"secrets": {"s": {"file": "word.txt", key: value}}}, secrets=["s"])
       for key, value in (("driver", "d"), ("driver_opts", PAIRS)))]
 

@@ -119,7 +119,7 @@ def containers_find_each_other_by_name(lab):
         assert asks(own, "ptr") == ["shop.app"], asks(own, "ptr")
         wait_for(lambda: host.docker("exec", f"box-{host.name}", "wget", "-q", "-O", "-", "http://shop/", check=False).returncode == 0, 10,
                  f"shop answers on {host.name}")
-    assert f"by its own address {own}" in third.cli("dns", "shop")
+    assert f"by its virtual IP {own}" in third.cli("dns", "shop")
     assert "by its tasks" in third.cli("dns", "web") and "forwarded to 127.0.0.53" in third.cli("dns", "nas.lan")
     assert "network nope not found" in third.cli("dns", "web", "--network", "nope", check=False).stderr
     counters = first.kith.get("/kith/v1/status")["counters"]

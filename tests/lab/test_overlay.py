@@ -392,7 +392,7 @@ def what_cannot_be_is_refused_by_name(lab):
     assert "1 packets received" in knocked[0] and " 0 packets received" in knocked[1], f"nor from elsewhere into it: {knocked}"
     second.run("ip", "route", "del", addresses["h1"], "via", first.address)
     said = second.kith_docker("run", "--rm", "--network", "app", "--ip", addresses["h1"], lab.image, "true", check=False)
-    assert "is not of this host's part of it" in said.stderr, said
+    assert "is outside this host's part of the subnet" in said.stderr, said
     # Made before what it replaces is gone, as by `docker compose up`.
     second.kith_docker("create", "--name", "next", "--network", "app", "--ip", addresses["h2"], lab.image, "sleep", "1000")
     second.kith_docker("rm", "-f", "box-app")

@@ -297,8 +297,9 @@ TEST_CASE(
     message.msg_controllen = sizeof control;
     const ssize_t size = ::recvmsg(keeper, &message, MSG_DONTWAIT);
     REQUIRE(size > 0);
-    CHECK(std::string(text, static_cast<size_t>(size)) ==
-          std::string("FDSTORE=1\nFDNAME=dns-127.0.0.2-") + (i == 0 ? "udp" : "tcp"));
+    CHECK(std::string(text, static_cast<size_t>(size)) == "FDSTORE=1\nFDNAME=dns-127.0.0.2-" +
+                                                              std::to_string(served.port) +
+                                                              (i == 0 ? "-udp" : "-tcp"));
     int fd = -1;
     REQUIRE(CMSG_FIRSTHDR(&message) != nullptr);
     std::memcpy(&fd, CMSG_DATA(CMSG_FIRSTHDR(&message)), sizeof fd);

@@ -138,15 +138,18 @@ TEST_CASE("dns: addresses have names, on the asker's networks") {
   CHECK(shop.ask("10.1.1.9", dns_reverse_name(ip("10.1.1.1")), false).empty());
 }
 
-TEST_CASE("dns: only who serves is answered, and a name stays known without any") {
+TEST_CASE("dns: a service prefers healthy tasks, and a slot resolves while its task runs") {
   for (const DnsState state :
        {DnsState::kStarting, DnsState::kUnhealthy, DnsState::kStopping, DnsState::kEnded}) {
     Shop shop;
     shop.zone.put(task("db", "1", 1, {on("n-app", "10.1.1.2")}, state));
     CHECK(shop.ask("10.1.1.9", "db") == "10.1.2.2");
-    CHECK(shop.ask("10.1.1.9", "1.db").empty());
+    const bool starting = state == DnsState::kStarting;
+    CHECK(shop.ask("10.1.1.9", "1.db") ==
+          (starting || state == DnsState::kUnhealthy ? "10.1.1.2" : ""));
     shop.zone.put(task("db", "2", 2, {on("n-app", "10.1.2.2")}, state));
-    CHECK(shop.ask("10.1.1.9", "db").empty());
+    CHECK(shop.ask("10.1.1.9", "db") == (starting ? "10.1.1.2 10.1.2.2" : ""));
+    CHECK(shop.ask("10.1.1.9", "tasks.db").empty());
     shop.zone.put(task("web", "1", 1, {on("n-app", "10.1.1.1")}, state));
     CHECK(shop.ask("10.1.1.9", "web") == "10.1.255.1");
     CHECK(shop.ask("10.1.1.9", "tasks.web") == "10.1.2.1");
@@ -303,9 +306,9 @@ TEST_CASE("dns: why a name is answered as it is") {
 
   const auto web = shop.zone.explain("www", "app");
   REQUIRE(web.size() == 1);
-  CHECK(web[0].meaning == "service web, by its own address 10.1.255.1");
+  CHECK(web[0].meaning == "service web, by its virtual IP 10.1.255.1");
   CHECK(web[0].addresses == std::vector<Ipv4>{ip("10.1.255.1")});
-  CHECK(web[0].candidates[0].why == "serves; the service's own address leads to it");
+  CHECK(web[0].candidates[0].why == "is healthy; the virtual IP routes to it");
   CHECK(shop.zone.explain("7.web", "").at(0).meaning ==
         "a service has this name, but no such slot");
 }

@@ -12,6 +12,7 @@
 
 #include <array>
 #include <cerrno>
+#include <chrono>
 #include <optional>
 #include <utility>
 
@@ -196,6 +197,20 @@ TEST_CASE("shortcut: the firewall decides about a connection, and sees no more o
     CHECK(recv(client.fd(), &byte, 1, 0) == 0);
     firewalls("-D");
   }
+}
+
+TEST_CASE("shortcut: the firewall sees few datagrams of a flow, and can still end it") {
+  Running running;
+  running.net.serve("b1", 7001);
+  sh("ip netns exec A iptables -I FORWARD -p udp --dport 7001 -m comment --comment counted");
+  const Flow flow("a1", kB1.text(), 7001);
+  CHECK(ask_often([&] { return flow.ask(); }, 200) ==
+        std::map<std::string, int>{{"b1 10.210.1.10", 200}});
+  sh("ip netns exec A iptables -nvxL FORWARD | awk '/counted/ { seen = $1 } END { exit !(seen > 0 "
+     "&& seen < 100) }'");
+  sh("ip netns exec B iptables -I FORWARD -p udp -j DROP");
+  const auto deadline = std::chrono::steady_clock::now() + std::chrono::seconds(10);
+  while (flow.ask() != "no answer") REQUIRE(std::chrono::steady_clock::now() < deadline);
 }
 
 TEST_CASE("shortcut: one host has it where the other's kernel does not") {

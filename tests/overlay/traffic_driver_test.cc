@@ -70,8 +70,8 @@ void run_on_a(const std::function<void(Loop&, TrafficDriver&)>& body) {
   in_namespace("A", [&] {
     Loop loop;
     std::string said;
-    TrafficDriver driver(loop, false,
-                         [&](const TrafficDriver::State& now) { said += now.fault + "; "; });
+    TrafficDriver driver(
+        loop, false, [&](const TrafficDriver::State& now) { said += now.fault + now.shortcut; });
     body(loop, driver);
     CHECK(said.empty());
   });

@@ -86,7 +86,7 @@ class Records {
 
 }  // namespace
 
-TEST_CASE("traffic: a service's address leads to its addresses there, a port to those in ingress") {
+TEST_CASE("traffic: a service's address leads to all replicas, a port to the local one") {
   Records records;
   const TrafficFacts facts = records.facts();
   REQUIRE(facts.services.size() == 1);
@@ -96,14 +96,14 @@ TEST_CASE("traffic: a service's address leads to its addresses there, a port to 
   CHECK(facts.ingress == "kbr-in");
   REQUIRE(facts.ports.size() == 1);  // the other is of its own host only
   CHECK(facts.ports[0].target == 80);
-  CHECK(records.to_port() == std::vector{records.address("ingress", 1)});
+  CHECK(records.to_port() == std::vector{records.address("app", 1)});
 }
 
 TEST_CASE("traffic: who does not run, is ill or told to stop gets nothing") {
   Records records;
   TaskRecord& more = records.add_task(1, "web", 9);
-  const std::vector both = {records.address("ingress", 1), records.address("ingress", 9)};
-  const std::vector one = {records.address("ingress", 1)};
+  const std::vector both = {records.address("app", 1), records.address("app", 9)};
+  const std::vector one = {records.address("app", 1)};
   CHECK(records.to_port() == both);
   more.state = TaskState::kStarting;
   CHECK(records.to_port() == one);
@@ -125,12 +125,11 @@ TEST_CASE(
   CHECK(records.to_port() ==
         std::vector{records.address("ingress", 2), records.address("ingress", 3)});
   records.young = {1};
-  CHECK(records.to_port() == std::vector{records.address("ingress", 9)});
+  CHECK(records.to_port() == std::vector{records.address("app", 9)});
   records.young = {1, 2, 3, 9};
-  CHECK(records.to_port() ==
-        std::vector{records.address("ingress", 1), records.address("ingress", 9)});
+  CHECK(records.to_port() == std::vector{records.address("app", 1), records.address("app", 9)});
   more.health = Health::kHealthy;
-  CHECK(records.to_port() == std::vector{records.address("ingress", 9)});
+  CHECK(records.to_port() == std::vector{records.address("app", 9)});
 }
 
 TEST_CASE("traffic: hosts that do not answer are left out") {
@@ -143,14 +142,42 @@ TEST_CASE("traffic: hosts that do not answer are left out") {
   CHECK(records.to_service() == std::vector{records.address("app", 2)});
 }
 
+TEST_CASE("traffic: a silent host is left out, and a dead one is used while it answers pings") {
+  Records records;
+  records.view.tasks.erase(records.view.tasks.begin());
+  records.view.reach.silent = {node(2)};
+  CHECK(records.to_service() == std::vector{records.address("app", 3)});
+  CHECK(records.to_port() == std::vector{records.address("ingress", 3)});
+  for (const NodeId& host : {node(2), node(3)}) records.view.hosts[host].liveness = Liveness::kDead;
+  CHECK(records.to_service().empty());
+  records.view.reach.answering = {records.address("app", 3)};
+  CHECK(records.to_service() == std::vector{records.address("app", 3)});
+}
+
+TEST_CASE("traffic: a task that its host has not confirmed gets nothing unless it answers pings") {
+  Records records;
+  records.view.tasks = {records.view.tasks[1]};
+  OverlayView view = records.view.at();
+  view.records[node(2)] = host_records(records.view.tasks, {}, nullptr, {}, {"2"});
+  const auto backends = [&] {
+    return traffic_of(view, {{"app", {"kbr-app", {}, false, true}}}, {7117, 7119}, {})
+        .services.at(0)
+        .backends;
+  };
+  CHECK(backends().empty());
+  view.reach.answering = {records.address("app", 2)};
+  CHECK(backends().size() == 1);
+}
+
 TEST_CASE("traffic: of two services that publish one port the elder has it") {
   Records records;
   records.add_service("api", 50, 8080);
   records.add_task(1, "api", 7);
-  CHECK(port_owners(records.view.services) ==
-        std::map<PortKey, PortOwner>{{{PortProtocol::kTcp, 8080}, {"api", false}},
-                                     {{PortProtocol::kTcp, 9000}, {"api", true}}});
-  CHECK(records.to_port() == std::vector{records.address("ingress", 7)});
+  const auto lost = clashing_ports(records.view.services);
+  REQUIRE(lost.size() == 1);
+  CHECK(lost[0].service->name == "web");
+  CHECK(lost[0].owner->name == "api");
+  CHECK(records.to_port() == std::vector{records.address("app", 7)});
   records.add_service("late", 200, 9000);  // its elders have that port on their hosts
   CHECK_FALSE(ruleset_of(records.facts()).ports.contains({PortProtocol::kTcp, 9000}));
 }

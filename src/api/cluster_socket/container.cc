@@ -185,7 +185,9 @@ void describe_task(ClusterContainer& container, const TaskRecord& task, const Se
   for (const PortSpec& port : service->spec.ports) {
     if (port.host_mode) continue;  // the engine reports those
     auto& bindings = container.ports[{port.target, port.protocol}];
-    if (port.published != 0) bindings.push_back({"0.0.0.0", port.published});
+    if (port.published != 0 && port.addresses.empty())
+      bindings.push_back({"0.0.0.0", port.published});
+    for (const std::string& address : port.addresses) bindings.push_back({address, port.published});
   }
 }
 

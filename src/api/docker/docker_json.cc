@@ -5,12 +5,14 @@
 #include <unordered_map>
 
 #include "api/json.h"
+#include "api/port_ranges.h"
 #include "api/service_view.h"
 #include "api/time_text.h"
 #include "api/words.h"
 #include "base/escape.h"
 #include "state/image_pin.h"
 #include "state/job.h"
+#include "state/network_options.h"
 
 namespace kith {
 namespace {
@@ -112,10 +114,13 @@ Json node_object(const NodeEntry& node) {
 }
 
 Json port_object(const PortSpec& port) {
-  return {{"Protocol", port.protocol},
-          {"TargetPort", port.target},
-          {"PublishedPort", port.published},
-          {"PublishMode", port.host_mode ? "host" : "ingress"}};
+  Json out = Json::object();
+  if (port.count > 1) out[kPortCountField] = port.count;  // for unfold_ports
+  out["Protocol"] = port.protocol;
+  out["TargetPort"] = port.target;
+  out["PublishedPort"] = port.published;
+  out["PublishMode"] = port.host_mode ? "host" : "ingress";
+  return out;
 }
 
 // The stored text is this program's own; should it not parse, an empty object shows.
@@ -362,13 +367,13 @@ std::string nodes_json(std::span<const NodeEntry> nodes) {
 
 std::string service_json(const ServiceEntry& service, std::span<const TaskRecord> tasks,
                          WallTime now, ServiceView view) {
-  return dump(service_object(service, tasks, now, view));
+  return unfold_ports(dump(service_object(service, tasks, now, view)));
 }
 
 std::string services_json(std::span<const ServiceEntry> services, std::span<const TaskRecord> tasks,
                           WallTime now, ServiceView view) {
-  return list_of(services,
-                 [&](const ServiceEntry& one) { return service_object(one, tasks, now, view); });
+  return unfold_ports(list_of(
+      services, [&](const ServiceEntry& one) { return service_object(one, tasks, now, view); }));
 }
 
 std::string tasks_json(std::span<const TaskRecord> tasks, std::span<const ServiceEntry> services,

@@ -106,7 +106,8 @@ bool DockerApi::route_networks(const Call& call) {
   if (call.path.size() == 2 && call.method() == "DELETE")
     return remove_network(call, **network), true;
   if (call.path.size() == 3 && call.method() == "POST") {
-    if (call.segment(2) == "connect") return connect_network(call, **network), true;
+    if (call.segment(2) == "connect" && !(*network)->doc.lan)
+      return connect_network(call, **network), true;
     ForwardOptions options;
     options.target =
         engine_target(call.exchange->request().target, call.segment(1), (*network)->doc.name);

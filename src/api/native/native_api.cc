@@ -206,6 +206,11 @@ void NativeApi::add_key(const Call& call) {
   });
 }
 
+void NativeApi::test_paths(const Call& call) {
+  cluster_.test_paths();
+  call.exchange->send_json(200, "{}");
+}
+
 void NativeApi::rotate_keys(const Call& call) {
   cluster_.rotate_keys(key_reply(call.exchange));
 }

@@ -72,6 +72,7 @@ class NativeApi {
   void verify_volume(const Call& call);
   void logs(const Call& call);
   void check(const Call& call);
+  void test_paths(const Call& call);
   void backup(const Call& call);
   void restore(const Call& call);
   void add_key(const Call& call);

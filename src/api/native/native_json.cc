@@ -23,9 +23,16 @@ Json map_of(const std::map<std::string, std::string>& values) {
 std::string ports_text(const std::vector<PortSpec>& ports) {
   std::string out;
   for (const PortSpec& port : ports) {
-    if (!out.empty()) out += ", ";
-    out += "*:" + std::to_string(port.published) + "->" + std::to_string(port.target) + "/" +
-           port.protocol;
+    const auto range = [&](int first) {
+      return std::to_string(first) +
+             (port.count == 1 ? "" : "-" + std::to_string(first + port.count - 1));
+    };
+    for (const std::string& address :
+         port.addresses.empty() ? std::vector<std::string>{"*"} : port.addresses) {
+      if (!out.empty()) out += ", ";
+      out += (address.find(':') == address.npos ? address : "[" + address + "]") + ":" +
+             range(port.published) + "->" + range(port.target) + "/" + port.protocol;
+    }
   }
   return out;
 }
@@ -102,7 +109,12 @@ std::string status_json(const StatusReport& status, std::span<const NodeEntry> n
                      {"network", path.network},
                      {"mtu", path.mtu},
                      {"tested", path.tested},
-                     {"passes", path.passes}});
+                     {"passes", path.passes},
+                     {"testing", path.testing}});
+  Json floating = Json::array();
+  for (const FloatingEntry& one : status.floating)
+    floating.push_back(
+        {{"address", one.address}, {"holders", one.holders}, {"services", one.services}});
   return dump(Json{{"cluster", status.cluster},
                    {"cluster_id", status.cluster_id},
                    {"version", KITH_VERSION},
@@ -118,6 +130,7 @@ std::string status_json(const StatusReport& status, std::span<const NodeEntry> n
                    {"health_multiplier", status.health_multiplier},
                    {"counters", std::move(counters)},
                    {"paths", std::move(paths)},
+                   {"floating", std::move(floating)},
                    {"notes", status.notes},
                    {"warnings", status.warnings}});
 }

@@ -8,6 +8,7 @@
 #include "lease/lease.h"
 #include "state/cluster_socket.h"
 #include "state/copies.h"
+#include "state/network_options.h"
 #include "state/run_options.h"
 
 namespace kith {
@@ -110,6 +111,13 @@ Answer<void> check_kith_labels(const Json& spec) {
                    copies +
                        " is a label of the service, and copies nothing as a label of its "
                        "containers. Put it under deploy.labels, or use --label");
+  const Json& of_containers = at(at(at(spec, "TaskTemplate"), "ContainerSpec"), "Labels");
+  for (const char* label : {kFloatingLabel, kPortAddressesLabel, kClientIpLabel})
+    if (checked && !all.contains(label) && !at(of_containers, label).is_null())
+      checked = fail(ErrorCode::kInvalid,
+                     std::string(label) +
+                         " is a label of the service, and does nothing as a label "
+                         "of its containers. Put it under deploy.labels, or use --label");
   if (checked) {
     if (const auto options = parse_run_options(all); !options)
       checked = fail(options.error());

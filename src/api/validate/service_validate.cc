@@ -9,6 +9,7 @@
 #include <utility>
 
 #include "api/json.h"
+#include "api/port_ranges.h"
 #include "api/validate/image_reference.h"
 #include "api/validate/mode_check.h"
 #include "api/validate/run_options_check.h"
@@ -16,6 +17,7 @@
 #include "api/validate/template_check.h"
 #include "state/image_pin.h"
 #include "state/ingress.h"
+#include "state/network_options.h"
 #include "state/service_spec.h"
 
 namespace kith {
@@ -23,9 +25,10 @@ namespace {
 
 using Refused = Answer<void>;
 
-constexpr size_t kMaxPosted = 256 * 1024;  // a secret's or a config's would be larger; none yet
+constexpr size_t kMaxPosted = 256 * 1024;  // without its ports
+constexpr size_t kPortBytes = 128;
+constexpr size_t kPortValues = 6;
 constexpr size_t kMaxNameLength = 63;
-constexpr size_t kMaxPorts = 256;
 constexpr size_t kMaxMounts = 256;
 constexpr int64_t kMaxOomScore = 1000;  // proc_pid_oom_score_adj(5)
 constexpr int64_t kMinNanoCpus = 1'000'000;
@@ -207,10 +210,12 @@ Refused check_networks(const Json& networks) {
     if (target.empty()) return invalid("networks: a target must be provided");
     if (target == "ingress") return refuse(500, "network ingress not found");
     const Json& options = at(network, "DriverOpts");
-    if (options.is_object() && !options.empty())
-      return not_yet("Networks.DriverOpts",
-                     options.begin().key() + ": network " + target +
-                         " takes no per-service options; leave driver-opt out");
+    if (!options.is_object()) continue;
+    for (const auto& option : options.items())
+      if (option.key() != kFixedAddressOption)
+        return not_yet("Networks.DriverOpts", option.key() + ": network " + target +
+                                                  " takes no per-service options except " +
+                                                  kFixedAddressOption + "; leave this one out");
   }
   if (networks.size() > kMaxAttachments)
     return invalid("networks: " + std::to_string(networks.size()) + " are named; at most " +
@@ -256,8 +261,9 @@ Refused check_update_config(const Json& config) {
 Refused check_ports(const Json& endpoint) {
   const Json& ports = at(endpoint, "Ports");
   if (ports.is_null()) return {};
-  if (!ports.is_array() || ports.size() > kMaxPorts)
-    return invalid("EndpointSpec: ports must be a list of at most " + std::to_string(kMaxPorts));
+  if (!ports.is_array() || ports.size() > kMaxPortEntries)
+    return invalid("EndpointSpec: ports must be a list of at most " +
+                   std::to_string(kMaxPortEntries) + "; a range of ingress ports counts as one");
   std::set<std::string> published;
   for (const Json& port : ports) {
     for (const char* field : {"TargetPort", "PublishedPort"})
@@ -337,16 +343,39 @@ Refused check(const Json& spec) {
   return check_ports(at(spec, "EndpointSpec"));
 }
 
+Refused check_ranges(const std::vector<PortSpec>& ports) {
+  size_t count = 0;
+  for (size_t i = 0; i < ports.size(); ++i) {
+    count += ports[i].count;
+    for (size_t j = 0; j < i; ++j)
+      if (clash(ports[i], ports[j]))
+        return invalid("EndpointSpec: duplicate published ports provided");
+  }
+  if (count <= kMaxServicePorts) return {};
+  return invalid("EndpointSpec: " + std::to_string(count) +
+                 " ports are published, and the limit is " + std::to_string(kMaxServicePorts) +
+                 "; publish fewer, or use the host's network");
+}
+
+size_t ports_posted(std::string_view body) {
+  constexpr std::string_view kKey = "\"TargetPort\"";
+  size_t count = 0;
+  for (size_t at = body.find(kKey); at != body.npos; at = body.find(kKey, at + 1)) ++count;
+  return count;
+}
+
 Answer<CheckedSpec> check_posted(std::string_view body, std::string_view default_name) {
-  if (body.size() > kMaxPosted)
+  const size_t ports = ports_posted(body);
+  if (body.size() > kMaxPosted + ports * kPortBytes)
     return refuse(400, "the spec is " + std::to_string(body.size()) + " bytes long; at most " +
                            std::to_string(kMaxSpecBytes) + " can be kept");
-  const auto posted = parse_json(body);
+  const auto posted = parse_json(body, kMaxJsonValues + ports * kPortValues);
   if (!posted) return refuse(400, posted.error().message);
   if (!posted->is_object()) return refuse(400, "invalid JSON: a service spec is an object");
   Json spec = canonical_spec(*posted);
   if (!default_name.empty()) set_if_blank(spec, "Name", default_name);
   normalise(spec);
+  fold_ports(spec);
   if (auto ok = check(spec); !ok) return tl::unexpected(ok.error());
   CheckedSpec out{spec["Name"].get<std::string>(), dump(spec)};
   spec.erase(std::string(kImagePinField));  // it has a limit of its own
@@ -354,8 +383,9 @@ Answer<CheckedSpec> check_posted(std::string_view body, std::string_view default
     return refuse(400, "the spec is " + std::to_string(out.json.size()) + " bytes long; at most " +
                            std::to_string(kMaxSpecBytes) + " can be kept");
   // What the rest of the cluster will read of it; also the types of all that was not looked at.
-  if (auto parsed = parse_service_spec(out.json); !parsed)
-    return refuse(400, parsed.error().message);
+  const auto parsed = parse_service_spec(out.json);
+  if (!parsed) return refuse(400, parsed.error().message);
+  if (auto ok = check_ranges(parsed->ports); !ok) return tl::unexpected(ok.error());
   return out;
 }
 

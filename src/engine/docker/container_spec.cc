@@ -10,6 +10,7 @@
 #include "engine/docker/json_fields.h"
 #include "engine/task_data.h"
 #include "state/engine_options.h"
+#include "state/network_options.h"
 #include "state/run_options.h"
 #include "state/service_spec.h"
 
@@ -130,8 +131,14 @@ void add_resources(const Json& spec, Json& host) {
   host["MemorySwap"] = unlimited ? -1 : sum;
 }
 
-void add_ports(const Json& spec, Json& body, Json& host) {
+/// `parsed`: the same ports, if any of them is bound to an address.
+void add_ports(const Json& spec, const std::vector<PortSpec>& parsed, Json& body, Json& host) {
+  size_t place = 0;
   for (const Json& port : at(at(spec, "EndpointSpec"), "Ports")) {
+    std::vector<std::string> addresses = {""};
+    if (place < parsed.size() && !parsed[place].addresses.empty())
+      addresses = parsed[place].addresses;
+    ++place;
     if (text(at(port, "PublishMode")) != "host" || !at(port, "TargetPort").is_number()) continue;
     const std::string protocol = text(at(port, "Protocol"));
     const std::string key = std::to_string(at(port, "TargetPort").get<int>()) + "/" +
@@ -139,8 +146,9 @@ void add_ports(const Json& spec, Json& body, Json& host) {
     const Json& published = at(port, "PublishedPort");
     const int number = published.is_number() ? published.get<int>() : 0;
     body["ExposedPorts"][key] = Json::object();
-    host["PortBindings"][key].push_back(
-        {{"HostIp", ""}, {"HostPort", number == 0 ? "" : std::to_string(number)}});
+    for (const std::string& address : addresses)
+      host["PortBindings"][key].push_back(
+          {{"HostIp", address}, {"HostPort", number == 0 ? "" : std::to_string(number)}});
   }
 }
 
@@ -177,8 +185,10 @@ void add_networks(const Json& spec, const StartTask& task, ApiVersion api, Json&
         task.networks, [&](const TaskNetwork& one) { return one.attachment.network == target; });
     const bool is_overlay = overlay != task.networks.end();
     named.insert(target);
-    add(is_overlay ? overlay->engine_name : target,
-        endpoint_of(network, is_overlay ? &*overlay : nullptr), is_overlay);
+    Json endpoint = endpoint_of(network, is_overlay ? &*overlay : nullptr);
+    if (const auto given = task.addresses.find(target); given != task.addresses.end())
+      endpoint["IPAMConfig"]["IPv4Address"] = given->second.text();
+    add(is_overlay ? overlay->engine_name : target, std::move(endpoint), is_overlay);
   }
   for (const TaskNetwork& network : task.networks)  // such as the ingress, which no spec names
     if (!named.contains(network.attachment.network))
@@ -347,7 +357,11 @@ Result<ContainerSpec> container_spec(const StartTask& task, const std::vector<Pl
   for (const PlacedFile& file : files)
     body["HostConfig"]["Mounts"].push_back(
         {{"Type", "bind"}, {"Source", file.source}, {"Target", file.target}, {"ReadOnly", true}});
-  add_ports(spec, body, body["HostConfig"]);
+  Result<ServiceSpec> bound;
+  if (templates.scope.labels->contains(kPortAddressesLabel))
+    bound = parse_service_spec(task.spec_json);
+  if (!bound) return fail(bound.error());
+  add_ports(spec, bound->ports, body, body["HostConfig"]);
   add_networks(spec, task, api, body, out);
   add_resolver(task, body["HostConfig"]);
   if (auto set = apply_engine_options(*templates.scope.labels, body); !set)

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "engine/plan.h"
+#include "node/edits/edit_addresses.h"
 #include "node/edits/edit_copies.h"
 #include "node/edits/edit_ports.h"
 #include "node/edits/edit_rollout.h"
@@ -66,6 +67,12 @@ void wish_addresses(ServiceDoc& doc, const Catalog& catalog) {
   }
 }
 
+Status give_addresses(ServiceDoc& doc, const ServiceDoc* before, const Catalog& catalog) {
+  if (auto usable = check_addresses(doc, before, catalog); !usable) return usable;
+  wish_addresses(doc, catalog);
+  return assign_lan_addresses(doc, before, catalog);
+}
+
 Status check_networks(const ServiceSpec& spec, const Catalog& catalog) {
   for (const NetworkRef& ref : spec.networks)
     if (is_docker_id(ref.target) && !network_by_id(catalog.networks(), ref.target))
@@ -123,7 +130,7 @@ Result<Drafted> make(const CreateService& edit, const Catalog& catalog, const Do
     if (host.voters == 0) return fail(ErrorCode::kInvalid, host.no_voters);
     doc.voters = host.voters;
   }
-  wish_addresses(doc, catalog);
+  if (auto given = give_addresses(doc, nullptr, catalog); !given) return fail(given.error());
   if (auto fits = note_storage(doc, nullptr, host.self); !fits) return fail(fits.error());
   settle_homes(doc, catalog, work, host.planned);
   return drafted(doc);
@@ -155,7 +162,7 @@ Result<Drafted> make(const UpdateService& edit, const Catalog& catalog, const Do
   const Status settled = rolling.settle(*old, edit.rollback, doc, out);
   if (!settled) return fail(settled.error());
   if (auto known = check_networks(doc.spec, catalog); !known) return fail(known.error());
-  wish_addresses(doc, catalog);
+  if (auto given = give_addresses(doc, old.get(), catalog); !given) return fail(given.error());
   if (auto fits = note_storage(doc, old.get(), host.self); !fits) return fail(fits.error());
   if (old->spec.failover != Failover::kPinned && doc.spec.failover == Failover::kPinned) {
     doc.homes.clear();  // it has lived elsewhere since
@@ -274,8 +281,13 @@ Status check_subnet(const NetworkDoc& doc, const Catalog& catalog) {
 Result<Drafted> make(const CreateNetwork& edit, const Catalog& catalog, const DocStore& docs,
                      const OverlayConfig& config, WallTime now) {
   const NewNetwork& asked = edit.network;
-  if (catalog.networks().contains(asked.name))
+  if (catalog.networks().contains(asked.name) || catalog.lans().contains(asked.name))
     return fail(ErrorCode::kConflict, "network with name " + asked.name + " already exists");
+  if (asked.lan) {
+    const auto lan = lan_network(asked, catalog, now);
+    if (!lan) return fail(lan.error());
+    return Drafted{network_key(lan->name), false, to_json(*lan), lan->id};
+  }
   NetworkDoc doc;
   doc.id = network_id(asked, docs);
   doc.name = asked.name;
@@ -318,7 +330,8 @@ Result<Drafted> make(const MoveNetwork& edit, const Catalog& catalog, const Over
 }
 
 Result<Drafted> make(const RemoveNetwork& edit, const Catalog& catalog, const Drafting& host) {
-  const auto old = network_by_id(catalog.networks(), edit.id);
+  const auto old = network_by_id(
+      catalog.lans().contains(edit.id) ? catalog.lans() : catalog.networks(), edit.id);
   if (!old) return fail(ErrorCode::kNotFound, "network " + edit.id + " not found");
   const std::string what = "network " + old->name + " (" + old->id + ") is in use by ";
   const auto uses = [&](const ServiceSpec& spec) {

@@ -49,20 +49,14 @@ std::optional<CreateNetwork> needs_ingress(const Edit& edit, const Catalog& cata
 
 std::vector<std::string> lost_ports(const Catalog& catalog) {
   std::vector<std::string> out;
-  const auto owners = port_owners(catalog.services());
-  for (const auto& [name, service] : catalog.services())
-    for (const PortSpec& port : service->spec.ports) {
-      const auto key = port_key(port);
-      const auto owner = key ? owners.find(*key) : owners.end();
-      if (owner == owners.end() || owner->second.service == name) continue;
-      if (port.host_mode && owner->second.host_mode) continue;  // each where its tasks are
-      const std::string target = std::to_string(port.target);
-      out.push_back("service " + name + ": port " + std::to_string(port.published) + "/" +
-                    port.protocol + " is already published by service " + owner->second.service +
-                    ", which is older. Choose another port: docker service update --publish-rm " +
-                    target + " --publish-add published=OTHER,target=" + target +
-                    (port.host_mode ? ",mode=host " : " ") + name);
-    }
+  for (const auto& [service, port, owner] : clashing_ports(catalog.services())) {
+    const std::string target = std::to_string(port->target);
+    out.push_back("service " + service->name + ": port " + std::to_string(port->published) + "/" +
+                  port->protocol + " is already published by service " + owner->name +
+                  ", which is older. Choose another port: docker service update --publish-rm " +
+                  target + " --publish-add published=OTHER,target=" + target +
+                  (port->host_mode ? ",mode=host " : " ") + service->name);
+  }
   return out;
 }
 

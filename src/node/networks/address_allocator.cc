@@ -4,7 +4,9 @@
 #include <utility>
 
 #include "node/edits/drafts.h"
+#include "node/edits/edit_addresses.h"
 #include "node/edits/edit_queue.h"
+#include "node/networks/address_rights.h"
 #include "node/store/replica.h"
 
 namespace kith {
@@ -35,8 +37,8 @@ std::string words_of_loss(const std::string& node, uint32_t index, const std::st
   for (const auto& [name, network] : catalog.networks())
     if (networks.contains(network->id)) names += (names.empty() ? "" : ", ") + name;
   const std::string lost = "node " + node + " lost index " + std::to_string(index) + " to " +
-                           winner + ", whose claim goes before";
-  if (names.empty()) return lost + "; no container of it is on an overlay network";
+                           winner + ", which claimed it first";
+  if (names.empty()) return lost + "; it has no containers on overlay networks";
   return lost + ": its containers on overlay networks (" + names +
          ") get other addresses; reach them by name, and correct what has an old address noted "
          "down";
@@ -146,6 +148,16 @@ bool AddressAllocator::in_use(const std::string& network, Ipv4 address) const {
          std::ranges::any_of(host_.containers, holds);
 }
 
+std::optional<Ipv4> AddressAllocator::free_address(const NetworkDoc& network,
+                                                   const Ipv4Prefix& slice) {
+  const AddressRights rights(ctx_, network, *claim_.index());
+  const auto used = [&](Ipv4 one) { return rights.taken(one) || in_use(network.id, one); };
+  if (const auto own = giver_.give(network.id, slice, used)) return own;
+  for (const Ipv4Prefix& spare : rights.spare())
+    if (const auto borrowed = giver_.give(network.id, spare, used)) return borrowed;
+  return std::nullopt;
+}
+
 Result<Attachment> AddressAllocator::give(const NetworkDoc& network, const AttachWish& wish) {
   const std::string what = "network " + network.name + ": ";
   if (!claim_.index())
@@ -164,22 +176,76 @@ Result<Attachment> AddressAllocator::give(const NetworkDoc& network, const Attac
   if (wish.address) {
     if (!container_range(*slice).contains(*wish.address))
       return fail(ErrorCode::kInvalid, what + "address " + wish.address->text() +
-                                           " is not of this host's part of it, " + slice->text() +
-                                           "; leave --ip out, or name one of that");
+                                           " is outside this host's part of the subnet, " +
+                                           slice->text() +
+                                           "; leave --ip out, or choose an address in that range");
     // Another container may have it: a replacement is made while what it replaces still runs, and
     // the engine looks when it starts.
-    if (allotted(network.id, *wish.address))
+    if (allotted(network.id, *wish.address) ||
+        AddressRights(ctx_, network, *claim_.index()).taken(*wish.address))
       return fail(ErrorCode::kInvalid, what + "Address already in use: " + wish.address->text());
     out.address = *wish.address;
-  } else if (const auto address = giver_.give(network.id, *slice,
-                                              [&](Ipv4 one) { return in_use(network.id, one); })) {
+  } else if (const auto address = free_address(network, *slice)) {
     out.address = *address;
   } else {
-    return fail(ErrorCode::kTooLarge, what + "all addresses of this host's part of it, " +
-                                          slice->text() + ", are in use");
+    return fail(
+        ErrorCode::kTooLarge,
+        what + "all addresses of " +
+            (lends_slices(network) ? network.subnet.text() + " that this host may use"
+                                   : "this host's part of it, " + slice->text() + ",") +
+            " are in use; remove containers from it, or recreate it with a larger --subnet");
   }
   out.mac = wish.mac.value_or(Mac::of(out.address));
   return out;
+}
+
+/// Gives the task its address on an overlay network. False, with `start.fault`: not yet.
+Result<bool> AddressAllocator::allot(const NetworkDoc& network, const NetworkRef& ref,
+                                     StartTask& start) {
+  std::vector<Attachment>& own = allotted_[start.task_id];
+  if (claim_.index() && attachment_to(own, network.id) != nullptr) {
+    const AddressRights rights(ctx_, network, *claim_.index());
+    std::erase_if(own, [&](const Attachment& one) {  // the index may have been lost since
+      return one.network == network.id && !rights.may_keep(one.address, start.slot.service);
+    });
+  }
+  if (attachment_to(own, network.id) != nullptr) return true;
+  Result<Attachment> given = Attachment{network.id, ref.address, Mac::of(ref.address), ref.aliases};
+  if (ref.address.none() || !claim_.index()) {
+    given = give(network, {network.id, {}, {}, ref.aliases});
+  } else if (auto usable = may_have_fixed(ctx_.catalog, network, ref.address, start.slot.service);
+             !usable) {
+    given = fail(usable.error());
+  } else {
+    tasks_.each_task([&](const TaskRecord& task) {
+      if (task.id != start.task_id && has(task.attachments, network.id, ref.address))
+        given = fail(ErrorCode::kUnavailable, "network " + network.name + ": " + task.slot.text() +
+                                                  " still has the address " + ref.address.text());
+    });
+  }
+  if (!given && given.error().code != ErrorCode::kUnavailable) return fail(given.error());
+  if (!given) {
+    start.fault = given.error().message;
+    return false;
+  }
+  own.push_back(std::move(*given));
+  ctx_.pass.request();
+  return true;
+}
+
+/// On a network that is not an overlay: its fixed address, or the one that its replica was given.
+Status AddressAllocator::add_lan_address(const NetworkRef& ref, StartTask& start) const {
+  Ipv4 address = ref.address;
+  const auto service = ctx_.catalog.services().find(start.slot.service);
+  if (address.none() && service != ctx_.catalog.services().end()) {
+    const auto& given = service->second->addresses;
+    if (const auto at = given.find(replica_address_key(ref.target, start.slot.index));
+        at != given.end())
+      address = at->second;
+  }
+  if (address.none()) return {};
+  start.addresses[ref.target] = address;
+  return check_reserved_for(ctx_.catalog, ref.target, address, start.slot.service);
 }
 
 /// The overlay networks that the service asks for. False: one is not here yet. An error: one cannot
@@ -196,23 +262,11 @@ Result<bool> AddressAllocator::add_networks(StartTask& start) {
         start.fault = "network " + ref.target + " not found";
         ready = false;
       }
+      if (auto added = add_lan_address(ref, start); !added) return fail(added.error());
       continue;
     }
-    std::vector<Attachment>& allotted = allotted_[start.task_id];
-    if (claim_.index())  // it may have been given before the index was lost
-      if (const auto slice = slice_of(*network, *claim_.index()))
-        std::erase_if(allotted, [&](const Attachment& one) {
-          return one.network == network->id && !slice->contains(one.address);
-        });
-    if (attachment_to(allotted, network->id) == nullptr) {
-      auto given = give(*network, {network->id, {}, {}, ref.aliases});
-      if (!given && given.error().code != ErrorCode::kUnavailable) return fail(given.error());
-      if (!given) start.fault = given.error().message;
-      if (!given) return false;
-      allotted.push_back(std::move(*given));
-      ctx_.pass.request();
-    }
-    const Attachment* mine = attachment_to(allotted, network->id);
+    if (auto allotted = allot(*network, ref, start); !allotted || !*allotted) return allotted;
+    const Attachment* mine = attachment_to(allotted_[start.task_id], network->id);
     start.networks.push_back({network->name, *mine, resolver_address(*network)});
     if (host_.up.contains(network->id)) continue;
     if (const auto at = host_.faults.find(network->id); at != host_.faults.end())
@@ -288,6 +342,17 @@ void AddressAllocator::forget_attached() {
   });
 }
 
+std::set<Ipv4> AddressAllocator::with_own_dns() const {
+  std::set<Ipv4> out;
+  for (const HostContainer& container : host_.containers)
+    if (container.dns.size() > 1)  // the first is kith's resolver
+      for (const Attachment& one : container.attachments) out.insert(one.address);
+  for (const Attaching& attaching : attaching_)
+    if (std::ranges::any_of(attaching.wishes, &AttachWish::own_dns))
+      for (const Attachment& one : attaching.attachments) out.insert(one.address);
+  return out;
+}
+
 std::set<std::string> AddressAllocator::networks_needed() const {
   std::set<std::string> out;
   const auto add = [&](const std::vector<Attachment>& attachments) {
@@ -313,16 +378,33 @@ std::set<std::string> AddressAllocator::networks_needed() const {
 /// Of an index that was lost: another host has these addresses now, or may give them any moment. Or
 /// of another subnet, that the network had on one side of a partition only.
 bool AddressAllocator::leave_lost_slices(Now now) {
-  const auto lost = [&](const Attachment& attachment) {
+  std::map<std::string, AddressRights> rights;
+  const auto lost = [&](const Attachment& attachment, const std::string& container,
+                        const std::string& service) {
     const auto network = network_by_id(ctx_.catalog.networks(), attachment.network);
-    const auto slice = network ? slice_of(*network, *claim_.index()) : std::nullopt;
-    return slice && attachment.address != Ipv4() && !slice->contains(attachment.address);
+    if (!network || attachment.address.none()) return false;
+    // Docker's network is recreated for another slice, so borrowed and fixed addresses go too.
+    const auto slice = slice_of(*network, *claim_.index());
+    const auto listed =
+        std::ranges::lower_bound(host_.containers, container, {}, &HostContainer::id);
+    if (slice && listed != host_.containers.end() && listed->id == container)
+      if (const auto made = listed->slices.find(network->id);
+          made != listed->slices.end() && made->second != *slice)
+        return true;
+    return !rights.try_emplace(network->id, ctx_, *network, *claim_.index())
+                .first->second.may_keep(attachment.address, service);
   };
   std::vector<std::string> tasks;
   tasks_.each_task([&](const TaskRecord& task) {
-    if (std::ranges::any_of(task.attachments, lost)) tasks.push_back(task.id);
+    const auto loses = [&](const Attachment& one) {
+      return lost(one, task.container_id, task.slot.service);
+    };
+    // A task of a removed service stops anyway, and its fixed address is reserved no more.
+    if (ctx_.catalog.services().contains(task.slot.service) &&
+        std::ranges::any_of(task.attachments, loses))
+      tasks.push_back(task.id);
   });
-  tasks_.replace(tasks, "its addresses are another host's now", now);
+  tasks_.replace(tasks, "its addresses now belong to another host", now);
   bool moved = false;
   for (const HostContainer& container : host_.containers) {
     if (!container.task_id.empty()) continue;
@@ -331,7 +413,7 @@ bool AddressAllocator::leave_lost_slices(Now now) {
       if (const auto at = moves_.find(key);
           at != moves_.end() && at->second.address == attachment.address)
         moves_.erase(at);
-      if (!lost(attachment) || moves_.contains(key)) continue;
+      if (!lost(attachment, container.id, {}) || moves_.contains(key)) continue;
       const auto network = network_by_id(ctx_.catalog.networks(), attachment.network);
       auto given = give(*network, {attachment.network, {}, {}, attachment.aliases});
       if (!given) continue;
@@ -343,7 +425,7 @@ bool AddressAllocator::leave_lost_slices(Now now) {
             "network", "subnet", network->id, network->name,
             "container " + container.name + " on " + ctx_.setup.name + ": network " +
                 network->name +
-                " has another subnet than it was made with, so it finds no names: make it anew",
+                " has a new subnet, so the container cannot resolve names; recreate the container",
             now);
     }
   }

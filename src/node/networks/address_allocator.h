@@ -12,6 +12,7 @@
 #include "node/networks/host_networks.h"
 #include "overlay/plan/addresses.h"
 #include "overlay/plan/index_claim.h"
+#include "overlay/plan/reserved_addresses.h"
 
 namespace kith {
 
@@ -31,6 +32,8 @@ class AddressAllocator {
   [[nodiscard]] bool none_free() const { return claim_.none_free(); }
   [[nodiscard]] const Moves& moves() const { return moves_; }
   [[nodiscard]] std::set<std::string> networks_needed() const;
+  /// The addresses of containers of no service that name DNS servers of their own.
+  [[nodiscard]] std::set<Ipv4> with_own_dns() const;
 
   void document_changed(const std::string& key);
   /// `host.containers` has changed.
@@ -59,6 +62,11 @@ class AddressAllocator {
   [[nodiscard]] bool allotted(const std::string& network, Ipv4 address) const;
   [[nodiscard]] bool in_use(const std::string& network, Ipv4 address) const;
   [[nodiscard]] Result<Attachment> give(const NetworkDoc& network, const AttachWish& wish);
+  [[nodiscard]] std::optional<Ipv4> free_address(const NetworkDoc& network,
+                                                 const Ipv4Prefix& slice);
+  [[nodiscard]] Result<bool> allot(const NetworkDoc& network, const NetworkRef& ref,
+                                   StartTask& start);
+  [[nodiscard]] Status add_lan_address(const NetworkRef& ref, StartTask& start) const;
   void forget_attached();
 
   Context& ctx_;

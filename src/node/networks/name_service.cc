@@ -2,9 +2,47 @@
 
 #include <utility>
 
+#include "engine/task_data.h"
 #include "overlay/plan/address_plan.h"
 
 namespace kith {
+
+NameService::NameService(Context& ctx)
+    : ctx_(ctx), names_feed_([this](const TaskRecord& task) { return names_of(task); }) {}
+
+/// Its host name, and the name that Compose gives its container. Both follow from the service, so
+/// they are known for the tasks of older agents too.
+std::vector<std::string> NameService::names_of(const TaskRecord& task) const {
+  std::vector<std::string> names;
+  const auto found = ctx_.catalog.services().find(task.slot.service);
+  if (found == ctx_.catalog.services().end() || found->second->id != task.service_id) return names;
+  const ServiceDoc& service = *found->second;
+  const auto stack = service.spec.labels.find("com.docker.stack.namespace");
+  if (stack != service.spec.labels.end() && task.slot.index != 0 &&
+      service.name.starts_with(stack->second + "_"))
+    names.push_back(stack->second + "-" + service.name.substr(stack->second.size() + 1) + "-" +
+                    std::to_string(task.slot.index));
+
+  Result<ServiceSpec> previous = fail("not needed");
+  if (task.generation != service.generation && task.generation == service.previous_generation)
+    previous = parse_service_spec(service.previous_json);
+  const ServiceSpec& spec = previous ? *previous : service.spec;
+  if (spec.hostname.empty()) return names;
+  StartTask start;
+  start.task_id = task.id;
+  start.slot = task.slot;
+  start.service_id = task.service_id;
+  start.node = task.node;
+  start.node_name = ctx_.catalog.name_of(task.node);
+  if (const NodeInfo* info = ctx_.catalog.info(task.node))
+    start.platform = {info->engine.os, info->engine.architecture};
+  TemplateScope scope = template_scope(start);
+  scope.labels = spec.labels;
+  constexpr size_t kLongestName = 253;
+  if (auto hostname = expand_template(spec.hostname, scope, kLongestName))
+    names.push_back(std::move(*hostname));
+  return names;
+}
 
 void NameService::serve_names() {
   NamesServed served;

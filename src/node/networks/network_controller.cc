@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "node/edits/edit.h"
+#include "node/edits/edit_addresses.h"
 #include "node/engine_state.h"
 #include "node/self_record.h"
 #include "node/store/replica.h"
@@ -43,24 +44,28 @@ NetworkController::NetworkController(Context& ctx, LocalTasks& tasks)
       addresses_(ctx, tasks, host_),
       traffic_(ctx, host_, overlay_told_),
       names_(ctx),
-      overlay_feed_(ctx_.self(), {ctx_.setup.name, ctx_.setup.address.host, {}, Liveness::kAlive}) {
-}
+      overlay_feed_(ctx_.self(), {ctx_.setup.name, ctx_.setup.address.host, {}, Liveness::kAlive}),
+      floating_(ctx) {}
 
 void NetworkController::document_changed(const std::string& key, const ServiceDoc*, Now) {
   addresses_.document_changed(key);
-  if (key.starts_with(kNetworkPrefix)) name_the_adopted();
+  if (!key.starts_with(kNetworkPrefix)) return;
+  lans_dirty_ = true;
+  name_the_adopted();
 }
 
 void NetworkController::before_pass(Now now) {
   addresses_.claim_index(now);
   addresses_.move_displaced_network(now);
+  if (floating_.expire(now)) ctx_.pass.request();
   if (!traffic_.expire(now)) return;
   ctx_.pass.request();
   overlay_dirty_ = true;
 }
 
 Instant NetworkController::next_deadline() const {
-  return std::min(addresses_.next_deadline(), traffic_.next_deadline());
+  return std::min(
+      {addresses_.next_deadline(), traffic_.next_deadline(), floating_.next_deadline()});
 }
 
 bool NetworkController::inventory_listed(Now now) const {
@@ -70,6 +75,7 @@ bool NetworkController::inventory_listed(Now now) const {
 void NetworkController::describe(NodeInfo& info) {
   info.routes = host_.routes.routes;
   info.mtu = host_.routes.mtu;
+  floating_.describe(info);
 }
 
 void NetworkController::describe_drafting(Drafting& host) const {
@@ -78,6 +84,8 @@ void NetworkController::describe_drafting(Drafting& host) const {
 
 void NetworkController::report(StatusReport& report) const {
   for (const auto& [id, fault] : host_.faults) report.warnings.push_back(fault);
+  floating_.report(report);
+  std::ranges::move(address_warnings(ctx_.catalog), std::back_inserter(report.warnings));
   if (addresses_.none_free())
     report.warnings.push_back(
         "no node index is free for this host, so it has no part of any overlay network: "
@@ -178,6 +186,11 @@ void NetworkController::handle(const OverlayEvent& event, Now now) {
     ctx_.self_record.publish(now);
   } else if (const auto* addresses = std::get_if<AddressesLead>(&event)) {
     addresses_lead_ = addresses->lead;
+  } else if (const auto* reach = std::get_if<Reachability>(&event)) {
+    overlay_feed_.reached(*reach);
+  } else if (const auto* lan = std::get_if<LanFacts>(&event)) {
+    floating_.handle(*lan);
+    ctx_.self_record.publish(now);
   }
   ctx_.pass.request();
   overlay_dirty_ = true;
@@ -224,7 +237,30 @@ void NetworkController::reconcile(Now now) {
       traffic_.look_at_traffic(view, now);
     }
   }
+  names_.note_own_dns(addresses_.with_own_dns());
   names_.serve_names();
+  look_at_lans();
+  floating_.reconcile(ports_served(), now);
+}
+
+/// Before that, a floating address would lead to closed ports.
+bool NetworkController::ports_served() const {
+  const std::string ingress(kIngressId);
+  return !networks_needed_.contains(ingress) || host_.faults.contains(ingress) ||
+         (host_.up.contains(ingress) && traffic_.told());
+}
+
+void NetworkController::look_at_lans() {
+  const bool gone = ctx_.life.left_clean();
+  if (!ctx_.setup.has_engine || !ctx_.life.synced || (!std::exchange(lans_dirty_, false) && !gone))
+    return;
+  if (!unreadable_networks(ctx_.catalog).empty()) return;  // it might be taken for removed
+  std::vector<LanNetwork> lans;
+  for (const auto& [name, network] : ctx_.catalog.lans())
+    if (!gone) lans.push_back({name, to_json(*network)});
+  if (lans_told_ == lans) return;
+  lans_told_ = lans;
+  ctx_.out.lans = std::move(lans);
 }
 
 void NetworkController::look_at_overlay(const OverlayView& view) {
@@ -301,6 +337,10 @@ std::vector<NetworkEntry> NetworkController::networks() const {
     for (const NodeId& node : usage.peers)
       if (const NodeInfo* info = ctx_.catalog.info(node))
         out[usage.index].peers.push_back({info->name, info->host_address});
+  for (const auto& [name, doc] : ctx_.catalog.lans())
+    out.push_back({*doc, index_of(ctx_.store.docs(), network_key(name)), 0, {}, {}, {}});
+  std::ranges::sort(out, {},
+                    [](const NetworkEntry& one) { return std::string_view(one.doc.name); });
   return out;
 }
 

@@ -6,6 +6,7 @@
 
 #include "node/controller.h"
 #include "node/networks/address_allocator.h"
+#include "node/networks/floating_addresses.h"
 #include "node/networks/host_networks.h"
 #include "node/networks/name_service.h"
 #include "node/networks/overlay_feed.h"
@@ -36,6 +37,7 @@ class NetworkController final : public Controller {
     return addresses_.add_networks(start);
   }
   [[nodiscard]] bool inventory_listed(Now now) const override;
+  [[nodiscard]] bool hands_over() const override { return floating_.hands_over(); }
   void describe(NodeInfo& info) override;
   void describe_drafting(Drafting& host) const override;
   void report(StatusReport& report) const override;
@@ -47,6 +49,8 @@ class NetworkController final : public Controller {
   void publish_containers(Now now);
   [[nodiscard]] bool prepare_networks(Now now);
   void look_at_overlay(const OverlayView& view);
+  void look_at_lans();
+  [[nodiscard]] bool ports_served() const;
 
   Context& ctx_;
   LocalTasks& tasks_;
@@ -56,6 +60,9 @@ class NetworkController final : public Controller {
   TrafficPlanner traffic_;
   NameService names_;
   OverlayFeed overlay_feed_;
+  FloatingAddresses floating_;
+  bool lans_dirty_ = true;
+  std::optional<std::vector<LanNetwork>> lans_told_;
   std::vector<ContainerInfo> unnamed_;  ///< as the engine listed them: on networks not known here
   bool addresses_lead_ = true;
   std::set<std::string> networks_needed_;  ///< as of the last look

@@ -1,5 +1,6 @@
 #include "node/networks/overlay_feed.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "node/store/liveness.h"
@@ -30,7 +31,8 @@ bool OverlayFeed::update(const Catalog& catalog, const Swim& swim, std::optional
     const bool back = !gone(node) && gone_.erase(node) > 0;
     if (gone(node)) gone_.insert(node);
     if (back) view_.records.erase(node);
-    if (back || changed > seen) update_records(node, catalog, now);
+    if (back) returned_.insert(node);
+    if (back || changed > seen) update_records(node, catalog, swim, now);
   }
   return true;
 }
@@ -50,16 +52,38 @@ void OverlayFeed::update_hosts(const Catalog& catalog, const Swim& swim) {
   view_.hosts[view_.self] = own_;
 }
 
-void OverlayFeed::update_records(const NodeId& node, const Catalog& catalog, Instant now) {
+void OverlayFeed::update_records(const NodeId& node, const Catalog& catalog, const Swim& swim,
+                                 Instant now) {
+  static const Catalog::Tasks kNone;
+  const auto listed = catalog.tasks().find(node);
+  const Catalog::Tasks& all = listed == catalog.tasks().end() ? kNone : listed->second;
+  const Member* member = swim.find(node);
+  const auto is_old = [&](const Catalog::Task& task) {
+    return member != nullptr && task.epoch < member->epoch;
+  };
+  // After a reboot, the address of a task from before may be another task's.
+  std::set<Ipv4> reused;
+  if (std::ranges::any_of(all, [&](const auto& one) { return is_old(one.second); }))
+    for (const auto& [id, task] : all)
+      for (const Attachment& attachment : task.record->attachments)
+        if (!is_old(task)) reused.insert(attachment.address);
+
   HostRecords::Tasks tasks;
-  if (const auto at = catalog.tasks().find(node); at != catalog.tasks().end())
-    for (const auto& [id, task] : at->second)
-      if (!task.record->attachments.empty()) tasks.push_back(task.record);
+  std::set<std::string> unconfirmed;
+  for (const auto& [id, task] : all) {
+    const auto lost = [&](const Attachment& one) { return reused.contains(one.address); };
+    if (task.record->attachments.empty()) continue;
+    if (is_old(task) && std::ranges::any_of(task.record->attachments, lost)) continue;
+    if (is_old(task) && returned_.contains(node)) unconfirmed.insert(id);
+    tasks.push_back(task.record);
+  }
+  if (unconfirmed.empty()) returned_.erase(node);
   HostRecords::Containers containers;
   if (const auto at = catalog.containers().find(node); at != catalog.containers().end())
     for (const auto& [id, container] : at->second) containers.push_back(container);
   auto& records = view_.records[node];
-  records = host_records(std::move(tasks), std::move(containers), records.get(), now);
+  records = host_records(std::move(tasks), std::move(containers), records.get(), now,
+                         std::move(unconfirmed));
   if (records->empty()) view_.records.erase(node);
 }
 

@@ -20,6 +20,11 @@ class OverlayFeed {
   /// `index`: this host's. False: the view is as it was.
   bool update(const Catalog& catalog, const Swim& swim, std::optional<uint32_t> index,
               bool addresses_lead, Instant now);
+  /// The next `update` reports it as a change.
+  void reached(Reachability reach) {
+    view_.reach = std::move(reach);
+    layout_.reset();
+  }
   [[nodiscard]] const OverlayView& view() const { return view_; }
 
  private:
@@ -33,14 +38,15 @@ class OverlayFeed {
   };
 
   void update_hosts(const Catalog& catalog, const Swim& swim);
-  void update_records(const NodeId& node, const Catalog& catalog, Instant now);
+  void update_records(const NodeId& node, const Catalog& catalog, const Swim& swim, Instant now);
   [[nodiscard]] bool gone(const NodeId& node) const;
 
   OverlayHost own_;
   OverlayView view_;
   std::optional<Layout> layout_;
   uint64_t attached_changes_ = 0;
-  std::set<NodeId> gone_;  ///< of those that have said something
+  std::set<NodeId> gone_;      ///< of those that have said something
+  std::set<NodeId> returned_;  ///< were gone, and may still have tasks from before
 };
 
 }  // namespace kith

@@ -27,7 +27,9 @@ void TrafficPlanner::look_at_traffic(const OverlayView& view, Now now) {
   std::vector<BridgedNetwork> here;
   for (const HostNetwork& network : overlay_told_.networks)
     if (host_.up.contains(network.id))
-      here.push_back({network.id, {network.bridge, network.subnet, network.internal, true}});
+      here.push_back({network.id,
+                      {network.bridge, network.subnet, network.internal, true,
+                       bridge_address(network.slice)}});
   const Instant grown = now.mono - kYoung;
   grown_at_ = kNever;
   if (!here.empty())
@@ -37,13 +39,18 @@ void TrafficPlanner::look_at_traffic(const OverlayView& view, Now now) {
           grown_at_ = std::min(grown_at_, attached.since + kYoung);
   Ruleset rules =
       ruleset_of(traffic_of(view, here, {ctx_.setup.address.port, ctx_.setup.overlay.port}, grown));
+  // Ahead of the network, so that its first container finds the resolver.
+  for (const HostNetwork& network : overlay_told_.networks)
+    if (const auto doc = network_by_id(view.networks, network.id); doc && network.fault.empty())
+      rules.resolvers.insert(resolver_address(*doc));
   if (traffic_told_ == rules) return;
   traffic_told_ = rules;
   ctx_.out.traffic = std::move(rules);
 }
 
 void TrafficPlanner::look_at_paths(const OverlayView& view) {
-  PathPlan paths{path_peers(view, overlay_told_, host_.up), path_sites(overlay_told_, host_.up)};
+  PathPlan paths{path_peers(view, overlay_told_, host_.up), path_sites(overlay_told_, host_.up),
+                 doubtful_containers(view, host_.up)};
   if (paths == paths_told_) return;
   paths_told_ = paths;
   ctx_.out.paths = std::move(paths);

@@ -35,8 +35,10 @@ std::optional<Catalog::Subject> Catalog::subject_of(const std::string& key) cons
     return Subject{std::string(type), found->second->id, found->second->name};
   };
   if (key.starts_with(kService)) return subject("service", services_, key.substr(kService.size()));
-  if (key.starts_with(kNetworkPrefix))
-    return subject("network", networks_, key.substr(kNetworkPrefix.size()));
+  if (key.starts_with(kNetworkPrefix)) {
+    const std::string name = key.substr(kNetworkPrefix.size());
+    return subject("network", lans_.contains(name) ? lans_ : networks_, name);
+  }
   if (const auto named = data_of_key(key)) return subject(to_string(named->first), data_, key);
   return std::nullopt;
 }
@@ -121,10 +123,13 @@ bool Catalog::decode_changed(const std::string& key, const Document* document) {
   if (key.starts_with(kNetworkPrefix)) {
     const std::string name = key.substr(kNetworkPrefix.size());
     networks_.erase(name);
+    lans_.erase(name);
     if (document == nullptr) return false;
-    if (auto doc = network_from_json(document->body); doc && doc->name == name)
-      networks_[name] = std::make_shared<const NetworkDoc>(std::move(*doc));
-    return networks_.contains(name);
+    auto doc = network_from_json(document->body);
+    if (!doc || doc->name != name) return false;
+    auto& known = doc->lan ? lans_ : networks_;
+    known[name] = std::make_shared<const NetworkDoc>(std::move(*doc));
+    return true;
   }
   if (const auto host = node_of_storage_key(key)) {
     news_.storage = true;

@@ -82,6 +82,10 @@ class Catalog {
   [[nodiscard]] const std::map<std::string, std::shared_ptr<const NetworkDoc>>& networks() const {
     return networks_;
   }
+  /// macvlan and ipvlan networks, by name.
+  [[nodiscard]] const std::map<std::string, std::shared_ptr<const NetworkDoc>>& lans() const {
+    return lans_;
+  }
   [[nodiscard]] const NodeMap<ClaimDoc>& claims() const { return claims_; }
   /// Of no service, on overlay networks.
   [[nodiscard]] const std::map<NodeId, Containers>& containers() const { return containers_; }
@@ -171,6 +175,7 @@ class Catalog {
   NodeMap<RosterDoc> roster_;
   std::map<std::string, std::shared_ptr<const DataDoc>> data_;
   std::map<std::string, std::shared_ptr<const NetworkDoc>> networks_;
+  std::map<std::string, std::shared_ptr<const NetworkDoc>> lans_;
   NodeMap<ClaimDoc> claims_;
   std::map<NodeId, Containers> containers_;
   NodeMap<std::shared_ptr<const NodeInfo>> infos_;

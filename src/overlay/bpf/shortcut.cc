@@ -26,6 +26,10 @@ constexpr uint32_t kMostEntries = 65'536;  // two a connection; what finds no ro
 constexpr uint32_t kMostDevices = 4096;
 constexpr BpfMapShape kConnections{SHORTCUT_MAP,           BPF_MAP_TYPE_HASH, sizeof(shortcut_key),
                                    sizeof(shortcut_value), kMostEntries,      BPF_F_NO_PREALLOC};
+constexpr uint32_t kMostFlows = 4096;  // a flow that is pushed out goes the long way once
+constexpr BpfMapShape kFlows{"kith_flows_1",       BPF_MAP_TYPE_LRU_HASH,
+                             sizeof(shortcut_key), sizeof(shortcut_flow),
+                             kMostFlows,           0};
 // The kernel takes out what is gone.
 constexpr BpfMapShape kDevices{"kith_devices", BPF_MAP_TYPE_DEVMAP_HASH, 4, 4, kMostDevices, 0};
 constexpr BpfMapShape kInHand{
@@ -85,7 +89,7 @@ Status Shortcut::close() {
           refused != 0 && refused != ENODEV)
         error = refused;
   if (error == 0) return {};
-  return fail(std::string("BPF programs stay on the devices, which CAP_SYS_ADMIN can take off: ") +
+  return fail(std::string("cannot detach the eBPF programs, which needs CAP_SYS_ADMIN: ") +
               std::strerror(error));
 }
 
@@ -111,8 +115,12 @@ Result<Shortcut::Programs> Shortcut::load(NetlinkSocket& socket,
   if (!devices) return fail(devices.error());
   auto in_hand = map(kInHand);
   if (!in_hand) return fail(in_hand.error());
-  const BpfObject::Maps maps = {
-      {"connections", &*connections}, {"devices", &*devices}, {"in_hand", &*in_hand}};
+  auto flows = map(kFlows);
+  if (!flows) return fail(flows.error());
+  const BpfObject::Maps maps = {{"connections", &*connections},
+                                {"flows", &*flows},
+                                {"devices", &*devices},
+                                {"in_hand", &*in_hand}};
   auto from_container = BpfObject::load("kith_container", kFromContainer, kFromContainerMaps, maps);
   if (!from_container) return fail(from_container.error());
   auto to_tunnel = BpfObject::load("kith_to_tunnel", kToTunnel, kToTunnelMaps, maps);
@@ -137,7 +145,8 @@ Status Shortcut::attach(NetlinkSocket& socket, const BridgePort& port) const {
   // Last, and only where answers will be understood: with it connections begin to go by it.
   if (tunnel) put(BpfSide::kOut, programs_->to_tunnel);
   if (error == 0 || error == ENODEV) return {};
-  return fail(std::string("devices take no BPF programs (tc's cls_bpf): ") + std::strerror(error));
+  return fail(std::string("cannot attach eBPF programs, which needs the kernel module cls_bpf: ") +
+              std::strerror(error));
 }
 
 /// Forgets those that are over, and has the others go by the tunnel that is there now.

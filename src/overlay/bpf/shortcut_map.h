@@ -38,6 +38,16 @@ struct shortcut_value {
   __u64 seen; /* ns of the monotonic clock */
 };
 
+/* In `in_hand` and `flows`: a UDP flow. */
+#define SHORTCUT_UDP 2
+
+/* A UDP flow of which the firewall has let a datagram leave, untranslated. */
+struct shortcut_flow {
+  __u32 container;
+  __u32 tunnel;
+  __u64 allowed; /* when; ns of the monotonic clock */
+};
+
 /* One that the firewall has just been asked about. */
 struct shortcut_syn {
   struct shortcut_key sent;

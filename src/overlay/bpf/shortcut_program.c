@@ -6,6 +6,9 @@
 // that is a connection that was allowed, and shows where a service's address was translated to.
 // What follows goes by that. Whatever is not known here goes the long way, as if there were no
 // other.
+//
+// UDP has no SYN. A datagram that the firewall lets leave opens the short way, in both directions,
+// for a second. So the firewall and conntrack still see every flow that lasts.
 
 #include <linux/bpf.h>
 #include <linux/if_ether.h>
@@ -24,6 +27,7 @@
 // Maps: the agent puts in what it has by these names.
 extern char connections;  // shortcut_key: shortcut_value
 extern char devices;      // index of a device that is there: the same
+extern char flows;        // shortcut_key: shortcut_flow
 extern char in_hand;      // 0: the SYN that this processor is at
 
 // What the kernel has for such programs, bpf-helpers(7).
@@ -143,9 +147,52 @@ INLINE void begin(struct __sk_buff* skb, const struct headers* at) {
   update(&in_hand, &first, &syn, BPF_ANY);
 }
 
+#define UDP_END (IP_END + 8)
+#define FLOW_NS 1000000000
+
+// Only the ports of `at->tcp` can be read. 0: not UDP, or not plain.
+INLINE int read_datagram(struct __sk_buff* skb, struct headers* at) {
+  if (!reach(skb, UDP_END)) return 0;
+  const void* data = (void*)(long)skb->data;
+  if (data + UDP_END > (void*)(long)skb->data_end) return 0;
+  at->ethernet = data;
+  at->ip = data + ETH_HLEN;
+  at->tcp = data + IP_END;
+  return at->ethernet->h_proto == BIG_ENDIAN_16(ETH_P_IP) && is_plain(at->ip, IPPROTO_UDP);
+}
+
+INLINE int datagram_from_container(struct __sk_buff* skb) {
+  struct headers at;
+  if (!read_datagram(skb, &at)) return LONG_WAY;
+  struct shortcut_syn first = {sent(&at), at.ip->id, skb->ifindex};
+  first.sent.way = SHORTCUT_UDP;
+  const struct shortcut_flow* flow = lookup(&flows, &first.sent);
+  if (flow && flow->container == skb->ifindex && now() - flow->allowed < FLOW_NS)
+    return redirect(flow->tunnel, 0);
+  const __u32 only = 0;
+  update(&in_hand, &only, &first, BPF_ANY);
+  return LONG_WAY;
+}
+
+INLINE int datagram_to_tunnel(struct __sk_buff* skb) {
+  struct headers at;
+  if (!read_datagram(skb, &at) || (at.ethernet->h_dest[0] & 1)) return LONG_WAY;
+  const __u32 only = 0;
+  struct shortcut_syn* first = lookup(&in_hand, &only);
+  if (!first || first->sent.way != SHORTCUT_UDP || first->sequence != at.ip->id ||
+      first->sent.own != at.ip->saddr || first->sent.peer != at.ip->daddr ||
+      first->sent.own_port != at.tcp->source || first->sent.peer_port != at.tcp->dest)
+    return LONG_WAY;
+  const struct shortcut_key key = first->sent;
+  const struct shortcut_flow flow = {first->container, skb->ifindex, now()};
+  first->sent.way = SHORTCUT_OUT;  // datagrams on the short way pass here too
+  update(&flows, &key, &flow, BPF_ANY);
+  return LONG_WAY;
+}
+
 ENTRY(from_container)(struct __sk_buff* skb) {
   struct headers at;
-  if (!read_headers(skb, &at)) return LONG_WAY;
+  if (!read_headers(skb, &at)) return datagram_from_container(skb);
   if (at.tcp->syn) {
     begin(skb, &at);
     return LONG_WAY;
@@ -178,7 +225,8 @@ INLINE int free_port(struct shortcut_key* in) {
 
 ENTRY(to_tunnel)(struct __sk_buff* skb) {
   struct headers at;
-  if (!read_headers(skb, &at) || !at.tcp->syn) return LONG_WAY;
+  if (!read_headers(skb, &at)) return datagram_to_tunnel(skb);
+  if (!at.tcp->syn) return LONG_WAY;
   const __u32 first = 0;
   const struct shortcut_syn* syn = lookup(&in_hand, &first);
   if (!syn || syn->sequence != at.tcp->seq || syn->sent.own != at.ip->saddr ||
@@ -239,9 +287,21 @@ INLINE int error_from_tunnel(struct __sk_buff* skb) {
   return redirect_peer(container, 0);
 }
 
+INLINE int datagram_from_tunnel(struct __sk_buff* skb) {
+  struct headers at;
+  if (!read_datagram(skb, &at)) return error_from_tunnel(skb);
+  struct shortcut_key key = received(&at);
+  key.way = SHORTCUT_UDP;
+  const struct shortcut_flow* flow = lookup(&flows, &key);
+  if (!flow || flow->tunnel != skb->ifindex || now() - flow->allowed >= FLOW_NS) return LONG_WAY;
+  const __u32 container = flow->container;
+  change_type(skb, PACKET_HOST);
+  return redirect_peer(container, 0);
+}
+
 ENTRY(from_tunnel)(struct __sk_buff* skb) {
   struct headers at;
-  if (!read_headers(skb, &at)) return error_from_tunnel(skb);
+  if (!read_headers(skb, &at)) return datagram_from_tunnel(skb);
   if (at.tcp->syn && !at.tcp->ack) return LONG_WAY;
   const struct shortcut_key key = received(&at);
   struct shortcut_value* in = lookup(&connections, &key);

@@ -14,6 +14,11 @@ std::string list(std::string_view singular, const std::set<std::string>& names) 
 }
 
 std::string why_not(const DnsContainer& container, DnsHost host, bool answered) {
+  if (answered && container.state != DnsState::kServing)
+    return container.state == DnsState::kStarting
+               ? "is starting; no healthy replica has this name"
+               : "is not healthy; no healthy replica has this name";
+  if (answered && host == DnsHost::kGone) return "its agent is down, but it answers pings";
   switch (container.state) {
     case DnsState::kServing:
       break;
@@ -28,7 +33,7 @@ std::string why_not(const DnsContainer& container, DnsHost host, bool answered) 
   }
   if (host == DnsHost::kGone) return "its host is down";
   if (host == DnsHost::kPresent)
-    return answered ? "serves" : "serves; the service's own address leads to it";
+    return answered ? "serves" : "is healthy; the virtual IP routes to it";
   return answered ? "serves; its host is suspect, but no other is left" : "its host is suspect";
 }
 
@@ -46,7 +51,7 @@ DnsStory DnsZone::tell(const DnsNetwork& network, const Meaning& meaning) const 
   for (const std::string& service : meaning.services) {
     const Ipv4 own = own_address(network, service);
     say("service " + service +
-        (!own.none() ? ", by its own address " + own.text() : ", by its tasks"));
+        (!own.none() ? ", by its virtual IP " + own.text() : ", by its tasks"));
     if (const auto tasks = tasks_.find(service); tasks != tasks_.end())
       shown.insert(tasks->second.begin(), tasks->second.end());
   }

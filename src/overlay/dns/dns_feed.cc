@@ -48,14 +48,8 @@ std::string zone_id(const Record& record) {
 }
 
 /// Both are one host's, by id. Equal pointers are equal records.
-template <class Records>
-void compare(const Records& was, const Records& is, DnsZone& zone) {
-  const auto put = [&zone](const auto& record) {
-    if (auto container = dns_container(record))
-      zone.put(std::move(*container));
-    else
-      zone.drop_container(zone_id(record));
-  };
+template <class Records, class Put>
+void compare_records(const Records& was, const Records& is, DnsZone& zone, Put put) {
   auto old = was.begin();
   for (const auto& record : is) {
     for (; old != was.end() && (*old)->id < record->id; ++old) zone.drop_container(zone_id(**old));
@@ -66,13 +60,15 @@ void compare(const Records& was, const Records& is, DnsZone& zone) {
   for (; old != was.end(); ++old) zone.drop_container(zone_id(**old));
 }
 
-void compare(const HostRecords& was, const HostRecords& is, DnsZone& zone) {
-  compare(was.tasks, is.tasks, zone);
-  compare(was.containers, is.containers, zone);
+void put_or_drop(std::optional<DnsContainer> container, const std::string& id, DnsZone& zone) {
+  if (container)
+    zone.put(std::move(*container));
+  else
+    zone.drop_container(id);
 }
 
 bool same(const DnsService& a, const DnsService& b) {
-  return a.name == b.name &&
+  return a.name == b.name && a.links == b.links && a.own_dns == b.own_dns &&
          std::ranges::equal(a.endpoints, b.endpoints,
                             [](const DnsEndpoint& one, const DnsEndpoint& other) {
                               return one.network == other.network && one.address == other.address &&
@@ -96,6 +92,9 @@ std::optional<DnsContainer> dns_container(const TaskRecord& task) {
   // What the service is called besides is the service's: it stands for all of its tasks.
   for (const Attachment& at : task.attachments)
     out.endpoints.push_back({at.network, at.address, {}});
+  if (!task.container_id.empty())
+    for (DnsEndpoint& on : out.endpoints)
+      on.aliases.push_back(task.container_id.substr(0, kShortId));
   return out;
 }
 
@@ -109,6 +108,25 @@ std::optional<DnsContainer> dns_container(const ContainerRecord& container) {
     if (!container.hostname.empty()) on.aliases.push_back(container.hostname);
   }
   return out;
+}
+
+void DnsFeed::put(const TaskRecord& task, const HostRecords& among, DnsZone& zone) const {
+  std::optional<DnsContainer> container = dns_container(task);
+  if (container) {
+    container->unconfirmed = among.unconfirmed.contains(task.id);
+    for (const std::string& name : task_names_ ? task_names_(task) : std::vector<std::string>())
+      for (DnsEndpoint& on : container->endpoints) on.aliases.push_back(name);
+  }
+  put_or_drop(std::move(container), zone_id(task), zone);
+}
+
+void DnsFeed::compare(const HostRecords& was, const HostRecords& is, DnsZone& zone) const {
+  compare_records(was.tasks, is.tasks, zone, [&](const TaskRecord& task) { put(task, is, zone); });
+  compare_records(was.containers, is.containers, zone, [&](const ContainerRecord& container) {
+    put_or_drop(dns_container(container), zone_id(container), zone);
+  });
+  if (was.unconfirmed == is.unconfirmed) return;
+  for (const auto& task : is.tasks) put(*task, is, zone);
 }
 
 void DnsFeed::update_documents(const OverlayView& view, DnsZone& zone) {
@@ -126,6 +144,10 @@ void DnsFeed::update_documents(const OverlayView& view, DnsZone& zone) {
   std::map<std::string, DnsService> named;
   for (const auto& [name, doc] : view.services) {
     DnsService service{name, {}};
+    service.own_dns = doc->spec.own_dns;
+    for (const auto& [alias, to] : doc->spec.links) service.links[dns_lower(alias)] = dns_lower(to);
+    if (const auto was = services_.find(name); was == services_.end() || was->second != doc)
+      changed_.insert(name);
     for (const NetworkRef& ref : doc->spec.networks) {
       if (network_by_id(view.networks, ref.target) == nullptr) continue;
       DnsEndpoint& on = service.endpoints.emplace_back(DnsEndpoint{ref.target, {}, ref.aliases});
@@ -148,7 +170,12 @@ void DnsFeed::update_documents(const OverlayView& view, DnsZone& zone) {
 
 void DnsFeed::update_hosts(const OverlayView& view, DnsZone& zone) {
   std::map<NodeId, DnsHost> hosts;
-  for (const auto& [node, host] : view.hosts) hosts[node] = host_of(host.liveness);
+  for (const auto& [node, host] : view.hosts) {
+    const DnsHost reached =
+        view.reach.silent.contains(node) ? DnsHost::kSuspect : DnsHost::kPresent;
+    hosts[node] = std::max(host_of(host.liveness), reached);
+  }
+  zone.set_answering(view.reach.answering);
   // Nobody rostered says it: as good as gone.
   for (const auto& [node, records] : view.records) hosts.try_emplace(node, DnsHost::kGone);
   for (const auto& [node, state] : hosts_)
@@ -171,6 +198,11 @@ void DnsFeed::update_records(const OverlayView& view, DnsZone& zone) {
       compare(*was->second, *is, zone);
   }
   records_ = view.records;
+  if (changed_.empty()) return;
+  for (const auto& [node, records] : records_)
+    for (const auto& task : records->tasks)
+      if (changed_.contains(task->slot.service)) put(*task, *records, zone);
+  changed_.clear();
 }
 
 void DnsFeed::update(const OverlayView& view, DnsZone& zone) {

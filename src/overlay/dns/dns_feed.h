@@ -1,7 +1,9 @@
 #pragma once
 
+#include <functional>
 #include <map>
 #include <optional>
+#include <set>
 #include <string>
 
 #include "overlay/dns/dns_zone.h"
@@ -18,6 +20,11 @@ namespace kith {
 /// Keeps a zone true to the records: of each view, what is not as in the one before is put in.
 class DnsFeed {
  public:
+  /// The names of a task that follow from its service, such as its host name.
+  using TaskNames = std::function<std::vector<std::string>(const TaskRecord&)>;
+
+  explicit DnsFeed(TaskNames task_names = {}) : task_names_(std::move(task_names)) {}
+
   void update(const OverlayView& view, DnsZone& zone);
 
  private:
@@ -25,6 +32,11 @@ class DnsFeed {
   void update_hosts(const OverlayView& view, DnsZone& zone);
   void update_records(const OverlayView& view, DnsZone& zone);
 
+  void compare(const HostRecords& was, const HostRecords& is, DnsZone& zone) const;
+  void put(const TaskRecord& task, const HostRecords& among, DnsZone& zone) const;
+
+  TaskNames task_names_;
+  std::set<std::string> changed_;  ///< services whose tasks may have other names now
   Networks networks_;
   Services services_;
   bool addresses_lead_ = true;

@@ -21,10 +21,6 @@ uint16_t draw_dns_id() {
   return id;
 }
 
-std::string socket_name(Ipv4 address, bool tcp) {
-  return "dns-" + address.text() + (tcp ? "-tcp" : "-udp");
-}
-
 Bytes with_length(const Bytes& message) {
   Bytes out(2 + message.size());
   out[0] = static_cast<uint8_t>(message.size() >> 8);
@@ -34,6 +30,11 @@ Bytes with_length(const Bytes& message) {
 }
 
 }  // namespace
+
+std::string dns_socket_name(const Endpoint& at, bool tcp) {
+  const std::string port = at.port == kDnsPort ? "" : "-" + std::to_string(at.port);
+  return "dns-" + at.host + port + (tcp ? "-tcp" : "-udp");
+}
 
 bool take_dns_messages(Bytes& unread, size_t most, std::vector<Bytes>& out) {
   size_t at = 0;
@@ -67,8 +68,16 @@ DnsServer::~DnsServer() = default;
 
 // --- Where it answers --------------------------------------------------------------------------
 
+Endpoint DnsServer::endpoint(Ipv4 address, bool tcp) const {
+  return {address.text(), tcp && options_.tcp_port != 0 ? options_.tcp_port : options_.port};
+}
+
+std::string DnsServer::socket_name(Ipv4 address, bool tcp) const {
+  return dns_socket_name(endpoint(address, tcp), tcp);
+}
+
 Result<BoundSocket> DnsServer::socket_at(Ipv4 address, bool tcp) {
-  const Endpoint at{address.text(), options_.port};
+  const Endpoint at = endpoint(address, tcp);
   for (BoundSocket& one : options_.inherited)
     if (one.fd() >= 0 && one.is_tcp() == tcp && one.address() == at) return std::move(one);
   return BoundSocket::bind(at, tcp);
@@ -238,6 +247,12 @@ void DnsServer::arm() {
 
 // --- The host's resolvers ----------------------------------------------------------------------
 
+void DnsServer::forward_to(std::vector<std::string> servers) {
+  configured_ = std::move(servers);
+  resolv_conf_stamp_ = "outdated";
+  next_look_ = Instant::min();
+}
+
 void DnsServer::look_at_resolvers(Instant now) {
   if (now < next_look_) return;
   next_look_ = now + kLookAtResolvers;
@@ -253,6 +268,8 @@ void DnsServer::look_at_resolvers(Instant now) {
   std::string text(kMaxResolvConf, '\0');
   file.read(text.data(), static_cast<std::streamsize>(text.size()));
   text.resize(static_cast<size_t>(file.gcount()));
+  if (!configured_.empty()) text.clear();
+  for (const std::string& server : configured_) text += "nameserver " + server + "\n";
   std::set<std::string> ourselves;
   for (const auto& [address, site] : sites_) ourselves.insert(address.text());
   auto resolvers = read_resolv_conf(text, ourselves);

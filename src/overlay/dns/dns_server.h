@@ -32,6 +32,7 @@ class DnsServer {
     std::string resolv_conf = "/etc/resolv.conf";
     uint16_t resolver_port = kDnsPort;     ///< of the host's resolvers
     std::vector<BoundSocket> inherited{};  ///< of the process before; those not of use are closed
+    uint16_t tcp_port = 0;                 ///< 0: the same as `port`
   };
 
   /// `zone` must outlive it.
@@ -43,6 +44,9 @@ class DnsServer {
   /// Answers at these addresses, and at no others. They need not be on this host yet. If not
   /// `known`, what is asked waits until it is. What cannot be had is tried again, and in `faults`.
   void serve(std::set<Ipv4> addresses, bool known = true);
+  /// Forwards to these servers instead of those in resolv.conf, unless there are none.
+  void forward_to(std::vector<std::string> servers);
+
   [[nodiscard]] const std::map<Ipv4, std::string>& faults() const { return faults_; }
   [[nodiscard]] std::vector<Ipv4> addresses() const;
   [[nodiscard]] const DnsResponder& responder() const { return responder_; }
@@ -70,6 +74,8 @@ class DnsServer {
     Bytes unread;
   };
 
+  [[nodiscard]] Endpoint endpoint(Ipv4 address, bool tcp) const;
+  [[nodiscard]] std::string socket_name(Ipv4 address, bool tcp) const;
   void serve_wanted();
   [[nodiscard]] Result<Bound> bind(Ipv4 address);
   [[nodiscard]] Result<Site> open(Ipv4 address, Bound bound);
@@ -107,7 +113,11 @@ class DnsServer {
   Instant armed_ = kNever;
   Instant next_look_ = Instant::min();
   std::string resolv_conf_stamp_;
+  std::vector<std::string> configured_;
 };
+
+/// The name under which the service manager keeps a DNS socket.
+[[nodiscard]] std::string dns_socket_name(const Endpoint& at, bool tcp);
 
 /// Cuts the messages that are whole off the front of what came by TCP, each after its length.
 /// False: one is longer than `most`.

@@ -1,6 +1,8 @@
 #include "overlay/dns/dns_zone.h"
 
 #include <algorithm>
+#include <optional>
+#include <utility>
 
 #include "overlay/dns/dns_message.h"
 
@@ -137,6 +139,9 @@ DnsZone::Client DnsZone::client(Ipv4 address) const {
       const DnsContainer& container = containers_.find(id)->second;
       if (container.state == DnsState::kEnded) continue;
       out.known = true;
+      if (const auto service = services_.find(dns_lower(container.service));
+          service != services_.end())
+        out.service = &service->second;
       for (const DnsEndpoint& on : container.endpoints) {
         const auto network = networks_.find(on.network);
         if (network == networks_.end()) continue;
@@ -169,7 +174,10 @@ DnsZone::Meaning DnsZone::mean_within(const DnsNetwork& network, std::string_vie
       out.services = whole->services;
     } else {
       out.services = whole->aliased;
-      out.containers = whole->containers;
+      // A task whose host name is also its service's alias is reached through the service.
+      for (const std::string& id : whole->containers)
+        if (!out.services.contains(dns_lower(containers_.find(id)->second.service)))
+          out.containers.insert(id);
     }
     return out;
   }
@@ -217,32 +225,28 @@ Ipv4 DnsZone::own_address(const DnsNetwork& network, const std::string& service)
 }
 
 void DnsZone::gather(const DnsNetwork& network, const std::set<std::string>& containers,
-                     std::set<Ipv4>& out) const {
-  std::set<Ipv4> doubtful;
-  bool sure = false;
+                     DnsState worst, std::set<Ipv4>& out) const {
+  using Rank = std::pair<DnsState, bool>;  // the second: its host does not answer
+  std::optional<Rank> best;
+  std::vector<Ipv4> found;
   for (const std::string& id : containers) {
     const DnsContainer& one = containers_.find(id)->second;
     const DnsEndpoint* on = dns_endpoint_on(one.endpoints, network.id);
-    if (on == nullptr || on->address.none() || one.state != DnsState::kServing) continue;
-    switch (host(one.node)) {
-      case DnsHost::kPresent:
-        sure = true;
-        out.insert(on->address);
-        break;
-      case DnsHost::kSuspect:
-        doubtful.insert(on->address);
-        break;
-      case DnsHost::kGone:
-        break;
-    }
+    if (on == nullptr || on->address.none() || one.state > worst) continue;
+    const DnsHost state = host(one.node);
+    if ((state == DnsHost::kGone || one.unconfirmed) && !answering_.contains(on->address)) continue;
+    const Rank rank(one.state, state != DnsHost::kPresent);
+    if (best && rank > *best) continue;
+    if (std::exchange(best, rank) != rank) found.clear();
+    found.push_back(on->address);
   }
-  if (!sure) out.merge(doubtful);
+  out.insert(found.begin(), found.end());
 }
 
-void DnsZone::gather_tasks(const DnsNetwork& network, const std::string& service,
+void DnsZone::gather_tasks(const DnsNetwork& network, const std::string& service, DnsState worst,
                            std::set<Ipv4>& out) const {
   const auto tasks = tasks_.find(service);
-  if (tasks != tasks_.end()) gather(network, tasks->second, out);
+  if (tasks != tasks_.end()) gather(network, tasks->second, worst, out);
 }
 
 std::vector<Ipv4> DnsZone::addresses(const DnsNetwork& network, const Meaning& meaning) const {
@@ -251,10 +255,11 @@ std::vector<Ipv4> DnsZone::addresses(const DnsNetwork& network, const Meaning& m
     if (const Ipv4 own = own_address(network, service); !own.none())
       out.insert(own);
     else
-      gather_tasks(network, service, out);
+      gather_tasks(network, service, DnsState::kStarting, out);
   }
-  for (const std::string& service : meaning.tasks_of) gather_tasks(network, service, out);
-  gather(network, meaning.containers, out);
+  for (const std::string& service : meaning.tasks_of)
+    gather_tasks(network, service, DnsState::kServing, out);
+  gather(network, meaning.containers, DnsState::kUnhealthy, out);
   return {out.begin(), out.end()};
 }
 
@@ -298,6 +303,12 @@ DnsFinding DnsZone::find(Ipv4 client_address, std::string_view name, bool pointe
     out = find_reverse(asks, *address, pointer);
     if (out.what != DnsFinding::kElsewhere) return out;
   }
+  const bool own_dns =
+      asks.service != nullptr ? asks.service->own_dns : with_own_dns_.contains(client_address);
+  if (asks.service != nullptr && !asks.service->links.empty())
+    if (const auto link = asks.service->links.find(std::string(name));
+        link != asks.service->links.end())
+      name = link->second;
   bool open = asks.networks.empty();
   for (const DnsNetwork* network : asks.networks) {
     open = open || !network->internal;
@@ -309,7 +320,7 @@ DnsFinding DnsZone::find(Ipv4 client_address, std::string_view name, bool pointe
     }
     return {DnsFinding::kKnown, addresses(*network, meaning), {}};
   }
-  if (out.what == DnsFinding::kElsewhere && !open) out.what = DnsFinding::kClosed;
+  if (out.what == DnsFinding::kElsewhere && (!open || own_dns)) out.what = DnsFinding::kClosed;
   return out;
 }
 

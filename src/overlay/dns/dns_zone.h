@@ -31,6 +31,8 @@ struct DnsNetwork {
 struct DnsService {
   std::string name;
   std::vector<DnsEndpoint> endpoints;
+  std::map<std::string, std::string> links = {};  ///< as in ServiceSpec, in small letters
+  bool own_dns = false;
 };
 
 enum class DnsState : uint8_t { kServing, kStarting, kUnhealthy, kStopping, kEnded };
@@ -47,6 +49,7 @@ struct DnsContainer {
   /// In the order in which the networks are asked. Those on networks that are not in the zone only
   /// tell who asks.
   std::vector<DnsEndpoint> endpoints;
+  bool unconfirmed = false;  ///< see HostRecords::unconfirmed
 };
 
 /// What becomes of one question.
@@ -55,7 +58,7 @@ struct DnsFinding {
     kKnown,       ///< `addresses` or `pointer`; perhaps none
     kNoSuchName,  ///< ours to say
     kElsewhere,   ///< the host's resolvers may know
-    kClosed,      ///< elsewhere, but who asks must not get there
+    kClosed,      ///< elsewhere, but who asks must not get there, or has servers of its own
     kStranger,    ///< who asks is on no network of ours
   };
   What what = kElsewhere;
@@ -91,8 +94,12 @@ class DnsZone {
   void drop_service(const std::string& name);
   void drop_container(const std::string& id);
   /// A host that was never named is present. Of one that is suspect, containers are answered only
-  /// where no other is left; of one that is gone, never.
+  /// where no other is left; of one that is gone, only if they are `answering` too.
   void set_host(const NodeId& node, DnsHost state);
+  /// As in Reachability.
+  void set_answering(std::set<Ipv4> addresses) { answering_ = std::move(addresses); }
+  /// The addresses of this host's containers of no service that have DNS servers of their own.
+  void set_with_own_dns(std::set<Ipv4> addresses) { with_own_dns_ = std::move(addresses); }
 
   /// `name`: text, small letters, without a last dot. `pointer`: a PTR record is asked for.
   [[nodiscard]] DnsFinding find(Ipv4 client, std::string_view name, bool pointer) const;
@@ -126,6 +133,7 @@ class DnsZone {
   struct Client {
     bool known = false;
     std::vector<const DnsNetwork*> networks;
+    const DnsService* service = nullptr;
   };
 
   void index(const std::string& key, const DnsService& service, bool add);
@@ -138,9 +146,10 @@ class DnsZone {
   [[nodiscard]] Meaning mean(const DnsNetwork& network, std::string_view name) const;
   [[nodiscard]] Meaning mean_within(const DnsNetwork& network, std::string_view name) const;
   [[nodiscard]] Ipv4 own_address(const DnsNetwork& network, const std::string& service) const;
-  void gather(const DnsNetwork& network, const std::set<std::string>& containers,
+  /// Adds those in the first of the states up to `worst` that any of them is in.
+  void gather(const DnsNetwork& network, const std::set<std::string>& containers, DnsState worst,
               std::set<Ipv4>& out) const;
-  void gather_tasks(const DnsNetwork& network, const std::string& service,
+  void gather_tasks(const DnsNetwork& network, const std::string& service, DnsState worst,
                     std::set<Ipv4>& out) const;
   [[nodiscard]] std::vector<Ipv4> addresses(const DnsNetwork& network,
                                             const Meaning& meaning) const;
@@ -153,6 +162,8 @@ class DnsZone {
   std::map<std::string, DnsService> services_;  // by name in small letters
   std::map<std::string, DnsContainer> containers_;
   std::map<NodeId, DnsHost> hosts_;
+  std::set<Ipv4> answering_;
+  std::set<Ipv4> with_own_dns_;
   ById<ById<Holders>> names_;          // by network id, by name
   ById<std::set<std::string>> tasks_;  // containers of a service
   std::map<Ipv4, std::set<std::string>> containers_at_;

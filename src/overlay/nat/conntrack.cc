@@ -11,6 +11,7 @@
 #include <algorithm>
 #include <cerrno>
 #include <cstring>
+#include <fstream>
 #include <string>
 #include <utility>
 #include <vector>
@@ -61,12 +62,22 @@ bool is_left_behind(ByteView connection, const NewlyLed& led) {
   if (protocol.size() != 1 || protocol[0] == IPPROTO_TCP || port.size() < 2) return false;
   const Ipv4 to{
       big_endian_at(find_attribute(find_attribute(original, CTA_TUPLE_IP), CTA_IP_V4_DST))};
-  return led.addresses.contains(to) ||
-         led.ports.contains({static_cast<PortProtocol>(protocol[0]),
-                             static_cast<uint16_t>(port[0] << 8 | port[1])});
+  const int number = port[0] << 8 | port[1];
+  return led.addresses.contains(to) || std::ranges::any_of(led.ports, [&](const PortKey& key) {
+           return static_cast<uint8_t>(key.protocol) == protocol[0] && key.port <= number &&
+                  number <= key.last();
+         });
 }
 
 }  // namespace
+
+void keep_half_closed_connections() {
+  constexpr const char* kSetting = "/proc/sys/net/netfilter/nf_conntrack_tcp_timeout_close_wait";
+  constexpr int kSeconds = 3600;
+  int now = kSeconds;
+  std::ifstream(kSetting) >> now;
+  if (now < kSeconds) std::ofstream(kSetting) << kSeconds;
+}
 
 Result<size_t> forget_connections(const std::set<Ipv4>& gone, const NewlyLed& led,
                                   const std::vector<Ipv4>& doubted) {

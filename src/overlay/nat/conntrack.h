@@ -17,6 +17,10 @@ struct NewlyLed {
   [[nodiscard]] bool empty() const { return addresses.empty() && ports.empty(); }
 };
 
+/// Raises the time for which the kernel translates a connection that one side has closed, from a
+/// minute to an hour. A reply that came later would be lost.
+void keep_half_closed_connections();
+
 /// Has the kernel forget which replica it sent connections to, where that replica is one of `gone`
 /// and the choice can be made anew: all UDP, and TCP and SCTP that was never answered. The next
 /// packet then finds another. Answered connections stay: they may be ending in peace. Likewise that

@@ -143,13 +143,15 @@ std::vector<std::string> HostFirewall::rules(const Passage& passage) {
     add(kChain, "-i " + bridge + " -o " + bridge);
     const std::string own = "-d " + subnet.text() + " -i " + bridge + " -p ";
     for (const char* asked : {"udp --dport 53", "tcp --dport 53"}) add(kInputChain, own + asked);
+    add(kInputChain, own + "tcp --dport " + std::to_string(kResolverTcpPort));
     add(kInputChain, own + "udp --dport " + std::to_string(kPathPort));
   }
   if (passage.ingress.empty()) return out;
-  add(kChain, "-o " + passage.ingress + " -m conntrack --ctstate DNAT --ctdir ORIGINAL");
-  // By whichever of its networks the container answers.
-  for (const auto& [bridge, subnet] : passage.bridges)
+  // A local replica is reached on the network of its default route.
+  for (const auto& [bridge, subnet] : passage.bridges) {
+    add(kChain, "-o " + bridge + " -m conntrack --ctstate DNAT --ctdir ORIGINAL");
     add(kChain, "-i " + bridge + " -m conntrack --ctstate DNAT --ctdir REPLY");
+  }
   return out;
 }
 
@@ -161,8 +163,8 @@ Status HostFirewall::fill(const std::vector<std::string>& rules) {
   const auto filled = run_command({"iptables-restore", "-w", "5", "--noflush"}, input);
   if (!filled) return fail(filled.error());
   if (filled->status != 0)
-    return fail("iptables: cannot make the chains " + std::string(kChain) + " and " + kInputChain +
-                ": " + filled->errors);
+    return fail("iptables: cannot create the chains " + std::string(kChain) + " and " +
+                kInputChain + ": " + filled->errors);
   return {};
 }
 
@@ -177,10 +179,10 @@ Status HostFirewall::hook_in(const std::vector<std::string>& lines) {
                                     jump_stands_behind_dockers(lines)
                               : jump_stands(lines, kForward, kChain);
   if (!asks)
-    return fail("iptables: INPUT cannot be made to jump to " + std::string(kInputChain) +
-                ": names may not be answered");
+    return fail("iptables: cannot add a jump from INPUT to " + std::string(kInputChain) +
+                ", so containers may not resolve names");
   if (passes) return {};
-  return fail("iptables: FORWARD cannot be made to jump to " + std::string(kChain) +
+  return fail("iptables: cannot add a jump from FORWARD to " + std::string(kChain) +
               ": published ports may be closed");
 }
 
@@ -203,7 +205,7 @@ Status HostFirewall::ensure(const Passage& passage) {
     if (shown_.size() != wanted.size()) {
       filled_.clear();
       return fail("iptables: the chains " + std::string(kChain) + " and " + kInputChain +
-                  " do not keep what is put into them: something else changes them");
+                  " keep being changed by another program");
     }
   }
   if (auto hooked = hook_in(*lines); !hooked) return hooked;

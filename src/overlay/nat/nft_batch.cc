@@ -64,6 +64,12 @@ void NftBatch::add_table() {
   text(NFTA_TABLE_NAME, table_);
 }
 
+void NftBatch::add_owned_table() {
+  constexpr uint32_t kOwner = 2;  // NFT_TABLE_F_OWNER
+  add_table();
+  number(NFTA_TABLE_FLAGS, kOwner);
+}
+
 void NftBatch::delete_table() {
   message(NFT_MSG_DELTABLE, 0);
   text(NFTA_TABLE_NAME, table_);

@@ -42,6 +42,8 @@ class NftBatch {
 
   // --- Objects ---------------------------------------------------------------------------------
   void add_table();
+  /// The kernel removes it when the socket that sent it closes. From Linux 5.12.
+  void add_owned_table();
   void delete_table();
   void add_chain(std::string_view name);
   void add_chain(std::string_view name, const NftHook& hook);
@@ -61,6 +63,7 @@ class NftBatch {
   void meta(uint32_t key, NftRegister to = NftRegister::k0);
   void network_header(uint32_t offset, uint32_t bytes, NftRegister to = NftRegister::k0);
   void transport_header(uint32_t offset, uint32_t bytes, NftRegister to = NftRegister::k0);
+  void link_header(uint32_t offset, uint32_t bytes, NftRegister to = NftRegister::k0);
   /// Of the packet's connection; `original`: of its first direction.
   void connection(uint32_t key, bool original = false, NftRegister to = NftRegister::k0);
   /// The rule goes on only if the destination of the connection was translated.
@@ -71,6 +74,8 @@ class NftBatch {
   /// The rule goes on only if the register is, or is not, `value`.
   void equals(ByteView value, NftRegister at = NftRegister::k0);
   void differs(ByteView value, NftRegister at = NftRegister::k0);
+  /// The rule goes on only for this protocol (IPPROTO_*) and these destination ports.
+  void only_ports(uint8_t protocol, uint16_t first, uint16_t last);
   /// The rule goes on only if the set has the key that begins in the register.
   void in(std::string_view set, NftRegister at = NftRegister::k0);
   /// Goes to the chain that the map has for the key; the rule goes on if it has none.
@@ -82,6 +87,18 @@ class NftBatch {
   void masquerade();
   void reject_with_reset();
   void reject_port_unreachable();
+  /// Sets the mark of the connection to the first register.
+  void mark_connection();
+  /// Sends a copy of the packet to the neighbour whose address is in the first register.
+  void duplicate();
+  /// Changes the connection's destination port only.
+  void redirect(uint16_t port);
+  /// Hands the packet, unchanged, to the transparent socket at this port of ::1.
+  void to_transparent_socket(uint16_t port);
+  void load(ByteView value, NftRegister to = NftRegister::k0);
+  /// Like `to_one_of`, for `count` ports from `first` that go to as many from `target`.
+  void to_one_of_shifted(std::string_view chain, const std::vector<Ipv4>& addresses, uint16_t first,
+                         uint16_t count, uint16_t target);
   /// Sends the connection to one of `addresses`, drawn at random; at `port` if not zero.
   void to_one_of(std::string_view chain, const std::vector<Ipv4>& addresses, uint16_t port);
 
@@ -109,8 +126,11 @@ class NftBatch {
   void immediate(int32_t code, std::string_view chain);
   uint32_t add_backends(const std::vector<Ipv4>& addresses);
   void draw(uint32_t map, size_t count);
-  void load(ByteView value, NftRegister to);
+  using Pairs = std::vector<std::pair<Bytes, Bytes>>;
+  uint32_t add_anonymous_map(const Pairs& pairs, uint32_t key_type, uint32_t data_type);
+  void look_up(uint32_t map, NftRegister at);
   void destination(uint16_t port);
+  void translate(bool with_port);
 
   uint8_t family_;
   std::string table_;

@@ -18,6 +18,7 @@ namespace {
 
 constexpr uint32_t kIntegerType = 4;  // nft's datatype.h
 constexpr uint32_t kIpv4Type = 7;
+constexpr uint32_t kPortType = 13;
 constexpr std::string_view kBackends = "__map%d";  // the kernel puts a number there
 // Tells who lists the table that keys are in host order and data in network order: libnftnl's
 // udata.h, NFTNL_UDATA_SET_KEYBYTEORDER and _DATABYTEORDER, each a type, a length and a value.
@@ -87,6 +88,47 @@ void NftBatch::network_header(uint32_t offset, uint32_t bytes, NftRegister to) {
 
 void NftBatch::transport_header(uint32_t offset, uint32_t bytes, NftRegister to) {
   payload(NFT_PAYLOAD_TRANSPORT_HEADER, offset, bytes, to);
+}
+
+void NftBatch::link_header(uint32_t offset, uint32_t bytes, NftRegister to) {
+  payload(NFT_PAYLOAD_LL_HEADER, offset, bytes, to);
+}
+
+void NftBatch::only_ports(uint8_t protocol, uint16_t first, uint16_t last) {
+  meta(NFT_META_L4PROTO);
+  equals({&protocol, 1});
+  transport_header(2, sizeof(uint16_t));
+  if (first == last) return equals(big_endian16(first));
+  compare(NFT_CMP_GTE, big_endian16(first), NftRegister::k0);
+  compare(NFT_CMP_LTE, big_endian16(last), NftRegister::k0);
+}
+
+void NftBatch::mark_connection() {
+  const auto nests = open_expression("ct");
+  number(NFTA_CT_KEY, NFT_CT_MARK);
+  number(NFTA_CT_SREG, static_cast<uint32_t>(NftRegister::k0));
+  close_expression(nests);
+}
+
+void NftBatch::duplicate() {
+  const auto nests = open_expression("dup");
+  number(NFTA_DUP_SREG_ADDR, static_cast<uint32_t>(NftRegister::k0));
+  close_expression(nests);
+}
+
+void NftBatch::redirect(uint16_t port) {
+  network_header(16, sizeof(uint32_t));
+  destination(port);
+}
+
+void NftBatch::to_transparent_socket(uint16_t port) {
+  load(in6addr_loopback.s6_addr);
+  load(big_endian16(port), NftRegister::k4);
+  const auto nests = open_expression("tproxy");
+  number(NFTA_TPROXY_FAMILY, NFPROTO_IPV6);
+  number(NFTA_TPROXY_REG_ADDR, static_cast<uint32_t>(NftRegister::k0));
+  number(NFTA_TPROXY_REG_PORT, static_cast<uint32_t>(NftRegister::k4));
+  close_expression(nests);
 }
 
 void NftBatch::connection(uint32_t key, bool original, NftRegister to) {
@@ -206,30 +248,38 @@ void NftBatch::reject_port_unreachable() {
 
 // An anonymous map from 0 .. n-1 to the addresses: it lives and dies with the rule that reads it.
 uint32_t NftBatch::add_backends(const std::vector<Ipv4>& addresses) {
+  Pairs pairs;
+  for (const Ipv4 address : addresses)  // keys as numgen yields them
+    pairs.emplace_back(host_order(static_cast<uint32_t>(pairs.size())), big_endian(address.value));
+  return add_anonymous_map(pairs, kIntegerType, kIpv4Type);
+}
+
+uint32_t NftBatch::add_anonymous_map(const Pairs& pairs, uint32_t key_type, uint32_t data_type) {
+  const auto bytes = static_cast<uint32_t>(pairs.front().first.size());
   const uint32_t id = next_set_++;
   message(NFT_MSG_NEWSET, NLM_F_CREATE);
   text(NFTA_SET_TABLE, table_);
   text(NFTA_SET_NAME, kBackends);
   number(NFTA_SET_FLAGS, NFT_SET_ANONYMOUS | NFT_SET_CONSTANT | NFT_SET_MAP);
-  number(NFTA_SET_KEY_TYPE, kIntegerType);
-  number(NFTA_SET_KEY_LEN, sizeof(uint32_t));
-  number(NFTA_SET_DATA_TYPE, kIpv4Type);
-  number(NFTA_SET_DATA_LEN, sizeof(uint32_t));
+  number(NFTA_SET_KEY_TYPE, key_type);
+  number(NFTA_SET_KEY_LEN, bytes);
+  number(NFTA_SET_DATA_TYPE, data_type);
+  number(NFTA_SET_DATA_LEN, bytes);
   number(NFTA_SET_ID, id);
-  attribute(NFTA_SET_USERDATA, kByteOrders);
-  for (size_t begin = 0; begin < addresses.size(); begin += kMaxElements) {
+  if (key_type == kIntegerType) attribute(NFTA_SET_USERDATA, kByteOrders);
+  for (size_t begin = 0; begin < pairs.size(); begin += kMaxElements) {
     message(NFT_MSG_NEWSETELEM, NLM_F_CREATE);
     text(NFTA_SET_ELEM_LIST_TABLE, table_);
     text(NFTA_SET_ELEM_LIST_SET, kBackends);
     number(NFTA_SET_ELEM_LIST_SET_ID, id);
     const size_t list = open(NFTA_SET_ELEM_LIST_ELEMENTS);
-    for (size_t i = begin; i < std::min(addresses.size(), begin + kMaxElements); ++i) {
+    for (size_t i = begin; i < std::min(pairs.size(), begin + kMaxElements); ++i) {
       const size_t element = open(NFTA_LIST_ELEM);
       const size_t key = open(NFTA_SET_ELEM_KEY);
-      attribute(NFTA_DATA_VALUE, host_order(static_cast<uint32_t>(i)));  // as numgen yields it
+      attribute(NFTA_DATA_VALUE, pairs[i].first);
       close(key);
       const size_t data = open(NFTA_SET_ELEM_DATA);
-      attribute(NFTA_DATA_VALUE, big_endian(addresses[i].value));
+      attribute(NFTA_DATA_VALUE, pairs[i].second);
       close(data);
       close(element);
     }
@@ -239,17 +289,21 @@ uint32_t NftBatch::add_backends(const std::vector<Ipv4>& addresses) {
 }
 
 void NftBatch::draw(uint32_t map, size_t count) {
-  auto nests = open_expression("numgen");
+  const auto nests = open_expression("numgen");
   number(NFTA_NG_DREG, static_cast<uint32_t>(NftRegister::k0));
   number(NFTA_NG_MODULUS, static_cast<uint32_t>(count));
   number(NFTA_NG_TYPE, NFT_NG_RANDOM);
   number(NFTA_NG_OFFSET, 0);
   close_expression(nests);
-  nests = open_expression("lookup");
+  look_up(map, NftRegister::k0);
+}
+
+void NftBatch::look_up(uint32_t map, NftRegister at) {
+  const auto nests = open_expression("lookup");
   text(NFTA_LOOKUP_SET, kBackends);
   number(NFTA_LOOKUP_SET_ID, map);
-  number(NFTA_LOOKUP_SREG, static_cast<uint32_t>(NftRegister::k0));
-  number(NFTA_LOOKUP_DREG, static_cast<uint32_t>(NftRegister::k0));
+  number(NFTA_LOOKUP_SREG, static_cast<uint32_t>(at));
+  number(NFTA_LOOKUP_DREG, static_cast<uint32_t>(at));
   close_expression(nests);
 }
 
@@ -265,12 +319,32 @@ void NftBatch::load(ByteView value, NftRegister to) {
 // To the address in the first register, and the port in the second.
 void NftBatch::destination(uint16_t port) {
   if (port != 0) load(big_endian16(port), NftRegister::k1);
+  translate(port != 0);
+}
+
+void NftBatch::translate(bool with_port) {
   const auto nests = open_expression("nat");
   number(NFTA_NAT_TYPE, NFT_NAT_DNAT);
   number(NFTA_NAT_FAMILY, family_);
   number(NFTA_NAT_REG_ADDR_MIN, static_cast<uint32_t>(NftRegister::k0));
-  if (port != 0) number(NFTA_NAT_REG_PROTO_MIN, static_cast<uint32_t>(NftRegister::k1));
+  if (with_port) number(NFTA_NAT_REG_PROTO_MIN, static_cast<uint32_t>(NftRegister::k1));
   close_expression(nests);
+}
+
+void NftBatch::to_one_of_shifted(std::string_view chain, const std::vector<Ipv4>& addresses,
+                                 uint16_t first, uint16_t count, uint16_t target) {
+  Pairs ports;
+  for (int i = 0; i < count; ++i)
+    ports.emplace_back(big_endian16(static_cast<uint16_t>(first + i)),
+                       big_endian16(static_cast<uint16_t>(target + i)));
+  const uint32_t backends = add_backends(addresses);
+  const uint32_t shift = add_anonymous_map(ports, kPortType, kPortType);
+  begin_rule(chain);
+  draw(backends, addresses.size());
+  transport_header(2, sizeof(uint16_t), NftRegister::k1);
+  look_up(shift, NftRegister::k1);
+  translate(true);
+  end_rule();
 }
 
 void NftBatch::to_one_of(std::string_view chain, const std::vector<Ipv4>& addresses,

@@ -8,9 +8,11 @@
 #include <linux/netfilter/nf_tables.h>
 #include <linux/rtnetlink.h>
 
+#include <algorithm>
 #include <array>
 
 #include "overlay/nat/nft_table.h"
+#include "overlay/plan/path_port.h"
 
 namespace kith {
 namespace {
@@ -36,6 +38,7 @@ constexpr std::array<uint32_t, 2> kHostResolvers = {0x7f000035, 0x7f000036};
 
 // NF_CT_STATE_BIT of linux/netfilter/nf_conntrack_common.h, which is written for C.
 constexpr uint32_t kInvalid = 1;
+constexpr uint32_t kNew = 1U << (IP_CT_NEW + 1);
 constexpr uint32_t kEstablishedOrRelated =
     1U << (IP_CT_ESTABLISHED + 1) | 1U << (IP_CT_RELATED + 1);
 
@@ -80,6 +83,19 @@ class FrameWriter {
   void from_service();
   void from_port();
   void refuse();
+  void to_resolver(std::string_view chain);
+  void from_other_hosts();
+  void back_to_other_hosts();
+
+  /// Null unless a service preserves the addresses of its clients.
+  [[nodiscard]] const OverlayBridge* relaying() const {
+    const auto at = std::ranges::find(rules_.bridges, rules_.ingress, &OverlayBridge::name);
+    return rules_.relayed.empty() || at == rules_.bridges.end() ? nullptr : &*at;
+  }
+  void address_in(std::string_view set, uint32_t offset) {
+    batch_.network_header(offset, sizeof(uint32_t));
+    batch_.in(set);
+  }
   /// Addresses of this host that a network or a resolver has for itself.
   void never_published(std::string_view chain) {
     for (const OverlayBridge& bridge : rules_.bridges) {
@@ -144,8 +160,67 @@ void FrameWriter::sets() {
   batch_.add_set({kOwnSet, kAddressType, 4});
   batch_.add_set({kSelfSet, kTwoAddresses, 8});
   batch_.add_set({kMemberSet, kAddressType, 4});
+  for (const std::string_view set : {kMaskedSet, kRelaySet, kResolverSet})
+    batch_.add_set({set, kAddressType, 4});
+  for (const std::string_view chain : {kListedPorts, kListedInput, kRelayedPorts})
+    batch_.add_chain(chain);
   batch_.add_set({kServiceMap, kAddressType, 4, true});
   batch_.add_set({kPortMap, kProtocolAndPort, 8, true});
+}
+
+void FrameWriter::to_resolver(std::string_view chain) {
+  constexpr uint16_t kDns = 53;
+  for (const bool tcp : {false, true}) {
+    rule(chain, [&] {
+      address_in(kResolverSet, kDestination);
+      batch_.only_ports(tcp ? IPPROTO_TCP : IPPROTO_UDP, kDns, kDns);
+      batch_.redirect(tcp ? kResolverTcpPort : kResolverUdpPort);
+    });
+  }
+}
+
+// A connection that another host passes on with its client's address. The MAC address of that
+// host's bridge ends in its IP address, which becomes the connection's mark.
+void FrameWriter::from_other_hosts() {
+  constexpr uint32_t kEndOfSourceMac = 8;
+  const OverlayBridge* ingress = relaying();
+  if (ingress == nullptr) return;
+  batch_.add_chain("from-host");
+  rule("from-host", [&] {
+    within(ingress->subnet, kSource);
+    batch_.go_to(kRelayedPorts);
+  });
+  rule("from-host", [&] {
+    batch_.link_header(kEndOfSourceMac, sizeof(uint32_t));
+    batch_.mark_connection();
+    batch_.go_to(kRelayedPorts);
+  });
+  rule("prerouting", [&] {
+    from_device(ingress->name);
+    within({ingress->address, 32}, kDestination);
+    batch_.jump("from-host");
+  });
+}
+
+// Its replies go to the host in the mark instead of following the route to the client. A copy that
+// is sent to a neighbour needs no routing rule or table for each host.
+void FrameWriter::back_to_other_hosts() {
+  constexpr int32_t kAfterSource = 105;  // NF_IP_PRI_NAT_SRC + 5
+  const OverlayBridge* ingress = relaying();
+  if (ingress == nullptr) return;
+  batch_.add_chain("back-to-host", {"filter", NF_INET_POST_ROUTING, kAfterSource});
+  rule("back-to-host", [&] {
+    within({ingress->address, 32}, kSource);
+    const uint8_t reply = 1;  // IP_CT_DIR_REPLY
+    batch_.connection(NFT_CT_DIRECTION);
+    batch_.equals({&reply, 1});
+    batch_.connection(NFT_CT_MARK);
+    batch_.mask(big_endian(ingress->subnet.mask()));
+    batch_.equals(big_endian(ingress->subnet.base.value));
+    batch_.connection(NFT_CT_MARK);
+    batch_.duplicate();
+    batch_.drop();
+  });
 }
 
 void FrameWriter::before_routing() {
@@ -156,9 +231,20 @@ void FrameWriter::before_routing() {
     port_key();
     batch_.verdict_of(kPortMap);
   });
+  rule("published-ports", [&] {
+    batch_.destination_type();
+    batch_.equals(host_order(RTN_LOCAL));
+    batch_.go_to(kListedPorts);
+  });
 
   batch_.add_chain("prerouting", {"nat", NF_INET_PRE_ROUTING, kBeforeDestination});
   to_loopback("prerouting");
+  rule("prerouting", [&] {  // or a neighbour could reach a port that is bound to 127.0.0.1
+    within(kLoopback, kDestination);
+    batch_.accept();
+  });
+  to_resolver("prerouting");
+  from_other_hosts();
   for (const OverlayBridge& bridge : rules_.bridges) {
     // Of its own network's services only: networks are isolated from each other.
     rule("prerouting", [&] {
@@ -182,6 +268,7 @@ void FrameWriter::before_routing() {
     batch_.network_header(kDestination, sizeof(uint32_t));
     batch_.verdict_of(kServiceMap);
   });
+  to_resolver("output");
   never_published("output");
   rule("output", [&] { batch_.jump("published-ports"); });
 }
@@ -226,6 +313,12 @@ void FrameWriter::after_routing() {
     to_device(rules_.ingress);
     batch_.go_to("from-port");
   });
+  rule("postrouting", [&] {  // a local replica is reached on the network of its default route
+    batch_.only_redirected();
+    address_in(kOwnSet, kDestination);
+    batch_.go_to("from-port");
+  });
+  back_to_other_hosts();
 }
 
 // Where the answer would not come back to this host by itself, the connection is made its own.
@@ -250,14 +343,22 @@ void FrameWriter::from_port() {
   batch_.add_chain("from-port");
   masquerade_if_self("from-port");
   for (const OverlayBridge& bridge : rules_.bridges) {
+    if (bridge.name == rules_.ingress && bridge.tracked) {
+      rule("from-port", [&] {
+        within(bridge.subnet, kSource);
+        to_device(bridge.name);
+        batch_.accept();
+      });
+    }
     rule("from-port", [&] {
       within(bridge.subnet, kSource);
-      if (bridge.name == rules_.ingress && bridge.tracked)
-        batch_.accept();
-      else
-        batch_.masquerade();
+      batch_.masquerade();
     });
   }
+  rule("from-port", [&] {
+    address_in(kMaskedSet, kDestination);
+    batch_.masquerade();
+  });
   rule("from-port", [&] {
     within(kLoopback, kSource);
     batch_.masquerade();
@@ -265,6 +366,14 @@ void FrameWriter::from_port() {
   rule("from-port", [&] {  // a replica here sees who calls
     batch_.network_header(kDestination, sizeof(uint32_t));
     batch_.in(kOwnSet);
+    batch_.accept();
+  });
+  rule("from-port", [&] {  // a host would drop a packet from its own address
+    address_in(kMemberSet, kSource);
+    batch_.masquerade();
+  });
+  rule("from-port", [&] {
+    address_in(kRelaySet, kDestination);
     batch_.accept();
   });
   rule("from-port", [&] { batch_.masquerade(); });
@@ -287,6 +396,12 @@ void FrameWriter::to_this_host() {
     batch_.destination_type();  // costs more than all else here
     batch_.equals(host_order(RTN_LOCAL));
     batch_.go_to("not-sent-on");
+  });
+  rule("input", [&] {
+    state(kNew | kInvalid);
+    batch_.destination_type();
+    batch_.equals(host_order(RTN_LOCAL));
+    batch_.go_to(kListedInput);
   });
 }
 

@@ -13,6 +13,7 @@
 #include <string_view>
 #include <utility>
 
+#include "overlay/nat/nft_ipv6_ports.h"
 #include "overlay/nat/nft_table.h"
 
 namespace kith {
@@ -24,7 +25,8 @@ std::string words(int error) {
   if (error == EPERM)
     return "nf_tables: not permitted: kith needs CAP_NET_ADMIN, so run it as root";
   if (error == EPROTONOSUPPORT || error == EOPNOTSUPP || error == EAFNOSUPPORT)
-    return "nf_tables: this kernel has none, or lacks a part of it (numgen, nat, masq, fib, ct): " +
+    return "nf_tables: this kernel lacks nftables or one of its modules (numgen, nat, masq, fib, "
+           "ct): " +
            std::string(std::strerror(error));
   return std::string("nf_tables: ") + std::strerror(error);
 }
@@ -100,7 +102,7 @@ NftNews::Seen NftNews::read(uint32_t port) {
     const uint32_t what = header.nlmsg_type & 0xff;
     if (what == NFT_MSG_NEWGEN || header.nlmsg_pid == port) return;
     const std::string table = table_of(rest);
-    if (table == kNftTable) seen.ours = true;
+    if (table == kNftTable || table == kIpv6PortsTable) seen.ours = true;
     if (table == kDockerTable) seen.filters = true;
     if (table == kFilterTable &&
         (what == NFT_MSG_DELRULE || what == NFT_MSG_DELCHAIN || what == NFT_MSG_DELTABLE ||

@@ -8,6 +8,7 @@
 
 #include "overlay/nat/nft_batch.h"
 #include "overlay/nat/nft_frame.h"
+#include "overlay/nat/nft_ipv6_ports.h"
 
 namespace kith {
 namespace {
@@ -29,11 +30,23 @@ std::string chain_of(Ipv4 address) {
   return "to-" + address.text();
 }
 
-std::string chain_of(const PortKey& key) {
+std::string chain_of(const PortKey& key, const char* prefix = "to-") {
   const char* protocol = key.protocol == PortProtocol::kTcp   ? "tcp"
                          : key.protocol == PortProtocol::kUdp ? "udp"
                                                               : "sctp";
-  return "to-" + std::string(protocol) + "-" + std::to_string(key.port);
+  return prefix + std::string(protocol) + "-" + std::to_string(key.port) +
+         (key.count == 1 ? "" : "-" + std::to_string(key.last())) +
+         (key.address.none() ? "" : "-at-" + key.address.text());
+}
+
+/// The ports that take a rule each, and whether they have a backend.
+using PortList = std::map<PortKey, bool>;
+
+PortList listed_ports(const std::map<PortKey, Target>& ports, bool all) {
+  PortList out;
+  for (const auto& [key, target] : ports)
+    if (all || !key.plain()) out.emplace_hint(out.end(), key, !target.backends.empty());
+  return out;
 }
 
 NftTransaction finished(NftBatch& batch, bool optional) {
@@ -65,6 +78,11 @@ class Writer {
              const Target* after);
   void members(std::string_view set, const std::set<Ipv4>& before, const std::set<Ipv4>& after,
                Bytes (*key)(Ipv4));
+  void change_listed(const std::map<PortKey, Target>& before,
+                     const std::map<PortKey, Target>& after, bool relayed);
+  void listed_chain(const std::string& name, const PortKey& key, const Target* before,
+                    const Target* after);
+  void begin_listed_rule(std::string_view chain, const PortKey& key);
 
   NftBatch batch_;
 };
@@ -128,19 +146,81 @@ void for_differences(const Map& before, const Map& after, Visit visit) {
   }
 }
 
+void Writer::begin_listed_rule(std::string_view chain, const PortKey& key) {
+  constexpr uint32_t kDestination = 16;
+  batch_.begin_rule(chain);
+  batch_.only_ports(static_cast<uint8_t>(key.protocol), key.port, key.last());
+  if (key.address.none()) return;
+  batch_.network_header(kDestination, sizeof(uint32_t));
+  batch_.equals(big_endian(key.address.value));
+}
+
+void Writer::listed_chain(const std::string& name, const PortKey& key, const Target* before,
+                          const Target* after) {
+  const bool led = before != nullptr && !before->backends.empty();
+  const bool leads = after != nullptr && !after->backends.empty();
+  if (led) batch_.flush_chain(name);
+  if (led && !leads) batch_.delete_chain(name);
+  if (!leads) return;
+  if (!led) batch_.add_chain(name);
+  if (key.count == 1)
+    batch_.to_one_of(name, after->backends, after->port);
+  else if (after->port == 0 || after->port == key.port)
+    batch_.to_one_of(name, after->backends, 0);
+  else
+    batch_.to_one_of_shifted(name, after->backends, key.port, key.count, after->port);
+}
+
+void Writer::change_listed(const std::map<PortKey, Target>& before,
+                           const std::map<PortKey, Target>& after, bool relayed) {
+  const char* prefix = relayed ? "here-" : "to-";
+  const std::string_view list = relayed ? kRelayedPorts : kListedPorts;
+  const PortList ports = listed_ports(after, relayed);
+  const bool other_list = ports != listed_ports(before, relayed);
+  if (other_list) batch_.flush_chain(list);
+  if (other_list && !relayed) batch_.flush_chain(kListedInput);
+  for_differences(before, after, [&](const PortKey& key, auto* was, auto* is) {
+    if (relayed || !key.plain()) listed_chain(chain_of(key, prefix), key, was, is);
+  });
+  if (!other_list) return;
+  for (const auto& [key, leads] : ports) {
+    if (leads) {
+      begin_listed_rule(list, key);
+      batch_.go_to(chain_of(key, prefix));
+      batch_.end_rule();
+    }
+    if (relayed) continue;
+    begin_listed_rule(kListedInput, key);
+    batch_.go_to(leads ? "not-sent-on" : "refuse");
+    batch_.end_rule();
+  }
+}
+
 void Writer::change(const Ruleset& before, const Ruleset& after) {
   for_differences(before.services, after.services, [&](Ipv4 address, auto* was, auto* is) {
     chain(chain_of(address), kServices, big_endian(address.value), was, is);
   });
   for_differences(before.ports, after.ports, [&](const PortKey& key, auto* was, auto* is) {
-    chain(chain_of(key), kPorts, key_of(key), was, is);
+    if (key.plain()) chain(chain_of(key), kPorts, key_of(key), was, is);
   });
+  change_listed(before.ports, after.ports, false);
+  change_listed(before.relayed, after.relayed, true);
   const auto as_key = [](Ipv4 address) { return big_endian(address.value); };
   members(kOwnSet, before.own, after.own, as_key);
+  members(kMaskedSet, before.masked, after.masked, as_key);
+  members(kRelaySet, before.relays, after.relays, as_key);
+  members(kResolverSet, before.resolvers, after.resolvers, as_key);
   members(kSelfSet, before.own, after.own, twice);
   const TunnelGuard none;
   members(kMemberSet, (before.guard ? *before.guard : none).members,
           (after.guard ? *after.guard : none).members, as_key);
+}
+
+NftTransaction ports_of_ipv6(const std::set<Ipv6Port>& ports) {
+  NftBatch batch = ipv6_ports_table(ports);
+  NftTransaction out = finished(batch, true);
+  out.ipv6_ports = true;
+  return out;
 }
 
 NftTransaction six(const std::optional<TunnelGuard>& guard) {
@@ -156,6 +236,7 @@ std::vector<NftTransaction> write_whole(const Ruleset& after) {
   std::vector<NftTransaction> out;
   out.push_back(writer.finish());
   out.push_back(six(after.guard));
+  out.push_back(ports_of_ipv6(after.ports6));
   return out;
 }
 
@@ -163,7 +244,8 @@ std::vector<NftTransaction> write_change(const Ruleset& before, const Ruleset& a
   if (before == after) return {};
   const auto port = [](const Ruleset& rules) { return rules.guard ? rules.guard->port : 0; };
   if (before.empty() || after.empty() || before.bridges != after.bridges ||
-      before.ingress != after.ingress || port(before) != port(after))
+      before.ingress != after.ingress || port(before) != port(after) ||
+      before.relayed.empty() != after.relayed.empty())
     return write_whole(after);
   std::vector<NftTransaction> out;
   if (before.guard && before.guard->members6 != after.guard->members6)
@@ -171,6 +253,7 @@ std::vector<NftTransaction> write_change(const Ruleset& before, const Ruleset& a
   Writer writer;
   writer.change(before, after);
   if (!writer.idle()) out.push_back(writer.finish());
+  if (before.ports6 != after.ports6) out.push_back(ports_of_ipv6(after.ports6));
   return out;
 }
 

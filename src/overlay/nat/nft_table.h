@@ -18,7 +18,8 @@ constexpr std::string_view kNftTable = "kith";
 struct NftTransaction {
   Bytes bytes;
   uint32_t acknowledged = 0;
-  bool optional = false;  ///< a kernel without IPv6 refuses it, and all is well
+  bool optional = false;    ///< a kernel without IPv6 refuses it, and all is well
+  bool ipv6_ports = false;  ///< if it is refused, published ports do not answer over IPv6
 };
 
 /// What makes `after` of nothing, or of whatever is there; removes the table if `after` is empty.

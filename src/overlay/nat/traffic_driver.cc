@@ -26,6 +26,7 @@ std::set<Ipv4> led_to(const Ruleset& rules, const std::set<Ipv4>& some) {
   };
   for (const auto& [address, target] : rules.services) look(target);
   for (const auto& [key, target] : rules.ports) look(target);
+  for (const auto& [key, target] : rules.relayed) look(target);
   return out;
 }
 
@@ -41,6 +42,7 @@ std::set<Ipv4> no_longer_led_to(const Ruleset& before, const Ruleset& after) {
   };
   look(before.services, after.services);
   look(before.ports, after.ports);
+  look(before.relayed, after.relayed);
   for (const Ipv4 kept : led_to(after, out)) out.erase(kept);
   return out;
 }
@@ -56,6 +58,8 @@ NewlyLed newly_led(const std::optional<Ruleset>& before, const Ruleset& rules) {
       out.addresses.insert(address);
   for (const auto& [key, target] : rules.ports)
     if (!target.backends.empty() && !(before && led(before->ports, key))) out.ports.insert(key);
+  for (const Ipv4 resolver : rules.resolvers)
+    if (!before || !before->resolvers.contains(resolver)) out.addresses.insert(resolver);
   return out;
 }
 
@@ -77,7 +81,7 @@ class TrafficDriver::Kernel {
       shortcut_.emplace();
     else if (auto closed = Shortcut::close(); !closed)  // an agent before may have opened it
       not_as_set_ =
-          "TCP between containers still goes past this host's firewall: " + closed.error().message;
+          "TCP between containers still bypasses this host's firewall: " + closed.error().message;
   }
   [[nodiscard]] uint32_t port() const { return socket_ ? socket_->port() : 0; }
 
@@ -102,14 +106,18 @@ class TrafficDriver::Kernel {
     }
     out.shortcut = not_as_set_;
     if (todo.firewall && socket_ && !rules.ingress.empty())
-      note(open_docker_nftables(*socket_, rules.ingress));
+      for (const OverlayBridge& bridge : rules.bridges)
+        note(open_docker_nftables(*socket_, bridge.name));
     if (todo.firewall) note(set_firewall(rules));
     const Status written = write(rules, todo.whole);
     out.leads = written.has_value();
     if (!written) out.fault = written.error().message;  // before all else: nothing leads anywhere
-    if (before.ingress != rules.ingress) note(route_loopback(before.ingress, false));
-    note(route_loopback(rules.ingress, out.leads));
+    out.ipv6 = rules.ports6.empty() ? "" : ipv6_refused_;
+    out.written = true;
+    if (todo.bridges || before.ingress != rules.ingress || !out.leads)
+      note(set_loopback(before, rules, out.leads && !rules.ingress.empty()));
     if (!out.leads) return out;
+    if (todo.bridges && !rules.bridges.empty()) keep_half_closed_connections();
     look_who_is_gone(before, rules);
     led_.addresses.merge(led.addresses);
     led_.ports.merge(led.ports);
@@ -149,6 +157,18 @@ class TrafficDriver::Kernel {
         return set;
     return {};
   }
+  static Status set_loopback(const Ruleset& before, const Ruleset& rules, bool on) {
+    Status all;
+    const auto set = [&](const std::string& bridge, bool routes) {
+      if (auto done = route_loopback(bridge, routes); !done) all = done;
+    };
+    for (const OverlayBridge& bridge : before.bridges)
+      if (std::ranges::count(rules.bridges, bridge.name, &OverlayBridge::name) == 0)
+        set(bridge.name, false);
+    for (const OverlayBridge& bridge : rules.bridges) set(bridge.name, on && !bridge.internal);
+    return all;
+  }
+
   /// Not on the ingress: what comes there is translated on other hosts, or comes from them.
   void cut_short(const Ruleset& rules) {
     if (!shortcut_) return;
@@ -184,15 +204,18 @@ class TrafficDriver::Kernel {
     return written;
   }
   Status send(const std::vector<NftTransaction>& transactions) {
-    for (const NftTransaction& one : transactions)
-      if (auto sent = socket_->send(one.bytes, one.acknowledged); !sent && !one.optional)
-        return sent;
+    for (const NftTransaction& one : transactions) {
+      Status sent = socket_->send(one.bytes, one.acknowledged);
+      if (!sent && !one.optional) return sent;
+      if (one.ipv6_ports) ipv6_refused_ = sent ? "" : sent.error().message;
+    }
     return {};
   }
 
   Result<NftSocket> socket_;
   HostFirewall firewall_;
   std::optional<Shortcut> shortcut_;
+  std::string ipv6_refused_;
   std::string not_as_set_;        ///< the shortcut
   std::optional<Ruleset> rules_;  ///< as written last; none: not known
   std::set<Ipv4> gone_;           ///< whose connections are to be forgotten

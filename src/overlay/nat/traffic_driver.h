@@ -22,6 +22,8 @@ class TrafficDriver {
     std::string fault;       ///< what is wrong, for people; empty: nothing
     bool leads = true;       ///< the kernel sends connections to services' addresses on
     std::string shortcut{};  ///< a sentence if it is not as it was to be
+    std::string ipv6{};      ///< why published ports do not answer over IPv6
+    bool written = false;    ///< by this agent, at least once
     bool operator==(const State&) const = default;
   };
   /// `shortcut`: TCP between hosts takes it. `on_state`: each time it is another.

@@ -51,6 +51,28 @@ AddressRange container_range(const Ipv4Prefix& slice) {
   return {slice.at(2), static_cast<uint32_t>(slice.size() - 3)};
 }
 
+bool lends_slices(const NetworkDoc& network) {
+  constexpr uint8_t kRoomForAHundred = 25;
+  return network.slice_bits > kRoomForAHundred;
+}
+
+uint32_t index_at(const NetworkDoc& network, Ipv4 address) {
+  return (address.value - network.subnet.base.value) >> (32 - network.slice_bits);
+}
+
+std::vector<Ipv4Prefix> spare_slices(const NetworkDoc& network, const std::set<uint32_t>& claimed,
+                                     uint32_t own) {
+  std::vector<Ipv4Prefix> out;
+  if (!lends_slices(network)) return out;
+  for (uint32_t index = last_index(network); index > 0; --index)
+    if (index != own && !claimed.contains(index)) out.push_back(slice(network, index));
+  if (out.empty()) return out;
+  const auto rank = std::distance(claimed.begin(), claimed.lower_bound(own));
+  const auto first = out.begin() + rank % std::ssize(out);
+  std::rotate(out.begin(), first, out.end());
+  return out;
+}
+
 Ipv4Prefix service_slice(const NetworkDoc& network) {
   return slice(network, slice_count(network) - 1);
 }

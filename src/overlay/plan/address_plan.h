@@ -4,6 +4,7 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <set>
 #include <span>
 #include <string>
 #include <string_view>
@@ -39,6 +40,15 @@ struct AddressRange {
   }
 };
 [[nodiscard]] AddressRange container_range(const Ipv4Prefix& slice);
+
+/// A host whose slice is full borrows from slices that no host has, if the slices are small.
+[[nodiscard]] bool lends_slices(const NetworkDoc& network);
+/// The index of the slice that an address of the network is in.
+[[nodiscard]] uint32_t index_at(const NetworkDoc& network, Ipv4 address);
+/// The slices that the host with index `own` may borrow from, in the order to try them. High ones
+/// come first, because new hosts claim low indexes, and each host begins at another one.
+[[nodiscard]] std::vector<Ipv4Prefix> spare_slices(const NetworkDoc& network,
+                                                   const std::set<uint32_t>& claimed, uint32_t own);
 
 /// The last slice.
 [[nodiscard]] Ipv4Prefix service_slice(const NetworkDoc& network);

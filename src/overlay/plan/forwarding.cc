@@ -9,6 +9,7 @@
 #include <utility>
 
 #include "base/hash.h"
+#include "overlay/plan/reserved_addresses.h"
 
 namespace kith {
 namespace {
@@ -51,7 +52,8 @@ std::vector<Peer> peers_of(const OverlayView& view, const UnderlayAddress& local
 struct Claim {
   /// The loser of an index goes on using its addresses until it has others, and whoever owns that
   /// slice now goes before.
-  enum Kind : uint8_t { kBridge, kInSlice, kElsewhere };
+  /// A fixed address goes to the task that serves, wherever its slice is.
+  enum Kind : uint8_t { kBridge, kServing, kInSlice, kElsewhere, kOnLostHost };
   RemoteEntry entry;
   Kind kind;
   bool operator<(const Claim& other) const {
@@ -60,11 +62,30 @@ struct Claim {
   }
 };
 
-std::vector<Claim> claims_in(const NetworkDoc& network, const OverlayHost& self,
-                             const std::vector<Peer>& peers) {
+Claim::Kind fixed_claim(const OverlayHost& host, const Attached& task) {
+  if (host.liveness != Liveness::kAlive || task.unconfirmed) return Claim::kOnLostHost;
+  return task.running && !task.stopping ? Claim::kServing : Claim::kElsewhere;
+}
+
+/// The fixed addresses that containers of this host use.
+std::set<Ipv4> fixed_here(const OverlayView& view, uint64_t network,
+                          const ReservedAddresses& fixed) {
+  std::set<Ipv4> out;
+  const auto own = view.records.find(view.self);
+  if (fixed.empty() || own == view.records.end()) return out;
+  for (const Attached& one : own->second->attached)
+    if (one.network == network && one.running && !one.stopping && fixed.contains(one.address))
+      out.insert(one.address);
+  return out;
+}
+
+std::vector<Claim> claims_in(const OverlayView& view, const NetworkDoc& network,
+                             const OverlayHost& self, const std::vector<Peer>& peers) {
   std::vector<Claim> out;
   const uint64_t id = stable_hash(network.id);
   const auto own = slice_in(network, self);
+  const ReservedAddresses fixed = reserved_addresses(view.services, network.id);
+  const std::set<Ipv4> here = fixed_here(view, id, fixed);
   for (const Peer& peer : peers) {
     const auto slice = slice_in(network, *peer.host);
     if (slice && peer.host->liveness != Liveness::kLeft) {
@@ -74,6 +95,11 @@ std::vector<Claim> claims_in(const NetworkDoc& network, const OverlayHost& self,
     if (peer.records == nullptr) continue;
     for (const Attached& one : peer.records->attached) {
       if (one.network != id || !network.subnet.contains(one.address) || !usable(one.mac)) continue;
+      if (fixed.contains(one.address)) {
+        if (!here.contains(one.address))
+          out.push_back({{one.address, one.mac, peer.address}, fixed_claim(*peer.host, one)});
+        continue;
+      }
       // What the loser of our index still uses may be given to a container of ours.
       if (own && own->contains(one.address)) continue;
       const bool in_slice = slice && slice->contains(one.address);
@@ -189,7 +215,7 @@ HostOverlay host_overlay(const OverlayView& view, const OverlayConfig& config,
     std::ranges::sort(network.flood);
     const auto [first, last] = std::ranges::unique(network.flood);
     network.flood.erase(first, last);
-    network.remotes = entries_of(claims_in(doc, self, peers));
+    network.remotes = entries_of(claims_in(view, doc, self, peers));
     out.networks.push_back(std::move(network));
   }
   return out;

@@ -1,5 +1,7 @@
 #pragma once
 
+#include <map>
+#include <set>
 #include <string>
 #include <variant>
 #include <vector>
@@ -36,6 +38,12 @@ struct HostContainer {
   std::string task_id;  ///< empty: of no service
   bool running = false;
   std::vector<Attachment> attachments;
+  /// By network: the slice that the engine's network was created with.
+  std::map<std::string, Ipv4Prefix> slices = {};
+  // Only of a container of no service:
+  std::string endpoints = {};         ///< the engine's ids, which change with each start
+  std::vector<std::string> dns = {};  ///< the servers that it was created with
+  std::string sandbox = {};           ///< path of its network namespace
   bool operator==(const HostContainer&) const = default;
 };
 /// All of them.
@@ -54,7 +62,23 @@ struct AddressesLead {
   bool lead = true;
 };
 
-using OverlayEvent =
-    std::variant<NetworkUp, NetworkDown, NetworkTrouble, HostContainers, HostRoutes, AddressesLead>;
+/// What probes over the overlay networks have found.
+struct Reachability {
+  std::set<NodeId> silent;   ///< live hosts that this host's packets do not reach
+  std::set<Ipv4> answering;  ///< containers that answer, though their agent does not vouch for them
+
+  bool operator==(const Reachability&) const = default;
+};
+
+/// This host on its LANs. Of a floating address the driver gives the term 1 if it holds it.
+struct LanFacts {
+  std::vector<LanAddress> addresses;
+  std::vector<FloatingState> floating;
+
+  bool operator==(const LanFacts&) const = default;
+};
+
+using OverlayEvent = std::variant<NetworkUp, NetworkDown, NetworkTrouble, HostContainers,
+                                  HostRoutes, AddressesLead, Reachability, LanFacts>;
 
 }  // namespace kith

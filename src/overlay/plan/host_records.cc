@@ -26,12 +26,14 @@ void attach(const std::vector<Attachment>& attachments, Attached one, HostRecord
 
 std::shared_ptr<const HostRecords> host_records(HostRecords::Tasks tasks,
                                                 HostRecords::Containers containers,
-                                                const HostRecords* before, Instant now) {
+                                                const HostRecords* before, Instant now,
+                                                std::set<std::string> unconfirmed) {
   static const HostRecords nothing;
   if (before == nullptr) before = &nothing;
   auto out = std::make_shared<HostRecords>();
   out->tasks = std::move(tasks);
   out->containers = std::move(containers);
+  out->unconfirmed = std::move(unconfirmed);
   size_t old = 0;
   for (const auto& task : out->tasks) {
     while (old < before->tasks.size() && before->tasks[old]->id < task->id) ++old;
@@ -48,6 +50,8 @@ std::shared_ptr<const HostRecords> host_records(HostRecords::Tasks tasks,
     one.healthy = since != kNever;
     one.checked = task->health != Health::kNone;
     one.stopping = task->desired != TaskState::kRunning;
+    one.starting = one.running && task->health == Health::kStarting;
+    one.unconfirmed = out->unconfirmed.contains(task->id);
     one.since = since;
     attach(task->attachments, one, *out);
   }

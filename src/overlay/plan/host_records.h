@@ -3,6 +3,8 @@
 #include <cstdint>
 #include <map>
 #include <memory>
+#include <set>
+#include <string>
 #include <vector>
 
 #include "base/ids.h"
@@ -20,10 +22,12 @@ struct Attached {
   Ipv4 address;
   Mac mac;
   bool running = false;
-  bool healthy = false;   ///< runs, and its health check, if it has one, passes
-  bool checked = false;   ///< it has a health check
-  bool stopping = false;  ///< told to stop, or about to be
-  Instant since{};        ///< when it was first seen healthy here
+  bool healthy = false;      ///< runs, and its health check, if it has one, passes
+  bool checked = false;      ///< it has a health check
+  bool stopping = false;     ///< told to stop, or about to be
+  bool starting = false;     ///< runs, and awaits its first passed health check
+  bool unconfirmed = false;  ///< see HostRecords::unconfirmed
+  Instant since{};           ///< when it was first seen healthy here
 };
 
 /// What one host says that it runs, until it says something else: equal pointers are equal records.
@@ -34,14 +38,17 @@ struct HostRecords {
   Containers containers;               ///< by id
   std::vector<Attached> attached;      ///< by address
   std::vector<Instant> healthy_since;  ///< of each task; kNever: it is not
+  /// Ids of tasks that the host reported before it was lost, and not since its agent started again.
+  /// It may have rebooted in between.
+  std::set<std::string> unconfirmed;
+
   [[nodiscard]] bool empty() const { return tasks.empty() && containers.empty(); }
 };
 using RecordsByHost = std::map<NodeId, std::shared_ptr<const HostRecords>>;
 
 /// `before`: what the host said until now; null: nothing. Both are in order.
-[[nodiscard]] std::shared_ptr<const HostRecords> host_records(HostRecords::Tasks tasks,
-                                                              HostRecords::Containers containers,
-                                                              const HostRecords* before,
-                                                              Instant now);
+[[nodiscard]] std::shared_ptr<const HostRecords> host_records(
+    HostRecords::Tasks tasks, HostRecords::Containers containers, const HostRecords* before,
+    Instant now, std::set<std::string> unconfirmed = {});
 
 }  // namespace kith

@@ -5,6 +5,36 @@
 
 namespace kith {
 
+namespace {
+
+/// While no replica is healthy, those that start are reached by the service's address, as under
+/// Compose: the members of a cluster become healthy only once they have found each other.
+std::vector<Ipv4> starting_replicas(std::vector<Backend> backends) {
+  for (Backend& backend : backends) backend.healthy = backend.starting;
+  return choose(backends, false);
+}
+
+/// A replica that is about to stop still serves what other hosts sent before they heard of that.
+std::vector<Ipv4> local_replicas(std::vector<Backend> backends) {
+  std::erase_if(backends, [](const Backend& backend) { return !backend.local; });
+  if (std::vector<Ipv4> chosen = choose(backends, false); !chosen.empty()) return chosen;
+  for (Backend& backend : backends) backend.stopping = false;
+  return choose(backends, false);
+}
+
+void add_relaying(const PublishedPort& port, Target& target, Ruleset& out) {
+  PortKey key = port.published;
+  key.address = {};
+  out.relayed.try_emplace(key, Target{port.target, local_replicas(port.backends)});
+  for (const Backend& backend : port.backends) {
+    if (backend.local) continue;
+    out.relays.insert(backend.address);
+    if (std::ranges::binary_search(target.backends, backend.address)) target.port = 0;
+  }
+}
+
+}  // namespace
+
 std::vector<Ipv4> choose(const std::vector<Backend>& backends, bool prefer_local) {
   struct Group {
     std::vector<Ipv4> all;
@@ -34,8 +64,10 @@ Ruleset ruleset_of(const TrafficFacts& facts) {
   std::ranges::sort(out.bridges);
   out.guard = facts.guard;
   const auto keep_own = [&](const std::vector<Backend>& backends) {
-    for (const Backend& backend : backends)
+    for (const Backend& backend : backends) {
       if (backend.local) out.own.insert(backend.address);
+      if (backend.masked) out.masked.insert(backend.address);
+    }
   };
   const auto lead = [&](const std::vector<Backend>& backends, bool prefer_local) {
     std::vector<Ipv4> chosen = choose(backends, prefer_local);
@@ -49,12 +81,19 @@ Ruleset ruleset_of(const TrafficFacts& facts) {
     keep_own(backends);
     return chosen;
   };
-  for (const ServiceAddress& service : facts.services)
-    out.services.try_emplace(service.address, Target{0, lead(service.backends, false)});
+  for (const ServiceAddress& service : facts.services) {
+    Target target{0, lead(service.backends, false)};
+    if (target.backends.empty()) target.backends = starting_replicas(service.backends);
+    out.services.try_emplace(service.address, std::move(target));
+  }
   if (!facts.ingress.empty()) {
     out.ingress = facts.ingress;
-    for (const PublishedPort& port : facts.ports)
-      out.ports.try_emplace(port.published, Target{port.target, lead(port.backends, true)});
+    out.ports6 = facts.ports6;
+    for (const PublishedPort& port : facts.ports) {
+      Target target{port.target, lead(port.backends, true)};
+      if (port.relayed) add_relaying(port, target, out);
+      out.ports.try_emplace(port.published, std::move(target));
+    }
   }
   for (std::vector<Ipv4>* some : {&out.spared, &out.doubted}) {
     std::ranges::sort(*some);

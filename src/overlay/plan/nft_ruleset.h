@@ -24,6 +24,8 @@ struct Backend {
   bool stopping = false;  ///< told to stop, or about to be
   bool suspect = false;   ///< its host does not answer
   bool young = false;     ///< may not listen yet: it has just begun, and no health check tells
+  bool starting = false;  ///< runs, and awaits its first passed health check
+  bool masked = false;    ///< its replies might leave by another way, so it must not see the client
 };
 
 /// Where new connections go: whoever is healthy and not about to stop, on hosts that answer, and
@@ -40,6 +42,7 @@ struct OverlayBridge {
   /// Bridged packets pass the firewall (br_netfilter), and answers with it; else connections that
   /// are sent on have to look like this host's own, since nobody would turn their answers back.
   bool tracked = true;
+  Ipv4 address = {};  ///< this host's
   auto operator<=>(const OverlayBridge&) const = default;
 };
 
@@ -55,6 +58,12 @@ enum class PortProtocol : uint8_t { kTcp = 6, kUdp = 17, kSctp = 132 };
 struct PortKey {
   PortProtocol protocol = PortProtocol::kTcp;
   uint16_t port = 0;
+  uint16_t count = 1;  ///< of a range
+  Ipv4 address = {};   ///< that it is bound to; none: all
+
+  /// One port on all addresses, which a map finds. Each of the others takes a rule.
+  [[nodiscard]] bool plain() const { return count == 1 && address.none(); }
+  [[nodiscard]] uint16_t last() const { return static_cast<uint16_t>(port + count - 1); }
   auto operator<=>(const PortKey&) const = default;
 };
 
@@ -62,10 +71,21 @@ struct PortKey {
 struct PublishedPort {
   PortKey published;
   uint16_t target = 0;
-  std::vector<Backend> backends;  ///< with their addresses in the ingress network
+  std::vector<Backend> backends;  ///< see `port_backends` in traffic.cc
+  /// Clients keep their address on the way to another host. A remote backend then has the address
+  /// of its host's ingress bridge, and that host picks the replica.
+  bool relayed = false;
 };
 
 using Ipv6Bytes = std::array<uint8_t, 16>;
+
+/// A port that answers over IPv6, where a proxy passes it on to IPv4.
+struct Ipv6Port {
+  PortKey to;              ///< the same port number, at an address of the loopback
+  Ipv6Bytes address = {};  ///< that it is bound to; all zero: all
+
+  auto operator<=>(const Ipv6Port&) const = default;
+};
 
 /// Who may send to the VXLAN port.
 struct TunnelGuard {
@@ -82,6 +102,7 @@ struct TrafficFacts {
   std::vector<ServiceAddress> services;
   std::vector<PublishedPort> ports;
   std::optional<TunnelGuard> guard;
+  std::set<Ipv6Port> ports6 = {};
 };
 
 /// Where the connections of an address or a port go.
@@ -104,6 +125,11 @@ struct Ruleset {
   /// Of these, the ones whose hosts do not answer: what they have not answered yet finds another.
   std::vector<Ipv4> doubted;
   std::optional<TunnelGuard> guard;
+  std::set<Ipv4> masked = {};              ///< of `own`: see Backend::masked
+  std::map<PortKey, Target> relayed = {};  ///< where connections go that another host passes on
+  std::set<Ipv4> relays = {};  ///< the bridges of the hosts that this one passes them to
+  std::set<Ipv6Port> ports6 = {};
+  std::set<Ipv4> resolvers = {};  ///< whose port 53 is redirected to the agent's
   bool operator==(const Ruleset&) const = default;
   [[nodiscard]] bool empty() const { return *this == Ruleset{}; }
 };

@@ -6,6 +6,7 @@
 
 #include "base/ids.h"
 #include "overlay/plan/address_plan.h"
+#include "overlay/plan/host_events.h"
 #include "overlay/plan/host_records.h"
 #include "placement/view.h"
 
@@ -30,6 +31,7 @@ struct OverlayView {
   std::map<NodeId, OverlayHost> hosts;  ///< self among them
   RecordsByHost records;                ///< of those that run something
   bool addresses_lead = true;           ///< services' own, from this host
+  Reachability reach = {};
 };
 
 }  // namespace kith

@@ -45,6 +45,27 @@ std::vector<PathPeer> path_peers(const OverlayView& view, const HostOverlay& ove
   return list;
 }
 
+std::set<Ipv4> doubtful_containers(const OverlayView& view,
+                                   const std::map<std::string, uint32_t>& mtus) {
+  std::map<uint64_t, Ipv4Prefix> subnets;
+  for (const auto& [name, network] : view.networks)
+    if (mtus.contains(network->id)) subnets[stable_hash(network->id)] = network->subnet;
+  std::set<Ipv4> out;
+  for (const auto& [node, records] : view.records) {
+    const auto host = view.hosts.find(node);
+    if (host == view.hosts.end() || host->second.liveness == Liveness::kLeft) continue;
+    const bool alive = host->second.liveness == Liveness::kAlive;
+    if (alive && records->unconfirmed.empty()) continue;
+    for (const Attached& one : records->attached) {
+      const auto subnet = subnets.find(one.network);
+      if (one.running && (!alive || one.unconfirmed) && subnet != subnets.end() &&
+          subnet->second.contains(one.address))
+        out.insert(one.address);
+    }
+  }
+  return out;
+}
+
 PathSites path_sites(const HostOverlay& overlay, const std::map<std::string, uint32_t>& mtus) {
   PathSites out;
   for (const HostNetwork& network : overlay.networks)

@@ -2,6 +2,7 @@
 
 #include <cstdint>
 #include <map>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -20,10 +21,16 @@ namespace kith {
 [[nodiscard]] PathSites path_sites(const HostOverlay& overlay,
                                    const std::map<std::string, uint32_t>& mtus);
 
+/// Running containers, on networks that are up here, that no live agent vouches for: their host is
+/// suspect or dead, or has not confirmed them. Only a ping tells whether they still serve.
+[[nodiscard]] std::set<Ipv4> doubtful_containers(const OverlayView& view,
+                                                 const std::map<std::string, uint32_t>& mtus);
+
 /// What to test and where to answer.
 struct PathPlan {
   std::vector<PathPeer> peers;
   PathSites sites;
+  std::set<Ipv4> containers = {};  ///< to ping
   bool operator==(const PathPlan&) const = default;
 };
 

@@ -53,6 +53,24 @@ void PathProbe::set_peers(std::vector<PathPeer> peers, Instant now) {
   }
 }
 
+void PathProbe::retest(std::optional<Ipv4> remote, Instant now) {
+  for (auto& [node, path] : paths_) {
+    if (path.hurried || (remote && path.peer.remote != *remote)) continue;
+    path.hurried = true;
+    path.in_round = false;
+    path.deadline = now;
+  }
+}
+
+Bytes PathProbe::heartbeat() {
+  return ask_of(0, kSmallest, true);
+}
+
+bool PathProbe::is_answer(ByteView datagram) {
+  return datagram.size() >= kLeast && as_text(datagram.first(kMagic.size())) == kMagic &&
+         datagram[kKindAt] == kAnswer;
+}
+
 bool PathProbe::may_answer(Ipv4 at, Ipv4 from, Instant now) {
   const auto site = sites_.find(at);
   if (site == sites_.end() || from == at || !site->second.contains(from)) return false;
@@ -113,7 +131,7 @@ void PathProbe::ask(Path& path, uint32_t bytes, bool summed, Instant now, std::v
 }
 
 void PathProbe::send(Path& path, Instant now, std::vector<Send>& out) {
-  path.deadline = now + kPatience;
+  path.deadline = now + (path.hurried ? kHurriedPatience : kPatience);
   out.push_back({path.peer.local, path.peer.remote, ask_of(path.nonce, path.asked, path.summed),
                  path.summed});
 }
@@ -135,7 +153,8 @@ void PathProbe::settle(Path& path, bool spoiled, Instant now) {
   path.spoiled = spoiled;
   path.found = path.passes;
   const bool good = path.found >= path.peer.mtu;
-  path.bad_rounds = good ? 0 : std::min(path.bad_rounds + 1, 2);
+  const int weight = std::exchange(path.hurried, false) ? 2 : 1;
+  path.bad_rounds = good ? 0 : std::min(path.bad_rounds + weight, 2);
   if (good || path.bad_rounds == 2) path.known = true;
   const Duration pause = good ? kAgain : kAgainIfFaulty;
   const auto spread = static_cast<uint64_t>(pause.count() / 4);
@@ -152,7 +171,8 @@ std::vector<PathState> PathProbe::states(Instant now) const {
   std::vector<PathState> out;
   for (const auto& [node, path] : paths_)
     out.push_back({path.peer, path.known, path.bad_rounds == 1 ? path.peer.mtu : path.found,
-                   path.heard != Instant::min() && now - path.heard < kHeardFor, path.spoiled});
+                   path.heard != Instant::min() && now - path.heard < kHeardFor, path.spoiled,
+                   path.hurried});
   return out;
 }
 

@@ -2,6 +2,7 @@
 
 #include <cstdint>
 #include <map>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -35,6 +36,7 @@ struct PathState {
   uint32_t passes = 0;   ///< bytes of the largest packet that came back; 0: none did
   bool hears = false;    ///< what the peer asks arrives here
   bool spoiled = false;  ///< none did but those without a checksum
+  bool testing = false;  ///< the round that `retest` began is under way
   [[nodiscard]] bool faulty() const { return tested && passes < peer.mtu; }
 };
 
@@ -49,6 +51,7 @@ class PathProbe {
   static constexpr size_t kMaxAnswers = 256;  ///< in a second
   static constexpr int kTries = 3;
   static constexpr Duration kPatience = std::chrono::seconds(1);
+  static constexpr Duration kHurriedPatience = std::chrono::milliseconds(300);
   static constexpr Duration kAgain = std::chrono::seconds(60);
   static constexpr Duration kAgainIfFaulty = std::chrono::seconds(10);
   static constexpr Duration kStart = std::chrono::seconds(2);  ///< the network may be on its way
@@ -68,6 +71,13 @@ class PathProbe {
   /// Those that stay keep what is known of them. Beyond kMaxPeers none is asked.
   void set_peers(std::vector<PathPeer> peers, Instant now);
   void set_sites(PathSites sites) { sites_ = std::move(sites); }
+  /// Begins a quick round on the path to `remote`, or on all, whose result counts by itself.
+  void retest(std::optional<Ipv4> remote, Instant now);
+
+  /// The smallest request. Its answer belongs to no round.
+  [[nodiscard]] static Bytes heartbeat();
+  [[nodiscard]] static bool is_answer(ByteView datagram);
+
   /// What came to `at` from `from`.
   void received(Ipv4 at, Ipv4 from, ByteView datagram, Instant now, std::vector<Send>& out);
   void advance(Instant now, std::vector<Send>& out);
@@ -82,6 +92,7 @@ class PathProbe {
   struct Path {
     PathPeer peer;
     bool in_round = false;
+    bool hurried = false;
     uint32_t passes = 0;   ///< in this round
     uint32_t refused = 0;  ///< the smallest that did not pass
     uint32_t asked = 0;    ///< bytes; 0: nothing yet

@@ -19,18 +19,23 @@ class Replicas {
     for (const BridgedNetwork& network : here)
       if (const auto doc = network_by_id(view.networks, network.id))
         networks_.push_back({stable_hash(doc->id), doc.get()});
-    for (const auto& [name, service] : view.services)
+    for (const auto& [name, service] : view.services) {
       by_service_[stable_hash(service->id)].resize(networks_.size());
+      if (service->spec.preserves_client_ip) relayed_.insert(stable_hash(service->id));
+    }
     for (const auto& [node, records] : view.records) {
       const auto host = view.hosts.find(node);
       if (host == view.hosts.end()) continue;
       const Liveness liveness = host->second.liveness;
       Backend there;
       there.local = node == view.self;
-      there.suspect = !there.local && liveness == Liveness::kSuspect;
-      // Nobody answers on hosts that are gone.
-      if (there.local || (liveness != Liveness::kDead && liveness != Liveness::kLeft))
-        for (const Attached& attached : records->attached) add(attached, there);
+      const bool dead = !there.local && liveness == Liveness::kDead;
+      there.suspect =
+          !there.local && (liveness != Liveness::kAlive || view.reach.silent.contains(node));
+      if (!there.local && liveness == Liveness::kLeft) continue;
+      for (const Attached& attached : records->attached)
+        if ((!dead && !attached.unconfirmed) || view.reach.answering.contains(attached.address))
+          add(attached, there, node);
     }
   }
 
@@ -40,13 +45,16 @@ class Replicas {
     return by_service_.at(stable_hash(service)).at(static_cast<size_t>(at - networks_.begin()));
   }
 
+  /// Of a replica of a service that preserves client addresses.
+  [[nodiscard]] const NodeId& host_of(Ipv4 replica) const { return hosts_.at(replica); }
+
  private:
   struct Network {
     uint64_t id;  ///< as Attached::network
     const NetworkDoc* doc;
   };
 
-  void add(const Attached& attached, Backend backend) {
+  void add(const Attached& attached, Backend backend, const NodeId& node) {
     for (size_t i = 0; i < networks_.size(); ++i) {
       // A member's word goes into the kernel's rules: only what can be of that network.
       if (attached.network != networks_[i].id ||
@@ -57,12 +65,16 @@ class Replicas {
       backend.address = attached.address;
       backend.healthy = attached.healthy;
       backend.stopping = attached.stopping;
+      backend.starting = attached.starting;
       backend.young = attached.healthy && !attached.checked && attached.since > grown_;
       service->second[i].push_back(backend);
+      if (relayed_.contains(attached.service)) hosts_[attached.address] = node;
     }
   }
 
   Instant grown_;
+  std::set<uint64_t> relayed_;
+  std::map<Ipv4, NodeId> hosts_;
   std::vector<Network> networks_;
   /// By Attached::service; then as in `networks_`.
   std::unordered_map<uint64_t, std::vector<std::vector<Backend>>> by_service_;
@@ -80,42 +92,151 @@ TunnelGuard guard_of(const OverlayView& view, uint16_t port) {
   return out;
 }
 
-void add_ports(const OverlayView& view, const NetworkDoc& ingress, const Replicas& replicas,
-               const OwnPorts& own, TrafficFacts& out) {
-  const auto owners = port_owners(view.services);
-  for (const auto& [name, service] : view.services) {
-    if (!uses_ingress(service->spec)) continue;
-    const std::vector<Backend>& backends = replicas.of(service->id, ingress);
-    for (const PortSpec& port : service->spec.ports) {
+/// For each task of this host, by its address in the ingress: its address in the network that has
+/// its default route. Docker gives that to the first network by name that is not internal.
+std::map<Ipv4, Ipv4> default_route_addresses(const OverlayView& view) {
+  std::map<Ipv4, Ipv4> out;
+  const auto own = view.records.find(view.self);
+  if (own == view.records.end()) return out;
+  std::map<std::string_view, const NetworkDoc*> by_id;
+  for (const auto& [name, network] : view.networks) by_id[network->id] = network.get();
+  for (const auto& task : own->second->tasks) {
+    Ipv4 in_ingress;
+    std::map<std::string_view, Ipv4> by_name;
+    for (const Attachment& one : task->attachments) {
+      const auto network = by_id.find(one.network);
+      if (network == by_id.end() || network->second->internal) continue;
+      by_name[network->second->name] = one.address;
+      if (one.network == kIngressId) in_ingress = one.address;
+    }
+    if (!in_ingress.none()) out[in_ingress] = by_name.begin()->second;
+  }
+  return out;
+}
+
+/// Where the proxy passes connections to. A port that is bound to one IPv6 address is also bound to
+/// a loopback address of its own.
+Ipv4 loopback_for(const UnderlayAddress& bound) {
+  constexpr uint32_t kUpperHalfOfLoopback = 0x7f800000;
+  return {kUpperHalfOfLoopback | static_cast<uint32_t>(stable_hash(bound.view()) % 0x7fffff)};
+}
+
+class PortFacts {
+ public:
+  PortFacts(const OverlayView& view, const NetworkDoc& ingress, const Replicas& replicas)
+      : view_(view),
+        ingress_(ingress),
+        replicas_(replicas),
+        entries_(default_route_addresses(view)) {
+    for (const LostPort& lost : clashing_ports(view.services)) lost_.insert(lost.port);
+  }
+
+  void add(const ServiceDoc& service, const OwnPorts& own, TrafficFacts& out) {
+    for (const PortSpec& port : service.spec.ports) {
       const auto key = port_key(port);
-      if (!key || port.host_mode || own.has(port.protocol, port.published)) continue;
-      const auto owner = owners.find(*key);
-      if (owner != owners.end() && owner->second.service == name)
-        out.ports.push_back({*key, port.target, backends});
+      if (!key || key->port == 0 || port.host_mode || own.among(port) != 0 || lost_.contains(&port))
+        continue;
+      const bool relayed = service.spec.preserves_client_ip && may_relay(*key);
+      const std::vector<Backend> backends = port_backends(service, relayed);
+      const auto publish_at = [&](Ipv4 address) {
+        out.ports.push_back(
+            {{key->protocol, key->port, key->count, address}, port.target, backends, relayed});
+      };
+      const auto proxy = [&](const Ipv6Bytes& from, Ipv4 to) {
+        if (key->protocol != PortProtocol::kSctp)
+          out.ports6.insert({{key->protocol, key->port, key->count, to}, from});
+      };
+      if (port.addresses.empty()) {
+        publish_at({});
+        proxy({}, {0x7f000001});
+      }
+      for (const std::string& text : port.addresses) {
+        const auto v4 = Ipv4::parse(text);
+        const UnderlayAddress v6 = UnderlayAddress::parse(text);
+        publish_at(v4.value_or(loopback_for(v6)));
+        if (!v4) proxy(v6.bytes, loopback_for(v6));
+      }
     }
   }
-}
+
+ private:
+  /// The receiving host tells services apart by port alone.
+  bool may_relay(const PortKey& key) {
+    const auto overlaps = [&](const PortKey& other) {
+      return other.protocol == key.protocol && other.port <= key.last() && key.port <= other.last();
+    };
+    if (std::ranges::any_of(relayed_, overlaps)) return false;
+    relayed_.push_back(key);
+    return true;
+  }
+
+  /// A local replica sees the client's address, so it replies by its default route, and from the
+  /// address that it has there. It is therefore reached at that address. With a network that is
+  /// not an overlay its routes are not known.
+  [[nodiscard]] std::vector<Backend> port_backends(const ServiceDoc& service, bool relayed) const {
+    std::vector<Backend> backends = replicas_.of(service.id, ingress_);
+    const bool masked = std::ranges::any_of(service.spec.networks, [&](const NetworkRef& ref) {
+      return !network_by_id(view_.networks, ref.target);
+    });
+    for (Backend& backend : backends) {
+      if (backend.local) {
+        backend.masked = masked;
+        if (const auto entry = entries_.find(backend.address); !masked && entry != entries_.end())
+          backend.address = entry->second;
+      } else if (relayed) {
+        const auto index = view_.hosts.at(replicas_.host_of(backend.address)).index;
+        const auto slice = slice_of(ingress_, index.value_or(0));
+        backend.address = slice ? bridge_address(*slice) : Ipv4();
+      }
+    }
+    std::erase_if(backends, [](const Backend& backend) { return backend.address.none(); });
+    return backends;
+  }
+
+  const OverlayView& view_;
+  const NetworkDoc& ingress_;
+  const Replicas& replicas_;
+  std::map<Ipv4, Ipv4> entries_;
+  std::set<const PortSpec*> lost_;
+  std::vector<PortKey> relayed_;
+};
 
 }  // namespace
 
 std::optional<PortKey> port_key(const PortSpec& port) {
-  if (port.protocol == "tcp") return PortKey{PortProtocol::kTcp, port.published};
-  if (port.protocol == "udp") return PortKey{PortProtocol::kUdp, port.published};
-  if (port.protocol == "sctp") return PortKey{PortProtocol::kSctp, port.published};
+  if (port.protocol == "tcp") return PortKey{PortProtocol::kTcp, port.published, port.count};
+  if (port.protocol == "udp") return PortKey{PortProtocol::kUdp, port.published, port.count};
+  if (port.protocol == "sctp") return PortKey{PortProtocol::kSctp, port.published, port.count};
   return std::nullopt;
 }
 
-std::map<PortKey, PortOwner> port_owners(const Services& services) {
+std::vector<LostPort> clashing_ports(const Services& services) {
   std::vector<const ServiceDoc*> by_age;
   for (const auto& [name, service] : services)
     if (!service->spec.ports.empty()) by_age.push_back(service.get());
   std::ranges::sort(by_age, {},
                     [](const ServiceDoc* doc) { return std::tie(doc->created, doc->id); });
-  std::map<PortKey, PortOwner> out;
+  using Owned = std::pair<const ServiceDoc*, const PortSpec*>;
+  std::multimap<uint16_t, Owned> singles;
+  std::vector<Owned> ranges;
+  const auto owner_of = [&](const PortSpec& port) -> const ServiceDoc* {
+    for (auto at = singles.lower_bound(port.published); at != singles.upper_bound(port.last());
+         ++at)
+      if (clash(port, *at->second.second)) return at->second.first;
+    for (const auto& [service, range] : ranges)
+      if (clash(port, *range)) return service;
+    return nullptr;
+  };
+  std::vector<LostPort> out;
   for (const ServiceDoc* service : by_age)
-    for (const PortSpec& port : service->spec.ports)
-      if (const auto key = port_key(port); key && key->port != 0)
-        out.try_emplace(*key, PortOwner{service->name, port.host_mode});
+    for (const PortSpec& port : service->spec.ports) {
+      if (const ServiceDoc* owner = owner_of(port))
+        out.push_back({service, &port, owner});
+      else if (port.count == 1)
+        singles.emplace(port.published, Owned(service, &port));
+      else
+        ranges.emplace_back(service, &port);
+    }
   return out;
 }
 
@@ -133,7 +254,9 @@ TrafficFacts traffic_of(const OverlayView& view, const std::vector<BridgedNetwor
       out.services.push_back({address, replicas.of(service, *doc)});
     if (doc->id != kIngressId) continue;
     out.ingress = network.bridge.name;
-    add_ports(view, *doc, replicas, own, out);
+    PortFacts ports(view, *doc, replicas);
+    for (const auto& [name, service] : view.services)
+      if (uses_ingress(service->spec)) ports.add(*service, own, out);
   }
   return out;
 }

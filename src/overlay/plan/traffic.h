@@ -29,13 +29,15 @@ struct BridgedNetwork {
                                       const std::vector<BridgedNetwork>& here, const OwnPorts& own,
                                       Instant grown);
 
-struct PortOwner {
-  std::string service;     ///< its name
-  bool host_mode = false;  ///< only where its tasks are, which may be many services' at once
-  bool operator==(const PortOwner&) const = default;
+/// A port that an older service has too: both were published on two sides of a partition.
+struct LostPort {
+  const ServiceDoc* service;
+  const PortSpec* port;
+  const ServiceDoc* owner;
 };
-/// Who has which port: the elder of those that ask for it, by (created, id).
-[[nodiscard]] std::map<PortKey, PortOwner> port_owners(const Services& services);
+
+/// Services are older by (created, id).
+[[nodiscard]] std::vector<LostPort> clashing_ports(const Services& services);
 
 /// Nothing if the protocol is not one of tcp, udp, sctp.
 [[nodiscard]] std::optional<PortKey> port_key(const PortSpec& port);

@@ -41,6 +41,8 @@ void read_attachments(const Json& networks, const std::vector<EngineNetwork>& ou
     for (const Json& alias : at(endpoint, "Aliases"))
       if (alias.is_string()) attachment.aliases.push_back(alias.get<std::string>());
     out.attachments.push_back(std::move(attachment));
+    out.slices[network->id] = network->slice;
+    out.endpoints += text(at(endpoint, "EndpointID"));
   }
 }
 
@@ -103,6 +105,7 @@ Result<std::vector<HostContainer>> host_containers(const std::string& body,
       if (container.name.empty()) container.name = text(name);
     if (container.name.starts_with('/')) container.name.erase(0, 1);
     container.task_id = text(at(at(one, "Labels"), kTask));
+    if (!container.task_id.empty()) container.endpoints.clear();
     const std::string state = text(at(one, "State"));
     container.running = state == "running" || state == "paused" || state == "restarting";
     out.push_back(std::move(container));
@@ -115,6 +118,9 @@ void add_names(const std::string& body, const std::vector<EngineNetwork>& networ
                HostContainer& container) {
   const Json told = Json::parse(body, nullptr, false);
   container.hostname = text(at(at(told, "Config"), "Hostname"));
+  container.sandbox = text(at(at(told, "NetworkSettings"), "SandboxKey"));
+  for (const Json& server : at(at(told, "HostConfig"), "Dns"))
+    container.dns.push_back(text(server));
   HostContainer named;
   read_attachments(at(at(told, "NetworkSettings"), "Networks"), networks, named);
   for (Attachment& attachment : container.attachments)

@@ -32,7 +32,8 @@ struct EngineNetwork {
 /// From GET /containers/json?all=1; those on none of `networks` are left out. Ordered by id.
 [[nodiscard]] Result<std::vector<HostContainer>> host_containers(
     const std::string& body, const std::vector<EngineNetwork>& networks);
-/// From GET /containers/ID/json: its host name, and its aliases on each network.
+/// From GET /containers/ID/json: its host name, DNS servers and namespace, and its aliases on each
+/// network.
 void add_names(const std::string& body, const std::vector<EngineNetwork>& networks,
                HostContainer& container);
 /// Why the engine refused, in one line.

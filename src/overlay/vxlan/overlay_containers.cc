@@ -44,18 +44,22 @@ void OverlayDriver::disconnect(const EngineNetwork& engine, const std::string& c
       [then = std::move(then)](const HttpResponse&) { then(); });
 }
 
+bool OverlayDriver::still_elsewhere(const std::string& network, const ContainerMove& move) const {
+  const auto on_it = [&](const HostContainer& one) {
+    return one.id == move.container &&
+           std::ranges::any_of(one.attachments, [&](const Attachment& attachment) {
+             return attachment.network == network && attachment.address != move.address;
+           });
+  };
+  return containers_ && std::ranges::any_of(*containers_, on_it);
+}
+
 /// The engine's network is made anew, for another part of the subnet. Containers of services have
 /// been told to stop; the others are put on it again.
 void OverlayDriver::leave_slice(const HostNetwork& network, const EngineNetwork& old) {
   tell_down(network.id, "");
   for (const ContainerMove& move : network.moves) {
-    const auto on_it = [&](const HostContainer& one) {
-      return one.id == move.container &&
-             std::ranges::any_of(one.attachments, [&](const Attachment& attachment) {
-               return attachment.network == network.id && attachment.address != move.address;
-             });
-    };
-    if (!containers_ || std::ranges::none_of(*containers_, on_it)) continue;
+    if (!still_elsewhere(network.id, move)) continue;
     if (!leaving_.insert({network.id, move.container}).second) continue;
     left_.insert_or_assign({network.id, move.container}, move);
     return disconnect(old, move.container, [this, network, old] { leave_slice(network, old); });

@@ -316,7 +316,10 @@ void OverlayDriver::make_network(const HostNetwork& network) {
   settle(network, at->mtu);
   HostNetwork made = network;
   if (bridge_gone) rejoin(made, *at);
-  if (!made.moves.empty() && bridge_gone) return leave_and_connect(std::move(made), *at, 0);
+  if (!bridge_gone)
+    std::erase_if(made.moves,
+                  [&](const ContainerMove& move) { return !still_elsewhere(made.id, move); });
+  if (!made.moves.empty()) return leave_and_connect(std::move(made), *at, 0);
   connect_moved(made);
 }
 

@@ -92,6 +92,8 @@ class OverlayDriver {
   void finish(bool good);
   // overlay_containers.cc: of the same pass
   void leave_slice(const HostNetwork& network, const EngineNetwork& old);
+  /// The container is on the network, at another address than it is to have.
+  [[nodiscard]] bool still_elsewhere(const std::string& network, const ContainerMove& move) const;
   void rejoin(HostNetwork& network, const EngineNetwork& engine);
   void leave_and_connect(HostNetwork network, EngineNetwork engine, size_t number);
   void evict(const EngineNetwork& network, std::vector<std::string> containers);

@@ -1,0 +1,65 @@
+#include "agent/agent_lan.h"
+
+#include <algorithm>
+
+#include "state/network_options.h"
+
+namespace kith {
+
+AgentLan::AgentLan(Loop& loop, const Catalog& catalog, const std::string& engine_socket,
+                   FloatingDriver::OnFacts on_facts)
+    : catalog_(catalog), floating_(loop, std::move(on_facts)), networks_(loop, engine_socket) {}
+
+void AgentLan::carry_out(NodeEffects& effects) {
+  if (effects.floating) floating_.want(std::move(*effects.floating));
+  if (effects.lans) networks_.want(std::move(*effects.lans));
+  if (effects.traffic && effects.traffic->ports6 != ports6_) serve_ipv6(effects.traffic->ports6);
+}
+
+void AgentLan::serve_ipv6(const std::set<Ipv6Port>& ports) {
+  ports6_ = ports;
+  proxy_fault_.clear();
+  if (ports.empty()) return proxy_.reset();
+  if (!proxy_) {
+    auto opened = Ipv6Proxy::open();
+    if (!opened && opened.error().code != ErrorCode::kNotFound)
+      proxy_fault_ = opened.error().message;
+    if (!opened) return;
+    proxy_ = std::move(*opened);
+  }
+  proxy_->serve(ports);
+}
+
+void AgentLan::check_floating(const std::string& spec_json, std::function<void(Status)> done) {
+  std::vector<Ipv4> fresh;
+  if (spec_json.find(kFloatingLabel) != std::string::npos)
+    if (const auto spec = parse_service_spec(spec_json)) fresh = spec->floating;
+  for (const auto& [name, service] : catalog_.services())
+    for (const Ipv4 address : service->spec.floating) std::erase(fresh, address);
+  if (fresh.empty()) return done({});
+  floating_.search(std::move(fresh), [this, then = std::move(done)](FloatingDriver::Found found) {
+    // A member may not have given the address of a removed service up yet.
+    for (const auto& [node, entry] : catalog_.roster())
+      if (const NodeInfo* info = catalog_.info(node))
+        std::erase_if(found, [&](const auto& one) {
+          return std::ranges::count(info->addresses, one.second, &LanAddress::mac) != 0;
+        });
+    if (found.empty()) return then({});
+    then(fail(ErrorCode::kInvalid, std::string(kFloatingLabel) + ": another device (" +
+                                       found.begin()->second.text() + ") answers for " +
+                                       found.begin()->first.text() +
+                                       "; choose an unused address, outside the DHCP range"));
+  });
+}
+
+void AgentLan::report(StatusReport& report) const {
+  if (const std::string fault = floating_.fault(); !fault.empty())
+    report.warnings.push_back("floating addresses: " + fault);
+  if (!proxy_fault_.empty())
+    report.warnings.push_back("published ports do not answer over IPv6: " + proxy_fault_);
+  for (const auto& [name, why] : networks_.refused())
+    report.notes.push_back("no task on network " + name +
+                           " can run on this host, because Docker cannot create it: " + why);
+}
+
+}  // namespace kith

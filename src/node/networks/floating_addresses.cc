@@ -1,0 +1,194 @@
+#include "node/networks/floating_addresses.h"
+
+#include <algorithm>
+
+#include "base/hash.h"
+#include "engine/plan.h"
+
+namespace kith {
+namespace {
+
+FloatingState state_of_floating(const std::vector<FloatingState>& states, Ipv4 address) {
+  const auto at = std::ranges::find(states, address, &FloatingState::address);
+  return at == states.end() ? FloatingState{address} : *at;
+}
+
+}  // namespace
+
+void FloatingAddresses::handle(const LanFacts& facts) {
+  const LanFacts before = std::exchange(facts_, facts);
+  for (FloatingState& state : facts_.floating) {
+    const uint64_t held_under = state_of_floating(before.floating, state.address).term;
+    if (state.term == 0 || held_under != 0) {
+      state.term = state.term == 0 ? 0 : held_under;
+      continue;
+    }
+    for (const auto& [node, entry] : ctx_.catalog.roster())
+      if (const NodeInfo* info = ctx_.catalog.info(node))
+        state.term =
+            std::max(state.term, state_of_floating(info->floating, state.address).term + 1);
+    ctx_.events.note(
+        "node", "floating", ctx_.self().docker_id(), ctx_.setup.name,
+        "node " + ctx_.setup.name + " holds the floating address " + state.address.text(), ctx_.now,
+        {{"address", state.address.text()}});
+  }
+}
+
+void FloatingAddresses::describe(NodeInfo& info) const {
+  info.addresses = facts_.addresses;
+  info.floating = facts_.floating;
+}
+
+FloatingAddresses::Users FloatingAddresses::users() const {
+  Users out;
+  for (const auto& [name, service] : ctx_.catalog.services())
+    for (const Ipv4 address : service->spec.floating)
+      if (out.size() < kMaxFloating || out.contains(address)) out[address].push_back(service.get());
+  return out;
+}
+
+/// Null unless the node is alive and has published it since its agent started.
+const NodeInfo* FloatingAddresses::live_info(const NodeId& node) const {
+  const NodeInfo* info = ctx_.catalog.info(node);
+  const Member* member = ctx_.members.find(node);
+  if (info == nullptr || member == nullptr || member->state != MemberState::kAlive) return nullptr;
+  return info->inventory_epoch == 0 || info->inventory_epoch == member->epoch ? info : nullptr;
+}
+
+bool FloatingAddresses::serves(const NodeId& node, const ServiceDoc& service) const {
+  const auto tasks = ctx_.catalog.tasks().find(node);
+  return tasks != ctx_.catalog.tasks().end() &&
+         std::ranges::any_of(tasks->second, [&](const auto& one) {
+           return one.second.record->service_id == service.id && healthy(*one.second.record);
+         });
+}
+
+std::vector<FloatingCandidate> FloatingAddresses::candidates(
+    const Users::value_type& floating) const {
+  std::vector<FloatingCandidate> out;
+  for (const auto& [node, entry] : ctx_.catalog.roster()) {
+    const NodeInfo* info = live_info(node);
+    const LanAddress* link = info ? link_for(info->addresses, floating.first) : nullptr;
+    if (link == nullptr) continue;
+    const uint64_t term = state_of_floating(info->floating, floating.first).term;
+    const bool ready = (info->ready || info->held_down) && info->engine.up;
+    // One that is starting, or whose Docker is down, takes no address over.
+    const bool usable = ready || term != 0;
+    const auto served = std::ranges::count_if(
+        floating.second,
+        [&, host = node](const ServiceDoc* service) { return usable && serves(host, *service); });
+    const bool draining = info->hands_over || entry.availability == Availability::kDrain || !usable;
+    out.push_back({node, link->address, static_cast<size_t>(served), draining, ready, term});
+  }
+  return out;
+}
+
+uint64_t FloatingAddresses::round_of(const std::vector<FloatingCandidate>& all) const {
+  uint64_t round = 0;
+  for (const FloatingCandidate& one : all)
+    if (one.node != ctx_.self())
+      round = hash_combine(hash_combine(round, one.node.short_id()), one.term);
+  return round | 1;
+}
+
+bool FloatingAddresses::has_waited(Ipv4 address, bool to_leave, Now now) {
+  const std::pair key(address, to_leave);
+  const Instant since = waits_[key] = earlier_waits_.try_emplace(key, now.mono).first->second;
+  const Instant until = since + (to_leave ? kLinger : kHandoverAfter);
+  if (now.mono < until) due_ = std::min(due_, until);
+  return now.mono >= until;
+}
+
+/// A holder keeps its address until a better one has it too, so that there is no gap.
+std::optional<FloatingWish> FloatingAddresses::wish_for(const Users::value_type& floating,
+                                                        Now now) {
+  const Ipv4 address = floating.first;
+  const std::vector<FloatingCandidate> all = candidates(floating);
+  std::vector<FloatingCandidate> holders;
+  std::ranges::copy_if(all, std::back_inserter(holders), &FloatingCandidate::term);
+  const FloatingCandidate* holder = best_holder(holders, address);
+  FloatingWish wish{address, {}, round_of(all), all.size() == 1};
+
+  if (state_of_floating(facts_.floating, address).term != 0) {
+    if (holder == nullptr || holder->node == ctx_.self()) return wish;
+    wish.round = 0;
+    return has_waited(address, true, now) ? std::optional<FloatingWish>() : wish;
+  }
+  const FloatingCandidate* best = best_holder(all, address);
+  if (best == nullptr || best->node != ctx_.self()) return std::nullopt;
+  if (holder == nullptr || holder->node == ctx_.self()) return wish;
+  wish.from = holder->own_address;
+  return has_waited(address, false, now) ? wish : std::optional<FloatingWish>();
+}
+
+void FloatingAddresses::reconcile(bool serving, Now now) {
+  due_ = kNever;
+  earlier_waits_ = std::exchange(waits_, {});
+  if (!ctx_.setup.has_engine || !ctx_.life.synced || !ctx_.life.others_known) return;
+  FloatingPlan plan;
+  for (const Users::value_type& floating : ctx_.life.leaving ? Users() : users()) {
+    const bool held = state_of_floating(facts_.floating, floating.first).term != 0;
+    if (const auto wish = wish_for(floating, now); wish && (held || serving))
+      plan.wishes.push_back(*wish);
+  }
+  if (!plan.wishes.empty())
+    for (const auto& [node, entry] : ctx_.catalog.roster())
+      if (const NodeInfo* info = ctx_.catalog.info(node))
+        for (const LanAddress& own : info->addresses) plan.members.push_back(own.mac);
+  if (told_ == plan || (!told_ && plan.wishes.empty() && facts_.floating.empty())) return;
+  told_ = plan;
+  ctx_.out.floating = std::move(plan);
+}
+
+bool FloatingAddresses::expire(Now now) {
+  if (now.mono < due_) return false;
+  due_ = kNever;
+  return true;
+}
+
+bool FloatingAddresses::hands_over() const {
+  return std::ranges::any_of(users(), [&](const Users::value_type& floating) {
+    return state_of_floating(facts_.floating, floating.first).term != 0 &&
+           std::ranges::any_of(candidates(floating),
+                               [](const FloatingCandidate& one) { return !one.draining; });
+  });
+}
+
+void FloatingAddresses::report(StatusReport& report) const {
+  for (const Users::value_type& floating : users()) report_one(floating, report);
+}
+
+void FloatingAddresses::report_one(const Users::value_type& floating, StatusReport& report) const {
+  const Ipv4 address = floating.first;
+  FloatingEntry entry{address.text(), {}, {}};
+  for (const ServiceDoc* service : floating.second) entry.services.push_back(service->name);
+  std::map<Mac, std::string> members;
+  Mac other;
+  for (const auto& [node, roster] : ctx_.catalog.roster()) {
+    if (const NodeInfo* known = ctx_.catalog.info(node))
+      for (const LanAddress& own : known->addresses) members[own.mac] = known->name;
+    const NodeInfo* info = live_info(node);
+    if (info == nullptr) continue;
+    const FloatingState state = state_of_floating(info->floating, address);
+    if (state.term != 0) entry.holders.push_back(info->name);
+    if (!state.other.none()) other = state.other;
+  }
+  const std::string subject = "floating address " + address.text();
+  if (!other.none() && !members.contains(other)) {
+    report.warnings.push_back(subject + " is used by another device (" + other.text() +
+                              "); choose an unused address outside the DHCP range");
+  } else if (entry.holders.empty() && !other.none()) {
+    entry.holders.push_back(members[other]);
+    report.warnings.push_back(
+        subject + " stays on " + members[other] +
+        ", which answers on the LAN although its agent does not; start the agent there");
+  } else if (entry.holders.empty()) {
+    report.warnings.push_back(subject + " is held by no host" +
+                              (candidates(floating).empty()
+                                   ? ", because no live host has a working link in its subnet"
+                                   : " yet"));
+  }
+  report.floating.push_back(std::move(entry));
+}
+
+}  // namespace kith

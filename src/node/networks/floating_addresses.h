@@ -1,0 +1,58 @@
+#pragma once
+
+#include <chrono>
+#include <map>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "node/context.h"
+#include "overlay/plan/floating.h"
+#include "overlay/plan/host_events.h"
+
+namespace kith {
+
+/// Decides which floating addresses this host takes, keeps and gives up.
+class FloatingAddresses {
+ public:
+  /// Before an address is taken from a live holder: a task that has just started may not listen
+  /// yet.
+  static constexpr Duration kHandoverAfter = std::chrono::milliseconds(500);
+  /// The old holder keeps the address this long, for connections that began before the handover.
+  static constexpr Duration kLinger = std::chrono::seconds(2);
+
+  explicit FloatingAddresses(Context& ctx) : ctx_(ctx) {}
+
+  void handle(const LanFacts& facts);
+  /// `serving`: this host's published ports work.
+  void reconcile(bool serving, Now now);
+  /// True once when `next_deadline` has come.
+  bool expire(Now now);
+  [[nodiscard]] Instant next_deadline() const { return due_; }
+  /// This host holds an address that another one is about to take.
+  [[nodiscard]] bool hands_over() const;
+  void describe(NodeInfo& info) const;
+  void report(StatusReport& report) const;
+
+ private:
+  using Users = std::map<Ipv4, std::vector<const ServiceDoc*>>;
+
+  [[nodiscard]] Users users() const;
+  [[nodiscard]] const NodeInfo* live_info(const NodeId& node) const;
+  [[nodiscard]] bool serves(const NodeId& node, const ServiceDoc& service) const;
+  [[nodiscard]] std::vector<FloatingCandidate> candidates(const Users::value_type& floating) const;
+  [[nodiscard]] std::optional<FloatingWish> wish_for(const Users::value_type& floating, Now now);
+  [[nodiscard]] uint64_t round_of(const std::vector<FloatingCandidate>& all) const;
+  [[nodiscard]] bool has_waited(Ipv4 address, bool to_leave, Now now);
+  void report_one(const Users::value_type& floating, StatusReport& report) const;
+
+  Context& ctx_;
+  LanFacts facts_;  ///< with the terms that this host publishes
+  std::optional<FloatingPlan> told_;
+  using Waits = std::map<std::pair<Ipv4, bool>, Instant>;  ///< since when; true: to give it up
+  Waits waits_;
+  Waits earlier_waits_;
+  Instant due_ = kNever;
+};
+
+}  // namespace kith

@@ -1,0 +1,60 @@
+#pragma once
+
+// Which host should hold a floating address: docs/design/overlay.md, "Floating addresses".
+
+#include <span>
+#include <string>
+#include <vector>
+
+#include "base/ids.h"
+#include "base/ipv4.h"
+#include "state/records.h"
+
+namespace kith {
+
+/// A live host with a link in the address's subnet.
+struct FloatingCandidate {
+  NodeId node;
+  Ipv4 own_address;   ///< in that subnet
+  size_t serves = 0;  ///< how many of the address's services have a healthy task there
+  bool draining = false;
+  bool ready = true;
+  uint64_t term = 0;  ///< see FloatingState
+};
+
+/// The link that a host would put the address on; null if it has none.
+[[nodiscard]] const LanAddress* link_for(std::span<const LanAddress> addresses, Ipv4 floating);
+
+/// The one that serves most; then one that is not draining; then the latest holder; then one that
+/// is ready; then by hash. Null if there is no candidate.
+[[nodiscard]] const FloatingCandidate* best_holder(std::span<const FloatingCandidate> candidates,
+                                                   Ipv4 floating);
+
+/// A floating address that this host is to take or keep.
+struct FloatingWish {
+  Ipv4 address;
+  Ipv4 from = {};  ///< the member that hands it over; none: it is taken once nobody answers for it
+  /// A holder announces the address whenever this changes, because clients may have learned another
+  /// holder meanwhile. 0: it is about to give the address up, and announces nothing.
+  uint64_t round = 1;
+  bool alone = false;  ///< no other host could take it
+
+  bool operator==(const FloatingWish&) const = default;
+};
+
+struct FloatingPlan {
+  std::vector<FloatingWish> wishes;
+  std::vector<Mac> members;  ///< whoever else answers ARP is another device
+
+  bool operator==(const FloatingPlan&) const = default;
+};
+
+/// A macvlan or ipvlan network that this host's Docker is to have.
+struct LanNetwork {
+  std::string name;
+  std::string document;  ///< its NetworkDoc as JSON
+
+  bool operator==(const LanNetwork&) const = default;
+};
+
+}  // namespace kith
