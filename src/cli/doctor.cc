@@ -7,6 +7,7 @@
 #include <cstdlib>
 #include <filesystem>
 #include <map>
+#include <thread>
 #include <vector>
 
 #include "api/health/disk_use.h"
@@ -64,10 +65,28 @@ void check_node(const Json& node, std::vector<Check>& out) {
   }
 }
 
+bool is_being_tested(const Json& path) {
+  return field(path, {"testing"}) == true;
+}
+
+/// The status after a new test of every path. An agent of 0.1.0 has only its last results.
+Result<Json> status_after_path_test(const AgentClient& agent) {
+  (void)agent.ask("POST", "/kith/v1/paths/test", {}, std::chrono::seconds(5));
+  const Instant deadline = read_now().mono + std::chrono::seconds(15);
+  for (;; std::this_thread::sleep_for(std::chrono::milliseconds(50))) {
+    auto status = ask_json(agent, "/kith/v1/status");
+    if (!status || read_now().mono >= deadline) return status;
+    const Json& paths = field(*status, {"paths"});
+    if (std::none_of(paths.begin(), paths.end(), is_being_tested)) return status;
+  }
+}
+
 void check_paths(const Json& paths, std::vector<Check>& out) {
   for (const Json& path : paths) {
-    const Json* tested = member(path, "tested");
-    if (tested == nullptr || *tested != true) continue;
+    if (field(path, {"tested"}) != true || is_being_tested(path)) {
+      out.push_back({"path", true, "to " + text(path, "node") + " is not tested yet", true});
+      continue;
+    }
     const auto mtu = path.value("mtu", 0U);
     const auto passes = path.value("passes", 0U);
     out.push_back({"path", passes >= mtu,
@@ -218,7 +237,7 @@ void check_clocks_and_disks(const AgentClient& agent, const Json& nodes, const s
 }
 
 std::vector<Check> checks(const AgentClient& agent) {
-  const auto status = ask_json(agent, "/kith/v1/status");
+  const auto status = status_after_path_test(agent);
   if (!status) return {{"agent", false, status.error().message}};
   std::vector<Check> out = {
       {"agent", true, text(*status, "version") + " on " + text(*status, "node") + " answers"}};

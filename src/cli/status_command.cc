@@ -100,6 +100,15 @@ std::string hosts_summary(const Json& nodes) {
   return out;
 }
 
+void print_floating(const Json& addresses) {
+  for (const Json& floating : addresses) {
+    const auto holders = strings_in(field(floating, {"holders"}));
+    print_field("Floating", text_at(floating, "address") + " on " +
+                                (holders.empty() ? "no host" : listed(holders)) + ", for " +
+                                listed(strings_in(field(floating, {"services"}))));
+  }
+}
+
 void print_internals(const Json& status) {
   const auto number = [&](const char* key) { return dump(field(status, {key})); };
   print("\n");
@@ -131,6 +140,7 @@ int show_status(const AgentClient& agent, bool verbose, Format format) {
   print_services(*services, verbose, format);
   print_survival(*services, *nodes, verbose, format);
   print_field("Hosts", hosts_summary(*nodes));
+  print_floating(field(*status, {"floating"}));
   print_field("Cluster", text_at(*status, "cluster") + ", as seen from " +
                              text_at(*status, "node") + " (kith " + text_at(*status, "version") +
                              ")");
