@@ -5,6 +5,7 @@ WEB_STACK = "applications: a web stack serves"
 # Every feature once, in about six minutes on two cores. CI runs these, so none may depend on a fast machine.
 QUICK = (
     "adopt: a compose project keeps",
+    "addresses: a fixed address",
     "agent_killed: all agents killed at once",
     "applications: ",
     "backup: a backup brings a cluster back",
@@ -28,6 +29,7 @@ QUICK = (
     "database: it waits for its host",
     "dns: a restart of the agent denies nothing",
     "docker_restart: a slow docker shutdown",
+    "floating: a bad address",
     "generic: a gpu",
     "getting_started: ",
     "host_setup: a mounted api socket",
@@ -50,11 +52,13 @@ QUICK = (
     "moves: a move takes volumes",
     "operating: a conflict is shown",
     "operating: status doctor and explain",
+    "names: host names",
     "overlay: network prune honours",
     "overlay: reconnected containers",
     "partition: each host alone",
     "ports: a published port leads",
     "private_text: ",
+    "published: replies leave",
     "pull: an image is sent to other hosts",
     "pull: images come from the registry",
     "shortcut: what the firewall let begin",
@@ -79,7 +83,8 @@ ON_EVERY_ENGINE = (
     "volumes: data survives a crash",
 )
 OTHER_ENGINES = {
-    "20.10": ON_EVERY_ENGINE,
+    "20.10": (*ON_EVERY_ENGINE, "addresses: a fixed address", "addresses: macvlan", "names: a container that is connected",
+              "names: host names", "names: other names", "names: port 53", "published: replies leave"),
     "26": ON_EVERY_ENGINE,
     "28-containerd": (*ON_EVERY_ENGINE, "pull: an image that no registry gives", "images: only unneeded images",
                       "images: a project that moves in", "clients: the stock client shows what happens"),

@@ -77,6 +77,9 @@ def a_released_cluster_is_upgraded_host_by_host_under_traffic(lab):
             # Longer than a lease lasts: the container runs on only if the lease is renewed.
             wait_for(lambda: all_containers(lab) != running or time.monotonic() > host.agent_started + VOTER_SILENCE_S + 3, 60, every=1)
             assert all_containers(lab) == running, f"after upgrading {host.name}"
+            for asker in hosts:
+                assert inside(asker, "web", "nslookup -type=a tasks.web").count("Address: 10.") == 3, f"names on {asker.name}"
+            assert ":53 " not in host.run("ss", "-Hltun")
     for client in clients:
         assert client.attempts and not client.failures, client.summary()
     for host in hosts:
