@@ -43,7 +43,8 @@ def start_keepalived(hosts: list[Host]) -> Callable[[], bool]:
         settings = Path(host.dir, "keepalived.conf")
         settings.write_text(KEEPALIVED)
         host.spawn(str(next(root.glob("lib/*/ld-linux*"))), "--library-path", libraries, os.fspath(root / "usr/sbin/keepalived"),
-                   "--dont-fork", "--vrrp", "--no-syslog", "--use-file", str(settings), stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+                   "--dont-fork", "--vrrp", "--no-syslog", "--use-file", str(settings),
+                   stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
     return lambda: True
 
 

@@ -2,6 +2,8 @@
 
 #include <arpa/inet.h>
 
+#include <nlohmann/json.hpp>
+
 #include <algorithm>
 #include <array>
 #include <charconv>

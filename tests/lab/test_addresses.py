@@ -64,7 +64,8 @@ def macvlan_works_from_compose(lab):
     lan = {"driver": "macvlan", "driver_opts": {"parent": "eth0"},
            "ipam": {"config": [{"subnet": "10.77.0.0/24", "gateway": client.address, "ip_range": "10.77.0.64/30"}]}}
     deploy(h1, "s", {"hole": {"command": "/lab/web", "hostname": "hole", "networks": {"lan": {"ipv4_address": "10.77.0.53"}}},
-                     "web": {"command": "/lab/web", "networks": ["lan"], "deploy": {"replicas": 2, "placement": {"max_replicas_per_node": 1}}}},
+                     "web": {"command": "/lab/web", "networks": ["lan"],
+                             "deploy": {"replicas": 2, "placement": {"max_replicas_per_node": 1}}}},
            networks={"lan": lan})
     given = {host: addresses(host, "s_web", "s_lan")[0] for host in (h1, h2)}
     assert sorted(given.values()) == ["10.77.0.64", "10.77.0.65"]

@@ -42,7 +42,8 @@ class Site:
             for host in self.hosts:
                 assert host.kith.get("/kith/v1/status")["floating"][0]["holders"] == [found.name]
             assert self.answers()
-            assert json.loads(found.run("ip", "-j", "link", "show", "eth0"))[0]["address"] in self.client.run("ip", "neigh", "show", ADDRESS)
+            mac = json.loads(found.run("ip", "-j", "link", "show", "eth0"))[0]["address"]
+            assert mac in self.client.run("ip", "neigh", "show", ADDRESS)
             return found
 
         found = wait_for(holder, 60, "one host holds the address", every=0.3)

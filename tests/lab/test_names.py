@@ -21,7 +21,8 @@ def host_names_short_ids_links_and_starting_slots_resolve(lab):
     h1, h2 = lab
     both = {"replicas": 2, "placement": {"max_replicas_per_node": 1}}
     # Healthy only once it has reached both members, so the deployment would time out without names.
-    check = {"test": "wget -qO- http://member-1/ && wget -qO- http://2.etcd/ && wget -qO- http://etcd/", "interval": "1s", "start_period": "5m"}
+    check = {"test": "wget -qO- http://member-1/ && wget -qO- http://2.etcd/ && wget -qO- http://etcd/",
+             "interval": "1s", "start_period": "5m"}
     deploy(h1, "s", {"db": {"command": "/lab/web", "hostname": "dbhost", "deploy": on(h2)},
                      "app": {"command": "/lab/web", "links": ["db:sql"], "deploy": on(h1)},
                      "etcd": {"command": "/lab/web", "hostname": "member-{{.Task.Slot}}", "healthcheck": check, "deploy": both}})
