@@ -452,10 +452,10 @@ TEST_CASE("edits: of two services that came to one port apart, the younger is na
   alone.settle();
   const auto warnings = alone.node->status(alone.now()).warnings;
   REQUIRE(warnings.size() == 2);
-  CHECK(warnings[0].starts_with("service own: port 8080/tcp is already published by service old"));
-  CHECK(warnings[0].ends_with("--publish-add published=OTHER,target=80,mode=host own"));
+  CHECK(warnings[1].starts_with("service own: port 8080/tcp is already published by service old"));
+  CHECK(warnings[1].ends_with("--publish-add published=OTHER,target=80,mode=host own"));
   CHECK(
-      warnings[1].starts_with("service young: port 8080/tcp is already published by service old"));
+      warnings[0].starts_with("service young: port 8080/tcp is already published by service old"));
 }
 
 TEST_CASE("edits: a service whose row cannot be decrypted is left alone until it is written") {

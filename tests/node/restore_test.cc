@@ -107,7 +107,7 @@ TEST_CASE("restore: what was edited since is named, and nothing of the rest is d
   CHECK(refused.error().code == ErrorCode::kConflict);
   INFO(refused.error().message);
   CHECK(refused.error().message.starts_with("service web: edited after the backup, 20"));
-  CHECK(refused.error().message.find("by n1; --force puts") != std::string::npos);
+  CHECK(refused.error().message.find("by n1; add --force") != std::string::npos);
   CHECK(alone.node->catalog().data().empty());
   CHECK(image_of(alone, "web") == "two");
   const auto forced = restore(alone, backup, true);

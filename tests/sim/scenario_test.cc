@@ -40,7 +40,7 @@ void accused_only(const World& world, Instant since, const std::set<size_t>& bad
       return said.event.id == world.host(host).id().docker_id();
     };
     const auto is_accuser = [&](size_t host) {
-      return text.ends_with("says " + world.host(host).name());
+      return text.ends_with("reported by " + world.host(host).name());
     };
     if (said.at < since || bad.contains(said.host) || std::ranges::any_of(bad, is_subject))
       continue;
