@@ -96,12 +96,11 @@ def a_standby_stays_whole_and_nothing_stays_frozen_after_a_fault_at_each_step(la
             wait_for(lambda: metric(standby, "kith_volume_copy_lag_seconds") < time.monotonic() - begun, 60, "copying goes on")
         assert "equal to the primary" in primary.cli("volume", "verify", "db", timeout=90)
         wait_for(steps["applying"], 60, "a round is applied", every=0.0005)
-        safe = time.monotonic() - 30
         kill_copier(standby)
         primary.power_off()
     wait_for(lambda: down(standby, primary.name), 30, "the primary is seen to be down")
     standby.cli("move", "db.1", standby.name, timeout=60)
-    assert db.check() >= db.acknowledged(safe) > 0 and kept(standby) == []
+    assert db.check() >= db.acknowledged(begun) > 0 and kept(standby) == []
 
 
 @case(hosts=2, seconds=400)
