@@ -250,7 +250,7 @@ def a_stack_is_refused_whole(lab):
             (good + "  b:\n    image: lab:1\n    ports: [\"7117:80\"]\n", "stdin:4: services.b: port '7117/tcp' is used by kith between the hosts"),
             (good + "    imag: x\n", "stdin:4: services.a.imag: no such key; did you mean `image`?"),
             (good + "  b: {image: \"lab:1:2\"}\n", 'stdin:4: services.b: ContainerSpec: "lab:1:2" is not a valid repository/tag'),
-            (good + "    deploy: {labels: {io.kith.privilegd: \"true\"}}\n", "stdin:2: services.a: Labels: io.kith.privilegd: no such label"),
+            (good + "    deploy: {labels: {io.kith.privilegd: \"true\"}}\n", "stdin:2: services.a: Labels: io.kith.privilegd: kith has no such label"),
             (good + "    secrets: [no]\nsecrets: {no: {external: true}}\n", 'stdin:5: secrets.no: secret "no" is external, and not in the cluster'),
             (good + "    secrets: [no]\nsecrets: {no: {file: /nosuch}}\n", "stdin:5: secrets.no.file: /nosuch cannot be read: No such file"),
             (good + "    configs: [c]\nconfigs: {c: {content: x}}\n  b: {}\n", "stdin:6: not YAML: "),
