@@ -3,6 +3,7 @@
 import time
 
 from cases import case, create, down
+from lan import container, deploy
 from polling import wait_for
 from traffic import Client, ask_once
 
@@ -57,3 +58,15 @@ def the_only_replica_is_reached_while_only_its_agent_is_down(lab):
     assert {one.fault for one in client.attempts} == {"Connection refused"}
     h1.start_docker()
     wait_for(lambda: ask_once(h2, h2.address, 8080, patience=1), 40, "it answers again")
+
+
+@case(hosts=1, seconds=180)
+def a_half_closed_connection_gets_a_reply_after_more_than_a_minute(lab):
+    h1, = lab
+    deploy(h1, "s", {"db": {"command": ["nc", "-ll", "-p", "5000", "-e", "sh", "-c", "read wait; sleep $$wait; echo late"]}, "web": {}})
+
+    def reply_after(seconds):
+        return h1.docker("exec", container(h1, "s_web"), "sh", "-c", f"echo {seconds} | timeout 75 nc db 5000", timeout=90)
+
+    wait_for(lambda: reply_after(0) == "late\n", 20, "the virtual IP answers")
+    assert reply_after(65) == "late\n"
