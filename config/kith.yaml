@@ -28,6 +28,9 @@ node:
   # else that of the default route. Else an address of this host, or a network to pick it by, so that one file serves all hosts: 10.0.0.0/24. Of one
   # family on all hosts: IPv4, or IPv6 (fd00::1, fd00::/64), over which containers have IPv4 all the same.
   address: auto
+  # The public address or DNS name of a host behind a port forward, or of a cloud host that does not have its public address on an
+  # interface. auto: it has none, or node.address is public. none: a firewall lets no connection in, so use tunnels to every host.
+  advertise: auto
   # For constraints such as `node.labels.disk == ssd`. `docker node update --label-add` wins over them.
   labels: {}
   # This host's share of the work against the others, 1 to 1000. auto: from its processors and
@@ -125,6 +128,10 @@ overlay:
   # there already. off: all packets pass them; to turn it off ends some connections, once. Linux
   # before 5.10 has no such short way.
   shortcut: on
+  # per-network: only networks with `--opt encrypted`, and whatever crosses NAT. all: every network, ingress included.
+  encrypt: per-network
+  # UDP port of the WireGuard tunnels, on hosts that encrypt. Open it between them. Hosts may differ.
+  wireguard_port: 7121
 
 log:
   # error, warn, info, debug or trace. debug adds each step of a task in Docker; trace adds every gossip packet.

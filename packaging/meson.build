@@ -7,7 +7,7 @@ foreach unit : unit_files
     install: true, install_dir: 'lib/systemd/system')
 endforeach
 install_man('../docs/kith.1')
-install_data('../config/kith.yaml', install_dir: share / 'doc/kith')
+install_data('../config/kith.yaml', '../config/kith-wireguard.service', install_dir: share / 'doc/kith')
 
 if meson.can_run_host_binaries()
   foreach shell, place : {'bash': ['bash-completion/completions', 'kith'],

@@ -10,6 +10,7 @@ from pathlib import Path
 from builds import ROOT, Target
 
 UNITS = ("kith.service", "kith-copier.service")
+EXAMPLES = ("kith.yaml", "kith-wireguard.service")
 COMPLETIONS = {"bash": "bash-completion/completions/kith", "zsh": "zsh/vendor-completions/_kith",
                "fish": "fish/vendor_completions.d/kith.fish"}
 # The Debian packages whose code is in the binary.
@@ -93,7 +94,7 @@ def tarball(program: Program, into: Path) -> Path:
         put(root / "NOTICES", notices(program))
         for shell in COMPLETIONS:
             put(root / "completions" / f"kith.{shell}", program.says("completions", shell))
-        for example in (*UNITS, "kith.yaml"):
+        for example in (*UNITS, *EXAMPLES):
             put(root / "config" / example, (ROOT / "config" / example).read_text())
         open_folders(root)
         output("tar", "-C", scratch, "--sort=name", "--owner=0", "--group=0", "--numeric-owner", f"--mtime=@{commit_time()}",
@@ -113,7 +114,8 @@ def deb(program: Program, into: Path) -> Path:
         output("gzip", "-9n", share / "man/man1/kith.1")
         for shell, place in COMPLETIONS.items():
             put(share / place, program.says("completions", shell))
-        put(share / "doc/kith/kith.yaml", (ROOT / "config/kith.yaml").read_text())
+        for example in EXAMPLES:
+            put(share / "doc/kith" / example, (ROOT / "config" / example).read_text())
         put(share / "doc/kith/copyright", notices(program))
         size = sum(file.stat().st_size for file in root.rglob("*") if file.is_file()) // 1024
         put(root / "DEBIAN/control", CONTROL.format(version=program.version, architecture=program.target.debian, size=size,

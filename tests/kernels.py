@@ -21,14 +21,14 @@ PACKAGE = "linux-image-cloud-amd64"
 # Busybox has the rest; its own shell would take its own ip.
 PROGRAMS = ["sh", "ip", "bridge", "nft", "iptables", "iptables-restore", "iptables-legacy", "iptables-legacy-restore", "kmod",
             "mkfs.ext4", "mkfs.xfs", "mkfs.btrfs"]
-MODULES = ["net", "lib", "crypto", "arch/x86/crypto", "drivers/net/veth.*", "drivers/net/vxlan*",
+MODULES = ["net", "lib", "crypto", "arch/x86/crypto", "drivers/net/veth.*", "drivers/net/vxlan*", "drivers/net/wireguard",
            "drivers/block/loop.*", "fs/ext4", "fs/jbd2", "fs/mbcache.*", "fs/xfs", "fs/btrfs"]
 INTERRUPTS = [signal.SIGINT, signal.SIGTERM, signal.SIGHUP]
 LIMIT_S = 1800  # without KVM it takes minutes
 SUITES = 4  # the network's, and that of volumes on each file system
 INIT = """#!/bin/sh
 /bin/busybox --install -s /bin
-export PATH=/bin
+export PATH=/bin KITH_OWN_MACHINE=1
 mount -t proc proc /proc
 mount -t sysfs sys /sys
 mount -t devtmpfs dev /dev

@@ -11,6 +11,7 @@
 
 #include "agent/agent_copies.h"
 #include "agent/agent_lan.h"
+#include "agent/agent_mesh.h"
 #include "agent/agent_names.h"
 #include "agent/cluster_socket.h"
 #include "agent/debug_log.h"
@@ -97,6 +98,7 @@ Agent::~Agent() {
   docker_.reset();
   guard_.reset();
   lan_.reset();
+  mesh_.reset();
   traffic_.reset();
   overlay_.reset();
 }
@@ -177,6 +179,8 @@ Result<NodeSetup> Agent::set_up() {
                   std::move(*loaded)};
   setup.overlay = config_.overlay;
   setup.images = config_.images;
+  setup.wireguard_key = wireguard_public_key(setup.identity);
+  setup.advertise = config_.node.advertise;
   for (const std::string& seed : config_.join) {
     auto endpoint = parse_host_port(seed, config_.gossip.port);
     if (!endpoint) return fail(endpoint.error());
@@ -188,20 +192,23 @@ Result<NodeSetup> Agent::set_up() {
 Status Agent::start() {
   auto setup = set_up();
   if (!setup) return fail(setup.error());
-  auto udp = UdpSocket::open(loop_, setup->address, [this](const Endpoint& from, ByteView bytes) {
+  const auto on_datagram = [this](const Endpoint& from, ByteView bytes) {
     node_->datagram(from, bytes, wake(), effects_);
     soon();
-  });
+  };
+  const auto on_stream = [this](ByteStream stream) {
+    const uint64_t number = next_accepted_;
+    next_accepted_ += 2;
+    std::string source = stream.peer().host;
+    attach(number, std::move(stream));
+    node_->stream_accepted(number, wake(), effects_);
+    node_->stream_from(number, std::move(source));
+    soon();
+  };
+  auto udp = UdpSocket::open(loop_, setup->address, on_datagram);
   if (!udp) return fail(udp.error());
   udp_.emplace(std::move(*udp));
-  auto listener =
-      Listener::open(loop_, StreamAddress::at(setup->address), {}, [this](ByteStream stream) {
-        const uint64_t number = next_accepted_;
-        next_accepted_ += 2;
-        attach(number, std::move(stream));
-        node_->stream_accepted(number, wake(), effects_);
-        soon();
-      });
+  auto listener = Listener::open(loop_, StreamAddress::at(setup->address), {}, on_stream);
   if (!listener) return fail(listener.error());
   listener_.emplace(std::move(*listener));
 
@@ -209,6 +216,12 @@ Status Agent::start() {
   node_ = std::make_unique<Node>(std::move(*setup), Rng(draw()), read_now(), effects_);
   warn_of_keys();
   open_storage(identity);
+  const auto on_mesh = [this](const MeshFacts& facts) {
+    node_->mesh(facts, wake(), effects_);
+    soon();
+  };
+  mesh_ = std::make_unique<AgentMesh>(loop_, config_, identity, address_, Rng(draw()),
+                                      AgentMesh::Handlers{on_mesh, on_datagram, on_stream});
   std::vector<BoundSocket> inherited = inherited_sockets();
   const BoundSocket api_socket = take_unix_socket(inherited);
   names_ = std::make_unique<AgentNames>(loop_, node_->names(), Rng(draw()), std::move(inherited));
@@ -422,7 +435,11 @@ void Agent::arm() {
 void Agent::carry_out() {
   NodeEffects effects = std::exchange(effects_, {});
   log_effects(effects);
-  for (const SendDatagram& datagram : effects.datagrams) udp_->send(datagram.to, datagram.bytes);
+  for (const SendDatagram& datagram : effects.datagrams)
+    if (in_mesh(datagram.to.host))
+      mesh_->send(datagram.to, datagram.bytes);
+    else
+      udp_->send(datagram.to, datagram.bytes);
   for (StreamCommand& command : effects.streams)
     std::visit([this](auto& one) { carry_out(one); }, command);
   for (TunnelNews& news : effects.tunnels) carry_out(news);
@@ -438,6 +455,7 @@ void Agent::carry_out() {
   if (docker_)
     for (const ImageCommand& command : effects.images) docker_->images().run(command);
   for (const CopierCommand& command : effects.copier) copies_->link().run(command);
+  if (effects.mesh) mesh_->driver().want(std::move(*effects.mesh));
   if (overlay_ && effects.overlay) overlay_->make(std::move(*effects.overlay));
   if (effects.paths) paths_->set(std::move(*effects.paths));
   if (lan_) lan_->carry_out(effects);
@@ -472,6 +490,7 @@ void Agent::carry_out() {
 void Agent::finish() {
   const std::string left_over = leftovers();
   if (!left_over.empty() && read_now().mono < tidy_until_) return tidying_.start(kTidyLook);
+  if (stop_reason_.empty()) mesh_->driver().leave();
   Status left;
   if (node_->left_clean()) {
     if (docker_) docker_->keep_no_files();

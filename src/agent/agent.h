@@ -31,6 +31,7 @@ namespace kith {
 
 class AgentCopies;
 class AgentLan;
+class AgentMesh;
 class AgentNames;
 class ClusterSocket;
 class Dashboard;
@@ -206,6 +207,7 @@ class Agent final : public Cluster {
   std::unique_ptr<OverlayDriver> overlay_;
   std::unique_ptr<AgentNames> names_;
   std::unique_ptr<AgentLan> lan_;  ///< null on a witness
+  std::unique_ptr<AgentMesh> mesh_;
   std::unique_ptr<TrafficDriver> traffic_;
   std::unique_ptr<PathDriver> paths_;
   std::unique_ptr<ApiServer> api_;

@@ -4,6 +4,7 @@
 
 #include "agent/agent.h"
 #include "agent/agent_lan.h"
+#include "agent/agent_mesh.h"
 #include "agent/agent_names.h"
 #include "agent/cluster_socket.h"
 #include "agent/log.h"
@@ -39,6 +40,7 @@ StatusReport Agent::status() const {
   report.counters["datagrams_unsent"] = udp_->dropped();
   names_->report(report);
   if (lan_) lan_->report(report);
+  mesh_->report(report);
   report_paths(report);
   host_checks_.report(config_, read_now().mono, report);
   for (const DiskUse& disk : storage_->disks())

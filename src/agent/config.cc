@@ -19,6 +19,7 @@
 #include "base/odd_blanks.h"
 #include "base/suggest.h"
 #include "membership/knobs.h"
+#include "overlay/plan/mesh.h"
 
 namespace kith {
 namespace {
@@ -191,17 +192,34 @@ Status apply_listen(const YAML::Node& node, Config& config) {
   return {};
 }
 
+bool is_host_name(const std::string& text) {
+  const auto in_name = [](unsigned char letter) {
+    return std::isalnum(letter) != 0 || letter == '-' || letter == '_' || letter == '.';
+  };
+  return !text.empty() && text.size() <= 253 && std::ranges::all_of(text, in_name);
+}
+
+Status apply_advertise(const YAML::Node& node, Config& config) {
+  auto text = scalar(node);
+  if (!text) return fail(text.error());
+  const bool broken_address = text->find_first_not_of("0123456789.") == std::string::npos;
+  if (!is_address(*text) && (broken_address || !is_host_name(*text)))
+    return fail(ErrorCode::kInvalid,
+                "`" + *text +
+                    "` is neither `auto`, `none`, an address, nor a name like home.example.org; "
+                    "leave out the port, and forward each port under its own number");
+  if (*text != "auto") config.node.advertise = *text;
+  return {};
+}
+
 Status apply_api_names(const YAML::Node& node, Config& config) {
   if (!node.IsSequence())
     return fail(ErrorCode::kInvalid, shown(node) + ", but a list of names is expected: [nas.lan]");
   if (node.size() > kMaxApiNames) return fail(ErrorCode::kInvalid, "more than 256 names");
-  const auto in_name = [](unsigned char letter) {
-    return std::isalnum(letter) != 0 || letter == '-' || letter == '_' || letter == '.';
-  };
   for (const auto& item : node) {
     auto text = scalar(item);
     if (!text) return fail(text.error());
-    if (text->empty() || text->size() > 253 || !std::ranges::all_of(*text, in_name))
+    if (!is_host_name(*text))
       return fail(
           ErrorCode::kInvalid,
           "`" + *text + "` is not a host name like nas.lan; leave out scheme, port and `*`");
@@ -276,6 +294,7 @@ std::vector<Entry> schema() {
                  }});
   all.push_back({"node.name", "auto", apply_name});
   all.push_back({"node.address", "auto", apply_address});
+  all.push_back({"node.advertise", "auto", apply_advertise});
   all.push_back({"node.labels", "{}", apply_labels});
   all.push_back({"node.weight", "auto", [](const YAML::Node& node, Config& config) -> Status {
                    if (node.IsScalar() && node.Scalar() == "auto") return {};
@@ -330,6 +349,13 @@ std::vector<Entry> schema() {
   all.push_back(choice("overlay.shortcut", {"on", "off"}, [](Config& config, const std::string& v) {
     config.overlay.shortcut = v == "on";
   }));
+  all.push_back(choice(
+      "overlay.encrypt", {"per-network", "all"},
+      [](Config& config, const std::string& v) { config.overlay.encrypt_all = v == "all"; }));
+  all.push_back(numeric("overlay.wireguard_port", overlay.wireguard_port, 1, 65535,
+                        [](Config& config, uint64_t value) {
+                          config.overlay.wireguard_port = static_cast<uint16_t>(value);
+                        }));
   all.push_back(choice("log.level", {"info", "trace", "debug", "warn", "error"},
                        [](Config& config, const std::string& v) { config.log.level = v; }));
   all.push_back(choice("log.format", {"text", "json"},
@@ -433,8 +459,23 @@ class Reader {
                         " must be overlay.network_prefix (" +
                         std::to_string(overlay.network_prefix) + ") and " +
                         std::to_string(kFewestSliceBits) + " at least");
+    settle_wireguard_port();
     if (key && key_file)
       faults_.push_back(file_ + ": key_file: cannot be combined with key; keep one of them");
+  }
+
+  /// The default gives way, since files from before it existed may use its number.
+  void settle_wireguard_port() {
+    uint16_t& port = config_.overlay.wireguard_port;
+    const auto taken = [&] {
+      return port == config_.gossip.port || port == config_.overlay.port ||
+             port == kEncryptedVxlanPort;
+    };
+    if (taken() && seen_.contains("overlay.wireguard_port"))
+      faults_.push_back(file_ + ": overlay.wireguard_port: " + std::to_string(port) +
+                        " is gossip.port, overlay.port or " + std::to_string(kEncryptedVxlanPort) +
+                        ", which kith uses already; choose another port");
+    while (taken()) ++port;
   }
 
   std::string file_;

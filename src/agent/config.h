@@ -26,6 +26,7 @@ struct Config {
   struct Node {
     std::string name = "auto";
     std::string address = "auto";  ///< auto, an address, or a network in CIDR form
+    std::string advertise;         ///< an address, a name or kNoInbound; empty: auto
     std::map<std::string, std::string> labels;
     uint32_t weight = 0;  ///< 0: auto
   } node;

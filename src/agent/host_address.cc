@@ -116,7 +116,8 @@ std::vector<HostAddress> host_addresses() {
   if (getifaddrs(&list) != 0) return all;
   for (const ifaddrs* at = list; at != nullptr; at = at->ifa_next) {
     if (at->ifa_addr == nullptr || (at->ifa_flags & IFF_UP) == 0) continue;
-    if (std::string_view(at->ifa_name).ends_with(kFloatingSuffix)) continue;
+    const std::string_view name = at->ifa_name;
+    if (name.ends_with(kFloatingSuffix) || name == kMeshDevice) continue;
     char text[INET6_ADDRSTRLEN];
     if (at->ifa_addr->sa_family == AF_INET) {
       const auto* v4 = reinterpret_cast<const sockaddr_in*>(at->ifa_addr);

@@ -147,14 +147,10 @@ Answer<void> check_name(const std::string& name) {
 
 Answer<void> check_options(const std::map<std::string, std::string>& options) {
   for (const auto& [key, value] : options) {
-    if (key == "encrypted")
-      return refuse(400,
-                    "option encrypted: this version of kith has no encrypted networks; use a "
-                    "tunnel such as WireGuard between the hosts and put its addresses into "
-                    "node.address");
+    if (key == kEncryptedOption) continue;
     if (key != kMtuOption)
-      return refuse(400, "option " + key + ": the only supported option of overlay networks is " +
-                             std::string(kMtuOption));
+      return refuse(400, "option " + key + ": the supported options of overlay networks are " +
+                             kEncryptedOption + " and " + std::string(kMtuOption));
     unsigned mtu = 0;
     const auto [end, error] = std::from_chars(value.data(), value.data() + value.size(), mtu);
     if (error != std::errc() || end != value.data() + value.size() || mtu < 576 || mtu > 65485)

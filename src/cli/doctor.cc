@@ -66,7 +66,7 @@ void check_node(const Json& node, std::vector<Check>& out) {
 }
 
 bool is_being_tested(const Json& path) {
-  return field(path, {"testing"}) == true;
+  return field(path, {"testing"}) == true || text(path, "route") == "untested";
 }
 
 /// The status after a new test of every path. An agent of 0.1.0 has only its last results.
@@ -77,7 +77,10 @@ Result<Json> status_after_path_test(const AgentClient& agent) {
     auto status = ask_json(agent, "/kith/v1/status");
     if (!status || read_now().mono >= deadline) return status;
     const Json& paths = field(*status, {"paths"});
-    if (std::none_of(paths.begin(), paths.end(), is_being_tested)) return status;
+    const Json& links = field(*status, {"links"});
+    if (std::none_of(paths.begin(), paths.end(), is_being_tested) &&
+        std::none_of(links.begin(), links.end(), is_being_tested))
+      return status;
   }
 }
 
@@ -247,6 +250,9 @@ std::vector<Check> checks(const AgentClient& agent) {
   for (const Json& node : *nodes) check_node(node, out);
   check_versions(*status, *nodes, out);
   check_clocks_and_disks(agent, *nodes, text(*status, "node"), out);
+  for (const Json& link : field(*status, {"links"}))
+    out.push_back({"link", text(link, "route") != "down",
+                   "to " + text(link, "node") + ": " + text(link, "text"), is_being_tested(link)});
   if (const Json* paths = member(*status, "paths")) check_paths(*paths, out);
   check_socket_mounts(agent, out);
   if (const Json* notes = member(*status, "notes"))

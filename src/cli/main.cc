@@ -153,6 +153,8 @@ class CommandLine {
     install->add_option("--name", o.name, "The node's name (default: the hostname)");
     install->add_option("--address", o.address,
                         "The address that other hosts use, or a subnet that selects it");
+    install->add_option("--advertise", o.advertise,
+                        "The public address or DNS name at which other sites reach this host");
     install->add_flag("--witness", o.witness, "Run no containers here, and need no Docker");
     CLI::Option* context =
         install->add_flag("--context", o.context, "Create and select the Docker context kith");

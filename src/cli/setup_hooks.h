@@ -8,9 +8,10 @@ namespace kith {
 
 struct InstallOptions {
   std::optional<std::string> join;  ///< the file with the invitation; `-` is standard input
-  std::string cluster;              ///< empty: not given, as are the next two
+  std::string cluster;              ///< empty: not given, as are the next three
   std::string name;
   std::string address;
+  std::string advertise;
   bool witness = false;
   bool force = false;
   bool context = false;

@@ -46,8 +46,8 @@ bool says_nothing(const std::string& path, const Json& value) {
   const auto below = [&](std::string_view map) { return path.find(map) != path.npos; };
   if (value.is_null()) return true;
   if (value == "")
-    return !path.starts_with("Labels.") && !below(".Labels.") && !below(".Options.") &&
-           !below(".Sysctls.");
+    return !path.starts_with("Labels.") && !path.starts_with("Options.") && !below(".Labels.") &&
+           !below(".Options.") && !below(".Sysctls.");
   return value == false && !path.ends_with(".Init");
 }
 

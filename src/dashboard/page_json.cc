@@ -9,6 +9,7 @@
 #include "api/health/service_health.h"
 #include "api/json.h"
 #include "api/lookup.h"
+#include "api/native/link_json.h"
 #include "api/native/native_json.h"
 #include "api/registry_auth.h"
 #include "api/service_view.h"
@@ -26,7 +27,8 @@ std::string id_or_empty(const NodeId& node) {
   return node.none() ? std::string() : node.docker_id();
 }
 
-Json host_row(const NodeEntry& node) {
+Json host_row(const NodeEntry& node, const std::vector<LinkEntry>& links) {
+  const auto link = std::ranges::find(links, node.view.id, &LinkEntry::id);
   Json labels = Json::array();
   for (const auto& [key, value] : node.view.labels) labels.push_back(key + "=" + value);
   return {{"id", node.view.id.docker_id()},
@@ -35,6 +37,7 @@ Json host_row(const NodeEntry& node) {
           {"state", node_state(node)},
           {"availability", availability_word(node.view.availability)},
           {"address", node.view.address.empty() ? node.address.host : node.view.address},
+          {"path", link == links.end() ? "" : link_text(*link)},
           {"kith", node.info ? node.info->version : ""},
           {"docker", node.view.engine.version},
           {"docker_error", node.view.engine.error},
@@ -124,7 +127,7 @@ std::string state_json(Cluster& cluster, WallTime now) {
       service_health(services, tasks, nodes, placement ? &*placement : nullptr, now);
 
   JsonList host_rows;
-  for (const NodeEntry& node : nodes) host_rows.add(host_row(node));
+  for (const NodeEntry& node : nodes) host_rows.add(host_row(node, status.links));
   JsonList service_rows;
   JsonList task_rows;
   for (size_t i = 0; i < services.size(); ++i) {

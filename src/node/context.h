@@ -39,6 +39,8 @@ class PeerPort {
   [[nodiscard]] virtual Result<SharedRing> draft_ring(const KeyEdit& edit, Now now) const = 0;
   /// A keyring from `draft_ring` is on disk.
   virtual void ring_committed(const SharedRing& ring, Now now) = 0;
+  /// Up to date in each reconcile pass.
+  [[nodiscard]] virtual const Ways& ways() const = 0;
 };
 
 /// What the components of one node share. It has no way back to Node. A component can use only the

@@ -52,6 +52,7 @@ Node::Node(NodeSetup setup, Rng rng, Now now, NodeEffects& out)
     core_.events.note("cluster", "unreadable", {}, core_.setup.name, std::move(warning), now);
   core_.setup.loaded = {};
   peers_.announce(now);
+  peers_.mesh().advance(now);
   core_.self_record.publish(now);
   drain(out);
 }
@@ -77,6 +78,7 @@ void Node::drain(NodeEffects& out) {
   if (core_.out.paths) out.paths = std::exchange(core_.out.paths, std::nullopt);
   if (core_.out.floating) out.floating = std::exchange(core_.out.floating, std::nullopt);
   if (core_.out.lans) out.lans = std::exchange(core_.out.lans, std::nullopt);
+  if (core_.out.mesh) out.mesh = std::exchange(core_.out.mesh, std::nullopt);
   move_to(core_.out.edits, out.edits);
   move_to(core_.out.attached, out.attached);
   move_to(core_.out.events, out.events);
@@ -95,6 +97,10 @@ void Node::datagram(const Endpoint& from, ByteView bytes, Now now, NodeEffects& 
 void Node::stream_accepted(uint64_t stream, Now now, NodeEffects& out) {
   peers_.links().accepted(stream, now, core_.out.streams);
   drain(out);
+}
+
+void Node::stream_from(uint64_t stream, std::string address) {
+  peers_.stream_from(stream, std::move(address));
 }
 
 void Node::stream_connected(uint64_t stream, Now now, NodeEffects& out) {
@@ -135,6 +141,12 @@ void Node::host(const HostEvent& told, Now now, NodeEffects& out) {
 void Node::overlay(const OverlayEvent& event, Now now, NodeEffects& out) {
   core_.now = now;
   networks_->handle(event, now);
+  drain(out);
+}
+
+void Node::mesh(const MeshFacts& facts, Now now, NodeEffects& out) {
+  core_.now = now;
+  peers_.mesh().handle(facts, now);
   drain(out);
 }
 
@@ -306,6 +318,7 @@ void Node::go_on_leaving(Now now) {
 /// Works out who should run what, and makes this host so.
 void Node::look(Now now) {
   core_.life.others_known = core_.life.others_known || peers_.inventories().others_known(now);
+  peers_.mesh().advance(now);
   core_.reconcile(now);
 }
 
@@ -319,6 +332,7 @@ void Node::housekeep(Now now) {
 
 void Node::advance(Now now, NodeEffects& out) {
   core_.now = now;
+  peers_.mesh().advance(now);
   peers_.run_timers(now);
   if (!core_.life.leaving) {
     peers_.anti_entropy().dial_seeds(now);

@@ -38,6 +38,8 @@ class Node final : private Peers::Listener {
   // --- Input -----------------------------------------------------------------------------------
   void datagram(const Endpoint& from, ByteView bytes, Now now, NodeEffects& out);
   void stream_accepted(uint64_t stream, Now now, NodeEffects& out);
+  /// Optional, after `stream_accepted`: the address that the stream comes from.
+  void stream_from(uint64_t stream, std::string address);
   void stream_connected(uint64_t stream, Now now, NodeEffects& out);
   void stream_data(uint64_t stream, ByteView bytes, Now now, NodeEffects& out);
   /// kRefused: it was never open, since nobody listens there.
@@ -45,6 +47,7 @@ class Node final : private Peers::Listener {
   void written(uint64_t persist, const Status& status, Now now, NodeEffects& out);
   void host(const HostEvent& event, Now now, NodeEffects& out);
   void overlay(const OverlayEvent& event, Now now, NodeEffects& out);
+  void mesh(const MeshFacts& facts, Now now, NodeEffects& out);
   void images(const ImageEvent& event, Now now, NodeEffects& out);
   void copier(const CopierFacts& facts, Now now, NodeEffects& out);
   /// The loop woke this much later than it should have.

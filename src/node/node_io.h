@@ -19,6 +19,7 @@
 #include "node/peers/links.h"
 #include "overlay/plan/floating.h"
 #include "overlay/plan/forwarding.h"
+#include "overlay/plan/mesh.h"
 #include "overlay/plan/nft_ruleset.h"
 #include "overlay/plan/path_peers.h"
 #include "placement/ring.h"
@@ -63,6 +64,9 @@ struct NodeSetup {
   OverlayConfig overlay{};
   Capabilities capabilities = own_capabilities();
   ImageConfig images{};
+  /// The public one. None: this node looks for no NAT, and has no tunnels.
+  std::optional<WireguardKey> wireguard_key{};
+  std::string advertise{};
 };
 
 /// Before the node id in hex: meta keys under which each member's last signed alive is kept.
@@ -70,6 +74,8 @@ constexpr std::string_view kAliveMeta = "alive/";
 
 /// Begins a datagram about leases. No other message does, so that an earlier version drops it.
 constexpr uint8_t kLeaseDatagram = 0xC1;
+/// The same for one that asks where it was seen to come from, or answers that.
+constexpr uint8_t kSiteDatagram = 0xC2;
 /// Between two anti-entropy syncs of a small cluster.
 constexpr Duration kSyncInterval = std::chrono::seconds(30);
 
@@ -130,6 +136,7 @@ struct NodeEffects {
   std::optional<PathPlan> paths;   ///< to be tested from now on
   std::optional<FloatingPlan> floating;
   std::optional<std::vector<LanNetwork>> lans;
+  std::optional<MeshPlan> mesh;
   std::vector<EditDone> edits;
   std::vector<AttachDone> attached;
   std::vector<ClusterEvent> events;

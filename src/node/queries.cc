@@ -257,6 +257,10 @@ std::vector<NodeEntry> nodes(const Context& ctx, Now now) {
     }
     if (const Member* member = ctx.members.find(view.id)) {
       entry.address = member->address;
+      if (const MeshRecord* mesh = ctx.catalog.mesh(view.id); !mesh || !mesh->behind_nat)
+        entry.outside = member->address;
+      else if (!mesh->advertise.empty() && mesh->advertise != kNoInbound)
+        entry.outside = {mesh->advertise, member->address.port};
       const auto ago =
           std::chrono::duration_cast<std::chrono::milliseconds>(now.mono - member->since);
       entry.since = {now.wall.ms - ago.count()};

@@ -2,7 +2,8 @@
 overlay_plan_lib = static_library('overlay_plan',
   files('plan/address_plan.cc', 'plan/addresses.cc', 'plan/forwarding.cc', 'plan/host_records.cc', 'plan/index_claim.cc', 'plan/nft_ruleset.cc',
         'plan/path_peers.cc', 'plan/path_probe.cc', 'bpf/shortcut_ends.cc', 'plan/traffic.cc', 'plan/echo_probe.cc',
-        'plan/floating.cc', 'plan/floating_claim.cc', 'plan/reserved_addresses.cc'),
+        'plan/floating.cc', 'plan/floating_claim.cc', 'plan/reserved_addresses.cc',
+        'plan/mesh.cc', 'plan/mesh_paths.cc', 'plan/wireguard_peers.cc'),
   include_directories: inc, implicit_include_directories: false, override_options: small + unity,
   cpp_pch: std_pch, dependencies: [base])
 overlay_plan = declare_dependency(link_with: overlay_plan_lib, include_directories: inc,
@@ -64,3 +65,11 @@ overlay_edge_lib = static_library('overlay_edge',
   cpp_pch: json_pch, dependencies: [base, io, json])
 overlay_edge = declare_dependency(link_with: overlay_edge_lib, include_directories: inc,
   dependencies: [overlay_dns, overlay_host, overlay_nft, threads])
+
+overlay_wireguard_lib = static_library('overlay_wireguard',
+  files('wireguard/mesh_device.cc', 'wireguard/mesh_driver.cc', 'wireguard/mesh_firewall.cc', 'wireguard/mesh_guard.cc',
+        'wireguard/mesh_pinger.cc', 'wireguard/wireguard_kernel.cc', 'wireguard/wireguard_socket.cc'),
+  include_directories: inc, implicit_include_directories: false, override_options: small + unoptimized,
+  cpp_pch: std_pch, dependencies: [base, io])
+overlay_wireguard = declare_dependency(link_with: overlay_wireguard_lib, include_directories: inc,
+  dependencies: [overlay_host, overlay_nft, threads])

@@ -224,6 +224,11 @@ bool fits_platform(const std::vector<Platform>& platforms, const NodeView& node)
          });
 }
 
+bool fits_networks(OverlayUse use, const NodeView& node) {
+  return node.cannot_encrypt.empty() || use == OverlayUse::kNone ||
+         (use == OverlayUse::kPlain && !node.encrypts_all);
+}
+
 std::string spread_value(std::string_view descriptor, const NodeView& node) {
   if (starts_with_folded(descriptor, kNodeLabels))
     return label_of(node.labels, std::string(descriptor.substr(kNodeLabels.size())));

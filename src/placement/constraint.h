@@ -47,6 +47,9 @@ constexpr size_t kMaxConstraints = 256;  ///< of one service
 /// The node is of one of these platforms, as far as both say; any node, if there are none.
 [[nodiscard]] bool fits_platform(const std::vector<Platform>& platforms, const NodeView& node);
 
+/// False if the node would have to encrypt such a service's traffic, and cannot.
+[[nodiscard]] bool fits_networks(OverlayUse use, const NodeView& node);
+
 /// A descriptor of a spread preference (`node.labels.zone`, `engine.labels.rack`) on a node: the
 /// label's value, "" if absent. Other descriptors put all nodes in one group.
 [[nodiscard]] std::string spread_value(std::string_view descriptor, const NodeView& node);

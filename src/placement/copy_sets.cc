@@ -435,6 +435,8 @@ const StorageItem* folder_left_behind(const StorageHosts& hosts, const StorageGr
 std::string obstacle(const StorageHosts& hosts, const StorageGroup& group,
                      const std::vector<StorageItem>& items, uint32_t from, uint32_t to) {
   const StorageRules rules(hosts, group, items);
+  for (const StorageUnit& unit : group)
+    if (std::string why = hosts.unable(unit.doc().spec, {to}); !why.empty()) return why;
   if (!contains(rules.suiting(), to))
     return "its constraints rule out " + hosts.name(to) + ". Change them";
   if (!same_architecture(hosts[from], hosts[to]))

@@ -47,17 +47,20 @@ const Candidates& Eligibility::of(const ServiceSpec& spec) {
   const auto at = cache_.find(spec);
   if (at != cache_.end()) return at->second;
   if (cache_.size() >= kMaxCached) cache_.clear();
-  return cache_.emplace(Asked(spec.constraints, spec.platforms, spec.storage.hosts), judge(spec))
+  return cache_
+      .emplace(Asked(spec.constraints, spec.platforms, spec.storage.hosts, spec.overlay),
+               judge(spec))
       .first->second;
 }
 
 void Eligibility::judge_node(const Constraints& constraints, const Platforms& platforms,
-                             const Hosts& hosts, uint32_t index, Candidates& out) const {
+                             const Hosts& hosts, OverlayUse overlay, uint32_t index,
+                             Candidates& out) const {
   const NodeView& node = view_.nodes[index];
   const bool allowed =
       constraints && std::all_of(constraints->begin(), constraints->end(),
                                  [&](const Constraint& c) { return matches(c, node); });
-  const bool fits = allowed && fits_platform(platforms, node);
+  const bool fits = allowed && fits_platform(platforms, node) && fits_networks(overlay, node);
   const bool up = bars_[index] == Bar::kNone || bars_[index] == Bar::kHeldDown;
   out.bar[index] = up && !fits ? Bar::kConstraint : bars_[index];
   if (up && fits && hosts && !std::ranges::binary_search(*hosts, node.id))
@@ -77,7 +80,7 @@ Candidates Eligibility::judge(const ServiceSpec& spec) const {
   out.holds.resize(view_.nodes.size());
   std::vector<uint8_t> fit;
   for (uint32_t i = 0; i < view_.nodes.size(); ++i) {
-    judge_node(constraints, spec.platforms, spec.storage.hosts, i, out);
+    judge_node(constraints, spec.platforms, spec.storage.hosts, spec.overlay, i, out);
     fit.push_back(out.bar[i] == Bar::kNone);
     out.count += out.bar[i] == Bar::kNone;
   }
@@ -103,10 +106,11 @@ void Eligibility::refresh(uint32_t index) {
   bars_[index] = first_bar(view_.nodes[index], ask_ready_);
   for (auto at = cache_.begin(); at != cache_.end();) {
     Candidates& known = at->second;
-    const auto& [constraints, platforms, hosts] = at->first;
+    const auto& [constraints, platforms, hosts, overlay] = at->first;
     const auto parsed = parse_constraints(constraints);
     const bool fitted = known.bar[index] == Bar::kNone;
-    judge_node(parsed ? Constraints(*parsed) : std::nullopt, platforms, hosts, index, known);
+    judge_node(parsed ? Constraints(*parsed) : std::nullopt, platforms, hosts, overlay, index,
+               known);
     const bool fits = known.bar[index] == Bar::kNone;
     known.count = known.count + fits - fitted;
     // A ring of the few may hold one too many, whom the walk passes over, but lacks none.

@@ -63,15 +63,16 @@ class Eligibility {
   using Constraints = std::optional<std::vector<Constraint>>;
   using Platforms = std::vector<Platform>;
   using Hosts = std::optional<std::vector<NodeId>>;
-  using Asked = std::tuple<std::vector<std::string>, Platforms, Hosts>;
+  using Asked = std::tuple<std::vector<std::string>, Platforms, Hosts, OverlayUse>;
   /// Looks a spec up without copying what it asks for: each slot is.
   struct AskedLess {
     using is_transparent = void;
     static auto of(const Asked& asked) {
-      return std::tie(std::get<0>(asked), std::get<1>(asked), std::get<2>(asked));
+      return std::tie(std::get<0>(asked), std::get<1>(asked), std::get<2>(asked),
+                      std::get<3>(asked));
     }
     static auto of(const ServiceSpec& spec) {
-      return std::tie(spec.constraints, spec.platforms, spec.storage.hosts);
+      return std::tie(spec.constraints, spec.platforms, spec.storage.hosts, spec.overlay);
     }
     template <class A, class B>
     bool operator()(const A& a, const B& b) const {
@@ -80,7 +81,7 @@ class Eligibility {
   };
   [[nodiscard]] Candidates judge(const ServiceSpec& spec) const;
   void judge_node(const Constraints& constraints, const Platforms& platforms, const Hosts& hosts,
-                  uint32_t index, Candidates& out) const;
+                  OverlayUse overlay, uint32_t index, Candidates& out) const;
   [[nodiscard]] std::vector<Bar> first_bars() const;
 
   static constexpr size_t kMaxCached = 64;

@@ -117,7 +117,8 @@ std::optional<Reason> Explainer::barred(uint32_t node) const {
       return same("not ready");
     case Bar::kHeldDown:
       // What waits would be given to it, if that were all.
-      return slot_.target.none() ? std::nullopt : std::optional(same("held down after flapping"));
+      if (slot_.target.none()) return std::nullopt;
+      return same(view.cut_off ? "no tunnel to another host works" : "held down after flapping");
     case Bar::kStorage:
       return same(std::string(kLacksStorage));
     case Bar::kConstraint:
@@ -131,6 +132,8 @@ std::optional<Reason> Explainer::barred(uint32_t node) const {
   }
   if (!fits_platform(doc_.spec.platforms, view))
     return same("image is not for " + view.engine.os + "/" + view.engine.architecture);
+  if (!fits_networks(doc_.spec.overlay, view))
+    return same("cannot encrypt its network: " + view.cannot_encrypt);
   return same("constraint does not match");
 }
 

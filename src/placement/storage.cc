@@ -62,8 +62,9 @@ class StoragePlanner {
                                const Set& among) const {
     std::optional<uint32_t> best;
     const auto rank = [&](uint32_t host) {
-      return std::pair(!rules.refused(host),
-                       hash_combine(stable_hash(group.front().text()), hosts_[host].id.short_id()));
+      return std::tuple(
+          !rules.refused(host), !hosts_[host].node->cut_off,
+          hash_combine(stable_hash(group.front().text()), hosts_[host].id.short_id()));
     };
     for (const uint32_t host : among) {
       const auto fits = [&](const StorageUnit& unit) {
@@ -261,6 +262,8 @@ class StoragePlanner {
                            const StorageRules& rules) const {
     if (contains(hosts_.suiting(unit.doc().spec), host))
       return check_home(unit, host, rules, Start::kFirst);
+    if (const std::string why = hosts_.unable(unit.doc().spec, {host}); !why.empty())
+      return {"waits for its group's host: " + why};
     return {"waits for its group: it shares storage or a namespace with services on " +
             hosts_.name(host) + ", which its constraints rule out. Change the constraints"};
   }

@@ -90,8 +90,15 @@ StorageHosts::Set StorageHosts::suiting(const ServiceSpec& spec) const {
       return (!described && one.key != kHostname && one.key != kNodeId) || matches(one, *node);
     };
     return node->engine.present && std::ranges::all_of(*constraints, holds) &&
-           fits_platform(spec.platforms, *node);
+           fits_platform(spec.platforms, *node) && fits_networks(spec.overlay, *node);
   });
+}
+
+std::string StorageHosts::unable(const ServiceSpec& spec, const Set& hosts) const {
+  for (const uint32_t host : hosts)
+    if (const NodeView* node = view_.hosts[host].node; node && !fits_networks(spec.overlay, *node))
+      return node->name + " cannot encrypt its network: " + node->cannot_encrypt;
+  return {};
 }
 
 const StorageDoc::Kept* StorageHosts::kept(const StorageItem& item, uint32_t host) const {

@@ -43,6 +43,8 @@ class StorageHosts {
   [[nodiscard]] bool usable(uint32_t host) const;
   /// The service's constraints and platforms allow it, as far as the host is known.
   [[nodiscard]] Set suiting(const ServiceSpec& spec) const;
+  /// `h2 cannot encrypt ...`, if that is why one of the hosts does not suit. Else empty.
+  [[nodiscard]] std::string unable(const ServiceSpec& spec, const Set& hosts) const;
   /// The node that has this one's name now: the same host after a reinstall.
   [[nodiscard]] std::optional<uint32_t> successor(uint32_t host) const { return successors_[host]; }
 

@@ -284,6 +284,9 @@ void StorageRules::follow_data(Location& out) const {
       out.waits = wait_for(item, "it is on " + hosts_.names(data.holders) +
                                      ", which the constraints rule out. Change the constraints, or "
                                      "copy the data to a host that they allow");
+      for (const StorageUnit& unit : group_)
+        if (const std::string why = hosts_.unable(unit.doc().spec, data.holders); !why.empty())
+          out.waits = wait_for(item, "it is on " + hosts_.names(data.holders) + ", and " + why);
       return;
     }
     const Set last = hosts_.last_home(item, fit);

@@ -20,7 +20,7 @@ struct NodeView {
   std::string address;  ///< numeric, without port: what `node.ip` is compared with
   Liveness liveness = Liveness::kAlive;
   bool ready = true;
-  bool held_down = false;  ///< not ready, for it flapped alone
+  bool held_down = false;  ///< not ready, for it flapped alone or is cut off
   bool runs_tasks = true;  ///< false: a witness, or its engine is down
   Availability availability = Availability::kActive;
   std::map<std::string, std::string> labels;  ///< the operator's over the node's own
@@ -30,6 +30,10 @@ struct NodeView {
   GenericCounts generic = {};
   uint32_t weight = 1;  ///< zero counts as one
   Stamp enrolled = {};  ///< as RosterDoc's
+  // As in its MeshRecord.
+  std::string cannot_encrypt = {};
+  bool encrypts_all = false;
+  bool cut_off = false;
   bool operator==(const NodeView&) const = default;
 };
 

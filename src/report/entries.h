@@ -29,6 +29,7 @@ struct NodeEntry {
   WallTime created;              ///< when it was first admitted
   uint64_t version_index = 0;    ///< Docker's Version.Index
   bool self = false;
+  Endpoint outside = {};  ///< where a host at another site can join it; none: nowhere
 };
 
 struct ServiceEntry {
@@ -183,6 +184,20 @@ struct PathEntry {
   bool testing = false;  ///< a test that was asked for has not finished
 };
 
+/// How this host reaches another.
+struct LinkEntry {
+  enum class Route : uint8_t { kDirect, kRelayed, kDown, kUntested };
+  /// Which container traffic is encrypted.
+  enum class Encrypts : uint8_t { kNothing, kEncryptedNetworks, kEverything };
+  NodeId id;
+  std::string node;
+  Route route = Route::kDirect;
+  std::string relay = {};
+  Encrypts encrypts = Encrypts::kNothing;
+  bool crosses_nat = false;
+  std::optional<Duration> round_trip = {};
+};
+
 struct FloatingEntry {
   std::string address;
   std::vector<std::string> holders;  ///< one node, except during a handover or a fault
@@ -223,6 +238,7 @@ struct StatusReport {
   std::vector<CopyEntry> copies = {};
   std::vector<CopySetEntry> copy_sets = {};
   std::vector<FloatingEntry> floating = {};
+  std::vector<LinkEntry> links = {};
 };
 
 /// A slot that would run better elsewhere.

@@ -10,6 +10,7 @@
 #include "state/engine_options.h"
 #include "state/image_pin.h"
 #include "state/json_read.h"
+#include "state/mesh_record.h"
 #include "state/network_doc.h"
 #include "state/network_options.h"
 #include "state/run_options.h"
@@ -88,6 +89,8 @@ constexpr std::array kFeatures = {
     Feature{kCopiesFeature, kTransferPrefix, [](const Value&) { return true; }},
     Feature{kNetworkFeature, "service/", sets_network_options},
     Feature{kNetworkFeature, kNetworkPrefix, [](const Value& doc) { return doc["lan"].present(); }},
+    Feature{kEncryptionFeature, kNetworkPrefix,
+            [](const Value& doc) { return doc["options"][kEncryptedOption].present(); }},
 };
 
 Features used_features(std::string_view key, std::string_view body) {

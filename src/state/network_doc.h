@@ -34,6 +34,8 @@ struct NewNetwork {
 
 /// The option of a network that says how large its packets may be.
 constexpr std::string_view kMtuOption = "com.docker.network.driver.mtu";
+/// As in Docker, it turns encryption on whatever its value is.
+constexpr const char* kEncryptedOption = "encrypted";
 
 /// `network/<name>`: an overlay network. overlay/address_plan.h says who has which address in it.
 struct NetworkDoc {
@@ -52,6 +54,8 @@ struct NetworkDoc {
   /// network of the host's own. It has no slices and no VNI.
   std::optional<LanSettings> lan = {};
   std::string unknown;  ///< JSON object of fields this version does not know
+
+  [[nodiscard]] bool encrypted() const { return options.contains(kEncryptedOption); }
 };
 
 constexpr std::string_view kNetworkPrefix = "network/";

@@ -5,6 +5,7 @@
 #include <functional>
 
 #include "gossip/message.h"
+#include "state/mesh_record.h"
 #include "state/records.h"
 #include "state/storage.h"
 #include "state/wire.h"
@@ -19,6 +20,12 @@ class FieldPacker {
   }
   void operator()(std::string_view name, const NodeId& value) {
     pack(name, [&](wire::Packer& to) { wire::pack_node(to, value); });
+  }
+  void operator()(std::string_view name, const WireguardKey& value) {
+    pack(name, [&](wire::Packer& to) {
+      const auto size = static_cast<uint32_t>(value.size());
+      to.pack_bin(size).pack_bin_body(reinterpret_cast<const char*>(value.data()), size);
+    });
   }
   void operator()(std::string_view name, const std::map<std::string, std::string>& value) {
     pack(name, [&](wire::Packer& to) { to.pack(value); });
@@ -293,6 +300,33 @@ constexpr auto kStorageReportFields = [](auto& field, auto& report) {
   field.list("entries", report.entries, kStorageEntryFields);
 };
 
+constexpr auto kMeshLinkFields = [](auto& field, auto& link) {
+  field("node", link.node);
+  field("host", link.seen.host);
+  field("port", link.seen.port);
+};
+
+constexpr auto kMeshRelayFields = [](auto& field, auto& relay) {
+  field("node", relay.node);
+  field("via", relay.via);
+};
+
+constexpr auto kMeshFields = [](auto& field, auto& mesh) {
+  field("node", mesh.node);
+  field("key", mesh.key);
+  field("port", mesh.port);
+  field("advertise", mesh.advertise);
+  field("witness", mesh.witness);
+  field("encrypts_all", mesh.encrypts_all);
+  field("behind_nat", mesh.behind_nat);
+  field("cut_off", mesh.cut_off);
+  field("fault", mesh.fault);
+  field("apart", mesh.apart);
+  field("foreign", mesh.foreign);
+  field.list("links", mesh.links, kMeshLinkFields);
+  field.list("relays", mesh.relays, kMeshRelayFields);
+};
+
 bool valid(const HostRoute& route) {
   return route.prefix.bits <= 32 &&
          Ipv4Prefix::around(route.prefix.base, route.prefix.bits) == route.prefix;
@@ -339,6 +373,17 @@ Result<StorageReport> decode_storage_report(ByteView bytes) {
   auto report = decode_with<StorageReport>(bytes, kStorageReportFields, "storage report");
   if (report) std::ranges::sort(report->entries, {}, &StorageReport::Entry::item);
   return report;
+}
+Bytes encode(const MeshRecord& record) {
+  return encode_with(record, kMeshFields);
+}
+Result<MeshRecord> decode_mesh_record(ByteView bytes) {
+  auto mesh = decode_with<MeshRecord>(bytes, kMeshFields, "WireGuard record");
+  if (mesh && (std::max(mesh->advertise.size(), mesh->fault.size()) > kMaxMeshText ||
+               std::max({mesh->apart.size(), mesh->foreign.size(), mesh->links.size(),
+                         mesh->relays.size()}) > kMaxMeshPeers))
+    return fail(ErrorCode::kInvalid, "not a WireGuard record: a text or a list is too long");
+  return mesh;
 }
 Bytes encode(const Greeting& greeting) {
   return encode_with(greeting, kGreetingFields);

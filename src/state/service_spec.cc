@@ -366,6 +366,8 @@ Result<ServiceSpec> parse_service_spec(std::string_view json) {
   read_word<bool, 2>(root["EndpointSpec"]["Mode"], spec.dnsrr, {{{"vip", false}, {"dnsrr", true}}});
   root["EndpointSpec"]["Ports"].for_each([&](const Value& port) { read_port(port, spec.ports); });
   if (uses_ingress(spec)) spec.networks.push_back({std::string(kIngressId), {}});
+  for (const NetworkRef& network : spec.networks)
+    if (is_docker_id(network.target)) spec.overlay = OverlayUse::kPlain;
   read_failover(labels, spec);
   read_own_labels(labels, spec);
   read_network_options(root, spec);

@@ -107,6 +107,9 @@ struct StorageLimits {
   bool operator==(const StorageLimits&) const = default;
 };
 
+/// The most demanding of a service's networks. Only the catalog knows which are encrypted.
+enum class OverlayUse : uint8_t { kNone, kPlain, kEncrypted };
+
 /// The part of Docker's ServiceSpec that kith acts upon. The JSON itself is stored whole beside
 /// it, so that what kith does not know survives.
 struct ServiceSpec {
@@ -143,6 +146,7 @@ struct ServiceSpec {
   std::map<std::string, std::string> links = {};  ///< names that its containers see, by alias
   std::vector<Ipv4> floating = {};
   bool preserves_client_ip = false;
+  OverlayUse overlay = OverlayUse::kNone;
 };
 
 constexpr uint32_t kMaxReplicas = 10'000;

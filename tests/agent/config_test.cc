@@ -189,3 +189,18 @@ TEST_CASE("config: a tab or a no-break space is named as such") {
   REQUIRE(config->warnings.size() == 1);
   CHECK(config->warnings[0].starts_with("kith.yaml:3: line 3 has a no-break space"));
 }
+
+TEST_CASE("config: node.advertise is an address or a name, without a port") {
+  for (const std::string good : {"203.0.113.7", "2001:db8::7", "home.example.org", "none"})
+    CHECK(parse_config(with("node: {advertise: \"" + good + "\"}\n"), "")->node.advertise == good);
+  CHECK(parse_config(with("node: {advertise: auto}\n"), "")->node.advertise.empty());
+  for (const std::string bad : {"203.0.113.7:7117", "203.0.113", "https://home.example.org", "a b"})
+    CHECK(fault_of(with("node: {advertise: \"" + bad + "\"}\n"))
+              .starts_with("kith.yaml:3: node.advertise: `" + bad + "` is neither"));
+}
+
+TEST_CASE("config: the default WireGuard port gives way to the ports of an older file") {
+  CHECK(parse_config(with("overlay: {port: 7121}\n"), "")->overlay.wireguard_port == 7123);
+  CHECK(fault_of(with("overlay: {wireguard_port: 7119}\n")).find("choose another port") !=
+        std::string::npos);
+}

@@ -293,12 +293,12 @@ TEST_CASE("api: a stack is checked whole, and nothing of it is made") {
       R"("to-be-made","ConfigName":"page","File":{"Name":"/page"}}]}}})";
   const auto said = check(
       Json::array({part("network", R"({"Name":"a","Driver":"overlay"})"),
-                   part("network", R"({"Name":"b","Driver":"overlay","Options":{"encrypted":""}})"),
+                   part("network", R"({"Name":"b","Driver":"overlay","Options":{"parent":""}})"),
                    part("network", R"({"Name":"c","Driver":"overlay","EnableIPv6":true})"),
                    part("config", R"({"Name":"page"})"), part("service", service)}));
   REQUIRE(said.size() == 5);
   CHECK(said[0].empty());
-  CHECK(said[1].starts_with("option encrypted: "));
+  CHECK(said[1].starts_with("option parent: "));
   CHECK(said[2].starts_with("EnableIPv6: "));
   CHECK(said[3].empty());
   CHECK(said[4].empty());
@@ -372,8 +372,8 @@ TEST_CASE("api: what this version has not is refused by name") {
       {"POST", "/networks/create", R"({"Name":"-a","Driver":"overlay"})", 400, "network name '-a'"},
       {"POST", "/networks/create", R"({"Name":"app","Driver":"overlay","EnableIPv6":true})", 400,
        "EnableIPv6"},
-      {"POST", "/networks/create",
-       R"({"Name":"app","Driver":"overlay","Options":{"encrypted":""}})", 400, "option encrypted"},
+      {"POST", "/networks/create", R"({"Name":"app","Driver":"overlay","Options":{"parent":""}})",
+       400, "option parent"},
       {"POST", "/networks/create",
        R"({"Name":"app","Driver":"overlay","Options":{"com.docker.network.driver.mtu":"9"}})", 400,
        "9 is not a number"},

@@ -19,6 +19,10 @@ TEST_CASE("spec diff: what says nothing is as if it were not there") {
   CHECK(diff(R"({"Replicas":1})", R"({"Replicas":0})") == Lines{"  Replicas: 1 -> 0"});
 }
 
+TEST_CASE("spec diff: a network's option counts even if it is empty") {
+  CHECK(diff("{}", R"({"Options":{"encrypted":""}})") == Lines{R"(+ Options.encrypted: "")"});
+}
+
 TEST_CASE("spec diff: values, and what comes and goes, each by its path") {
   CHECK(diff(R"({"I":"a","Gone":1})", R"({"I":"b","New":true})") ==
         Lines{"- Gone: 1", "  I: \"a\" -> \"b\"", "+ New: true"});

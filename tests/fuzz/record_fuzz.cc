@@ -7,6 +7,7 @@
 #include "gossip/message.h"
 #include "state/claim_doc.h"
 #include "state/copies.h"
+#include "state/mesh_record.h"
 #include "state/network_doc.h"
 #include "state/records.h"
 #include "state/storage.h"
@@ -157,6 +158,7 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
                                             read_json<network_from_json>,
                                             read_json<claim_from_json>};
   read_record<decode_greeting>(ByteView(data, size).subspan(1));
+  read_record<decode_mesh_record>(ByteView(data, size).subspan(1));
   read_record<decode_storage_report>(ByteView(data, size).subspan(1));
   read_json<storage_from_json>(ByteView(data, size).subspan(1));
   read_json<copies_from_json>(ByteView(data, size).subspan(1));

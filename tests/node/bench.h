@@ -15,6 +15,7 @@ namespace kith::test {
 /// Records what would go to other nodes.
 struct FakePeers final : PeerPort {
   std::vector<NodeId> lease_messages;
+  Ways known_ways;
 
   void spread(const std::string&, uint64_t, const Bytes&, Now) override {}
   void send(const NodeId&, const Endpoint&, Message, Now) override {}
@@ -25,6 +26,7 @@ struct FakePeers final : PeerPort {
     return fail(ErrorCode::kUnavailable, "no keyring here");
   }
   void ring_committed(const SharedRing&, Now) override {}
+  [[nodiscard]] const Ways& ways() const override { return known_ways; }
 };
 
 struct FakeTasks final : LocalTasks {

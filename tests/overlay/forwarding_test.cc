@@ -128,3 +128,38 @@ TEST_CASE("forwarding: packets fit the link between the hosts") {
   doc.options["com.docker.network.driver.mtu"] = "1200";
   CHECK(network_mtu(doc, config, 1500, "10.0.0.1") == 1200);
 }
+
+TEST_CASE("forwarding: an encrypted network sends only into the tunnels") {
+  Seen seen = view();
+  NetworkDoc app = *seen.networks.at("app");
+  app.options["encrypted"] = "";
+  seen.networks["app"] = std::make_shared<const NetworkDoc>(app);
+  seen.ways.to[node(3)] = Way::kUnknown;
+  const HostNetwork network = made(seen);
+  CHECK(network.encrypted);
+  CHECK(network.mtu == 1370);
+  CHECK(network.source == mesh_address(node(1)).text());
+  REQUIRE(network.flood.size() == 2);
+  CHECK(std::ranges::all_of(flood(network), in_mesh));
+  CHECK(network.remotes.at(1).peer.text() == mesh_address(node(2)).text());
+}
+
+TEST_CASE(
+    "forwarding: a plain network takes the tunnel across NAT, and waits until that is known") {
+  Seen seen = view();
+  seen.ways.to[node(3)] = Way::kUnknown;
+  CHECK(flood(made(seen)) == std::vector<std::string>{"10.0.0.2"});
+  CHECK(made(seen).source.empty());
+  CHECK(made(seen).mtu == 1450);
+  seen.ways.to[node(3)] = Way::kApart;
+  seen.ways.any_tunnelled = true;
+  CHECK(flood(made(seen)) == std::vector<std::string>{"10.0.0.2", mesh_address(node(3)).text()});
+  CHECK(made(seen).source == kSourceByRoute);
+  CHECK(made(seen).mtu == 1370);
+  seen.ways.all_tunnelled = true;
+  CHECK(std::ranges::all_of(flood(made(seen)), in_mesh));
+}
+
+TEST_CASE("forwarding: a node's address in the tunnels is the same in every version") {
+  CHECK(mesh_address(node(1)).text() == "247.199.70.226");
+}

@@ -86,6 +86,33 @@ class Records {
 
 }  // namespace
 
+TEST_CASE("traffic: the port of a service on an encrypted network avoids the ingress") {
+  Records records;
+  records.view.tasks.erase(records.view.tasks.begin());
+  NetworkDoc app = *records.view.networks.at("app");
+  app.options["encrypted"] = "";
+  records.view.networks["app"] = std::make_shared<NetworkDoc>(app);
+  ServiceDoc web = *records.view.services.at("web");
+  web.spec.overlay = OverlayUse::kEncrypted;
+  web.spec.preserves_client_ip = true;
+  records.view.services["web"] = std::make_shared<ServiceDoc>(web);
+  CHECK(records.to_port() == std::vector{records.address("app", 2), records.address("app", 3)});
+  CHECK(ruleset_of(records.facts()).masked.size() == 2);
+  CHECK(ruleset_of(records.facts()).relayed.empty());
+  records.view.ways.down = {node(2)};
+  CHECK(records.to_port() == std::vector{records.address("app", 3)});
+}
+
+TEST_CASE("traffic: a port does not use the ingress while the service's network is unknown") {
+  Records records;
+  records.view.tasks.erase(records.view.tasks.begin());
+  REQUIRE(records.to_port().size() == 2);
+  records.view.networks.erase("app");
+  const TrafficFacts facts = records.facts();
+  REQUIRE(facts.ports.size() == 1);
+  CHECK(facts.ports[0].backends.empty());
+}
+
 TEST_CASE("traffic: a service's address leads to all replicas, a port to the local one") {
   Records records;
   const TrafficFacts facts = records.facts();

@@ -21,6 +21,7 @@
 #include "api/json.h"
 #include "cli/client.h"
 #include "cli/terminal.h"
+#include "state/mesh_record.h"
 
 namespace kith::setup {
 namespace {
@@ -77,6 +78,7 @@ Result<Config> existing_config(const InstallOptions& options,
   const char* key = differs(options.cluster, config->cluster)                  ? "cluster"
                     : differs(options.name, config->node.name)                 ? "node.name"
                     : differs(options.address, config->node.address)           ? "node.address"
+                    : differs(options.advertise, config->node.advertise)       ? "node.advertise"
                     : options.witness && !config->engine.docker_socket.empty() ? "engine.docker"
                                                                                : nullptr;
   if (key == nullptr) return config;
@@ -92,6 +94,7 @@ Result<Config> new_config(const InstallOptions& options, const std::optional<Con
   }
   if (!options.name.empty()) config.node.name = options.name;
   if (!options.address.empty()) config.node.address = options.address;
+  config.node.advertise = options.advertise;
   if (options.witness) config.engine.docker_socket.clear();
   const bool same_cluster = stored_key(config.data_dir) == ClusterKey{config.key};
   if (is_there(config.data_dir + "/state.db") && !same_cluster)
@@ -109,7 +112,8 @@ struct Plan {
   Config config;
   bool write_config = false;
   bool joins = false;
-  std::string package;  ///< the program, if a package provides it and the units
+  bool waits_for_call = false;  ///< the cluster is behind NAT, and has to connect to this host
+  std::string package;          ///< the program, if a package provides it and the units
   bool was_enabled = false;
   bool was_running = false;
   bool had_data = false;
@@ -171,6 +175,11 @@ Result<Plan> make_plan(const InstallOptions& options) {
     if (Status checked = check_host(plan.config); !checked) return fail(checked.error());
   if (invited) {
     const auto own = reach_cluster(*invited);
+    const std::string& outside = plan.config.node.advertise;
+    plan.waits_for_call = !own && own.error().code == ErrorCode::kUnavailable && !outside.empty() &&
+                          outside != kNoInbound;
+    plan.joins = !plan.waits_for_call;
+    if (plan.waits_for_call) return plan;
     if (!own) return fail(own.error());
     // `auto` would prefer IPv4, and all hosts must use one family.
     if (own->find(':') != std::string::npos && plan.config.node.address == "auto")
@@ -331,9 +340,14 @@ void report(const Plan& plan, const Members& members) {
   if (plan.joins)
     print("It has joined " + std::to_string(members.others) +
           (members.others == 1 ? " other host.\n" : " other hosts.\n"));
+  if (plan.waits_for_call)
+    print("It has not joined yet, because it reaches no other host. On one of them, add " +
+          config.node.advertise + " to `join` in " + kConfigPath +
+          " and run `systemctl restart kith`.\n");
   if (plan.write_config)
     print("Between the hosts, open ports " + std::to_string(config.gossip.port) +
-          " (TCP and UDP), " + std::to_string(config.overlay.port) + " (UDP) and " +
+          " (TCP and UDP), " + std::to_string(config.overlay.port) + " and " +
+          std::to_string(config.overlay.wireguard_port) + " (UDP), and " +
           std::to_string(config.volumes.port) + " (TCP).\n" +
           "To add a host, run `kith invite` here and `kith install --join -` there.\n");
   for (const std::string& warning : config.warnings) print_err("warning: %s\n", warning.c_str());

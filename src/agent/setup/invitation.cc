@@ -60,6 +60,7 @@ std::string config_text(const Config& config) {
   Section node("node");
   node.add("name", config.node.name, defaults.node.name);
   node.add("address", config.node.address, defaults.node.address);
+  node.add("advertise", config.node.advertise, defaults.node.advertise);
   Section gossip("gossip");
   gossip.add("port", config.gossip.port, defaults.gossip.port);
   gossip.add("profile", config.gossip.profile, defaults.gossip.profile);
@@ -69,6 +70,8 @@ std::string config_text(const Config& config) {
   overlay.add("network_prefix", config.overlay.network_prefix, defaults.overlay.network_prefix);
   overlay.add("node_prefix", config.overlay.node_prefix, defaults.overlay.node_prefix);
   overlay.add("port", config.overlay.port, defaults.overlay.port);
+  overlay.add("encrypt", config.overlay.encrypt_all ? "all" : "", "");
+  overlay.add("wireguard_port", config.overlay.wireguard_port, defaults.overlay.wireguard_port);
   return "cluster: " + yaml_string(config.cluster) + "\nkey: " + to_base64(config.key) +
          "\njoin: [" + seeds + "]\n" + node.text() + gossip.text() + overlay.text() +
          (config.engine.docker_socket.empty() ? "engine:\n  docker: none\n" : "");

@@ -35,13 +35,19 @@ Status print_invitation(const std::string& config_path) {
   const auto nodes = ask_list(AgentClient(config->api.socket), "/kith/v1/nodes");
   if (!nodes) return fail(nodes.error());
   config->join.clear();
-  for (const bool self : {true, false})
+  const auto add_seeds = [&](const char* key, bool self, size_t most) {
     for (const Json& node : *nodes) {
       const std::string state = text_of(member(node, "state"));
+      const std::string address = text_of(member(node, key));
       if (node.value("self", false) == self && state != "dead" && state != "left" &&
-          config->join.size() < kMaxInvitedSeeds)
-        config->join.push_back(text_of(member(node, "address")));
+          !address.empty() && config->join.size() < most &&
+          std::ranges::count(config->join, address) == 0)
+        config->join.push_back(address);
     }
+  };
+  // First what a host at any site can reach.
+  for (const bool self : {true, false}) add_seeds("outside_address", self, kMaxInvitedSeeds - 1);
+  for (const bool self : {true, false}) add_seeds("address", self, kMaxInvitedSeeds);
   if (config->join.empty()) return fail("the agent is still starting; try again in a few seconds");
   if (const auto key = stored_key(config->data_dir)) config->key = key->secret;
   // Only root can read the stored key, and the configured one may be out of date.

@@ -14,6 +14,7 @@
 #include "cli/client.h"
 #include "gossip/channel.h"
 #include "io/address.h"
+#include "io/resolver.h"
 #include "volumes/tree/files.h"
 
 namespace kith::setup {
@@ -52,9 +53,23 @@ Status check_port(const Endpoint& at, int type, const std::string& key) {
               "be an agent that was started by hand");
 }
 
+Result<Endpoint> numeric_seed(const Endpoint& seed) {
+  if (is_address(seed.host)) return seed;
+  Loop loop;
+  Resolver resolver(loop);
+  std::optional<Result<std::vector<std::string>>> found;
+  resolver.lookup(seed.host, [&](auto addresses) { found = std::move(addresses); });
+  if (!loop.run_until([&] { return found.has_value(); }, kDockerPatience))
+    return fail("no name server answers");
+  if (!*found) return fail(found->error());
+  return Endpoint{(*found)->front(), seed.port};
+}
+
 /// Stops before the handshake's last message, so that the seed admits nobody.
 Result<std::string> greet(const Endpoint& seed, const Config& config) {
-  const auto address = to_sockaddr(seed);
+  const auto numeric = numeric_seed(seed);
+  if (!numeric) return fail(numeric.error());
+  const auto address = to_sockaddr(*numeric);
   if (!address) return fail(address.error());
   const volumes::Fd stream(socket(address->ss_family, SOCK_STREAM | SOCK_CLOEXEC, 0));
   for (const int option : {SO_SNDTIMEO, SO_RCVTIMEO})
@@ -112,8 +127,10 @@ Result<std::string> reach_cluster(const Config& config) {
     return fail(refusing +
                 " does not accept the invitation's key, which may have been rotated "
                 "since; run `kith invite` again");
-  return fail("no host of cluster " + config.cluster + " can be reached: " + unreachable +
-              "; open that port for TCP and UDP between the hosts");
+  return fail(ErrorCode::kUnavailable,
+              "no host of cluster " + config.cluster + " can be reached: " + unreachable +
+                  "; open that port for TCP and UDP between the hosts. If they are behind NAT and "
+                  "this host is not, add --advertise with this host's public address");
 }
 
 std::optional<ClusterKey> stored_key(const std::string& data_dir) {

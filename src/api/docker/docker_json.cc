@@ -63,7 +63,8 @@ Json node_status(const NodeEntry& node) {
   } else if (!engine.present) {
     message = "witness: runs no containers";
   } else if (node.view.held_down) {
-    message = "held down after flapping: gets only tasks that no other node can run";
+    message = node.view.cut_off ? "no tunnel to another host works" : "held down after flapping";
+    message += ": gets only tasks that no other node can run";
   }
   if (!message.empty()) out["Message"] = one_line(message);
   out["Addr"] =

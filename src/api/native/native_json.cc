@@ -5,6 +5,7 @@
 
 #include "api/json.h"
 #include "api/native/conflicts_api.h"
+#include "api/native/link_json.h"
 #include "api/registry_auth.h"
 #include "api/service_view.h"
 #include "api/time_text.h"
@@ -111,6 +112,8 @@ std::string status_json(const StatusReport& status, std::span<const NodeEntry> n
                      {"tested", path.tested},
                      {"passes", path.passes},
                      {"testing", path.testing}});
+  Json links = Json::array();
+  for (const LinkEntry& link : status.links) links.push_back(link_json(link));
   Json floating = Json::array();
   for (const FloatingEntry& one : status.floating)
     floating.push_back(
@@ -130,6 +133,7 @@ std::string status_json(const StatusReport& status, std::span<const NodeEntry> n
                    {"health_multiplier", status.health_multiplier},
                    {"counters", std::move(counters)},
                    {"paths", std::move(paths)},
+                   {"links", std::move(links)},
                    {"floating", std::move(floating)},
                    {"notes", status.notes},
                    {"warnings", status.warnings}});
@@ -146,6 +150,7 @@ std::string native_nodes_json(std::span<const NodeEntry> nodes) {
                    {"since", rfc3339(node.since)},
                    {"availability", availability_word(node.view.availability)},
                    {"address", node.address.text()},
+                   {"outside_address", node.outside.none() ? "" : node.outside.text()},
                    {"version", node.info ? node.info->version : ""},
                    {"engine", node.view.engine.version},
                    {"engine_error", node.view.engine.error},

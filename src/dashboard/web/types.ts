@@ -7,6 +7,7 @@ export type Host = {
   state: "ready" | "not ready" | "held down" | "witness" | "engine down" | "suspect" | "dead" | "left";
   availability: "active" | "pause" | "drain";
   address: string;
+  path: string;
   kith: string;
   docker: string;
   docker_error: string;

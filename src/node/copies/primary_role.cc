@@ -174,7 +174,8 @@ void PrimaryRole::add_orders(const CopySet& set, CopyOrders& orders) const {
     orders.sends.push_back(
         {carries(set) && peer == set.transfer->to ? set.transfer->items : set.items,
          peer,
-         {view->address, doc->second->port},
+         {ctx_.peers->ways().of(peer) == Way::kApart ? mesh_address(peer).text() : view->address,
+          doc->second->port},
          {services.begin(), services.end()},
          standbys_.contains(peer) ? set.policy.interval : Duration{},
          peer == successor_ ? hand_over_ : 0});

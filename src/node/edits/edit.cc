@@ -30,14 +30,15 @@ std::string fresh_id(Rng& rng) {
 
 /// Both halves of a partition that make a network of one name make the same one: what uses either
 /// goes on once they meet. Another than the one that was removed before; and one that leads nowhere
-/// is another than one that does.
+/// is another than one that does. So is an encrypted one, which must never turn into a plain one.
 std::string network_id(const NewNetwork& asked, const DocStore& docs) {
   if (asked.name == kIngressNetwork) return std::string(kIngressId);
   const std::string key = network_key(asked.name);
   const Document* removed = docs.find_any(key);
   const uint64_t before = removed == nullptr ? 0 : version_index(removed->version);
-  return docker_id_from(
-      as_bytes(key + (asked.internal ? "/internal/" : "/") + std::to_string(before)));
+  return docker_id_from(as_bytes(key + (asked.internal ? "/internal/" : "/") +
+                                 (asked.options.contains(kEncryptedOption) ? "encrypted/" : "") +
+                                 std::to_string(before)));
 }
 
 std::shared_ptr<const ServiceDoc> by_id(const Catalog& catalog, const std::string& id) {

@@ -8,6 +8,7 @@
 #include "node/edits/edit_queue.h"
 #include "node/networks/address_rights.h"
 #include "node/store/replica.h"
+#include "overlay/plan/traffic.h"
 
 namespace kith {
 namespace {
@@ -28,6 +29,13 @@ bool has(const std::vector<Attachment>& attachments, const std::string& network,
   return std::ranges::any_of(attachments, [&](const Attachment& one) {
     return one.network == network && one.address == address;
   });
+}
+
+Status may_carry(const Context& ctx, const NetworkDoc& network) {
+  const std::string& fault = ctx.peers->ways().fault;
+  if (fault.empty() || !(network.encrypted() || ctx.setup.overlay.encrypt_all)) return {};
+  return fail(ErrorCode::kInvalid,
+              "network " + network.name + ": " + ctx.setup.name + " cannot encrypt it: " + fault);
 }
 
 /// `networks`: ids of those that this host has containers on, or is to have.
@@ -265,6 +273,7 @@ Result<bool> AddressAllocator::add_networks(StartTask& start) {
       if (auto added = add_lan_address(ref, start); !added) return fail(added.error());
       continue;
     }
+    if (auto may = may_carry(ctx_, *network); !may) return fail(may.error());
     if (auto allotted = allot(*network, ref, start); !allotted || !*allotted) return allotted;
     const Attachment* mine = attachment_to(allotted_[start.task_id], network->id);
     start.networks.push_back({network->name, *mine, resolver_address(*network)});
@@ -307,7 +316,8 @@ void AddressAllocator::settle_attaching(Now now) {
         break;
       }
       if (attachment_to(attaching.attachments, network->id) == nullptr) {
-        auto given = give(*network, wish);
+        const Status may = may_carry(ctx_, *network);
+        auto given = may ? give(*network, wish) : Result<Attachment>(fail(may.error()));
         if (!given &&
             (given.error().code != ErrorCode::kUnavailable || now.mono >= attaching.until)) {
           answer(fail(given.error()));
@@ -372,6 +382,10 @@ std::set<std::string> AddressAllocator::networks_needed() const {
   });
   if (ports && !ctx_.life.leaving && network_by_id(ctx_.catalog.networks(), kIngressId))
     out.insert(std::string(kIngressId));
+  if (ports && !ctx_.life.leaving && ctx_.peers->ways().fault.empty())
+    for (const auto& [name, service] : ctx_.catalog.services())
+      if (const NetworkDoc* entry = encrypted_entry(service->spec, ctx_.catalog.networks()))
+        out.insert(entry->id);
   return out;
 }
 

@@ -29,6 +29,19 @@ void take_reported_macs(const std::vector<HostContainer>& containers, LocalTasks
   for (const auto& [id, attachments] : changed) tasks.attached(id, attachments);
 }
 
+/// The VXLAN port of an encrypted network must not open before the guard that keeps clear text out.
+void hold_unguarded(const Ways& ways, const HostOverlay& told, HostOverlay& overlay) {
+  if (ways.guarded) return;
+  std::erase_if(overlay.networks, [&](const HostNetwork& network) {
+    return network.encrypted && ways.fault.empty() && !told.local.empty() &&
+           std::ranges::count(told.networks, network.id, &HostNetwork::id) == 0;
+  });
+  for (HostNetwork& network : overlay.networks)
+    if (network.encrypted)
+      network.fault = "network " + network.name + ": this host cannot encrypt" +
+                      (ways.fault.empty() ? " yet" : ": " + ways.fault);
+}
+
 std::set<std::string> unreadable_networks(const Catalog& catalog) {
   std::set<std::string> names;
   for (const auto& [key, features] : catalog.unreadable())
@@ -212,6 +225,7 @@ bool NetworkController::prepare_networks(Now now) {
   if (!host_.containers_listed || !tasks_.listed() || !ctx_.life.synced ||
       !ctx_.life.others_known || !addresses_.index())
     return false;
+  if (overlay_told_.local.empty() && !ctx_.peers->ways().settled) return false;
   if (addresses_.leave_lost_slices(now)) overlay_dirty_ = true;
   return true;
 }
@@ -224,6 +238,7 @@ void NetworkController::reconcile(Now now) {
       traffic_.told() && overlay_told_.networks.empty() && overlay_told_.unreadable.empty();
   if (named || (ready && !told)) {
     const OverlayView& view = overlay_feed_.view();
+    overlay_feed_.follow(ctx_.peers->ways());
     if (overlay_feed_.update(ctx_.catalog, ctx_.members, addresses_.index(), addresses_lead_,
                              now.mono)) {
       names_.update(view);
@@ -275,6 +290,7 @@ void NetworkController::look_at_overlay(const OverlayView& view) {
       mtu = mtu == 0 ? info->mtu : std::min(mtu, info->mtu);
   HostOverlay overlay = host_overlay(view, ctx_.setup.overlay, needed, mtu);
   overlay.unreadable = std::move(unreadable);
+  hold_unguarded(view.ways, overlay_told_, overlay);
   for (HostNetwork& network : overlay.networks)
     for (const auto& [key, attachment] : addresses_.moves())
       if (attachment.network == network.id)

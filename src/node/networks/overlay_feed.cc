@@ -44,7 +44,10 @@ void OverlayFeed::update_hosts(const Catalog& catalog, const Swim& swim) {
   for (const auto& [node, doc] : catalog.roster()) {
     OverlayHost& host = view_.hosts.try_emplace(view_.hosts.end(), node)->second;
     host.name = catalog.name_of(node);
-    if (const NodeInfo* info = catalog.info(node)) host.address = info->host_address;
+    if (const NodeInfo* info = catalog.info(node)) {
+      host.address = info->host_address;
+      for (const LanAddress& lan : info->addresses) host.other_addresses.push_back(lan.address);
+    }
     if (const auto claim = catalog.claims().find(node); claim != catalog.claims().end())
       if (owners.at(claim->second.index) == node) host.index = claim->second.index;
     host.liveness = liveness_of(swim.find(node), view_.self);

@@ -25,6 +25,12 @@ class OverlayFeed {
     view_.reach = std::move(reach);
     layout_.reset();
   }
+  /// Likewise.
+  void follow(const Ways& ways) {
+    if (view_.ways == ways) return;
+    view_.ways = ways;
+    layout_.reset();
+  }
   [[nodiscard]] const OverlayView& view() const { return view_; }
 
  private:

@@ -21,7 +21,13 @@ Peers::Peers(Context& ctx, Swim& swim, Keys& keys, Peers::Listener& listener, No
           ctx, streams_, transport_, inventories_, [&listener] { listener.exchange_completed(); },
           now),
       key_manager_(ctx, keys, streams_, transport_, std::bind_front(&Peers::part_with, this)),
-      tunnels_(ctx, streams_) {}
+      tunnels_(ctx, streams_),
+      sites_(ctx, transport_),
+      mesh_(ctx, sites_, streams_) {}
+
+void Peers::stream_from(uint64_t stream, std::string address) {
+  if (streams_.links().alive(stream)) streams_.source(stream) = std::move(address);
+}
 
 void Peers::announce(Now now) {
   SwimEffects announced;
@@ -55,11 +61,13 @@ void Peers::supersede(Now now) {
 Instant Peers::next_deadline() const {
   return std::min({swim_.next_deadline(), streams_.links().next_deadline(),
                    transport_.next_deadline(), anti_entropy_.next_deadline(),
-                   key_manager_.next_deadline(), inventories_.next_deadline()});
+                   key_manager_.next_deadline(), inventories_.next_deadline(),
+                   mesh_.next_deadline()});
 }
 
 void Peers::report(StatusReport& report) const {
   transport_.report(report);
+  mesh_.report(report);
   for (const auto& [node, other] : name_clashes_) {
     const Member* a = swim_.find(node);
     const Member* b = swim_.find(other);
@@ -192,11 +200,15 @@ void Peers::hear_self(uint64_t stream, ByteView frame, Now now) {
   streams_.close(stream);
 }
 
-void Peers::link_established(uint64_t stream, Now) {
+void Peers::link_established(uint64_t stream, Now now) {
   const NodeId peer = streams_.links().peer(stream);
   const LinkPurpose purpose = streams_.links().purpose(stream);
   anti_entropy_.seed_answered(stream, peer);
   if (peer == ctx_.self()) return greet_self(stream);
+  if (purpose == LinkPurpose::kServe)
+    sites_.called(peer, streams_.source(stream), now);
+  else if (streams_.expected(stream).none())
+    sites_.joined_at(peer, streams_.links().address(stream));
   streams_.send_frame(stream, kGreetingFrame,
                       encode(ctx_.store.compatibility().greeting(ctx_.setup.name)));
   if (purpose != LinkPurpose::kServe) key_manager_.stream_established(stream);
@@ -274,6 +286,10 @@ void Peers::link_lost(uint64_t stream, const Error& why, bool established, Now n
   if (another_key && !expected.none() && purpose == LinkPurpose::kSync)
     streams_.dial(streams_.links().address(stream), expected, purpose, now);
   if (!ping || why.code != ErrorCode::kRefused) return;
+  // At this site, the private address of a host at another site may be any device's.
+  if (const Detour* detour = streams_.detour(ping->to, ping->address);
+      detour != nullptr && detour->streams == detour->own && ways().of(ping->to) == Way::kApart)
+    return;
   SwimEffects effects;
   swim_.stream_refused(ping->to, ping->nonce, now.mono, effects);
   transport_.carry_out(effects, now);

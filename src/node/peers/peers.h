@@ -9,6 +9,8 @@
 #include "node/peers/anti_entropy.h"
 #include "node/peers/inventories.h"
 #include "node/peers/key_manager.h"
+#include "node/peers/mesh.h"
+#include "node/peers/sites.h"
 #include "node/peers/streams.h"
 #include "node/peers/transport.h"
 #include "node/peers/tunnels.h"
@@ -37,8 +39,10 @@ class Peers final : public PeerPort, private LinkHandler, private Transport::Lis
   [[nodiscard]] AntiEntropy& anti_entropy() { return anti_entropy_; }
   [[nodiscard]] KeyManager& key_manager() { return key_manager_; }
   [[nodiscard]] Tunnels& tunnels() { return tunnels_; }
+  [[nodiscard]] Mesh& mesh() { return mesh_; }
   [[nodiscard]] const Inventories& inventories() const { return inventories_; }
 
+  void stream_from(uint64_t stream, std::string address);
   void announce(Now now);
   void say_goodbye(Now now);
   /// Fires the deadlines of the failure detector and of the streams.
@@ -67,6 +71,7 @@ class Peers final : public PeerPort, private LinkHandler, private Transport::Lis
   void ring_committed(const SharedRing& ring, Now now) override {
     key_manager_.ring_committed(ring, now);
   }
+  [[nodiscard]] const Ways& ways() const override { return mesh_.ways(); }
 
  private:
   [[nodiscard]] bool admits(const NodeId& peer, uint64_t key_id) const override {
@@ -85,6 +90,9 @@ class Peers final : public PeerPort, private LinkHandler, private Transport::Lis
   void lease_datagram(const NodeId& from, ByteView message, Now now) override {
     listener_.lease_datagram(from, message, now);
   }
+  void arrived(const NodeId& from, const Endpoint& source, ByteView message, Now now) override {
+    sites_.arrived(from, source, message, now);
+  }
 
   [[nodiscard]] bool screen_frame(uint64_t stream, ByteView frame, Now now);
   void greet_self(uint64_t stream);
@@ -102,6 +110,8 @@ class Peers final : public PeerPort, private LinkHandler, private Transport::Lis
   AntiEntropy anti_entropy_;
   KeyManager key_manager_;
   Tunnels tunnels_;
+  Sites sites_;
+  Mesh mesh_;
   std::map<NodeId, NodeId> name_clashes_;
 };
 

@@ -18,8 +18,16 @@ uint64_t Streams::dial(const Endpoint& to, const NodeId& expected, LinkPurpose p
   if (purpose == LinkPurpose::kSync && dialled(to, purpose)) return 0;
   const uint64_t stream =
       links_.open(to, expected, purpose, ctx_.keys.to_dial(to), now, ctx_.out.streams);
-  if (stream != 0) talks_[stream].expected = expected;
+  if (stream == 0) return 0;
+  talks_[stream].expected = expected;
+  if (const Detour* other = detour(expected, to))
+    std::get<StreamOpen>(ctx_.out.streams.back()).to = other->streams;
   return stream;
+}
+
+const Detour* Streams::detour(const NodeId& node, const Endpoint& address) const {
+  const auto at = detours_.find(node);
+  return at != detours_.end() && at->second.own == address ? &at->second : nullptr;
 }
 
 void Streams::send_frame(uint64_t stream, uint8_t type, ByteView payload) {

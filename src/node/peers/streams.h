@@ -17,6 +17,16 @@ constexpr uint8_t kRingFrame = 2;
 constexpr uint8_t kTunnelFrame = 3;
 constexpr uint8_t kGreetingFrame = 4;
 
+/// Where packets go that are meant for a member whose own address does not lead to it.
+struct Detour {
+  Endpoint own;  ///< the member's
+  Endpoint streams;
+  Endpoint datagrams;
+  Endpoint outside;  ///< for datagrams, without the tunnel
+  /// Nothing reaches it, but it has called: until then that counts as the answer to a probe.
+  Instant vouched_until = Instant::min();
+};
+
 /// The encrypted streams to other nodes, as the other components in this folder use them.
 class Streams {
  public:
@@ -37,6 +47,13 @@ class Streams {
   [[nodiscard]] std::optional<Greeting>& greeting(uint64_t stream) {
     return talks_[stream].greeting;
   }
+  /// The address that an accepted stream comes from; empty if that is not known.
+  [[nodiscard]] std::string& source(uint64_t stream) { return talks_[stream].source; }
+
+  void set_detours(std::map<NodeId, Detour> detours) { detours_ = std::move(detours); }
+  /// Null: `address` is to be used as it is.
+  [[nodiscard]] const Detour* detour(const NodeId& node, const Endpoint& address) const;
+
   [[nodiscard]] Links& links() { return links_; }
   [[nodiscard]] const Links& links() const { return links_; }
 
@@ -44,12 +61,14 @@ class Streams {
   struct Talk {
     NodeId expected;
     std::optional<Greeting> greeting;
+    std::string source;
   };
 
   Context& ctx_;
   Links links_;
   std::function<void(uint64_t)> ended_;
   std::map<uint64_t, Talk> talks_;
+  std::map<NodeId, Detour> detours_;
 };
 
 }  // namespace kith

@@ -128,7 +128,26 @@ void Transport::send(const NodeId& to, const Endpoint& address, Message message,
     disseminator_.piggyback(message, now.mono);
     if (message.rumors.size() != before) plain = encode(message);
   }
-  ctx_.out.datagrams.push_back({address, sealer_.seal(plain, to.short_id())});
+  // An answer goes back the way that the question came.
+  post(to, address, plain,
+       std::holds_alternative<Ack>(message.body) || std::holds_alternative<Nack>(message.body));
+}
+
+void Transport::post(const NodeId& to, const Endpoint& address, ByteView plain, bool exactly) {
+  const Detour* detour = exactly ? nullptr : streams_.detour(to, address);
+  Bytes sealed = sealer_.seal(plain, to.short_id());
+  // The tunnel may be what has failed, and is slower to notice that than the failure detector.
+  if (detour != nullptr && detour->outside != detour->datagrams)
+    if (const Member* member = swim_.find(to); member && member->state != MemberState::kAlive)
+      ctx_.out.datagrams.push_back({detour->outside, sealed});
+  ctx_.out.datagrams.push_back({detour ? detour->datagrams : address, std::move(sealed)});
+}
+
+void Transport::send_site(const NodeId& to, const Endpoint& address, ByteView message) {
+  if (ctx_.keys.banned(to) || ctx_.store.compatibility().refuses(to)) return;
+  Bytes plain{kSiteDatagram};
+  plain.insert(plain.end(), message.begin(), message.end());
+  post(to, address, plain, true);
 }
 
 void Transport::send_lease(const NodeId& to, ByteView message) {
@@ -136,7 +155,7 @@ void Transport::send_lease(const NodeId& to, ByteView message) {
   if (member == nullptr || ctx_.keys.banned(to)) return;
   Bytes plain{kLeaseDatagram};
   plain.insert(plain.end(), message.begin(), message.end());
-  ctx_.out.datagrams.push_back({member->address, sealer_.seal(plain, to.short_id())});
+  post(to, member->address, plain, false);
 }
 
 void Transport::carry_out(SwimEffects& effects, Now now) {
@@ -163,6 +182,13 @@ void Transport::carry_out(SwimEffects& effects, Now now) {
   for (GossipSend& sending : sends)
     send(sending.to.id, sending.to.address, std::move(sending.message), now);
   for (const StreamPing& ping : effects.stream_pings) {
+    if (const Detour* detour = streams_.detour(ping.to, ping.address);
+        detour != nullptr && now.mono < detour->vouched_until) {
+      SwimEffects vouched;
+      swim_.stream_ack(ping.to, ping.nonce, now.mono, vouched);
+      carry_out(vouched, now);
+      continue;
+    }
     const uint64_t stream = streams_.dial(ping.address, ping.to, LinkPurpose::kPing, now);
     if (stream != 0) pings_[stream] = ping;
   }
@@ -210,8 +236,9 @@ std::optional<StreamPing> Transport::take_ping(uint64_t stream) {
 void Transport::datagram(const Endpoint& from, ByteView bytes, Now now) {
   auto opened = sealer_.open(bytes);
   if (!opened) return;
-  if (!opened->plain.empty() && opened->plain.front() == kLeaseDatagram)
-    return lease_datagram(*opened, now);
+  if (!opened->plain.empty() &&
+      (opened->plain.front() == kLeaseDatagram || opened->plain.front() == kSiteDatagram))
+    return other_datagram(*opened, from, now);
   auto message = decode_message(opened->plain);
   if (!message || !admit(*opened, *message)) return;
   const auto sender = short_ids_.find(opened->sender);
@@ -222,6 +249,7 @@ void Transport::datagram(const Endpoint& from, ByteView bytes, Now now) {
     ctx_.edits.acked(ack->nonce);
   }
   hear(*message, id, opened->key_id, false, now);
+  arrived(id, *opened, from, {}, now);
   listener_.root_heard(id, message->root, now);
   if (concerns_banned(message->body)) return;
   SwimEffects effects;
@@ -229,11 +257,22 @@ void Transport::datagram(const Endpoint& from, ByteView bytes, Now now) {
   carry_out(effects, now);
 }
 
-void Transport::lease_datagram(const Opened& opened, Now now) {
+void Transport::arrived(const NodeId& id, const Opened& opened, const Endpoint& from,
+                        ByteView message, Now now) {
+  if (!ctx_.setup.wireguard_key) return;
+  if (const Member* member = swim_.find(id); member != nullptr && member->boot == opened.boot)
+    listener_.arrived(id, from, message, now);
+}
+
+void Transport::other_datagram(const Opened& opened, const Endpoint& from, Now now) {
   const auto sender = short_ids_.find(opened.sender);
   if (sender == short_ids_.end() || !still_uses(opened.sender, opened.key_id)) return;
   if (guard_.accept(opened.sender, opened.boot, opened.sequence) != ReplayVerdict::kFresh) return;
-  listener_.lease_datagram(sender->second, ByteView(opened.plain).subspan(1), now);
+  const ByteView message = ByteView(opened.plain).subspan(1);
+  if (opened.plain.front() == kLeaseDatagram)
+    listener_.lease_datagram(sender->second, message, now);
+  else
+    arrived(sender->second, opened, from, message, now);
 }
 
 void Transport::stream_message(uint64_t stream, const Message& message, Now now) {

@@ -34,6 +34,9 @@ class Transport {
     /// More than kCrowd records are on their way.
     virtual void crowded() = 0;
     virtual void lease_datagram(const NodeId& from, ByteView message, Now now) = 0;
+    /// An authentic datagram of the member's present start, from outside the tunnels. `message` is
+    /// empty unless it was a kSiteDatagram.
+    virtual void arrived(const NodeId& from, const Endpoint& source, ByteView message, Now now) = 0;
   };
 
   /// Restores the members in `ctx.setup.loaded`.
@@ -47,6 +50,8 @@ class Transport {
 
   void send(const NodeId& to, const Endpoint& address, Message message, Now now);
   void send_lease(const NodeId& to, ByteView message);
+  /// A kSiteDatagram, to exactly this address.
+  void send_site(const NodeId& to, const Endpoint& address, ByteView message);
   void tell_record(const std::string& key, uint64_t version, const Bytes& envelope, Now now);
   void gossip(Now now);
   [[nodiscard]] Instant next_deadline() const { return disseminator_.next_deadline(); }
@@ -77,7 +82,10 @@ class Transport {
  private:
   void sign(MemberRumor& rumor) const;
   bool admit(const Opened& opened, const Message& message);
-  void lease_datagram(const Opened& opened, Now now);
+  void post(const NodeId& to, const Endpoint& address, ByteView plain, bool exactly);
+  void other_datagram(const Opened& opened, const Endpoint& from, Now now);
+  void arrived(const NodeId& id, const Opened& opened, const Endpoint& from, ByteView message,
+               Now now);
   [[nodiscard]] bool still_uses(uint64_t sender, uint64_t key_id) const;
   [[nodiscard]] bool concerns_banned(const Body& body) const;
 

@@ -1,5 +1,6 @@
 #include "node/store/catalog.h"
 
+#include <algorithm>
 #include <array>
 #include <utility>
 
@@ -102,6 +103,7 @@ bool Catalog::decode_changed(const std::string& key, const Document* document) {
         storage_needs_[name] = std::make_shared<const StorageNeeds>(std::move(needs));
       services_[name] = std::move(doc);
       follow_run(name);
+      follow_encryption(name);
     }
     return services_.contains(name);
   }
@@ -122,13 +124,16 @@ bool Catalog::decode_changed(const std::string& key, const Document* document) {
   }
   if (key.starts_with(kNetworkPrefix)) {
     const std::string name = key.substr(kNetworkPrefix.size());
-    networks_.erase(name);
+    if (const auto before = networks_.extract(name)) encrypted_.erase(before.mapped()->id);
     lans_.erase(name);
     if (document == nullptr) return false;
     auto doc = network_from_json(document->body);
     if (!doc || doc->name != name) return false;
     auto& known = doc->lan ? lans_ : networks_;
+    const bool encrypted = doc->encrypted() && encrypted_.insert(doc->id).second;
     known[name] = std::make_shared<const NetworkDoc>(std::move(*doc));
+    if (encrypted)
+      for (const auto& [service, ignored] : services_) follow_encryption(service);
     return true;
   }
   if (const auto host = node_of_storage_key(key)) {
@@ -198,6 +203,38 @@ void Catalog::follow_run(const std::string& service) {
   doc->run = std::move(run);
   at->second = std::move(doc);
   news_.services.insert(service);
+}
+
+/// A service may arrive before its network, or after it.
+void Catalog::follow_encryption(const std::string& service) {
+  std::shared_ptr<const ServiceDoc>& known = services_.at(service);
+  const auto encrypted = [&](const NetworkRef& ref) { return encrypted_.contains(ref.target); };
+  if (known->spec.overlay == OverlayUse::kEncrypted ||
+      std::ranges::none_of(known->spec.networks, encrypted))
+    return;
+  auto doc = std::make_shared<ServiceDoc>(*known);
+  doc->spec.overlay = OverlayUse::kEncrypted;
+  known = std::move(doc);
+  news_.services.insert(service);
+}
+
+const MeshRecord* Catalog::mesh(const NodeId& node) const {
+  const auto at = meshes_.find(node);
+  return at == meshes_.end() ? nullptr : &at->second;
+}
+
+bool Catalog::set_mesh(const NodeId& node, ByteView body) {
+  if (body.empty() || hidden_.contains(node)) {
+    if (meshes_.erase(node) == 0) return false;
+  } else {
+    auto record = decode_mesh_record(body);
+    const MeshRecord* before = mesh(node);
+    if (!record || record->node != node || (before != nullptr && *before == *record)) return false;
+    meshes_[node] = std::move(*record);
+  }
+  ++layout_changes_;
+  news_.nodes.insert(node);
+  return true;
 }
 
 void Catalog::observed_changed(const ObservedStore& observed, const NodeId& node,
@@ -293,6 +330,7 @@ void Catalog::hide(const NodeId& node) {
   attached_[node] = ++attached_changes_;
   roster_.erase(node);
   infos_.erase(node);
+  meshes_.erase(node);
   for (const auto& [id, task] : tasks_[node]) by_slot_->erase(*task.record);
   tasks_.erase(node);
   refusals_.erase(node);

@@ -18,6 +18,7 @@
 #include "state/copies.h"
 #include "state/data_doc.h"
 #include "state/doc_store.h"
+#include "state/mesh_record.h"
 #include "state/network_doc.h"
 #include "state/observed_store.h"
 #include "state/records.h"
@@ -87,6 +88,12 @@ class Catalog {
     return lans_;
   }
   [[nodiscard]] const NodeMap<ClaimDoc>& claims() const { return claims_; }
+  /// The last that each node has published, even before this agent started.
+  [[nodiscard]] const std::map<NodeId, MeshRecord>& meshes() const { return meshes_; }
+  /// Null: it has published none.
+  [[nodiscard]] const MeshRecord* mesh(const NodeId& node) const;
+  /// An empty body removes the record. False if nothing has changed.
+  bool set_mesh(const NodeId& node, ByteView body);
   /// Of no service, on overlay networks.
   [[nodiscard]] const std::map<NodeId, Containers>& containers() const { return containers_; }
   [[nodiscard]] const NodeMap<Tasks>& tasks() const { return tasks_; }
@@ -153,6 +160,7 @@ class Catalog {
   void differ(const std::string& what, std::string before, std::string after);
   void service_differs(const ServiceDoc& before, const ServiceDoc& after);
   void follow_run(const std::string& service);
+  void follow_encryption(const std::string& service);
   /// Returns the required features that this agent lacks.
   Features track_features(const std::string& key, const Document* document);
   /// False if nothing usable came of `document`, which may be null.
@@ -177,6 +185,8 @@ class Catalog {
   std::map<std::string, std::shared_ptr<const NetworkDoc>> networks_;
   std::map<std::string, std::shared_ptr<const NetworkDoc>> lans_;
   NodeMap<ClaimDoc> claims_;
+  std::map<NodeId, MeshRecord> meshes_;
+  std::set<std::string> encrypted_;  ///< ids of networks
   std::map<NodeId, Containers> containers_;
   NodeMap<std::shared_ptr<const NodeInfo>> infos_;
   NodeMap<Tasks> tasks_;

@@ -1,5 +1,6 @@
 #include "node/store/replica.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "base/hash.h"
@@ -12,6 +13,9 @@
 
 namespace kith {
 namespace {
+
+/// Before a node's id in hex: the meta key of its last MeshRecord.
+constexpr std::string_view kMeshMeta = "wireguard/";
 
 /// Not of a key: keys come and go while digests are kept, and no two members may differ.
 uint64_t digest_seed(uint64_t cluster_id) {
@@ -40,6 +44,16 @@ Replica::Replica(Context& ctx, NodeSetup& setup, const Keys& keys)
                 setup.loaded.horizon);
   for (const Document* document : docs_.list("")) catalog_.document_changed(docs_, document->key);
   for (const std::string& key : setup.loaded.unreadable) compatibility_.damaged(key);
+  for (const auto& [key, body] : setup.loaded.meta)
+    if (key.starts_with(kMeshMeta))
+      if (const auto node = NodeId::from_hex(key.substr(kMeshMeta.size())))
+        catalog_.set_mesh(*node, body);
+}
+
+/// On disk too: after a reboot, a host behind NAT needs the tunnels to hear from the others.
+void Replica::keep_mesh(const NodeId& node, ByteView body) {
+  if (catalog_.set_mesh(node, body))
+    ctx_.disk.stage_meta(std::string(kMeshMeta) + node.hex(), Bytes(body.begin(), body.end()));
 }
 
 void Replica::merge(Document document, Now now) {
@@ -115,6 +129,7 @@ void Replica::removed(const NodeId& node, const std::string& name, Now now) {
 
 void Replica::drop_node(const NodeId& node, Now now) {
   ctx_.disk.stage_meta(std::string(kAliveMeta) + node.hex(), {});
+  keep_mesh(node, {});
   ObservedEffects effects;
   observed_.drop_node(node, effects);
   apply(effects, now);
@@ -150,9 +165,19 @@ void Replica::apply(const ObservedEffects& effects, Now now) {
       note_task(before.get(), *after, now);
       continue;
     }
+    if (change.key.ends_with(kMeshRecordName) && change.key == mesh_key(change.node))
+      if (const Observed* record = observed_.find(change.node, change.key))
+        keep_mesh(change.node, record->body);
     if (change.key != node_info_key(change.node)) continue;
     const NodeInfo* info = catalog_.info(change.node);
     if (info == nullptr) continue;
+    // It was downgraded, unless this is old news that came after the record.
+    if (catalog_.mesh(change.node) != nullptr &&
+        std::ranges::count(info->capabilities.features, kEncryptionFeature) == 0) {
+      const Observed* mesh = observed_.find(change.node, mesh_key(change.node));
+      if (mesh == nullptr || mesh->epoch < observed_.find(change.node, change.key)->epoch)
+        keep_mesh(change.node, {});
+    }
     if (change.node != ctx_.self())
       compatibility_.learn(change.node, {info->name, info->capabilities, {}}, now.mono);
     ctx_.peers->info_changed(*info, now);

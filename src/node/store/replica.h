@@ -53,6 +53,7 @@ class Replica {
   void apply(DocEffects& effects, Now now);
   void apply(const ObservedEffects& effects, Now now);
   void removed(const NodeId& node, const std::string& name, Now now);
+  void keep_mesh(const NodeId& node, ByteView body);
   void rollout_changed(const std::string& key, const std::string& name, Now now);
   void note_task(const TaskRecord* before, const TaskRecord& after, Now now);
 

@@ -23,6 +23,15 @@ bool may_keep(const NodeView& node, const ServiceSpec& spec) {
   return Eligibility(alone).of(spec).holds.front() != 0 && !too_small(node, spec.reservations);
 }
 
+void add_tunnels(const MeshRecord& mesh, NodeView& node) {
+  node.cannot_encrypt = mesh.fault;
+  node.encrypts_all = mesh.encrypts_all;
+  node.cut_off = mesh.cut_off && node.ready;
+  if (!node.cut_off) return;
+  node.ready = false;
+  node.held_down = true;
+}
+
 }  // namespace
 
 NodeView node_view(const RosterDoc& doc, const NodeInfo* info, Liveness liveness) {
@@ -115,6 +124,7 @@ void Work::tell_of_nodes(const std::set<NodeId>& ids, const Catalog& catalog) {
       continue;
     }
     nodes.push_back(node_view(entry->second, catalog.info(id), liveness_->at(id)));
+    if (const MeshRecord* mesh = catalog.mesh(id)) add_tunnels(*mesh, nodes.back());
     if (defective(Defect::kPlacementOfSelf) && id == self_) nodes.back().weight *= 2;
   }
   placer_.set_nodes(std::move(nodes));

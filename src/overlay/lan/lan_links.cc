@@ -22,6 +22,7 @@
 #include "overlay/netlink/netlink_socket.h"
 #include "overlay/plan/floating.h"
 #include "overlay/plan/forwarding.h"
+#include "overlay/plan/mesh.h"
 
 namespace kith {
 namespace {
@@ -88,7 +89,7 @@ Result<LanLinks> read_lan_links() {
     }
     const auto link = by_name.find(label.substr(0, label.find(':')));
     if (link == by_name.end() || (at->ifa_flags & IFF_LOOPBACK) != 0 ||
-        is_container_device(label) || out.links.size() >= kMaxLanAddresses)
+        is_container_device(label) || label == kMeshDevice || out.links.size() >= kMaxLanAddresses)
       continue;
     LanAddress& own = out.links.emplace_back(link->second).own;
     own.address = ipv4_at(at->ifa_addr);

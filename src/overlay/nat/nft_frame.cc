@@ -12,6 +12,7 @@
 #include <array>
 
 #include "overlay/nat/nft_table.h"
+#include "overlay/plan/mesh.h"
 #include "overlay/plan/path_port.h"
 
 namespace kith {
@@ -226,6 +227,10 @@ void FrameWriter::back_to_other_hosts() {
 void FrameWriter::before_routing() {
   batch_.add_chain("published-ports");
   rule("published-ports", [&] {
+    within(kMeshRange, kDestination);
+    batch_.accept();
+  });
+  rule("published-ports", [&] {
     batch_.destination_type();
     batch_.equals(host_order(RTN_LOCAL));
     port_key();
@@ -318,6 +323,11 @@ void FrameWriter::after_routing() {
     address_in(kOwnSet, kDestination);
     batch_.go_to("from-port");
   });
+  rule("postrouting", [&] {  // and one on another host on its encrypted network, if it has one
+    batch_.only_redirected();
+    address_in(kMaskedSet, kDestination);
+    batch_.go_to("from-port");
+  });
   back_to_other_hosts();
 }
 
@@ -383,6 +393,10 @@ void FrameWriter::to_this_host() {
   refuse();
   batch_.add_chain("input", {"filter", NF_INET_LOCAL_IN, kBeforeFilters});
   if (rules_.guard) guard_tunnels(batch_, *rules_.guard, kSource, sizeof(uint32_t));
+  rule("input", [&] {
+    within(kMeshRange, kDestination);
+    batch_.accept();
+  });
   to_loopback("input");
   rule("input", [&] {
     batch_.network_header(kDestination, sizeof(uint32_t));

@@ -114,7 +114,8 @@ class TrafficDriver::Kernel {
     if (!written) out.fault = written.error().message;  // before all else: nothing leads anywhere
     out.ipv6 = rules.ports6.empty() ? "" : ipv6_refused_;
     out.written = true;
-    if (todo.bridges || before.ingress != rules.ingress || !out.leads)
+    if (todo.bridges || before.ingress != rules.ingress || before.masked != rules.masked ||
+        !out.leads)
       note(set_loopback(before, rules, out.leads && !rules.ingress.empty()));
     if (!out.leads) return out;
     if (todo.bridges && !rules.bridges.empty()) keep_half_closed_connections();
@@ -165,7 +166,10 @@ class TrafficDriver::Kernel {
     for (const OverlayBridge& bridge : before.bridges)
       if (std::ranges::count(rules.bridges, bridge.name, &OverlayBridge::name) == 0)
         set(bridge.name, false);
-    for (const OverlayBridge& bridge : rules.bridges) set(bridge.name, on && !bridge.internal);
+    for (const OverlayBridge& bridge : rules.bridges) {
+      const auto on_it = [&](Ipv4 replica) { return bridge.subnet.contains(replica); };
+      set(bridge.name, on && (!bridge.internal || std::ranges::any_of(rules.masked, on_it)));
+    }
     return all;
   }
 

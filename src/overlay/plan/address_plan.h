@@ -121,6 +121,8 @@ struct OverlayConfig {
   uint16_t port = 7119;
   uint32_t mtu = 0;      ///< of the underlay; 0: as found
   bool shortcut = true;  ///< overlay/shortcut.h
+  bool encrypt_all = false;
+  uint16_t wireguard_port = 7121;  ///< hosts may differ
 };
 /// Of the pool, what overlaps nothing; which one follows from the id, so that two halves of a split
 /// seldom choose the same. The message names the keys to change.

@@ -17,6 +17,10 @@ namespace {
 constexpr uint32_t kDefaultMtu = 1500;
 constexpr size_t kIdInName = 10;
 
+uint32_t link_mtu(const OverlayConfig& config, uint32_t underlay_mtu) {
+  return config.mtu != 0 ? config.mtu : underlay_mtu != 0 ? underlay_mtu : kDefaultMtu;
+}
+
 bool usable(const Mac& mac) {
   return !mac.none() && (mac.bytes[0] & 1) == 0;  // the low bit: a group, not one
 }
@@ -34,11 +38,15 @@ struct Peer {
 
 /// In the order of their slices. What a host says of itself is not checked before, and the kernel
 /// refuses a whole network for one entry: only addresses of the family of `local`.
-std::vector<Peer> peers_of(const OverlayView& view, const UnderlayAddress& local) {
+std::vector<Peer> peers_of(const OverlayView& view, const UnderlayAddress& local, bool encrypted) {
   std::vector<Peer> out;
   for (const auto& [node, host] : view.hosts) {
-    const UnderlayAddress address = UnderlayAddress::parse(host.address);
-    if (node == view.self || address.size == 0 || address.size != local.size) continue;
+    const bool tunnelled = encrypted || view.ways.tunnelled(node);
+    const UnderlayAddress address =
+        UnderlayAddress::parse(tunnelled ? mesh_address(node).text() : host.address);
+    if (node == view.self || host.address.empty() || address.size == 0 ||
+        address.size != local.size || (!tunnelled && view.ways.of(node) == Way::kUnknown))
+      continue;
     const auto records = view.records.find(node);
     out.push_back(
         {&host, address, records == view.records.end() ? nullptr : records->second.get()});
@@ -121,6 +129,13 @@ std::vector<RemoteEntry> entries_of(std::vector<Claim> claims) {
   return out;
 }
 
+/// See HostNetwork::source.
+std::string source_of(const OverlayView& view, bool encrypted) {
+  if (encrypted || view.ways.all_tunnelled) return mesh_address(view.self).text();
+  const auto tunnelled = [&](const auto& one) { return view.ways.tunnelled(one.first); };
+  return std::ranges::any_of(view.ways.to, tunnelled) ? kSourceByRoute : "";
+}
+
 std::string device(std::string_view prefix, const std::string& network_id) {
   return std::string(prefix) + network_id.substr(0, kIdInName);
 }
@@ -162,7 +177,7 @@ uint32_t vxlan_overhead(const std::string& underlay_address) {
 }
 
 uint32_t network_mtu(const NetworkDoc& network, const OverlayConfig& config, uint32_t underlay_mtu,
-                     const std::string& underlay_address) {
+                     const std::string& underlay_address, bool tunnelled) {
   const auto asked = network.options.find(std::string(kMtuOption));
   uint32_t mtu = 0;
   if (asked != network.options.end()) {
@@ -170,8 +185,12 @@ uint32_t network_mtu(const NetworkDoc& network, const OverlayConfig& config, uin
     std::from_chars(text.data(), text.data() + text.size(), mtu);
   }
   if (mtu != 0) return mtu;
-  const uint32_t found = underlay_mtu != 0 ? underlay_mtu : kDefaultMtu;
-  return (config.mtu != 0 ? config.mtu : found) - vxlan_overhead(underlay_address);
+  if (tunnelled) return mesh_mtu(config, underlay_mtu) - vxlan_overhead(kSourceByRoute);
+  return link_mtu(config, underlay_mtu) - vxlan_overhead(underlay_address);
+}
+
+uint32_t mesh_mtu(const OverlayConfig& config, uint32_t underlay_mtu) {
+  return link_mtu(config, underlay_mtu) - kWireguardOverhead;
 }
 
 HostOverlay host_overlay(const OverlayView& view, const OverlayConfig& config,
@@ -183,7 +202,8 @@ HostOverlay host_overlay(const OverlayView& view, const OverlayConfig& config,
   out.local = self.address;
   out.port = config.port;
   if (!self.index) return out;
-  const std::vector<Peer> peers = peers_of(view, UnderlayAddress::parse(out.local));
+  out.tunnelled_mtu = network_mtu({}, config, underlay_mtu, out.local, true);
+  std::array<std::optional<std::vector<Peer>>, 2> known_peers;  // plain, encrypted
   const auto vnis = settle_vnis(view.networks);
   for (const std::string& id : needed) {
     const auto known = network_by_id(view.networks, id);
@@ -198,7 +218,16 @@ HostOverlay host_overlay(const OverlayView& view, const OverlayConfig& config,
     network.vni = vni->second;
     network.subnet = doc.subnet;
     network.internal = doc.internal;
-    network.mtu = network_mtu(doc, config, underlay_mtu, out.local);
+    network.encrypted = doc.encrypted();
+    network.source = source_of(view, network.encrypted);
+    network.mtu = network_mtu(doc, config, underlay_mtu, out.local,
+                              network.encrypted || view.ways.any_tunnelled);
+    auto& cached = known_peers[network.encrypted ? 1 : 0];
+    if (!cached)
+      cached = peers_of(view,
+                        UnderlayAddress::parse(network.source.empty() ? out.local : network.source),
+                        network.encrypted);
+    const std::vector<Peer>& peers = *cached;
     network.addresses = {doc.gateway, resolver_address(doc)};
     for (const auto& [service, address] : service_addresses(doc, view.services))
       network.addresses.push_back(address);

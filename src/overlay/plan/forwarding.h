@@ -57,8 +57,13 @@ struct HostNetwork {
   std::vector<RemoteEntry> remotes;    ///< by address
   std::vector<ContainerMove> moves;
   std::string fault;  ///< why it cannot be here; empty: it can
+  /// Of its VXLAN packets, if not HostOverlay::local. kSourceByRoute: only some go through tunnels.
+  std::string source = {};
+  bool encrypted = false;  ///< it uses kEncryptedVxlanPort
   bool operator==(const HostNetwork&) const = default;
 };
+
+constexpr const char* kSourceByRoute = "0.0.0.0";
 
 /// All that should be here; what is not in it should not.
 struct HostOverlay {
@@ -68,6 +73,7 @@ struct HostOverlay {
   bool evict = false;                 ///< whoever is on a network that goes is taken off it
   /// Names of networks whose documents this agent cannot decode. They stay as they are.
   std::set<std::string> unreadable = {};
+  uint32_t tunnelled_mtu = 0;  ///< the largest packet of a container that fits through WireGuard
   bool operator==(const HostOverlay&) const = default;
 };
 
@@ -80,9 +86,12 @@ constexpr std::string_view kPortPrefix = "kvx";
 /// What VXLAN adds to a packet: outer Ethernet, IP and UDP, and its own header. RFC 7348 section 5.
 [[nodiscard]] uint32_t vxlan_overhead(const std::string& underlay_address);
 /// Of a network's containers. A member's smaller MTU counts: what is too large for its link would
-/// be lost there without a word.
+/// be lost there without a word. `tunnelled`: its packets may pass through WireGuard.
 [[nodiscard]] uint32_t network_mtu(const NetworkDoc& network, const OverlayConfig& config,
-                                   uint32_t underlay_mtu, const std::string& underlay_address);
+                                   uint32_t underlay_mtu, const std::string& underlay_address,
+                                   bool tunnelled = false);
+/// Of the WireGuard device.
+[[nodiscard]] uint32_t mesh_mtu(const OverlayConfig& config, uint32_t underlay_mtu);
 
 /// `needed`: ids of the networks that this host has containers on. `underlay_mtu`: the smallest of
 /// all members'.

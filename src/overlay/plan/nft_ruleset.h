@@ -125,7 +125,7 @@ struct Ruleset {
   /// Of these, the ones whose hosts do not answer: what they have not answered yet finds another.
   std::vector<Ipv4> doubted;
   std::optional<TunnelGuard> guard;
-  std::set<Ipv4> masked = {};              ///< of `own`: see Backend::masked
+  std::set<Ipv4> masked = {};              ///< see Backend::masked
   std::map<PortKey, Target> relayed = {};  ///< where connections go that another host passes on
   std::set<Ipv4> relays = {};  ///< the bridges of the hosts that this one passes them to
   std::set<Ipv6Port> ports6 = {};

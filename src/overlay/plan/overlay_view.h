@@ -8,6 +8,7 @@
 #include "overlay/plan/address_plan.h"
 #include "overlay/plan/host_events.h"
 #include "overlay/plan/host_records.h"
+#include "overlay/plan/mesh.h"
 #include "placement/view.h"
 
 namespace kith {
@@ -18,6 +19,7 @@ struct OverlayHost {
   std::string address;  ///< numeric, IPv4 or IPv6: where its VXLAN packets go; empty: not known
   std::optional<uint32_t> index;  ///< that it owns for sure; none: it has no slices yet
   Liveness liveness = Liveness::kDead;
+  std::vector<Ipv4> other_addresses = {};
 };
 
 /// What one host's overlay is worked out from: the records, and this host's view of who is here.
@@ -32,6 +34,7 @@ struct OverlayView {
   RecordsByHost records;                ///< of those that run something
   bool addresses_lead = true;           ///< services' own, from this host
   Reachability reach = {};
+  Ways ways = {};
 };
 
 }  // namespace kith

@@ -23,6 +23,7 @@ std::map<uint64_t, std::set<NodeId>> users(const OverlayView& view) {
 std::vector<PathPeer> path_peers(const OverlayView& view, const HostOverlay& overlay,
                                  const std::map<std::string, uint32_t>& mtus) {
   std::map<NodeId, PathPeer> out;
+  std::set<NodeId> by_encrypted;
   const auto used = users(view);
   for (const HostNetwork& network : overlay.networks) {
     const auto mtu = mtus.find(network.id);
@@ -35,9 +36,24 @@ std::vector<PathPeer> path_peers(const OverlayView& view, const HostOverlay& ove
       if (host->second.liveness != Liveness::kAlive || !host->second.index) continue;
       const auto slice = slice_of(*doc, *host->second.index);
       if (!slice) continue;
-      out.try_emplace(node,
-                      PathPeer{node, host->second.name, network.name, bridge_address(network.slice),
-                               bridge_address(*slice), mtu->second});
+      const bool tunnelled = network.encrypted || view.ways.tunnelled(node);
+      // A plain network goes first: the tunnels are tested anyway.
+      if (const auto had = out.find(node);
+          had != out.end() && (network.encrypted || !by_encrypted.contains(node)))
+        continue;
+      if (network.encrypted)
+        by_encrypted.insert(node);
+      else
+        by_encrypted.erase(node);
+      // Containers from before the tunnel learn its smaller size by ICMP.
+      const uint32_t size = tunnelled ? std::min(mtu->second, overlay.tunnelled_mtu) : mtu->second;
+      out[node] = {node,
+                   host->second.name,
+                   network.name,
+                   bridge_address(network.slice),
+                   bridge_address(*slice),
+                   size,
+                   tunnelled};
     }
   }
   std::vector<PathPeer> list;
@@ -78,15 +94,20 @@ std::string path_fault_text(const PathState& fault, uint16_t vxlan_port,
                             const std::string& underlay_address) {
   const PathPeer& peer = fault.peer;
   const std::string what = "the path to " + peer.name + " on network " + peer.network;
+  const uint32_t overhead = peer.tunnelled ? vxlan_overhead(kSourceByRoute) + kWireguardOverhead
+                                           : vxlan_overhead(underlay_address);
   if (fault.passes != 0)
     return what + " carries packets of up to " + std::to_string(fault.passes) +
            " bytes, and its containers send up to " + std::to_string(peer.mtu) +
-           ": set overlay.mtu: " + std::to_string(fault.passes + vxlan_overhead(underlay_address)) +
+           ": set overlay.mtu: " + std::to_string(fault.passes + overhead) +
            " (or its own MTU option) on every host, and create the network anew";
   if (fault.spoiled)
     return what +
            " carries only what has no checksum: a network card spoils them; on both hosts, for the "
            "device that leads to the other: ethtool -K DEVICE tx-checksum-ip-generic off";
+  if (peer.tunnelled)
+    return what + " carries nothing. If its WireGuard tunnel is up, let the firewalls of both " +
+           "hosts accept what comes from the interface " + kMeshDevice;
   const std::string port = "UDP port " + std::to_string(vxlan_port);
   if (fault.hears)
     return what + " is one-way: what that host sends arrives here, and nothing comes back; open " +

@@ -22,6 +22,7 @@ struct PathPeer {
   Ipv4 local;
   Ipv4 remote;
   uint32_t mtu = 0;  ///< of the network: bytes of the largest packet that a container sends
+  bool tunnelled = false;
   bool operator==(const PathPeer&) const = default;
 };
 

@@ -35,7 +35,7 @@ class Replicas {
       if (!there.local && liveness == Liveness::kLeft) continue;
       for (const Attached& attached : records->attached)
         if ((!dead && !attached.unconfirmed) || view.reach.answering.contains(attached.address))
-          add(attached, there, node);
+          add(attached, there, node, view.ways);
     }
   }
 
@@ -43,6 +43,14 @@ class Replicas {
                                                const NetworkDoc& network) const {
     const auto at = std::ranges::find(networks_, &network, &Network::doc);
     return by_service_.at(stable_hash(service)).at(static_cast<size_t>(at - networks_.begin()));
+  }
+
+  [[nodiscard]] bool has(const NetworkDoc& network) const {
+    return std::ranges::count(networks_, &network, &Network::doc) != 0;
+  }
+
+  [[nodiscard]] bool any_on(const std::string& network) const {
+    return in_use_.contains(stable_hash(network));
   }
 
   /// Of a replica of a service that preserves client addresses.
@@ -54,7 +62,8 @@ class Replicas {
     const NetworkDoc* doc;
   };
 
-  void add(const Attached& attached, Backend backend, const NodeId& node) {
+  void add(const Attached& attached, Backend backend, const NodeId& node, const Ways& ways) {
+    in_use_.insert(attached.network);
     for (size_t i = 0; i < networks_.size(); ++i) {
       // A member's word goes into the kernel's rules: only what can be of that network.
       if (attached.network != networks_[i].id ||
@@ -62,6 +71,8 @@ class Replicas {
         continue;
       const auto service = by_service_.find(attached.service);
       if (service == by_service_.end()) return;
+      if (ways.down.contains(node) && (networks_[i].doc->encrypted() || ways.tunnelled(node)))
+        backend.suspect = true;
       backend.address = attached.address;
       backend.healthy = attached.healthy;
       backend.stopping = attached.stopping;
@@ -74,6 +85,7 @@ class Replicas {
 
   Instant grown_;
   std::set<uint64_t> relayed_;
+  std::set<uint64_t> in_use_;  ///< by Attached::network
   std::map<Ipv4, NodeId> hosts_;
   std::vector<Network> networks_;
   /// By Attached::service; then as in `networks_`.
@@ -84,6 +96,10 @@ TunnelGuard guard_of(const OverlayView& view, uint16_t port) {
   TunnelGuard out;
   out.port = port;
   for (const auto& [id, host] : view.hosts) {
+    if (view.ways.tunnelled(id)) out.members.insert(mesh_address(id));
+    if (view.ways.of(id) == Way::kApart) continue;  // its own address means nothing here
+    if (view.ways.any_tunnelled)                    // see kSourceByRoute
+      out.members.insert(host.other_addresses.begin(), host.other_addresses.end());
     if (const auto address = Ipv4::parse(host.address))
       out.members.insert(*address);
     else if (const auto other = UnderlayAddress::parse(host.address); other.size == 16)
@@ -136,8 +152,12 @@ class PortFacts {
       const auto key = port_key(port);
       if (!key || key->port == 0 || port.host_mode || own.among(port) != 0 || lost_.contains(&port))
         continue;
-      const bool relayed = service.spec.preserves_client_ip && may_relay(*key);
-      const std::vector<Backend> backends = port_backends(service, relayed);
+      const NetworkDoc* encrypted = encrypted_entry(service.spec, view_.networks);
+      const bool relayed = service.spec.preserves_client_ip && !encrypted && may_relay(*key);
+      std::vector<Backend> backends = port_backends(service, relayed);
+      if (encrypted != nullptr || may_be_encrypted(service))
+        std::erase_if(backends, [](const Backend& backend) { return !backend.local; });
+      if (encrypted != nullptr) enter_by(*encrypted, service, backends);
       const auto publish_at = [&](Ipv4 address) {
         out.ports.push_back(
             {{key->protocol, key->port, key->count, address}, port.target, backends, relayed});
@@ -193,6 +213,24 @@ class PortFacts {
     return backends;
   }
 
+  /// Also if its replicas are on an overlay network that this host has not heard of.
+  [[nodiscard]] bool may_be_encrypted(const ServiceDoc& service) const {
+    return service.spec.overlay == OverlayUse::kEncrypted ||
+           std::ranges::any_of(service.spec.networks, [&](const NetworkRef& ref) {
+             return replicas_.any_on(ref.target) && !network_by_id(view_.networks, ref.target);
+           });
+  }
+
+  /// Replicas on other hosts are reached on this network instead of the ingress, or not at all.
+  void enter_by(const NetworkDoc& network, const ServiceDoc& service,
+                std::vector<Backend>& backends) const {
+    if (!replicas_.has(network)) return;
+    for (Backend backend : replicas_.of(service.id, network)) {
+      backend.masked = true;
+      if (!backend.local) backends.push_back(backend);
+    }
+  }
+
   const OverlayView& view_;
   const NetworkDoc& ingress_;
   const Replicas& replicas_;
@@ -202,6 +240,15 @@ class PortFacts {
 };
 
 }  // namespace
+
+const NetworkDoc* encrypted_entry(const ServiceSpec& spec, const Networks& networks) {
+  const NetworkDoc* found = nullptr;
+  if (spec.overlay != OverlayUse::kEncrypted || !uses_ingress(spec)) return found;
+  for (const NetworkRef& ref : spec.networks)
+    if (const auto network = network_by_id(networks, ref.target); network && network->encrypted())
+      if (found == nullptr || (found->internal && !network->internal)) found = network.get();
+  return found;
+}
 
 std::optional<PortKey> port_key(const PortSpec& port) {
   if (port.protocol == "tcp") return PortKey{PortProtocol::kTcp, port.published, port.count};

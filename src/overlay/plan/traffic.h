@@ -39,6 +39,10 @@ struct LostPort {
 /// Services are older by (created, id).
 [[nodiscard]] std::vector<LostPort> clashing_ports(const Services& services);
 
+/// The encrypted network that carries a service's published ports between hosts. Null if it has
+/// none, and then the ingress does.
+[[nodiscard]] const NetworkDoc* encrypted_entry(const ServiceSpec& spec, const Networks& networks);
+
 /// Nothing if the protocol is not one of tcp, udp, sctp.
 [[nodiscard]] std::optional<PortKey> port_key(const PortSpec& port);
 

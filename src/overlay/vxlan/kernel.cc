@@ -27,6 +27,7 @@ constexpr uint8_t kHalfOfAll = 1;
 constexpr uint16_t kCreate = NLM_F_CREATE | NLM_F_EXCL;
 
 void read_vxlan(ByteView data, KernelLink& link) {
+  link.local = kSourceByRoute;
   for_attributes(data, [&](uint16_t type, ByteView value) {
     if (type == IFLA_VXLAN_ID) link.vni = u32_of(value);
     if (type == IFLA_VXLAN_PORT && value.size() == 2)
@@ -80,6 +81,18 @@ NetlinkBytes new_link(const std::string& name, const HostNetwork& network, Mac m
   NetlinkBytes request = about(RTM_NEWLINK, kCreate, 0, true);
   // With an address of its choice, systemd does not choose another.
   request.text(IFLA_IFNAME, name).u32(IFLA_MTU, network.mtu).attribute(IFLA_ADDRESS, mac.bytes);
+  return request;
+}
+
+NetlinkBytes set_source(const KernelLink& port, const std::string& source) {
+  NetlinkBytes request = about(RTM_NEWLINK, 0, port.index);
+  const size_t info = request.open(IFLA_LINKINFO);
+  request.text(IFLA_INFO_KIND, "vxlan");
+  const size_t data = request.open(IFLA_INFO_DATA);
+  const UnderlayAddress local = UnderlayAddress::parse(source);
+  request.attribute(local.size == 4 ? IFLA_VXLAN_LOCAL : IFLA_VXLAN_LOCAL6, local.view());
+  request.close(data);
+  request.close(info);
   return request;
 }
 
@@ -197,8 +210,12 @@ Status OverlayKernel::make_port(const HostNetwork& network, const HostOverlay& o
   if (bridge == links.end())
     return fail("network " + network.name + ": bridge " + network.bridge + " is gone");
   auto at = links.find(network.port);
-  if (at != links.end() && (at->second.kind != "vxlan" || at->second.vni != network.vni ||
-                            at->second.port != overlay.port || at->second.local != overlay.local)) {
+  const std::string& source = network.source.empty() ? overlay.local : network.source;
+  const uint16_t udp_port = network.encrypted ? kEncryptedVxlanPort : overlay.port;
+  // Changed in place where the kernel can, because connections on the shortcut name the device.
+  if (at != links.end() &&
+      (at->second.kind != "vxlan" || at->second.vni != network.vni || at->second.port != udp_port ||
+       (at->second.local != source && netlink_.ask(set_source(at->second, source)) != 0))) {
     if (auto removed = remove(at->second); !removed) return removed;
     at = links.end();
   }
@@ -212,17 +229,17 @@ Status OverlayKernel::make_port(const HostNetwork& network, const HostOverlay& o
     const size_t info = request.open(IFLA_LINKINFO);
     request.text(IFLA_INFO_KIND, "vxlan");
     const size_t data = request.open(IFLA_INFO_DATA);
-    const UnderlayAddress local = UnderlayAddress::parse(overlay.local);
+    const UnderlayAddress local = UnderlayAddress::parse(source);
     request.u32(IFLA_VXLAN_ID, network.vni)
         .attribute(local.size == 4 ? IFLA_VXLAN_LOCAL : IFLA_VXLAN_LOCAL6, local.view())
-        .be16(IFLA_VXLAN_PORT, overlay.port)
+        .be16(IFLA_VXLAN_PORT, udp_port)
         .u8(IFLA_VXLAN_LEARNING, 0);
     request.close(data);
     request.close(info);
     if (const int error = netlink_.ask(std::move(request)); error != 0)
       return fail(
           "network " + network.name + ": VXLAN port " + network.port + " (VNI " +
-          std::to_string(network.vni) + ", UDP port " + std::to_string(overlay.port) +
+          std::to_string(network.vni) + ", UDP port " + std::to_string(udp_port) +
           "): " + netlink_.describe(error) +
           (error == EEXIST ? "; another device has this VNI and port: change overlay.port" : "") +
           (error == EOPNOTSUPP

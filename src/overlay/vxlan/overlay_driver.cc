@@ -186,6 +186,16 @@ void OverlayDriver::make(HostOverlay overlay) {
       told_.erase(network.id);
     }
     const auto at = settled_.find(network.id);
+    // Going into the tunnels does not wait for Docker, which may hang.
+    if (at != settled_.end() && at->second.source != network.source) {
+      HostNetwork moved = at->second;
+      moved.source = network.source;
+      if (same_devices(moved, network)) {
+        settle(network, moved.mtu);
+        whole = true;
+        continue;
+      }
+    }
     if (at == settled_.end() || !same_devices(at->second, network)) {
       whole = true;
       continue;

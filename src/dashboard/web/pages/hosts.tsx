@@ -47,6 +47,11 @@ export function Hosts({ state }: { state: State }) {
             <div class="body">
               {!isGone(host) && <Meters usage={usage?.[host.id]} bytes />}
               <TaskChips tasks={tasks.get(host.id) ?? []} />
+              {host.path && (
+                <p class="muted">
+                  From {state.self}: {host.path}
+                </p>
+              )}
             </div>
             <footer>
               <span class="muted">{host.address}</span>
@@ -108,6 +113,7 @@ export function HostPage({ state, host }: { state: State; host: Host }) {
       <Facts
         facts={[
           ["Address", host.address],
+          [`Path from ${state.self}`, host.path],
           ["Processor", host.cpus > 0 && `${count(host.cpus, "core")}, ${host.architecture}`],
           ["Docker", host.docker],
           ["kith", host.kith],

@@ -1,0 +1,122 @@
+// Mesh: what `kith status` and `kith doctor` say about the paths to other hosts.
+
+#include <algorithm>
+
+#include "base/listed.h"
+#include "node/peers/mesh.h"
+
+namespace kith {
+
+std::string Mesh::why_down(const Host& host) const {
+  const std::string name = ctx_.catalog.name_of(host.member->id);
+  if (host.record == nullptr)
+    return sites_.takes_part(host.member->id) ? "its key has not arrived"
+                                              : "its kith is too old; upgrade it";
+  if (!host.record->fault.empty()) return name + " cannot encrypt: " + host.record->fault;
+  if (told_ && std::ranges::count(told_->peers, host.member->id, &MeshPeer::node) == 0)
+    return "by rare chance it has the tunnel address of another host; empty its data_dir, and let "
+           "it join again";
+  const std::string& advertised = host.record->advertise;
+  if (told_ && told_->names.contains(advertised) && facts_ && !facts_->names.contains(advertised))
+    return "its node.advertise, " + advertised + ", does not resolve on this host";
+  const std::string port = "UDP port " + std::to_string(host.record->port);
+  const std::string own_port = "UDP port " + std::to_string(ctx_.setup.overlay.wireguard_port);
+  if (const MeshLink* tunnel = link(host.member->id); tunnel != nullptr && !tunnel->relay.none())
+    return "its relay " + ctx_.catalog.name_of(tunnel->relay) +
+           " is down, or its firewall does not forward from " + kMeshDevice + " to " + kMeshDevice;
+  if (ways_.of(host.member->id) != Way::kApart)
+    return "open " + port + " on " + name + " and " + own_port + " on this host";
+  const MeshRecord* own = ctx_.catalog.mesh(ctx_.self());
+  const auto accepts = [](const MeshRecord* record) {
+    return record != nullptr &&
+           (!record->behind_nat || (!record->advertise.empty() && record->advertise != kNoInbound));
+  };
+  if (accepts(host.record)) return "open " + port + " on " + name + ", or forward it there";
+  if (accepts(own)) return "open " + own_port + " on this host, or forward it here";
+  return "both hosts are behind NAT, and no other host reaches both. Forward " + port + " to " +
+         name + " and set node.advertise there, or add a host with a public address";
+}
+
+void Mesh::report_own(const std::vector<Host>& hosts, StatusReport& report) const {
+  if (!facts_ || !told_ || !told_->wanted) return;
+  if (!facts_->fault.empty())
+    report.warnings.push_back(
+        "this host cannot encrypt: " + facts_->fault +
+        ". It runs no task that needs encryption, and its containers reach no host behind NAT. See "
+        "docs/guides/encryption.md");
+  if (!facts_->firewall.empty())
+    report.warnings.push_back("the firewall may block the tunnels: " + facts_->firewall);
+  if (facts_->fault.empty() && facts_->userspace)
+    report.notes.emplace_back(
+        "the tunnels use wireguard-go, which is slow; a kernel with WireGuard (Linux 5.6 or "
+        "later) is many times faster");
+  const uint16_t port = ctx_.setup.overlay.wireguard_port;
+  for (const auto& [name, service] : ctx_.catalog.services())
+    for (const PortSpec& one : service->spec.ports)
+      if (one.protocol == "udp" && one.published <= port && port <= one.last())
+        report.warnings.push_back("service " + name + " publishes UDP port " +
+                                  std::to_string(port) +
+                                  ", which the tunnels use; change overlay.wireguard_port");
+  const auto across_nat = [&](const Host& host) {
+    return ways_.of(host.member->id) == Way::kApart;
+  };
+  if (ctx_.setup.swim.suspicion_min < SwimConfig::wan().suspicion_min &&
+      std::ranges::any_of(hosts, across_nat))
+    report.notes.emplace_back(
+        "this cluster has several sites; set gossip.profile to wan on every host, or a short "
+        "outage between them moves tasks");
+}
+
+void Mesh::report(StatusReport& report) const {
+  if (!ctx_.setup.wireguard_key) return;
+  const std::vector<Host> others = hosts();
+  report_own(others, report);
+  std::array<std::vector<std::string>, 2> by_setting;  // hosts without and with encrypt: all
+  if (ctx_.setup.has_engine)
+    by_setting[ctx_.setup.overlay.encrypt_all ? 1 : 0].push_back(ctx_.setup.name);
+  for (const Host& host : others) {
+    const NodeId& id = host.member->id;
+    const std::string name = ctx_.catalog.name_of(id);
+    if (host.record != nullptr && !host.record->witness && host.member->state != MemberState::kLeft)
+      by_setting[host.record->encrypts_all ? 1 : 0].push_back(name);
+    if (!host.member->present()) continue;
+    LinkEntry& entry = report.links.emplace_back(LinkEntry{id, name});
+    entry.round_trip = host.member->rtt;
+    entry.crosses_nat = ways_.of(id) == Way::kApart;
+    if (ways_.of(id) == Way::kUnknown) entry.route = LinkEntry::Route::kUntested;
+    if (!needed_.contains(id)) continue;
+    entry.encrypts = ways_.tunnelled(id) ? LinkEntry::Encrypts::kEverything
+                                         : LinkEntry::Encrypts::kEncryptedNetworks;
+    const MeshLink* tunnel = link(id);
+    if (tunnel != nullptr && tunnel->up && sites_.blocks_inside(id)) {
+      entry.route = LinkEntry::Route::kDown;
+      entry.round_trip.reset();
+      report.warnings.push_back("the firewall of " + name +
+                                " drops what comes from its interface " + kMeshDevice +
+                                "; accept all input from that interface");
+      continue;
+    }
+    if (tunnel != nullptr && tunnel->up) {
+      if (tunnel->relay.none()) continue;
+      entry.route = LinkEntry::Route::kRelayed;
+      entry.relay = ctx_.catalog.name_of(tunnel->relay);
+      continue;
+    }
+    entry.round_trip.reset();
+    const bool planned = told_ && std::ranges::count(told_->peers, id, &MeshPeer::node) != 0;
+    const bool awaited = planned ? tunnel == nullptr || !tunnel->tested
+                                 : host.record == nullptr && sites_.takes_part(id);
+    entry.route = awaited ? LinkEntry::Route::kUntested : LinkEntry::Route::kDown;
+    if (!awaited && ways_.fault.empty())
+      report.warnings.push_back("the WireGuard tunnel to " + name + " is down: " + why_down(host));
+  }
+  std::ranges::sort(report.links, {}, &LinkEntry::node);
+  for (std::vector<std::string>& names : by_setting) std::ranges::sort(names);
+  if (!by_setting[0].empty() && !by_setting[1].empty())
+    report.warnings.push_back("overlay.encrypt is `all` on " + listed(by_setting[1]) +
+                              ", but not on " + listed(by_setting[0]) +
+                              ". Traffic is encrypted if either of its two hosts says `all`; use "
+                              "the same setting on every host");
+}
+
+}  // namespace kith
