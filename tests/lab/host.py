@@ -2,6 +2,7 @@
 
 import json
 import os
+import shutil
 import signal
 import socket
 import subprocess
@@ -12,6 +13,7 @@ import images
 import versions
 from docker_http import Engine
 from linux import spawn_in
+from polling import wait_for
 
 REPO = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 HOST_PROGRAMS = os.path.join(REPO, "tests", "lab", "bin")  # first on the PATH of every host
@@ -46,7 +48,8 @@ class Host:
         self.config_path = os.path.join(self.dir, "kith.yaml")
         self.engine = Engine(self.docker_socket)
         self.kith = Engine(self.kith_socket)
-        self.init = self.dockerd = self.agent = None
+        self.init = self.dockerd = self.agent = self.wireguard = None
+        self.router = None  # a routers.Router that it is behind
         self.docker_options = []  # more of dockerd's, from its next start on
         self.daemon = lab.daemon  # a versions.engine(), from dockerd's next start on
         self._binary = None
@@ -71,19 +74,38 @@ class Host:
 
     def power_on(self):
         self._boot()
-        peer = f"/proc/{self.init.pid}/ns/net"
-        # After a power cut the kernel may still be taking the old cable down.
-        self.lab.on_switch("sh", "-c", f"ip link del {self.port} 2>/dev/null; true")
-        self.lab.on_switch("ip", "link", "add", self.port, "type", "veth", "peer", "name", "eth0", "netns", str(self.init.pid))
-        self.lab.on_switch("ip", "link", "set", self.port, "master", "br0", "up")
-        address = f"{self.address}/64 dev eth0 nodad" if self.lab.ipv6 else f"{self.address}/24 dev eth0"
-        batch = (f"link set lo up\nlink set eth0 up\naddr add {address}\n"
-                 "route add unreachable default metric 9999\n")
-        subprocess.run(["nsenter", f"--net={peer}", "ip", "-batch", "-"], input=batch, text=True, check=True, capture_output=True)
+        self.plug_in()
+        self.start_wireguard()
         # Older engines load the module themselves, but take the folder that hides it for the module.
         if self.lab.br_netfilter or not self.daemon.at_least(27, 3):
             self.load_br_netfilter()
         self.start_docker()
+
+    def plug_in(self):
+        """A new cable, to the switch or to the host's router."""
+        there = self.router.run if self.router else self.lab.on_switch
+        # After a power cut the kernel may still be taking the old cable down.
+        there("sh", "-c", f"ip link del {self.port} 2>/dev/null; true")
+        there("ip", "link", "add", self.port, "type", "veth", "peer", "name", "eth0", "netns", str(self.init.pid))
+        there("ip", "link", "set", self.port, "master", "br0", "up")
+        address = f"{self.address}/64 dev eth0 nodad" if self.lab.ipv6 else f"{self.address}/24 dev eth0"
+        batch = (f"link set lo up\nlink set eth0 up\naddr add {address}\n"
+                 "route replace unreachable default metric 9999\n")
+        if self.router:
+            batch += f"route add default via {self.router.inside}\n"
+        subprocess.run(["nsenter", f"--net=/proc/{self.init.pid}/ns/net", "ip", "-batch", "-"], input=batch, text=True, check=True,
+                       capture_output=True)
+
+    def start_wireguard(self):
+        """Stands in for the kernel's, and like config/kith-wireguard.service starts again when its device is deleted."""
+        if shutil.which("wireguard-go"):
+            self.wireguard = self.spawn("sh", "-c", "while :; do wireguard-go --foreground kith-wg; sleep 0.2; done",
+                                        stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+
+    def stop_wireguard(self):
+        os.killpg(self.wireguard.pid, signal.SIGTERM)
+        self.wireguard.wait()
+        wait_for(lambda: not self.run("sh", "-c", "ls /run/wireguard; ip -o link show kith-wg", check=False), 10, "wireguard-go ends")
 
     def load_br_netfilter(self):
         self.run("modprobe", "br_netfilter")

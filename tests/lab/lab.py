@@ -118,6 +118,7 @@ class Lab(Faults):
         self.hosts = {}
         self.closed = False
         self.switch = None
+        self.routers = []
         cleanup.reap()
         self.id = cleanup.PREFIX + secrets.token_hex(3)
         self.dir = os.path.join(cleanup.BASE, self.id)
@@ -237,6 +238,8 @@ class Lab(Faults):
         try:
             if self.hosts:
                 self.each(lambda host: host.power_off())
+            for router in self.routers:
+                router.close()
             if self.switch:
                 self.switch.kill()
                 self.switch.wait()

@@ -82,6 +82,9 @@ class SystemdHost(Host):
             self.watchdog.communicate()
             self.watchdog = None
 
+    def start_wireguard(self) -> None:
+        """Only where a test has enabled config/kith-wireguard.service."""
+
     def freeze(self) -> None:
         raise NotImplementedError("a systemd host cannot be frozen")
 

@@ -38,6 +38,8 @@ def mount_kernel_folders() -> None:
     for name, numbers in DEVICES.items():
         os.mknod(f"/dev/{name}", stat.S_IFCHR, os.makedev(*numbers))
         os.chmod(f"/dev/{name}", 0o666)
+    os.mkdir("/dev/net")
+    os.mknod("/dev/net/tun", stat.S_IFCHR | 0o600, os.makedev(10, 200))
     os.mkdir("/dev/pts")
     mount(b"devpts", b"/dev/pts", b"newinstance,ptmxmode=666")
     os.symlink("pts/ptmx", "/dev/ptmx")

@@ -374,7 +374,7 @@ def network_prune_honours_filters(lab):
 def what_cannot_be_is_refused_by_name(lab):
     first, second = list(lab)[:2]
     create_network = lambda *args: first.kith_docker("network", "create", "-d", "overlay", *args, check=False).stderr
-    assert "option encrypted" in create_network("--opt", "encrypted", "app")
+    assert "option parent" in create_network("--opt", "parent=eth0", "app")
     lan = lab.subnet + ".0/24"
     said = create_network("--subnet", "10.77.0.0/16", "app")
     assert "subnet 10.77.0.0/16 overlaps" in said and lan in said, said

@@ -24,8 +24,8 @@ print("ended")
 """
 
 
-def hold(host, program, address):
-    held = host.spawn(*in_container(host, "box"), sys.executable, "-c", program, address, stdin=subprocess.PIPE, stdout=subprocess.PIPE,
+def hold(host, program, address, inside="box"):
+    held = host.spawn(*in_container(host, inside), sys.executable, "-c", program, address, stdin=subprocess.PIPE, stdout=subprocess.PIPE,
                       stderr=subprocess.DEVNULL, text=True)
     assert held.stdout.readline() == "open\n", f"no connection to {address}"
     return held
