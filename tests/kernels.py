@@ -1,9 +1,9 @@
 #!/usr/bin/env python3
 """Runs the tests that need a kernel on those of other Debian releases, in a virtual machine each.
 
-    tests/kernels.py NETWORK_TESTS VOLUME_TESTS LOG_DIR [RELEASE | DIRECTORY]...
+    tests/kernels.py NETWORK_TESTS VOLUME_TESTS LOG_DIR [--only WORD] [RELEASE | DIRECTORY]...
 
-A directory is one in which some kernel's packages are unpacked.
+A directory is one in which some kernel's packages are unpacked. --only: the tests whose names contain the word.
 """
 
 import os
@@ -35,12 +35,12 @@ mount -t devtmpfs dev /dev
 mount -t tmpfs run /run
 ip link set lo up
 modprobe br_netfilter
-/test --test-suite=kernel --no-colors
+/test --test-suite=kernel "--test-case=*$only*" --no-colors
 modprobe loop
 for kind in ext4 xfs btrfs; do
   echo "volumes on $kind"
   truncate -s 320M /run/$kind && mkfs.$kind -q /run/$kind && mount -t $kind -o loop /run/$kind /tmp &&
-    TMPDIR=/tmp /test-volumes --test-suite=kernel --no-colors && umount /tmp
+    TMPDIR=/tmp /test-volumes --test-suite=kernel "--test-case=*$only*" --no-colors && umount /tmp
   rm /run/$kind
 done
 poweroff -f
@@ -110,7 +110,7 @@ def boot(machine, log, patience=LIMIT_S):
     return b"[doctest]" in log.read_bytes()
 
 
-def run(kernel, test, logs):
+def run(kernel, test, logs, only):
     """What the tests say at their end."""
     with tempfile.TemporaryDirectory(prefix="kith-kernel-") as scratch:
         place = pathlib.Path(scratch)
@@ -129,13 +129,13 @@ def run(kernel, test, logs):
         log = logs / f"kernel-{version}.log"
         machine = ["qemu-system-x86_64", "-cpu", "max", "-m", "1G",
                    "-nographic", "-no-reboot", "-nic", "none", "-kernel", image, "-initrd", place / "initramfs",
-                   "-append", "console=ttyS0 quiet panic=-1 rcupdate.rcu_expedited=1"]
+                   "-append", f"console=ttyS0 quiet panic=-1 rcupdate.rcu_expedited=1 only={only}"]
         if not (os.access("/dev/kvm", os.W_OK) and boot([*machine, "-accel", "kvm"], log, patience=20)):
             boot([*machine, "-accel", "tcg"], log)
         text = log.read_text(errors="replace")
         ends = re.findall(r"\[doctest\] test cases:.*\| *(\d+) passed \| *(\d+) failed", text)
         passed, failed = (sum(int(end[column]) for end in ends) for column in (0, 1))
-        good = len(ends) == SUITES and failed == 0 and "SKIPPED" not in text.partition("volumes on")[2]
+        good = len(ends) == SUITES and passed > 0 and failed == 0 and "SKIPPED" not in text.partition("volumes on")[2]
         print(f"{passed} passed, {failed} failed" if len(ends) == SUITES else "did not end", f"{time.monotonic() - begun:6.0f} s",
               "" if good else f"  ({log})", flush=True)
         return good
@@ -151,9 +151,14 @@ def interrupted(*_):
 def main(network_tests, volume_tests, logs, *kernels):
     for number in INTERRUPTS:
         signal.signal(number, interrupted)
+    only = ""
+    if kernels[:1] == ("--only",):
+        only, kernels = "".join(kernels[1:2]), kernels[2:]
+        if not only.isalnum():
+            sys.exit(f"kernels: --only wants one word of a test's name, not {only!r}")
     logs = pathlib.Path(logs)
     logs.mkdir(parents=True, exist_ok=True)
-    return 0 if all([run(kernel, [network_tests, volume_tests], logs) for kernel in kernels or RELEASES]) else 1
+    return 0 if all([run(kernel, [network_tests, volume_tests], logs, only) for kernel in kernels or RELEASES]) else 1
 
 
 if __name__ == "__main__":

@@ -158,7 +158,8 @@ TEST_SUITE("kernel") {
       const uint64_t first = counter_in(copy + "/written");
       const uint64_t last = counter_in(copy + "/renamed");
       const uint64_t between = counter_in(copy + "/stored");
-      CAPTURE(image);
+      INFO("image ", image, ": written ", first, ", stored ", between, ", renamed ", last,
+           ", done before ", before);
       REQUIRE((first >= between && between >= last && first - last <= 1 && last >= before));
       while (done == before) std::this_thread::yield();
     }
