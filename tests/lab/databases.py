@@ -54,7 +54,7 @@ class Database:
             except (OSError, ValueError):
                 stop.wait(0.05)
                 continue
-            script = f"{self.beside} >/dev/null 2>&1 & exec {self.client}"
+            script = f"({self.beside}) >/dev/null 2>&1 & exec {self.client}"
             with subprocess.Popen(["docker", "-H", f"unix://{host.docker_socket}", "exec", "-i", container, "sh", "-c", script],
                                   stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, bufsize=0,
                                   env=host.client_env()) as client, contextlib.suppress(BrokenPipeError):

@@ -33,7 +33,8 @@ def ten_moves_under_load_lose_no_commit(lab):
             assert f"db.1 runs on {to.name}" in lab["h1"].cli("move", "db.1", to.name, timeout=120)
             db.wait_commits()
     numbers = [number for _, number in db.acks]
-    assert numbers == sorted(set(numbers)), "a number was given out twice, so its first commit was lost"
+    repeated = [db.acks[max(at - 2, 0):at + 2] for at in range(1, len(numbers)) if numbers[at] <= numbers[at - 1]]
+    assert not repeated, f"a number was given out twice, so its first commit was lost: {repeated}"
     assert db.check() >= numbers[-1]
     assert kept(lab["h1"]) == [], "every host's old copy was an ancestor"
     assert sorted(row["node"] for row in rows(lab["h1"], "db")) == ["h1", "h2", "h3"], "the sources keep their copies"
