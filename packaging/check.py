@@ -90,7 +90,7 @@ def check_debian_13(draft: bool, packages: list[str]) -> None:
     # The root has no network, so it takes what npm has fetched for the other builds.
     for preact in list(ROOT.glob("build-release-*/src/**/node_modules/preact"))[:1]:
         options.append(f"-Dpreact=/source/{preact.relative_to(ROOT)}")
-    in_debian_13(packages, f"test -e {folder}/build.ninja || meson setup {folder} {shlex.join(options)}; ninja -C {folder} src/kith")
+    in_debian_13(packages, f"test -e {folder}/build.ninja || meson setup {folder} {shlex.join(options)}; ninja -C {folder} -k 0 src/kith")
     assert "NEEDED" not in output("readelf", "-d", ROOT / folder / "src/kith")
     print(output(ROOT / folder / "src/kith", "version"))
 

@@ -13,16 +13,17 @@
 #include "io/timer.h"
 
 namespace kith {
-namespace {
-
-constexpr int kTryTimeoutMs = 1500;
-constexpr int kTries = 2;
-constexpr Duration kTick = std::chrono::milliseconds(200);
 
 struct Poll {
   uv_poll_t handle;
   void* channel = nullptr;
 };
+
+namespace {
+
+constexpr int kTryTimeoutMs = 1500;
+constexpr int kTries = 2;
+constexpr Duration kTick = std::chrono::milliseconds(200);
 
 void close_poll(Poll* poll) {
   uv_poll_stop(&poll->handle);
