@@ -23,7 +23,8 @@ def a_web_stack_serves_through_a_rolling_update_and_a_power_failure(lab):
     database = hosts[0]
     shop.deploy(hosts[1], database)
     shop.wait_ready(lab, hosts)
-    assert any(host.engine.running("shop_proxy") == 0 for host in hosts), "one host answers without a replica of its own"
+    # Rebalancing may be moving a replica, which starts the new one first.
+    wait_for(lambda: any(host.engine.running("shop_proxy") == 0 for host in hosts), 30, "one host answers without a replica of its own")
     postgres = containers(lab, "shop_db")
     proxies = containers(lab, "shop_proxy")
 

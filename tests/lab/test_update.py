@@ -188,6 +188,7 @@ def a_rollback_that_fails_pauses(lab):
         wait_for(lambda: update_state(host, "web") == "rollback_paused", 10, host.name)
         assert "rollback paused due to failure or early termination" in service(host, "web")["UpdateStatus"]["Message"]
         wait_for(lambda: serving(host, "web") == 2, 5, f"{host.name} knows that two serve")
+    wait_for(lambda: "non-zero exit (9), restarting in" in lab["h2"].cli("events", "--since", "1m"), 20, "no start is under way")
     open(os.path.join(needed, "file"), "w").close()
     out = lab["h2"].kith_docker("service", "update", "web", timeout=120)
     assert "converged" in out, out[-400:]
