@@ -238,6 +238,17 @@ def a_nat_host_without_a_tunnel_is_steady_and_doctor_names_the_cause(lab):
     wait_healthy(lab)
 
 
+@case(hosts=2, agents=False, needs=NEEDS)
+def without_a_reachable_member_a_host_stays_alone_and_doctor_names_the_address(lab):
+    home, cabin = lab
+    router = Router(lab, [home])
+    Router(lab, [cabin])
+    home.start_agent(join=[])
+    cabin.start_agent(join=[router.address])
+    wait_fault(cabin, router.address, timeout=15)
+    stay(3, lambda: all(len(host.kith.get("/kith/v1/nodes")) == 1 for host in lab))
+
+
 @case(hosts=2, agents=False, systemd=True, seconds=240)
 def a_rented_host_is_installed_and_then_called_by_the_home_server(lab):
     home, rented = lab
