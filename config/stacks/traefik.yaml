@@ -4,7 +4,7 @@ services:
     image: ${TRAEFIK_IMAGE:-traefik:v3.7}
     command:
       - --providers.docker.exposedByDefault=false
-      # A task leaves the container list one second before it is stopped. The default of 2s would react too late.
+      # With the default of 2s, Traefik keeps sending requests to a failed task for that long.
       - --providers.providersThrottleDuration=100ms
       - --entrypoints.web.address=:80
       - --ping=true

@@ -75,6 +75,8 @@ struct RolloutNote {
 struct ReconcileConfig {
   /// Between `told to stop` in the record and SIGTERM, so that nobody is sent to it any more.
   Duration stop_lead = std::chrono::seconds(1);
+  /// The same behind a proxy that reads the cluster socket, which takes seconds to reload.
+  Duration proxied_stop_lead = std::chrono::seconds(5);
   /// Wait before a slot that every node refused is tried again; doubles up to kMaxBackOff.
   Duration refused_retry = std::chrono::seconds(10);
 };
@@ -220,6 +222,8 @@ class Reconciler {
   void succeed(const TaskRecord& before, LocalSlot& local, Duration wait, bool overlaps, Now now);
   void stop(LocalSlot& local, const std::string& task_id, bool lead, std::string_view why, Now now,
             ReconcileEffects& out);
+  /// `task` has been told to stop already.
+  [[nodiscard]] Duration lead_of(const TaskRecord& task, const LocalSlot& local) const;
   void send_stop(Task& task, ReconcileEffects& out);
   /// Moves it into the history, or retracts it if it was never started; invalidates references to
   /// the slot's tasks.

@@ -141,7 +141,7 @@ void Reconciler::stop(LocalSlot& local, const std::string& task_id, bool lead, s
   say(record, "stop", std::string(why), out);
   if (task.phase == TaskPhase::kRunning && lead && config_.stop_lead > Duration{}) {
     task.phase = TaskPhase::kLeading;
-    task.due = now.mono + config_.stop_lead;
+    task.due = now.mono + lead_of(record, local);
     return;
   }
   send_stop(task, out);

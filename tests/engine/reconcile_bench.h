@@ -35,6 +35,8 @@ struct Bench {
     view.synced = synced;
     if (unreadable) view.unreadable = {"web"};
     if (!removed) view.services["web"] = std::make_shared<const ServiceDoc>(doc);
+    for (const ServiceDoc& other : others)
+      view.services[other.name] = std::make_shared<const ServiceDoc>(other);
     view.slots[slot] = facts;
     if (rollout.id == doc.rollout && !doc.rollout.none())
       view.rollouts["web"] = std::make_shared<const RolloutDoc>(rollout);
@@ -109,6 +111,7 @@ struct Bench {
 
   Instant now{std::chrono::seconds(1000)};
   ServiceDoc doc;
+  std::vector<ServiceDoc> others;
   SlotKey slot{"web", 1, {}};
   SlotFacts facts;
   std::vector<std::shared_ptr<const TaskRecord>> peers;

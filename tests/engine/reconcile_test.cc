@@ -245,6 +245,46 @@ TEST_CASE("reconciler: a stop lets the news spread first") {
   CHECK(bench.reconciler.next_deadline() == kNever);
 }
 
+TEST_CASE("reconciler: a stop waits for a proxy to reload, if another replica takes over") {
+  Bench bench;
+  bench.doc.spec.networks = {{"back", {}}, {"front", {}}};
+  ServiceDoc& proxy = bench.others.emplace_back();
+  proxy.name = "proxy";
+  proxy.spec.networks = {{"front", {}}};
+  proxy.spec_json = R"({"Labels":{"io.kith.docker-socket":"cluster"}})";
+  const auto other = std::make_shared<TaskRecord>();
+  other->id = "other";
+  other->node.key[0] = 2;
+  other->slot = {"web", 2, {}};
+  other->service_id = bench.doc.id;
+  other->state = TaskState::kRunning;
+  bench.peers = {other};
+
+  Duration lead = seconds(1);
+  SUBCASE("behind the proxy") {
+    lead = seconds(5);
+  }
+  SUBCASE("on no network of the proxy") {
+    proxy.spec.networks = {{"elsewhere", {}}};
+  }
+  SUBCASE("beside a service that is no proxy") {
+    proxy.spec_json = "{}";
+  }
+  SUBCASE("the only replica") {
+    bench.peers.clear();
+  }
+  SUBCASE("the only healthy replica") {
+    other->health = Health::kUnhealthy;
+  }
+  bench.run();
+  bench.begin();
+  bench.reconciler.leave(bench.clock(), bench.effects);
+  bench.pass(lead - std::chrono::milliseconds(1));
+  CHECK(bench.sent<StopTask>().empty());
+  bench.pass(std::chrono::milliseconds(1));
+  CHECK(bench.sent<StopTask>().size() == 1);
+}
+
 TEST_CASE("reconciler: with the engine away what runs stays, what does not is free") {
   Bench bench;
   const std::string id = bench.run();

@@ -127,7 +127,7 @@ def main(address, port, every, patience):
         sock.close()
         body = None if fault else body_of(heard)
         if body is None and not fault:
-            fault = "cut off" if heard else "closed without an answer"
+            fault = f"answered {heard[:40]!r}" if heard else "closed without an answer"
         done.append((begun, time.monotonic() - begun, body or "", fault))
 
     while not ended or going:

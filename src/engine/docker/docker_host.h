@@ -39,7 +39,7 @@ struct DockerPatience {
   Duration longest_pause = std::chrono::seconds(2);
   Duration stop_slack = std::chrono::seconds(20);  ///< beyond the grace of a stop
   /// For generic resources whose holder may be ending: a stop's lead and usual grace.
-  Duration supply = std::chrono::seconds(12);
+  Duration supply = std::chrono::seconds(16);
   Duration volume_retry = std::chrono::seconds(1);  ///< to store a link, or to start a removal
   Duration pulse_interval = std::chrono::seconds(10);
   Duration pulse = std::chrono::seconds(8);  ///< a busy engine may be slow
