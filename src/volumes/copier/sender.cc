@@ -3,9 +3,9 @@
 #include <algorithm>
 #include <ctime>
 
-#include "base/hash.h"
 #include "io/loop.h"
 #include "volumes/tree/instant_image.h"
+#include "volumes/tree/rechecks.h"
 
 namespace kith::volumes {
 namespace {
@@ -17,30 +17,6 @@ constexpr Duration kFirstRetry = 200ms;
 constexpr Duration kLastRetry = 3s;
 /// After a refusal that took a scan of both copies, or that only a user can fix.
 constexpr int kRetryPerWork = 10;
-constexpr uint64_t kHoursPerRecheck = 24;
-
-/// Which files are read again although their stamps have not moved: a share of them every hour, and
-/// all after a step of the clock.
-class Rechecks {
- public:
-  std::function<bool(const std::string&)> due(bool all) {
-    const Now now = read_now();
-    const Duration offset = std::chrono::milliseconds(now.wall.ms) - now.mono.time_since_epoch();
-    const bool stepped = offset_ && offset < *offset_ - 1s;
-    offset_ = offset;
-    if (all || stepped) return [](const std::string&) { return true; };
-    if (now.mono < next_) return nullptr;
-    next_ = now.mono + 1h;
-    return [share = ++hour_ % kHoursPerRecheck](const std::string& path) {
-      return stable_hash(path) % kHoursPerRecheck == share;
-    };
-  }
-
- private:
-  std::optional<Duration> offset_;
-  Instant next_ = read_now().mono + 1h;
-  uint64_t hour_ = 0;
-};
 
 class Sender final : public OpSink, public InstantImager::Owner {
  public:
@@ -221,6 +197,7 @@ class Sender final : public OpSink, public InstantImager::Owner {
     } learner(manifest_.emplace(std::move(seeds)));
     if (Status listed = said(wire_->ask(sizes, kDone, &learner)); !listed) return listed;
     manifest_->commit();
+    rechecks_.restart(read_now());
     update([](CopyLink& link) { link.error.clear(); });
     return {};
   }
@@ -231,8 +208,11 @@ class Sender final : public OpSink, public InstantImager::Owner {
     const auto roots = open_copies(host_, items_);
     if (!roots) return fail(roots.error());
     const Instant begun = read_now().mono;
-    if (Status sent = Imager(*manifest_, borrowed(*roots)).pass(*this, {}); !sent)
+    if (Status sent =
+            Imager(*manifest_, borrowed(*roots)).pass(*this, rechecks_.for_move(read_now()));
+        !sent)
       return fail(sent.error());
+    rechecks_.commit();  // after a failure, a move begins with a new manifest
     if (Status marked = attempt(); !marked) return fail(marked.error());
     const Duration took = read_now().mono - begun;
     // More passes help only while each is shorter than the one before.
@@ -275,7 +255,8 @@ class Sender final : public OpSink, public InstantImager::Owner {
     if (!roots) return fail(roots.error());
     Imager imager(*manifest_, borrowed(*roots));
     if (Status imaged = images_.take(imager, *this, *this, overdue,
-                                     last ? nullptr : rechecks_.due(recheck_all));
+                                     last ? rechecks_.for_handover(read_now())
+                                          : rechecks_.for_round(read_now(), recheck_all));
         !imaged)
       return fail(imaged.error());
     if (Status sent = manifest_->send_pending(*this); !sent) return fail(sent.error());
@@ -291,6 +272,7 @@ class Sender final : public OpSink, public InstantImager::Owner {
       return fail(sent.error());
     }
     manifest_->commit();
+    if (!last) rechecks_.commit();
     worked_ = true;
     update([&](CopyLink& link) { link.current_at = marked_, link.error.clear(); });
     return imager.silent_changes();
@@ -346,7 +328,7 @@ class Sender final : public OpSink, public InstantImager::Owner {
   const Items& items_;
   NodeId to_;
   InstantImager images_;
-  Rechecks rechecks_;
+  Rechecks rechecks_{read_now()};
   SendOrder order_;
   std::optional<Wire> wire_;
   std::optional<Manifest> manifest_;  ///< what the standby has, as of `round_`

@@ -21,6 +21,10 @@ Stamp stamp_of(const struct stat& info) {
   return {info.st_ino, info.st_size, info.st_ctim.tv_sec, info.st_ctim.tv_nsec};
 }
 
+WallTime changed_at(const struct stat& info) {
+  return {int64_t{info.st_ctim.tv_sec} * 1000 + info.st_ctim.tv_nsec / 1'000'000};
+}
+
 std::pair<int64_t, int64_t> time_of_day() {
   timespec now{};
   clock_gettime(CLOCK_REALTIME, &now);
@@ -99,6 +103,12 @@ class Imager::Walk {
   [[nodiscard]] int root() const { return owner_.roots_[item_]; }
   [[nodiscard]] Stamp recorded(const struct stat& info) const {
     return how_.frozen ? Stamp{} : stamp_of(info);
+  }
+
+  [[nodiscard]] bool to_confirm(const struct stat& info) const {
+    const WallTime changed = changed_at(info);
+    return S_ISREG(info.st_mode) && how_.unconfirmed_from <= changed &&
+           changed < how_.confirm_before;
   }
 
   /// After the file or folder was read.
@@ -181,7 +191,8 @@ class Imager::Walk {
     if (inner) return folder(inner.get(), path, depth);
     if (!copied(info)) return {};
     if (sink_ == nullptr) {
-      if (const auto known = manifest_.find(item_, path); known && known->stamp == stamp_of(info))
+      if (const auto known = manifest_.find(item_, path);
+          known && known->stamp == stamp_of(info) && !to_confirm(info))
         return {};
       moved_.any = true;
       moved_.bytes += info.st_size;
@@ -214,7 +225,7 @@ class Imager::Walk {
     std::optional<Known> known = manifest_.find(item_, path);
     const bool unmoved =
         known && known->stamp == stamp_of(listed) && known->entry.kind == Entry::Kind::kFile;
-    if (unmoved && !(how_.recheck && how_.recheck(path))) return {};
+    if (unmoved && !to_confirm(listed) && !(how_.recheck && how_.recheck(path))) return {};
     if ((moved_.bytes += listed.st_size) > how_.budget)
       return fail(ErrorCode::kUnavailable, "too much has changed");
     constexpr int kFlags = O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_NOCTTY | O_CLOEXEC;
@@ -237,7 +248,8 @@ class Imager::Walk {
                                                         : fail(content.error());
     entry->content = *content;
     look_for_race(fd.get());
-    if (struct stat after{}; unmoved && known->entry != *entry && fstat(fd.get(), &after) == 0 &&
+    if (struct stat after{}; unmoved && changed_at(listed) < how_.unconfirmed_from &&
+                             known->entry != *entry && fstat(fd.get(), &after) == 0 &&
                              stamp_of(after) == known->stamp)
       ++owner_.silent_changes_;
     if (!known || known->entry != *entry || known->stamp != recorded(info))
@@ -287,11 +299,11 @@ class Imager::Walk {
   Stamp first_stamp_;
 };
 
-Result<Imager::Moved> Imager::look() {
+Result<Imager::Moved> Imager::look(const Pass& how) {
   Moved moved;
   for (size_t item = 0; item < roots_.size(); ++item)
     if (roots_[item] >= 0)
-      if (Status done = Walk(*this, static_cast<uint8_t>(item), nullptr, {}, moved).run(); !done)
+      if (Status done = Walk(*this, static_cast<uint8_t>(item), nullptr, how, moved).run(); !done)
         return fail(done.error());
   return moved;
 }

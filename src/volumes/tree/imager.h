@@ -6,6 +6,7 @@
 #include <string>
 #include <vector>
 
+#include "base/instant.h"
 #include "volumes/tree/manifest.h"
 
 namespace kith::volumes {
@@ -30,6 +31,10 @@ class Imager {
     int64_t budget = std::numeric_limits<int64_t>::max();
     /// Picks files that are read although their stamps have not moved.
     std::function<bool(const std::string& path)> recheck = {};
+    /// Files with a ctime from here on were read so soon that a store may have been missed.
+    WallTime unconfirmed_from{std::numeric_limits<int64_t>::max()};
+    /// Those of them with a ctime before this are read again.
+    WallTime confirm_before{std::numeric_limits<int64_t>::min()};
   };
 
   /// `roots`: open folders, by item; -1 leaves one out. They and `manifest` must outlive this.
@@ -37,9 +42,11 @@ class Imager {
       : manifest_(manifest), roots_(std::move(roots)) {}
 
   /// Reads no file and changes nothing.
-  [[nodiscard]] Result<Moved> look();
+  [[nodiscard]] Result<Moved> look() { return look({}); }
+  /// Also counts the files that `how` would confirm.
+  [[nodiscard]] Result<Moved> look(const Pass& how);
   [[nodiscard]] Status pass(OpSink& sink, const Pass& how);
-  /// Files whose content had changed under an unchanged stamp, as rechecks have found.
+  /// Confirmed files whose content had changed under an unchanged stamp, as rechecks have found.
   [[nodiscard]] uint64_t silent_changes() const { return silent_changes_; }
 
  private:

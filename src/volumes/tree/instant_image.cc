@@ -121,18 +121,17 @@ Result<bool> InstantImager::frozen_pass(Imager& imager, OpSink& sink, Owner& own
 }
 
 Status InstantImager::take(Imager& imager, OpSink& sink, Owner& owner, Instant overdue,
-                           const std::function<bool(const std::string&)>& recheck) {
+                           const Imager::Pass& first) {
   constexpr Duration kGiveUp = std::chrono::seconds(30);
   Instant hopeless = kNever;
-  for (int passes = recheck ? 1 : 0;; ++passes) {
+  for (int passes = first.recheck ? 1 : 0;; ++passes) {
     if (Status begun = owner.attempt(); !begun) return begun;
     const Duration before = thread_time();
     if (passes > 0)
-      if (Status sent = settling_pass(imager, sink, {.recheck = passes == 1 ? recheck : nullptr});
-          !sent)
+      if (Status sent = settling_pass(imager, sink, passes == 1 ? first : Imager::Pass{}); !sent)
         return sent;
     const Instant at = read_now().mono;
-    const auto moved = imager.look();
+    const auto moved = passes == 0 ? imager.look(first) : imager.look();
     if (!moved) return fail(moved.error());
     const bool patient = passes < kPassesForShortPause;
     const int64_t budget = !patient && at >= overdue

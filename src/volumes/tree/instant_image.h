@@ -1,6 +1,5 @@
 #pragma once
 
-#include <functional>
 #include <string>
 #include <vector>
 
@@ -38,8 +37,9 @@ class InstantImager {
       : freezer_(freezer), spill_folder_(std::move(spill_folder)) {}
 
   /// Sends all but the manifest's pending entries. From `overdue` on it accepts a long pause.
+  /// `first`: what its first pass reads again.
   [[nodiscard]] Status take(Imager& imager, OpSink& sink, Owner& owner, Instant overdue,
-                            const std::function<bool(const std::string&)>& recheck = {});
+                            const Imager::Pass& first = {});
 
  private:
   [[nodiscard]] Status settling_pass(Imager& imager, OpSink& sink, const Imager::Pass& how);
