@@ -166,6 +166,22 @@ TEST_CASE_FIXTURE(Tunnels,
   }
 }
 
+TEST_CASE_FIXTURE(Tunnels, "mesh paths: the host that follows leaves a dead relay by itself") {
+  peers.front().node = mesh_node(1);
+  peers.front().relay = kFirstRelay;
+  run(10s);
+  CHECK(far().relay == kFirstRelay);
+  unreachable = {{4}};
+  run(4s);
+  CHECK(far() == MeshLink{true, true, true, {}, kRight});
+  run(60s);  // the peer's record still names the relay
+  CHECK(relay_changes == 1);
+  unreachable = {{3}};
+  run(10s);
+  CHECK(far().relay == kFirstRelay);
+  CHECK(far().up);
+}
+
 TEST_CASE_FIXTURE(Tunnels,
                   "mesh paths: a removed host loses its peer and its address at the relay") {
   unreachable = {{3}};

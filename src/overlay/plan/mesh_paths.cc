@@ -53,11 +53,14 @@ void MeshPaths::set_peers(const std::vector<MeshPeer>& peers, Instant now) {
       path.direct.due = now + (self_ < peer.node ? Duration{} : kGiveWay);
       path.quiet_since = path.direct.due;
     }
-    if (fresh || peer.node < self_) use_relay(path, peer.relay, now);
+    if (fresh) use_relay(path, peer.relay, now);
   }
-  for (auto& [node, path] : paths_)
-    if (!path.peer.apart || !paths_.contains(path.relay) || path.relay == node)
+  for (auto& [node, path] : paths_) {
+    if (node < self_)
+      follow_relay(path, now);
+    else if (!may_relay(path, path.relay))
       use_relay(path, {}, now);
+  }
 }
 
 void MeshPaths::answered(Ipv4 from, Duration round_trip, Instant now) {
@@ -116,6 +119,19 @@ void MeshPaths::use_relay(Path& path, const NodeId& relay, Instant now) {
   path.relayed = {.since = now, .due = relay.none() ? kNever : now};
 }
 
+bool MeshPaths::may_relay(const Path& path, const NodeId& relay) const {
+  return path.peer.apart && paths_.contains(relay) && relay != path.peer.node;
+}
+
+// When the relay fails, the peer returns to a working direct path. Its record may have no other way
+// to get here, so this host does the same without being told.
+void MeshPaths::follow_relay(Path& path, Instant now) {
+  if (!path.relay.none() && path.relayed.tested && !path.relayed.up) path.abandoned = path.relay;
+  if (!path.direct.up || path.abandoned != path.peer.relay) path.abandoned = {};
+  const bool follows = path.abandoned.none() && may_relay(path, path.peer.relay);
+  use_relay(path, follows ? path.peer.relay : NodeId{}, now);
+}
+
 void MeshPaths::choose_relay(Path& path, Instant now) {
   const bool relayed = !path.relay.none();
   if (path.direct.up) {
@@ -151,8 +167,12 @@ std::vector<MeshPaths::Ping> MeshPaths::advance(Instant now) {
     if (path.relayed.advance(now)) pings.push_back({mesh_address(self_), mesh_address(node)});
     if (now >= next_attempt(path)) attempt(path, now);
   }
-  for (auto& [node, path] : paths_)
-    if (path.peer.apart && self_ < node) choose_relay(path, now);
+  for (auto& [node, path] : paths_) {
+    if (node < self_)
+      follow_relay(path, now);
+    else if (path.peer.apart)
+      choose_relay(path, now);
+  }
   return pings;
 }
 

@@ -75,6 +75,7 @@ class MeshPaths {
     Probe direct = {};
     Probe relayed = {};
     NodeId relay = {};
+    NodeId abandoned = {};  ///< a failed relay that the peer's record still names
     Endpoint worked = {};
     Endpoint trying = {};
     unsigned attempts = 0;
@@ -91,6 +92,8 @@ class MeshPaths {
 
   [[nodiscard]] static Instant next_attempt(const Path& path);
   void attempt(Path& path, Instant now);
+  [[nodiscard]] bool may_relay(const Path& path, const NodeId& relay) const;
+  void follow_relay(Path& path, Instant now);
   void choose_relay(Path& path, Instant now);
   static void use_relay(Path& path, const NodeId& relay, Instant now);
 
