@@ -64,6 +64,14 @@ struct Shop {
 
 }  // namespace
 
+TEST_CASE("dns: a name on two networks resolves to the encrypted one") {
+  Shop shop;
+  CHECK(shop.ask("10.1.1.2", "db.2.db2x2") == "10.1.2.2");
+  shop.zone.put(DnsNetwork{"n-back", "back", Ipv4Prefix{ip("10.2.0.0"), 16}, true, false, true});
+  CHECK(shop.ask("10.1.1.2", "db.2.db2x2") == "10.2.2.2");
+  CHECK(shop.ask("10.1.1.2", "web") == "10.1.255.1");
+}
+
 TEST_CASE("dns: every form of a name, on its network") {
   const Shop shop;
   struct Row {

@@ -136,7 +136,8 @@ void DnsFeed::update_documents(const OverlayView& view, DnsZone& zone) {
   for (const auto& [name, doc] : networks_)
     if (network_by_id(view.networks, doc->id) == nullptr) zone.drop_network(doc->id);
   for (const auto& [name, doc] : view.networks)
-    zone.put(DnsNetwork{doc->id, doc->name, doc->subnet, doc->internal, doc->id == kIngressId});
+    zone.put(DnsNetwork{doc->id, doc->name, doc->subnet, doc->internal, doc->id == kIngressId,
+                        doc->encrypted()});
   std::map<std::string, std::map<std::string, Ipv4>> own;  // by network, by service
   if (view.addresses_lead)
     for (const auto& [name, doc] : view.networks)

@@ -146,8 +146,13 @@ DnsZone::Client DnsZone::client(Ipv4 address) const {
         const auto network = networks_.find(on.network);
         if (network == networks_.end()) continue;
         const DnsNetwork* found = &network->second;
-        if (std::find(out.networks.begin(), out.networks.end(), found) == out.networks.end())
-          out.networks.push_back(found);
+        if (std::find(out.networks.begin(), out.networks.end(), found) != out.networks.end())
+          continue;
+        // Encrypted ones go first, so that a name on several networks leads over one of them.
+        out.networks.insert(found->encrypted
+                                ? std::ranges::find(out.networks, false, &DnsNetwork::encrypted)
+                                : out.networks.end(),
+                            found);
       }
     }
   }

@@ -26,6 +26,7 @@ struct DnsNetwork {
   Ipv4Prefix subnet;
   bool internal = false;  ///< leads nowhere else: nothing is forwarded for who is on no other
   bool nameless = false;  ///< nobody is found by name there
+  bool encrypted = false;
 };
 
 struct DnsService {
