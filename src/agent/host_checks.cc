@@ -5,6 +5,7 @@
 #include "engine/api_version.h"
 #include "overlay/netlink/bridge_settings.h"
 #include "overlay/plan/forwarding.h"
+#include "overlay/plan/mesh.h"
 #include "overlay/plan/path_port.h"
 #include "state/ingress.h"
 
@@ -45,8 +46,15 @@ void HostChecks::report_firewall(const Config& config, Instant now, StatusReport
     // TrafficDriver reports a kernel without nftables, and missing privileges.
     if (auto chains = dropping_chains(ingress)) chains_ = std::move(*chains);
   }
-  constexpr const char* kForwardFix =
-      "; add the rules `iifname \"kbr*\" accept` and `oifname \"kbr*\" accept` to it";
+  const bool tunnels = if_nametoindex(kMeshDevice) != 0;
+  const std::string tunnel_rule = std::string("`iifname \"") + kMeshDevice + "\" accept`";
+  const std::string forward_fix =
+      "; add the rules `iifname \"kbr*\" accept` and `oifname \"kbr*\" accept` to it" +
+      (tunnels ? ", and " + tunnel_rule + " to relay" : "");
+  const std::string tunnel_fix = tunnels ? ". The tunnels need UDP port " +
+                                               std::to_string(config.overlay.wireguard_port) +
+                                               " and " + tunnel_rule
+                                         : "";
   for (const DroppingChain& chain : chains_) {
     const std::string subject = "the nftables chain `" + chain.name + "` has policy drop";
     if (!chain.forward)
@@ -54,12 +62,13 @@ void HostChecks::report_firewall(const Config& config, Instant now, StatusReport
           subject + "; it must accept port " + std::to_string(config.gossip.port) +
           " (TCP and UDP) and UDP port " + std::to_string(config.overlay.port) +
           " from the other hosts, and needs the rule `iifname \"kbr*\" th dport { 53, " +
-          std::to_string(kPathPort) + ", " + std::to_string(kResolverTcpPort) + " } accept`");
+          std::to_string(kPathPort) + ", " + std::to_string(kResolverTcpPort) + " } accept`" +
+          tunnel_fix);
     else if (chain.blocks_ports && if_nametoindex(ingress.c_str()) != 0)
-      out.warnings.push_back(subject + " and blocks published ports" + kForwardFix);
+      out.warnings.push_back(subject + " and blocks published ports" + forward_fix);
     else if (engine_.info.up)
       out.notes.push_back(subject + " and may block overlay networks and published ports" +
-                          kForwardFix);
+                          forward_fix);
   }
 }
 

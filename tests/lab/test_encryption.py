@@ -195,6 +195,17 @@ def a_host_that_cannot_encrypt_gets_no_such_task_and_a_blocked_port_is_named(lab
     assert not seen.matches and not said.of("dead"), (vars(seen), said.of("dead"))
     wait_healthy(lab)
 
+    # The tunnel answers pings and a plain network works, but the encrypted network does not.
+    add_network(lab, "plain")
+    box, _ = add_web(h1, "box", "plain"), add_web(h2, "far", "plain")
+    h2.run("nft", "add table inet own; add chain inet own input { type filter hook input priority 0; udp dport 7122 drop; }")
+    wait_fault(h1, "the path to h2 on network s_secret carries nothing")
+    wait_answer(h1, box, "far")
+    h2.run("nft", "add chain inet own forward { type filter hook forward priority 0; policy drop; }")
+    wait_for(lambda: '`iifname "kith-wg" accept`' in h2.cli("doctor", check=False).stdout, 30, "doctor names the tunnels' rule")
+    h2.run("nft", "delete table inet own")
+    wait_healthy(lab)
+
 
 @case(hosts=3, needs=NEEDS)
 def a_banned_host_can_neither_send_nor_read(lab):

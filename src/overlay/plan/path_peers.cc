@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <set>
+#include <utility>
 
 #include "base/hash.h"
 #include "overlay/plan/address_plan.h"
@@ -22,8 +23,7 @@ std::map<uint64_t, std::set<NodeId>> users(const OverlayView& view) {
 
 std::vector<PathPeer> path_peers(const OverlayView& view, const HostOverlay& overlay,
                                  const std::map<std::string, uint32_t>& mtus) {
-  std::map<NodeId, PathPeer> out;
-  std::set<NodeId> by_encrypted;
+  std::map<std::pair<NodeId, bool>, PathPeer> out;  // by node, and whether it is encrypted
   const auto used = users(view);
   for (const HostNetwork& network : overlay.networks) {
     const auto mtu = mtus.find(network.id);
@@ -37,27 +37,16 @@ std::vector<PathPeer> path_peers(const OverlayView& view, const HostOverlay& ove
       const auto slice = slice_of(*doc, *host->second.index);
       if (!slice) continue;
       const bool tunnelled = network.encrypted || view.ways.tunnelled(node);
-      // A plain network goes first: the tunnels are tested anyway.
-      if (const auto had = out.find(node);
-          had != out.end() && (network.encrypted || !by_encrypted.contains(node)))
-        continue;
-      if (network.encrypted)
-        by_encrypted.insert(node);
-      else
-        by_encrypted.erase(node);
+
       // Containers from before the tunnel learn its smaller size by ICMP.
       const uint32_t size = tunnelled ? std::min(mtu->second, overlay.tunnelled_mtu) : mtu->second;
-      out[node] = {node,
-                   host->second.name,
-                   network.name,
-                   bridge_address(network.slice),
-                   bridge_address(*slice),
-                   size,
-                   tunnelled};
+      out.try_emplace({node, network.encrypted},
+                      PathPeer{node, host->second.name, network.name, bridge_address(network.slice),
+                               bridge_address(*slice), size, tunnelled});
     }
   }
   std::vector<PathPeer> list;
-  for (auto& [node, peer] : out) list.push_back(std::move(peer));
+  for (auto& [key, peer] : out) list.push_back(std::move(peer));
   return list;
 }
 

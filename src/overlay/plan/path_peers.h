@@ -13,7 +13,8 @@
 namespace kith {
 
 /// Each host that is here with containers on a network that is up on this host too: on the first
-/// of these networks. `mtus`: by id of the networks that are up, what the kernel has.
+/// plain one of these networks, and then on the first encrypted one. `mtus`: by id of the networks
+/// that are up, what the kernel has.
 [[nodiscard]] std::vector<PathPeer> path_peers(const OverlayView& view, const HostOverlay& overlay,
                                                const std::map<std::string, uint32_t>& mtus);
 

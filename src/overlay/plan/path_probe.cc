@@ -35,11 +35,11 @@ Bytes ask_of(uint64_t nonce, uint32_t packet_bytes, bool summed) {
 }  // namespace
 
 void PathProbe::set_peers(std::vector<PathPeer> peers, Instant now) {
-  std::map<NodeId, Path> before = std::exchange(paths_, {});
+  Paths before = std::exchange(paths_, {});
   for (PathPeer& peer : peers) {
     if (peer.mtu < kSmallest || paths_.size() >= kMaxPeers) continue;
-    const NodeId node = peer.node;
-    const auto known = before.find(node);
+    const std::pair key(peer.node, peer.remote);
+    const auto known = before.find(key);
     if (known != before.end() && known->second.peer == peer) {
       paths_.insert(before.extract(known));
       continue;
@@ -49,12 +49,12 @@ void PathProbe::set_peers(std::vector<PathPeer> peers, Instant now) {
     // Not all at once.
     const auto spread = static_cast<uint64_t>(kStart.count());
     path.deadline = now + kStart + Duration(static_cast<Duration::rep>(rng_.below(spread)));
-    paths_.emplace(node, std::move(path));
+    paths_.emplace(key, std::move(path));
   }
 }
 
 void PathProbe::retest(std::optional<Ipv4> remote, Instant now) {
-  for (auto& [node, path] : paths_) {
+  for (auto& [key, path] : paths_) {
     if (path.hurried || (remote && path.peer.remote != *remote)) continue;
     path.hurried = true;
     path.in_round = false;
@@ -105,7 +105,7 @@ void PathProbe::received(Ipv4 at, Ipv4 from, ByteView datagram, Instant now,
 }
 
 void PathProbe::advance(Instant now, std::vector<Send>& out) {
-  for (auto& [node, path] : paths_) {
+  for (auto& [key, path] : paths_) {
     if (now < path.deadline) continue;
     if (!path.in_round) {
       path.in_round = true;
@@ -163,13 +163,13 @@ void PathProbe::settle(Path& path, bool spoiled, Instant now) {
 
 Instant PathProbe::next_deadline() const {
   Instant out = kNever;
-  for (const auto& [node, path] : paths_) out = std::min(out, path.deadline);
+  for (const auto& [key, path] : paths_) out = std::min(out, path.deadline);
   return out;
 }
 
 std::vector<PathState> PathProbe::states(Instant now) const {
   std::vector<PathState> out;
-  for (const auto& [node, path] : paths_)
+  for (const auto& [key, path] : paths_)
     out.push_back({path.peer, path.known, path.bad_rounds == 1 ? path.peer.mtu : path.found,
                    path.heard != Instant::min() && now - path.heard < kHeardFor, path.spoiled,
                    path.hurried});

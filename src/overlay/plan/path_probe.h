@@ -4,6 +4,7 @@
 #include <map>
 #include <optional>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "base/bytes.h"
@@ -116,7 +117,8 @@ class PathProbe {
   [[nodiscard]] bool may_answer(Ipv4 at, Ipv4 from, Instant now);
 
   Rng rng_;
-  std::map<NodeId, Path> paths_;
+  using Paths = std::map<std::pair<NodeId, Ipv4>, Path>;  ///< by node and remote address
+  Paths paths_;
   PathSites sites_;
   Instant answering_since_ = Instant::min();  ///< the second that is counted
   size_t answered_ = 0;

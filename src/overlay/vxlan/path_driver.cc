@@ -51,11 +51,13 @@ void PathDriver::set(PathPlan plan) {
   sites_ = plan.sites;
   probe_.set_sites(std::move(plan.sites));
   const Instant now = read_now().mono;
+  std::set<NodeId> nodes;
   std::set<Ipv4> bridges;
   peers_.clear();
   for (const PathPeer& peer : plan.peers) {
     peers_.emplace(peer.remote, peer);
-    bridges.insert(peer.remote);
+    // A host's first path decides whether it is silent, so a broken tunnel stops no plain traffic.
+    if (nodes.insert(peer.node).second) bridges.insert(peer.remote);
   }
   probe_.set_peers(std::move(plan.peers), now);
   hosts_.set_targets(bridges, now);
