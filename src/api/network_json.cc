@@ -327,6 +327,8 @@ Answer<NewNetwork> parse_new_network(std::string_view body) {
   if (!labels) return tl::unexpected(labels.error());
   if (!options) return tl::unexpected(options.error());
   if (auto good = check_options(*options); !good && !out.lan) return tl::unexpected(good.error());
+  if (out.lan && options->contains(kEncryptedOption))
+    return invalid("a " + driver + " network cannot be encrypted; use an overlay network");
   out.labels = std::move(*labels);
   out.options = std::move(*options);
   if (auto good = read_ipam(at(*json, "IPAM"), out); !good) return tl::unexpected(good.error());

@@ -83,6 +83,8 @@ def macvlan_works_from_compose(lab):
 @case(hosts=2)
 def macvlan_works_with_config_from(lab):
     h1, h2 = lab
+    refused = h1.kith_docker("network", "create", "-d", "macvlan", "--scope", "swarm", "--opt", "encrypted", "lan", check=False)
+    assert refused.returncode and "a macvlan network cannot be encrypted" in refused.stderr, refused
     for host, first in ((h1, 64), (h2, 96)):
         host.kith_docker("network", "create", "--config-only", "--subnet", "10.77.0.0/24", "--ip-range", f"10.77.0.{first}/27",
                          "--gateway", h1.address, "-o", "parent=eth0", "lan-here")
