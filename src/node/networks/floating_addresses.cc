@@ -188,6 +188,14 @@ void FloatingAddresses::report_one(const Users::value_type& floating, StatusRepo
                                    ? ", because no live host has a working link in its subnet"
                                    : " yet"));
   }
+  const std::vector<FloatingCandidate> all = candidates(floating);
+  const auto far = std::ranges::find_if(all, [&](const FloatingCandidate& one) {
+    return ctx_.peers->ways().of(one.node) == Way::kApart;
+  });
+  if (far != all.end() && std::ranges::count(all, ctx_.self(), &FloatingCandidate::node) != 0)
+    report.warnings.push_back(
+        subject + " can be taken by " + ctx_.catalog.name_of(far->node) +
+        ", which has the same subnet at another site; give the sites different subnets");
   report.floating.push_back(std::move(entry));
 }
 
