@@ -78,6 +78,10 @@ def a_deb_and_a_bare_binary_form_a_cluster_and_fail_a_stack_over(lab):
     before = first.unit_property("MainPID"), containers(lab, "idle")
     shell(first, dpkg)
     assert first.unit_property("MainPID") != before[0] and containers(lab, "idle") == before[1], "an upgrade restarts only the agent"
+    first.drop_in("[Service]\nExecStartPre=/bin/sh -c '! rmdir /run/kith/fail-once'\n")
+    failed = attempt(first, f"mkdir /run/kith/fail-once; {dpkg}")
+    assert failed.returncode and "The package was not rolled back" in failed.stderr, failed
+    first.drop_in("")
     shell(first, "dpkg --no-triggers --purge kith")
     assert sorted(installed(first)) == ["etc/kith", "etc/kith/kith.yaml"] and "state.db" in os.listdir(first.data_dir)
     assert not first.engine.containers("idle")

@@ -328,9 +328,13 @@ Result<Members> carry_out(const Plan& plan) {
     return members;
   }
   const Status undone = undo(plan, files, written.has_value());
-  return fail(members.error().message +
-              (undone ? ". The installation was undone."
-                      : ". Undoing the installation failed too: " + undone.error().message));
+  if (!undone)
+    return fail(members.error().message +
+                ". Undoing the installation failed too: " + undone.error().message);
+  return fail(members.error().message + (plan.package.empty() || !plan.was_running
+                                             ? ". The installation was undone."
+                                             : ". The package was not rolled back; if you upgraded "
+                                               "it, install its previous version."));
 }
 
 void report(const Plan& plan, const Members& members) {
