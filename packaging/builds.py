@@ -3,6 +3,7 @@
 import dataclasses
 import os
 import platform
+import shutil
 import subprocess
 import sys
 from collections.abc import Sequence
@@ -11,7 +12,7 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parent.parent
 sys.path.insert(0, str(ROOT / "tests" / "lab"))
 
-from downloads import cached, output_of, unpack_debian  # noqa: E402
+from downloads import SOURCES, cached, output_of, unpack_debian  # noqa: E402
 
 # What meson finds through pkg-config. The other libraries are headers or sources, and the machine's own serve every processor.
 SYSROOT_PACKAGES = ("libuv1-dev", "libsodium-dev", "libyaml-cpp-dev", "libc-ares-dev", "libsqlite3-dev", "zlib1g-dev", "libxxhash-dev",
@@ -48,8 +49,19 @@ TARGETS = {target.name: target for target in (
 def sysroot(target: Target) -> Path:
     """Unpacked instead of installed, because some packages of two architectures conflict."""
     suite = platform.freedesktop_os_release()["VERSION_CODENAME"]
-    return Path(cached(f"sysroot-{target.debian}", (suite, SYSROOT_PACKAGES),
-                       lambda folder: unpack_debian(suite, SYSROOT_PACKAGES, folder, architecture=target.debian)))
+    # An update of the machine's own libraries also renews these.
+    versions = output_of("dpkg-query", "-W", *SYSROOT_PACKAGES)
+    return Path(cached(f"sysroot-{target.debian}", (suite, versions),
+                       lambda folder: unpack_debian(suite, SYSROOT_PACKAGES, folder, architecture=target.debian, updates=True)))
+
+
+def cross_sources(target: Target) -> dict[str, str]:
+    """By package, the source of each library that a cross build links in place of the machine's own."""
+    sources = dict(line.split(" ", 1) for line in (sysroot(target) / SOURCES).read_text().splitlines())
+    for package, cross, source in (("libc6-dev", "libc6-dev", "glibc"), ("libstdc++6", "libstdc++-12-dev", "gcc-12")):
+        used = output_of("dpkg-query", "-W", "-f", "${Built-Using}", f"{cross}-{target.debian}-cross").split(", ")
+        sources[package] = next(one for one in used if one.startswith(f"{source} "))
+    return sources
 
 
 def cross_file(target: Target) -> str:
@@ -85,13 +97,15 @@ def build_folder(target: Target, draft: bool) -> Path:
 def build(target: Target, programs: Sequence[str], draft: bool = False) -> Path:
     """Returns the build folder. `draft`: cross builds are not optimised, and take a third of the time."""
     folder = build_folder(target, draft)
+    if (cross := folder / "cross.ini").exists() and cross.read_text() != cross_file(target):
+        shutil.rmtree(folder)
     if not (folder / "build.ninja").exists():
         folder.mkdir(exist_ok=True)
         options = ["--prefix=/usr", f"-Dlink={target.link}", f"-Db_pie={str(target.link == 'static-pie').lower()}"]
         if not target.native:
-            (folder / "cross.ini").write_text(cross_file(target))
+            cross.write_text(cross_file(target))
             # A 32-bit compiler warns of every index that is computed in 64 bits.
-            options += ["--cross-file", str(folder / "cross.ini"), "-Dwerror=false"]
+            options += ["--cross-file", str(cross), "-Dwerror=false"]
             if draft:
                 options += ["-Doptimization=0"]
         subprocess.run(["meson", "setup", folder, ROOT, *options], check=True)

@@ -58,7 +58,8 @@ def check_files() -> None:
             assert f" {MACHINES[target.name]}\n" in headers and "INTERP" not in headers and "NEEDED" not in headers, headers
             assert f"(commit {commit}" in output(*target.emulator, unpacked / "kith", "version")
             assert (unpacked / "kith.1").read_text() == (ROOT / "docs/kith.1").read_text()
-            assert all(name in (unpacked / "NOTICES").read_text() for name in ("libsodium", "GNU LESSER GENERAL PUBLIC LICENSE"))
+            notices = (unpacked / "NOTICES").read_text()
+            assert all(name in notices for name in ("libsodium", "preact (from npm)", "GNU LESSER GENERAL PUBLIC LICENSE"))
             if target.native:
                 check_meson_install(target, package)
         print(f"{target.name}: ok")

@@ -7,7 +7,7 @@ import subprocess
 import tempfile
 from pathlib import Path
 
-from builds import ROOT, Target
+from builds import ROOT, Target, cross_sources
 
 UNITS = ("kith.service", "kith-copier.service")
 EXAMPLES = ("kith.yaml", "kith-wireguard.service")
@@ -54,12 +54,15 @@ class Program:
         return self.says("--version").split()[1]
 
 
-def source_of(package: str) -> str:
-    return output("dpkg-query", "-W", "-f", "${source:Package} (= ${source:Version})\n", package).splitlines()[0]
+def sources(target: Target) -> dict[str, str]:
+    """The source and its version, of each package in LINKED."""
+    cross = {} if target.native else cross_sources(target)
+    query = ("dpkg-query", "-W", "-f", "${source:Package} (= ${source:Version})\n")
+    return {package: cross.get(package) or output(*query, package).splitlines()[0] for package in LINKED}
 
 
 def notices(program: Program) -> str:
-    parts = {source_of(package): Path("/usr/share/doc", package, "copyright").read_text() for package in LINKED}
+    parts = {source: Path("/usr/share/doc", package, "copyright").read_text() for package, source in sources(program.target).items()}
     for name in sorted(set(re.findall(r"/usr/share/common-licenses/([\w.+-]*\w)", "".join(parts.values())))):
         if (licence := Path("/usr/share/common-licenses", name)).exists():
             parts[str(licence)] = licence.read_text()
@@ -119,7 +122,7 @@ def deb(program: Program, into: Path) -> Path:
         put(share / "doc/kith/copyright", notices(program))
         size = sum(file.stat().st_size for file in root.rglob("*") if file.is_file()) // 1024
         put(root / "DEBIAN/control", CONTROL.format(version=program.version, architecture=program.target.debian, size=size,
-                                                    sources=", ".join(sorted(map(source_of, LINKED)))))
+                                                    sources=", ".join(sorted(sources(program.target).values()))))
         for script in (ROOT / "packaging/debian").iterdir():
             put(root / "DEBIAN" / script.name, script.read_text(), 0o755)
         open_folders(root)

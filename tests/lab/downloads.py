@@ -12,6 +12,7 @@ from collections.abc import Callable, Iterable
 from pathlib import Path
 
 COMMAND_TIMEOUT_S = 600
+SOURCES = ".sources"
 _failures: dict[Path, str] = {}
 
 
@@ -62,25 +63,28 @@ def output_of(*argv: str | Path, cwd: Path | None = None) -> str:
     return done.stdout
 
 
-def _debian_mirror() -> str:
-    mirrors = output_of("apt-get", "indextargets", "--format", "$(REPO_URI)", "Label: Debian").split()
+def _debian_mirror(label: str = "Debian") -> str:
+    mirrors = output_of("apt-get", "indextargets", "--format", "$(REPO_URI)", f"Label: {label}").split()
     if not mirrors:
-        raise Unavailable("apt lists no Debian mirror; on Debian, run `apt-get update`")
+        raise Unavailable(f"apt lists no {label} mirror; on Debian, run `apt-get update`")
     return mirrors[0]
 
 
 def unpack_debian(suite: str, packages: Iterable[str], root: Path, dependencies: bool = False, omit: tuple[str, ...] = (),
-                  architecture: str | None = None) -> None:
+                  architecture: str | None = None, updates: bool = False) -> None:
     """Unpacks packages of a Debian suite into `root`. Installs nothing and leaves the machine's package lists alone.
 
     `omit`: prefixes of the names of dependencies to leave out. `architecture`: Debian's name for another than the machine's.
+    `updates`: also uses the suite's updates and security updates, and lists the packages' source versions in the file SOURCES.
     """
     with tempfile.TemporaryDirectory(dir=cache_folder()) as name:
         state = Path(name)
         for part in ("lists", "archives"):
             (state / part / "partial").mkdir(parents=True)
         (state / "status").touch()
-        (state / "sources.list").write_text(f"deb [target=Packages] {_debian_mirror()} {suite} main\n")
+        suites = {suite: "Debian"} | ({f"{suite}-updates": "Debian", f"{suite}-security": "Debian-Security"} if updates else {})
+        (state / "sources.list").write_text("".join(f"deb [target=Packages] {_debian_mirror(label)} {one} main\n"
+                                                    for one, label in suites.items()))
         settings = {"Dir::Etc::SourceList": state / "sources.list", "Dir::Etc::SourceParts": "/dev/null", "Dir::Cache": state,
                     "Dir::State::Lists": state / "lists", "Dir::State::status": state / "status", "APT::Sandbox::User": "root",
                     "Dir::Cache::pkgcache": "pkgcache.bin", "Acquire::Retries": 2}
@@ -94,6 +98,9 @@ def unpack_debian(suite: str, packages: Iterable[str], root: Path, dependencies:
         output_of(*apt, "download", *packages, cwd=state / "archives")
         for package in sorted((state / "archives").glob("*.deb")):
             output_of("dpkg-deb", "-x", package, root)
+            if updates:
+                with open(root / SOURCES, "a") as sources:
+                    sources.write(output_of("dpkg-deb", "-W", "--showformat=${Package} ${source:Package} (= ${source:Version})\n", package))
 
 
 def conda_program(package: str, program: str) -> Path:
