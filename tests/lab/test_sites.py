@@ -153,6 +153,7 @@ def two_sites_with_one_private_range_get_a_direct_path_and_return_to_it(lab):
         wait_answer(home, boxes[home], "web-h4")
     assert not seen.matches and not said.of("dead"), (vars(seen), said.of("dead"))
 
+    wait_healthy(lab)  # although home's packets to the cabin's address came back to itself
     home.kith_docker("service", "update", "-d", "--label-add", "io.kith.floating-ip=192.168.1.53", "web-h2")
     wait_fault(home, "floating address 192.168.1.53 can be taken by h4")
     home.kith_docker("service", "update", "-d", "--label-rm", "io.kith.floating-ip", "web-h2")
