@@ -153,7 +153,10 @@ def it_upgrades_the_first_release_and_uninstalling_keeps_the_data(lab):
     shell(host, "./kith install --context")
     assert host.kith.get("/kith/v1/status")["version"] != release.VERSION
     assert "notes" in shell(host, "docker service ls")
-    shell(other, "./kith install --join -", shell(host, "kith invite"))
+    invitation = shell(host, "kith invite")
+    typed = f"{invitation[:40]}\n{invitation[40:]}y\n"  # wrapped by the terminal, then the answer about a context
+    assert "It has joined" in shell(other, "script -qec './kith install --join -' /dev/null", typed)
+    assert shell(other, "docker context show") == "kith\n"
     web(host, "web", 1, "--constraint", "node.hostname==h1")
     wait_known(lab, "web", 30)
     assert containers(lab, "notes") == before
