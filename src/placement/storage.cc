@@ -321,14 +321,18 @@ class StoragePlanner {
   /// The hosts that can start the unit, and those that have yet to say.
   Set possible(const StorageUnit& unit, const StorageRules& rules) {
     ServiceStorage& out = out_of(unit);
-    const std::optional<Set> data = takes_any_data(unit) ? std::nullopt : rules.data_hosts(unit);
+    const std::optional<Set> data =
+        takes_any_data(unit) ? std::nullopt : rules.latest_data_hosts(unit);
     const bool replicated = unit.doc().spec.replicas > 1 || is_global(unit.doc().spec);
     return hosts_.where([&](uint32_t host) {
       if (hosts_[host].node == nullptr) return false;
       StorageWait wait =
           rules.check(unit, host, takes_any_data(unit) ? Start::kAnyCopy : Start::kFirst);
       if (!wait && data && !contains(*data, host))
-        wait = {"waits for its data, which is on " + hosts_.names(*data)};
+        wait = {
+            data->empty()
+                ? "waits for the latest copies of its data to be on one host; see `kith volume ls`"
+                : "waits for its data, which is on " + hosts_.names(*data)};
       // Which host is preferred depends on every host's answer.
       if (!wait && !replicated &&
           std::ranges::any_of(unit.service->needs->items, &StorageNeed::data))

@@ -224,6 +224,34 @@ std::optional<StorageRules::Set> StorageRules::data_hosts(const StorageUnit& uni
   return out;
 }
 
+/// Constraints are how a user chooses an older copy. A host that cannot encrypt is no such choice.
+StorageRules::Set StorageRules::latest(const StorageItem& item, const Set& holders) const {
+  const Set newest = hosts_.last_home(item, holders);
+  const Set fit = intersect(holders, suiting());
+  const bool unable = std::ranges::any_of(group_, [&](const StorageUnit& unit) {
+    return !hosts_.unable(unit.doc().spec, newest).empty();
+  });
+  return fit.empty() || unable ? newest : hosts_.last_home(item, fit);
+}
+
+std::optional<StorageRules::Set> StorageRules::latest_data_hosts(const StorageUnit& unit) const {
+  std::optional<Set> out = data_hosts(unit);
+  if (!out) return out;
+  for (const Data& data : data_) {
+    const auto names = [&](const StorageNeed& need) {
+      return need.item == data.need->item && unit.uses(need) && local_data(unit, need);
+    };
+    if (data.holders.empty() || std::ranges::none_of(unit.service->needs->items, names)) continue;
+    const Set last = latest(data.need->item, data.holders);
+    // A task that has begun keeps its copy, whoever has used another since.
+    std::erase_if(*out, [&](uint32_t host) {
+      return !contains(last, host) && std::ranges::count(unit.service->tasks, hosts_[host].id,
+                                                         &StorageView::Task::node) == 0;
+    });
+  }
+  return out;
+}
+
 std::optional<uint32_t> StorageRules::origin_of_paths(const StorageUnit& unit) const {
   const bool several = unit.doc().spec.replicas > 1 || is_global(unit.doc().spec);
   for (const StorageNeed& need : unit.service->needs->items) {
@@ -280,16 +308,17 @@ void StorageRules::follow_data(Location& out) const {
     if (data.holders.empty()) continue;
     const StorageItem& item = data.need->item;
     const Set fit = intersect(data.holders, allowed);
-    if (fit.empty()) {
+    const Set newest = latest(item, data.holders);
+    const Set last = intersect(newest, allowed);
+    if (last.empty()) {
       out.waits = wait_for(item, "it is on " + hosts_.names(data.holders) +
                                      ", which the constraints rule out. Change the constraints, or "
                                      "copy the data to a host that they allow");
       for (const StorageUnit& unit : group_)
-        if (const std::string why = hosts_.unable(unit.doc().spec, data.holders); !why.empty())
-          out.waits = wait_for(item, "it is on " + hosts_.names(data.holders) + ", and " + why);
+        if (const std::string why = hosts_.unable(unit.doc().spec, newest); !why.empty())
+          out.waits = wait_for(item, "it is on " + hosts_.names(newest) + ", and " + why);
       return;
     }
-    const Set last = hosts_.last_home(item, fit);
     places.push_back(item.text() + " on " + hosts_.names(last));
     out.best = intersect(out.best, last);
     if (!std::exchange(out.by_data, true))

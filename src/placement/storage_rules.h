@@ -42,6 +42,8 @@ class StorageRules {
   [[nodiscard]] Set suiting() const;
   /// Hosts where every item of the unit that holds data somewhere has data; nothing if none does.
   [[nodiscard]] std::optional<Set> data_hosts(const StorageUnit& unit) const;
+  /// The same without outdated copies, such as the one that a move leaves behind.
+  [[nodiscard]] std::optional<Set> latest_data_hosts(const StorageUnit& unit) const;
   /// The host that the unit's files were deployed from, if it names any.
   [[nodiscard]] std::optional<uint32_t> origin_of_paths(const StorageUnit& unit) const;
   [[nodiscard]] StorageWait contradiction() const;
@@ -59,6 +61,7 @@ class StorageRules {
   };
 
   [[nodiscard]] bool local_data(const StorageUnit& unit, const StorageNeed& need) const;
+  [[nodiscard]] Set latest(const StorageItem& item, const Set& holders) const;
   [[nodiscard]] bool written_by_group(const StorageNeed& need) const;
   [[nodiscard]] StorageWait check_data(const StorageUnit& unit, const StorageNeed& need,
                                        uint32_t host, Start start) const;
