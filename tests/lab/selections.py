@@ -51,6 +51,7 @@ QUICK = (
     "logs: logs of all hosts come whole",
     "majority: two hosts and a witness",
     "moves: a move takes volumes",
+    "moves: a drain does not return",
     "operating: a conflict is shown",
     "operating: status doctor and explain",
     "names: host names",

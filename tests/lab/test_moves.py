@@ -7,12 +7,15 @@ import subprocess
 
 import images
 import release
-from cases import case
+from cases import case, wait_known
 from copies import kept, mount_small_disk, rows, volume_path
 from databases import Postgres
 from folders import own_folders, put
 from lab import wait_for
-from test_storage import fill, reads, with_mount
+from test_encryption import require_no_kernel_wireguard
+from test_operating import conflicts
+from test_storage import fill, reads, remove, waits, with_mount
+from tunnels import add_network, wait_fault, wireguard_go
 
 IMAGES = (functools.partial(images.archive, "postgres"),)
 
@@ -64,6 +67,83 @@ def a_move_takes_volumes_and_named_folders_and_overwrites_nothing(lab):
     (volume_path(target, "site") / "rows").write_text("later")
     source.cli("move", "--no-copy", "app.1", "h1", timeout=60)
     assert reads(lab, "app") == ("h1", "years")
+
+
+def move_and_write(lab, *options):
+    """Leaves an outdated volume on h1, and the latest on h2."""
+    source, target = lab
+    fill(source, "site")
+    with_mount(source, "app", "source=site", *options)
+    assert reads(lab, "app") == ("h1", "years")
+    source.cli("move", "app.1", "h2", timeout=60)
+    assert reads(lab, "app") == ("h2", "years")
+    (volume_path(target, "site") / "rows").write_text("later")
+
+
+@case(hosts=2, seconds=180)
+def a_drain_does_not_return_a_service_to_the_copy_that_a_move_left(lab):
+    source, target = lab
+    move_and_write(lab, "--label", "io.kith.failover=manual")
+    source.kith_docker("node", "update", "--availability", "drain", "h2")
+    wait_for(lambda: not target.engine.running("app"), 60, "the drain stops it")
+    waits(source, "app", "h2")
+    assert not source.engine.containers("app")
+    source.kith_docker("node", "update", "--availability", "active", "h2")
+    assert reads(lab, "app") == ("h2", "later")
+
+
+@case(hosts=2, seconds=180)
+def a_backup_from_before_a_move_restores_the_service_on_its_latest_data(lab):
+    source, target = lab
+    backup = os.path.join(lab.dir, "backup")
+    fill(source, "site")
+    with_mount(source, "app", "source=site")
+    wait_for(lambda: source.tasks("app")[0]["Status"]["State"] == "running", 30, "the task runs")
+    source.kith_docker("service", "update", "-d", "--no-resolve-image", "--label-add", "a=b", "app")  # this stores its home
+    source.cli("backup", backup)
+    # By hand, because the record of a copy outlasts its service by a minute, and would lead the way.
+    fill(target, "site", "later")
+    source.cli("move", "--no-copy", "app.1", "h2", timeout=60)
+    wait_for(lambda: {one["node"]: one["last_used"] for one in rows(source, "site")} == {"h1": False, "h2": True}, 30, "h2 used it last")
+    remove(lab, "app")
+    source.cli("restore", backup)
+    assert reads(lab, "app") == ("h2", "later")
+
+
+@case(hosts=2, agents=False, seconds=180, needs=(wireguard_go,))
+def an_encrypted_network_does_not_return_a_service_to_the_copy_that_a_move_left(lab):
+    source, target = lab
+    require_no_kernel_wireguard(lab)
+    wait_for(lambda: target.run("ls", "/run/wireguard"), 10)
+    target.stop_wireguard()
+    lab.start_agents()
+    move_and_write(lab)
+    remove(lab, "app")
+    add_network(lab, "secret", "--opt", "encrypted")
+    wait_fault(source, "h2 cannot encrypt")
+    with_mount(source, "app", "source=site", "--network", "secret")
+    waits(source, "app", "it is on h2, and h2 cannot encrypt")
+    target.start_wireguard()
+    assert reads(lab, "app") == ("h2", "later")
+
+
+@case(hosts=2, seconds=180)
+def restoring_a_conflict_does_not_drop_an_overwritten_move(lab):
+    first, second = lab
+    fill(first, "site")
+    with_mount(first, "app", "source=site")
+    assert reads(lab, "app") == ("h1", "years")
+    wait_known(lab, "app")
+    lab.cut("h2")
+    wait_for(lambda: second.nodes()["h1"] == "down", 30)
+    second.cli("move", "--no-copy", "app.1", "h2", timeout=60)
+    first.kith_docker("service", "update", "-d", "--no-resolve-image", "--label-add", "side=h1", "app")
+    lab.heal("h2")
+    found = wait_for(lambda: conflicts(second).get("service/app"), 30, "the move is overwritten", every=0.3)
+    done = second.cli("conflicts", "restore", found, check=False)
+    assert done.returncode == 1 and "kith move --no-copy app.1 h2" in done.stderr and conflicts(second), done
+    second.cli("move", "--no-copy", "app.1", "h2", timeout=60)
+    second.cli("conflicts", "restore", found)
 
 
 @case(hosts=2, seconds=180)

@@ -44,6 +44,28 @@ std::string why_not_restored(const ConflictEntry& conflict) {
   return {};
 }
 
+/// Restoring an existing service changes only its spec. Empty unless that would drop a move.
+std::string overwritten_move(const ConflictEntry& conflict, const Cluster& cluster) {
+  if (!conflict.key.starts_with("service/")) return {};
+  const auto lost = service_from_json(conflict.lost_body);
+  if (!lost) return {};
+  for (ServiceEntry& now : cluster.services())
+    for (const auto& [index, moves] : lost->storage.moves) {
+      const auto home = lost->homes.find(index);
+      if (now.doc.id != lost->id || home == lost->homes.end() ||
+          now.doc.storage.moves[index] > moves || now.doc.homes[index] == home->second)
+        continue;
+      for (const NodeEntry& node : cluster.nodes())
+        if (node.view.id == home->second) {
+          const std::string slot = SlotKey{lost->name, index, {}}.text();
+          return "the overwritten change moved " + slot + " to " + node.view.name +
+                 ", which may have other writes. To use that data, run `kith move --no-copy " +
+                 slot + " " + node.view.name + "` and restore again; otherwise dismiss it";
+        }
+    }
+  return {};
+}
+
 }  // namespace
 
 std::string conflict_id(const ConflictEntry& conflict) {
@@ -68,6 +90,8 @@ void restore_conflict(const ExchangePtr& exchange, Cluster& cluster, const std::
   const auto conflict = find_conflict(exchange, cluster, id);
   if (!conflict) return;
   if (const std::string why = why_not_restored(*conflict); !why.empty())
+    return exchange->send_error(409, why);
+  if (const std::string why = overwritten_move(*conflict, cluster); !why.empty())
     return exchange->send_error(409, why);
   Backup version;
   version.entries.push_back({conflict->key, {}, conflict->lost_body});

@@ -10,6 +10,7 @@
 #include "node/edits/edit.h"
 #include "node/edits/edit_rollout.h"
 #include "node/store/homes.h"
+#include "node/store/storage_draft.h"
 #include "state/features.h"
 #include "state/ingress.h"
 #include "state/kinds.h"
@@ -125,6 +126,31 @@ class Plan {
     }
   }
 
+  [[nodiscard]] uint64_t uses(const NodeId& node, const StorageItem& item) const {
+    const auto host = catalog_.storage().find(node);
+    const StorageDoc::Kept* kept =
+        host == catalog_.storage().end() ? nullptr : host->second->find(item);
+    return kept == nullptr ? 0 : kept->used;
+  }
+
+  /// A slot that has moved since left an outdated copy at its stored home, so it chooses again.
+  void drop_outdated_homes(ServiceDoc& doc) const {
+    ServiceDoc homeless = doc;
+    homeless.homes.clear();
+    const StorageDraft draft(catalog_, work_, {std::move(homeless)});
+    const ServiceStorage* storage = draft.plan().find(doc.name);
+    if (storage == nullptr) return;
+    std::erase_if(doc.homes, [&](const auto& home) {
+      const auto slot = storage->slots.find(home.first);
+      return slot != storage->slots.end() && catalog_.roster().contains(home.second) &&
+             std::ranges::any_of(draft.needs(0).items, [&](const StorageNeed& need) {
+               const bool own = need.slot == 0 ? !storage->own_copies : need.slot == home.first;
+               return need.data && own &&
+                      uses(slot->second.home, need.item) > uses(home.second, need.item);
+             });
+    });
+  }
+
   Result<RestoreStep> service(const Backup::Entry& entry) {
     RestoreStep out = begin(entry);
     auto doc = service_from_json(entry.body);
@@ -137,6 +163,7 @@ class Plan {
       doc->rolled_back = false;
       find_homes(*doc, out.note);
       if (!catalog_.roster().contains(doc->storage.origin)) doc->storage.origin = {};
+      drop_outdated_homes(*doc);
       settle_homes(*doc, catalog_, work_, nullptr);
       // Those that it had may be of another cluster, or given up.
       if (doc->spec.failover == Failover::kMajority) {
