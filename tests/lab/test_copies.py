@@ -117,6 +117,15 @@ def a_drain_and_a_leave_switch_to_the_standby_and_lose_nothing(lab):
 
 
 @case(hosts=2, seconds=240)
+def a_leave_fails_if_the_latest_writes_stay_behind(lab):
+    db = Sqlite(lab, "volume-copies=2", "volume-interval=1h", megabytes=2)
+    wait_standby(lab["h1"], lag=3600)
+    lab.on_switch("nft", "add table bridge port; add chain bridge port f { type filter hook forward priority 0; tcp dport 7120 drop; }")
+    done = db.host().cli("leave", check=False, timeout=150)
+    assert done.returncode == 1 and "no standby took over db.1" in done.stderr, done
+
+
+@case(hosts=2, seconds=240)
 def a_group_is_copied_as_of_one_instant(lab):
     """Two services count in turns, each in a folder of its own. A copy is at most one step apart."""
     first, second = lab
