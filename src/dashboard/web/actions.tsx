@@ -48,7 +48,10 @@ export function ServiceActions({ service, detail }: { service: Service; detail?:
               onFocus={(event) => event.currentTarget.select()}
             />
           </label>
-          <p class="muted">0 stops the service and keeps its volumes.</p>
+          <p class="muted">
+            0 stops the service and keeps its volumes. Any other lower number deletes the anonymous volumes of the
+            removed replicas.
+          </p>
         </Confirm>
       )}
       {open?.action === "restart" && (
@@ -136,13 +139,17 @@ export function MoveDialog({ task, service, hosts, onBegun, onClose }: MoveProps
       {targets.length === 0 && <Note tone="warn">No other host is up and active.</Note>}
       {service.mounts &&
         (source && !isGone(source) ? (
-          <p>Volumes that hold its data are copied first. It stops briefly, together with services that share them.</p>
+          <p>
+            Its named volumes are copied first, and it stops briefly, together with services that share them. Nothing is
+            copied if the service has several replicas and a failover label other than <code>pinned</code>.
+          </p>
         ) : (
           <Note tone="warn">
             If the host with its data is down, it starts on the standby copy. Writes that had not been copied are
             missing there.
           </Note>
         ))}
+      <p class="muted">Anonymous volumes, such as an image's VOLUME, stay behind. It starts with empty ones.</p>
     </Confirm>
   );
 }
