@@ -24,6 +24,7 @@ struct World {
   std::map<std::string, StorageNeeds> needs;
   Presence presence = Presence::kData;  ///< of every volume on the first host
   std::map<NodeId, CopiesDoc> copies;
+  std::map<Ipv4, std::set<NodeId>> floating;
 
   /// One running replica on each of `hosts`. Add services in the order of their names.
   ServiceDoc& add(const std::string& name, const std::vector<size_t>& hosts) {
@@ -75,7 +76,7 @@ struct World {
     put_in_order(view);
     const Ring ring(view);
     const Assignment assignment = assign(view, ring);
-    const PlacementInput input{view, ring, assignment, storage, plan};
+    const PlacementInput input{view, ring, assignment, storage, plan, floating};
     auto out = service_health(std::vector(services.begin(), services.end()),
                               std::vector(tasks.begin(), tasks.end()), nodes, &input, kNow);
     add_survival(out, input);
@@ -114,6 +115,58 @@ TEST_CASE("health: a crash loop shows between its crashes, and ends with a long 
   CHECK(world.first().problem == ServiceProblem::kCrashLoop);
   world.tasks[0].since = {kNow.ms - 3'600'000};
   CHECK(world.first().state == ServiceState::kUp);
+}
+
+TEST_CASE("health: a crash every few minutes is a loop too, but a bad start is not") {
+  World world;
+  const ServiceDoc& doc = world.add("web", {0});
+  for (int64_t i = 1; i <= 3; ++i) {
+    TaskRecord& failed = world.tasks.emplace_back(test::make_task(doc, 1, world.id(0)));
+    failed.desired = TaskState::kShutdown;
+    failed.state = TaskState::kFailed;
+    failed.error = "out of memory";
+    failed.failures = 1;
+    failed.since = {kNow.ms - i * 120'000};
+  }
+  CHECK(world.first().problem == ServiceProblem::kCrashLoop);
+  CHECK(world.first().reason.ends_with("(3 times in 15 min): out of memory."));
+  SUBCASE("long ago") {
+    world.tasks[3].since = {kNow.ms - 3'600'000};
+  }
+  SUBCASE("in a row") {
+    world.tasks[1].failures = 3;
+    world.tasks[2].failures = 2;
+  }
+  CHECK(world.first().state == ServiceState::kUp);
+}
+
+TEST_CASE("health: a command that succeeds once a day is no crash loop") {
+  World world;
+  ServiceDoc& doc = world.add("backup", {0});
+  TaskRecord& last = world.tasks.emplace_back(test::make_task(doc, 1, world.id(0)));
+  last.desired = TaskState::kShutdown;
+  last.state = TaskState::kComplete;
+  world.tasks[0].failures = 9;
+  CHECK(world.first().problem == ServiceProblem::kCrashLoop);
+  doc.spec.restart.delay = std::chrono::hours(24);
+  CHECK(world.first().state == ServiceState::kUp);
+  back_off(world.tasks[0], 10);
+  world.tasks[0].error.clear();
+  CHECK(world.first().state == ServiceState::kCompleted);
+  last.state = TaskState::kFailed;
+  CHECK(world.first().state == ServiceState::kDown);
+}
+
+TEST_CASE("survival: a floating address needs another host in its subnet") {
+  World world;
+  const Ipv4 address = *Ipv4::parse("192.168.1.53");
+  world.add("dns", {0, 1}).spec.floating = {address};
+  world.floating[address] = {world.id(0), world.id(2)};
+  CHECK(world.first().survival == Survival::kYes);
+  world.floating[address] = {world.id(2)};
+  CHECK(world.first().survival == Survival::kNo);
+  CHECK(world.first().critical_hosts == std::vector<std::string>{"cat"});
+  CHECK(world.first().survival_reason.find("floating address 192.168.1.53") != std::string::npos);
 }
 
 TEST_CASE("health: a task that starts is no problem until its deadline, one that waits is") {

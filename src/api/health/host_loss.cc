@@ -28,6 +28,18 @@ bool voters_have_majority(const std::vector<NodeView>& nodes) {
   return voters == 0 || 2 * reachable > voters;
 }
 
+/// The floating addresses that only `hosts` can hold now.
+std::set<Ipv4> held_only_by(const std::set<NodeId>& hosts, const PlacementInput& input) {
+  std::set<Ipv4> out;
+  for (const auto& [address, able] : input.floating) {
+    std::set<NodeId> live;
+    for (const NodeView& node : input.view.nodes)
+      if (able.contains(node.id) && is_reachable(node)) live.insert(node.id);
+    if (!live.empty() && std::ranges::includes(hosts, live)) out.insert(address);
+  }
+  return out;
+}
+
 /// Placement after the loss.
 class Aftermath {
  public:
@@ -156,18 +168,24 @@ std::vector<TaskFate> HostLoss::without(const std::set<NodeId>& hosts) {
   for (NodeView& node : view_.nodes)
     if (hosts.contains(node.id) && is_reachable(node)) node.liveness = Liveness::kDead;
   const bool majority = voters_have_majority(view_.nodes);
+  const std::set<Ipv4> addresses = held_only_by(hosts, input_);
+  const auto lost_address = [&](const ServiceDoc& doc) {
+    const auto at = std::ranges::find_first_of(doc.spec.floating, addresses);
+    return at == doc.spec.floating.end() ? std::string() : at->text();
+  };
 
   std::map<std::string_view, size_t> docs;  // positions in view_.services, by name
   for (size_t i = 0; i < view_.services.size(); ++i) docs[input_.view.services[i].name] = i;
   std::vector<TaskFate> fates;
   std::set<std::string> affected;
   for (const Seat& seat : view_.seats) {
-    if (majority && !hosts.contains(seat.node)) continue;
+    if (majority && addresses.empty() && !hosts.contains(seat.node)) continue;
     const auto at = docs.find(seat.slot.service);
     if (at == docs.end() || input_.assignment.find(seat.slot) == nullptr) continue;
     const ServiceDoc& doc = view_.services[at->second];
     if (doc.id != seat.service_id || is_job(doc.spec)) continue;
-    if (!hosts.contains(seat.node) && doc.spec.failover != Failover::kMajority) continue;
+    const bool outvoted = !majority && doc.spec.failover == Failover::kMajority;
+    if (!hosts.contains(seat.node) && !outvoted && lost_address(doc).empty()) continue;
     if (!fates.empty() && fates.back().slot == seat.slot) continue;
     fates.push_back({seat.slot, seat.node, {}, Fate::kMoves, {}});
     affected.insert(doc.name);
@@ -188,9 +206,16 @@ std::vector<TaskFate> HostLoss::without(const std::set<NodeId>& hosts) {
     std::erase_if(view_.seats, [&](const Seat& seat) { return hosts.contains(seat.node); });
     {
       Aftermath aftermath(view_, input_.ring, plan);
-      for (TaskFate& fate : fates)
-        aftermath.judge(view_.services[docs.at(fate.slot.service)],
-                        stranded_data(fate.slot, fate.from), fate);
+      for (TaskFate& fate : fates) {
+        const ServiceDoc& doc = view_.services[docs.at(fate.slot.service)];
+        if (const std::string address = lost_address(doc); !address.empty()) {
+          fate.kind = Fate::kWaits;
+          fate.reason =
+              "loses its floating address " + address + ", because no other host is in that subnet";
+        } else {
+          aftermath.judge(doc, stranded_data(fate.slot, fate.from), fate);
+        }
+      }
     }
     view_.seats = input_.view.seats;
     for (const size_t i : replanned) view_.services[i] = input_.view.services[i];

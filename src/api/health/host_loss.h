@@ -35,7 +35,7 @@ class HostLoss {
   explicit HostLoss(const PlacementInput& input);
 
   /// The tasks that would stop, ordered by slot. Tasks on other hosts are among them if their
-  /// service would lose its majority of voters. Jobs are left out.
+  /// service would lose its majority of voters, or its floating address. Jobs are left out.
   [[nodiscard]] std::vector<TaskFate> without(const std::set<NodeId>& hosts);
 
  private:

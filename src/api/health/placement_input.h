@@ -1,5 +1,8 @@
 #pragma once
 
+#include <map>
+#include <set>
+
 #include "placement/assign.h"
 #include "placement/storage.h"
 
@@ -13,6 +16,8 @@ struct PlacementInput {
   const Assignment& assignment;
   StorageView storage;
   const StoragePlan& plan;
+  /// The hosts with a link in the subnet of each floating address.
+  std::map<Ipv4, std::set<NodeId>> floating = {};
 };
 
 }  // namespace kith

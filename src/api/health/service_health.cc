@@ -19,6 +19,10 @@ namespace {
 
 /// Failures in a row from which a task is in a crash loop.
 constexpr uint32_t kCrashLoopFailures = 3;
+/// As many within this time are one too, however long each run was.
+constexpr Duration kSlowCrashWindow = std::chrono::minutes(15);
+/// From this restart delay on, a command that succeeds is meant to run periodically.
+constexpr Duration kShortestPeriod = std::chrono::minutes(1);
 
 using NodesById = std::map<NodeId, const NodeView*>;
 
@@ -64,7 +68,24 @@ class ReplicaJudge {
       out_.serving = nullptr;
       return say(ServiceProblem::kWaiting, task, "may not be running: Docker is down" + on(task));
     }
-    if (task.failures >= kCrashLoopFailures && age(task) < kHealthyRun) crashes(task);
+    if (periodic()) return;
+    if (task.failures >= kCrashLoopFailures && age(task) < kHealthyRun) return crashes(task);
+    // Only first failures count, so a service that failed quickly a few times at boot recovers.
+    const auto recent = std::ranges::count_if(tasks_, [&](const TaskRecord* other) {
+      return other->state == TaskState::kFailed && other->failures == 1 &&
+             other->generation == task.generation && age(*other) < kSlowCrashWindow;
+    });
+    if (std::cmp_greater_equal(recent, kCrashLoopFailures))
+      say(ServiceProblem::kCrashLoop, task,
+          "keeps failing" + on(task) + " (" + std::to_string(recent) + " times in " +
+              span_text(kSlowCrashWindow) + "): " + last_error());
+  }
+
+  [[nodiscard]] bool periodic() const {
+    const auto last = std::ranges::find_if(
+        tasks_, [](const TaskRecord* task) { return task->state > TaskState::kRunning; });
+    return doc_.spec.restart.delay >= kShortestPeriod && last != tasks_.end() &&
+           (*last)->state == TaskState::kComplete;
   }
 
   void judge_coming(const TaskRecord& task) {
@@ -73,7 +94,11 @@ class ReplicaJudge {
       return say(ServiceProblem::kWaiting, task,
                  (task.error.starts_with("waits") ? "" : "is pending: ") + task.error);
     }
-    if (task.failures >= kCrashLoopFailures) return crashes(task);
+    if (task.backing_off && periodic()) {
+      out_.completed = out_.serving == nullptr;
+      return say(ServiceProblem::kNone, task, "has succeeded, and waits for its next run");
+    }
+    if (task.failures >= kCrashLoopFailures && !periodic()) return crashes(task);
     if (!task.error.empty())
       return say(ServiceProblem::kFailed, task,
                  "failed" + on(task) + " and is restarting: " + task.error);
