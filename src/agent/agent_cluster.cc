@@ -1,5 +1,7 @@
 // Agent: what the APIs ask of the cluster.
 
+#include <unistd.h>
+
 #include <utility>
 
 #include "agent/agent.h"
@@ -55,7 +57,7 @@ StatusReport Agent::status() const {
     report.warnings.push_back("this host is not at " + address_ +
                               " any more, which is where the other hosts connect. Fix its network, "
                               "or correct node.address and restart kith");
-  if (!set_aside_.empty())
+  if (!set_aside_.empty() && access(set_aside_.c_str(), F_OK) == 0)
     report.warnings.push_back("the database was damaged and is kept as " + set_aside_ +
                               ". Remove that file once your services are listed again");
   if (traffic_ && !traffic_->state().fault.empty())

@@ -93,6 +93,10 @@ def a_corrupt_database_is_kept_aside_and_named(lab):
     assert any(name in host.log() for name in kept), host.log()[-2000:]
     wait_for(lambda: views_agree(list(lab)), 15)
     wait_each_once(lab, "web", 2, 15)
+    assert "was damaged" in host.cli("status")
+    for name in kept:
+        os.unlink(os.path.join(host.data_dir, name))
+    assert "was damaged" not in host.cli("status")
 
 
 @case(hosts=1, agents=False)

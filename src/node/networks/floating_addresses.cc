@@ -190,7 +190,10 @@ void FloatingAddresses::report_one(const Users::value_type& floating, StatusRepo
   }
   const std::vector<FloatingCandidate> all = candidates(floating);
   const auto far = std::ranges::find_if(all, [&](const FloatingCandidate& one) {
-    return ctx_.peers->ways().of(one.node) == Way::kApart;
+    // A host that accepts no connection counts as apart from its neighbours too.
+    const MeshRecord* record = ctx_.catalog.mesh(one.node);
+    return ctx_.peers->ways().of(one.node) == Way::kApart && ctx_.setup.advertise != kNoInbound &&
+           record != nullptr && record->advertise != kNoInbound;
   });
   if (far != all.end() && std::ranges::count(all, ctx_.self(), &FloatingCandidate::node) != 0)
     report.warnings.push_back(

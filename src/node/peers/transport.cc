@@ -78,17 +78,12 @@ void Transport::report(StatusReport& report) const {
       {"streams_failed", streams.failed},
       {"rumors_dropped", disseminator_.queue().dropped()},
   });
-  const uint64_t refused = streams.hello_refused + sealed.unknown_key + sealed.unauthentic;
-  if (refused == 0) return;
-  const std::string text = std::to_string(refused) +
-                           " packets or connections with another key or cluster name were refused";
-  if (std::ranges::any_of(ctx_.peers->ways().to,
-                          [](const auto& one) { return one.second == Way::kApart; }))
-    report.notes.push_back(
-        text +
-        ", which is normal on a public address, or if two sites use the same private addresses");
-  else
-    report.warnings.push_back(text);
+  // A note, because the count never falls, and port scans and reused addresses raise it too.
+  if (const uint64_t refused = streams.hello_refused + sealed.unknown_key + sealed.unauthentic;
+      refused > 0)
+    report.notes.push_back(std::to_string(refused) +
+                           " packets or connections with another key or cluster name were refused; "
+                           "if a host cannot join, give it a new invitation");
 }
 
 // --- Out ---------------------------------------------------------------------------------------
