@@ -86,14 +86,14 @@ def in_debian_13(packages: list[str], script: str) -> None:
 
 
 def check_debian_13(draft: bool, packages: list[str]) -> None:
-    folder = f"build-{'draft' if draft else 'release'}-debian-13"
+    folder = f"build-{'draft' if draft else 'release'}-debian-13"  # `./run release` tests this binary in the lab
     options = ["-Doptimization=0"] if draft else []
     # The root has no network, so it takes what npm has fetched for the other builds.
     for preact in list(ROOT.glob("build-release-*/src/**/node_modules/preact"))[:1]:
         options.append(f"-Dpreact=/source/{preact.relative_to(ROOT)}")
     in_debian_13(packages, f"test -e {folder}/build.ninja || meson setup {folder} {shlex.join(options)}; ninja -C {folder} -k 0 src/kith")
     assert "NEEDED" not in output("readelf", "-d", ROOT / folder / "src/kith")
-    print(output(ROOT / folder / "src/kith", "version"))
+    assert output(ROOT / folder / "src/kith", "man") == (ROOT / "docs/kith.1").read_text()
 
 
 def main(suite: str = "", *words: str) -> None:

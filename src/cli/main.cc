@@ -1,6 +1,7 @@
 #include "cli/main.h"
 
 #include <cstdio>
+#include <memory>
 #include <vector>
 
 #include <CLI/CLI.hpp>
@@ -51,6 +52,16 @@ struct Options {
   [[nodiscard]] AgentClient agent() const { return AgentClient(socket_path(socket)); }
   [[nodiscard]] Format shape() const {
     return format == "json" ? Format::kJson : no_trunc ? Format::kFullTable : Format::kTable;
+  }
+};
+
+constexpr const char* kCommandFollows = " COMMAND...";
+
+/// CLI11 2.4 allows no space in an argument's name, so the usage line adds the command.
+class CommandFollows final : public CLI::Formatter {
+ public:
+  std::string make_option_usage(const CLI::Option* option) const override {
+    return Formatter::make_option_usage(option) + kCommandFollows;
   }
 };
 
@@ -319,7 +330,8 @@ class CommandLine {
     });
     exec->prefix_command()->fallthrough(false);
     // What follows the slot is the container's, and no option of ours.
-    exec->add_option("SLOT COMMAND...", o.slot, "A replica, such as web.2, and the command to run")
+    exec->formatter(std::make_shared<CommandFollows>());
+    exec->add_option("SLOT", o.slot, "A replica, such as web.2, and the command to run")
         ->required();
     exec->add_flag("-i,--interactive", o.exec.interactive, "Keep stdin open");
     exec->add_flag("-t,--tty", o.exec.terminal, "Allocate a pseudo-TTY");
@@ -407,7 +419,9 @@ class CommandLine {
                               option->get_description()};
       for (const std::string& name : option->get_snames()) one.names.push_back("-" + name);
       for (const std::string& name : option->get_lnames()) one.names.push_back("--" + name);
-      if (one.positional) one.names = {option->get_name(true)};
+      if (one.positional)
+        one.names = {option->get_name(true) +
+                     (command.get_prefix_command() ? kCommandFollows : "")};
       out.options.push_back(std::move(one));
     }
     for (CLI::App* inner : commands_of(command))

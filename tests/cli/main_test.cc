@@ -86,7 +86,7 @@ TEST_CASE("help: every command has one screen, with an example that is understoo
 TEST_CASE("help: exec says what it takes, and what follows the slot is the command's") {
   CHECK(kith({"exec", "--help"}).out.find("Usage: kith exec [OPTIONS] SLOT COMMAND...\n") !=
         std::string::npos);
-  CHECK(has(kith({"exec"}), "SLOT COMMAND... is required"));
+  CHECK(has(kith({"exec"}), "SLOT is required"));
   CHECK(has(kith({"exec", "web.2"}), "name a command after the replica: kith exec web.2 sh"));
   const Said asked = kith({"--socket", "/nosuch", "exec", "-i", "web.2", "ps", "--bogus", "-t"});
   CHECK_MESSAGE(has(asked, "no agent answers at /nosuch"), asked.error);
