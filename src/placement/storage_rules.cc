@@ -242,11 +242,16 @@ std::optional<StorageRules::Set> StorageRules::latest_data_hosts(const StorageUn
       return need.item == data.need->item && unit.uses(need) && local_data(unit, need);
     };
     if (data.holders.empty() || std::ranges::none_of(unit.service->needs->items, names)) continue;
-    const Set last = latest(data.need->item, data.holders);
-    // A task that has begun keeps its copy, whoever has used another since.
+    const StorageItem& item = data.need->item;
+    const Set last = latest(item, data.holders);
     std::erase_if(*out, [&](uint32_t host) {
-      return !contains(last, host) && std::ranges::count(unit.service->tasks, hosts_[host].id,
-                                                         &StorageView::Task::node) == 0;
+      const StorageView::Host& one = hosts_[host];
+      // Something else may keep a folder in sync, unless kith has copied it.
+      const bool independent = item.kind == Kind::kVolume ||
+                               (one.copies != nullptr && one.copies->find(item) != nullptr);
+      // A task that has begun keeps its copy, whoever has used another since.
+      return independent && !contains(last, host) &&
+             std::ranges::count(unit.service->tasks, one.id, &StorageView::Task::node) == 0;
     });
   }
   return out;

@@ -91,6 +91,16 @@ def a_drain_does_not_return_a_service_to_the_copy_that_a_move_left(lab):
     source.kith_docker("node", "update", "--availability", "active", "h2")
     assert reads(lab, "app") == ("h2", "later")
 
+    srv = own_folders(lab)
+    put(source, f"{srv}/site/rows", "years")
+    with_mount(source, "folder", f"type=bind,source={srv}/site", "--label", "io.kith.failover=manual")
+    assert reads(lab, "folder") == ("h1", "years")
+    source.cli("move", "--bind", "/data", "folder.1", "h2", timeout=60)
+    source.kith_docker("node", "update", "--availability", "drain", "h2")
+    wait_for(lambda: not target.engine.running("folder"), 60, "the drain stops it")
+    waits(source, "folder", "h2")
+    assert not source.engine.containers("folder")
+
 
 @case(hosts=2, seconds=180)
 def a_backup_from_before_a_move_restores_the_service_on_its_latest_data(lab):
