@@ -318,6 +318,16 @@ class StoragePlanner {
                                unit.service->needs->copies.count < 2);
   }
 
+  StorageWait wait_for_data(const Set& holders) const {
+    if (holders.empty())
+      return {"waits for the latest copies of its data to be on one host; see `kith volume ls`"};
+    return {"waits for its data, which is on " + hosts_.names(holders) +
+            (hosts_.present(holders.front())
+                 ? ""
+                 : ". If that data is gone for good, run `kith volume rm --force --node " +
+                       hosts_.name(holders.front()) + "` on it")};
+  }
+
   /// The hosts that can start the unit, and those that have yet to say.
   Set possible(const StorageUnit& unit, const StorageRules& rules) {
     ServiceStorage& out = out_of(unit);
@@ -328,11 +338,7 @@ class StoragePlanner {
       if (hosts_[host].node == nullptr) return false;
       StorageWait wait =
           rules.check(unit, host, takes_any_data(unit) ? Start::kAnyCopy : Start::kFirst);
-      if (!wait && data && !contains(*data, host))
-        wait = {
-            data->empty()
-                ? "waits for the latest copies of its data to be on one host; see `kith volume ls`"
-                : "waits for its data, which is on " + hosts_.names(*data)};
+      if (!wait && data && !contains(*data, host)) wait = wait_for_data(*data);
       // Which host is preferred depends on every host's answer.
       if (!wait && !replicated &&
           std::ranges::any_of(unit.service->needs->items, &StorageNeed::data))

@@ -236,7 +236,9 @@ StorageRules::Set StorageRules::latest(const StorageItem& item, const Set& holde
 
 std::optional<StorageRules::Set> StorageRules::latest_data_hosts(const StorageUnit& unit) const {
   std::optional<Set> out = data_hosts(unit);
-  if (!out) return out;
+  // A moved member has run since, and decides for its group. A job that has ended may not have.
+  const auto moved = [](const StorageUnit& one) { return !one.doc().storage.moves.empty(); };
+  if (!out || (!moved(unit) && std::ranges::any_of(group_, moved))) return out;
   for (const Data& data : data_) {
     const auto names = [&](const StorageNeed& need) {
       return need.item == data.need->item && unit.uses(need) && local_data(unit, need);
@@ -244,10 +246,15 @@ std::optional<StorageRules::Set> StorageRules::latest_data_hosts(const StorageUn
     if (data.holders.empty() || std::ranges::none_of(unit.service->needs->items, names)) continue;
     const StorageItem& item = data.need->item;
     const Set last = latest(item, data.holders);
+    const bool written = std::ranges::any_of(group_, [&](const StorageUnit& member) {
+      return std::ranges::any_of(member.service->needs->items, [&](const StorageNeed& need) {
+        return need.item == item && need.writes;
+      });
+    });
     std::erase_if(*out, [&](uint32_t host) {
       const StorageView::Host& one = hosts_[host];
       // Something else may keep a folder in sync, unless kith has copied it.
-      const bool independent = item.kind == Kind::kVolume ||
+      const bool independent = (item.kind == Kind::kVolume && written) ||
                                (one.copies != nullptr && one.copies->find(item) != nullptr);
       // A task that has begun keeps its copy, whoever has used another since.
       return independent && !contains(last, host) &&

@@ -103,6 +103,32 @@ def a_drain_does_not_return_a_service_to_the_copy_that_a_move_left(lab):
 
 
 @case(hosts=2, seconds=180)
+def a_group_with_an_ended_job_starts_again_after_a_move(lab):
+    source, target = lab
+    fill(source, "site")
+    with_mount(source, "app", "source=site", "--label", "io.kith.failover=manual")
+    assert reads(lab, "app") == ("h1", "years")
+    source.kith_docker("service", "create", "--no-resolve-image", "--name", "dump", "--mode", "replicated-job", "--mount",
+                       "source=site,target=/data", "--mount", "source=dumps,target=/dumps", lab.image, "cp", "/data/rows", "/dumps")
+    source.cli("move", "app.1", "h2", timeout=60)
+    wait_for(lambda: [one["node"] for one in rows(source, "site") if one["last_used"]] == ["h2"], 30, "h2 used it last")
+    target.power_off()
+    target.power_on()
+    target.start_agent()
+    assert reads(lab, "app") == ("h2", "years")
+
+
+@case(hosts=2, seconds=180)
+def a_volume_that_is_only_read_does_not_hold_a_service_back(lab):
+    lab.each(lambda host: fill(host, "certs"))
+    with_mount(lab["h1"], "app", "source=certs,readonly", "--label", "io.kith.failover=manual")
+    first, _ = reads(lab, "app")
+    wait_for(lambda: any(one["last_used"] for one in rows(lab["h1"], "certs")), 30, "the use is on record")
+    lab["h1"].kith_docker("node", "update", "--availability", "drain", first)
+    assert reads(lab, "app", hosts=lab.others(first))[1] == "years"
+
+
+@case(hosts=2, seconds=180)
 def a_backup_from_before_a_move_restores_the_service_on_its_latest_data(lab):
     source, target = lab
     backup = os.path.join(lab.dir, "backup")
