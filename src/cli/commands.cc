@@ -8,7 +8,6 @@
 
 #include "api/json.h"
 #include "api/time_text.h"
-#include "base/listed.h"
 #include "cli/report.h"
 #include "cli/table.h"
 #include "cli/terminal.h"
@@ -219,17 +218,6 @@ void print_waiting(const Json& slots) {
     print("... and so do " + std::to_string(slots.size() - kMostShown) + " more\n");
 }
 
-std::string unsent_writes(std::string_view answer) {
-  const auto left = parse_json(answer);
-  const Json* slots = left ? member(*left, "not_handed_over") : nullptr;
-  if (slots == nullptr || slots->empty()) return {};
-  std::vector<std::string> names;
-  for (const Json& slot : *slots) names.push_back(text_of(&slot));
-  return "no standby took over " + listed(names) +
-         ", so the latest writes are only on this host. Keep its volumes. To hand them over, start "
-         "kith here again before a standby is promoted, and drain this host";
-}
-
 int leave_cluster(const AgentClient& agent, const LeaveOptions& options) {
   std::string target = "/kith/v1/leave";
   if (options.keep_running) target += "?keep_running=1";
@@ -247,7 +235,8 @@ int leave_cluster(const AgentClient& agent, const LeaveOptions& options) {
   const auto left = parse_json(*answer);
   const Json* pinned = left ? member(*left, "pinned") : nullptr;
   if (pinned != nullptr && !options.keep_running) print_waiting(*pinned);
-  if (const std::string why = unsent_writes(*answer); !why.empty() && !options.keep_running)
+  if (const std::string why = left ? text_of(member(*left, "warning")) : "";
+      !why.empty() && !options.keep_running)
     return report_failure({ErrorCode::kFailed, why});
   return 0;
 }

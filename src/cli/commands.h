@@ -88,8 +88,6 @@ struct LeaveOptions {
   bool clean = false;
   bool force = false;
 };
-/// From the answer to a leave: what only this host has. Empty if all was handed over.
-[[nodiscard]] std::string unsent_writes(std::string_view answer);
 int leave_cluster(const AgentClient& agent, const LeaveOptions& options);
 
 }  // namespace kith

@@ -563,7 +563,7 @@ TEST_CASE("native api: who moves a pinned slot, or leaves its host, hears where 
   CHECK(move("bee")["home"] == "ant");
   CHECK_FALSE(move("ant").contains("home"));
   const HttpResponse left = bench.ask("POST", "/kith/v1/leave");
-  CHECK(left.body == R"({"pinned":["web.1"],"not_handed_over":[]})");
+  CHECK(left.body == R"({"pinned":["web.1"]})");
 }
 
 TEST_CASE("native api: keys by their ids, or the beginning of one") {

@@ -111,9 +111,14 @@ def a_drain_and_a_leave_switch_to_the_standby_and_lose_nothing(lab):
         assert "waits for this host" not in second.cli("leave", timeout=90)
         wait_for(lambda: db.place()[0] is first, 30, "it runs on its standby again")
         db.wait_commits()
+        second.start_agent()
+        assert wait_standby(first, lag=3600) is second and kept(first) == []
+        second.kith_docker("node", "rm", "--force", first.name)
+        wait_for(lambda: db.place()[0] is second, 30, "a removal hands it over too")
+        db.wait_commits()
     numbers = [number for _, number in db.acks]
     assert numbers == sorted(set(numbers)) and db.check() >= numbers[-1]
-    assert kept(first) == []
+    assert kept(second) == []
 
 
 @case(hosts=2, seconds=240)
@@ -123,6 +128,15 @@ def a_leave_fails_if_the_latest_writes_stay_behind(lab):
     lab.on_switch("nft", "add table bridge port; add chain bridge port f { type filter hook forward priority 0; tcp dport 7120 drop; }")
     done = db.host().cli("leave", check=False, timeout=150)
     assert done.returncode == 1 and "no standby took over db.1" in done.stderr, done
+
+
+@case(hosts=2, seconds=180)
+def a_host_with_the_latest_writes_of_a_stopped_service_is_not_removed(lab):
+    db = Sqlite(lab, "volume-copies=2", "volume-interval=1h", megabytes=2)
+    standby, primary = wait_standby(lab["h1"], lag=3600), db.host()
+    primary.kith_docker("service", "scale", "db=0")
+    done = standby.kith_docker("node", "rm", "--force", primary.name, check=False)
+    assert done.returncode == 1 and "no standby took over db," in done.stderr and primary.name in standby.nodes(), done
 
 
 @case(hosts=2, seconds=240)

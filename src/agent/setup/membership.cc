@@ -14,7 +14,6 @@
 #include "agent/setup/systemd.h"
 #include "api/json.h"
 #include "cli/client.h"
-#include "cli/commands.h"
 #include "cli/terminal.h"
 
 namespace kith::setup {
@@ -75,7 +74,7 @@ Status leave(const std::string& socket) {
   if (const Json* pinned = left ? member(*left, "pinned") : nullptr)
     for (const Json& slot : *pinned)
       print(text_of(&slot) + " is stopped, and waits for this host because its data is here.\n");
-  if (const std::string why = unsent_writes(*answer); !why.empty())
+  if (const std::string why = left ? text_of(member(*left, "warning")) : ""; !why.empty())
     print("warning: " + why + ".\n", stderr);
   return {};
 }

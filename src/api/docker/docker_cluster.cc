@@ -2,6 +2,7 @@
 #include "api/docker/docker_json.h"
 #include "api/docker/versions.h"
 #include "api/filters.h"
+#include "api/health/unsent_writes.h"
 #include "api/json.h"
 #include "api/lookup.h"
 #include "api/names.h"
@@ -112,17 +113,19 @@ void DockerApi::remove_node(const Call& call, const NodeEntry& node) {
   if (!force || ban || !up || node.self) return remove(false);
   // It would come back by itself, so it leaves first; its answer may be lost as it goes.
   HttpClient client(loop_, "node " + node.view.name, [this, id] { return cluster_.reach(id); });
-  leaving_[call.exchange] =
-      client.request({"POST", "/kith/v1/leave", {{"Host", "docker"}}, {}}, {.timeout = kMaxLeave},
-                     [this, exchange = call.exchange, remove](const Result<HttpResponse>& answer) {
-                       if (!answer)
-                         remove(true, answer.error().message);
-                       else if (answer->status / 100 == 2)
-                         remove(true, "");
-                       else
-                         remove(true, message_in(answer->body));
-                       leaving_.erase(exchange);
-                     });
+  leaving_[call.exchange] = client.request(
+      {"POST", "/kith/v1/leave", {{"Host", "docker"}}, {}}, {.timeout = kMaxLeave},
+      [this, exchange = call.exchange, remove, id](const Result<HttpResponse>& answer) {
+        if (const std::string why = unsent_writes(cluster_, id); !why.empty())
+          reply(exchange, {409, "the node was not removed: " + why});
+        else if (!answer)
+          remove(true, answer.error().message);
+        else if (answer->status / 100 == 2)
+          remove(true, "");
+        else
+          remove(true, message_in(answer->body));
+        leaving_.erase(exchange);
+      });
 }
 
 void DockerApi::inspect_service(const Call& call, const ServiceEntry& service) {

@@ -6,7 +6,7 @@
 #include "api/cluster_storage.h"
 #include "api/filters.h"
 #include "api/health/health_json.h"
-#include "api/health/placement_input.h"
+#include "api/health/unsent_writes.h"
 #include "api/images/resolve_api.h"
 #include "api/json.h"
 #include "api/lookup.h"
@@ -60,16 +60,6 @@ Json pinned_here(const Cluster& cluster) {
       if (home == cluster.self() && index <= spec.replicas)
         out.push_back(SlotKey{service.doc.name, index, {}}.text());
   }
-  return out;
-}
-
-/// The slots with standby copies whose primary is still this node.
-Json not_handed_over(Cluster& cluster) {
-  Json out = Json::array();
-  if (cluster.storage() == nullptr) return out;
-  const PlacementInput placement = cluster.storage()->placement();
-  for (const CopySet& set : placement.plan.copy_sets)
-    if (!set.items.empty() && set.primary == cluster.self()) out.push_back(set.name());
   return out;
 }
 
@@ -371,8 +361,10 @@ void NativeApi::leave(const Call& call) {
   const bool force = docker_bool(query_of(exchange, "force"));
   cluster_.leave(how, force, [this, exchange](const Status& status) {
     if (!status) return refuse_with(exchange, to_api_error(status.error()));
-    exchange->send_json(200, dump({{"pinned", pinned_here(cluster_)},
-                                   {"not_handed_over", not_handed_over(cluster_)}}));
+    Json left = {{"pinned", pinned_here(cluster_)}};
+    if (const std::string why = unsent_writes(cluster_, cluster_.self()); !why.empty())
+      left["warning"] = why;
+    exchange->send_json(200, dump(left));
   });
 }
 

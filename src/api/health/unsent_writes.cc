@@ -1,0 +1,35 @@
+#include "api/health/unsent_writes.h"
+
+#include <algorithm>
+#include <vector>
+
+#include "api/cluster_storage.h"
+#include "api/health/placement_input.h"
+#include "base/listed.h"
+
+namespace kith {
+
+std::string unsent_writes(Cluster& cluster, const NodeId& node) {
+  if (cluster.storage() == nullptr) return {};
+  const PlacementInput placement = cluster.storage()->placement();
+  const auto host = std::ranges::find(placement.storage.hosts, node, &StorageView::Host::id);
+  if (host == placement.storage.hosts.end() || host->copies == nullptr) return {};
+  std::vector<std::string> names;
+  for (const CopySet& set : placement.plan.copy_sets)
+    if (!set.items.empty() && set.primary == node) names.push_back(set.name());
+  // A service with no replicas has no set, and its standby has not followed the last writes.
+  const auto primary = [&](const StorageNeed& need) {
+    const PublishedCopy* record = host->copies->find(need.item);
+    return record != nullptr && record->copy.role == CopyRole::kPrimary;
+  };
+  for (const StorageView::Service& service : placement.storage.services)
+    if (service.doc->spec.replicas == 0 && service.needs->copies.count >= 2 &&
+        std::ranges::any_of(service.needs->items, primary))
+      names.push_back(service.doc->name);
+  if (names.empty()) return {};
+  return "no standby took over " + listed(names) +
+         ", so the latest writes may be only on the host that left. Keep its volumes. To hand them "
+         "over, start kith there again before a standby is promoted, and drain that host";
+}
+
+}  // namespace kith
