@@ -331,8 +331,12 @@ class StoragePlanner {
   /// The hosts that can start the unit, and those that have yet to say.
   Set possible(const StorageUnit& unit, const StorageRules& rules) {
     ServiceStorage& out = out_of(unit);
-    const std::optional<Set> data =
-        takes_any_data(unit) ? std::nullopt : rules.latest_data_hosts(unit);
+    std::optional<Set> data = takes_any_data(unit) ? std::nullopt : rules.latest_data_hosts(unit);
+    // Until the target of a move has recorded a start, the source still looks like the last home.
+    for (const auto& [slot, home] : unit.doc().homes)
+      if (const auto host = hosts_.find(home);
+          data && host && moved_to(unit.doc(), slot, *host) && hosts_[*host].node != nullptr)
+        data = Set{*host};
     const bool replicated = unit.doc().spec.replicas > 1 || is_global(unit.doc().spec);
     return hosts_.where([&](uint32_t host) {
       if (hosts_[host].node == nullptr) return false;
