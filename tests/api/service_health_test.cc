@@ -185,6 +185,31 @@ TEST_CASE("health: a task that starts is no problem until its deadline, one that
   CHECK(world.first().reason == "web.1 is pending: no suitable node (3 nodes: drained).");
 }
 
+TEST_CASE("health: a task that failed stays a problem while the next host tries it") {
+  World world;
+  ServiceDoc& doc = world.add("web", {1});
+  TaskRecord& next = world.tasks[0];
+  next.state = TaskState::kPreparing;
+  TaskRecord& last = world.tasks.emplace_back(test::make_task(doc, 1, world.id(0)));
+  last.desired = TaskState::kShutdown;
+  last.state = TaskState::kRejected;
+  last.error = "no such image";
+  last.since = kNow;
+  SUBCASE("before it has a host") {
+    next.state = TaskState::kPending;
+    next.message = kUnscheduledMessage;
+  }
+  SUBCASE("on that host") {}
+  CHECK(world.first().state == ServiceState::kDown);
+  CHECK(world.first().reason == "web.1 failed on ant and is restarting: no such image.");
+
+  next.generation = ++doc.generation;  // an update may have fixed it
+  CHECK(world.first().problem == ServiceProblem::kNone);
+  last.generation = next.generation;
+  last.state = TaskState::kShutdown;  // a move is no failure
+  CHECK(world.first().problem == ServiceProblem::kNone);
+}
+
 TEST_CASE("health: a task on a host whose Docker is down does not count as running") {
   World world;
   world.add("web", {0});

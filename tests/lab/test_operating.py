@@ -44,7 +44,9 @@ def status_doctor_and_explain_name_what_is_down_and_what_a_lost_host_would_stop(
     create(first, "photos", 1, "/no/such/program")
     create(first, "loop", 1, "sh", "-c", "exit 3")
     create(first, "picky", 1, options=("--constraint", "node.labels.disk==ssd"))
-    wait_for(lambda: all(health(host)["loop"]["problem"] == "crash_loop" for host in lab), 30, "both see the crash loop", every=0.3)
+    for host in lab:
+        wait_for(lambda: "picky" in (seen := health(host)) and seen["loop"]["problem"] == "crash_loop" and seen["photos"]["problem"], 30,
+                 f"{host.name} sees the three problems", every=0.3)
     status = wait_for(lambda: (text := first.cli("status")).startswith("Services:   3 down, 2 up\n") and text, 30,
                       "three are down", every=0.3)
     assert "/no/such/program" in status and "non-zero exit (3)" in status and "node.labels.disk" in status, status

@@ -81,29 +81,42 @@ class ReplicaJudge {
               span_text(kSlowCrashWindow) + "): " + last_error());
   }
 
-  [[nodiscard]] bool periodic() const {
+  [[nodiscard]] const TaskRecord* last_ended() const {
     const auto last = std::ranges::find_if(
         tasks_, [](const TaskRecord* task) { return task->state > TaskState::kRunning; });
-    return doc_.spec.restart.delay >= kShortestPeriod && last != tasks_.end() &&
-           (*last)->state == TaskState::kComplete;
+    return last == tasks_.end() ? nullptr : *last;
+  }
+
+  [[nodiscard]] bool periodic() const {
+    const TaskRecord* last = last_ended();
+    return doc_.spec.restart.delay >= kShortestPeriod && last != nullptr &&
+           last->state == TaskState::kComplete;
+  }
+
+  /// The failed task that `task` replaces, or null. A replacement on another host starts with
+  /// neither its error nor its count of failures.
+  [[nodiscard]] const TaskRecord* failed_before(const TaskRecord& task) const {
+    const TaskRecord* last = last_ended();
+    const bool counts = last != nullptr && failed(*last) && last->generation == task.generation &&
+                        age(*last) < kSlowCrashWindow;
+    return counts ? last : nullptr;
   }
 
   void judge_coming(const TaskRecord& task) {
-    if (task.message == kUnscheduledMessage) {
-      if (task.error.empty()) return say(ServiceProblem::kNone, task, "is being scheduled");
+    const bool unscheduled = task.message == kUnscheduledMessage;
+    if (unscheduled && !task.error.empty())
       return say(ServiceProblem::kWaiting, task,
                  (task.error.starts_with("waits") ? "" : "is pending: ") + task.error);
-    }
     if (task.backing_off && periodic()) {
       out_.completed = out_.serving == nullptr;
       return say(ServiceProblem::kNone, task, "has succeeded, and waits for its next run");
     }
     if (task.failures >= kCrashLoopFailures && !periodic()) return crashes(task);
-    if (!task.error.empty())
-      return say(ServiceProblem::kFailed, task,
-                 "failed" + on(task) + " and is restarting: " + task.error);
+    if (!task.error.empty()) return restarts(task);
     if (task.health == Health::kUnhealthy)
       return say(ServiceProblem::kFailed, task, "fails its health check" + on(task));
+    if (const TaskRecord* last = failed_before(task)) return restarts(*last);
+    if (unscheduled) return say(ServiceProblem::kNone, task, "is being scheduled");
     const std::string step =
         task.health == Health::kStarting ? "its health check has not passed yet" : task.message;
     const std::string detail = step.empty() || step == "starting" ? "" : ": " + step;
@@ -116,17 +129,25 @@ class ReplicaJudge {
   void judge_ended(const TaskRecord& task) {
     if (task.state == TaskState::kComplete)
       out_.completed = true;
-    else if (task.state == TaskState::kFailed || task.state == TaskState::kRejected)
+    else if (failed(task))
       say(ServiceProblem::kFailed, task,
           "failed" + on(task) + ", and its restart policy does not restart it: " + last_error());
     else
       say(ServiceProblem::kWaiting, task, "has stopped" + on(task));
   }
 
+  void restarts(const TaskRecord& task) {
+    say(ServiceProblem::kFailed, task, "failed" + on(task) + " and is restarting: " + task.error);
+  }
+
   void crashes(const TaskRecord& task) {
     say(ServiceProblem::kCrashLoop, task,
         "keeps failing" + on(task) + " (" + std::to_string(task.failures) +
             " times in a row): " + last_error());
+  }
+
+  [[nodiscard]] static bool failed(const TaskRecord& task) {
+    return task.state == TaskState::kFailed || task.state == TaskState::kRejected;
   }
 
   [[nodiscard]] std::string last_error() const {
