@@ -26,6 +26,7 @@ struct Target {
   std::string name;
   std::string id;
   bool self = false;
+  std::string skipped = {};  ///< why it is not tried
 };
 
 /// The hosts that can have images, or those of them that are named; this one among them.
@@ -41,7 +42,11 @@ Result<std::vector<Target>> targets(const AgentClient& agent,
     Target target{text_of(member(node, "name")), text_of(member(node, "id")),
                   is_true(member(node, "self"))};
     const bool named = unknown.erase(target.name) + unknown.erase(target.id) > 0;
-    const bool wanted = names.empty() ? text_of(member(node, "state")) == "ready" : named;
+    const std::string state = text_of(member(node, "state"));
+    const bool has_docker = state == "engine down" || !text_of(member(node, "engine")).empty();
+    const bool wanted = names.empty() ? has_docker && state != "left" : named;
+    if (!named && state == "dead") target.skipped = "it is down";
+    if (!named && state == "engine down") target.skipped = "its Docker is down";
     if (wanted || target.self) out.push_back(std::move(target));
   }
   if (!unknown.empty())
@@ -98,8 +103,13 @@ int push_image(const AgentClient& agent, const std::string& image,
   for (const Target& target : *to)
     if (target.self) from = target.id;
   bool well = true;
-  for (const Target& target : *to)
-    if (!target.self) well = send(agent, image, target, from) && well;
+  for (const Target& target : *to) {
+    if (target.self) continue;
+    if (target.skipped.empty())
+      well = send(agent, image, target, from) && well;
+    else
+      print_err("kith: %s: skipped, because %s\n", target.name.c_str(), target.skipped.c_str());
+  }
   return well ? 0 : 1;
 }
 

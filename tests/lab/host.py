@@ -249,6 +249,7 @@ class Host:
             "engine": {"docker": f"unix://{self.docker_socket}"},
             "api": {"socket": self.kith_socket, "listen": "127.0.0.1:7118"},
             "log": {"level": os.environ.get("KITH_LOG", "debug")},
+            "gossip": {"indirect_timeout_ms": 5000, "suspicion_min_ms": 10_000} if self.lab.patient else None,
         } | overrides
         return {key: value for key, value in config.items() if value is not None}
 

@@ -160,3 +160,23 @@ def an_image_is_sent_to_other_hosts(lab):
     lab.cut("h3")
     away = first.cli("images", "push", "own:1", "h3", check=False)
     assert away.returncode == 1 and away.stderr.startswith("kith: h3: "), away
+
+
+@case(hosts=3, patient=True)
+def a_push_to_all_hosts_names_those_it_missed(lab):
+    first = lab["h1"]
+    first.import_image(big_image(1 << 20), "own:1")
+
+    def wait_state(name, state):
+        wait_for(lambda: (name, state) in {(node["name"], node["state"]) for node in first.kith.get("/kith/v1/nodes")}, 60, state)
+
+    lab["h2"].stop_docker()
+    wait_state("h2", "engine down")
+    lab["h3"].kill_agent()
+    wait_state("h3", "suspect")
+    tried = first.cli("images", "push", "own:1", check=False)
+    assert tried.returncode == 1 and "kith: h3: " in tried.stderr and "h3: skipped" not in tried.stderr, tried
+    wait_state("h3", "dead")
+    skipped = first.cli("images", "push", "own:1", check=False)
+    assert skipped.returncode == 0, skipped
+    assert sorted(skipped.stderr.splitlines()) == ["kith: h2: skipped, because its Docker is down", "kith: h3: skipped, because it is down"]
