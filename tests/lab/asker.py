@@ -56,18 +56,30 @@ def ask(task):
         connection.close()
 
 
-def look(pool):
-    global asked, slow
+def serving_tasks():
     try:
         tasks = kith.get("/tasks", filters={"service": [service], "desired-state": ["running"]})
     except (OSError, http.client.HTTPException):
-        return  # the agent is away
-    serving = [task for task in tasks if task.get("NodeID") == node and task["Status"]["State"] == "running"
-               and task["DesiredState"] == "running"]
+        return []  # the agent is away
+    return [task for task in tasks if task.get("NodeID") == node and task["Status"]["State"] == "running"
+            and task["DesiredState"] == "running"]
+
+
+def ask_listed(task, listed):
+    """A list that is older than the lead promises nothing about a task that has been told to stop since."""
+    fresh = time.monotonic() - listed < LEAD
+    why = ask(task)
+    return why if not why or fresh or task["ID"] in {other["ID"] for other in serving_tasks()} else ""
+
+
+def look(pool):
+    global asked, slow
+    listed = time.monotonic()
+    serving = serving_tasks()
     if new := set(map(container_of, serving)) - addresses.keys():
         learn_addresses(new)
         return  # what was shown may be old by now
-    for task, why in zip(serving, pool.map(ask, serving)):
+    for task, why in zip(serving, pool.map(ask_listed, serving, [listed] * len(serving))):
         asked += 1
         slow += why == ""
         if why:

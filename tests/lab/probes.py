@@ -34,9 +34,9 @@ def serve(host: Any, container: str | None, name: str, *ports: int) -> None:
     assert server.stdout.readline() == "ready\n"
 
 
-def ask(host: Any, protocol: str, address: str, port: int, inside: str | None = None) -> Answer | None:
+def ask(host: Any, protocol: str, address: str, port: int, inside: str | None = None, seconds: float = 1) -> Answer | None:
     """The socket is connected, so an answer counts only if it comes from the address that was asked."""
-    words = host.run(*in_container(host, inside), *PROGRAM, protocol, address, str(port)).split()
+    words = host.run(*in_container(host, inside), *PROGRAM, protocol, address, str(port), str(seconds)).split()
     return Answer(words[0], words[1], int(words[2])) if words else None
 
 
@@ -73,10 +73,10 @@ def _serve(name: str, ports: list[str]) -> None:
                 connection.send(f"{name} {client[0]} {port}".encode())
 
 
-def _ask(protocol: str, address: str, port: int) -> None:
+def _ask(protocol: str, address: str, port: int, seconds: float) -> None:
     family = socket.AF_INET6 if ":" in address else socket.AF_INET
     with socket.socket(family, socket.SOCK_DGRAM if protocol == "udp" else socket.SOCK_STREAM) as peer, contextlib.suppress(OSError):
-        peer.settimeout(1.0)
+        peer.settimeout(seconds)
         peer.connect((address, port))
         peer.send(b"?")
         print(peer.recv(256).decode())
@@ -126,4 +126,4 @@ if __name__ == "__main__":
     elif sys.argv[1] == "dns":
         _poll_dns(sys.argv[2], sys.argv[3])
     else:
-        _ask(sys.argv[1], sys.argv[2], int(sys.argv[3]))
+        _ask(sys.argv[1], sys.argv[2], int(sys.argv[3]), float(sys.argv[4]))

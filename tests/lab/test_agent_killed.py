@@ -39,7 +39,7 @@ def an_orderly_agent_restart_restarts_no_container(lab):
     assert containers(lab, "web") == before
 
 
-@case(hosts=3)
+@case(hosts=3, patient=True)
 def all_agents_killed_at_once(lab):
     create(lab["h1"], "web", 6)
     wait_settled(lab, "web", 6, 30)

@@ -81,7 +81,7 @@ def both_histories_of_a_partition_are_kept(lab):
     first, second = lab
     fill(first, "db")
     with_mount(first, "db", "source=db", *LABELS, "--label=io.kith.failover=eager", "--label=io.kith.volume-delay=5s")
-    assert wait_standby(first) is second
+    assert wait_standby(first) is second and wait_standby(second) is second
     lab.cut("h2")
     assert reads(lab, "db", hosts=[second]) == ("h2", "years")
     for host in lab:

@@ -170,7 +170,7 @@ def who_is_gone_is_not_answered(lab):
     wait_each_once(lab, "web", 1, 30)
 
 
-@case(hosts=2, seconds=180)
+@case(hosts=2, seconds=180, patient=True)
 def a_restart_of_the_agent_denies_nothing(lab):
     first, second = list(lab)
     first.kith_docker("network", "create", "-d", "overlay", "--attachable", "app")

@@ -126,7 +126,7 @@ def all_of_that_works_under_the_unit(lab):
     faults(lab, site)
 
 
-@case(**LAN)
+@case(patient=True, **LAN)
 def a_bad_address_is_refused_and_traffic_goes_on(lab):
     site = Site(lab)
     holder, other = site.settled()

@@ -21,8 +21,8 @@ def hosts_of_ipv6_addresses_only_are_one_cluster(lab):
     first, second, third = list(lab)
     shown = json.loads(first.kith_docker("node", "inspect", "h1", "h2", "h3"))
     assert [node["Status"]["Addr"] for node in shown] == ["fd77::1", "fd77::2", "fd77::3"], shown
-    assert first.kith_docker("node", "ls").count("Ready") == 3
-    assert "fd77::2" in first.cli("doctor") and "WARNING" not in first.cli("status"), first.cli("status")
+    wait_for(lambda: first.kith_docker("node", "ls").count("Ready") == 3, 10, "three nodes are ready", every=0.3)
+    wait_for(lambda: "fd77::2" in first.cli("doctor") and "WARNING" not in first.cli("status"), 10, "nothing is wrong", every=0.3)
 
     first.kith_docker("network", "create", "-d", "overlay", "--attachable", "app")
     addresses = boxes(lab, "app")

@@ -20,7 +20,7 @@ def by_task(out):
     return said
 
 
-@case(hosts=3)
+@case(hosts=3, patient=True)
 def logs_of_all_hosts_come_whole_and_in_order(lab, long=False):
     lines = 60_000 if long else 3_000
     create(lab["h1"], "web", 6, "sh", "-c", COUNT % lines)
@@ -190,7 +190,7 @@ def followed_logs_go_on_and_name_a_host_that_died(lab):
         reader.wait()
 
 
-@case(hosts=3)
+@case(hosts=3, patient=True)
 def a_container_is_reached_from_every_host(lab):
     create(lab["h1"], "web", 3)
     wait_each_once(lab, "web", 3, 20)

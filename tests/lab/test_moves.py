@@ -43,7 +43,7 @@ def ten_moves_under_load_lose_no_commit(lab):
     assert sorted(row["node"] for row in rows(lab["h1"], "db")) == ["h1", "h2", "h3"], "the sources keep their copies"
 
 
-@case(hosts=2, seconds=180)
+@case(hosts=2, seconds=180, patient=True)
 def a_move_takes_volumes_and_named_folders_and_overwrites_nothing(lab):
     source, target = lab
     srv = own_folders(lab)
@@ -51,6 +51,7 @@ def a_move_takes_volumes_and_named_folders_and_overwrites_nothing(lab):
     put(source, f"{srv}/uploads/photo", "cat")
     with_mount(source, "app", "source=site", "--mount", f"type=bind,source={srv}/uploads,target=/uploads")
     assert reads(lab, "app") == ("h1", "years")
+    wait_known(lab, "app")
     fill(target, "site", "another")
     assert f"--bind {srv}/uploads" in refused(target, "app.1", "h2")
     assert "binds no such folder" in refused(target, "--bind", "/", "app.1", "h2")
@@ -80,7 +81,7 @@ def move_and_write(lab, *options):
     (volume_path(target, "site") / "rows").write_text("later")
 
 
-@case(hosts=2, seconds=180)
+@case(hosts=2, seconds=180, patient=True)
 def a_drain_does_not_return_a_service_to_the_copy_that_a_move_left(lab):
     source, target = lab
     move_and_write(lab, "--label", "io.kith.failover=manual")

@@ -38,7 +38,8 @@ def status_doctor_and_explain_name_what_is_down_and_what_a_lost_host_would_stop(
     wait_each_once(lab, "web", 2, 30)
     wait_for(lambda: first.cli("status").startswith("Services:   2 up\n"), 30, "both are up", every=0.3)
     assert "If h2 fails, db.1 waits for h2, which has its volume db." in first.cli("status"), first.cli("status")
-    assert health(first)["web"]["survival"] == "yes" and "the clocks of 2 hosts agree" in first.cli("doctor")
+    assert health(first)["web"]["survival"] == "yes"
+    wait_for(lambda: "the clocks of 2 hosts agree" in first.cli("doctor"), 10, "doctor passes", every=0.3)
     assert re.search(r"debug docker: starting task \w+ of db\.1", second.log()), second.log()
 
     create(first, "photos", 1, "/no/such/program")

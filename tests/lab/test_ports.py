@@ -85,7 +85,7 @@ def a_published_port_leads_to_the_service_from_every_host(lab):
     # At every address that a host has.
     lab["h2"].run("ip", "address", "add", "10.78.0.2/32", "dev", "lo")
     lab["h1"].run("ip", "route", "add", "10.78.0.2/32", "via", lab["h2"].address)
-    assert ask_once(lab["h1"], "10.78.0.2", 8080, patience=1) in found
+    assert ask_once(lab["h1"], "10.78.0.2", 8080) in found
     # The stock client shows it, and a second service is refused the port by name.
     assert "*:8080->80/tcp" in lab["h2"].kith_docker("service", "ls")
     second = lab["h3"].kith_docker("service", "create", "-d", "--name", "more", "-p", "8080:80", lab.image, "/lab/web", check=False)

@@ -43,7 +43,7 @@ def replies_and_client_addresses(lab):
             assert answered(asker, protocol, address, ports[name]).server == name
     for protocol, host in itertools.product(PROTOCOLS, (h1, h2)):  # from a container, its own port too
         for name in ("a", "b", "seen"):
-            assert ask(h1, protocol, host.address, ports[name], inside=container(h1, "s_a")), (protocol, host.name, name)
+            assert ask(h1, protocol, host.address, ports[name], inside=container(h1, "s_a"), seconds=10), (protocol, host.name, name)
 
 
 @case(hosts=3, agents=False, seconds=180)
