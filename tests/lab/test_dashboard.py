@@ -82,6 +82,7 @@ def look_around(browser):
     shoot(browser, "volumes")
     browser.click("nav a", "Hosts")
     browser.wait_text(".meters", "GiB")
+    wait_for(lambda: browser.texts("main")[0].count("From nas: direct, not encrypted, ") == 2, 10, "the path to each other host")
     shoot(browser, "hosts")
     browser.click("nav a", "Apps")
     browser.wait_text(".meters", "%")
