@@ -106,8 +106,12 @@ def a_changed_address_a_clock_set_back_and_a_lost_relay_heal_by_themselves(lab):
 
         relay = lab[wait_route(home, cabin, "relayed")["relay"]]
         other, = {first, second} - {relay}
+        wait_for(lambda: "only relay" not in other.cli("doctor"), 30, "doctor knows of both relays", every=0.5)
         recovers(cabin, boxes[cabin], "web-h3", relay.power_off)
         assert wait_route(home, cabin, "relayed")["relay"] == other.name
+        for host in (other, home, cabin):
+            wait_for(lambda: f"{other.name} is the only relay for h3 and h4" in host.cli("doctor", check=False).stdout, 30,
+                     f"doctor on {host.name} names the last relay", every=0.5)
 
         # Its only entry of `join` may be the host that is off.
         handshake_from_the_future(cabin, other)

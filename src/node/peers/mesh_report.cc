@@ -1,11 +1,49 @@
 // Mesh: what `kith status` and `kith doctor` say about the paths to other hosts.
 
 #include <algorithm>
+#include <map>
+#include <set>
 
 #include "base/listed.h"
 #include "node/peers/mesh.h"
 
 namespace kith {
+namespace {
+
+using RecordsByShortId = std::map<uint64_t, const MeshRecord*>;
+
+/// By relay, the hosts that would lose a path with it, because no other host reaches both ends.
+std::map<NodeId, std::set<NodeId>> only_relays(const RecordsByShortId& present) {
+  std::map<NodeId, std::set<NodeId>> out;
+  for (const auto& chooser : present)
+    for (const MeshRecord::Relay& relay : chooser.second->relays) {
+      const auto could_relay = [&](const auto& other) {
+        const auto reaches = [&](uint64_t end) {
+          return std::ranges::count(other.second->links, end, &MeshRecord::Link::node) != 0;
+        };
+        return other.first != relay.via && reaches(chooser.first) && reaches(relay.node);
+      };
+      if (present.contains(relay.node) && present.contains(relay.via) &&
+          std::ranges::none_of(present, could_relay))
+        out[present.at(relay.via)->node].insert(
+            {chooser.second->node, present.at(relay.node)->node});
+    }
+  return out;
+}
+
+void report_only_relays(const Catalog& catalog, const RecordsByShortId& present,
+                        StatusReport& report) {
+  for (const auto& [relay, ends] : only_relays(present)) {
+    std::vector<std::string> names;
+    for (const NodeId& end : ends) names.push_back(catalog.name_of(end));
+    std::ranges::sort(names);
+    report.notes.push_back(catalog.name_of(relay) + " is the only relay for " + listed(names) +
+                           ", so its failure would partition them; forward a port to one of "
+                           "them, or add a host with a public address");
+  }
+}
+
+}  // namespace
 
 std::string Mesh::why_down(const Host& host) const {
   const std::string name = ctx_.catalog.name_of(host.member->id);
@@ -74,12 +112,15 @@ void Mesh::report(StatusReport& report) const {
   std::array<std::vector<std::string>, 2> by_setting;  // hosts without and with encrypt: all
   if (ctx_.setup.has_engine)
     by_setting[ctx_.setup.overlay.encrypt_all ? 1 : 0].push_back(ctx_.setup.name);
+  RecordsByShortId present;
+  if (const MeshRecord* own = ctx_.catalog.mesh(ctx_.self())) present[ctx_.self().short_id()] = own;
   for (const Host& host : others) {
     const NodeId& id = host.member->id;
     const std::string name = ctx_.catalog.name_of(id);
     if (host.record != nullptr && !host.record->witness && host.member->state != MemberState::kLeft)
       by_setting[host.record->encrypts_all ? 1 : 0].push_back(name);
     if (!host.member->present()) continue;
+    if (host.record != nullptr) present[id.short_id()] = host.record;
     LinkEntry& entry = report.links.emplace_back(LinkEntry{id, name});
     entry.round_trip = host.member->rtt;
     entry.crosses_nat = ways_.of(id) == Way::kApart;
@@ -110,6 +151,7 @@ void Mesh::report(StatusReport& report) const {
     if (!awaited && ways_.fault.empty())
       report.warnings.push_back("the WireGuard tunnel to " + name + " is down: " + why_down(host));
   }
+  report_only_relays(ctx_.catalog, present, report);
   std::ranges::sort(report.links, {}, &LinkEntry::node);
   for (std::vector<std::string>& names : by_setting) std::ranges::sort(names);
   if (!by_setting[0].empty() && !by_setting[1].empty())
