@@ -4,6 +4,7 @@
 #include <csignal>
 #include <cstdio>
 #include <map>
+#include <set>
 
 #include "cli/registry_login.h"
 #include "cli/stack_adopt.h"
@@ -165,7 +166,8 @@ class Deployment {
                          : waited->second == condition || condition == Condition::kStarted))
       return {};
     waited_[service.key] = condition;
-    auto reached = wait_for_service(agent_, service.name, condition, lasts, deadline_);
+    auto reached = wait_for_service(agent_, service.name,
+                                    {condition, lasts, updated_.contains(&service), deadline_});
     if (!reached) return fail(reached.error());
     if (!before || !lasts) print_out("%s\n", reached->c_str());
     return {};
@@ -191,6 +193,7 @@ class Deployment {
       case ChangeKind::kUpdate:
         print_out("Updating %s %s\n", change.what.c_str(), change.name.c_str());
         put_ids(change);
+        updated_.insert(change.service);
         return said(agent_.ask(
             "POST", path + change.id + "/update?version=" + std::to_string(change.version),
             dump(change.body), AgentClient::kPatience, change.registry_auth));
@@ -232,6 +235,7 @@ class Deployment {
   const Stack& stack_;
   Deadline deadline_;
   std::map<std::string, Condition> waited_;  ///< by key
+  std::set<const compose::StackService*> updated_;
   std::map<std::string, std::string> made_;
 };
 

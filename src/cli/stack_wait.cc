@@ -7,6 +7,7 @@
 
 #include "api/json.h"
 #include "api/time_text.h"
+#include "cli/report.h"
 #include "cli/terminal.h"
 #include "io/http.h"
 #include "io/loop.h"
@@ -15,7 +16,10 @@ namespace kith {
 namespace {
 
 constexpr auto kLook = std::chrono::milliseconds(200);
+/// How long a task without a health check has to run.
 constexpr int64_t kLastsMs = 2000;
+/// The same if the task before it failed, and for any task that an update still monitors.
+constexpr int64_t kWatchedMs = 10'000;
 
 std::string text(const Json& object, const char* key) {
   const Json* found = member(object, key);
@@ -32,23 +36,29 @@ struct Progress {
   std::string trouble;          ///< of the last task that is not
   bool failing = false;         ///< that is an error, not a step on the way
   std::string paused;           ///< why its update goes no further
+  bool rolled_back = false;
+  std::string lacking;  ///< of a global service: why it does not run everywhere it should
 
   [[nodiscard]] bool done(compose::Condition condition) const {
     if (condition == compose::Condition::kCompleted) return ended.size() >= wanted && wanted > 0;
     std::set<std::string> all = there;
     all.insert(ended.begin(), ended.end());
-    return all.size() >= wanted;
+    return all.size() >= wanted && lacking.empty();
   }
 };
 
 /// By the clock of the host that runs it.
-bool lasted(const Json& task) {
+bool lasted(const Json& task, bool monitored) {
+  const bool checked = !text(task, "health").empty();
+  if (checked && !monitored) return true;
   const WallTime now = read_now().wall;
   const auto since = parse_time(text(task, "since"), now);
-  return since && now.ms - since->ms >= kLastsMs;
+  const bool watched = monitored || text(task, "failures") != "0";
+  return since && now.ms - since->ms >= (watched ? kWatchedMs : kLastsMs);
 }
 
-void count(const Json& task, const std::string& generation, bool lasts, Progress& out) {
+void count(const Json& task, const std::string& generation, bool lasts, bool monitored,
+           Progress& out) {
   const std::string slot = text(task, "slot");
   const std::string state = text(task, "state");
   const std::string health = text(task, "health");
@@ -57,7 +67,7 @@ void count(const Json& task, const std::string& generation, bool lasts, Progress
   if (present && state == "complete") {
     out.ended.insert(slot);
   } else if (present && state == "running" && text(task, "desired") == "running" &&
-             (health == "healthy" || (health.empty() && (!lasts || lasted(task))))) {
+             (health == "healthy" || health.empty()) && (!lasts || lasted(task, monitored))) {
     out.there.insert(slot);
   } else if (text(task, "desired") == "running" || state == "failed" || state == "rejected") {
     const std::string why = text(task, "error");
@@ -68,8 +78,18 @@ void count(const Json& task, const std::string& generation, bool lasts, Progress
   }
 }
 
-Result<Progress> look(const AgentClient& agent, const std::string& name,
-                      compose::Condition condition, bool lasts) {
+/// The replicas of a global service do not count hosts where it cannot run or has failed for good.
+Result<std::string> global_problem(const AgentClient& agent, const std::string& name) {
+  const auto services = ask_health(agent, false);
+  if (!services) return fail(services.error());
+  for (const Json& one : *services)
+    if (const std::string problem = text(one, "problem");
+        text(one, "name") == name && (problem == "waiting" || problem == "failed"))
+      return text(one, "reason");
+  return std::string();
+}
+
+Result<Progress> look(const AgentClient& agent, const std::string& name, const ServiceWait& wait) {
   const auto services = ask_list(agent, "/kith/v1/services");
   if (!services) return fail(services.error());
   const Json* service = nullptr;
@@ -80,13 +100,25 @@ Result<Progress> look(const AgentClient& agent, const std::string& name,
       ask_list(agent, "/kith/v1/tasks?service=" + percent_encode(text(*service, "id")));
   if (!tasks) return fail(tasks.error());
   Progress out;
-  const bool all = condition == compose::Condition::kCompleted;
+  const bool all = wait.condition == compose::Condition::kCompleted;
   const Json* desired = member(*service, all ? "total" : "desired");
   out.wanted = desired != nullptr && desired->is_number() ? desired->get<uint64_t>() : 0;
-  for (const Json& task : *tasks) count(task, text(*service, "generation"), lasts, out);
+  const std::string update = text(*service, "update");
+  const bool monitored =
+      wait.updated && update == "updating" && std::chrono::steady_clock::now() < wait.deadline;
+  for (const Json& task : *tasks)
+    count(task, text(*service, "generation"), wait.lasts, monitored, out);
   // A slot that is started again has not completed.
   std::erase_if(out.ended, [&](const std::string& slot) { return out.tried.contains(slot); });
-  if (text(*service, "update").ends_with("paused")) out.paused = text(*service, "update_message");
+  if (update.ends_with("paused")) out.paused = text(*service, "update_message");
+  out.rolled_back = update.starts_with("rollback");
+  if (text(*service, "mode") == "global" && out.done(wait.condition)) {
+    auto problem = global_problem(agent, name);
+    if (!problem) return fail(problem.error());
+    out.lacking = std::move(*problem);
+    if (!out.lacking.empty()) out.trouble = out.lacking;
+    out.failing |= !out.lacking.empty();
+  }
   return out;
 }
 
@@ -99,6 +131,7 @@ std::string reached(const std::string& name, const Progress& now, compose::Condi
 }
 
 std::string late(const std::string& name, const Progress& now, compose::Condition condition) {
+  if (!now.lacking.empty()) return name + ": still not running at the timeout. " + now.lacking;
   const bool end = condition == compose::Condition::kCompleted;
   return name + ": only " + std::to_string(end ? now.ended.size() : now.there.size()) + " of " +
          std::to_string(now.wanted) + (end ? " have completed" : " run") + " at the timeout" +
@@ -109,19 +142,25 @@ std::string late(const std::string& name, const Progress& now, compose::Conditio
 }  // namespace
 
 Result<std::string> wait_for_service(const AgentClient& agent, const std::string& name,
-                                     compose::Condition condition, bool lasts, Deadline deadline) {
+                                     const ServiceWait& wait) {
+  const compose::Condition condition = wait.condition;
   constexpr int kLooksForNone = 5;  // a service that is only just there may have no tasks yet
   std::string said;
   for (int looks = 1;; ++looks) {
-    const auto now = look(agent, name, condition, lasts);
+    const bool last = std::chrono::steady_clock::now() >= wait.deadline;
+    const auto now = look(agent, name, wait);
     if (!now) return fail(now.error());
+    if (wait.updated && !now->paused.empty()) return fail(name + ": " + now->paused);
+    if (wait.updated && now->rolled_back)
+      return fail(name + ": the update failed and is rolled back; `kith service ps " + name +
+                  "` shows why");
     if (now->done(condition) && (now->wanted > 0 || looks >= kLooksForNone))
       return reached(name, *now, condition);
     if (!now->paused.empty()) return fail(name + ": " + now->paused);
     if (condition == compose::Condition::kCompleted && now->failing && now->tried.empty())
       return fail(name + ": " + now->trouble +
                   ", and is not tried again; `docker service update --force " + name + "` does");
-    if (std::chrono::steady_clock::now() >= deadline) return fail(late(name, *now, condition));
+    if (last) return fail(late(name, *now, condition));
     if (now->failing && now->trouble != said) {
       said = now->trouble;
       print_out("%s: %s\n", name.c_str(), said.c_str());

@@ -10,13 +10,19 @@ namespace kith {
 
 using Deadline = std::chrono::steady_clock::time_point;
 
-/// Polls until the service's present generation is as far as `condition`: how far, for
-/// people.
-/// `lasts`: what has no health check counts as running once it has for 2 s, which what fails at its
-/// start does not. Fails with what holds it up: its update paused, or the time over.
+struct ServiceWait {
+  compose::Condition condition;
+  /// Tasks have to keep running for some seconds, to show that they do not fail at their start.
+  bool lasts;
+  /// The caller has just updated the service, so a rollback or a pause is its failure.
+  bool updated;
+  Deadline deadline;
+};
+
+/// Polls until the service's present generation meets the condition, and returns a line that says
+/// so. Fails if its update is paused or rolled back, or at the deadline.
 [[nodiscard]] Result<std::string> wait_for_service(const AgentClient& agent,
                                                    const std::string& name,
-                                                   compose::Condition condition, bool lasts,
-                                                   Deadline deadline);
+                                                   const ServiceWait& wait);
 
 }  // namespace kith

@@ -301,3 +301,23 @@ services:
     done = kith(lab, first, "deploy", "-f", "-", "--prune", "s", text="services: {db: {image: lab:1}}")
     assert "Removing service s_app" in done.stdout, done.stdout
     wait_for(lambda: lab["h2"].services() == ["s_db", "t_a", "u_a"], 5, "the second host knows")
+
+
+@case(hosts=1)
+def deploy_fails_when_what_it_deployed_does_not_stay_up(lab):
+    def deploy(name, *options, **service):
+        text = json.dumps({"services": {"a": {"image": lab.image, "restart": "always", "stop_grace_period": "1s", **service}}})
+        return kith(lab, lab["h1"], "deploy", "-f", "-", *options, name, text=text, check=False)
+
+    dies_soon = ["/lab/exit", "3", "3"]
+    for action, words in (("rollback", "the update failed and is rolled back"), ("pause", "update paused")):
+        settings = {"update_config": {"failure_action": action, "monitor": "9s"}}
+        assert deploy(action, deploy=settings).returncode == 0
+        done = deploy(action, deploy=settings, command=dies_soon)
+        assert done.returncode == 1 and f"{action}_a: {words}" in done.stderr, done
+    again = deploy("pause", "--timeout", "8", deploy=settings, command=dies_soon)
+    assert again.returncode == 1, again
+
+    nowhere = deploy("g", "--timeout", "3", deploy={"mode": "global", "placement": {"constraints": ["node.hostname==pi"]}})
+    assert nowhere.returncode == 1 and "No available host meets its constraints" in nowhere.stderr, nowhere
+    assert deploy("g", deploy={"mode": "global"}).stdout.endswith("g_a: 1/1 running\n")
