@@ -130,6 +130,8 @@ TEST_CASE("health: a crash every few minutes is a loop too, but a bad start is n
   }
   CHECK(world.first().problem == ServiceProblem::kCrashLoop);
   CHECK(world.first().reason.ends_with("(3 times in 15 min): out of memory."));
+  world.tasks[2].failures = 2;  // one of the restarts failed at once
+  CHECK(world.first().problem == ServiceProblem::kCrashLoop);
   SUBCASE("long ago") {
     world.tasks[3].since = {kNow.ms - 3'600'000};
   }
@@ -198,8 +200,15 @@ TEST_CASE("health: a task that failed stays a problem while the next host tries 
   SUBCASE("before it has a host") {
     next.state = TaskState::kPending;
     next.message = kUnscheduledMessage;
+    world.nodes[0].view.liveness = Liveness::kDead;  // a later task may have run there
+    CHECK(world.first().problem == ServiceProblem::kNone);
+    world.nodes[0].view.liveness = Liveness::kAlive;
   }
-  SUBCASE("on that host") {}
+  SUBCASE("on that host") {
+    next.term = last.term + 2;  // a later task ran on a host that is down
+    CHECK(world.first().problem == ServiceProblem::kNone);
+    next.term = last.term + 1;
+  }
   CHECK(world.first().state == ServiceState::kDown);
   CHECK(world.first().reason == "web.1 failed on ant and is restarting: no such image.");
 

@@ -70,36 +70,42 @@ class ReplicaJudge {
     }
     if (periodic()) return;
     if (task.failures >= kCrashLoopFailures && age(task) < kHealthyRun) return crashes(task);
-    // Only first failures count, so a service that failed quickly a few times at boot recovers.
-    const auto recent = std::ranges::count_if(tasks_, [&](const TaskRecord* other) {
-      return other->state == TaskState::kFailed && other->failures == 1 &&
-             other->generation == task.generation && age(*other) < kSlowCrashWindow;
-    });
-    if (std::cmp_greater_equal(recent, kCrashLoopFailures))
+    // One series of failures is no loop, so a service that failed a few times at boot recovers.
+    uint32_t recent = 0;
+    uint32_t series = 0;
+    for (const TaskRecord* other : tasks_) {
+      if (other->state != TaskState::kFailed || other->generation != task.generation ||
+          age(*other) >= kSlowCrashWindow)
+        continue;
+      ++recent;
+      if (other->failures == 1) ++series;
+    }
+    if (recent >= kCrashLoopFailures && series > 1)
       say(ServiceProblem::kCrashLoop, task,
           "keeps failing" + on(task) + " (" + std::to_string(recent) + " times in " +
               span_text(kSlowCrashWindow) + "): " + last_error());
   }
 
-  [[nodiscard]] const TaskRecord* last_ended() const {
+  [[nodiscard]] bool periodic() const {
     const auto last = std::ranges::find_if(
         tasks_, [](const TaskRecord* task) { return task->state > TaskState::kRunning; });
-    return last == tasks_.end() ? nullptr : *last;
-  }
-
-  [[nodiscard]] bool periodic() const {
-    const TaskRecord* last = last_ended();
-    return doc_.spec.restart.delay >= kShortestPeriod && last != nullptr &&
-           last->state == TaskState::kComplete;
+    return doc_.spec.restart.delay >= kShortestPeriod && last != tasks_.end() &&
+           (*last)->state == TaskState::kComplete;
   }
 
   /// The failed task that `task` replaces, or null. A replacement on another host starts with
   /// neither its error nor its count of failures.
   [[nodiscard]] const TaskRecord* failed_before(const TaskRecord& task) const {
-    const TaskRecord* last = last_ended();
-    const bool counts = last != nullptr && failed(*last) && last->generation == task.generation &&
-                        age(*last) < kSlowCrashWindow;
-    return counts ? last : nullptr;
+    const TaskRecord* last = nullptr;
+    for (const TaskRecord* other : tasks_)
+      if (other != &task && (last == nullptr || outranks(*other, *last))) last = other;
+    if (last == nullptr || !failed(*last) || last->generation != task.generation ||
+        age(*last) >= kSlowCrashWindow)
+      return nullptr;
+    // The task in between may be on a host that is down, and is then not listed.
+    if (task.message != kUnscheduledMessage) return last->term + 1 == task.term ? last : nullptr;
+    const auto node = nodes_.find(last->node);
+    return node != nodes_.end() && node->second->liveness != Liveness::kDead ? last : nullptr;
   }
 
   void judge_coming(const TaskRecord& task) {
