@@ -1,6 +1,7 @@
 """kith install, invite and uninstall, shutdowns and changed addresses, on hosts with real systemd."""
 
 import os
+from concurrent.futures import ThreadPoolExecutor
 
 import release
 from bare_host import attempt, download, installed, link_socket, make_deb, shell, shut_down, strip
@@ -210,6 +211,28 @@ def a_shutdown_fails_no_request_and_a_restart_moves_nothing(lab):
     wait_each_once(lab, "notes", 1, 60)
     assert host.docker("exec", *containers(lab, "notes"), "cat", "/data/f") == "kept\n"
     assert {node["availability"] for node in other.kith.get("/kith/v1/nodes")} == {"active"}
+
+
+@case(hosts=2, systemd=True, patient=True, seconds=300)
+def a_shutdown_hands_over_to_a_host_that_is_suspect(lab):
+    web(lab[0], "web", 1, "-p", "8080:80", "--label", "io.kith.rebalance=manual")
+    wait_known(lab, "web", 40)
+    (name,), = slots(lab, "web").values()
+    host, (other,) = lab[name], lab.others(name)
+    wait_for(lambda: ask_once(other, other.address, 8080, patience=1), 30, "the port answers", every=0.3)
+
+    def seen(key):
+        return {node["name"]: node[key] for node in host.kith.get("/kith/v1/nodes")}
+
+    with Client(other, other.address, 8080) as client, ThreadPoolExecutor() as pool:
+        other.systemctl("kill", "--kill-who=main", "--signal=STOP", "kith")
+        wait_for(lambda: seen("state")[other.name] == "suspect", 30, "the other host is suspect")
+        off = pool.submit(shut_down, host)
+        wait_for(lambda: seen("availability")[name] == "drain", 5, "the host is drained")
+        other.systemctl("kill", "--kill-who=main", "--signal=CONT", "kith")
+        off.result()
+        wait_each_once(lab, "web", 1, 30, [other])
+    assert not client.failures, (client.summary(), client.failures[:3])
 
 
 @case(hosts=2, agents=False, systemd=True, seconds=300)

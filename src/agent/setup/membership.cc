@@ -63,6 +63,12 @@ Status print_invitation(const std::string& config_path) {
   return {};
 }
 
+/// Of the answer to a request to leave.
+void print_warning(const Result<Json>& left) {
+  if (const std::string why = left ? text_of(member(*left, "warning")) : ""; !why.empty())
+    print("warning: " + why + ".\n", stderr);
+}
+
 /// Without an agent here, the other hosts would start second replicas of what kept running.
 Status leave(const std::string& socket) {
   print("Moving this host's tasks to the other hosts, for a minute at most.\n");
@@ -74,8 +80,7 @@ Status leave(const std::string& socket) {
   if (const Json* pinned = left ? member(*left, "pinned") : nullptr)
     for (const Json& slot : *pinned)
       print(text_of(&slot) + " is stopped, and waits for this host because its data is here.\n");
-  if (const std::string why = left ? text_of(member(*left, "warning")) : ""; !why.empty())
-    print("warning: " + why + ".\n", stderr);
+  print_warning(left);
   return {};
 }
 
@@ -123,12 +128,16 @@ Status hand_over_at_shutdown(const std::string& socket) {
   const auto nodes = ask_list(agent, "/kith/v1/nodes");
   if (!nodes) return fail(nodes.error());
   const auto takes_tasks = [](const Json& node) {
-    return !node.value("self", false) && text_of(member(node, "state")) == "ready" &&
+    const std::string state = text_of(member(node, "state"));
+    return !node.value("self", false) && !text_of(member(node, "engine")).empty() &&
+           (state == "ready" || state == "suspect" || state == "held down") &&
            text_of(member(node, "availability")) == "active";
   };
   if (std::none_of(nodes->begin(), nodes->end(), takes_tasks)) return {};
   const auto answer = agent.ask("POST", "/kith/v1/leave?shutdown=1", {}, AgentClient::kForEver);
-  return answer ? Status{} : fail(answer.error());
+  if (!answer) return fail(answer.error());
+  print_warning(parse_json(*answer));
+  return {};
 }
 
 }  // namespace
