@@ -12,6 +12,7 @@
 
 #include "api/json.h"
 #include "api/native/backup_api.h"
+#include "base/listed.h"
 #include "cli/commands.h"
 #include "cli/terminal.h"
 
@@ -93,12 +94,24 @@ Result<std::string> read_whole(const std::string& file) {
   return out;
 }
 
+void warn_of_unreachable_hosts(const AgentClient& agent) {
+  const auto nodes = ask_list(agent, "/kith/v1/nodes");
+  if (!nodes) return;
+  std::vector<std::string> down;
+  for (const Json& node : *nodes)
+    if (text_of(member(node, "state")) == "dead") down.push_back(text_of(member(node, "name")));
+  if (!down.empty())
+    print_err("kith: warning: this host cannot reach %s; the backup may lack changes made there\n",
+              listed(down).c_str());
+}
+
 }  // namespace
 
 int backup_to(const AgentClient& agent, const std::string& file) {
   const auto line = file == "-" ? download(agent, stdout, "the backup cannot be written")
                                 : download_to_file(agent, file);
   if (!line) return fail_with(line.error().message);
+  warn_of_unreachable_hosts(agent);
   if (file == "-") return 0;
   const auto header = parse_json(*line);
   const Json* count = header ? member(*header, "documents") : nullptr;

@@ -43,9 +43,10 @@ Result<std::vector<Target>> targets(const AgentClient& agent,
                   is_true(member(node, "self"))};
     const bool named = unknown.erase(target.name) + unknown.erase(target.id) > 0;
     const std::string state = text_of(member(node, "state"));
-    const bool has_docker = state == "engine down" || !text_of(member(node, "engine")).empty();
-    const bool wanted = names.empty() ? has_docker && state != "left" : named;
-    if (!named && state == "dead") target.skipped = "it is down";
+    const bool wanted = names.empty() ? state != "witness" && state != "left" : named;
+    // It may be a witness, which the state of a host that does not answer does not show.
+    const bool unknown_kind = state == "suspect" && text_of(member(node, "engine")).empty();
+    if (!named && (state == "dead" || unknown_kind)) target.skipped = "it is down";
     if (!named && state == "engine down") target.skipped = "its Docker is down";
     if (wanted || target.self) out.push_back(std::move(target));
   }

@@ -165,6 +165,10 @@ int show_logs(const AgentClient& agent, const std::string& name, const LogChoice
   if (!choice.tail.empty()) target += "&tail=" + percent_encode(choice.tail);
   LogPrinter printer(agent, choice.timestamps, of_slot ? name : std::string());
   printer.know(*tasks);
+  // Only a service's own list has its tasks on hosts that are down.
+  const std::string service = task == nullptr ? name : text(*task, "service");
+  if (const auto all = ask_list(agent, "/kith/v1/tasks?service=" + percent_encode(service)))
+    printer.know(*all);
   // A terminal's log comes without frames and needs no taking apart.
   std::optional<LogCutter> cutter;
   const auto status = agent.read(target, [&](ByteView bytes) {

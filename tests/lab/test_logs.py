@@ -5,7 +5,7 @@ import re
 import subprocess
 import time
 
-from cases import case, create, wait_each_once, wait_known
+from cases import case, create, down, wait_each_once, wait_known
 from lab import wait_for
 
 COUNT = 'i=0; while [ $i -lt %d ]; do i=$((i+1)); echo "line $i"; done; echo done >&2; trap "exit 0" TERM; sleep 2147483647 & wait'
@@ -252,3 +252,17 @@ def what_passes_between_hosts_is_whole_and_leaves_nothing(lab):
         quiet.wait()
     assert lab["h1"].kith_docker("service", "logs", "web", check=False).returncode == 0
     wait_for(lambda: all(now <= then + 2 for now, then in zip(descriptors(), before)), 10, f"no more descriptors than before: {before}")
+
+
+@case(hosts=2)
+def a_host_that_is_down_is_named_in_logs_and_backups(lab):
+    first = lab["h1"]
+    create(first, "db", 1, options=("--constraint", "node.hostname==h2"))
+    wait_known(lab, "db", 20)
+    lab.cut("h2")
+    wait_for(lambda: down(first, "h2"), 30, "h2 is down")
+    for done in (first.cli("logs", "db", check=False), first.cli("logs", "db.1", check=False),
+                 first.kith_docker("service", "logs", "db", check=False)):
+        assert re.fullmatch(r"db\.1\S*@h2 +\| .*node h2 is unreachable.*\n", done.stdout + done.stderr), done
+    done = first.cli("backup", os.path.join(lab.dir, "backup"), check=False)
+    assert done.returncode == 0 and "cannot reach h2" in done.stderr, done

@@ -112,8 +112,24 @@ class LogStreams::Stream {
         read_node(task.node);
       }
     }
+    if (first_look_ && reach_ == Reach::kCluster) read_lost(tasks);
     first_look_ = false;
     finish_if_over();
+  }
+
+  /// Tasks that ran on a host that is down are only in the history. Asking it tells the reader that
+  /// their logs are missing.
+  void read_lost(const std::vector<TaskRecord>& listed) {
+    const NodeId self = owner_.cluster_.self();
+    std::set<NodeId> hosts;
+    for (const TaskRecord& task : owner_.cluster_.history())
+      if (task.node != self && mine(task, query_) && has_spoken(task) &&
+          task.state <= TaskState::kRunning && told_of_[task.node].insert(task.id).second) {
+        running_of_[task.node].insert(task.id);
+        hosts.insert(task.node);
+      }
+    if (!hosts.empty()) learn(listed);
+    for (const NodeId& host : hosts) read_node(host);
   }
 
   /// Passes on what waits for tasks that have become known, and forgets those that nobody knows any
