@@ -4,6 +4,7 @@ import os
 import re
 import subprocess
 import time
+from pathlib import Path
 
 from cases import case, create, down, wait_each_once, wait_known
 from lab import wait_for
@@ -266,3 +267,15 @@ def a_host_that_is_down_is_named_in_logs_and_backups(lab):
         assert re.fullmatch(r"db\.1\S*@h2 +\| .*node h2 is unreachable.*\n", done.stdout + done.stderr), done
     done = first.cli("backup", os.path.join(lab.dir, "backup"), check=False)
     assert done.returncode == 0 and "cannot reach h2" in done.stderr, done
+
+    heard = Path(lab.dir, "heard")
+    with heard.open("w") as out:
+        reader = first.spawn(first.binary, "--socket", first.kith_socket, "logs", "-f", "--tail", "0", "db", stdout=out, stderr=out)
+    try:
+        wait_for(lambda: "unreachable" in heard.read_text(), 10, "the follower is told")
+        lab["h2"].docker("exec", lab["h2"].engine.containers("db")[0]["Id"], "sh", "-c", "echo meanwhile > /proc/1/fd/1")
+        lab.heal("h2")
+        wait_for(lambda: "meanwhile" in heard.read_text(), 30, "what it logged meanwhile arrives")
+    finally:
+        reader.kill()
+        reader.wait()

@@ -129,7 +129,10 @@ class LogStreams::Stream {
         hosts.insert(task.node);
       }
     if (!hosts.empty()) learn(listed);
-    for (const NodeId& host : hosts) read_node(host);
+    for (const NodeId& host : hosts) {
+      read_node(host);
+      sources_[host.docker_id()].late = true;  // `tail` would drop what it logs until it is back
+    }
   }
 
   /// Passes on what waits for tasks that have become known, and forgets those that nobody knows any
