@@ -117,6 +117,7 @@ Status add_logins(StackPlan& plan) {
     if (change.kind == ChangeKind::kKeep && job) continue;
     if (change.kind == ChangeKind::kKeep) {
       change.kind = ChangeKind::kUpdate;
+      change.only_login = true;
       change.lines = {"its registry credentials are updated"};
     }
     change.registry_auth = std::move(*login);
@@ -193,7 +194,7 @@ class Deployment {
       case ChangeKind::kUpdate:
         print_out("Updating %s %s\n", change.what.c_str(), change.name.c_str());
         put_ids(change);
-        updated_.insert(change.service);
+        if (!change.only_login) updated_.insert(change.service);
         return said(agent_.ask(
             "POST", path + change.id + "/update?version=" + std::to_string(change.version),
             dump(change.body), AgentClient::kPatience, change.registry_auth));

@@ -27,6 +27,7 @@ struct Change {
   const compose::StackService* service = nullptr;  ///< of the stack that the plan is of
   /// Of a service: the VOLUME paths of its image. Nothing if no host has the image yet.
   std::optional<std::vector<std::string>> image_volumes = {};
+  bool only_login = false;  ///< an update that changes nothing but `registry_auth`
 };
 
 /// Everything that deploying a stack would do, in its order: networks, secrets, configs, services

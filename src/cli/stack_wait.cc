@@ -47,17 +47,41 @@ struct Progress {
   }
 };
 
-/// By the clock of the host that runs it.
-bool lasted(const Json& task, bool monitored) {
-  const bool checked = !text(task, "health").empty();
-  if (checked && !monitored) return true;
-  const WallTime now = read_now().wall;
-  const auto since = parse_time(text(task, "since"), now);
-  const bool watched = monitored || text(task, "failures") != "0";
-  return since && now.ms - since->ms >= (watched ? kWatchedMs : kLastsMs);
-}
+/// Says which running tasks have run for long enough, by the clocks of their hosts.
+class Probation {
+ public:
+  /// `tasks` are by slot, the newest first. `updating`: the caller's update is in progress.
+  Probation(const Json& tasks, const ServiceWait& wait, bool updating)
+      : wanted_(wait.lasts),
+        overdue_(std::chrono::steady_clock::now() >= wait.deadline),
+        monitored_(updating && !overdue_) {
+    for (const Json& task : tasks)
+      if (text(task, "desired") != "running")
+        last_failed_.try_emplace(text(task, "slot"), !text(task, "error").empty());
+  }
 
-void count(const Json& task, const std::string& generation, bool lasts, bool monitored,
+  [[nodiscard]] bool passed(const Json& task) const {
+    if (!wanted_ || (!text(task, "health").empty() && !monitored_)) return true;
+    const WallTime now = read_now().wall;
+    const auto since = parse_time(text(task, "since"), now);
+    return since && now.ms - since->ms >= (monitored_ || doubted(task) ? kWatchedMs : kLastsMs);
+  }
+
+ private:
+  /// `failures` counts successful exits too. One failure is no reason to miss the deadline.
+  [[nodiscard]] bool doubted(const Json& task) const {
+    const auto last = last_failed_.find(text(task, "slot"));
+    return last != last_failed_.end() && last->second &&
+           task.value("failures", 0U) > (overdue_ ? 1U : 0U);
+  }
+
+  bool wanted_;
+  bool overdue_;
+  bool monitored_;
+  std::map<std::string, bool> last_failed_;  ///< by slot
+};
+
+void count(const Json& task, const std::string& generation, const Probation& probation,
            Progress& out) {
   const std::string slot = text(task, "slot");
   const std::string state = text(task, "state");
@@ -67,7 +91,7 @@ void count(const Json& task, const std::string& generation, bool lasts, bool mon
   if (present && state == "complete") {
     out.ended.insert(slot);
   } else if (present && state == "running" && text(task, "desired") == "running" &&
-             (health == "healthy" || health.empty()) && (!lasts || lasted(task, monitored))) {
+             (health == "healthy" || health.empty()) && probation.passed(task)) {
     out.there.insert(slot);
   } else if (text(task, "desired") == "running" || state == "failed" || state == "rejected") {
     const std::string why = text(task, "error");
@@ -84,7 +108,8 @@ Result<std::string> global_problem(const AgentClient& agent, const std::string& 
   if (!services) return fail(services.error());
   for (const Json& one : *services)
     if (const std::string problem = text(one, "problem");
-        text(one, "name") == name && (problem == "waiting" || problem == "failed"))
+        text(one, "name") == name &&
+        (problem == "failed" || (problem == "waiting" && text(one, "state") == "down")))
       return text(one, "reason");
   return std::string();
 }
@@ -104,10 +129,8 @@ Result<Progress> look(const AgentClient& agent, const std::string& name, const S
   const Json* desired = member(*service, all ? "total" : "desired");
   out.wanted = desired != nullptr && desired->is_number() ? desired->get<uint64_t>() : 0;
   const std::string update = text(*service, "update");
-  const bool monitored =
-      wait.updated && update == "updating" && std::chrono::steady_clock::now() < wait.deadline;
-  for (const Json& task : *tasks)
-    count(task, text(*service, "generation"), wait.lasts, monitored, out);
+  const Probation probation(*tasks, wait, wait.updated && update == "updating");
+  for (const Json& task : *tasks) count(task, text(*service, "generation"), probation, out);
   // A slot that is started again has not completed.
   std::erase_if(out.ended, [&](const std::string& slot) { return out.tried.contains(slot); });
   if (update.ends_with("paused")) out.paused = text(*service, "update_message");

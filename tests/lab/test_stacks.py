@@ -321,3 +321,9 @@ def deploy_fails_when_what_it_deployed_does_not_stay_up(lab):
     nowhere = deploy("g", "--timeout", "3", deploy={"mode": "global", "placement": {"constraints": ["node.hostname==pi"]}})
     assert nowhere.returncode == 1 and "No available host meets its constraints" in nowhere.stderr, nowhere
     assert deploy("g", deploy={"mode": "global"}).stdout.endswith("g_a: 1/1 running\n")
+
+    # A command that succeeds and is run again has not failed.
+    periodic = {"command": ["/lab/exit", "0", "4"], "deploy": {"restart_policy": {"delay": "1s"}}}
+    assert deploy("p", **periodic).returncode == 0
+    wait_for(lambda: any(task["failures"] > 1 for task in lab["h1"].kith.get("/kith/v1/tasks") if task["service"] == "p_a"), 30)
+    assert deploy("p", "--timeout", "20", **periodic).returncode == 0
