@@ -1,4 +1,4 @@
-# Services that share settings, and a volume of a file server.
+# Services that share settings and a volume on a file server.
 x-common: &common
   environment: &env {PUID: 1000, PGID: 1000, TZ: "${TZ:-Etc/UTC}", UMASK: "002"}
   restart: unless-stopped

@@ -1,4 +1,4 @@
-# Cameras: shared memory, a memory disk, an accelerator, and fewer fences.
+# A camera recorder: privileged, with shared memory, a tmpfs and an accelerator.
 services:
   frigate:
     image: ${FRIGATE_IMAGE:-ghcr.io/blakeblackshear/frigate:0.14.1}

@@ -1,4 +1,4 @@
-# A forge with its database; an update waits until the new one answers.
+# A Git server with its database. An update waits for the health check.
 services:
   gitea:
     image: ${GITEA_IMAGE:-gitea/gitea:1.22}

@@ -1,4 +1,4 @@
-# Home automation at the host's own network, with a radio stick, and a broker beside it.
+# Home automation with host networking, a Zigbee device and an MQTT broker.
 services:
   homeassistant:
     image: ${HOMEASSISTANT_IMAGE:-ghcr.io/home-assistant/home-assistant:2024.9}

@@ -1,4 +1,4 @@
-# Photos: a server, a worker that needs memory shared, a cache and a database.
+# A photo library: a server, a worker that needs shared memory, a cache and a database.
 x-environment: &environment
   DB_HOSTNAME: immich_database
   DB_USERNAME: postgres

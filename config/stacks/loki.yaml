@@ -1,4 +1,4 @@
-# Logs: a reader on every host, and where they go.
+# A log store, and a collector on every host.
 services:
   loki:
     image: ${LOKI_IMAGE:-grafana/loki:3.1.1}

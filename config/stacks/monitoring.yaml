@@ -1,4 +1,4 @@
-# An agent on every host, what gathers from them, and what draws it.
+# Metrics exporters on every host, Prometheus and Grafana.
 services:
   node-exporter:
     image: ${NODE_EXPORTER_IMAGE:-prom/node-exporter:v1.8.2}

@@ -1,5 +1,4 @@
-# An application of four parts that share their settings. Two share a folder: with more than one host, name it in both,
-# `placement: {constraints: [node.hostname == nas]}`.
+# Four services with shared settings. Two of them share a folder, so kith runs those on one host.
 x-app: &app
   image: ${NEXTCLOUD_IMAGE:-nextcloud:29-apache}
   env_file: [./files/nextcloud.env]

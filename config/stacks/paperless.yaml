@@ -1,4 +1,4 @@
-# Documents; what reads office files is switched on with --profile office and OFFICE=1.
+# A document archive. Enable the converters for office files with --profile office and OFFICE=1.
 services:
   broker:
     image: ${REDIS_IMAGE:-redis:7-alpine}

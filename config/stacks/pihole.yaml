@@ -1,4 +1,4 @@
-# A name server on two hosts at most one each, over UDP and TCP.
+# A DNS server with two replicas on different hosts.
 services:
   pihole:
     image: ${PIHOLE_IMAGE:-pihole/pihole:2024.07.0}
@@ -10,7 +10,7 @@ services:
     cap_add: [NET_ADMIN]
     dns: [127.0.0.1, 1.1.1.1]
     ports:
-      # Of every host: with mode host Docker would listen at each address, those of kith's own name server too.
+      # Ingress ports, which answer on every host.
       - 53:53/tcp
       - 53:53/udp
       - {target: 80, published: 8084, mode: host}

@@ -1,4 +1,4 @@
-# A database whose data stay on one host (a bind mount pins it), and a page to look into it.
+# A database that a bind mount pins to one host, and a web interface for it.
 services:
   db:
     image: ${POSTGRES_IMAGE:-postgres:16}

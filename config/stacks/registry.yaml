@@ -1,4 +1,4 @@
-# A registry of one's own: configured by a file and guarded by another, HTPASSWD_FILE, made by `htpasswd -Bbn NAME PASSWORD`.
+# A private registry. Create its HTPASSWD_FILE with `htpasswd -Bbn NAME PASSWORD`.
 services:
   registry:
     image: ${REGISTRY_IMAGE:-registry:2}

@@ -1,4 +1,4 @@
-# A site of three copies that is updated one by one, spread over zones, and answers at every host.
+# A website with three replicas, spread over zones and updated one at a time. Its port answers on every host.
 services:
   web:
     image: ${NGINX_IMAGE:-nginx:1.27-alpine}

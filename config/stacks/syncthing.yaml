@@ -1,4 +1,4 @@
-# One on every host, each under its host's name, at the host's own network.
+# One task on every host, with that host's name and host networking.
 services:
   syncthing:
     image: ${SYNCTHING_IMAGE:-syncthing/syncthing:1.27}

@@ -1,4 +1,4 @@
-# Small things with narrow rights.
+# An uptime monitor, and a notification server with few privileges.
 services:
   kuma:
     image: ${KUMA_IMAGE:-louislam/uptime-kuma:1}

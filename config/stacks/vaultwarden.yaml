@@ -1,4 +1,4 @@
-# A password store; before it starts, a step prepares its data and ends.
+# A password manager. A one-shot service prepares its data folder first.
 services:
   prepare:
     image: ${BUSYBOX_IMAGE:-busybox:1.36}

@@ -1,4 +1,4 @@
-# A tunnel into the house: it makes a network device, and forwards.
+# A VPN server, which creates a network interface and forwards packets.
 services:
   wireguard:
     image: ${WIREGUARD_IMAGE:-lscr.io/linuxserver/wireguard:1.0.20210914}
