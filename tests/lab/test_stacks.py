@@ -54,7 +54,7 @@ def environment(lab, host):
     out = {"KITH_SOCKET": host.kith_socket, "DATA": folder, "MEDIA": f"{folder}/media", "ROOT": f"{folder}/root", "PASSWORD_FILE": password,
            "GPU": "/dev/null", "CORAL": "/dev/null", "ZIGBEE": "/dev/null", "TUN": "/dev/null", "KMSG": "/dev/null",
            "SHARE_TYPE": "tmpfs", "SHARE_OPTIONS": "size=1m", "SHARE_DEVICE": "tmpfs", "NEXTCLOUD_CRON": "/lab/term", "PROPAGATION": "rprivate",
-           "PRIVILEGED": str(getattr(lab, "privileged", False)).lower()}
+           "FLOATING_IP": f"{lab.subnet}.200", "PRIVILEGED": str(getattr(lab, "privileged", False)).lower()}
     for path in glob.glob(os.path.join(STACKS, "*.yaml")):
         with open(path) as file:
             out |= {line.split("${")[1].split(":-")[0]: IMAGE for line in file if "image: ${" in line}
