@@ -8,6 +8,7 @@
 #include "api/json.h"
 #include "api/lookup.h"
 #include "api/time_text.h"
+#include "api/validate/posted_json.h"
 #include "base/ipv4.h"
 #include "overlay/plan/address_plan.h"
 #include "overlay/vxlan/engine_networks.h"
@@ -17,16 +18,6 @@ namespace kith {
 namespace {
 
 constexpr size_t kMaxNetworkName = 63;
-
-tl::unexpected<ApiError> invalid(const std::string& words) {
-  return refuse(400, "rpc error: code = InvalidArgument desc = " + words);
-}
-
-const Json& at(const Json& object, const char* key) {
-  static const Json kNull;
-  const Json* found = member(object, key);
-  return found == nullptr ? kNull : *found;
-}
 
 bool is_true(const Json& value) {
   return value.is_boolean() && value.get<bool>();
@@ -129,7 +120,7 @@ Json network_object(const NetworkEntry& network, bool whole) {
   return out;
 }
 
-Answer<void> check_name(const std::string& name) {
+Answer<void> check_network_name(const std::string& name) {
   const auto plain = [](char c) { return std::isalnum(static_cast<unsigned char>(c)) != 0; };
   const bool good = !name.empty() && name.size() <= kMaxNetworkName && plain(name.front()) &&
                     std::ranges::all_of(
@@ -306,7 +297,7 @@ Answer<NewNetwork> parse_new_network(std::string_view body) {
   if (!json) return refuse(400, json.error().message);
   NewNetwork out;
   out.name = text_of(member(*json, "Name"));
-  if (auto good = check_name(out.name); !good) return tl::unexpected(good.error());
+  if (auto good = check_network_name(out.name); !good) return tl::unexpected(good.error());
   const std::string driver = text_of(member(*json, "Driver"));
   if (driver == "macvlan" || driver == "ipvlan")
     out.lan = LanSettings{driver, text_of(member(at(*json, "ConfigFrom"), "Network"))};

@@ -14,15 +14,11 @@
 #include "api/native/backup_api.h"
 #include "base/listed.h"
 #include "cli/commands.h"
+#include "cli/report.h"
 #include "cli/terminal.h"
 
 namespace kith {
 namespace {
-
-int fail_with(const std::string& words) {
-  print_err("kith: %s\n", words.c_str());
-  return 1;
-}
 
 std::string because(const std::string& file) {
   return file + ": " + std::strerror(errno);

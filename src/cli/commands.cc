@@ -8,6 +8,7 @@
 
 #include "api/json.h"
 #include "api/time_text.h"
+#include "cli/json_path.h"
 #include "cli/report.h"
 #include "cli/table.h"
 #include "cli/terminal.h"
@@ -23,14 +24,8 @@ constexpr size_t kErrorWidth = 60;
 // The agent's answer, or the exit status.
 tl::expected<Json, int> fetch(const AgentClient& agent, const std::string& target) {
   auto answer = ask_json(agent, target);
-  if (!answer) return tl::unexpected(report_failure(answer.error()));
+  if (!answer) return tl::unexpected(fail_with(answer.error()));
   return std::move(*answer);
-}
-
-std::string text(const Json& object, const char* key) {
-  const Json* value = member(object, key);
-  if (value == nullptr || value->is_null()) return {};
-  return value->is_string() ? value->get<std::string>() : dump(*value);
 }
 
 std::string short_id(const Json& object, const char* key, Format format) {
@@ -93,7 +88,7 @@ int remove_nodes(const AgentClient& agent, const std::vector<std::string>& names
       Error& error = answer.error();
       if (error.message.ends_with("can't be removed"))
         error.message += ": stop its agent (`kith leave` there) first, or ban it with --force";
-      worst = report_failure(answer.error());
+      worst = fail_with(answer.error());
     }
   }
   return worst;
@@ -202,7 +197,7 @@ int show_events(const AgentClient& agent, bool follow, const std::string& since,
     std::fflush(stdout);
   };
   const auto status = agent.follow(target, show);
-  return status ? 0 : report_failure(status.error());
+  return status ? 0 : fail_with(status.error());
 }
 
 /// Slots that a host which left was the home of.
@@ -228,7 +223,7 @@ int leave_cluster(const AgentClient& agent, const LeaveOptions& options) {
         "ps`.\n");
   // Containers have their grace periods.
   const auto answer = agent.ask("POST", target, {}, AgentClient::kForEver);
-  if (!answer) return report_failure(answer.error());
+  if (!answer) return fail_with(answer.error());
   print("This host has left the cluster");
   if (options.clean) print(". The kith binary, its configuration and all volumes remain");
   print(". Run `systemctl disable kith`, or it joins again at the next boot.\n");
@@ -237,7 +232,7 @@ int leave_cluster(const AgentClient& agent, const LeaveOptions& options) {
   if (pinned != nullptr && !options.keep_running) print_waiting(*pinned);
   if (const std::string why = left ? text_of(member(*left, "warning")) : "";
       !why.empty() && !options.keep_running)
-    return report_failure({ErrorCode::kFailed, why});
+    return fail_with({ErrorCode::kFailed, why});
   return 0;
 }
 

@@ -121,7 +121,7 @@ void warn_of_missed(const std::vector<std::string>& hosts, const std::string& ar
 
 int list_conflicts(const AgentClient& agent, Format format) {
   const auto conflicts = ask_list(agent, "/kith/v1/conflicts");
-  if (!conflicts) return report_failure(conflicts.error());
+  if (!conflicts) return fail_with(conflicts.error());
   if (format == Format::kJson) return report_json(*conflicts);
   if (conflicts->empty()) print("No conflicts.\n");
   for (const Json& conflict : *conflicts) {
@@ -136,32 +136,32 @@ int list_conflicts(const AgentClient& agent, Format format) {
 }
 
 int restore_overwritten(const AgentClient& agent, const std::string& id) {
-  if (id.empty()) return report_failure({ErrorCode::kInvalid, "name a conflict by its ID"});
+  if (id.empty()) return fail_with({ErrorCode::kInvalid, "name a conflict by its ID"});
   const auto conflict = ask_json(agent, conflict_path(id));
-  if (!conflict) return report_failure(conflict.error());
+  if (!conflict) return fail_with(conflict.error());
   const auto nodes = ask_list(agent, "/kith/v1/nodes");
-  if (!nodes) return report_failure(nodes.error());
+  if (!nodes) return fail_with(nodes.error());
   const std::string full_id = text_at(*conflict, "id");
   if (const auto done = agent.ask("POST", conflict_path(full_id) + "/restore"); !done)
-    return report_failure(done.error());
+    return fail_with(done.error());
   print(one_line("Restored " + text_at(*conflict, "key") + " as it was changed on " +
                      text_at(*conflict, "lost_author") + ".",
                  0, Format::kFullTable) +
         "\n");
   std::vector<std::string> missed;
   if (const auto found = dismiss_everywhere(agent, *nodes, full_id, missed); !found)
-    return report_failure(found.error());
+    return fail_with(found.error());
   warn_of_missed(missed, full_id);
   return 0;
 }
 
 int dismiss_overwritten(const AgentClient& agent, std::vector<std::string> ids, bool all) {
   if (!all && (ids.empty() || std::ranges::count(ids, "") != 0))
-    return report_failure({ErrorCode::kInvalid, "name conflicts by their IDs, or add --all"});
+    return fail_with({ErrorCode::kInvalid, "name conflicts by their IDs, or add --all"});
   const auto conflicts = ask_list(agent, "/kith/v1/conflicts");
-  if (!conflicts) return report_failure(conflicts.error());
+  if (!conflicts) return fail_with(conflicts.error());
   const auto nodes = ask_list(agent, "/kith/v1/nodes");
-  if (!nodes) return report_failure(nodes.error());
+  if (!nodes) return fail_with(nodes.error());
   if (all)
     for (const Json& conflict : *conflicts)
       if (!is_kept_copy(conflict)) ids.push_back(text_at(conflict, "id"));
@@ -174,11 +174,11 @@ int dismiss_overwritten(const AgentClient& agent, std::vector<std::string> ids, 
     if (found && *found)
       print(id + "\n");
     else if (found)
-      worst = report_failure(
-          {ErrorCode::kNotFound,
-           "conflict " + id + " not found; list the conflicts with `kith conflicts`"});
+      worst =
+          fail_with({ErrorCode::kNotFound,
+                     "conflict " + id + " not found; list the conflicts with `kith conflicts`"});
     else
-      worst = report_failure(found.error());
+      worst = fail_with(found.error());
   }
   warn_of_missed(missed, ids.size() == 1 ? ids.front() : "ID");
   return worst;

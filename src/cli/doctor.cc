@@ -36,10 +36,6 @@ struct Check {
   [[nodiscard]] const char* verdict() const { return note ? "note" : good ? "ok" : "FAULT"; }
 };
 
-std::string text(const Json& object, const char* key) {
-  return text_of(member(object, key));
-}
-
 void check_node(const Json& node, std::vector<Check>& out) {
   const std::string name = text(node, "name");
   const std::string state = text(node, "state");

@@ -92,16 +92,16 @@ std::vector<std::pair<bool, std::string>> replicas_of(const Json& tasks) {
 int explain_service(const AgentClient& agent, const std::string& name, Format format) {
   // This resolves a name, an id or a prefix of one as Docker does.
   const auto inspected = ask_json(agent, "/services/" + percent_encode(name));
-  if (!inspected) return report_failure(inspected.error());
+  if (!inspected) return fail_with(inspected.error());
   const std::string id = text_at(*inspected, "ID");
   const auto tasks = ask_list(agent, "/kith/v1/tasks?service=" + percent_encode(id));
-  if (!tasks) return report_failure(tasks.error());
+  if (!tasks) return fail_with(tasks.error());
   const auto services = ask_health(agent, true);
-  if (!services) return report_failure(services.error());
+  if (!services) return fail_with(services.error());
   const auto service =
       std::ranges::find_if(*services, [&](const Json& one) { return text_at(one, "id") == id; });
   if (service == services->end())
-    return report_failure({ErrorCode::kNotFound, "service " + name + " not found"});
+    return fail_with({ErrorCode::kNotFound, "service " + name + " not found"});
 
   const bool json = format == Format::kJson;
   if (!json) print_service(*service);
@@ -115,7 +115,7 @@ int explain_service(const AgentClient& agent, const std::string& name, Format fo
     auto story = ask_json(agent, "/kith/v1/explain/" + percent_encode(slot));
     // The agent refuses a slot that is no longer placed, such as that of a drained host.
     if (!story && story.error().code == ErrorCode::kRefused) continue;
-    if (!story) return report_failure(story.error());
+    if (!story) return fail_with(story.error());
     if (!json && stories.empty()) print("\n");
     if (!json) print_replica(*story, slot, runs);
     stories.push_back(std::move(*story));
@@ -127,11 +127,11 @@ int explain_service(const AgentClient& agent, const std::string& name, Format fo
 
 int show_explanation(const AgentClient& agent, const std::string& name, Format format) {
   if (name.empty())
-    return report_failure(
+    return fail_with(
         {ErrorCode::kInvalid, "name a service, such as web, or a replica, such as web.2"});
   if (name.find('.') == std::string::npos) return explain_service(agent, name, format);
   const auto story = ask_json(agent, "/kith/v1/explain/" + percent_encode(name));
-  if (!story) return report_failure(story.error());
+  if (!story) return fail_with(story.error());
   if (format == Format::kJson) return report_json(*story);
   print_replica(*story, name, false);
   return 0;

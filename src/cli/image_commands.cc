@@ -7,16 +7,12 @@
 
 #include "api/json.h"
 #include "cli/commands.h"
+#include "cli/report.h"
 #include "cli/terminal.h"
 #include "io/http.h"
 
 namespace kith {
 namespace {
-
-int fail_with(const std::string& words) {
-  print_err("kith: %s\n", words.c_str());
-  return 1;
-}
 
 bool is_true(const Json* value) {
   return value != nullptr && value->is_boolean() && value->get<bool>();

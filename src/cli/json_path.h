@@ -22,6 +22,13 @@ namespace kith {
   return text_of(member(object, key));
 }
 
+/// Like `text_at`, but a value that is neither a string nor null is given as JSON.
+[[nodiscard]] inline std::string text(const Json& object, const char* key) {
+  const Json* value = member(object, key);
+  if (value == nullptr || value->is_null()) return {};
+  return value->is_string() ? value->get<std::string>() : dump(*value);
+}
+
 /// Of two mount targets.
 [[nodiscard]] inline bool same_path(std::string_view a, std::string_view b) {
   for (std::string_view* path : {&a, &b})

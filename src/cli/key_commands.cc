@@ -8,6 +8,7 @@
 
 #include "api/json.h"
 #include "cli/commands.h"
+#include "cli/report.h"
 #include "cli/table.h"
 #include "cli/terminal.h"
 #include "io/http.h"
@@ -15,14 +16,9 @@
 namespace kith {
 namespace {
 
-constexpr auto kLook = std::chrono::milliseconds(200);
+constexpr auto kKeyPoll = std::chrono::milliseconds(200);
 constexpr int kLooksForPrimary = 150;  ///< 30 s
 constexpr int kLooksForEnd = 15;       ///< 3 s of them with it as the primary
-
-int fail_with(const Error& error) {
-  print_err("kith: %s\n", error.message.c_str());
-  return 1;
-}
 
 std::string names(const Json& list) {
   std::string out;
@@ -50,15 +46,15 @@ std::string use_of(const Json& key) {
 }
 
 /// How far a rotation to key `id` has come.
-struct Progress {
+struct KeyProgress {
   bool primary = false;
   bool alone = false;     ///< no other key is on its way out
   std::string lacking;    ///< who has not said to have it
   std::string needed_by;  ///< who may have none but an older one
 };
 
-Progress progress_of(const Json& keys, const std::string& id) {
-  Progress out;
+KeyProgress progress_of(const Json& keys, const std::string& id) {
+  KeyProgress out;
   bool leaving = false;
   for (const Json& key : keys) {
     if (key["id"] == id) {
@@ -124,14 +120,14 @@ int rotate_keys(const AgentClient& agent) {
   const auto answer = agent.ask("POST", "/kith/v1/keys/rotate");
   if (const int status = print_id(answer); status != 0) return status;
   const std::string id = text_of(member(*parse_json(*answer), "id"));
-  Progress now;
+  KeyProgress now;
   for (int look = 0, since = 0; look < kLooksForPrimary && since < kLooksForEnd; ++look) {
     const auto keys = keys_of(agent);
     if (!keys) return fail_with(keys.error());
     now = progress_of(*keys, id);
     if (now.alone) break;
     if (now.primary) ++since;
-    std::this_thread::sleep_for(kLook);
+    std::this_thread::sleep_for(kKeyPoll);
   }
   if (now.alone)
     print_out("%s\n",

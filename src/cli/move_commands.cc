@@ -8,6 +8,7 @@
 #include "api/json.h"
 #include "cli/commands.h"
 #include "cli/move_progress.h"
+#include "cli/report.h"
 #include "cli/table.h"
 #include "cli/terminal.h"
 #include "io/http.h"
@@ -15,13 +16,8 @@
 namespace kith {
 namespace {
 
-constexpr auto kLook = std::chrono::milliseconds(200);
+constexpr auto kMovePoll = std::chrono::milliseconds(200);
 constexpr int kLooks = 3000;  ///< 10 min
-
-int fail_with(const std::string& message) {
-  print_err("kith: %s\n", message.c_str());
-  return 1;
-}
 
 /// It runs on that node, and has ended everywhere else. `trouble`: what ails it there.
 Result<bool> arrived(const AgentClient& agent, const std::string& slot, const std::string& node,
@@ -80,7 +76,7 @@ Status move(const AgentClient& agent, const std::string& slot, const std::string
     if (!trouble.empty() && trouble != said)
       print_err("%s on %s: %s\n", slot.c_str(), node.c_str(), trouble.c_str());
     if (!trouble.empty()) said = trouble;
-    std::this_thread::sleep_for(kLook);
+    std::this_thread::sleep_for(kMovePoll);
   }
   return fail(slot + " did not start on " + node + "; `kith explain " + slot + "` shows why");
 }

@@ -17,7 +17,7 @@ namespace {
 
 using namespace std::chrono_literals;
 
-constexpr Duration kLook = 200ms;
+constexpr Duration kProgressPoll = 200ms;
 constexpr Duration kRateWindow = 5s;
 /// Hosts hear of a move, and of its end, one after the other.
 constexpr Duration kToAgree = 10s;
@@ -91,7 +91,7 @@ Status follow_transfer(const AgentClient& agent, const std::string& slot, const 
   const auto move = data.value("move", uint64_t{0});
   ProgressLine line;
   std::string said;
-  for (Instant going = read_now().mono;; std::this_thread::sleep_for(kLook)) {
+  for (Instant going = read_now().mono;; std::this_thread::sleep_for(kProgressPoll)) {
     const auto progress = ask_json(agent, "/kith/v1/move/progress?slot=" + percent_encode(slot));
     const Duration silent = read_now().mono - going;
     const uint64_t latest = progress ? progress->value("move", uint64_t{0}) : 0;

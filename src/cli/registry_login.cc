@@ -29,7 +29,7 @@ std::string config_path() {
 }
 
 /// Earlier clients wrote `https://registry.example/v1/`.
-std::string host_of(std::string key) {
+std::string registry_host(std::string key) {
   for (const std::string_view scheme : {"http://", "https://"})
     if (key.starts_with(scheme)) key.erase(0, scheme.size());
   return key.substr(0, key.find('/'));
@@ -53,7 +53,7 @@ Login login_in_file(const Json& config, const std::string& registry) {
   if (all == nullptr || !all->is_object()) return {};
   if (const auto exact = all->find(registry); exact != all->end()) return login_in(*exact);
   for (const auto& [key, entry] : all->items())
-    if (host_of(key) == registry) return login_in(entry);
+    if (registry_host(key) == registry) return login_in(entry);
   return {};
 }
 

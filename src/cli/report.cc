@@ -7,8 +7,13 @@
 
 namespace kith {
 
-int report_failure(const Error& error) {
-  print_err("kith: %s\n", error.message.c_str());
+int fail_with(const Error& error, bool of_file) {
+  print_err("%s%s\n", of_file ? "" : "kith: ", error.message.c_str());
+  return 1;
+}
+
+int fail_with(const std::string& message) {
+  print_err("kith: %s\n", message.c_str());
   return 1;
 }
 

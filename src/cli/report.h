@@ -10,7 +10,9 @@
 namespace kith {
 
 /// Prints the error, and returns the exit status.
-int report_failure(const Error& error);
+/// An error `of_file` begins with its file and line, and gets no prefix.
+int fail_with(const Error& error, bool of_file = false);
+int fail_with(const std::string& message);
 int report_json(const Json& json);
 
 /// Text from a spec, Docker or another host, made safe for one line. It is cut to `width`

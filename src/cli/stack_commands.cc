@@ -7,6 +7,7 @@
 #include <set>
 
 #include "cli/registry_login.h"
+#include "cli/report.h"
 #include "cli/stack_adopt.h"
 #include "cli/stack_build.h"
 #include "cli/stack_data.h"
@@ -25,10 +26,6 @@ using compose::Condition;
 using compose::Stack;
 
 /// Lines that name a file stand alone; others begin with who says them.
-int fail_with(const Error& error, bool of_file = false) {
-  print_err("%s%s\n", of_file ? "" : "kith: ", error.message.c_str());
-  return 1;
-}
 
 /// The stack as the files, this host's images and the cluster's secrets and configs make it.
 Result<Stack> prepare_stack(const AgentClient& agent, const StackChoice& choice) {

@@ -6,6 +6,7 @@
 
 #include "api/native/check_api.h"
 #include "api/port_ranges.h"
+#include "cli/json_path.h"
 #include "cli/socket_hint.h"
 #include "cli/spec_diff.h"
 #include "cli/stack_data.h"
@@ -19,10 +20,6 @@ using compose::Stack;
 using compose::StackData;
 using compose::StackNetwork;
 using compose::StackService;
-
-std::string text(const Json& object, const char* key) {
-  return text_of(member(object, key));
-}
 
 const Json& inside(const Json& object, std::initializer_list<const char*> path) {
   static const Json kNothing;

@@ -7,6 +7,7 @@
 
 #include "api/json.h"
 #include "api/time_text.h"
+#include "cli/json_path.h"
 #include "cli/report.h"
 #include "cli/terminal.h"
 #include "io/http.h"
@@ -20,12 +21,6 @@ constexpr auto kLook = std::chrono::milliseconds(200);
 constexpr int64_t kLastsMs = 2000;
 /// The same if the task before it failed, and for any task that an update still monitors.
 constexpr int64_t kWatchedMs = 10'000;
-
-std::string text(const Json& object, const char* key) {
-  const Json* found = member(object, key);
-  if (found == nullptr || found->is_null()) return {};
-  return found->is_string() ? found->get<std::string>() : dump(*found);
-}
 
 /// How far a service has come.
 struct Progress {

@@ -127,15 +127,15 @@ void print_internals(const Json& status) {
 
 int show_status(const AgentClient& agent, bool verbose, Format format) {
   auto status = ask_json(agent, "/kith/v1/status");
-  if (!status) return report_failure(status.error());
+  if (!status) return fail_with(status.error());
   auto services = ask_health(agent, true);
-  if (!services) return report_failure(services.error());
+  if (!services) return fail_with(services.error());
   if (format == Format::kJson) {
     (*status)["service_health"] = std::move(*services);
     return report_json(*status);
   }
   const auto nodes = ask_list(agent, "/kith/v1/nodes");
-  if (!nodes) return report_failure(nodes.error());
+  if (!nodes) return fail_with(nodes.error());
 
   print_services(*services, verbose, format);
   print_survival(*services, *nodes, verbose, format);

@@ -13,22 +13,15 @@
 #include "api/logs/log_frames.h"
 #include "base/escape.h"
 #include "cli/commands.h"
+#include "cli/json_path.h"
+#include "cli/report.h"
 #include "cli/terminal.h"
 #include "io/http.h"
 
 namespace kith {
 namespace {
 
-constexpr size_t kShortId = 12;
-
-int fail_with(const std::string& words) {
-  print_err("kith: %s\n", words.c_str());
-  return 1;
-}
-
-std::string text(const Json& object, const char* key) {
-  return text_of(member(object, key));
-}
+constexpr size_t kShortTaskId = 12;
 
 Result<Json> tasks_of(const AgentClient& agent) {
   return ask_list(agent, "/kith/v1/tasks");
@@ -48,7 +41,7 @@ const Json* find_in(const Json& tasks, const std::string& name) {
   for (const Json& task : tasks) {
     const std::string id = text(task, "id");
     const bool meant =
-        text(task, "slot") == name || (name.size() >= kShortId && id.starts_with(name));
+        text(task, "slot") == name || (name.size() >= kShortTaskId && id.starts_with(name));
     if (meant && (found == nullptr || rank(*found) < rank(task))) found = &task;
   }
   return found;

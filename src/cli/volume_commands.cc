@@ -9,6 +9,7 @@
 #include "api/time_text.h"
 #include "base/listed.h"
 #include "base/size_text.h"
+#include "cli/report.h"
 #include "cli/table.h"
 #include "cli/terminal.h"
 #include "io/http.h"
@@ -17,11 +18,6 @@
 
 namespace kith {
 namespace {
-
-int fail_with(const std::string& message) {
-  print_err("kith: %s\n", message.c_str());
-  return 1;
-}
 
 /// A volume's name as it is, and a folder by its absolute path.
 std::string full_name(const std::string& given) {

@@ -10,7 +10,6 @@ namespace kith::compose {
 namespace {
 
 constexpr int64_t kMaxReplicas = 10'000;
-constexpr int64_t kMost = int64_t{1} << 62;
 constexpr double kNanos = 1e9;
 
 void read_mode(const Field& deploy, const Field& scale, Json& spec) {

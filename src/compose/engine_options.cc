@@ -5,8 +5,6 @@
 namespace kith::compose {
 namespace {
 
-constexpr int64_t kMost = int64_t{1} << 62;
-
 std::string json_text(const Json& value) {
   return value.dump(-1, ' ', false, Json::error_handler_t::replace);
 }
@@ -48,7 +46,7 @@ void read_cpu_times(const Field& from, Json& labels) {
   }
 }
 
-void read_namespaces(const Field& from, Json& labels) {
+void read_namespace_modes(const Field& from, Json& labels) {
   if (const auto mode = from["cgroup"].word({"host", "private"})) labels["io.kith.cgroup"] = *mode;
   if (const std::string parent = from["cgroup_parent"].text_or(""); !parent.empty())
     labels["io.kith.cgroup-parent"] = parent;
@@ -80,7 +78,7 @@ void put_json_label(const char* label, const Json& value, Json& spec) {
 void read_engine_options(const Field& from, const Surroundings& around, Json& spec) {
   read_block_io(from["blkio_config"], spec["Labels"]);
   read_cpu_times(from, spec["Labels"]);
-  read_namespaces(from, spec["Labels"]);
+  read_namespace_modes(from, spec["Labels"]);
   read_exposed(from, around, spec);
   if (from["oom_kill_disable"].boolean().value_or(false))
     spec["Labels"]["io.kith.oom-kill-disable"] = "true";

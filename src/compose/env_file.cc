@@ -11,7 +11,7 @@ namespace kith::compose {
 namespace {
 
 constexpr size_t kMaxValueBytes = 8u << 20;  ///< of one file, with its variables put in
-constexpr size_t kMaxWarnings = 100;
+constexpr size_t kMaxEnvWarnings = 100;
 
 /// The last two are U+0085 and the no-break space.
 constexpr std::array<std::string_view, 7> kBlanks = {" ",  "\t",       "\r",      "\v",
@@ -124,7 +124,7 @@ class EnvReader {
     return fail(ErrorCode::kInvalid, at_line(why));
   }
   void warn(const std::string& words) {
-    if (warnings_.size() < kMaxWarnings) warnings_.push_back(at_line(words));
+    if (warnings_.size() < kMaxEnvWarnings) warnings_.push_back(at_line(words));
   }
 
   std::string_view take(size_t size) {

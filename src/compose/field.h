@@ -13,6 +13,9 @@
 
 namespace kith::compose {
 
+/// The upper bound of an integer that has no limit of its own.
+constexpr int64_t kMost = int64_t{1} << 62;
+
 /// A value, or none, with its path: `services.web.ports[0]`. Reading one that is there and wrong is
 /// a fault, and gives nothing. Lives as long as its Node and Faults.
 class Field {

@@ -12,7 +12,7 @@
 namespace kith::compose {
 namespace {
 
-constexpr const char* kShort = "a mount; write SOURCE:TARGET, and append :ro for read-only";
+constexpr const char* kShortMount = "a mount; write SOURCE:TARGET, and append :ro for read-only";
 
 bool is_path(const std::string& source) {
   return source.starts_with('/') || source.starts_with('.') || source.starts_with('~');
@@ -65,7 +65,7 @@ void read_modes(const std::string& modes, const Field& from, const Surroundings&
   }
 }
 
-Json read_short(const Field& from, Surroundings& around) {
+Json read_short_mount(const Field& from, Surroundings& around) {
   const std::string& text = from.node()->text;
   std::vector<std::string> parts;
   std::istringstream all(text);
@@ -75,7 +75,7 @@ Json read_short(const Field& from, Surroundings& around) {
   const std::string target = !whole ? "" : parts.size() == 1 ? parts[0] : parts[1];
   if (!target.starts_with('/')) {
     from.refuse_value(whole ? "a mount: its target is not an absolute path in the container"
-                            : kShort);
+                            : kShortMount);
     return {};
   }
   if (parts.size() == 1) return {{"Type", "volume"}, {"Target", target}};
@@ -133,7 +133,7 @@ void read_tmpfs_options(const Field& from, Json& mount) {
   }
 }
 
-Json read_long(const Field& from, Surroundings& around) {
+Json read_long_mount(const Field& from, Surroundings& around) {
   from.only(
       {"type", "source", "target", "read_only", "bind", "volume", "tmpfs", "image", "consistency"});
   if (from["image"].present() || from["type"].text_or("") == "image") {
@@ -309,11 +309,11 @@ std::vector<Json> read_volumes(const Field& service, const Field& services, Surr
     inherit_volumes(one, services, around, visits_left, mounts);
   for (const Field& one : service["volumes"].list()) {
     if (one.is(Node::Kind::kMap))
-      mounts.put(read_long(one, around));
+      mounts.put(read_long_mount(one, around));
     else if (one.is(Node::Kind::kScalar))
-      mounts.put(read_short(one, around));
+      mounts.put(read_short_mount(one, around));
     else
-      one.refuse_value(kShort);
+      one.refuse_value(kShortMount);
   }
   return mounts.take();
 }

@@ -10,8 +10,6 @@
 namespace kith::compose {
 namespace {
 
-constexpr int64_t kMost = int64_t{1} << 62;
-
 void put_texts(std::vector<std::string> texts, const char* as, Json& to) {
   if (!texts.empty()) to[as] = std::move(texts);
 }

@@ -9,12 +9,6 @@
 namespace kith {
 namespace {
 
-constexpr int32_t kExitKilled = 137;
-
-bool started(const Task& task) {
-  return task.phase != TaskPhase::kWaiting && task.phase != TaskPhase::kBackingOff;
-}
-
 bool finished_for_good(const TaskRecord& task) {
   return task.state == TaskState::kComplete || task.state == TaskState::kFailed;
 }

@@ -13,14 +13,9 @@ namespace kith {
 namespace {
 
 constexpr Duration kDefaultGrace = std::chrono::seconds(10);
-constexpr int32_t kExitKilled = 137;
 constexpr std::string_view kUnhealthyWords = "task: unhealthy container";
 constexpr std::string_view kOverdueWords =
     "task: not healthy within the progress deadline (label io.kith.progress-deadline)";
-
-bool started(const Task& task) {
-  return task.phase != TaskPhase::kWaiting && task.phase != TaskPhase::kBackingOff;
-}
 
 /// More failures than attempts: none is left. So `finished` reads it, here and on other hosts. A
 /// long run begins the failures anew, and a window the attempts.

@@ -42,6 +42,12 @@ struct Task {
   bool dirty = true;                ///< the record is not published as it stands
 };
 
+[[nodiscard]] inline bool started(const Task& task) {
+  return task.phase != TaskPhase::kWaiting && task.phase != TaskPhase::kBackingOff;
+}
+
+constexpr int32_t kExitKilled = 137;
+
 /// Ended, and its container is still there: for its log, and if it ended for good, as the proof of
 /// that after a restart.
 struct KeptTask {

@@ -12,7 +12,8 @@
 namespace kith {
 namespace {
 
-constexpr std::array<uint8_t, 5> kMagic = {'k', 't', 'h', 's', 2};  // the last is the wire version
+constexpr std::array<uint8_t, 5> kStreamMagic = {'k', 't', 'h', 's',
+                                                 2};  // the last is the wire version
 
 using PublicKey = std::array<uint8_t, crypto_scalarmult_BYTES>;
 static_assert(crypto_scalarmult_SCALARBYTES == std::tuple_size_v<Secret>);
@@ -28,7 +29,7 @@ constexpr size_t kLength = 4;
 constexpr size_t kKeptBuffer = 64 * 1024;
 
 // What each message of the handshake measures.
-constexpr size_t kHelloHead = kMagic.size() + 8 + sizeof(PublicKey);
+constexpr size_t kHelloHead = kStreamMagic.size() + 8 + sizeof(PublicKey);
 constexpr size_t kHelloSize = kHelloHead + kSealedProof;
 constexpr size_t kServerProofSize = sizeof(PublicKey) + kSealedProof;
 constexpr size_t kClientProofSize = kSealedProof + kStreamHeader;
@@ -43,7 +44,7 @@ enum class Stage : uint8_t {
   kFailed,
 };
 
-void append(Bytes& to, ByteView bytes) {
+void append_bytes(Bytes& to, ByteView bytes) {
   to.insert(to.end(), bytes.begin(), bytes.end());
 }
 
@@ -80,7 +81,7 @@ struct SecureChannel::State {
         admits(std::move(policy)),
         stage(first) {
     init_crypto();
-    if (stage == Stage::kHello) want = kMagic.size();
+    if (stage == Stage::kHello) want = kStreamMagic.size();
   }
   ~State() {
     wipe();
@@ -121,8 +122,8 @@ struct SecureChannel::State {
     if (buffer.capacity() > kKeptBuffer) buffer.shrink_to_fit();
   }
   void add_identities(const NodeId& server, const NodeId& client) {
-    append(transcript, server.key);
-    append(transcript, client.key);
+    append_bytes(transcript, server.key);
+    append_bytes(transcript, client.key);
   }
 
   Status broken(ErrorCode code, std::string message) {
@@ -157,7 +158,7 @@ struct SecureChannel::State {
   /// In a hello there is no shared secret yet: any holder of the cluster key can open it.
   [[nodiscard]] Bytes prove(std::string_view label) const {
     Bytes plain(self->id().key.begin(), self->id().key.end());
-    append(plain, self->sign(proof_digest(label, self->id())));
+    append_bytes(plain, self->sign(proof_digest(label, self->id())));
     return seal_once(derive(label), plain);
   }
   /// Who proved; nobody if the proof is no good, or its maker not to be let in.
@@ -218,28 +219,28 @@ Status SecureChannel::State::handle(std::vector<Bytes>& frames, Bytes& to_send) 
 
 Status SecureChannel::State::on_hello(Bytes& to_send) {
   const ByteView hello = buffer;
-  if (want == kMagic.size()) {  // another version's hello may be shorter
-    if (!std::equal(kMagic.begin(), kMagic.end(), hello.begin()))
+  if (want == kStreamMagic.size()) {  // another version's hello may be shorter
+    if (!std::equal(kStreamMagic.begin(), kStreamMagic.end(), hello.begin()))
       return broken(ErrorCode::kInvalid, "no kith stream of this version");
     want = kHelloSize;
     return {};
   }
-  const ClusterKey* known = ring.find(get_u64(&hello[kMagic.size()]));
+  const ClusterKey* known = ring.find(get_u64(&hello[kStreamMagic.size()]));
   if (known == nullptr) return forged();
   key = *known;
-  append(transcript, hello.first(kHelloHead));
+  append_bytes(transcript, hello.first(kHelloHead));
   const auto client = check_proof(kHelloLabel, hello.subspan(kHelloHead));
   if (!client) return forged();
   expected = *client;
 
   const PublicKey ours = make_ephemeral();
   if (!agree(&hello[kHelloHead - sizeof(PublicKey)])) return forged();
-  append(transcript, hello.subspan(kHelloHead));
-  append(transcript, ours);
+  append_bytes(transcript, hello.subspan(kHelloHead));
+  append_bytes(transcript, ours);
   const Bytes proof = prove(kServerProofLabel);
-  append(transcript, proof);
-  append(to_send, ours);
-  append(to_send, proof);
+  append_bytes(transcript, proof);
+  append_bytes(to_send, ours);
+  append_bytes(to_send, proof);
   expect(Stage::kClientProof, kClientProofSize);
   return {};
 }
@@ -247,21 +248,21 @@ Status SecureChannel::State::on_hello(Bytes& to_send) {
 Status SecureChannel::State::on_server_proof(Bytes& to_send) {
   const ByteView message = buffer;
   if (!agree(message.data())) return forged();
-  append(transcript, message.first(sizeof(PublicKey)));
+  append_bytes(transcript, message.first(sizeof(PublicKey)));
   const ByteView sealed = message.subspan(sizeof(PublicKey));
   const auto server = check_proof(kServerProofLabel, sealed);
   if (!server) return forged();
   if (!expected.none() && *server != expected) {
     return broken(ErrorCode::kUnauthentic, "another node answered: " + server->hex());
   }
-  append(transcript, sealed);
+  append_bytes(transcript, sealed);
 
-  append(to_send, prove(kClientProofLabel));
+  append_bytes(to_send, prove(kClientProofLabel));
   add_identities(*server, self->id());
   std::array<uint8_t, kStreamHeader> header;
   const Secret to_server = derive(kToServerLabel);
   crypto_secretstream_xchacha20poly1305_init_push(&sending, header.data(), to_server.data());
-  append(to_send, header);
+  append_bytes(to_send, header);
   peer = *server;
   expect(Stage::kServerHeader, kStreamHeader);
   return {};
@@ -281,7 +282,7 @@ Status SecureChannel::State::on_client_proof(Bytes& to_send) {
   std::array<uint8_t, kStreamHeader> ours;
   const Secret to_client = derive(kToClientLabel);
   crypto_secretstream_xchacha20poly1305_init_push(&sending, ours.data(), to_client.data());
-  append(to_send, ours);
+  append_bytes(to_send, ours);
   peer = *client;
   expect(Stage::kOpen, kLength);
   wipe();
@@ -341,13 +342,13 @@ SecureChannel::~SecureChannel() = default;
 Bytes SecureChannel::start() {
   State& s = *state_;
   assert(s.stage == Stage::kIdle);
-  Bytes hello(kMagic.begin(), kMagic.end());
-  append(hello, u64_bytes(s.key.id()));
-  append(hello, s.make_ephemeral());
-  append(s.transcript, hello);
+  Bytes hello(kStreamMagic.begin(), kStreamMagic.end());
+  append_bytes(hello, u64_bytes(s.key.id()));
+  append_bytes(hello, s.make_ephemeral());
+  append_bytes(s.transcript, hello);
   const Bytes proof = s.prove(kHelloLabel);
-  append(hello, proof);
-  append(s.transcript, proof);
+  append_bytes(hello, proof);
+  append_bytes(s.transcript, proof);
   s.expect(Stage::kServerProof, kServerProofSize);
   return hello;
 }
@@ -358,7 +359,7 @@ Status SecureChannel::receive(ByteView bytes, std::vector<Bytes>& frames, Bytes&
   assert(s.stage != Stage::kIdle);
   while (!bytes.empty()) {
     const size_t take = std::min(bytes.size(), s.want - s.buffer.size());
-    append(s.buffer, bytes.first(take));
+    append_bytes(s.buffer, bytes.first(take));
     bytes = bytes.subspan(take);
     if (s.buffer.size() < s.want) break;
     if (const Status status = s.handle(frames, to_send); !status) return status;

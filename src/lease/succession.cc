@@ -6,9 +6,9 @@
 namespace kith {
 namespace {
 
-constexpr Duration kResend = std::chrono::milliseconds(300);
+constexpr Duration kBallotResend = std::chrono::milliseconds(300);
 constexpr Duration kRound = std::chrono::milliseconds(1'500);
-constexpr uint64_t kSpreadMs = 1'000;
+constexpr uint64_t kBallotSpreadMs = 1'000;
 constexpr Duration kGiveUp = std::chrono::seconds(10);
 
 }  // namespace
@@ -71,7 +71,7 @@ void Succession::ask(Instant now, std::vector<Outgoing>& out) {
   mine.newest = {};
   mine.accepting = mine.refused = false;
   mine.answered.clear();
-  mine.asked = now + std::chrono::milliseconds(rng_.below(kSpreadMs));
+  mine.asked = now + std::chrono::milliseconds(rng_.below(kBallotSpreadMs));
   send(now, out);
 }
 
@@ -120,14 +120,14 @@ void Succession::advance(Instant now, std::vector<Outgoing>& out) {
     proposal_.reset();
   else if (proposal_->refused && now >= proposal_->asked + kRound)
     ask(now, out);
-  else if (now >= proposal_->sent + kResend)
+  else if (now >= proposal_->sent + kBallotResend)
     send(now, out);
 }
 
 Instant Succession::next_deadline() const {
   if (!proposal_) return kNever;
   const Instant anew = proposal_->refused ? proposal_->asked + kRound : kNever;
-  return std::min(proposal_->sent + kResend, anew);
+  return std::min(proposal_->sent + kBallotResend, anew);
 }
 
 }  // namespace kith

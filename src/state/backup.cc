@@ -14,8 +14,8 @@ namespace {
 using json_read::Json;
 
 constexpr int kFormat = 1;
-constexpr size_t kNonce = crypto_aead_xchacha20poly1305_ietf_NPUBBYTES;
-constexpr size_t kTag = crypto_aead_xchacha20poly1305_ietf_ABYTES;
+constexpr size_t kBackupNonce = crypto_aead_xchacha20poly1305_ietf_NPUBBYTES;
+constexpr size_t kBackupTag = crypto_aead_xchacha20poly1305_ietf_ABYTES;
 constexpr std::string_view kDomain = "kith backup";
 
 Secret sealing_key(const ClusterKey& key) {
@@ -100,8 +100,8 @@ class BackupWriter::Cipher {
     for (const uint64_t length : {associated_size_, size_})
       for (unsigned shift = 0; shift < 64; shift += 8)
         authenticate(std::array{static_cast<uint8_t>(length >> shift)});
-    out.resize(out.size() + kTag);
-    crypto_onetimeauth_poly1305_final(&mac_, &out[out.size() - kTag]);
+    out.resize(out.size() + kBackupTag);
+    crypto_onetimeauth_poly1305_final(&mac_, &out[out.size() - kBackupTag]);
   }
 
  private:
@@ -114,7 +114,7 @@ class BackupWriter::Cipher {
   }
 
   Secret key_;
-  std::array<uint8_t, kNonce> nonce_{};
+  std::array<uint8_t, kBackupNonce> nonce_{};
   crypto_onetimeauth_poly1305_state mac_{};
   uint64_t associated_size_;
   uint64_t size_ = 0;
@@ -153,7 +153,7 @@ std::string BackupWriter::plaintext(size_t& position) const {
 std::optional<size_t> BackupWriter::measure() {
   plain_bytes_ += plaintext(measured_).size();
   if (measured_ < snapshot_.documents.size()) return std::nullopt;
-  return header_.size() + 1 + (kNonce + plain_bytes_ + kTag + 2) / 3 * 4 + 1;
+  return header_.size() + 1 + (kBackupNonce + plain_bytes_ + kBackupTag + 2) / 3 * 4 + 1;
 }
 
 std::string BackupWriter::next() {
@@ -185,16 +185,18 @@ Result<Backup> open_backup(std::string file, std::span<const ClusterKey> keys) {
   while (body.ends_with('\n') || body.ends_with('\r')) body.remove_suffix(1);
   auto sealed = from_base64(body);
   std::string().swap(file);  // it can be hundreds of megabytes
-  if (!sealed || sealed->size() < kNonce + kTag)
+  if (!sealed || sealed->size() < kBackupNonce + kBackupTag)
     return fail(ErrorCode::kUnauthentic, "is damaged: its second line is truncated, or not base64");
   const std::string id = text(*header, "key");
   for (const ClusterKey& key : keys) {
     if (id_text(key) != id) continue;
-    const auto plain = std::span(*sealed).subspan(kNonce, sealed->size() - kNonce - kTag);
+    const auto plain =
+        std::span(*sealed).subspan(kBackupNonce, sealed->size() - kBackupNonce - kBackupTag);
     const Secret secret = sealing_key(key);
     if (crypto_aead_xchacha20poly1305_ietf_decrypt(
-            plain.data(), nullptr, nullptr, sealed->data() + kNonce, sealed->size() - kNonce,
-            as_bytes(line).data(), line.size(), sealed->data(), secret.data()) != 0)
+            plain.data(), nullptr, nullptr, sealed->data() + kBackupNonce,
+            sealed->size() - kBackupNonce, as_bytes(line).data(), line.size(), sealed->data(),
+            secret.data()) != 0)
       return fail(ErrorCode::kUnauthentic,
                   "is damaged: it was changed or cut off since it was made");
     return entries_of(as_text(plain),

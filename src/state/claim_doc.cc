@@ -15,7 +15,7 @@ using json_read::Json;
 using json_read::Value;
 
 constexpr std::string_view kClaim = "claim/";
-constexpr std::array kFields = {"node", "index", "ordinal", "since", "settled"};
+constexpr std::array kClaimFields = {"node", "index", "ordinal", "since", "settled"};
 
 }  // namespace
 
@@ -60,7 +60,7 @@ Result<ClaimDoc> claim_from_json(std::string_view text) {
   root["settled"].read(doc.settled);
   if (fault.any()) return fail(ErrorCode::kInvalid, "claim record: " + fault.message);
   Json rest = *json;
-  for (const char* key : kFields) rest.erase(key);
+  for (const char* key : kClaimFields) rest.erase(key);
   doc.unknown = rest.empty() ? std::string() : json_read::write(rest);
   return doc;
 }

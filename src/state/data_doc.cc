@@ -14,7 +14,8 @@ using json_read::Fault;
 using json_read::Json;
 using json_read::Value;
 
-constexpr std::array kFields = {"id", "name", "labels", "data", "templating", "created", "updated"};
+constexpr std::array kDataFields = {"id",         "name",    "labels", "data",
+                                    "templating", "created", "updated"};
 
 }  // namespace
 
@@ -64,7 +65,7 @@ Result<DataDoc> data_from_json(DataKind kind, std::string_view text) {
   root["updated"].read_number(doc.updated.ms, -kMost, kMost);
   if (fault.any()) return fail(ErrorCode::kInvalid, what + fault.message);
   Json rest = *json;
-  for (const char* key : kFields) rest.erase(key);
+  for (const char* key : kDataFields) rest.erase(key);
   doc.unknown = rest.empty() ? std::string() : json_read::write(rest);
   return doc;
 }

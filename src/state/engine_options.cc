@@ -15,7 +15,7 @@ namespace {
 using Json = nlohmann::json;
 using Parsed = std::optional<Json>;
 
-constexpr std::string_view kPrefix = "io.kith.";
+constexpr std::string_view kOptionPrefix = "io.kith.";
 constexpr size_t kMaxExposed = 1024;
 
 std::optional<int64_t> number_in(std::string_view text) {
@@ -172,8 +172,8 @@ constexpr std::array<Option, 22> kOptions = {{
 }};
 
 const Option* option_of(std::string_view label) {
-  if (!label.starts_with(kPrefix)) return nullptr;
-  const auto found = std::ranges::find(kOptions, label.substr(kPrefix.size()), &Option::name);
+  if (!label.starts_with(kOptionPrefix)) return nullptr;
+  const auto found = std::ranges::find(kOptions, label.substr(kOptionPrefix.size()), &Option::name);
   return found == kOptions.end() ? nullptr : &*found;
 }
 
@@ -204,7 +204,7 @@ void put(Json value, Json& field) {
 std::vector<std::string> engine_option_labels() {
   std::vector<std::string> labels;
   for (const Option& option : kOptions)
-    labels.push_back(std::string(kPrefix) + std::string(option.name));
+    labels.push_back(std::string(kOptionPrefix) + std::string(option.name));
   return labels;
 }
 

@@ -32,14 +32,14 @@ constexpr const char* kThisProgram = "/proc/self/exe";
 constexpr Duration kStartTime = std::chrono::seconds(90);
 constexpr Duration kJoinTime = std::chrono::seconds(20);
 
-bool is_there(const std::string& path) {
+bool is_accessible(const std::string& path) {
   return access(path.c_str(), F_OK) == 0;
 }
 
 // --- The configuration -------------------------------------------------------------------------
 
 Result<Config> ask_for_invitation(const std::string& path) {
-  if (path.starts_with(kInvitationPrefix) && !is_there(path))
+  if (path.starts_with(kInvitationPrefix) && !is_accessible(path))
     return fail(
         "--join takes `-` or a file, because other users can read a command line; if any "
         "may have, run `kith key rotate` in the cluster and get a new invitation");
@@ -97,7 +97,7 @@ Result<Config> new_config(const InstallOptions& options, const std::optional<Con
   config.node.advertise = options.advertise;
   if (options.witness) config.engine.docker_socket.clear();
   const bool same_cluster = stored_key(config.data_dir) == ClusterKey{config.key};
-  if (is_there(config.data_dir + "/state.db") && !same_cluster)
+  if (is_accessible(config.data_dir + "/state.db") && !same_cluster)
     return fail(config.data_dir + " holds the state of an earlier cluster, but " + kConfigPath +
                 " is missing; restore that file, or move the folder away");
   auto checked = parse_config(config_text(config), "");
@@ -157,7 +157,7 @@ Result<Plan> make_plan(const InstallOptions& options) {
   }
   Plan plan;
   if (Status checked = check_installed(options, plan); !checked) return fail(checked.error());
-  plan.write_config = !is_there(kConfigPath);
+  plan.write_config = !is_accessible(kConfigPath);
   plan.was_enabled = unit_property("UnitFileState") == "enabled";
   const std::string state = unit_property("ActiveState");
   plan.was_running = state == "active" || state == "activating";
@@ -168,7 +168,7 @@ Result<Plan> make_plan(const InstallOptions& options) {
       plan.write_config ? new_config(options, invited) : existing_config(options, invited);
   if (!config) return fail(config.error());
   plan.config = std::move(*config);
-  plan.had_data = is_there(plan.config.data_dir);
+  plan.had_data = is_accessible(plan.config.data_dir);
   plan.joins = invited.has_value();
   // An upgrade does not depend on Docker, and the ports are the agent's own.
   if (state != "active")

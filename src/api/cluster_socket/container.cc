@@ -20,7 +20,7 @@ constexpr const char* kDefaultProject = "kith";
 // Not api/json.h, whose limits a container with a large port range exceeds.
 using EngineJson = nlohmann::json;
 
-const EngineJson& at(const EngineJson& object, const char* key) {
+const EngineJson& engine_field(const EngineJson& object, const char* key) {
   static const EngineJson kNull;
   const auto found = object.find(key);
   return found == object.end() ? kNull : *found;
@@ -31,7 +31,7 @@ std::string text(const EngineJson& value) {
 }
 
 std::string text_at(const EngineJson& object, const char* key) {
-  return text(at(object, key));
+  return text(engine_field(object, key));
 }
 
 /// nginx-proxy is configured by variables of the containers behind it. Others may hold passwords.
@@ -76,7 +76,7 @@ void read_ports(const EngineJson& ports, ClusterContainer& out) {
 void read_networks(const EngineJson& networks, ClusterContainer& out) {
   if (!networks.is_object()) return;
   for (const auto& [name, one] : networks.items()) {
-    const EngineJson& bits = at(one, "IPPrefixLen");
+    const EngineJson& bits = engine_field(one, "IPPrefixLen");
     out.networks[name] = {.id = text_at(one, "NetworkID"),
                           .address = text_at(one, "IPAddress"),
                           .prefix_bits = bits.is_number_unsigned() ? bits.get<unsigned>() : 0,
@@ -110,26 +110,27 @@ Result<ClusterContainer> parse_container(std::string_view inspected) {
   if (out.name.starts_with('/')) out.name.erase(0, 1);
   out.image_id = text_at(json, "Image");
   out.created = parse_time(text_at(json, "Created"), {}).value_or(WallTime{});
-  out.network_mode = text_at(at(json, "HostConfig"), "NetworkMode");
+  out.network_mode = text_at(engine_field(json, "HostConfig"), "NetworkMode");
 
-  const EngineJson& state = at(json, "State");
+  const EngineJson& state = engine_field(json, "State");
   out.running = text_at(state, "Status") == "running";
   out.exited = text_at(state, "Status") == "exited";
   out.started = parse_time(text_at(state, "StartedAt"), {}).value_or(WallTime{});
   for (const Health health : {Health::kStarting, Health::kHealthy, Health::kUnhealthy})
-    if (text_at(at(state, "Health"), "Status") == health_word(health)) out.health = health;
+    if (text_at(engine_field(state, "Health"), "Status") == health_word(health))
+      out.health = health;
 
-  const EngineJson& config = at(json, "Config");
+  const EngineJson& config = engine_field(json, "Config");
   out.image = text_at(config, "Image");
   out.hostname = text_at(config, "Hostname");
-  if (const EngineJson& labels = at(config, "Labels"); labels.is_object())
+  if (const EngineJson& labels = engine_field(config, "Labels"); labels.is_object())
     for (const auto& [key, value] : labels.items()) out.labels[key] = text(value);
-  for (const EngineJson& variable : at(config, "Env"))
+  for (const EngineJson& variable : engine_field(config, "Env"))
     if (configures_proxy(text(variable))) out.variables.push_back(text(variable));
 
-  read_ports(at(config, "ExposedPorts"), out);
-  read_ports(at(at(json, "NetworkSettings"), "Ports"), out);
-  read_networks(at(at(json, "NetworkSettings"), "Networks"), out);
+  read_ports(engine_field(config, "ExposedPorts"), out);
+  read_ports(engine_field(engine_field(json, "NetworkSettings"), "Ports"), out);
+  read_networks(engine_field(engine_field(json, "NetworkSettings"), "Networks"), out);
   return out;
 }
 

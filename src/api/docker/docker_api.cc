@@ -12,7 +12,7 @@
 namespace kith {
 namespace {
 
-const NodeEntry* self_of(const std::vector<NodeEntry>& nodes) {
+const NodeEntry* own_node(const std::vector<NodeEntry>& nodes) {
   const auto found =
       std::find_if(nodes.begin(), nodes.end(), [](const NodeEntry& node) { return node.self; });
   return found == nodes.end() ? nullptr : &*found;
@@ -123,7 +123,7 @@ void DockerApi::ping(const Call& call) {
 void DockerApi::version(const Call& call) {
   engine_.recall("version", [this, exchange = call.exchange](const HttpResponse& known, bool) {
     const auto nodes = cluster_.nodes();
-    const NodeEntry* self = self_of(nodes);
+    const NodeEntry* self = own_node(nodes);
     const Json engine = parse_json(known.body).value_or(Json());
     reply(exchange, 200,
           version_json(known.body, self == nullptr ? NodeEntry{} : *self,

@@ -7,13 +7,10 @@
 #include "api/json.h"
 #include "api/time_text.h"
 #include "api/validate/posted_data.h"
+#include "api/validate/posted_json.h"
 
 namespace kith {
 namespace {
-
-tl::unexpected<ApiError> invalid(const std::string& words) {
-  return refuse(400, "rpc error: code = InvalidArgument desc = " + words);
-}
 
 std::string data_object(const DataEntry& entry) {
   Json spec = {{"Name", entry.doc->name}, {"Labels", Json::object()}};

@@ -24,7 +24,7 @@ std::string engine_target(const std::string& target, std::string_view segment,
 }
 
 /// The engine reads a path without a version as its own version.
-ApiVersion version_of(std::string_view path, const Cluster& cluster) {
+ApiVersion requested_version(std::string_view path, const Cluster& cluster) {
   const ApiVersion named = ApiVersion::parse(path.substr(1, path.find('/', 1) - 1));
   if (named.known()) return named;
   for (const NodeEntry& node : cluster.nodes())
@@ -234,14 +234,14 @@ void DockerApi::prune_networks(const Call& call) {
 void DockerApi::attach_and_forward(const ExchangePtr& exchange, std::string body,
                                    std::vector<AttachWish> wishes, bool connect,
                                    ForwardOptions options) {
-  cluster_.attach(std::move(wishes),
-                  [this, exchange, body = std::move(body), connect, options = std::move(options)](
-                      const Result<std::vector<Attachment>>& given) mutable {
-                    if (!given) return reply(exchange, {403, given.error().message});
-                    options.body = with_attachments(body, cluster_.networks(), *given, connect,
-                                                    version_of(exchange->request().path, cluster_));
-                    forward(exchange, std::move(options));
-                  });
+  cluster_.attach(std::move(wishes), [this, exchange, body = std::move(body), connect,
+                                      options = std::move(options)](
+                                         const Result<std::vector<Attachment>>& given) mutable {
+    if (!given) return reply(exchange, {403, given.error().message});
+    options.body = with_attachments(body, cluster_.networks(), *given, connect,
+                                    requested_version(exchange->request().path, cluster_));
+    forward(exchange, std::move(options));
+  });
 }
 
 void DockerApi::connect_network(const Call& call, const NetworkEntry& network) {

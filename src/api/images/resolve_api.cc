@@ -11,7 +11,7 @@
 namespace kith {
 namespace {
 
-Answer<ImageQuery> query_of(const HttpRequestHead& request, const Cluster& cluster) {
+Answer<ImageQuery> image_query_of(const HttpRequestHead& request, const Cluster& cluster) {
   const auto parameter = [&](std::string_view key) {
     const std::string* value = request.query_value(key);
     return value == nullptr ? std::string() : *value;
@@ -60,7 +60,7 @@ Json answer_of(const ResolvedImage& image) {
 }  // namespace
 
 void answer_resolve(const ExchangePtr& exchange, Cluster& cluster, ImageResolver& resolver) {
-  auto query = query_of(exchange->request(), cluster);
+  auto query = image_query_of(exchange->request(), cluster);
   if (!query) return exchange->send_error(query.error().status, query.error().message);
   resolver.resolve(std::move(*query), [exchange, may_pin = resolver.may_pin()](
                                           const Result<ResolvedImage>& resolved) {

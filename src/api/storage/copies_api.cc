@@ -12,7 +12,7 @@
 namespace kith {
 namespace {
 
-constexpr std::array kModes = {"copy", "promote", "take"};
+constexpr std::array kTransferModes = {"copy", "promote", "take"};
 
 const CopyLink* sending(const CopierFacts& facts, const StorageItem& item, const NodeId& to) {
   const auto at = std::ranges::find_if(facts.links, [&](const CopyLink& link) {
@@ -65,9 +65,10 @@ void CopiesApi::move(const ExchangePtr& exchange, const SlotKey& slot, const Nod
         if (!begun)
           return exchange->send_error(to_api_error(begun.error()).status, begun.error().message);
         if (const std::optional<TransferDoc>& move = *begun) {
-          Json& data = answer["data"] = {{"move", move->decisions},
-                                         {"mode", kModes.at(static_cast<size_t>(move->mode))},
-                                         {"from", name_of(move->from)}};
+          Json& data =
+              answer["data"] = {{"move", move->decisions},
+                                {"mode", kTransferModes.at(static_cast<size_t>(move->mode))},
+                                {"from", name_of(move->from)}};
           for (const StorageItem& item : move->items) data["items"].push_back(item.name);
           for (const CopyLag& one : lags)
             if (one.node == move->to && one.item == move->items.front() &&

@@ -4,26 +4,13 @@
 #include <array>
 
 #include "api/json.h"
+#include "api/validate/posted_json.h"
 #include "state/service_spec.h"
 
 namespace kith {
 namespace {
 
 constexpr std::array kModes = {"Replicated", "Global", "ReplicatedJob", "GlobalJob"};
-
-const Json& at(const Json& object, const char* key) {
-  static const Json kNull;
-  const Json* found = member(object, key);
-  return found == nullptr ? kNull : *found;
-}
-
-tl::unexpected<ApiError> invalid(const std::string& words) {
-  return refuse(400, "rpc error: code = InvalidArgument desc = " + words);
-}
-
-void set_default(Json& object, const char* key, Json value) {
-  if (!object.contains(key)) object[key] = std::move(value);
-}
 
 Answer<void> check_count(const std::string& name, const Json& count) {
   if (count.is_null()) return {};

@@ -4,6 +4,7 @@
 #include <cctype>
 
 #include "api/json.h"
+#include "api/validate/posted_json.h"
 #include "api/validate/template_check.h"
 #include "base/bytes.h"
 #include "engine/task_data.h"
@@ -11,11 +12,7 @@
 namespace kith {
 namespace {
 
-tl::unexpected<ApiError> invalid(const std::string& words) {
-  return refuse(400, "rpc error: code = InvalidArgument desc = " + words);
-}
-
-Answer<void> check_name(const std::string& name) {
+Answer<void> check_data_name(const std::string& name) {
   constexpr size_t kLongest = 64;
   const auto plain = [](char c) { return std::isalnum(static_cast<unsigned char>(c)) != 0; };
   const bool good = !name.empty() && name.size() <= kLongest && plain(name.front()) &&
@@ -51,7 +48,7 @@ Answer<PostedData> parse_posted_data(const std::string& body, DataKind kind) {
 }
 
 Answer<void> check_new_data(const PostedData& posted, DataKind kind) {
-  if (auto named = check_name(posted.name); !named) return named;
+  if (auto named = check_data_name(posted.name); !named) return named;
   const auto bytes = from_base64(posted.data);
   const std::string word(to_string(kind));
   if (!bytes) return invalid(word + " data: must be base64");

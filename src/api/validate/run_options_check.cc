@@ -3,6 +3,7 @@
 #include <initializer_list>
 
 #include "api/json.h"
+#include "api/validate/posted_json.h"
 #include "base/bytes.h"
 #include "base/suggest.h"
 #include "lease/lease.h"
@@ -16,12 +17,6 @@ namespace {
 
 tl::unexpected<ApiError> no_good(const std::string& field, const std::string& words) {
   return refuse(400, field + ": " + words);
-}
-
-const Json& at(const Json& object, const char* key) {
-  static const Json kNull;
-  const Json* found = member(object, key);
-  return found == nullptr ? kNull : *found;
 }
 
 Answer<void> check_word(const std::string& field, const Json& value,

@@ -12,6 +12,7 @@
 #include "api/port_ranges.h"
 #include "api/validate/image_reference.h"
 #include "api/validate/mode_check.h"
+#include "api/validate/posted_json.h"
 #include "api/validate/run_options_check.h"
 #include "api/validate/spec_keys.h"
 #include "api/validate/template_check.h"
@@ -35,18 +36,8 @@ constexpr int64_t kMinNanoCpus = 1'000'000;
 constexpr double kMinHealthSpan = 1e6;  // nanoseconds
 constexpr int64_t kMinMemory = 4 * 1024 * 1024;
 
-tl::unexpected<ApiError> invalid(const std::string& words) {
-  return refuse(400, "rpc error: code = InvalidArgument desc = " + words);
-}
-
 tl::unexpected<ApiError> not_yet(const std::string& field, const std::string& words) {
   return refuse(400, field + ": " + words);
-}
-
-const Json& at(const Json& object, const char* key) {
-  static const Json kNull;
-  const auto found = object.is_object() ? object.find(key) : object.end();
-  return object.is_object() && found != object.end() ? *found : kNull;
 }
 
 bool empty(const Json& value) {
@@ -287,10 +278,6 @@ Refused check_ports(const Json& endpoint) {
       return invalid("EndpointSpec: duplicate published ports provided");
   }
   return {};
-}
-
-void set_default(Json& object, const char* key, Json value) {
-  if (!object.contains(key)) object[key] = std::move(value);
 }
 
 void set_if_blank(Json& object, const char* key, std::string_view value) {

@@ -1,20 +1,11 @@
 #include "api/validate/template_check.h"
 
 #include "api/json.h"
+#include "api/validate/posted_json.h"
 #include "engine/task_data.h"
 
 namespace kith {
 namespace {
-
-tl::unexpected<ApiError> invalid(const std::string& words) {
-  return refuse(400, "rpc error: code = InvalidArgument desc = " + words);
-}
-
-const Json& at(const Json& object, const char* key) {
-  static const Json kNull;
-  const Json* found = member(object, key);
-  return found == nullptr ? kNull : *found;
-}
 
 /// Text, or all texts of a list or an object.
 Answer<void> check_texts(const Json& value, const char* what, const TemplateScope& scope) {

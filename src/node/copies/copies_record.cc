@@ -8,8 +8,8 @@
 namespace kith {
 namespace {
 
-constexpr Duration kWritePause = std::chrono::milliseconds(10);
-constexpr Duration kWriteRetry = std::chrono::seconds(5);
+constexpr Duration kCopiesWritePause = std::chrono::milliseconds(10);
+constexpr Duration kCopiesWriteRetry = std::chrono::seconds(5);
 constexpr size_t kMaxTrouble = 400;
 
 /// `rounds`: those seen so far. Copies of one round get one number, which stays the same.
@@ -30,7 +30,7 @@ Copy steady(Copy copy, std::vector<uint64_t>& rounds) {
 }
 
 /// Without older branches a copy is kept aside that could have been reused, which loses nothing.
-void fit(CopiesDoc& doc) {
+void fit_copies(CopiesDoc& doc) {
   const auto too_large = [&] { return to_json(doc).size() > kMaxStorageDoc; };
   if (!too_large()) return;
   for (auto& [item, record] : doc.copies)
@@ -94,19 +94,19 @@ void CopiesRecord::want(CopiesDoc doc) {
   const auto known = [&] {
     return written() != nullptr ? *written() == doc : doc.port == 0 && doc.troubles.empty();
   };
-  if (!known()) fit(doc);
+  if (!known()) fit_copies(doc);
   wanted_ = known() ? std::nullopt : std::optional(std::move(doc));
 }
 
 void CopiesRecord::advance(Now now) {
   if (now.mono < next_deadline()) return;
-  not_before_ = now.mono + kWriteRetry;
+  not_before_ = now.mono + kCopiesWriteRetry;
   writing_ = true;
   const uint64_t edit = ctx_.edits.submit(WriteCopies{*wanted_}, [this](bool made) {
     writing_ = false;
     if (!made) return;
     wanted_.reset();
-    not_before_ = ctx_.now.mono + kWritePause;
+    not_before_ = ctx_.now.mono + kCopiesWritePause;
     ctx_.pass.request();
   });
   if (edit == 0) writing_ = false;

@@ -23,7 +23,7 @@ namespace kith {
 namespace {
 
 constexpr const char* kBridgeFilter = "/proc/sys/net/bridge/bridge-nf-call-iptables";
-constexpr size_t kFixed = NLMSG_ALIGN(sizeof(ifinfomsg));
+constexpr size_t kLinkHeader = NLMSG_ALIGN(sizeof(ifinfomsg));
 
 NetlinkBytes link_request(uint16_t type, uint8_t family, int index) {
   NetlinkBytes out(type, 0);
@@ -87,10 +87,10 @@ bool sees_bridged_packets() {
 Result<std::vector<BridgePort>> bridge_ports(NetlinkSocket& socket) {
   std::vector<BridgePort> out;
   const auto look = [&](const nlmsghdr&, ByteView message) {
-    if (message.size() < kFixed) return;
+    if (message.size() < kLinkHeader) return;
     ifinfomsg link{};
     std::memcpy(&link, message.data(), sizeof link);
-    const ByteView attributes = message.subspan(kFixed);
+    const ByteView attributes = message.subspan(kLinkHeader);
     const auto bridge = static_cast<int>(u32_of(find_attribute(attributes, IFLA_MASTER)));
     if (bridge == 0) return;
     const ByteView info = find_attribute(attributes, IFLA_LINKINFO);

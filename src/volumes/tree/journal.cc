@@ -36,7 +36,7 @@ std::array<uint64_t, 2> checksum(const Hasher& state) {
 }
 
 template <class T>
-std::span<uint8_t> bytes_of(T& value) {
+std::span<uint8_t> writable_bytes(T& value) {
   return {reinterpret_cast<uint8_t*>(&value), sizeof value};
 }
 
@@ -95,10 +95,10 @@ Status JournalWriter::flush() {
 Status JournalWriter::commit(std::string_view record) {
   uint64_t length = htole64(record.size());
   buffer_.insert(buffer_.end(), record.begin(), record.end());
-  std::ranges::copy(bytes_of(length), std::back_inserter(buffer_));
+  std::ranges::copy(writable_bytes(length), std::back_inserter(buffer_));
   if (Status flushed = flush(); !flushed) return flushed;
   auto sum = checksum(hash_);
-  if (!write_at(fd_.get(), bytes_of(sum), size_) || fsync(fd_.get()) != 0 ||
+  if (!write_at(fd_.get(), writable_bytes(sum), size_) || fsync(fd_.get()) != 0 ||
       rename((path_ + kDraft).c_str(), path_.c_str()) != 0)
     return errno_fault("write", path_);
   fd_ = Fd();
@@ -118,7 +118,7 @@ Result<Journal> Journal::open(const std::string& path) {
   } end{};
   const auto size = static_cast<uint64_t>(info.st_size);
   if (size < sizeof end) return damaged;
-  if (const auto got = read_at(out.fd_.get(), bytes_of(end), size - sizeof end); !got)
+  if (const auto got = read_at(out.fd_.get(), writable_bytes(end), size - sizeof end); !got)
     return fail(got.error());
   const Hasher hash = new_hasher();
   const uint64_t summed = size - sizeof end.sum;
