@@ -1,9 +1,9 @@
 project('kith', 'c', 'cpp',
-  version: '0.2.0',
+  version: '0.3.0',
   meson_version: '>= 1.0',
   default_options: [
     'cpp_std=c++20', 'c_std=c11', 'warning_level=3', 'werror=true',
-    'buildtype=release', 'optimization=2', 'b_ndebug=false', 'b_pie=true', 'strip=true',
+    'buildtype=release', 'optimization=2', 'b_ndebug=false', 'b_pie=true', 'strip=true', 'unity_size=12',
   ])
 
 link = get_option('link')
@@ -19,6 +19,8 @@ add_project_arguments(
 add_project_arguments(cxx.get_supported_arguments('-Wno-maybe-uninitialized'), language: 'cpp')
 # With _GLIBCXX_ASSERTIONS it also reports overlaps in plain string concatenation.
 add_project_arguments(cxx.get_supported_arguments('-Wno-restrict'), language: 'cpp')
+# It takes the files of a unity build for headers, whose classes must not hold file-local types.
+add_project_arguments(cxx.get_supported_arguments('-Wno-subobject-linkage'), language: 'cpp')
 # The optimiser's warnings differ with each version of g++, and many are false. They stop only the build with Debian 12's.
 if cxx.get_id() == 'gcc' and cxx.version().version_compare('>= 13')
   foreach warning : ['array-bounds', 'stringop-overflow', 'stringop-overread', 'free-nonheap-object', 'use-after-free', 'dangling-pointer',
@@ -61,7 +63,7 @@ endif
 # Under sanitizers, compiling takes longer than all the tests: CONTRIBUTING.md, "The build".
 sanitized = get_option('b_sanitize') != 'none'
 unoptimized = sanitized ? ['optimization=0'] : []
-unity = sanitized or get_option('optimization') == '0' ? ['unity=on', 'unity_size=16'] : []
+unity = ['unity=on']
 if sanitized
   # A report needs lines and no types. Unity files name their parts by full paths, which ccache must not see.
   add_project_arguments('-g1', '-fmacro-prefix-map=@0@/='.format(meson.project_build_root()), language: 'cpp')

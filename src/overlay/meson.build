@@ -10,7 +10,7 @@ overlay_plan = declare_dependency(link_with: overlay_plan_lib, include_directori
   dependencies: [base, state])
 
 netlink_lib = static_library('netlink', files('netlink/netlink_bytes.cc', 'netlink/netlink_socket.cc'),
-  include_directories: inc, implicit_include_directories: false, override_options: small, dependencies: [base])
+  include_directories: inc, implicit_include_directories: false, override_options: small + unity, dependencies: [base])
 netlink = declare_dependency(link_with: netlink_lib, include_directories: inc, dependencies: [base])
 
 # For the kernel's own machine, whatever the host's is; headers are the same on all.
@@ -30,7 +30,7 @@ overlay_nft_lib = static_library('overlay_nft',
         'nat/host_firewall.cc', 'nat/nft_batch.cc',
         'nat/nft_expressions.cc', 'nat/nft_frame.cc', 'nat/nft_ipv6_ports.cc', 'nat/nft_socket.cc', 'nat/nft_table.cc', 'bpf/shortcut.cc',
         'nat/traffic_driver.cc'), shortcut_programs,
-  include_directories: inc, implicit_include_directories: false, override_options: small + unoptimized,
+  include_directories: inc, implicit_include_directories: false, override_options: small + unoptimized + unity,
   cpp_pch: std_pch, dependencies: [base, io])
 overlay_nft = declare_dependency(link_with: overlay_nft_lib, include_directories: inc,
   dependencies: [base, io, netlink, overlay_plan])
@@ -38,7 +38,7 @@ overlay_nft = declare_dependency(link_with: overlay_nft_lib, include_directories
 overlay_host_lib = static_library('overlay_host',
   files('vxlan/engine_networks.cc', 'vxlan/gratuitous_arp.cc', 'vxlan/kernel.cc', 'vxlan/kernel_entries.cc', 'vxlan/overlay_containers.cc',
         'vxlan/overlay_driver.cc', 'vxlan/path_driver.cc'),
-  include_directories: inc, implicit_include_directories: false, override_options: small + unoptimized,
+  include_directories: inc, implicit_include_directories: false, override_options: small + unoptimized + unity,
   cpp_pch: json_pch, dependencies: [base, io, json])
 overlay_host = declare_dependency(link_with: overlay_host_lib, include_directories: inc,
   dependencies: [base, io, netlink, state, overlay_plan])
@@ -53,7 +53,7 @@ overlay_names = declare_dependency(link_with: overlay_names_lib, include_directo
 
 overlay_dns_lib = static_library('overlay_dns',
   files('dns/dns_cache.cc', 'dns/dns_forward.cc', 'dns/dns_responder.cc', 'dns/dns_server.cc'),
-  include_directories: inc, implicit_include_directories: false, override_options: small,
+  include_directories: inc, implicit_include_directories: false, override_options: small + unity,
   cpp_pch: std_pch, dependencies: [base, io])
 overlay_dns = declare_dependency(link_with: overlay_dns_lib, include_directories: inc,
   dependencies: [overlay_names, base, io])
@@ -61,7 +61,7 @@ overlay_dns = declare_dependency(link_with: overlay_dns_lib, include_directories
 # What meets the LAN, or the inside of a container, instead of an overlay network.
 overlay_edge_lib = static_library('overlay_edge',
   files('dns/dns_relay.cc', 'lan/floating_driver.cc', 'lan/lan_links.cc', 'lan/lan_networks.cc', 'proxy/ipv6_proxy.cc'),
-  include_directories: inc, implicit_include_directories: false, override_options: small + unoptimized,
+  include_directories: inc, implicit_include_directories: false, override_options: small + unoptimized + unity,
   cpp_pch: json_pch, dependencies: [base, io, json])
 overlay_edge = declare_dependency(link_with: overlay_edge_lib, include_directories: inc,
   dependencies: [overlay_dns, overlay_host, overlay_nft, threads])
@@ -69,7 +69,7 @@ overlay_edge = declare_dependency(link_with: overlay_edge_lib, include_directori
 overlay_wireguard_lib = static_library('overlay_wireguard',
   files('wireguard/mesh_device.cc', 'wireguard/mesh_driver.cc', 'wireguard/mesh_firewall.cc', 'wireguard/mesh_guard.cc',
         'wireguard/mesh_pinger.cc', 'wireguard/wireguard_kernel.cc', 'wireguard/wireguard_socket.cc'),
-  include_directories: inc, implicit_include_directories: false, override_options: small + unoptimized,
+  include_directories: inc, implicit_include_directories: false, override_options: small + unoptimized + unity,
   cpp_pch: std_pch, dependencies: [base, io])
 overlay_wireguard = declare_dependency(link_with: overlay_wireguard_lib, include_directories: inc,
   dependencies: [overlay_host, overlay_nft, threads])
