@@ -28,6 +28,10 @@ Status Applier::put(const Op& op) {
   if (op.kind == Op::Kind::kData || op.kind == Op::Kind::kZero) return write(op);
   if (Status closed = close_file(); !closed || op.kind == Op::Kind::kBarrier) return closed;
   touched_[op.item] = true;
+  if (const auto& inventory = inventories_[op.item]) {
+    inventory->check_base(roots_[op.item], op);
+    if (op.kind == Op::Kind::kRemove) inventory->note_removal(op.path);
+  }
   return at_path(op.path, change_name(op));
 }
 
@@ -42,7 +46,20 @@ Status Applier::sync() {
 
 Status Applier::close_file() {
   const std::optional<OpenFile> file = std::exchange(file_, std::nullopt);
-  return file ? at_path(file->path, write_metadata({file->fd.get()}, file->entry)) : Status{};
+  if (!file) return {};
+  const Status written = write_metadata({file->fd.get()}, file->entry);
+  return at_path(file->path,
+                 written ? note(file->item, file->path, file->entry, file->fd.get()) : written);
+}
+
+Status Applier::note(uint8_t item, const std::string& path, const Entry& entry, int fd,
+                     const std::string& name) {
+  if (!inventories_[item]) return {};
+  struct stat info {};
+  if (fstatat(fd, name.c_str(), &info, AT_SYMLINK_NOFOLLOW | AT_EMPTY_PATH) != 0)
+    return errno_fault("examine", "it");
+  inventories_[item]->note(path, entry, info);
+  return {};
 }
 
 Status Applier::write(const Op& op) {
@@ -87,7 +104,10 @@ Status Applier::change_name(const Op& op) {
   const bool is_folder = !removal && op.entry.kind == kFolder;
   const Result<int> parent = folder(op.item, is_folder ? op.path : above);
   if (!parent) return fail(parent.error());
-  if (is_folder) return write_metadata({*parent}, op.entry);
+  if (is_folder) {
+    const Status written = write_metadata({*parent}, op.entry);
+    return written ? note(op.item, op.path, op.entry, *parent) : written;
+  }
   // The folder that is kept open may be what goes now.
   if (above.empty()) folder_ = Fd();
   if (!removal && op.entry.kind == kFile) return open_file(*parent, name, op);
@@ -96,7 +116,8 @@ Status Applier::change_name(const Op& op) {
   if ((op.entry.kind == kSymlink ? symlinkat(op.entry.target.c_str(), *parent, name.c_str())
                                  : mkfifoat(*parent, name.c_str(), 0600)) != 0)
     return errno_fault("create", "it");
-  return write_metadata({*parent, name.c_str()}, op.entry);
+  const Status written = write_metadata({*parent, name.c_str()}, op.entry);
+  return written ? note(op.item, op.path, op.entry, *parent, name) : written;
 }
 
 Status Applier::open_file(int parent, const std::string& name, const Op& op) {
@@ -113,7 +134,7 @@ Status Applier::open_file(int parent, const std::string& name, const Op& op) {
   }
   if (!fd || ftruncate(fd.get(), static_cast<off_t>(op.entry.size)) != 0)
     return errno_fault("create", "it");
-  file_ = OpenFile{std::move(fd), op.path, op.entry};
+  file_ = OpenFile{std::move(fd), op.item, op.path, op.entry};
   return {};
 }
 
@@ -122,7 +143,7 @@ Status Applier::link(int parent, const std::string& name, const Op& op) {
   const Fd source = open_beneath(roots_[op.item], above);
   if (!source || linkat(source.get(), first.c_str(), parent, name.c_str(), 0) != 0)
     return errno_fault("link it to", op.entry.target);
-  return {};
+  return note(op.item, op.path, op.entry, parent, name);
 }
 
 }  // namespace kith::volumes

@@ -17,10 +17,6 @@ namespace {
 
 using Known = Manifest::Known;
 
-Stamp stamp_of(const struct stat& info) {
-  return {info.st_ino, info.st_size, info.st_ctim.tv_sec, info.st_ctim.tv_nsec};
-}
-
 WallTime changed_at(const struct stat& info) {
   return {int64_t{info.st_ctim.tv_sec} * 1000 + info.st_ctim.tv_nsec / 1'000'000};
 }

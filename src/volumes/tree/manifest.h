@@ -1,5 +1,7 @@
 #pragma once
 
+#include <sys/stat.h>
+
 #include <cstdint>
 #include <functional>
 #include <map>
@@ -22,6 +24,10 @@ struct Stamp {
   int64_t ctime_ns = 0;
   bool operator==(const Stamp&) const = default;
 };
+
+[[nodiscard]] inline Stamp stamp_of(const struct stat& info) {
+  return {info.st_ino, info.st_size, info.st_ctim.tv_sec, info.st_ctim.tv_nsec};
+}
 
 /// What one image of a set's trees holds: every entry, and the hash of every block. It lives in a
 /// temporary SQLite database, which goes to disk only when it outgrows a small cache.
