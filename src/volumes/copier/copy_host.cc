@@ -85,6 +85,24 @@ Duration Bandwidth::reserve(size_t bytes) {
   return begins - now;
 }
 
+Inventories StandbyInventories::of(const Items& items) const {
+  const std::lock_guard lock(mutex_);
+  Inventories out;
+  for (const StorageItem& item : items)
+    out.push_back(known_.contains(item) ? known_.at(item) : nullptr);
+  return out;
+}
+
+void StandbyInventories::put(const StorageItem& item, std::shared_ptr<Inventory> inventory) {
+  const std::lock_guard lock(mutex_);
+  known_[item] = std::move(inventory);
+}
+
+void StandbyInventories::forget(const StorageItem& item) {
+  const std::lock_guard lock(mutex_);
+  known_.erase(item);
+}
+
 std::string CopyHost::user_mapping() const {
   const std::string name = split_path(split_path(places.folder()).first).second;
   return name.find_first_not_of("0123456789.") == std::string::npos ? name : "";

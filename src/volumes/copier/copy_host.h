@@ -12,6 +12,7 @@
 #include "volumes/copier/places.h"
 #include "volumes/copier/wire.h"
 #include "volumes/tree/freezer.h"
+#include "volumes/tree/inventory.h"
 
 namespace kith::volumes {
 
@@ -68,6 +69,18 @@ class Bandwidth {
   Instant free_at_ = Instant::min();
 };
 
+/// Of the standby copies that this process has scanned. Safe for any thread.
+class StandbyInventories {
+ public:
+  [[nodiscard]] Inventories of(const Items& items) const;
+  void put(const StorageItem& item, std::shared_ptr<Inventory> inventory);
+  void forget(const StorageItem& item);
+
+ private:
+  mutable std::mutex mutex_;
+  std::map<StorageItem, std::shared_ptr<Inventory>> known_;
+};
+
 /// What the threads of one copier share.
 struct CopyHost {
   CopyHost(const std::string& folder, LedgerState state, const std::string& engine_socket,
@@ -88,6 +101,7 @@ struct CopyHost {
   Places places;
   Links links;
   ItemLocks locks;
+  StandbyInventories inventories;
   Bandwidth bandwidth;
   const Freezer& freezer;
   // Only within a change of the ledger:

@@ -21,9 +21,33 @@ Status install_all(CopyHost& host, const Items& items) {
   return {};
 }
 
+/// Sets a whole standby copy aside, and fails, unless its files are those that it received. It
+/// reads them only if there is no inventory, or that finds a change.
+Status check_standby(CopyHost& host, const StorageItem& item) {
+  const auto copy = host.ledger.find(item);
+  if (!copy || copy->role != CopyRole::kStandby || !copy->whole()) return {};
+  const std::string path = host.places.locate(item, *copy);
+  if (path.empty()) return {};
+  const auto root = open_root(path);
+  if (!root) return fail(root.error());
+  if (const auto inventory = host.inventories.of({item}).front();
+      inventory && inventory->check_all(root->get()))
+    return {};
+  Unheard unheard;
+  const auto digest = digest_of(path, copy->lineage.seed, unheard);
+  if (!digest) return fail(digest.error());
+  if (*digest == copy->digest) return {};
+  host.inventories.forget(item);
+  if (Status kept = host.places.set_aside(item, true); !kept) return kept;
+  return fail(ErrorCode::kInvalid, "files in the standby copy of " + item.text() +
+                                       " were changed or removed there, so it is not used. `kith "
+                                       "conflicts` lists what is left of it");
+}
+
 /// In one write, so that a set is never half promoted.
 Status make_primaries(CopyHost& host, const Copies& copies, const CopyRank& rank) {
   Rng rng(random_number());
+  for (const auto& [item, copy] : copies) host.inventories.forget(item);
   return host.ledger.change([&](LedgerState& state) {
     for (auto [item, copy] : copies) {
       make_primary(copy, copy.rank.below(rank) ? rank : copy.rank, rng);
@@ -120,6 +144,7 @@ Status discard(CopyHost& host, const CopyJob& job) {
   for (const StorageItem& item : job.items) {
     if (host.ledger.find(item).value_or(Copy{}).role == CopyRole::kPrimary)
       return fail(ErrorCode::kConflict, item.text() + " has become the primary copy there");
+    host.inventories.forget(item);
     if (Status removed = host.places.discard(item); !removed) return removed;
     if (Status removed = Journal::remove(journal_path(host, {item})); !removed) return removed;
   }
@@ -137,6 +162,9 @@ Status run_job(CopyHost& host, const CopyJob& job) {
     for (const StorageItem& item : job.items)
       if (Status noted = abandon_round(host, item); !noted) return noted;
   }
+  if (job.kind == kPromote || job.kind == kTake)
+    for (const StorageItem& item : job.items)
+      if (Status intact = check_standby(host, item); !intact) return intact;
   switch (job.kind) {
     case kResume:
     case kPromote:

@@ -34,6 +34,7 @@ struct Message {
   bool lasting = false;  ///< of a refusal: see `is_lasting`
   /// Only in a journal: the round that each copy must have for it to apply.
   std::vector<uint64_t> bases = {};
+  bool last = false;  ///< of a commit: the primary hands over once it is acknowledged
 };
 
 /// Whether trying again is of no use until a user has changed something.

@@ -13,11 +13,19 @@ namespace {
 
 using enum Message::Kind;
 
+/// Ends the connection. The next one reads the whole copy, and repairs it.
+tl::unexpected<Error> changed_by_others() {
+  return fail("files of the copy were changed or removed there, so it is compared in full");
+}
+
 /// The ops of one round. A whole copy changes only through the journal; an unfinished one directly.
 class Round final : public OpSink {
  public:
   Round(CopyHost& host, const Items& items)
-      : host_(host), items_(items), journal_(journal_path(host, items)) {
+      : host_(host),
+        items_(items),
+        inventories_(host.inventories.of(items)),
+        journal_(journal_path(host, items)) {
     for (const StorageItem& item : items)
       bases_.push_back(host.ledger.find(item).value_or(Copy{}).round);
   }
@@ -30,6 +38,7 @@ class Round final : public OpSink {
     const auto size = static_cast<int64_t>(op.bytes.size() + op.path.size());
     if (op.kind == Op::Kind::kBarrier) return journaled_ ? journal_.put(op) : Status{};
     if (bases_[op.item] != 0) {
+      if (!inventories_[op.item]->check_base(roots_[op.item].get(), op)) return changed_by_others();
       journaled_ = true;
       growth_ += size;
       return journal_.put(op);
@@ -38,7 +47,8 @@ class Round final : public OpSink {
       unchecked_ = 0;
       if (usable_bytes(roots_[op.item].get()) == 0) return no_room(op.item);
     }
-    return applier_->put(op);
+    const Status applied = applier_->put(op);
+    return inventories_[op.item]->trusted() ? applied : changed_by_others();
   }
 
   Status sync() { return applier_ ? applier_->sync() : Status{}; }
@@ -57,6 +67,10 @@ class Round final : public OpSink {
       message.copies[i].taken = taken;
     }
     if (Status synced = sync(); !synced) return synced;
+    // Before a copy counts as whole, and while the primary can still repair it.
+    for (size_t i = 0; i < items_.size(); ++i)
+      if ((bases_[i] == 0 || message.last) && !inventories_[i]->check_all(roots_[i].get()))
+        return changed_by_others();
     if (!journaled_) return record_round(host_, message, taken);
     message.bases = bases_;
     return journal_.commit(encode(message));
@@ -68,7 +82,7 @@ class Round final : public OpSink {
     auto roots = open_copies(host_, items_);
     if (!roots) return fail(roots.error());
     roots_ = std::move(*roots);
-    applier_.emplace(borrowed(roots_));
+    applier_.emplace(borrowed(roots_), inventories_);
     return {};
   }
 
@@ -79,6 +93,7 @@ class Round final : public OpSink {
 
   CopyHost& host_;
   const Items& items_;
+  Inventories inventories_;  ///< none is null: a connection begins only with all of them
   std::vector<uint64_t> bases_;
   std::vector<Fd> roots_;
   std::optional<Applier> applier_;
@@ -116,8 +131,10 @@ class Receiver {
   bool has_round(const LedgerState& state, uint64_t round) const {
     return round != 0 && std::ranges::all_of(items_, [&](const StorageItem& item) {
              const auto copy = state.copies.find(item);
-             return copy != state.copies.end() && copy->second.role == CopyRole::kStandby &&
-                    copy->second.round == round && host_.verified[item] == round &&
+             const auto inventory = host_.inventories.of({item}).front();
+             return inventory && inventory->trusted() && copy != state.copies.end() &&
+                    copy->second.role == CopyRole::kStandby && copy->second.round == round &&
+                    host_.verified[item] == round &&
                     !host_.places.locate(item, copy->second).empty();
            });
   }
@@ -182,7 +199,10 @@ class Receiver {
     const Status sent = wire_.send({kDone});
     if (Status applied = finish_journals(host_, items_); !applied) return applied;
     set_verified(message.round);
-    return sent;
+    if (!sent) return sent;
+    return host_.ledger.change([&](const LedgerState& state) {
+      return has_round(state, message.round) ? Status{} : changed_by_others();
+    });
   }
 
   void is_current() {

@@ -262,9 +262,9 @@ class Sender final : public OpSink, public InstantImager::Owner {
     if (Status sent = manifest_->send_pending(*this); !sent) return fail(sent.error());
     if (changed_ || last || image_ != acknowledged_) {
       const uint64_t round = random_number();
-      if (Status durable = said(wire_->ask({kCommit, {}, items_, image_, {}, round}, kDone));
-          !durable)
-        return fail(durable.error());
+      const Message commit{
+          .kind = kCommit, .items = items_, .copies = image_, .round = round, .last = last};
+      if (Status durable = said(wire_->ask(commit, kDone)); !durable) return fail(durable.error());
       round_ = round;
       acknowledged_ = image_;
       changed_ = false;

@@ -43,9 +43,12 @@ Status finish_journal(CopyHost& host, const StorageItem& first, const Items& hel
     if (!roots) return fail(roots.error());
     for (const Fd& root : *roots)
       if (Status alone = lock_standby(root.get()); !alone) return alone;
-    Applier applier(borrowed(*roots));
+    Applier applier(borrowed(*roots), host.inventories.of(commit->items));
     done = journal->apply(applier);
-    if (done) done = record_round(host, *commit, commit->copies.front().taken);
+    if (done)
+      done = record_round(host, *commit, commit->copies.front().taken);
+    else if (done.error().code == ErrorCode::kNotFound)  // a file to link to has vanished
+      done = abandon_round(host, first);
   }
   return done ? Journal::remove(path) : done;
 }
@@ -107,6 +110,7 @@ class Preparation {
       if (Status scanned = scan_at(found); !scanned) return scanned;
       damaged_ = own_->role == CopyRole::kStandby && manifest_.digest(index_) != own_->digest;
       reused_ = rewind_to(*own_, manifest_.digest(index_), source_.lineage);
+      if (damaged_) host_.inventories.forget(item_);
     }
     const auto has = reused_ ? allocated(found) : Result<int64_t>(0);
     struct stat info {};
@@ -230,8 +234,11 @@ Status prepare_standby(CopyHost& host, const Message& offer, const std::vector<i
                               .examine(sizes[i], needed);
         !examined)
       return examined;
-  for (Preparation& one : all)
-    if (Status done = one.carry_out(); !done) return done;
+  for (size_t i = 0; i < all.size(); ++i) {
+    if (Status done = all[i].carry_out(); !done) return done;
+    host.inventories.put(offer.items[i],
+                         std::make_shared<Inventory>(manifest, static_cast<uint8_t>(i)));
+  }
   return {};
 }
 

@@ -24,7 +24,8 @@ namespace kith::volumes {
 [[nodiscard]] Status record_round(CopyHost& host, const Message& commit, WallTime taken);
 
 /// Makes each item a standby copy that the offer's primary may overwrite, setting aside what it may
-/// not, and adds their files to `manifest`. A refusal for lack of room changes nothing.
+/// not, and adds their files to `manifest` and to new inventories. A refusal for lack of room
+/// changes nothing.
 [[nodiscard]] Status prepare_standby(CopyHost& host, const Message& offer,
                                      const std::vector<int64_t>& sizes, Manifest& manifest,
                                      OpSink& progress);
