@@ -45,7 +45,7 @@ struct CopyJob {
     kResume,   ///< check that the primary copies are in their places
     kClaim,    ///< what containers use on this host becomes the primary
     kPromote,  ///< the standby or closed copies become the primary
-    kTake,     ///< promote if that is possible, else claim, creating what is missing
+    kTake,     ///< promote each whole copy, and claim the rest, creating what is missing
     kRetire,   ///< another primary has won: close these, or set them aside
     kForget,   ///< drop the records of copies that a user has deleted
     kDiscard,  ///< delete standby copies, or the kept copy

@@ -382,10 +382,18 @@ Status FakeCopiers::claim(size_t host, const CopyJob& job) {
 Status FakeCopiers::run(size_t host, const CopyJob& job) {
   using enum CopyJob::Kind;
   if (job.kind == kClaim) return claim(host, job);
-  if (job.kind == kResume || job.kind == kPromote || job.kind == kTake) {
-    const Status done = promote(host, job);
-    return !done && job.kind == kTake && done.error().code == ErrorCode::kInvalid ? claim(host, job)
-                                                                                  : done;
+  if (job.kind == kResume || job.kind == kPromote) return promote(host, job);
+  if (job.kind == kTake) {
+    for (const StorageItem& item : job.items)
+      if (in_use(host, item) && disks_[host].standbys.contains(item) &&
+          promotable(disks_[host].ledger, {&item, 1}))
+        return fail(ErrorCode::kUnavailable, "a container uses it there");
+    for (const StorageItem& item : job.items) {
+      CopyJob one = job;
+      one.items = {item};
+      if (Status done = promote(host, one) ? Status{} : claim(host, one); !done) return done;
+    }
+    return {};
   }
   Disk& disk = disks_[host];
   for (size_t i = 0; i < job.items.size(); ++i) {

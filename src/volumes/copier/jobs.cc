@@ -57,6 +57,14 @@ Status make_primaries(CopyHost& host, const Copies& copies, const CopyRank& rank
   });
 }
 
+/// kInvalid: the copy is gone, or belongs in another place.
+Status check_installable(const CopyHost& host, const StorageItem& item, const Copy& copy) {
+  const std::string found = host.places.locate(item, copy);
+  if (found.empty()) return gone(item);
+  if (Status same = host.places.check_same_place(item, copy); !same) return same;
+  return found == copy.path ? Status{} : host.places.check_unused(item, copy.path);
+}
+
 /// `primary`: they must be that already.
 Status promote(CopyHost& host, const CopyJob& job, bool primary) {
   const Copies all = host.ledger.state().copies;
@@ -70,11 +78,7 @@ Status promote(CopyHost& host, const CopyJob& job, bool primary) {
     if (job.round != 0 && copy.round != job.round)
       return fail(ErrorCode::kInvalid,
                   "the copy of " + item.text() + " there is not the one that was handed over");
-    const std::string found = host.places.locate(item, copy);
-    if (found.empty()) return gone(item);
-    if (Status same = host.places.check_same_place(item, copy); !same) return same;
-    if (found != copy.path)
-      if (Status unused = host.places.check_unused(item, copy.path); !unused) return unused;
+    if (Status ready = check_installable(host, item, copy); !ready) return ready;
   }
   if (Status noted = make_primaries(host, chosen, job.rank); !noted) return noted;
   return install_all(host, job.items);
@@ -105,20 +109,37 @@ Result<Copy> in_use(CopyHost& host, const StorageItem& item, bool create) {
     return *known;
   }
   if (!known || known->root == fresh.root) return fresh;
-  if (Status cleared = known->whole() ? host.places.set_aside(item) : host.places.discard(item);
+  // With `create` the primary may be lost, and an unfinished copy all that is left of it.
+  if (Status cleared = known->whole() || create ? host.places.set_aside(item, !known->whole())
+                                                : host.places.discard(item);
       !cleared)
     return fail(cleared.error());
   return fresh;
 }
 
-Status claim(CopyHost& host, const CopyJob& job, bool create) {
+Status claim(CopyHost& host, const CopyJob& job) {
   Copies chosen;
   for (const StorageItem& item : job.items) {
-    auto copy = in_use(host, item, create);
+    auto copy = in_use(host, item, false);
     if (!copy) return fail(copy.error());
     chosen[item] = std::move(*copy);
   }
   return make_primaries(host, chosen, job.rank);
+}
+
+/// Item by item, so that a volume without a whole copy does not cost the others theirs.
+Status take(CopyHost& host, const CopyJob& job) {
+  Copies chosen;
+  for (const StorageItem& item : job.items) {
+    const auto own = host.ledger.find(item);
+    const Status ready = own && own->whole() ? check_installable(host, item, *own) : gone(item);
+    if (!ready && ready.error().code != ErrorCode::kInvalid) return ready;
+    auto copy = ready ? Result<Copy>(*own) : in_use(host, item, true);
+    if (!copy) return fail(copy.error());
+    chosen[item] = std::move(*copy);
+  }
+  if (Status noted = make_primaries(host, chosen, job.rank); !noted) return noted;
+  return install_all(host, job.items);
 }
 
 Status retire(CopyHost& host, const StorageItem& item, const Lineage& winner) {
@@ -170,12 +191,9 @@ Status run_job(CopyHost& host, const CopyJob& job) {
     case kPromote:
       return promote(host, job, job.kind == kResume);
     case kTake:
-      if (Status promoted = promote(host, job, false);
-          promoted || promoted.error().code != ErrorCode::kInvalid)
-        return promoted;
-      return claim(host, job, true);
+      return take(host, job);
     case kClaim:
-      return claim(host, job, false);
+      return claim(host, job);
     case kRetire:
       for (size_t i = 0; i < std::min(job.items.size(), job.winner.size()); ++i)
         if (Status retired = retire(host, job.items[i], job.winner[i]); !retired) return retired;
