@@ -67,7 +67,10 @@ class ProgressLine {
 
 void announce(const std::string& slot, const std::string& node, const Json& data) {
   const std::string from = text_of(member(data, "from"));
-  const std::string items = listed(data.value("items", std::vector<std::string>{}));
+  const auto uncopied = data.value("uncopied", std::vector<std::string>{});
+  auto names = data.value("items", std::vector<std::string>{});
+  for (const std::string& name : uncopied) std::erase(names, name);
+  const std::string items = listed(names);
   if (data["mode"] == "copy")
     print_out(
         "Copying %s from %s to %s while %s runs. The move goes on without this command; `kith move "
@@ -79,7 +82,13 @@ void announce(const std::string& slot, const std::string& node, const Json& data
               span_text(std::chrono::milliseconds(data.value("age_ms", int64_t{0}))).c_str(),
               from.c_str());
   else
-    print_out("Starting %s on what %s has of %s.\n", slot.c_str(), node.c_str(), items.c_str());
+    print_out("Starting %s on what %s has of %s. What it lacks starts empty.\n", slot.c_str(),
+              node.c_str(), items.c_str());
+  if (!uncopied.empty())
+    print_out(
+        "%s has no whole standby copy of %s. That starts empty, unless the host has other data "
+        "under that name.\n",
+        node.c_str(), listed(uncopied).c_str());
   (void)std::fflush(stdout);
 }
 

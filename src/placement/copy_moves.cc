@@ -34,7 +34,8 @@ class MovePlanner {
         !wish_.no_copy &&
         (set_->stops || set_->arrived || set_->how == CopySet::Succession::kHandover))
       return refuse("it is being handed over right now. Try again in a moment");
-    if (wish_.no_copy ? !replicated() && !has_standby() : !from_) return std::nullopt;
+    if (wish_.no_copy ? !replicated() && whole_standbys(hosts_[to_], items_).empty() : !from_)
+      return std::nullopt;
     if (!wish_.no_copy && from_ == to_) return stay();
     if (!hosts_.usable(to_))
       return refuse("that node is drained or paused, or its Docker does not answer");
@@ -108,7 +109,7 @@ class MovePlanner {
                 wish_.slot.text() + " cannot move to " + hosts_.name(to_) + ": " + why);
   }
   std::string or_no_copy() const {
-    return ", or add --no-copy to start on whatever " + hosts_.name(to_) + " has";
+    return ", or add --no-copy to start " + no_copy_outcome(hosts_, group_, items_, to_);
   }
 
   Planned transfer(TransferDoc::Mode mode) const {
@@ -168,7 +169,7 @@ class MovePlanner {
     });
     return refuse(
         "its data is on " + hosts_.names({*from_}) + ", and " + hosts_.name(to_) +
-        " has no whole standby copy. " +
+        " has no whole standby copy" + (items_.size() > 1 ? " of all of it. " : ". ") +
         (others.empty() ? "Wait for that host" : "Use the copy on " + hosts_.names(others)) +
         or_no_copy());
   }

@@ -320,6 +320,11 @@ class CopyPlanner {
               " has"};
     if (primary_ && host != primary_ && hosts_.present(*primary_))
       return {text + command(*primary_) + " starts it where it ran before"};
+    for (const auto& [node, state] : set_.record.standbys)
+      if (const auto other = hosts_.find(node);
+          other && hosts_.usable(*other) && !whole_standbys(hosts_[*other], set_.items).empty())
+        return {text + "`kith move --no-copy " + set_.name() + " " + hosts_.name(*other) +
+                "` starts it " + no_copy_outcome(hosts_, group_, set_.items, *other)};
     return {text + "No host that is up has a whole copy"};
   }
 
@@ -400,6 +405,35 @@ bool has_whole_copy(const StorageView::Host& host, const std::vector<StorageItem
   for (const StorageItem& item : items)
     if (const PublishedCopy* record = record_on(host, item)) copies[item] = record->copy;
   return promotable(copies, items);
+}
+
+std::vector<StorageItem> whole_standbys(const StorageView::Host& host,
+                                        const std::vector<StorageItem>& items) {
+  std::vector<StorageItem> out;
+  for (const StorageItem& item : items)
+    if (const PublishedCopy* record = record_on(host, item);
+        record != nullptr && record->copy.role == CopyRole::kStandby && record->copy.whole())
+      out.push_back(item);
+  return out;
+}
+
+std::string no_copy_outcome(const StorageHosts& hosts, const StorageGroup& group,
+                            const std::vector<StorageItem>& items, uint32_t to) {
+  const std::vector<StorageItem> standbys = whole_standbys(hosts[to], items);
+  std::vector<std::string> copied;
+  for (const StorageItem& item : standbys) copied.push_back(item.text());
+  std::set<std::string> empty;
+  for (const StorageUnit& unit : group)
+    for (const StorageNeed& need : unit.service->needs->items)
+      if (const Presence found = hosts.presence(*unit.service, need.item, to);
+          need.data && unit.uses(need) && !covers(standbys, need.item) &&
+          (found == Presence::kMissing || found == Presence::kEmpty ||
+           found == Presence::kUnmounted))
+        empty.insert(need.item.text());
+  return (copied.empty() ? "on whatever " + hosts.name(to) + " has"
+                         : "on the standby copy of " + listed(copied)) +
+         (empty.empty() ? ", which may be outdated"
+                        : ", with " + listed({empty.begin(), empty.end()}) + " empty");
 }
 
 CopyRank highest_rank(const StorageView& view, const std::vector<StorageItem>& items) {

@@ -23,6 +23,15 @@ namespace kith {
 [[nodiscard]] bool has_whole_copy(const StorageView::Host& host,
                                   const std::vector<StorageItem>& items);
 
+/// Those of `items` of which the host has a whole standby copy.
+[[nodiscard]] std::vector<StorageItem> whole_standbys(const StorageView::Host& host,
+                                                      const std::vector<StorageItem>& items);
+
+/// What `kith move --no-copy` would start the group on, for people: `on the standby copy of volume
+/// db, with volume media empty`. `items`: those that the move concerns.
+[[nodiscard]] std::string no_copy_outcome(const StorageHosts& hosts, const StorageGroup& group,
+                                          const std::vector<StorageItem>& items, uint32_t to);
+
 /// Each number is the highest of any host's copy of any of these.
 [[nodiscard]] CopyRank highest_rank(const StorageView& view, const std::vector<StorageItem>& items);
 

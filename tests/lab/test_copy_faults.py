@@ -8,13 +8,14 @@ import signal
 import time
 
 from cases import case, down
-from copies import copier_pid, copies_folder, freezer_state, full, is_frozen, kept, metric, mount_small_disk, rows, wait_standby, warnings
+from copies import (copier_pid, copies_folder, freezer_state, full, is_frozen, kept, metric, mount_small_disk, rows, volume_path,
+                    wait_standby, warnings)
 from databases import Sqlite
 from folders import own_folders, put
 from lab import wait_for
 from test_copies import COPIES, LABELS
 from test_moves import IMAGES
-from test_storage import reads, with_mount
+from test_storage import fill, reads, waits, with_mount
 
 
 def kill_agent(host):
@@ -153,3 +154,55 @@ def a_link_that_leads_elsewhere_now_is_not_called_copied(lab):
     first.cli("move", "--no-copy", "db.1", "h1", timeout=60)
     wait_for(lambda: reads(lab, "db") == ("h1", "new"), 30, "it runs on the new folder")
     wait_for(lambda: second.run("cat", f"{srv}/.data.kith-copy/rows") == "new", 30, "the new folder is copied", every=0.3)
+
+
+@case(hosts=2, seconds=240)
+def a_damaged_standby_is_repaired_or_refused(lab):
+    first, second = lab
+    fill(first, "db")
+    (volume_path(first, "db") / "big").write_bytes(os.urandom(200_000))
+    with_mount(first, "db", "source=db", *LABELS)
+    wait_standby(first)
+    source, copy = volume_path(first, "db") / "big", copies_folder(second) / "copy-db" / "big"
+    for damage in (copy.unlink, lambda: os.truncate(copy, 50_000), lambda: copy.write_bytes(os.urandom(200_000))):
+        damage()
+        first.cli("exec", "db.1", "sh", "-c", "head -c 8 /dev/urandom 1<> /data/big")
+        wait_for(lambda: copy.exists() and copy.read_bytes() == source.read_bytes(), 30, "the patched file is whole again")
+        wait_for(lambda: "equal to the primary" in first.cli("volume", "verify", "db"), 30, "the round is over", every=0.5)
+    wait_for(lambda: len(kept(first)) == 3, 10, "each damaged copy is listed")
+
+    # No round touches these files.
+    (copy.parent / "rows").unlink()
+    first.cli("move", "db.1", "h2", timeout=90)
+    assert reads(lab, "db") == ("h2", "years")
+    assert wait_standby(first) is first
+    os.truncate(copies_folder(first) / "copy-db" / "rows", 2)
+    second.power_off()
+    wait_for(lambda: down(first, "h2"), 30, "the primary is seen to be down")
+    done = first.cli("move", "db.1", "h1", check=False, timeout=60)
+    assert done.returncode == 1 and "were changed or removed" in done.stderr, done
+    waits(first, "db", "No host that is up has a whole copy")
+    assert not first.engine.containers("db")
+
+
+@case(hosts=2, seconds=180)
+def a_standby_stays_promotable_during_the_first_copy_of_an_added_volume(lab):
+    first, second = lab
+    first.stop_agent()
+    first.start_agent(volumes={"bandwidth_mbit": 1})
+    for name in ("db", "media"):
+        fill(first, name)
+    (volume_path(first, "media") / "film").write_bytes(os.urandom(20 << 20))
+    with_mount(first, "db", "source=db", *LABELS)
+    wait_standby(first)
+    first.kith_docker("service", "update", "-d", "--no-resolve-image", "--mount-add", "source=media,target=/media", "db")
+    wait_for((copies_folder(second) / "copy-media" / "film").exists, 60, "the first copy has begun")
+    assert "its copy on h2 is not complete yet" in warnings(second)
+    first.power_off()
+    kill_agent(second)  # the next copier has to read the copy before it promotes it
+    waits(second, "db", "`kith move --no-copy db.1 h2` starts it on the standby copy of volume db, with volume media empty")
+    wait_for(lambda: metric(second, "kith_volume_copy_lag_seconds"), 30, "the new copier reports its copy")
+    said = second.cli("move", "--no-copy", "db.1", "h2", timeout=60)
+    assert "The copy of db on h2 is" in said and "no whole standby copy of media" in said, said
+    assert reads(lab, "db", hosts=[second]) == ("h2", "years")
+    assert not list(volume_path(second, "media").iterdir()) and [name.split("@")[0] for name, _ in kept(second)] == ["media"]

@@ -126,6 +126,15 @@ TEST_CASE("moves: without a standby copy, a slot stays with its host that is dow
   CHECK(site.move_to(2).find("n2 has no whole standby copy") != std::string::npos);
 }
 
+TEST_CASE("moves: the advice to add --no-copy names what would start empty") {
+  MovingSite site(volume("rows") + "," + volume("media"));
+  site.has(1, Kind::kVolume, "media");
+  site.nodes[0].liveness = Liveness::kDead;
+  CHECK(site.move_to(2).ends_with("whatever n2 has, with volume media and volume rows empty"));
+  site.copies[2].copies[kRows].copy.round = 1;
+  CHECK(site.move_to(2).ends_with("on the standby copy of volume rows, with volume media empty"));
+}
+
 TEST_CASE("storage plan: a new service does not start empty while a standby copy is left") {
   Site site;
   site.add(database(kTwoCopies));

@@ -30,6 +30,23 @@ bool belongs_on(const StoragePlan& plan, const SlotKey& slot, const NodeId& node
                                         : !std::ranges::binary_search(storage->limits.unfit, node);
 }
 
+/// Of the target's oldest copy, and the items of which it has none.
+void add_age(const TransferDoc& move, const std::vector<CopyLag>& lags, Json& data) {
+  std::optional<Duration> age;
+  std::vector<std::string> uncopied;
+  for (const StorageItem& item : move.items) {
+    const auto copy = std::ranges::find_if(
+        lags, [&](const CopyLag& one) { return one.node == move.to && one.item == item; });
+    if (copy == lags.end())
+      uncopied.push_back(item.name);
+    else
+      age = std::max(age.value_or(copy->lag), copy->lag);
+  }
+  if (!age) return;
+  data["age_ms"] = std::chrono::ceil<std::chrono::milliseconds>(*age).count();
+  if (!uncopied.empty()) data["uncopied"] = uncopied;
+}
+
 }  // namespace
 
 std::string CopiesApi::name_of(const NodeId& node) const {
@@ -70,10 +87,7 @@ void CopiesApi::move(const ExchangePtr& exchange, const SlotKey& slot, const Nod
                                 {"mode", kTransferModes.at(static_cast<size_t>(move->mode))},
                                 {"from", name_of(move->from)}};
           for (const StorageItem& item : move->items) data["items"].push_back(item.name);
-          for (const CopyLag& one : lags)
-            if (one.node == move->to && one.item == move->items.front() &&
-                move->mode != TransferDoc::Mode::kCarry)
-              data["age_ms"] = std::chrono::ceil<std::chrono::milliseconds>(one.lag).count();
+          if (move->mode != TransferDoc::Mode::kCarry) add_age(*move, lags, data);
         }
         exchange->send_json(200, dump(answer));
       });

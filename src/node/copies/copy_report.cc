@@ -6,6 +6,7 @@
 #include "base/size_text.h"
 #include "node/copies/primary_role.h"
 #include "node/store/work.h"
+#include "placement/copy_sets.h"
 #include "state/damaged_copy.h"
 
 namespace kith {
@@ -20,7 +21,8 @@ std::string standby_fault(const Context& ctx, const CopySet& set, const NodeId& 
   const PublishedCopy* record =
       doc == ctx.catalog.copies().end() ? nullptr : doc->second->find(set.items.front());
   if (ctx.work.hidden(node)) return "its standby " + name + " is down";
-  if (state == StandbyState::kCopying || record == nullptr || !record->copy.whole())
+  if (state == StandbyState::kCopying || record == nullptr ||
+      !has_whole_copy({.id = node, .copies = doc->second.get()}, set.items))
     return "its copy on " + name + " is not complete yet";
   if (state == StandbyState::kCurrent && !record->stale) return {};
   const auto lag = std::ranges::find_if(
