@@ -84,6 +84,8 @@ constexpr std::array kFeatures = {
     Feature{"service-options", "service/", sets_service_options},
     Feature{"service-namespaces", "service/", joins_namespace},
     Feature{kStorageFeature, kStoragePrefix, [](const Value&) { return false; }},
+    Feature{"restored-data", "service/",
+            [](const Value& doc) { return doc["storage"]["had_data"].present(); }},
     Feature{kCopiesFeature, "service/", asks_for_copies},
     Feature{kCopiesFeature, kCopiesPrefix, [](const Value&) { return true; }},
     Feature{kCopiesFeature, kTransferPrefix, [](const Value&) { return true; }},

@@ -93,12 +93,27 @@ Json history_json(const HomeHistory& history) {
   for (const auto& [slot, count] : history.moves)
     out["moves"].push_back({{"slot", slot}, {"count", count}});
   if (history.copies_since != 0) out["copies_since"] = history.copies_since;
+  if (!history.had_data) return out;
+  Json& had_data = out["had_data"] = Json::array();
+  for (const auto& [name, data] : *history.had_data) {
+    Json& one = had_data.emplace_back(Json{{"name", name}});
+    if (data.hosts != 1) one["hosts"] = data.hosts;
+    if (!data.outdated.empty()) one["outdated"] = data.outdated;
+  }
   return out;
 }
 
 void read_history(const Value& from, const std::map<uint32_t, NodeId>& homes, HomeHistory& out) {
   read_node(from["origin"], out.origin);
   from["copies_since"].read_number(out.copies_since, 0, kMaxNumber);
+  if (from["had_data"].present()) out.had_data.emplace();
+  from["had_data"].for_each([&](const Value& one) {
+    std::string name;
+    one["name"].read(name);
+    BackedUpData& data = (*out.had_data)[name];
+    one["hosts"].read_number(data.hosts, 1, kMaxReplicas);
+    one["outdated"].for_each([&](const Value& host) { host.read(data.outdated.emplace_back()); });
+  });
   from["tentative"].for_each([&](const Value& one) {
     uint32_t slot = 0;
     if (one.read_number(slot, 0, kMaxReplicas) && homes.contains(slot))

@@ -23,6 +23,13 @@ namespace kith {
 using Generation = uint64_t;
 using Term = uint64_t;
 
+/// A volume or folder that had data when a backup was made.
+struct BackedUpData {
+  uint32_t hosts = 1;                      ///< that each had data of their own in it
+  std::vector<std::string> outdated = {};  ///< names of the hosts that had an older copy
+  bool operator==(const BackedUpData&) const = default;
+};
+
 /// How a service's slots came by their homes.
 struct HomeHistory {
   NodeId origin;  ///< the deploying host: it took the last change of the service's mounts
@@ -31,6 +38,9 @@ struct HomeHistory {
   std::map<uint32_t, uint64_t> moves;  ///< how often `kith move` has moved each slot
   /// When the service began to ask for standby copies. Records of copies from before that are void.
   uint64_t copies_since = 0;
+  /// By volume name or path. In a backup, nothing means that it is too old to say. A restored
+  /// service waits for each until tasks have used it on that many hosts.
+  std::optional<std::map<std::string, BackedUpData>> had_data = {};
   bool operator==(const HomeHistory&) const = default;
 };
 
