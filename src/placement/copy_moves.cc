@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "placement/copy_sets.h"
+#include "placement/storage_rules.h"
 
 namespace kith {
 namespace {
@@ -34,6 +35,8 @@ class MovePlanner {
         !wish_.no_copy &&
         (set_->stops || set_->arrived || set_->how == CopySet::Succession::kHandover))
       return refuse("it is being handed over right now. Try again in a moment");
+    if (const std::string why = wish_.no_copy || from_ ? "" : missing_source(); !why.empty())
+      return refuse(why);
     if (wish_.no_copy ? !replicated() && whole_standbys(hosts_[to_], items_).empty() : !from_)
       return std::nullopt;
     if (!wish_.no_copy && from_ == to_) return stay();
@@ -102,6 +105,25 @@ class MovePlanner {
         if (!last.empty()) return contains(last, to_) ? to_ : last.front();
       }
     return std::nullopt;
+  }
+
+  /// No host has data to copy. Empty unless the slot had some, and would start without it.
+  std::string missing_source() const {
+    const StorageRules rules(hosts_, group_);
+    for (const StorageUnit& unit : group_)
+      if (const StorageWait wait = rules.check_restored(unit, to_)) return "it " + wait.text;
+    const StorageHosts::Set standbys = hosts_.where([&](uint32_t host) {
+      return hosts_[host].node != nullptr && !whole_standbys(hosts_[host], items_).empty();
+    });
+    if (!standbys.empty())
+      return "only a standby copy of its data is left, on " + hosts_.names(standbys) +
+             ". Use that copy" + or_no_copy();
+    if (unit_.pinned() && !plan_.find(wish_.slot.service)->slots.at(unit_.slot).tentative &&
+        std::ranges::any_of(unit_.service->needs->items, &StorageNeed::data) &&
+        !rules.has_data(unit_, to_))
+      return "its data is on a host that is not in the cluster. Bring the data to " +
+             hosts_.name(to_) + or_no_copy();
+    return {};
   }
 
   Planned refuse(const std::string& why) const {

@@ -52,7 +52,8 @@ bool spreads(const StorageView::Service& service, const StorageHosts& hosts, boo
   for (const auto& [slot, home] : doc.homes) {
     if (slot > spec.replicas) continue;
     homes.insert(home);
-    if (!doc.storage.tentative.contains(slot)) settled.insert(home);
+    // A restored slot has run, although it may get another home.
+    if (!doc.storage.tentative.contains(slot) || doc.storage.had_data) settled.insert(home);
   }
   if (settled.size() > 1 || !alone || homes.size() == 1) return settled.size() > 1;
   // The create has spread the homes if it knew of no volume. It could not know of folders.

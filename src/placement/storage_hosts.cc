@@ -161,6 +161,19 @@ uint64_t StorageHosts::started(const ServiceDoc& doc, uint32_t slot, uint32_t ho
   return at == remembered->started.end() ? 0 : at->second;
 }
 
+bool StorageHosts::awaited(const ServiceDoc& doc, const StorageItem& item) const {
+  const auto& had_data = doc.storage.had_data;
+  if (!had_data || !had_data->contains(item.name)) return false;
+  const Set users =
+      where([&](uint32_t host) { return !successors_[host] && used(item, host) != 0; });
+  return users.size() < had_data->at(item.name).hosts;
+}
+
+bool StorageHosts::outdated(const ServiceDoc& doc, const StorageItem& item, uint32_t host) const {
+  return awaited(doc, item) &&
+         std::ranges::count(doc.storage.had_data->at(item.name).outdated, name(host)) != 0;
+}
+
 bool StorageHosts::holds(const Service& service, const StorageItem& item, uint32_t host) const {
   const Presence found = presence(service, item, host);
   if (found == Presence::kData || found == Presence::kFile || found == Presence::kUnmounted)
@@ -176,7 +189,7 @@ bool StorageHosts::holds(const Service& service, const StorageItem& item, uint32
 
 StorageHosts::Set StorageHosts::holders(const Service& service, const StorageItem& item) const {
   return where([&](uint32_t host) {
-    if (!holds(service, item, host)) return false;
+    if (!holds(service, item, host) || outdated(*service.doc, item, host)) return false;
     const auto next = successors_[host];
     return !next || !holds(service, item, *next);
   });

@@ -58,6 +58,10 @@ class StorageHosts {
   [[nodiscard]] Set last_home(const StorageItem& item, const Set& holders) const;
   /// StorageDoc::started
   [[nodiscard]] uint64_t started(const ServiceDoc& doc, uint32_t slot, uint32_t host) const;
+  /// The item had data when the service was backed up, and tasks have yet to start on all of that.
+  [[nodiscard]] bool awaited(const ServiceDoc& doc, const StorageItem& item) const;
+  /// It is awaited, and what the host has may be an older copy from before the backup.
+  [[nodiscard]] bool outdated(const ServiceDoc& doc, const StorageItem& item, uint32_t host) const;
   /// The hosts that have data in it, or had when they were last heard of.
   [[nodiscard]] Set holders(const Service& service, const StorageItem& item) const;
   [[nodiscard]] Set having(const Service& service, const StorageItem& item,

@@ -124,6 +124,39 @@ StorageWait StorageRules::check(const StorageUnit& unit, uint32_t host, Start st
             data ? check_data(unit, need, host, start) : check_other(unit, need, host))
       return wait;
   }
+  return start == Start::kAccepted ? StorageWait{} : check_restored(unit, host);
+}
+
+StorageWait StorageRules::check_restored(const StorageUnit& unit, uint32_t host) const {
+  const ServiceDoc& doc = unit.doc();
+  for (const StorageNeed& need : unit.service->needs->items) {
+    const StorageItem& item = need.item;
+    if (!need.data || !unit.uses(need) || covers(copied_, item) || !hosts_.awaited(doc, item) ||
+        hosts_.used(item, host) != 0 || hosts_.shared(*unit.service, item))
+      continue;
+    const Presence found = hosts_.presence(*unit.service, item, host);
+    if (found != kMissing && found != kEmpty && !hosts_.outdated(doc, item, host)) continue;
+    const std::string where =
+        is_global(doc.spec) ? hosts_.name(host) : "any host that may run the service";
+    const std::string restore = "it is not part of the restored backup. Bring its data to " +
+                                where + ", for example with `kith volume import " + item.name + "`";
+    for (const uint32_t other : hosts_.having(*unit.service, item, kData))
+      if (hosts_.outdated(doc, item, other))
+        return wait_for(item, restore + ". The copy on " + hosts_.name(other) +
+                                  " may be outdated; " + move_command(unit, hosts_.name(other)) +
+                                  " starts on it");
+    if (found != kMissing && found != kEmpty) continue;
+    const bool movable =
+        unit.pinned() || (doc.spec.mode == ServiceMode::kReplicated && doc.spec.replicas == 1);
+    if (found == kEmpty && movable)
+      return wait_for(item, restore + ". It is empty on " + hosts_.name(host) +
+                                "; if it always was, start with it empty: " +
+                                move_command(unit, hosts_.name(host)));
+    return wait_for(
+        item,
+        restore + (movable ? ", or start with it empty: " + move_command(unit, hosts_.name(host))
+                           : ", or put any file into it to start without that data"));
+  }
   return {};
 }
 
@@ -296,7 +329,7 @@ StorageRules::Location StorageRules::locate(const Set& claimed) const {
   if (!out.by_data) std::erase_if(out.best, std::not_fn(rostered));
   if (!out.waits) keep_startable(out);
   if (out.waits) return out;
-  if (!out.by_data) prefer_existing(out);
+  out.by_data ? prefer_restored_home(out) : prefer_existing(out);
   prefer_origin(out);
   if (out.best.size() < 2) return out;
   for (const Data& data : data_) {
@@ -390,6 +423,16 @@ void StorageRules::keep_startable(Location& out) const {
   // An agent that cannot look would start a task whatever the others find.
   const auto too_old = [&](uint32_t host) { return !hosts_[host].reports; };
   if (!data_.empty() && !std::ranges::all_of(out.best, too_old)) std::erase_if(out.best, too_old);
+}
+
+/// A new cluster does not know which of several copies was used last, but the backup did.
+void StorageRules::prefer_restored_home(Location& out) const {
+  for (const StorageUnit& unit : group_) {
+    const auto written = unit.doc().homes.find(unit.slot);
+    if (!unit.doc().storage.had_data || written == unit.doc().homes.end()) continue;
+    if (const auto home = hosts_.find(written->second); contains(out.best, home))
+      out.best = {*home};
+  }
 }
 
 /// Somebody has prepared an empty volume or folder.

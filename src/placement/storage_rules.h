@@ -36,6 +36,8 @@ class StorageRules {
   [[nodiscard]] Location locate(const Set& claimed) const;
   /// Why the unit cannot start on the host; nothing if it can.
   [[nodiscard]] StorageWait check(const StorageUnit& unit, uint32_t host, Start start) const;
+  /// The part of `check` that keeps a restored service from starting without the data that it had.
+  [[nodiscard]] StorageWait check_restored(const StorageUnit& unit, uint32_t host) const;
   /// Whether the host has the unit's data, and it is not all empty.
   [[nodiscard]] bool has_data(const StorageUnit& unit, uint32_t host) const;
   /// The hosts that every member's constraints allow.
@@ -72,6 +74,7 @@ class StorageRules {
   void follow_data(Location& out) const;
   void follow_own_copy(const Set& claimed, Location& out) const;
   void keep_startable(Location& out) const;
+  void prefer_restored_home(Location& out) const;
   void prefer_existing(Location& out) const;
   void prefer_origin(Location& out) const;
 
