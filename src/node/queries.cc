@@ -10,6 +10,7 @@
 #include "node/controller.h"
 #include "node/edits/edit_ports.h"
 #include "node/edits/restore.h"
+#include "node/edits/restored_data.h"
 #include "node/peers/peers.h"
 #include "node/store/disk_queue.h"
 #include "node/store/keys.h"
@@ -439,6 +440,7 @@ BackupSnapshot backup(const Context& ctx) {
                      !ctx.store.compatibility().lacks_documents()};
   std::erase_if(out.documents,
                 [](const auto& document) { return !belongs_in_backup(document->key); });
+  note_data(out, ctx.catalog, ctx.work);
   return out;
 }
 

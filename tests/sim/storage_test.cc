@@ -161,6 +161,86 @@ TEST_CASE("sim: a waiting service does not start on an empty or half restored vo
   sound(*world);
 }
 
+namespace {
+
+/// Of a cluster in which the service has run on n2. `older`: as kith 0.2.0 wrote it.
+RestoreDocuments backup_with_data(const std::string& more, bool older,
+                                  const std::vector<size_t>& holders = {1}) {
+  auto world = with_data(730, kVolume, holders);
+  REQUIRE(
+      world
+          ->ask(
+              1,
+              CreateService{
+                  R"({"Name":"stored","TaskTemplate":{"ContainerSpec":{"Image":"i","Mounts":[{"Type":"volume",)"
+                  R"("Source":"data","Target":"/v"}]}})" +
+                  more + "}"})
+          .result);
+  world->run_for(30s);
+  REQUIRE(hosts_of(*world, "stored").contains(1));
+  Backup backup = world->host(0).node().backup().contents();
+  for (Backup::Entry& entry : backup.entries)
+    if (older && entry.key == "service/stored")
+      entry.body = to_json(*world->host(0).node().catalog().services().at("stored"));
+  return {std::make_shared<const Backup>(std::move(backup))};
+}
+
+}  // namespace
+
+TEST_CASE("sim: a restored service waits for its data, and takes it on any host") {
+  for (const std::string failover : {"pinned", "manual", "eager"})
+    for (const bool older : {false, true}) {
+      CAPTURE(failover);
+      CAPTURE(older);
+      const auto backup =
+          backup_with_data(R"(,"Labels":{"io.kith.failover":")" + failover + "\"}", older);
+      auto world = with_data(731, kVolume, {});
+      REQUIRE(world->ask(0, backup).result);
+      waits(*world, "stored", 2, "not part of the restored backup");
+      CHECK_FALSE(world->ask(0, MoveSlot{{"stored", 1, {}}, world->host(2).id()}).result);
+      world->host(3).engine().storage().put(kVolume);
+      comes_to(*world, "stored", 3);
+      world->run_for(30s);
+      CHECK(hosts_of(*world, "stored") == std::set<size_t>{3});
+      CHECK(copies(*world, kVolume) == 1);
+    }
+}
+
+TEST_CASE("sim: a restored service takes an outdated copy or no data only on request") {
+  for (const bool older : {false, true}) {
+    CAPTURE(older);
+    const auto backup = backup_with_data("", older, {1, 2});
+    for (const size_t chosen : {size_t{2}, size_t{3}}) {
+      auto world = with_data(732, kVolume, {2});
+      REQUIRE(world->ask(0, backup).result);
+      waits(*world, "stored", 0, "The copy on n3 may be outdated");
+      REQUIRE(world->ask(0, MoveSlot{{"stored", 1, {}}, world->host(chosen).id(), true}).result);
+      comes_to(*world, "stored", chosen);
+    }
+    auto world = with_data(733, kVolume, {1, 2});
+    REQUIRE(world->ask(2, backup).result);
+    comes_to(*world, "stored", 1);
+  }
+}
+
+TEST_CASE("sim: each restored replica waits for its own data") {
+  for (const std::string mode : {R"({"Global":{}})", R"({"Replicated":{"Replicas":4}})"}) {
+    CAPTURE(mode);
+    const auto backup = backup_with_data(R"(,"Mode":)" + mode, false, {});
+    auto world = with_data(734, kVolume, {});
+    REQUIRE(world->ask(0, backup).result);
+    for (size_t host = 0; host < world->size(); ++host) {
+      world->run_for(40s);
+      CHECK(world->running_count("stored") == host);
+      CHECK(copies(*world, kVolume) == host);
+      CHECK(status_says(*world, 0, "service stored waits"));
+      world->host(host).engine().storage().put(kVolume);
+    }
+    within(*world, 40s, "all run",
+           [&] { return hosts_of(*world, "stored").size() == world->size(); });
+  }
+}
+
 TEST_CASE("sim: of two copies the last home decides, then the deploying host, then the user") {
   auto world = with_data(707, kVolume, {1, 2});
   REQUIRE(world->create(0, "stored", 1).result);

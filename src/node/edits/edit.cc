@@ -9,6 +9,7 @@
 #include "node/edits/edit_copies.h"
 #include "node/edits/edit_ports.h"
 #include "node/edits/edit_rollout.h"
+#include "node/edits/restored_data.h"
 #include "node/store/copy_policy.h"
 #include "node/store/homes.h"
 #include "node/store/storage_needs.h"
@@ -170,6 +171,7 @@ Result<Drafted> make(const UpdateService& edit, const Catalog& catalog, const Do
     doc.storage.tentative.clear();
   }
   drop_lost_homes(doc, docs);
+  forget_arrived_data(doc, catalog, work);
   settle_homes(doc, catalog, work, host.planned);
   return drafted(doc, std::move(out));
 }

@@ -6,9 +6,11 @@
 #include <ctime>
 #include <map>
 
+#include "base/listed.h"
 #include "engine/plan.h"
 #include "node/edits/edit.h"
 #include "node/edits/edit_rollout.h"
+#include "node/edits/restored_data.h"
 #include "node/store/homes.h"
 #include "node/store/storage_draft.h"
 #include "state/features.h"
@@ -164,6 +166,9 @@ class Plan {
       find_homes(*doc, out.note);
       if (!catalog_.roster().contains(doc->storage.origin)) doc->storage.origin = {};
       drop_outdated_homes(*doc);
+      if (const auto awaited = await_data(*doc, catalog_, work_); !awaited.empty())
+        out.note = "starts once a host has the data of " + listed(awaited) +
+                   "; `kith volume import` brings it there";
       settle_homes(*doc, catalog_, work_, nullptr);
       // Those that it had may be of another cluster, or given up.
       if (doc->spec.failover == Failover::kMajority) {
@@ -171,7 +176,10 @@ class Plan {
           return fail(ErrorCode::kInvalid, out.name + " cannot be restored: " + host_.no_voters);
         doc->voters = host_.voters;
       }
-      out.body = to_json(*doc);
+      // A backup has this field without requiring its feature, so that an older kith can read it.
+      std::string body = to_json(*doc);
+      doc->storage.had_data.reset();
+      out.body = with_required_features(entry.key, std::move(body), to_json(*doc));
       return out;
     }
     const ServiceDoc& now = *found->second;
