@@ -9,6 +9,7 @@
 #include <cstdlib>
 #include <cstring>
 #include <filesystem>
+#include <fstream>
 
 #include "api/json.h"
 #include "api/native/backup_api.h"
@@ -52,6 +53,32 @@ bool sync_folder_of(const std::string& file) {
   return synced;
 }
 
+constexpr const char* kEmptyBackup = "this host knows no service, network, secret or config";
+
+/// By its first line, whether a backup holds more than nodes. Before 0.3.0, that line only counted
+/// the documents, and a host that has not joined has one.
+bool has_definitions(const std::string& line) {
+  const auto header = parse_json(line);
+  if (!header || member(*header, "kith_backup") == nullptr) return false;
+  if (const Json* empty = member(*header, "empty")) return *empty != true;
+  const Json* count = member(*header, "documents");
+  return count == nullptr || *count > 1;
+}
+
+Status check_replaceable(const std::string& file, const std::string& header) {
+  constexpr std::streamsize kMaxHeader = 4096;
+  if (has_definitions(header)) return {};
+  std::ifstream old(file);
+  if (!old) return errno == ENOENT ? Status{} : fail(because(file));
+  std::string line(kMaxHeader, '\0');
+  old.get(line.data(), kMaxHeader);
+  line.resize(static_cast<size_t>(old.gcount()));
+  if (!has_definitions(line)) return {};
+  return fail(file + " was not replaced: " + kEmptyBackup +
+              ", so the new backup would be empty. Check with `kith status` that the host has "
+              "joined its cluster, or name another file");
+}
+
 /// Whole and on disk under its name, or not at all; nobody else may read it.
 Result<std::string> download_to_file(const AgentClient& agent, const std::string& file) {
   struct stat there {};
@@ -63,6 +90,8 @@ Result<std::string> download_to_file(const AgentClient& agent, const std::string
   std::FILE* const out = ::fchmod(fd, 0600) == 0 ? ::fdopen(fd, "wb") : nullptr;
   Result<std::string> header =
       out == nullptr ? Result<std::string>(fail(because(file))) : download(agent, out, file);
+  if (const Status safe = header ? check_replaceable(file, *header) : Status{}; !safe)
+    header = fail(safe.error());
   if (header && ::fsync(fd) != 0) header = fail(because(file));
   if ((out == nullptr ? ::close(fd) : std::fclose(out)) != 0 && header)
     header = fail(because(file));
@@ -108,6 +137,8 @@ int backup_to(const AgentClient& agent, const std::string& file) {
                                 : download_to_file(agent, file);
   if (!line) return fail_with(line.error().message);
   warn_of_unreachable_hosts(agent);
+  if (!has_definitions(*line))
+    print_err("kith: warning: %s, so the backup is empty\n", kEmptyBackup);
   if (file == "-") return 0;
   const auto header = parse_json(*line);
   const Json* count = header ? member(*header, "documents") : nullptr;

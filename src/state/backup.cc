@@ -6,7 +6,9 @@
 
 #include "base/bytes.h"
 #include "gossip/crypto.h"
+#include "state/ingress.h"
 #include "state/json_read.h"
+#include "state/network_doc.h"
 
 namespace kith {
 namespace {
@@ -31,6 +33,11 @@ std::string id_text(const ClusterKey& key) {
 std::string text(const Json& object, const char* key) {
   const auto found = object.find(key);
   return found != object.end() && found->is_string() ? found->get<std::string>() : std::string();
+}
+
+/// A host that knows nothing of its cluster has these too.
+bool made_by_agents(const std::shared_ptr<const Document>& document) {
+  return document->key.starts_with("roster/") || document->key == network_key(kIngressNetwork);
 }
 
 std::string entry_json(const Document& document) {
@@ -134,7 +141,8 @@ BackupWriter::BackupWriter(BackupSnapshot snapshot, const ClusterKey& key)
                               {"node", snapshot_.node},
                               {"made", snapshot_.made},
                               {"key", id_text(key)},
-                              {"documents", snapshot_.documents.size()}});
+                              {"documents", snapshot_.documents.size()},
+                              {"empty", std::ranges::all_of(snapshot_.documents, made_by_agents)}});
   cipher_ = std::make_unique<Cipher>(sealing_key(key), header_, unencoded_);
 }
 

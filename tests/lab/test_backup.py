@@ -62,6 +62,11 @@ def a_backup_brings_a_cluster_back(lab):
         os.unlink(host.config_path)
     lab.start_agents()
     settled(lab)
+    done = first.cli("backup", file, check=False)
+    assert done.returncode == 1 and "would be empty" in done.stderr and pathlib.Path(file).read_text() == content, done
+    for _ in range(2):
+        done = first.cli("backup", f"{file}.new", check=False)
+        assert done.returncode == 0 and "the backup is empty" in done.stderr, done
     done = first.cli("restore", file, check=False)
     assert done.returncode == 1 and "kith.backup is encrypted with key" in done.stderr and "--key-file" in done.stderr, done
     listed = first.cli("restore", "--dry-run", "--key-file", old_key, file)
