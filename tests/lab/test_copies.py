@@ -135,8 +135,21 @@ def a_host_with_the_latest_writes_of_a_stopped_service_is_not_removed(lab):
     db = Sqlite(lab, "volume-copies=2", "volume-interval=1h", megabytes=2)
     standby, primary = wait_standby(lab["h1"], lag=3600), db.host()
     primary.kith_docker("service", "scale", "db=0")
-    done = standby.kith_docker("node", "rm", "--force", primary.name, check=False)
-    assert done.returncode == 1 and "no standby took over db," in done.stderr and primary.name in standby.nodes(), done
+
+    def refused(*options):
+        done = standby.kith_docker("node", "rm", *options, primary.name, check=False)
+        assert done.returncode == 1 and "no standby took over db," in done.stderr and primary.name in standby.nodes(), done
+
+    refused("--force")
+    wait_for(lambda: primary.name not in standby.ready_nodes(), 30, "the host has left")
+    refused("--force")
+    refused()
+    standby.kill_agent()
+    standby.start_agent()
+    wait_for(lambda: primary.name not in standby.ready_nodes(), 30, "the host is still away")
+    refused()
+    standby.cli("node", "rm", "--force", primary.name)
+    assert primary.name not in standby.nodes()
 
 
 @case(hosts=2, seconds=240)

@@ -110,20 +110,27 @@ void DockerApi::remove_node(const Call& call, const NodeEntry& node) {
   };
   const bool up =
       node.view.liveness == Liveness::kAlive || node.view.liveness == Liveness::kSuspect;
+  const auto refused = [this, exchange = call.exchange, id] {
+    const std::string why = unsent_writes(cluster_, id);
+    if (!why.empty())
+      reply(exchange, {409, "the node was not removed: " + why +
+                                ". To give those writes up, start on the standby with `kith move`, "
+                                "or ban the node with `kith node rm --force`"});
+    return !why.empty();
+  };
+  // An agent that has restarted since cannot tell a host that left from one that failed.
+  const bool left = node.view.liveness == Liveness::kLeft || !node.info || node.info->hands_over;
+  if (!up && left && !ban && refused()) return;
   if (!force || ban || !up || node.self) return remove(false);
   // It would come back by itself, so it leaves first; its answer may be lost as it goes.
   HttpClient client(loop_, "node " + node.view.name, [this, id] { return cluster_.reach(id); });
   leaving_[call.exchange] = client.request(
       {"POST", "/kith/v1/leave", {{"Host", "docker"}}, {}}, {.timeout = kMaxLeave},
-      [this, exchange = call.exchange, remove, id](const Result<HttpResponse>& answer) {
-        if (const std::string why = unsent_writes(cluster_, id); !why.empty())
-          reply(exchange, {409, "the node was not removed: " + why});
-        else if (!answer)
-          remove(true, answer.error().message);
-        else if (answer->status / 100 == 2)
-          remove(true, "");
-        else
-          remove(true, message_in(answer->body));
+      [this, exchange = call.exchange, remove, refused](const Result<HttpResponse>& answer) {
+        if (!refused())
+          remove(true, !answer                     ? answer.error().message
+                       : answer->status / 100 == 2 ? ""
+                                                   : message_in(answer->body));
         leaving_.erase(exchange);
       });
 }
