@@ -16,7 +16,7 @@
 #include "io/loop.h"
 #include "volumes/copier/places.h"
 #include "volumes/copier/standby.h"
-#include "volumes/tar_end.h"
+#include "volumes/long_paths.h"
 #include "volumes/tree/applier.h"
 #include "volumes/tree/instant_image.h"
 
@@ -90,23 +90,26 @@ Status run_tar(const char* verb, const std::string& folder, int fd, int as,
   int status = 0;
   while (waitpid(child, &status, 0) < 0 && errno == EINTR) {
   }
-  return status == 0 ? fed : fail("tar has failed. kith needs GNU tar, and an uncompressed stream");
+  const bool over_limit = !fed && fed.error().code == ErrorCode::kTooLarge;
+  return status == 0 || over_limit
+             ? fed
+             : fail("tar has failed. kith needs GNU tar, and an uncompressed stream");
 }
 
 /// tar takes a stream that is cut off between two files for a whole one.
-Status pass_on_whole(int in, Fd out) {
+Status pass_on_whole(int in, Fd out, LongPaths& paths) {
   Bytes buffer(kMaxOpData);
-  TarEnd end;
   for (ssize_t got = 0; (got = read(in, buffer.data(), buffer.size())) != 0;) {
     if (got < 0 && errno == EINTR) continue;
     if (got < 0) return errno_fault("read", "standard input");
-    ByteView rest(buffer.data(), static_cast<size_t>(got));
-    end.read(rest);
+    const auto piece = paths.shorten({buffer.data(), static_cast<size_t>(got)});
+    if (!piece) return fail(piece.error());
+    ByteView rest = as_bytes(*piece);
     // tar stops reading at the end marker, and its exit status tells of any other end.
     for (ssize_t put = 0; !rest.empty() && (put = write(out.get(), rest.data(), rest.size())) > 0;)
       rest = rest.subspan(static_cast<size_t>(put));
   }
-  return end.reached() ? Status{} : fail("the tar stream is cut off before its end");
+  return paths.reached_end() ? Status{} : fail("the tar stream is cut off before its end");
 }
 
 /// Freezes every container that writes to the item.
@@ -251,14 +254,17 @@ Status import_tree(const std::string& agent_socket, const std::string& name, int
   if (pipe2(ends.data(), O_CLOEXEC) != 0) return errno_fault("create", "a pipe");
   Fd to_read(ends[0]);
   Fd to_write(ends[1]);
+  LongPaths paths;
   const auto feed = [&] {
     to_read = Fd();
-    return pass_on_whole(in, std::move(to_write));
+    return pass_on_whole(in, std::move(to_write), paths);
   };
   if (Status read = run_tar("--extract", scratch.tree(), ends[0], STDIN_FILENO, feed); !read)
     return read;
-  if (const auto tree = open_root(scratch.tree()); !tree || syncfs(tree->get()) != 0)
-    return errno_fault("sync", scratch.tree());
+  const auto tree = open_root(scratch.tree());
+  if (!tree) return fail(tree.error());
+  if (Status placed = paths.put_in_place(tree->get()); !placed) return placed;
+  if (syncfs(tree->get()) != 0) return errno_fault("sync", scratch.tree());
   if (Status free = check_free(); !free) return free;
   if (folder) return move_folder(scratch.tree(), *real);
   const auto volume = site.engine.create(name, {});

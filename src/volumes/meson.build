@@ -1,6 +1,7 @@
 # Reading, hashing and writing files: built for speed.
 tree_lib = static_library('volume_tree',
-  files('tar_end.cc', 'tree/applier.cc', 'tree/file_reader.cc', 'tree/files.cc', 'tree/freezer.cc', 'tree/imager.cc', 'tree/instant_image.cc',
+  files('long_paths.cc', 'tar_end.cc',
+        'tree/applier.cc', 'tree/file_reader.cc', 'tree/files.cc', 'tree/freezer.cc', 'tree/imager.cc', 'tree/instant_image.cc',
         'tree/inventory.cc', 'tree/journal.cc', 'tree/manifest.cc', 'tree/metadata.cc', 'tree/op_file.cc', 'tree/ops.cc', 'tree/rechecks.cc'),
   include_directories: inc, implicit_include_directories: false, override_options: unity,
   cpp_pch: std_pch, dependencies: [base, io, sqlite, xxhash])

@@ -7,9 +7,6 @@
 namespace kith::volumes {
 namespace {
 
-constexpr size_t kTarBlock = 512;
-constexpr size_t kMaxPaxRecords = 16 << 20;
-
 uint64_t tar_number(std::string_view text, int base) {
   uint64_t value = 0;
   text.remove_prefix(std::min(text.find_first_not_of(' '), text.size()));
@@ -25,17 +22,25 @@ uint64_t header_size(std::string_view field) {
   return value;
 }
 
-/// Each record is `LENGTH KEY=VALUE\n`.
 std::optional<uint64_t> pax_size(std::string_view records) {
-  for (uint64_t length = 0; (length = tar_number(records, 10)) != 0 && length <= records.size();
-       records.remove_prefix(length))
-    if (const std::string_view record = records.substr(records.find(' ') + 1);
-        record.starts_with("size="))
-      return tar_number(record.substr(5), 10);
+  for (const auto& [key, value] : pax_records(records))
+    if (key == "size") return tar_number(value, 10);
   return std::nullopt;
 }
 
 }  // namespace
+
+std::vector<PaxRecord> pax_records(std::string_view text) {
+  std::vector<PaxRecord> out;
+  for (uint64_t length = 0; (length = tar_number(text, 10)) != 0 && length <= text.size();
+       text.remove_prefix(static_cast<size_t>(length))) {
+    std::string_view record = text.substr(0, static_cast<size_t>(length) - 1);
+    record.remove_prefix(record.find(' ') + 1);
+    if (const size_t equals = record.find('='); equals != std::string_view::npos)
+      out.push_back({record.substr(0, equals), record.substr(equals + 1)});
+  }
+  return out;
+}
 
 void TarEnd::read(ByteView bytes) {
   while (!bytes.empty() && !reached()) {

@@ -3,16 +3,30 @@
 #include <cstdint>
 #include <optional>
 #include <string>
+#include <string_view>
+#include <vector>
 
 #include "base/bytes.h"
 
 namespace kith::volumes {
+
+constexpr size_t kTarBlock = 512;
+constexpr size_t kMaxPaxRecords = 16 << 20;
+
+struct PaxRecord {
+  std::string_view key;
+  std::string_view value;
+};
+/// Each is `LENGTH KEY=VALUE\n`.
+[[nodiscard]] std::vector<PaxRecord> pax_records(std::string_view text);
 
 /// Follows the headers of a tar stream to its end marker. Zeros inside a file are not that.
 class TarEnd {
  public:
   void read(ByteView bytes);
   [[nodiscard]] bool reached() const { return empty_headers_ >= 2; }
+  /// Whether the next block holds pax records.
+  [[nodiscard]] bool expects_records() const { return extended_ && data_blocks_ != 0; }
 
  private:
   void take_block();

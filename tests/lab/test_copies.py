@@ -1,6 +1,7 @@
 """Standby copies, and failover with the data. test_copy_faults.py breaks the copier."""
 
 import json
+import os
 import re
 import time
 from pathlib import Path
@@ -282,3 +283,28 @@ def a_failover_takes_the_standby_and_a_new_service_is_told_of_the_last_one(lab):
     done = on_host(standby, "kith volume export db | kith volume import db")
     assert done.returncode == 0, done
     assert reads(lab, "db", hosts=[standby, other]) == (standby.name, "years")
+
+
+@case(hosts=1)
+def paths_beyond_the_kernels_limit_are_exported_and_imported(lab):
+    host, = lab
+    fill(host, "deep")
+    top = volume_path(host, "deep")
+    folder = os.open(top, os.O_RDONLY)
+    for depth in range(60):
+        with open(os.open("sparse", os.O_WRONLY | os.O_CREAT, dir_fd=folder), "wb") as file:
+            file.seek(depth % 2 << 20)
+            file.write(b"rows %d" % depth)
+            os.setxattr(file.fileno(), "user.depth", b"%d" % depth)
+        os.link("sparse", top / f"z{depth}", src_dir_fd=folder)
+        os.symlink("x/" * 2020, "link", dir_fd=folder)
+        os.mkdir("d" * 250, dir_fd=folder)
+        above, folder = folder, os.open("d" * 250, os.O_RDONLY, dir_fd=folder)
+        os.close(above)
+    os.close(folder)
+    done = on_host(host, "kith volume export deep | kith volume import again")
+    assert done.returncode == 0, done.stderr[-300:]
+    listing = 'cd "$1" && find . -printf "%p %y %m %n %T@ %l\\n" | sort | md5sum && cat z* | md5sum'
+    before, after = (on_host(host, listing, str(volume_path(host, name))) for name in ("deep", "again"))
+    assert after.returncode == 0 and after.stdout == before.stdout, (before, after)
+    assert os.getxattr(volume_path(host, "again") / "z59", "user.depth") == b"59"
