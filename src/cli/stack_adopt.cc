@@ -4,6 +4,7 @@
 
 #include "base/bytes.h"
 #include "base/listed.h"
+#include "cli/adopted_volumes.h"
 #include "cli/json_path.h"
 #include "cli/terminal.h"
 #include "io/http.h"
@@ -12,8 +13,6 @@ namespace kith {
 namespace {
 
 constexpr const char* kProjectLabel = "com.docker.compose.project";
-/// Of a mount in a service's spec that no file names.
-constexpr const char* kAdoptedLabel = "io.kith.adopted-from";
 
 bool is_anonymous(const std::string& volume) {
   constexpr size_t kLength = 64;
@@ -27,8 +26,8 @@ Status post(const AgentClient& agent, const std::string& path, const Json& body 
   return answer ? Status{} : fail(answer.error());
 }
 
-/// Unless the file mounts something else there.
-void add_mount(Json mount, Json& spec) {
+/// False: the file mounts something else there.
+bool add_mount(Json mount, Json& spec) {
   Json& mounts = spec["TaskTemplate"]["ContainerSpec"]["Mounts"];
   const auto written = std::find_if(mounts.begin(), mounts.end(), [&](const Json& one) {
     return same_path(text_at(one, "Target"), text_at(mount, "Target"));
@@ -37,6 +36,9 @@ void add_mount(Json mount, Json& spec) {
     mounts.push_back(std::move(mount));
   else if (text_at(*written, "Type") == "volume" && text_at(*written, "Source").empty())
     *written = std::move(mount);
+  else
+    return false;
+  return true;
 }
 
 std::vector<Json> anonymous_mounts(const Json& inspected, const std::string& name) {
@@ -132,17 +134,25 @@ Status ComposeProject::find_networks(const compose::Stack& stack, const std::str
 Status ComposeProject::keep_anonymous_volumes(compose::Stack& stack) const {
   const auto deployed = ask_list(*agent_, "/services");
   if (!deployed) return fail(deployed.error());
+  const auto remembered = remembered_volumes(*agent_);
+  if (!remembered) return fail(remembered.error());
   for (compose::StackService& service : stack.services) {
     const auto now = std::find_if(deployed->begin(), deployed->end(), [&](const Json& one) {
       return field(one, {"Spec", "Name"}) == service.name;
     });
     if (now != deployed->end()) {
-      for (const Json& mount : field(*now, {"Spec", "TaskTemplate", "ContainerSpec", "Mounts"}))
-        if (!field(mount, {"VolumeOptions", "Labels", kAdoptedLabel}).is_null())
-          add_mount(mount, service.spec);
+      for (const Json& mount : adopted_mounts(*now)) add_mount(mount, service.spec);
       continue;
     }
     const auto count = std::ranges::count(containers_, service.name, &Container::service);
+    if (const auto earlier = remembered->find(service.name);
+        count == 0 && earlier != remembered->end())
+      for (const Json& mount : earlier->second.mounts)
+        if (add_mount(mount, service.spec))
+          stack.warnings.push_back(service.at + ": " + text_at(mount, "Target") +
+                                   " is the adopted volume " + text_at(mount, "Source") +
+                                   " again. To start with an empty one, run `docker config rm " +
+                                   earlier->second.config + "` before the service is created");
     const Json& replicas = field(service.spec, {"Mode", "Replicated", "Replicas"});
     for (const Container& container : containers_) {
       if (container.service != service.name) continue;

@@ -6,6 +6,7 @@
 #include <map>
 #include <set>
 
+#include "cli/adopted_volumes.h"
 #include "cli/registry_login.h"
 #include "cli/report.h"
 #include "cli/stack_adopt.h"
@@ -248,6 +249,19 @@ bool show_placement(const AgentClient& agent, const Stack& stack, const StackPla
   return placement->faults.empty();
 }
 
+bool record_adopted_volumes(const AgentClient& agent, const Stack& stack) {
+  const auto adopts = [](const compose::StackService& service) {
+    return !adopted_mounts({{"Spec", service.spec}}).empty();
+  };
+  const Status noted =
+      std::ranges::any_of(stack.services, adopts) ? remember_volumes(agent, stack) : Status{};
+  if (!noted)
+    print_err(
+        "kith: cannot record the adopted volumes: %s. Keep the old containers, and deploy again\n",
+        noted.error().message.c_str());
+  return noted.has_value();
+}
+
 /// Either the stack runs afterwards, or the project does again.
 int adopt(const AgentClient& agent, const StackChoice& choice, const Stack& stack, StackPlan& plan,
           ComposeProject& project) {
@@ -256,9 +270,10 @@ int adopt(const AgentClient& agent, const StackChoice& choice, const Stack& stac
   const Status stopped = project.take_over();
   if (!stopped) fail_with(stopped.error());
   if (stopped && Deployment(agent, choice, stack).run(plan) == 0) {
+    if (!record_adopted_volumes(agent, stack)) return 1;
     print_out(
-        "The old containers are stopped and will not restart. `docker rm` removes them; do not add "
-        "-v.\n");
+        "The old containers are stopped and will not restart. `docker rm` removes them, with all "
+        "that they wrote outside volumes and bind mounts. Do not add -v, which deletes volumes.\n");
     return 0;
   }
   print_err("kith: the adoption failed, and is undone\n");
@@ -324,7 +339,8 @@ int deploy_stack(const AgentClient& agent, const StackChoice& choice) {
   if (choice.detach && waits_for_conditions(*stack))
     warn({"with --detach, depends_on only orders the services; its conditions are not awaited"});
   if (!in_the_way.empty()) return adopt(agent, choice, *stack, *plan, *project);
-  return Deployment(agent, choice, *stack).run(*plan);
+  const int status = Deployment(agent, choice, *stack).run(*plan);
+  return record_adopted_volumes(agent, *stack) ? status : 1;
 }
 
 int diff_stack(const AgentClient& agent, const StackChoice& choice) {

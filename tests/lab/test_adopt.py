@@ -6,7 +6,8 @@ import shutil
 import subprocess
 
 import versions
-from cases import case
+from cases import case, down
+from copies import on_host
 from folders import mount_own_folder, own_folders, put
 from lab import wait_for
 
@@ -203,3 +204,25 @@ def what_would_lose_data_is_refused_before_anything_changes(lab):
     namespaces = {third.docker("exec", third.engine.containers(f"shop_{name}")[0]["Id"], "readlink", "/proc/self/ns/net")
                   for name in ("vpn", "app", "web")}
     assert len(namespaces) == 1
+
+
+@case(hosts=2, needs=(versions.compose,), seconds=240)
+def an_adopted_anonymous_volume_outlives_its_service_and_the_old_container(lab):
+    first, home = lab
+    text = f"services:\n  db:\n    image: {lab.image}\n    volumes: [/data]\n    stop_grace_period: 1s\n"
+    project = Project(home, text)
+    project.compose("up", "-d")
+    home.docker("exec", "shop-db-1", "sh", "-c", "echo years > /data/rows")
+    project.deploy("--adopt")
+    home.docker("rm", "shop-db-1")
+    remove_stack(lab)
+    put(first, file := f"{project.folder}/compose.yaml", text)
+
+    home.kill_agent()
+    wait_for(lambda: down(first, "h2"), 30, "the host with the data is away")
+    done = on_host(first, 'kith deploy --timeout 5 -f "$1" shop', file)
+    assert done.returncode == 1 and "would wait for h2 (down)" in done.stderr and not first.engine.containers(), done
+    home.start_agent()
+    wait_for(lambda: "h2" in first.ready_nodes(), 30, "it is back")
+    done = on_host(first, 'kith deploy -f "$1" shop', file)
+    assert done.returncode == 0 and first.cli("exec", "shop_db.1", "cat", "/data/rows") == "years\n", done

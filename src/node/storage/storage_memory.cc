@@ -15,6 +15,13 @@ using Kind = StorageItem::Kind;
 constexpr Duration kWritePause = std::chrono::milliseconds(500);
 constexpr Duration kWriteRetry = std::chrono::seconds(5);
 
+/// A host's list of volumes has neither folders nor the anonymous volumes that a service adopted.
+bool unlisted(const StorageItem& item) {
+  constexpr size_t kEngineName = 64;
+  return item.kind == Kind::kPath ||
+         (item.name.size() == kEngineName && from_hex(item.name).has_value());
+}
+
 /// Drops what matters least until the document fits: volumes that no service names or has used.
 void fit(StorageDoc& doc, const std::set<StorageItem>& named) {
   size_t size = to_json(doc).size();
@@ -129,7 +136,7 @@ StorageDoc StorageMemory::wanted() const {
   for (const StorageItem& item : named) add_named(item, doc);
   if (const StorageDoc* before = written()) {
     for (const auto& [item, was] : before->items)
-      if (item.kind == Kind::kPath && was.used != 0 && was.presence != Presence::kMissing)
+      if (unlisted(item) && was.used != 0 && was.presence != Presence::kMissing)
         doc.items.try_emplace(item, was);
     std::set<std::string_view> ids;
     for (const auto& [name, service] : ctx_.catalog.services()) ids.insert(service->id);
