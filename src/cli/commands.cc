@@ -87,7 +87,9 @@ int remove_nodes(const AgentClient& agent, const std::vector<std::string>& names
     } else {
       Error& error = answer.error();
       if (error.message.ends_with("can't be removed"))
-        error.message += ": stop its agent (`kith leave` there) first, or ban it with --force";
+        error.message +=
+            ": stop its agent (`kith leave` there) first, or ban it with --force, which hands over "
+            "none of its data";
       worst = fail_with(answer.error());
     }
   }
@@ -206,8 +208,9 @@ void print_waiting(const Json& slots) {
   for (size_t i = 0; i < std::min(slots.size(), kMostShown); ++i) {
     const std::string slot = text_of(&slots[i]);
     print(slot +
-          " waits for this host, which has its data. To start it elsewhere, run `kith move " +
-          slot + " NODE` on another host\n");
+          " waits for this host, which has its data. To take that along, start kith here again and "
+          "run `kith move " +
+          slot + " NODE`. With --no-copy, it starts there without this host's data\n");
   }
   if (slots.size() > kMostShown)
     print("... and so do " + std::to_string(slots.size() - kMostShown) + " more\n");

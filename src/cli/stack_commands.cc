@@ -82,8 +82,9 @@ void print_plan(const StackPlan& plan) {
       case ChangeKind::kKeep:
         continue;
       case ChangeKind::kStray:
-        print_out("  %s %s is not in the file; --prune removes it\n", change.what.c_str(),
-                  change.name.c_str());
+        print_out("  %s %s is not in the file; --prune removes it%s\n", change.what.c_str(),
+                  change.name.c_str(),
+                  change.what == "service" ? " with its anonymous volumes" : "");
         continue;
       case ChangeKind::kCreate:
         print_out("+ %s %s\n", change.what.c_str(), change.name.c_str());
@@ -280,7 +281,8 @@ int adopt(const AgentClient& agent, const StackChoice& choice, const Stack& stac
   if (const Status removed = stopped ? remove_created(agent, plan) : Status{}; !removed) {
     print_err(
         "kith: %s. The old containers stay stopped, so that nothing writes twice. Run `docker "
-        "stack rm %s`, and when its containers are gone, `docker compose up -d --force-recreate`\n",
+        "stack rm %s`, and when its containers are gone, `docker compose up -d --force-recreate`. "
+        "The first deletes the stack's anonymous volumes, except the adopted ones\n",
         removed.error().message.c_str(), stack.name.c_str());
     return 1;
   }

@@ -135,7 +135,8 @@ class PlacementReader {
       add_once(out_.faults, line +
                                 "no host has it. Check its name with `kith volume ls`, or run "
                                 "`docker volume create " +
-                                external->first + "` on the host that is to keep it");
+                                external->first +
+                                "` on the host that is to keep it, which starts it empty");
     }
     return all;
   }
@@ -184,7 +185,7 @@ class PlacementReader {
                               " would start on " + hosts.front() + " (" +
                               text_at(placed(change.name), "reason") +
                               "). Constrain it to node.hostname == " + host +
-                              ", or remove the other copy with `kith volume rm --node " +
+                              ", or delete the other copy with `kith volume rm --node " +
                               hosts.front() + "`");
   }
 

@@ -6,6 +6,7 @@
 
 #include "api/native/check_api.h"
 #include "api/port_ranges.h"
+#include "base/advice.h"
 #include "cli/json_path.h"
 #include "cli/socket_hint.h"
 #include "cli/spec_diff.h"
@@ -221,7 +222,7 @@ class Planner {
         wrong(service.at, "service " + service.name +
                               " already exists and is not part of this stack; give the stack "
                               "another name, or remove it: docker service rm " +
-                              service.name);
+                              service.name + ". " + kRemovalDeletes);
         return;
       }
       keep_what_is_not_said(*now, change.body);

@@ -71,7 +71,7 @@ void add_completed(const Catalog& catalog, std::vector<TaskRecord>& tasks) {
 std::string waiting_words(const Catalog& catalog, const SlotTarget& slot, const TaskRecord& last) {
   const std::string to = slot.target.none() ? "NODE" : catalog.name_of(slot.target);
   return "waits for " + catalog.name_of(last.node) + "; `kith move " + slot.slot.text() + " " + to +
-         "` runs it elsewhere (its failover is manual)";
+         "` runs it elsewhere (its failover is manual), without the data that is only on that host";
 }
 
 /// The last copy of a slot that has ended for good; null: it has not.

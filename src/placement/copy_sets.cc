@@ -179,7 +179,7 @@ class CopyPlanner {
         set_.fault =
             "its volumes have their primary copies on different hosts. Bring them together, and "
             "run `kith move --no-copy " +
-            set_.name() + " HOST`";
+            set_.name() + " HOST`; what that host lacks starts empty";
       return;
     }
     primary_ = winners.begin()->first;
@@ -317,9 +317,10 @@ class CopyPlanner {
     const std::string text = "waits for " + hosts_.names({host}) + ", which has its data. ";
     if (const auto standby = set_.items.empty() ? std::nullopt : newest_standby(false))
       return {text + command(*standby) + " starts it on the copy that " + hosts_.name(*standby) +
-              " has"};
+              " has, without the writes since that was made"};
     if (primary_ && host != primary_ && hosts_.present(*primary_))
-      return {text + command(*primary_) + " starts it where it ran before"};
+      return {text + command(*primary_) + " starts it where it ran before, without any writes on " +
+              hosts_.name(host)};
     for (const auto& [node, state] : set_.record.standbys)
       if (const auto other = hosts_.find(node);
           other && hosts_.usable(*other) && !whole_standbys(hosts_[*other], set_.items).empty())
@@ -339,7 +340,7 @@ class CopyPlanner {
       const uint32_t heir = *hosts_.find(set_.heir);
       set_.waits = {"fails over to " + hosts_.name(heir) + " once its host has been down for " +
                     span_text(set_.policy.delay) + ", if half of the hosts are up. " +
-                    command(heir) + " does that now"};
+                    command(heir) + " does that now, without the writes that were not copied"};
     } else if (!hosts_.present(host)) {
       set_.waits = waits_for_host(host);
     } else if (!set_.heir.none()) {

@@ -243,7 +243,7 @@ std::string Explainer::error(const std::map<std::string, size_t>& reasons) const
   if (slot_.waiting == Waiting::kHomeAway) {
     const auto node = find_node(view_, slot_.waits_for);
     std::string why = "no longer in the cluster; `kith move " + slot_.slot.text() +
-                      " NODE` moves it to another host";
+                      " NODE` moves it to another host, without the data on its home";
     if (node) {
       const auto reason = judge(*node);
       why = reason ? reason->full : "not available";

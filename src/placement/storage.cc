@@ -161,7 +161,7 @@ class StoragePlanner {
       if (!hosts_.present(host))
         out.waits = {"waits for " + hosts_.names({host}) + ": " + found.reason +
                      ". If that data is gone for good, run `kith volume rm --force --node " +
-                     hosts_.name(host) + "` on it"};
+                     hosts_.name(host) + "` on it, and the service starts without it"};
       return out;
     }
     out.choices = hosts_.ids(found.best);
@@ -171,7 +171,8 @@ class StoragePlanner {
       const bool up = home && hosts_.present(*home);
       out.waits = {up ? "choosing another host than " + hosts_.name(*home)
                       : "waits for its home" + (home ? " " + hosts_.names({*home}) : "") +
-                            "; `kith move " + first.text() + " HOST` starts it elsewhere",
+                            "; `kith move " + first.text() +
+                            " HOST` starts it elsewhere, without what it may have written there",
                    up};
     }
     if (!out.home.none() || view_.drafting) return out;
@@ -249,12 +250,14 @@ class StoragePlanner {
     if (unit.service->needs->items.empty()) return {};
     if (!next && hosts_[host].node == nullptr)
       return {"waits for its home " + hosts_.names({host}) +
-              ". Bring its data to a host and run `kith move --no-copy " + unit.text() + " HOST`"};
+              ". Bring its data to a host and run `kith move --no-copy " + unit.text() +
+              " HOST`; what that host lacks starts empty"};
     if (!next || !hosts_.present(*next)) return {};
-    return {"waits for its data: " + hosts_.name(host) +
-            " was reinstalled and does not have it. Restore it there, or start on what it has with "
-            "`kith move --no-copy " +
-            unit.text() + " " + hosts_.name(host) + "`"};
+    return {
+        "waits for its data: " + hosts_.name(host) +
+        " was reinstalled and does not have it. Restore it there, or start without that data with "
+        "`kith move --no-copy " +
+        unit.text() + " " + hosts_.name(host) + "`"};
   }
 
   /// A unit that joins a group which has its host.
@@ -325,7 +328,8 @@ class StoragePlanner {
             (hosts_.present(holders.front())
                  ? ""
                  : ". If that data is gone for good, run `kith volume rm --force --node " +
-                       hosts_.name(holders.front()) + "` on it")};
+                       hosts_.name(holders.front()) +
+                       "` on it, and the service starts without it")};
   }
 
   /// The hosts that can start the unit, and those that have yet to say.

@@ -112,8 +112,9 @@ StorageWait StorageRules::check(const StorageUnit& unit, uint32_t host, Start st
           need.item,
           "on " + name +
               " it was created with another driver or other driver_opts, which Docker cannot "
-              "change. Give it a new name, or remove the service and run `kith volume rm " +
-              need.item.name + "`");
+              "change. Give it a new name, which starts without the old data. Or remove the "
+              "service and run `kith volume rm " +
+              need.item.name + "`, which deletes that data and its anonymous volumes");
     if (found == kUnmounted && start != Start::kAccepted)
       return wait_for(need.item, "its disk is not mounted on " + name +
                                      ". Mount it, or start without its data with " +
@@ -187,11 +188,12 @@ StorageWait StorageRules::check_data(const StorageUnit& unit, const StorageNeed&
       return wait_for(need.item,
                       "it may be on " + hosts_.names(slow) + ", whose file system does not answer");
     if (const Set left = standbys_of(hosts_, need.item); !left.empty())
-      return wait_for(need.item, "only a standby copy is left, on " + hosts_.names(left) +
-                                     ". Restore it there with `kith volume export " +
-                                     need.item.name + " | kith volume import " + need.item.name +
-                                     "`, or start empty after `kith volume rm --force --node " +
-                                     hosts_.name(left.front()) + " " + need.item.name + "`");
+      return wait_for(need.item,
+                      "only a standby copy is left, on " + hosts_.names(left) +
+                          ". Restore it there with `kith volume export " + need.item.name +
+                          " | kith volume import " + need.item.name +
+                          "`, or delete it and start empty with `kith volume rm --force --node " +
+                          hosts_.name(left.front()) + " " + need.item.name + "`");
   }
   return may_create(unit, need, host);
 }
@@ -337,7 +339,7 @@ StorageRules::Location StorageRules::locate(const Set& claimed) const {
     if (item.kind != Kind::kVolume || data.holders.empty()) continue;
     out.waits =
         wait_for(item, "there are copies on " + hosts_.copies(*data.unit->service, item, out.best) +
-                           ". Constrain the service to the host with the right one, or remove the "
+                           ". Constrain the service to the host with the right one, or delete the "
                            "others with `kith volume rm --node HOST " +
                            item.name + "`");
     out.waits.copies.push_back(item);

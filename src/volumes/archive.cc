@@ -243,7 +243,7 @@ Status import_tree(const std::string& agent_socket, const std::string& name, int
     const std::string path = volume ? volume->mountpoint : *real;
     if (!path.empty() && has_entries(path))
       return fail(site.item.text() +
-                  " has data on this host. Import under another name, or remove it first");
+                  " has data on this host. Import under another name, or delete that data first");
     if (Status fits = site.places.check_replaceable(site.item, path); !fits) return fits;
     return site.places.check_unused(site.item, path);
   };

@@ -274,7 +274,9 @@ TEST_CASE("spec: an update may not constrain a pinned service away from its data
       "service web: constraint node.hostname==bee rules out ant, the home of web.1: ";
   const std::string look =
       "`kith volume ls` shows each host's copy with its size and age. To run it on what bee has, ";
-  const std::string move = "run `kith move --no-copy web.1 bee`, and then add the constraint";
+  const std::string move =
+      "run `kith move --no-copy web.1 bee`, and then add the constraint. What bee lacks starts "
+      "empty";
   CHECK(said(db(bee)) == rules_out + look + move);
   CHECK(said(db(R"("node.hostname==ant")")).empty());
   CHECK(said(db(R"("node.hostname==cat")"))

@@ -35,7 +35,8 @@ Status check_docker(const std::string& socket) {
   if (state.empty() || state == "inactive") return {};
   return fail(
       "this host is still in a Docker swarm; save your stack files and secrets, then run "
-      "`docker swarm leave --force`, which stops the swarm's tasks here");
+      "`docker swarm leave --force`, which stops the swarm's tasks here and deletes their "
+      "anonymous volumes. On the last manager, it also deletes the swarm's services and secrets");
 }
 
 Status check_port(const Endpoint& at, int type, const std::string& key) {

@@ -140,7 +140,8 @@ void DockerApi::refuse_swarm(const Call& call) {
     reply(call.exchange,
           {501,
            "kith has no managers to leave: use `kith leave` on this host. To leave a swarm of its "
-           "own Docker: docker -H unix:///var/run/docker.sock swarm leave --force"});
+           "own Docker: docker -H unix:///var/run/docker.sock swarm leave --force, which deletes "
+           "that swarm's tasks here with their anonymous volumes"});
     return;
   }
   reply(call.exchange, {501,

@@ -8,6 +8,7 @@
 #include "api/error.h"
 #include "api/json.h"
 #include "api/native/native_json.h"
+#include "base/advice.h"
 #include "base/hash.h"
 #include "state/kinds.h"
 
@@ -40,7 +41,8 @@ std::string why_not_restored(const ConflictEntry& conflict) {
     return conflict.key + " is maintained by the agents and cannot be restored; dismiss it";
   if (conflict.lost_body.empty())
     return "the overwritten change was a removal. To repeat it, run `docker " +
-           (kind == "roster" ? "node rm NODE" : kind + " rm " + name) + "`";
+           (kind == "roster" ? "node rm NODE" : kind + " rm " + name) + "`" +
+           (kind == "service" ? std::string(". ") + kRemovalDeletes : "");
   return {};
 }
 

@@ -8,6 +8,7 @@
 #include "api/error.h"
 #include "api/filters.h"
 #include "api/json.h"
+#include "base/advice.h"
 #include "io/http.h"
 #include "placement/storage_hosts.h"
 
@@ -52,7 +53,7 @@ std::string objection(const VolumeCopy& copy, bool only_copy, bool force) {
     return force ? ""
                  : copy.host + " " + copy.silent + ", so " + copy.item.text() +
                        " cannot be removed there. If it is gone for good, --force makes the "
-                       "cluster forget it";
+                       "cluster forget it, and a service that waits for it may then start empty";
   if (copy.role == "standby" && !copy.services.empty() && !force)
     return what + " is a standby copy of service " + listed(copy.services) +
            ". Add --force to delete it";
@@ -62,7 +63,7 @@ std::string objection(const VolumeCopy& copy, bool only_copy, bool force) {
     return "kith does not delete folders. Remove " + what + " yourself";
   if (!copy.services.empty() && (only_copy || copy.last_used || copy.role == "primary") && !force)
     return what + " holds the data of service " + listed(copy.services) +
-           ". Remove the service first, or add --force";
+           ". Remove the service first, or add --force to delete that data. " + kRemovalDeletes;
   return {};
 }
 

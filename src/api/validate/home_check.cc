@@ -30,7 +30,8 @@ std::string mend(const std::string& slot, const ServiceSpec& wanted, const Servi
   // Which copy is the right one only the user knows, so this does not advise copying either way.
   return "`kith volume ls` shows each host's copy with its size and age. To run it on what " +
          name + " has, " + (suits(*to, current.constraints) ? "" : "remove the old constraints, ") +
-         "run `kith move --no-copy " + slot + " " + name + "`, and then add the constraint";
+         "run `kith move --no-copy " + slot + " " + name + "`, and then add the constraint. What " +
+         name + " lacks starts empty";
 }
 
 }  // namespace

@@ -447,7 +447,7 @@ Result<bool> CopyController::prepare_start(StartTask& start) {
   if (!check->second) return false;
   if (check->second->empty()) return true;
   return fail(*check->second + ". `kith volume ls` shows its copies, and `kith move --no-copy " +
-              set->name() + " HOST` starts it on one");
+              set->name() + " HOST` starts it on one, or empty if that host has none");
 }
 
 bool CopyController::hands_over() const {

@@ -92,9 +92,10 @@ void report_copies(const Context& ctx, const CopierFacts& facts, StatusReport& r
         report.copies.push_back({one.item.name, ctx.catalog.name_of(one.node), one.lag});
   }
   if (const size_t kept = kept_copies(ctx).size(); kept > 0)
-    report.warnings.push_back(
-        std::to_string(kept) + (kept == 1 ? " copy of a volume was" : " copies of volumes were") +
-        " set aside instead of being overwritten. Review and remove each with `kith conflicts`");
+    report.warnings.push_back(std::to_string(kept) +
+                              (kept == 1 ? " copy of a volume was" : " copies of volumes were") +
+                              " set aside instead of being overwritten. Each may hold data that "
+                              "exists nowhere else; review them with `kith conflicts`");
 }
 
 std::vector<ConflictEntry> kept_copies(const Context& ctx) {

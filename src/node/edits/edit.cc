@@ -4,6 +4,7 @@
 #include <functional>
 #include <utility>
 
+#include "base/advice.h"
 #include "engine/plan.h"
 #include "node/edits/edit_addresses.h"
 #include "node/edits/edit_copies.h"
@@ -89,7 +90,7 @@ Status check_failover(const ServiceSpec& before, const ServiceSpec& after) {
   return fail(ErrorCode::kInvalid, "label io.kith.failover: service " + after.name +
                                        (needs ? " cannot become" : " is") + " a majority service" +
                                        (needs ? "" : " for good") +
-                                       "; remove it and create it again, which keeps its volumes");
+                                       "; remove it and create it again. " + kRemovalDeletes);
 }
 
 /// `before`: null for a new service.

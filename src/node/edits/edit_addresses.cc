@@ -75,7 +75,7 @@ Status check_fixed_on_overlay(const NetworkDoc& network, Ipv4 address, const std
         return bad_address("network " + network.name + ": address " + address.text() +
                            " is in use by container " + container->name + " on node " +
                            catalog.name_of(node) +
-                           "; remove that container, or choose another address");
+                           "; disconnect that container, or choose another address");
   return {};
 }
 
@@ -86,7 +86,8 @@ Status check_fixed(const ServiceDoc& service, const NetworkRef& ref, const Catal
     return bad_address(subject + " needs a service with one replica, and " + service.name +
                        " has " +
                        (is_global(spec) ? "one on every host" : std::to_string(spec.replicas)) +
-                       "; remove the address and use the service's name, or scale it to 1");
+                       "; remove the address and use the service's name, or scale it to 1, which "
+                       "deletes the other replicas' anonymous volumes");
   if (auto alone = check_one_at_a_time(spec, subject); !alone) return alone;
   if (const auto network = network_by_id(catalog.networks(), ref.target))
     return check_fixed_on_overlay(*network, ref.address, service.name, catalog);

@@ -38,7 +38,7 @@ Result<Drafted> draft_move(const MoveSlot& edit, const Catalog& catalog, const W
       return fail(ErrorCode::kInvalid,
                   "the data of " + edit.slot.text() + " cannot be copied while " + info->name +
                       " runs an older kith. Upgrade it, or add --no-copy to start on whatever " +
-                      catalog.name_of(edit.to) + " has");
+                      catalog.name_of(edit.to) + " has, or empty if it has nothing");
   const std::string body = to_json(**transfer);
   return Drafted{transfer_key((*transfer)->slot), false, body, body};
 }

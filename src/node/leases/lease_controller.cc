@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/advice.h"
 #include "engine/plan.h"
 #include "lease/wire.h"
 #include "node/leases/voters.h"
@@ -75,7 +76,8 @@ std::string LeaseController::explain(const ServiceDoc& service, bool waits) cons
   if (!can_vote(ctx_, list))
     return "needs a lease from " + std::to_string(list.majority()) + " of its voters (" + names +
            "), and fewer are reachable. If they are gone for good, remove them with `kith node "
-           "rm`, then recreate the service";
+           "rm`, then recreate the service. " +
+           kRemovalDeletes;
   if (waits)
     return "waits for its lease from its voters (" + names +
            "): a previous holder may keep it for up to 20 s";

@@ -201,7 +201,7 @@ Result<Attachment> AddressAllocator::give(const NetworkDoc& network, const Attac
         what + "all addresses of " +
             (lends_slices(network) ? network.subnet.text() + " that this host may use"
                                    : "this host's part of it, " + slice->text() + ",") +
-            " are in use; remove containers from it, or recreate it with a larger --subnet");
+            " are in use; disconnect containers from it, or recreate it with a larger --subnet");
   }
   out.mac = wish.mac.value_or(Mac::of(out.address));
   return out;
@@ -435,12 +435,12 @@ bool AddressAllocator::leave_lost_slices(Now now) {
       moved = true;
       // The engine can't tell a container of another resolver.
       if (!network->subnet.contains(attachment.address))
-        ctx_.events.note(
-            "network", "subnet", network->id, network->name,
-            "container " + container.name + " on " + ctx_.setup.name + ": network " +
-                network->name +
-                " has a new subnet, so the container cannot resolve names; recreate the container",
-            now);
+        ctx_.events.note("network", "subnet", network->id, network->name,
+                         "container " + container.name + " on " + ctx_.setup.name + ": network " +
+                             network->name +
+                             " has a new subnet, so the container cannot resolve names; recreate "
+                             "the container, which keeps only its named volumes and bind mounts",
+                         now);
     }
   }
   return moved;

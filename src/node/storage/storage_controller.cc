@@ -326,7 +326,8 @@ void StorageController::report(StatusReport& report) const {
     if (hosts.size() > 1)
       report.warnings.push_back(
           "services that share storage have separate copies of it: " + listed(places) +
-          ". Merge the data, and bring them together with `kith move SLOT HOST`");
+          ". Merge the data on one host. `kith move --no-copy SLOT HOST` then starts them all on "
+          "that host's data, and what it lacks starts empty");
   }
   if (memory_.truncated())
     report.warnings.push_back(

@@ -65,8 +65,9 @@ std::string dropped_options(const Context& ctx, const ServicePreview& preview,
         continue;
       return "waits for " + need.item.text() + ": on " + ctx.catalog.name_of(node) +
              " it was created with another driver or other driver_opts, which Docker cannot "
-             "change. Give it a new name, or remove the service and run `kith volume rm " +
-             need.item.name + "`";
+             "change. Give it a new name, which starts without the old data. Or remove the service "
+             "and run `kith volume rm " +
+             need.item.name + "`, which deletes that data and its anonymous volumes";
     }
   }
   return {};

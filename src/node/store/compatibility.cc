@@ -162,7 +162,7 @@ std::vector<std::string> Compatibility::warnings() const {
   for (const std::string& key : damaged_keys_)
     out.push_back("this agent cannot decrypt service " + key.substr(kServiceKeys.size()) +
                   " on its disk, and leaves its containers alone. If no other node has it, restore "
-                  "a backup or create it again");
+                  "a backup, or create it again, which gives it empty anonymous volumes");
   if (skipped_count_ > 0)
     out.push_back("this agent has skipped " + std::to_string(skipped_count_) +
                   " records from other nodes that it cannot read. Upgrade kith on this host");

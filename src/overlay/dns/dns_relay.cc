@@ -214,7 +214,8 @@ void DnsRelay::update(const std::vector<HostContainer>& containers,
       faults_.push_back("container " + container.name + " cannot resolve the cluster's names (" +
                         site.error().message +
                         "); install the current kith.service, or recreate the container on the "
-                        "overlay network through kith's socket");
+                        "overlay network through kith's socket, which keeps only its named volumes "
+                        "and bind mounts");
     }
   }
 }

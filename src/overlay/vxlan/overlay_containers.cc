@@ -92,7 +92,7 @@ void OverlayDriver::wait_for_end(const EngineNetwork& old, const HostNetwork& ne
     tell_down(network.id, "network " + network.name + ": an older network " + old.name +
                               " is still in its place on this host: " +
                               (on_it.empty() ? "restart Docker, which does not let go of it"
-                                             : "remove the containers on it:" + on_it));
+                                             : "disconnect the containers on it:" + on_it));
   }
   next_network();
 }
