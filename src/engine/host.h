@@ -162,6 +162,7 @@ struct TaskProgress {
   std::vector<Attachment> attachments = {};  ///< where it is, or is to be; none: as told before
   GenericResources generic = {};             ///< that it is given; none: as told before
   bool exclusive_volumes = false;            ///< no other task of its slot may run beside it
+  std::string warning = {};                  ///< the engine's, such as a limit that it discarded
 };
 
 /// The start did not come about; nothing of the task is left behind.

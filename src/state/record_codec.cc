@@ -159,6 +159,7 @@ constexpr auto kEngineFields = [](auto& field, auto& engine) {
   field("os", engine.os);
   field("architecture", engine.architecture);
   field("labels", engine.labels);
+  field("selinux", engine.selinux);
 };
 
 constexpr auto kRouteFields = [](auto& field, auto& route) {
@@ -269,6 +270,7 @@ constexpr auto kTaskFields = [](auto& field, auto& task) {
   field.list("ports", task.ports, kPortFields);
   field.list("attachments", task.attachments, kAttachmentFields);
   field("generic", task.generic);
+  field("warning", task.warning);
 };
 
 constexpr auto kContainerFields = [](auto& field, auto& container) {

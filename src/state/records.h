@@ -110,6 +110,7 @@ struct EngineInfo {
   std::string os;                             ///< linux
   std::string architecture;                   ///< x86_64
   std::map<std::string, std::string> labels;  ///< the engine's own: engine.labels.*
+  bool selinux = false;
   bool operator==(const EngineInfo&) const = default;
 };
 
@@ -237,6 +238,7 @@ struct TaskRecord {
   std::vector<PortSpec> ports;          ///< as really published, host mode
   std::vector<Attachment> attachments;  ///< none once it has ended
   GenericResources generic;             ///< that it was given
+  std::string warning = {};             ///< Docker's, from the creation of its container
 };
 
 /// `node/<node>/container/<container id>`: a container of no service on overlay networks.
