@@ -21,6 +21,9 @@ std::string debug_text(const StartTask& start) {
   return "starting " + task_text(start.task_id) + " of " + start.slot.text() + ", generation " +
          std::to_string(start.generation);
 }
+std::string debug_text(const PrepareImage& image) {
+  return "getting the image for an update, as " + task_text(image.task_id);
+}
 std::string debug_text(const StopTask& stop) {
   return "stopping " + task_text(stop.task_id) + " with a grace period of " + span_text(stop.grace);
 }

@@ -61,6 +61,13 @@ struct StartTask {
   std::map<std::string, Ipv4> addresses = {};  ///< on networks that are not overlays, by name
 };
 
+/// Gets the image as StartTask would, and creates no container. Answered by TaskProgress while it
+/// downloads, then by TaskFailed or TaskProgress{kReady}. StopTask cancels it.
+struct PrepareImage {
+  std::string task_id;  ///< no StartTask has it
+  std::string spec_json;
+};
+
 /// The lease was renewed: what was started with a `run_until` has another.
 struct KeepTask {
   std::string task_id;
@@ -107,7 +114,7 @@ struct ProbeStorage {
   StorageQuestion question;
 };
 
-using HostCommand = std::variant<StartTask, StopTask, RemoveTask, ListTasks, KeepTask,
+using HostCommand = std::variant<StartTask, PrepareImage, StopTask, RemoveTask, ListTasks, KeepTask,
                                  RemoveVolumes, KeepVolumes, MarkCompleted, ProbeStorage>;
 
 /// See engine/anonymous_volumes.h.

@@ -21,6 +21,24 @@ StartTask on_two_networks() {
   return start;
 }
 
+TEST_CASE_FIXTURE(Scripted, "docker variants: an image is prepared without a container") {
+  const auto prepare = [&](const std::string& id, const std::string& image) {
+    Json spec = service({"sleep"});
+    spec["TaskTemplate"]["ContainerSpec"]["Image"] = image;
+    host.run(PrepareImage{id, spec.dump()});
+    const auto ready = [](const TaskProgress& step) { return step.state == TaskState::kReady; };
+    REQUIRE(host.until([&] { return ended(id) || host.find<TaskProgress>(id, ready) != nullptr; }));
+    return !ended(id);
+  };
+  CHECK(prepare("t1", "far:1"));
+  CHECK(engine.images.contains("far:1"));
+  engine.rules.push_back({.where = "/images/create", .words = "no route to host"});
+  CHECK(prepare("t2", "box"));
+  CHECK_FALSE(prepare("t3", "far:2"));
+  CHECK(host.failure("t3").error == "no route to host");
+  CHECK(engine.containers.empty());
+}
+
 TEST_CASE("api version: parsing, and the tested range") {
   CHECK(ApiVersion::parse("v1.44").path_prefix() == "/v1.44");
   CHECK(ApiVersion::parse("1.100") > ApiVersion::parse("1.99"));

@@ -320,19 +320,27 @@ Json host_config(const Json& spec, const Json& container, const Templates& templ
   return host;
 }
 
+ContainerSpec image_fields(const Json& spec) {
+  ContainerSpec out;
+  out.reference = out.image = text(at(at(at(spec, "TaskTemplate"), "ContainerSpec"), "Image"));
+  out.registry_auth = text(at(spec, kRegistryAuthField.data()));
+  out.pull_always = text(at(at(spec, "Labels"), kPullLabel.data())) == "always";
+  return out;
+}
+
 }  // namespace
+
+ContainerSpec image_spec(const std::string& spec_json) {
+  return image_fields(Json::parse(spec_json, nullptr, false));
+}
 
 Result<ContainerSpec> container_spec(const StartTask& task, const std::vector<PlacedFile>& files,
                                      const GenericResources& given, ApiVersion api) {
   const Json spec = Json::parse(task.spec_json, nullptr, false);
   if (!spec.is_object()) return fail(ErrorCode::kInvalid, "the service's spec is not JSON");
   const Json& container = at(at(spec, "TaskTemplate"), "ContainerSpec");
-  ContainerSpec out;
-  out.image = text(at(container, "Image"));
+  ContainerSpec out = image_fields(spec);
   if (out.image.empty()) return fail(ErrorCode::kInvalid, "the service's spec names no image");
-  out.reference = out.image;
-  out.registry_auth = text(at(spec, kRegistryAuthField.data()));
-  out.pull_always = text(at(at(spec, "Labels"), kPullLabel.data())) == "always";
 
   const Templates templates = templates_of(task, spec);
   Json body = {{"Image", out.image}, {"Labels", labels_of(task, container)}};

@@ -45,6 +45,8 @@ struct ContainerSpec {
                                                    const std::vector<PlacedFile>& files = {},
                                                    const GenericResources& given = {},
                                                    ApiVersion api = kOldestApi);
+/// Only the fields about the image.
+[[nodiscard]] ContainerSpec image_spec(const std::string& spec_json);
 /// Creates the container from `reference` instead of the spec's image name.
 void use_image(ContainerSpec& spec, std::string reference);
 

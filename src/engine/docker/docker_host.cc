@@ -175,6 +175,7 @@ void DockerHost::take_info(const std::string& body) {
   up.apart = string_at(info, "OperatingSystem") == "Docker Desktop" ||
              has_security_option(info, "name=rootless");
   file_access_ = file_access_of(info);
+  platform_ = platform_text(up.info.os, up.info.architecture);
   images_.engines().prefix = api_.path_prefix();
   images_.set_root_dir(string_at(info, "DockerRootDir"));
   follow_events(std::move(up));
@@ -343,6 +344,8 @@ void DockerHost::run(HostCommand command) {
   if (auto* start = std::get_if<StartTask>(&command)) {
     Task& task = task_of(start->task_id);
     begin(task, std::move(*start));
+  } else if (auto* image = std::get_if<PrepareImage>(&command)) {
+    prepare_image(std::move(*image));
   } else if (const auto* stopping = std::get_if<StopTask>(&command)) {
     stop(task_of(stopping->task_id), stopping->grace);
   } else if (const auto* ended = std::get_if<RemoveTask>(&command)) {

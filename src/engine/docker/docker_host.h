@@ -161,7 +161,11 @@ class DockerHost {
   [[nodiscard]] bool release_volumes(const RemoveVolumes& removal);
 
   // docker_pull.cc
+  void prepare_image(PrepareImage command);
   void find_image(Task& task);
+  void find_by_tag(Task& task);
+  void use_local_tag(Task& task, std::function<void()> otherwise);
+  void image_present(Task& task);
   void image_missing(Task& task);
   void obtain_pinned(Task& task);
   void pull(Task& task);
@@ -184,7 +188,8 @@ class DockerHost {
   HttpClient client_;
   DockerPatience patience_;
   OnEvent on_event_;
-  ApiVersion api_;  ///< of requests
+  ApiVersion api_;        ///< of requests
+  std::string platform_;  ///< see platform_text
   bool up_ = false;
   bool listed_ = false;  ///< `tasks_` has had every container of ours
   Duration pause_;       ///< before the engine is tried again

@@ -1,6 +1,7 @@
 #include <utility>
 
 #include "engine/docker/docker_task.h"
+#include "io/http.h"
 
 namespace kith {
 namespace {
@@ -10,14 +11,44 @@ constexpr Duration kProgressInterval = std::chrono::seconds(2);
 
 }  // namespace
 
+void DockerHost::prepare_image(PrepareImage command) {
+  Task& task = task_of(command.task_id);
+  task.phase = Task::Phase::kPulling;
+  task.only_image = true;
+  task.spec = image_spec(command.spec_json);
+  task.start.spec_json = std::move(command.spec_json);
+  find_image(task);
+}
+
 void DockerHost::find_image(Task& task) {
   task.pinned = image_request_of(task.start.spec_json);
-  const Platform& host = task.start.platform;
-  if (task.pinned && task.pinned->pin.applies_to(platform_text(host.os, host.architecture)))
-    return obtain_pinned(task);
+  if (task.pinned && task.pinned->pin.applies_to(platform_)) return obtain_pinned(task);
+  find_by_tag(task);
+}
+
+void DockerHost::find_by_tag(Task& task) {
   task.pinned.reset();
   if (task.spec.pull_always) return pull(task);
-  wait_for_place(task);
+  // A start learns from its next request that the image is missing.
+  if (!task.only_image) return wait_for_place(task);
+  use_local_tag(task, [this, &task] { pull(task); });
+}
+
+void DockerHost::use_local_tag(Task& task, std::function<void()> otherwise) {
+  task.call =
+      ask("GET", "/images/" + percent_encode(task.spec.image) + "/json", "", patience_.answer,
+          [this, &task, otherwise = std::move(otherwise)](const Result<HttpResponse>& answer) {
+            if (!answer || answer->status != 200) return otherwise();
+            task.image_pulled = true;
+            image_present(task);
+          });
+}
+
+void DockerHost::image_present(Task& task) {
+  if (!task.only_image) return wait_for_place(task);
+  const std::string id = task.id;
+  tasks_.erase(id);
+  tell(TaskProgress{id, TaskState::kReady, "prepared", {}, 0, Health::kNone, {}});
 }
 
 void DockerHost::image_missing(Task& task) {
@@ -38,10 +69,10 @@ void DockerHost::obtain_pinned(Task& task) {
       [this, &task](const Result<std::string>& reference) {
         task.image_wait.reset();
         if (!reference) return failed(task, TaskState::kPreparing, reference.error().message);
-        use_image(task.spec, reference->empty() ? task.spec.image : *reference);
-        if (reference->empty()) task.pinned.reset();
-        if (!task.pinned && task.spec.pull_always) return pull(task);
-        wait_for_place(task);
+        if (!task.only_image)
+          use_image(task.spec, reference->empty() ? task.spec.image : *reference);
+        if (reference->empty()) return find_by_tag(task);
+        image_present(task);
       });
 }
 
@@ -60,7 +91,7 @@ void DockerHost::pull(Task& task) {
         task.pull_error = pulled ? "" : pulled.error().message;
         if (!pulled) return fetch(task);
         task.image_pulled = true;
-        wait_for_place(task);
+        image_present(task);
       });
 }
 
@@ -111,7 +142,7 @@ void DockerHost::fetched(const std::string& image, const Result<std::string>& fr
     task->fetching = false;
     if (from) {
       task->image_pulled = true;
-      wait_for_place(*task);
+      image_present(*task);
       continue;
     }
     // That nobody has it says no more than the registry did.

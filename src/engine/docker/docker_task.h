@@ -49,6 +49,7 @@ struct DockerHost::Task {
   Timer retry;
 
   // A pull.
+  bool only_image = false;             ///< of PrepareImage
   std::optional<ImageRequest> pinned;  ///< nothing: it runs by its tag
   DockerImages::Ticket image_wait;
   std::unique_ptr<ImagePull> pull;
