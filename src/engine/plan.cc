@@ -239,11 +239,14 @@ class Planner {
     for (const PeerCopy& peer : peers_)
       if (!peer.suspect && healthy(*peer.record) && peer.record->generation == service_->generation)
         return false;
-    if (rollout_config(*service_).start_first && healthy(mine) && !majority() && !view_.facts.alone)
+    if (rollout_config(*service_).start_first && healthy(mine) && !majority() &&
+        !view_.facts.alone) {
       add(ActionKind::kStart, 0);
-    else
-      add(ActionKind::kReplace, 0, mine.id);
-    return true;
+      return true;
+    }
+    const bool replaces = view_.has_image || mine.state != TaskState::kRunning;
+    add(replaces ? ActionKind::kReplace : ActionKind::kFetch, 0, mine.id);
+    return replaces;
   }
 
   // Row 6. Confirmations that nobody asks for any more are taken back.
@@ -321,6 +324,8 @@ bool finished(const ServiceDoc& service, const SlotKey& slot, Generation wanted,
   const TaskRecord* last = nullptr;
   for (const TaskRecord* task : records) {
     if (task->slot != slot || task->service_id != service.id) continue;
+    // An update that never got its image says nothing about the copy that stayed.
+    if (task->state == TaskState::kRejected && task->generation != wanted) continue;
     if (is_job(service.spec) && task->generation == wanted && task->state == TaskState::kComplete)
       return true;  // whatever became of others of it
     if (last == nullptr || outranks(*task, *last)) last = task;

@@ -62,12 +62,14 @@ struct SlotView {
   bool leaving = false;   ///< this node stops all it runs
   Duration absent_for{};  ///< how long no copy has been present
   bool leased = true;     ///< this node has the slot's lease, if its service needs one
+  bool has_image = true;  ///< that of the service's generation is on this host
 };
 
 enum class ActionKind : uint8_t {
   kStart,    ///< rows 1, 2, 4, and the second copy of a start-first update
   kRestart,  ///< a copy that waited out its back-off starts
   kReplace,  ///< stop-first update: stop, then start the open generation in its place
+  kFetch,    ///< before kReplace of a running copy: get the new image
   kStop,     ///< row 7, or a lower copy of my own, or this node leaves
   kYield,    ///< row 5 with its confirmation: a higher copy stays
   kDrop,     ///< row 3: end a copy that is not healthy

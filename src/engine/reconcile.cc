@@ -58,6 +58,7 @@ void Reconciler::update(Situation situation, Now now, ReconcileEffects& out) {
 void Reconciler::handle(const HostEvent& event, Now now, ReconcileEffects& out) {
   touch();
   seen_ = std::max(seen_, now.mono);
+  if (on_image(event, now, out)) return;
   std::visit([&](const auto& what) { on(what, now, out); }, event);
 }
 
@@ -100,6 +101,7 @@ Instant Reconciler::next_deadline() const {
     }
     consider(local.not_before);
     consider(local.retry_at);
+    if (local.image) consider(local.image->retry_at);
     if (local.refused) consider(local.retry_at + kRefusalLasts);
     const SlotFacts facts = facts_of(slot);
     if (local.absent_since && facts.place) {
@@ -224,14 +226,18 @@ void Reconciler::look(const SlotKey& slot, Now now, ReconcileEffects& out) {
   replace_unhealthy(slot, local, now, out);
   constexpr int kRounds = 4;  // an action may call for the next; none calls for itself
   local.asks_lease = false;
+  bool fetches = false;
   for (int round = 0; round < kRounds; ++round) {
     const SlotView view = view_of(slot, local, now.mono);
     std::vector<Action> actions = plan(view);
     local.asks_lease =
         std::erase_if(actions, [](const Action& a) { return a.kind == ActionKind::kLease; }) > 0;
+    fetches =
+        std::erase_if(actions, [](const Action& a) { return a.kind == ActionKind::kFetch; }) > 0;
     if (actions.empty()) break;
     for (const Action& action : actions) apply(action, view, local, now, out);
   }
+  tend_image(slot, local, fetches, now, out);
   start_waiting(slot, local, now, out);
   // It is given back: what is to run later asks anew.
   if (!local.asks_lease && local.tasks.empty()) local.contact = Instant::min();
@@ -278,6 +284,7 @@ SlotView Reconciler::view_of(const SlotKey& slot, LocalSlot& local, Instant now)
   if (local.absent_since) view.absent_for = now - *local.absent_since;
   if (view.service) local.leased = needs_lease(*view.service);
   view.leased = local.holds(now);
+  view.has_image = has_image(local, view.service);
   outdated = outdated || view.facts.outgrown;
   view.open = view.service && (!outdated || is_open(*view.service, slot, local, now));
   view.can_start = can_start(view, local, now);
@@ -376,6 +383,7 @@ void Reconciler::apply(const Action& action, const SlotView& view, LocalSlot& lo
       return;
     case ActionKind::kStart:
     case ActionKind::kLease:
+    case ActionKind::kFetch:
       return;
   }
 }

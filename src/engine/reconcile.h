@@ -160,6 +160,7 @@ class Reconciler {
     RolloutId open_rollout;
     RolloutId tried;  ///< that last started a copy here beside the one it replaces
     std::optional<RolloutNote> failed;  ///< in the rollout that it names
+    std::optional<UpdateImage> image;
     std::optional<RefusedRecord> refused;
     uint32_t refusals = 0;  ///< in a row; paces the retries
     Instant retry_at = kNever;
@@ -215,6 +216,17 @@ class Reconciler {
   void publish_dirty(LocalSlot& local, ReconcileEffects& out);
   void remove_outlived(const SlotKey& slot, LocalSlot& local, ReconcileEffects& out);
   void forget_if_done(const SlotKey& slot, LocalSlot& local, ReconcileEffects& out);
+
+  // The image of an update.
+  [[nodiscard]] static bool has_image(const LocalSlot& local, const ServiceDoc* service);
+  /// `wanted`: the plan has a kFetch.
+  void tend_image(const SlotKey& slot, LocalSlot& local, bool wanted, Now now,
+                  ReconcileEffects& out);
+  static void drop_image(LocalSlot& local, ReconcileEffects& out);
+  /// False unless the event answers a PrepareImage.
+  bool on_image(const HostEvent& event, Now now, ReconcileEffects& out);
+  void image_failed(LocalSlot& local, UpdateImage& image, const std::string& error, Now now,
+                    ReconcileEffects& out);
 
   // The life of a task.
   /// `before`: what it replaces; null if nothing of this host.

@@ -48,6 +48,20 @@ struct Task {
 
 constexpr int32_t kExitKilled = 137;
 
+/// The image of a stop-first update, which is fetched while the old task still runs.
+struct UpdateImage {
+  enum class State : uint8_t { kAsked, kDownloading, kPresent, kFailed };
+  State state = State::kAsked;
+  /// Never started. Its record shows the download, with the desired state `ready`, or the failure.
+  Task shown = {};
+  RolloutId failed_in = {};   ///< kFailed
+  Instant retry_at = kNever;  ///< kFailed
+  [[nodiscard]] bool under_way() const { return state <= State::kDownloading; }
+  [[nodiscard]] bool is_for(const ServiceDoc& service) const {
+    return shown.record.service_id == service.id && shown.record.generation == service.generation;
+  }
+};
+
 /// Ended, and its container is still there: for its log, and if it ended for good, as the proof of
 /// that after a restart.
 struct KeptTask {

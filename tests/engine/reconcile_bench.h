@@ -28,6 +28,7 @@ struct Bench {
   void tell(const HostEvent& event) {
     begin();
     reconciler.handle(event, clock(), effects);
+    supply_images();
   }
   void update() {
     begin();
@@ -49,6 +50,7 @@ struct Bench {
     view.tasks = tasks;
     view.nodes = nodes;
     reconciler.update(std::move(view), clock(), effects);
+    supply_images();
   }
   /// Updates the service to another generation, of which nothing is known yet.
   void roll(Generation generation, bool back = false) {
@@ -65,6 +67,13 @@ struct Bench {
     now += time;
     begin();
     reconciler.advance(clock(), effects);
+    supply_images();
+  }
+  void supply_images() {
+    if (!has_images) return;
+    for (const PrepareImage& image : sent<PrepareImage>())
+      reconciler.handle(TaskProgress{image.task_id, TaskState::kReady, {}, {}, 0, {}, {}}, clock(),
+                        effects);
   }
   template <class Command>
   [[nodiscard]] std::vector<Command> sent() const {
@@ -118,6 +127,7 @@ struct Bench {
   RolloutDoc rollout;
   bool synced = true;
   bool removed = false;
+  bool has_images = true;  ///< every PrepareImage succeeds at once
   bool unreadable = false;
   Reconciler reconciler;
   ReconcileEffects effects;

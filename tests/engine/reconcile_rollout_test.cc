@@ -62,6 +62,84 @@ TEST_CASE("reconciler: a stop-first update starts the new when the old is gone")
   CHECK((notes[0].stable && notes[0].rollout == bench.doc.rollout));
 }
 
+TEST_CASE("reconciler: a stop-first update keeps the old task while the image downloads") {
+  Bench bench;
+  bench.has_images = false;
+  const std::string old = bench.run();
+  bench.roll(2);
+  const std::string fetch = bench.sent<PrepareImage>().at(0).task_id;
+  bench.tell(progress(fetch, TaskState::kPreparing));
+  CHECK(bench.effects.publish.at(0).desired == TaskState::kReady);
+  bench.synced = false;
+  bench.update();
+  CHECK(bench.effects.commands.empty());
+  bench.synced = true;
+  bench.update();
+  bench.pass(minutes(60));
+  CHECK(bench.effects.commands.empty());
+  CHECK(healthy(bench.reconciler.tasks().at(0)));
+  SUBCASE("it arrives") {
+    bench.tell(progress(fetch, TaskState::kReady));
+    CHECK_FALSE(healthy(bench.reconciler.tasks().at(0)));
+  }
+  SUBCASE("a rollback cancels it") {
+    bench.roll(1, true);
+    CHECK(bench.sent<StopTask>().at(0).task_id == fetch);
+    CHECK(healthy(bench.reconciler.tasks().at(0)));
+  }
+  SUBCASE("another update needs its own image") {
+    bench.roll(3);
+    CHECK(bench.sent<PrepareImage>().size() == 1);
+    ReconcileEffects late;
+    bench.reconciler.handle(progress(fetch, TaskState::kReady), bench.clock(), late);
+    CHECK(healthy(bench.reconciler.tasks().at(0)));
+  }
+  SUBCASE("Docker goes down") {
+    bench.tell(EngineDown{.reason = "refused", .running = {old}});
+    CHECK(bench.reconciler.rollout_notes().empty());
+  }
+  CHECK(bench.effects.retract == std::vector{fetch});
+}
+
+TEST_CASE("reconciler: an image that cannot be fetched fails the update and stops nothing") {
+  Bench bench;
+  bench.has_images = false;
+  const std::string old = bench.run();
+  bench.roll(2);
+  bench.tell(TaskFailed{bench.sent<PrepareImage>().at(0).task_id, TaskState::kPreparing, "denied"});
+  CHECK(bench.effects.commands.empty());
+  CHECK(bench.reconciler.rollout_notes().at(0).failure.error == "denied");
+  CHECK(bench.reconciler.history().at(0).state == TaskState::kRejected);
+  CHECK(healthy(bench.reconciler.tasks().at(0)));
+  bench.rollout.failed.add(bench.slot);
+  SUBCASE("while it is paused, a restart runs the old version") {
+    bench.update();
+    bench.pass(minutes(60));
+    CHECK(bench.effects.commands.empty());
+    bench.tell(exits(old));
+    CHECK(bench.sent<StartTask>().at(0).generation == 1);
+  }
+  SUBCASE("the old task's restart policy still applies") {
+    bench.doc.spec.restart.condition = RestartCondition::kNone;
+    bench.update();
+    bench.tell(exits(old));
+    CHECK(bench.reconciler.tasks().empty());
+  }
+  SUBCASE("a resumed update tries at once") {
+    bench.doc.rollout.stamp.value += 1;
+    bench.update();
+    CHECK(bench.sent<PrepareImage>().size() == 1);
+  }
+  SUBCASE("an update that continues tries again") {
+    bench.doc.spec.update.on_failure = FailureAction::kContinue;
+    bench.update();
+    bench.pass(seconds(29));
+    CHECK(bench.effects.commands.empty());
+    bench.pass(seconds(1));
+    CHECK(bench.sent<PrepareImage>().size() == 1);
+  }
+}
+
 TEST_CASE("reconciler: a slot whose batch is not open runs the settled spec, its image too") {
   Second bench;
   CHECK(bench.reconciler.tasks().size() == 1);

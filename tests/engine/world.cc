@@ -187,7 +187,10 @@ void World::carry_out(Host& host, ReconcileEffects& effects) {
       c.starting = true;
       c.due = now + milliseconds(30 + rng_.below(rng_.chance(1, 10) ? 2000 : 300));
       host.containers[start->task_id] = c;
+    } else if (const auto* image = std::get_if<PrepareImage>(&command)) {
+      host.preparing.push_back(image->task_id);
     } else if (const auto* stop = std::get_if<StopTask>(&command)) {
+      if (std::erase(host.preparing, stop->task_id) != 0) continue;
       const auto record = host.records.find(stop->task_id);
       if (record != host.records.end() && record->second.desired == TaskState::kRunning)
         wrong(record->second.slot.text() + " stopped without a word");
@@ -404,6 +407,9 @@ void World::tend(Host& host) {
   // What happens to containers while the agent is frozen is read, here: happens, once it wakes.
   if (!host.machine_up || !host.engine_up || now < host.frozen_until) return;
   std::vector<HostEvent> events;
+  for (const std::string& id : host.preparing)
+    events.push_back(TaskProgress{id, TaskState::kReady, {}, {}, 0, {}, {}});
+  host.preparing.clear();
   for (auto it = host.containers.begin(); it != host.containers.end();) {
     Container& c = it->second;
     if (c.stopping && now >= c.due) {

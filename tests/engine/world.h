@@ -57,6 +57,7 @@ struct Host {
   uint64_t epoch = 1;
   std::map<std::string, Container> containers;  ///< by task id
   std::map<std::string, TaskRecord> records;    ///< own, published
+  std::vector<std::string> preparing;           ///< of PrepareImage
   std::map<SlotKey, RefusedRecord> refused;
   uint64_t sequence = 0;
   std::map<NodeId, std::shared_ptr<const Said>> said;

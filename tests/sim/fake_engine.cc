@@ -127,6 +127,7 @@ void FakeEngine::run(const HostCommand& command) {
     awake([this, attachment, command] {
       if (attachment != attachment_ || !up_) return;
       if (const auto* begin = std::get_if<StartTask>(&command)) start(*begin);
+      if (const auto* image = std::get_if<PrepareImage>(&command)) prepare(*image);
       if (const auto* end = std::get_if<StopTask>(&command)) stop(*end);
       if (const auto* rest = std::get_if<RemoveTask>(&command)) remove(rest->task_id);
       if (std::holds_alternative<ListTasks>(command)) list();
@@ -276,6 +277,15 @@ void FakeEngine::start(const StartTask& command) {
               [this, id = ready.info.task_id](Container&) { exit(id, 1); });
     });
   });
+}
+
+void FakeEngine::prepare(const PrepareImage& command) {
+  tell(TaskProgress{command.task_id, TaskState::kPreparing, "pulling", {}, 0, {}, {}});
+  const auto spec = parse_service_spec(command.spec_json);
+  if (spec && spec->image.starts_with("missing"))
+    return tell(
+        TaskFailed{command.task_id, TaskState::kPreparing, "No such image: " + spec->image});
+  tell(TaskProgress{command.task_id, TaskState::kReady, "prepared", {}, 0, {}, {}});
 }
 
 void FakeEngine::stop(const StopTask& command) {

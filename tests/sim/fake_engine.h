@@ -96,6 +96,7 @@ class FakeEngine {
   void tell(HostEvent event);
   void announce();
   void start(const StartTask& command);
+  void prepare(const PrepareImage& command);
   void stop(const StopTask& command);
   void remove(const std::string& task_id);
   void list();

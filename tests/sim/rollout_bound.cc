@@ -11,7 +11,7 @@ namespace kith::sim {
 namespace {
 
 /// To the engine and back, for each of what a replacement asks of it.
-constexpr int kAnswers = 4;
+constexpr int kAnswers = 5;
 
 /// From the moment all before it run to the moment that a batch does, at the slowest of engines.
 Duration step_of(World& world, const ServiceDoc& service) {
