@@ -184,7 +184,7 @@ Answer<std::vector<TaskRecord>> filter_tasks(std::vector<TaskRecord> tasks, cons
     if (!wanted_nodes.empty() && !wanted_nodes.contains(task.node)) return false;
     // Swarm files `remove` under shutdown, and `accepted` is what it is before it may run.
     const TaskState desired = desired_state(task, service);
-    const bool goes = desired != TaskState::kRunning && desired != TaskState::kComplete;
+    const bool goes = desired > TaskState::kComplete;
     return filters.prefix("id", task.id) && filters.prefix("name", task.slot.text()) &&
            filters.exact("desired-state", goes ? "shutdown" : "running") &&
            (service != nullptr

@@ -88,6 +88,8 @@ void count(const Json& task, const std::string& generation, const Probation& pro
   } else if (present && state == "running" && text(task, "desired") == "running" &&
              (health == "healthy" || health.empty()) && probation.passed(task)) {
     out.there.insert(slot);
+  } else if (text(task, "desired") == "ready") {
+    out.trouble = slot + " runs its old version until the image is there: " + text(task, "message");
   } else if (text(task, "desired") == "running" || state == "failed" || state == "rejected") {
     const std::string why = text(task, "error");
     if (!why.empty() || out.trouble.empty())

@@ -92,6 +92,24 @@ void back_off(TaskRecord& task, uint32_t failures) {
   task.error = "task: non-zero exit (1)";
 }
 
+TEST_CASE("health: a replica whose new image cannot be fetched is not up to date") {
+  World world;
+  ServiceDoc& doc = world.add("web", {0});
+  TaskRecord& next = world.tasks.emplace_front(world.tasks[0]);
+  next.generation = ++doc.generation;
+  ++next.term;
+  next.state = TaskState::kPreparing;
+  next.desired = TaskState::kReady;
+  next.message = "pulling i";
+  CHECK(world.first().problem == ServiceProblem::kNone);
+  CHECK(world.first().reason == "web.1 waits for its new image on ant: pulling i.");
+  next.state = TaskState::kRejected;
+  next.desired = TaskState::kShutdown;
+  next.error = "denied";
+  CHECK(world.first().state == ServiceState::kDegraded);
+  CHECK(world.first().reason == "web.1 still runs its old version on ant: denied.");
+}
+
 TEST_CASE("health: a service is up, degraded or down by how many of its replicas run") {
   World world;
   world.add("web", {0, 1});

@@ -53,6 +53,7 @@ class ReplicaJudge {
         coming = task;
     }
     if (out_.serving != nullptr) judge_running(*out_.serving);
+    if (out_.serving != nullptr && out_.reason.empty()) judge_outdated(*out_.serving);
     // Beside a running task, only a replacement that keeps failing is worth a word.
     if (coming != nullptr && (out_.serving == nullptr || coming->failures >= kCrashLoopFailures))
       judge_coming(*coming);
@@ -84,6 +85,17 @@ class ReplicaJudge {
       say(ServiceProblem::kCrashLoop, task,
           "keeps failing" + on(task) + " (" + std::to_string(recent) + " times in " +
               span_text(kSlowCrashWindow) + "): " + last_error());
+  }
+
+  /// An update leaves the old task running until the new image is on its host.
+  void judge_outdated(const TaskRecord& old) {
+    const TaskRecord& next = *tasks_.front();
+    if (old.generation == doc_.generation || next.generation != doc_.generation) return;
+    if (next.state == TaskState::kRejected)
+      say(ServiceProblem::kUpdatePaused, old,
+          "still runs its old version" + on(old) + ": " + next.error);
+    else if (next.desired == TaskState::kReady)
+      say(ServiceProblem::kNone, old, "waits for its new image" + on(next) + ": " + next.message);
   }
 
   [[nodiscard]] bool periodic() const {
