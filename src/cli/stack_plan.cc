@@ -288,6 +288,8 @@ class Planner {
       const auto now = std::ranges::find_if(
           services_, [&](const Json& one) { return text(one, "ID") == change.id; });
       change.lines = spec_diff(inside(*now, {"Spec"}), inside(answers[i], {"spec"}));
+      if (change.lines.empty() && inside(*now, {"UpdateStatus", "State"}) == "paused")
+        change.lines = {"its paused update is tried again"};
       change.kind = change.lines.empty() ? ChangeKind::kKeep : ChangeKind::kUpdate;
     }
     return {};
