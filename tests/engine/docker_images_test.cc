@@ -97,10 +97,30 @@ TEST_CASE("docker images: the registry decides for a pending pin and for io.kith
   t.here.images = {t.build};
   for (const ImageRequest& request : {ImageRequest{{"app:1"}}, {t.built_pin, {}, true}}) {
     t.here.registry.clear();
-    CHECK(t.obtain(request) == "");
+    CHECK(t.obtain(request) == (request.always ? "app:1" : ""));
     t.here.registry = {t.pushed};
     CHECK(t.obtain(request) == "app:1@" + sha('d'));
   }
+}
+
+TEST_CASE("docker images: without the registry, a restart runs what was fetched since the deploy") {
+  TwoEngines t;
+  ImagePin deployed = t.built_pin;
+  deployed.resolved = WallTime{1'700'000'000'000};
+  t.here.images = {t.build, {'3', {"app:1-kith-3333333333333333"}}};
+  CHECK(t.obtain({{"app:1"}}) == sha('3'));
+  SUBCASE("it does not answer") {}
+  SUBCASE("its tag has moved to an image that it does not give") {
+    t.here.registry = {t.pushed};
+    t.here.rate_limited = true;
+  }
+  t.here.images[1].tagged = "2024-01-01T00:00:00Z";
+  CHECK(t.obtain({deployed, {}, true}) == sha('3'));
+  t.here.images[1].tagged = "2023-01-01T00:00:00Z";
+  CHECK(t.obtain({deployed, {}, true}) == "app:1");
+  ImagePin update = t.digest_pin;
+  update.resolved = deployed.resolved;
+  CHECK_FALSE(t.obtain({update, {}, true}));
 }
 
 TEST_CASE("docker images: tasks share a fetch, which goes on while one of them waits") {

@@ -23,6 +23,7 @@ struct FakeImage {
   std::string created = "2020-01-01T00:00:00Z";
   std::string id = sha(digit);
   uint64_t size = 1000;
+  std::string tagged = {};
 
   [[nodiscard]] nlohmann::json inspection() const {
     return {{"Id", id},
@@ -30,6 +31,7 @@ struct FakeImage {
             {"RepoDigests", digests},
             {"Created", created},
             {"Size", size},
+            {"Metadata", {{"LastTagTime", tagged}}},
             {"RootFS", {{"Layers", {sha(digit)}}}},
             {"Config", {{"Volumes", {{"/data", nlohmann::json::object()}}}}}};
   }
@@ -55,6 +57,7 @@ class ImageEngine {
   std::map<std::string, std::string> containers;  ///< image IDs by container
   std::string password;                           ///< the X-Registry-Auth that the registry wants
   bool registry_silent = false;
+  bool rate_limited = false;  ///< the registry names digests, but refuses pulls
   bool broken = false;
   std::string loaded_id;  ///< what it calls a loaded image, if not what the sender did
   std::vector<std::string> asked;
@@ -89,6 +92,7 @@ class ImageEngine {
     };
     if (broken) return exchange->send_error(500, "the engine is unwell");
     if (path == "/events") return held_.push_back(exchange);
+    if (path == "/images/create" && rate_limited) return exchange->send_error(429, "slow down");
     if (path == "/images/create") return use_registry(exchange, *request.query_value("fromImage"));
     if (path.starts_with("/distribution/")) return use_registry(exchange, between(14, 5));
     if (path == "/images/load") return load(exchange);

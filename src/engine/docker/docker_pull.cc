@@ -89,6 +89,8 @@ void DockerHost::pull(Task& task) {
       },
       [this, &task](const Status& pulled) {
         task.pull_error = pulled ? "" : pulled.error().message;
+        if (!pulled && task.spec.pull_always)
+          return use_local_tag(task, [this, &task] { fetch(task); });
         if (!pulled) return fetch(task);
         task.image_pulled = true;
         image_present(task);
@@ -104,11 +106,10 @@ void DockerHost::tell_progress(Task& task, std::string message, bool at_once) {
 
 // --- From another host ---------------------------------------------------------------------------
 
-/// No registry gives it. What is named by its digest would not bear that name after a load, and
-/// what is pulled always is wanted from the registry alone.
+/// No registry gives it. What is named by its digest would not bear that name after a load.
 void DockerHost::fetch(Task& task) {
   const std::string& image = task.spec.image;
-  if (!images_.engines().peers || task.spec.pull_always || image.find('@') != std::string::npos)
+  if (!images_.engines().peers || image.find('@') != std::string::npos)
     return failed(task, TaskState::kPreparing, std::string(task.pull_error));
   task.fetching = true;
   std::unique_ptr<ImageFetch>& under_way = fetches_[image];

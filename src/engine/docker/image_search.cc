@@ -9,10 +9,11 @@ namespace kith {
 
 HttpCall ImageEngines::ask(std::string method, const std::string& path,
                            std::function<void(Result<HttpResponse>)> done,
-                           const std::string& registry_auth) {
+                           const std::string& registry_auth, std::optional<Duration> timeout) {
   HttpRequest request{std::move(method), prefix + path, {{"Host", "docker"}}, {}};
   if (!registry_auth.empty()) request.headers.add("X-Registry-Auth", registry_auth);
-  return client.request(std::move(request), {.timeout = patience.answer}, std::move(done));
+  return client.request(std::move(request), {.timeout = timeout.value_or(patience.answer)},
+                        std::move(done));
 }
 
 std::vector<ImagePeer> ImageEngines::peers_for(const std::string& image) const {

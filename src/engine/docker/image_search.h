@@ -1,6 +1,7 @@
 #pragma once
 
 #include <functional>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -22,7 +23,8 @@ struct ImageEngines {
   /// A request without a body to this host's engine.
   [[nodiscard]] HttpCall ask(std::string method, const std::string& path,
                              std::function<void(Result<HttpResponse>)> done,
-                             const std::string& registry_auth = {});
+                             const std::string& registry_auth = {},
+                             std::optional<Duration> timeout = {});
   [[nodiscard]] std::vector<ImagePeer> peers_for(const std::string& image) const;
 };
 

@@ -13,7 +13,8 @@ using namespace json_fields;
 
 ImageSupply::ImageSupply(ImageEngines& engines, ImageRequest request, Progress progress, Done done)
     : engines_(engines),
-      pin_(std::move(request.pin)),
+      deployed_(std::move(request.pin)),
+      pin_(deployed_),
       registry_auth_(std::move(request.registry_auth)),
       progress_(std::move(progress)),
       done_(std::move(done)) {
@@ -27,11 +28,36 @@ void ImageSupply::ask_registry() {
   const auto answered = [this](const Result<HttpResponse>& answer) {
     const Json known = Json::parse(answer ? answer->body : "", nullptr, false);
     pin_ = pin_to_digest(pin_.name, text(at(at(known, "Descriptor"), "digest")));
-    if (pin_.pending()) return finish(std::string());
+    if (pin_.pending()) return fall_back();
     search_here();
   };
   call_ = engines_.ask("GET", "/distribution/" + percent_encode(pin_.name) + "/json", answered,
-                       registry_auth_);
+                       registry_auth_,
+                       deployed_.pending() ? engines_.patience.answer : kRegistryPatience);
+}
+
+// The last start may have fetched a newer image than the deployed one, and its data may need that.
+void ImageSupply::fall_back() {
+  pin_ = deployed_;
+  const Json filters = {{"reference", Json::array({fetched_tag_pattern(pin_.name)})}};
+  const auto listed = [this](const Result<HttpResponse>& answer) {
+    const Json list = Json::parse(answer ? answer->body : "", nullptr, false);  // newest first
+    if (!list.is_array() || list.empty()) return use_deployed();
+    call_ = engines_.ask("GET", "/images/" + percent_encode(text(at(list[0], "Id"))) + "/json",
+                         [this](const Result<HttpResponse>& image) { consider_fetched(image); });
+  };
+  call_ = engines_.ask("GET", "/images/json?filters=" + percent_encode(dump(filters)), listed);
+}
+
+void ImageSupply::consider_fetched(const Result<HttpResponse>& inspected) {
+  const auto image = parse_image_info(inspected ? inspected->body : "");
+  if (image && (pin_.pending() || image->tagged > pin_.resolved)) return finish(image->id);
+  use_deployed();
+}
+
+void ImageSupply::use_deployed() {
+  if (pin_.pending()) return finish(std::string());
+  search_here();
 }
 
 void ImageSupply::search_here() {
@@ -50,6 +76,7 @@ void ImageSupply::search_here() {
 void ImageSupply::try_next_source() {
   if (may_pull_ && (!pin_.built || peers_.empty())) return pull();
   if (!peers_.empty()) return search_peers();
+  if (!deployed_.pending() && !pin_.same_image(deployed_)) return fall_back();
   if (!pin_.built)
     return finish(fail(pull_error_ + (copy_error_.empty() ? "" : "; ") + copy_error_));
   if (!copy_error_.empty()) return finish(fail(copy_error_));

@@ -15,9 +15,12 @@ namespace kith {
 /// Destroying it cancels the work.
 class ImageSupply {
  public:
+  /// How long a start with `always` waits for the registry before it does without.
+  static constexpr Duration kRegistryPatience = std::chrono::seconds(5);
+
   using Progress = std::function<void(const std::string& message, bool at_once)>;
-  /// The name to create containers from. It is empty if the registry was to decide and did not
-  /// answer; the task then runs by its tag.
+  /// The name to create containers from. It is empty if the pin is pending, the registry does not
+  /// answer and nothing was fetched before; the task then runs by its tag.
   using Done = std::function<void(const Result<std::string>& reference)>;
 
   /// Callbacks are never called from inside the constructor, and `done` may destroy the supply.
@@ -27,6 +30,9 @@ class ImageSupply {
 
  private:
   void ask_registry();
+  void fall_back();
+  void consider_fetched(const Result<HttpResponse>& inspected);
+  void use_deployed();
   void search_here();
   void try_next_source();
   void pull();
@@ -36,7 +42,8 @@ class ImageSupply {
   void finish(const Result<std::string>& reference);
 
   ImageEngines& engines_;
-  ImagePin pin_;
+  ImagePin deployed_;
+  ImagePin pin_;  ///< `deployed_`, or what the registry's tag names now
   std::string registry_auth_;
   Progress progress_;
   Done done_;
