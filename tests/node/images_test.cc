@@ -241,6 +241,21 @@ TEST_CASE("image controller: the first task that runs settles a pending pin, and
   CHECK(t.bench.take<StartTask>().empty());
 }
 
+TEST_CASE("image controller: a pin puts no update out of sequence, but a user's update does") {
+  Bench bench;
+  const auto spec = [](const std::string& rest) {
+    return with_image_pin(spec_of("web", "", rest), ImagePin{"i"});
+  };
+  const std::string id = bench.ask(CreateService{spec("")}).value();
+  const uint64_t read = index_of(bench.core.store.docs(), service_key("web"));
+  const ImagePin pin = pin_to_digest("i", "sha256:" + std::string(64, '1'));
+  REQUIRE(bench.ask(PinImage{"web", bench.service("web").generation, pin}));
+  REQUIRE(index_of(bench.core.store.docs(), service_key("web")) != read);
+  CHECK(bench.ask(UpdateService{id, read, spec(R"(,"Labels":{"a":"1"})"), false}));
+  CHECK(image_pin_of(bench.service("web").spec_json).value_or(ImagePin{}).key == pin.key);
+  CHECK_FALSE(bench.ask(UpdateService{id, read, spec(R"(,"Labels":{"a":"2"})"), false}));
+}
+
 // --- Which hosts stand by ------------------------------------------------------------------------
 
 namespace {

@@ -139,17 +139,26 @@ Result<Drafted> make(const CreateService& edit, const Catalog& catalog, const Do
   return drafted(doc);
 }
 
+/// An update that was prepared before PinImage must not undo it.
+std::string with_settled_pin(const std::string& spec_json, const ServiceDoc& old) {
+  const auto posted = image_pin_of(spec_json);
+  if (!posted || !posted->pending()) return spec_json;
+  const auto settled = image_pin_of(old.spec_json);
+  const bool keeps = settled && settled->adopted && settled->name == posted->name;
+  return keeps ? with_image_pin(spec_json, settled) : spec_json;
+}
+
 Result<Drafted> make(const UpdateService& edit, const Catalog& catalog, const DocStore& docs,
                      const Work& work, const Drafting& host, WallTime now) {
   const auto old = by_id(catalog, edit.id);
   if (!old) return fail(ErrorCode::kNotFound, "service " + edit.id + " not found");
-  const std::string key = service_key(old->name);
-  if (index_of(docs, key) != edit.expected_index)
+  if (!catalog.same_spec_since(old->name, edit.expected_index))
     return fail(ErrorCode::kConflict, std::string(kOutOfSequence));
   if (edit.rollback && old->previous_json.empty())
     return fail(ErrorCode::kInvalid, "service " + old->id + " does not have a previous spec");
   auto next =
-      with_free_ports(edit.rollback ? old->previous_json : edit.spec_json, catalog, host.ports);
+      with_free_ports(edit.rollback ? old->previous_json : with_settled_pin(edit.spec_json, *old),
+                      catalog, host.ports);
   if (!next) return fail(next.error());
   auto spec = parse_service_spec(*next);
   if (!spec) return fail(spec.error());

@@ -7,6 +7,7 @@
 #include "engine/plan.h"
 #include "engine/rollout.h"
 #include "node/store/storage_needs.h"
+#include "state/image_pin.h"
 #include "state/voters_doc.h"
 
 namespace kith {
@@ -56,6 +57,22 @@ void Catalog::service_differs(const ServiceDoc& before, const ServiceDoc& after)
     differ("replicas", std::to_string(before.spec.replicas), std::to_string(after.spec.replicas));
 }
 
+void Catalog::track_spec(const ServiceDoc* before, const ServiceDoc& after, uint64_t index) {
+  const bool same = before != nullptr && before->id == after.id &&
+                    before->updated == after.updated && before->generation == after.generation &&
+                    (before->spec_json == after.spec_json ||
+                     with_image_pin(before->spec_json, {}) == with_image_pin(after.spec_json, {}));
+  std::vector<uint64_t>& indexes = spec_indexes_[after.name];
+  if (!same) indexes.clear();
+  if (indexes.size() == kMaxAncestors) indexes.erase(indexes.begin());
+  indexes.push_back(index);
+}
+
+bool Catalog::same_spec_since(const std::string& service, uint64_t index) const {
+  const auto at = spec_indexes_.find(service);
+  return at != spec_indexes_.end() && std::ranges::count(at->second, index) != 0;
+}
+
 Features Catalog::features_in_use() const {
   Features names;
   for (const auto& [name, keys] : feature_users_) names.push_back(name);
@@ -96,9 +113,13 @@ bool Catalog::decode_changed(const std::string& key, const Document* document) {
     news_.services.insert(name);
     const auto before = services_.extract(name);
     storage_needs_.erase(name);
-    if (document == nullptr) return false;
+    if (document == nullptr) {
+      spec_indexes_.erase(name);
+      return false;
+    }
     if (auto doc = decoded(pool_, service_from_json, document->body); doc && doc->name == name) {
       if (before) service_differs(*before.mapped(), *doc);
+      track_spec(before ? before.mapped().get() : nullptr, *doc, version_index(document->version));
       if (StorageNeeds needs = kith::storage_needs(*doc); !needs.empty())
         storage_needs_[name] = std::make_shared<const StorageNeeds>(std::move(needs));
       services_[name] = std::move(doc);

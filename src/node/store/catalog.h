@@ -68,6 +68,9 @@ class Catalog {
   [[nodiscard]] const std::map<std::string, std::shared_ptr<const ServiceDoc>>& services() const {
     return services_;
   }
+  /// Whether no user has updated the service since it had this Version.Index. kith's own edits,
+  /// such as an image pin or a home, change the index too.
+  [[nodiscard]] bool same_spec_since(const std::string& service, uint64_t index) const;
   [[nodiscard]] const NodeMap<RosterDoc>& roster() const { return roster_; }
   /// What is known of rollouts, present and past, by service.
   [[nodiscard]] const std::map<std::string, std::shared_ptr<const RolloutDoc>>& rollouts() const {
@@ -159,6 +162,7 @@ class Catalog {
  private:
   void differ(const std::string& what, std::string before, std::string after);
   void service_differs(const ServiceDoc& before, const ServiceDoc& after);
+  void track_spec(const ServiceDoc* before, const ServiceDoc& after, uint64_t index);
   void follow_run(const std::string& service);
   void follow_encryption(const std::string& service);
   /// Returns the required features that this agent lacks.
@@ -180,6 +184,8 @@ class Catalog {
   std::map<std::string, std::string> differences_;
   std::map<std::string, std::shared_ptr<const ServiceDoc>> services_;
   std::map<std::string, std::shared_ptr<const RolloutDoc>> rollouts_;
+  /// The last kMaxAncestors indexes under which each service had its present spec.
+  std::map<std::string, std::vector<uint64_t>> spec_indexes_;
   NodeMap<RosterDoc> roster_;
   std::map<std::string, std::shared_ptr<const DataDoc>> data_;
   std::map<std::string, std::shared_ptr<const NetworkDoc>> networks_;
