@@ -36,10 +36,10 @@ struct Hosts {
     const HttpResponse made = bench.ask("POST", "/services/create", dump(body));
     REQUIRE_MESSAGE(made.status == 201, made.body);
   }
-  void update(const Json& body) {
+  void update(const Json& body, const std::string& more = "") {
     const std::string version = std::to_string(bench.cluster.service("web").version_index);
     const HttpResponse made =
-        bench.ask("POST", "/services/web/update?version=" + version, dump(body));
+        bench.ask("POST", "/services/web/update?version=" + version + more, dump(body));
     REQUIRE_MESSAGE(made.status == 200, made.body);
   }
   Json resolve(const std::string& more = "", const std::string& login = "") {
@@ -121,13 +121,18 @@ TEST_CASE("images: only a deploy or a forced update picks up a new build") {
   t.own.images = {built('2')};
   Json scaled = Hosts::spec();
   scaled["Mode"]["Replicated"]["Replicas"] = 3;
-  t.update(scaled);
+  t.update(scaled, "&rollback=none");
   CHECK(t.runs(built('1')));
   SUBCASE("kith deploy") {
     CHECK(t.deploy());
   }
   SUBCASE("service update --force") {
     t.update(Hosts::spec("app:1", 1));
+  }
+  SUBCASE("service update --image of client 29") {
+    Json same = t.bench.get("/services/web")["Spec"];
+    same["TaskTemplate"]["Placement"] = Json::object();
+    t.update(same, "&rollback=none");
   }
   SUBCASE("docker stack deploy") {
     t.bench.get("/distribution/app:1/json");

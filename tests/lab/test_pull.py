@@ -74,7 +74,7 @@ def errors(host, service):
     return out.lower()
 
 
-@case(hosts=3, client="28")  # in `service update --image`, client 29.5 does not look up the digest of the tag
+@case(hosts=3)
 def images_come_from_the_registry_when_they_are_not_there(lab):
     registry = Registry(lab)
     first = lab["h1"]

@@ -167,11 +167,15 @@ void DockerApi::settle_spec(const ExchangePtr& exchange, const std::string& spec
     if (!spec) return reply(exchange, spec.error());
     then(std::move(*spec));
   };
-  settle_networks(
-      exchange, spec_json,
-      [this, auth = std::move(auth), before = std::move(before), pinned](std::string spec) {
-        images_.pin(with_registry_auth(std::move(spec), auth), before, pinned);
-      });
+  // Only `docker service update` of client 29 sends this value, and it looks up no digest.
+  const std::string* rollback = exchange->request().query_value("rollback");
+  const bool maybe_image = rollback != nullptr && *rollback == "none";
+  settle_networks(exchange, spec_json,
+                  [this, auth = std::move(auth), before = std::move(before), maybe_image,
+                   pinned](std::string spec) {
+                    images_.pin(with_registry_auth(std::move(spec), auth), before, maybe_image,
+                                pinned);
+                  });
 }
 
 void DockerApi::create_service(const Call& call) {

@@ -14,6 +14,17 @@ Json force_count(const Json& spec) {
   return count == nullptr ? Json(0) : *count;
 }
 
+/// By JSON pointer. Clients add and drop zero values when they send a spec back.
+std::map<std::string, std::string> stated_values(const std::string& spec_json) {
+  const Json flat = parse_json(with_image_pin(spec_json, {})).value_or(Json()).flatten();
+  std::map<std::string, std::string> out;
+  for (const auto& [path, value] : flat.items()) {
+    const bool zero = value.is_null() || value == false || value == 0 || value == "";
+    if (!zero || path.find("/Labels/") != std::string::npos) out[path] = dump(value);
+  }
+  return out;
+}
+
 }  // namespace
 
 void SpecPinner::looked_up(const std::string& image) {
@@ -27,7 +38,8 @@ bool SpecPinner::take_lookup(const std::string& image) {
   return lookup && read_now().mono - lookup.mapped() <= kLookupMemory;
 }
 
-void SpecPinner::pin(std::string spec_json, std::optional<ServiceDoc> before, Done done) {
+void SpecPinner::pin(std::string spec_json, std::optional<ServiceDoc> before, bool maybe_image,
+                     Done done) {
   Json spec = parse_json(spec_json).value_or(Json::object());
   const std::string name = text_of(&spec["TaskTemplate"]["ContainerSpec"]["Image"]);
   const bool asked = take_lookup(name);
@@ -49,7 +61,9 @@ void SpecPinner::pin(std::string spec_json, std::optional<ServiceDoc> before, Do
   if (before) {
     const bool forced =
         force_count(spec) != force_count(parse_json(before->spec_json).value_or(Json()));
-    if (!forced && !asked && name == before->spec.image)
+    const bool only_image =
+        maybe_image && stated_values(spec_json) == stated_values(before->spec_json);
+    if (!forced && !asked && !only_image && name == before->spec.image)
       return store(image_pin_of(before->spec_json));
     query.occasion = forced ? kForcedUpdate : kUpdate;
   }

@@ -27,8 +27,9 @@ class SpecPinner {
   /// the only sign that its next update is `docker stack deploy` or `service update --image`.
   void looked_up(const std::string& image);
   /// `spec_json` is valid and has its registry credentials. `before`: the service that it updates.
+  /// `maybe_image`: the client would send `--image` with an unchanged name as an unchanged spec.
   /// May call `done` before it returns.
-  void pin(std::string spec_json, std::optional<ServiceDoc> before, Done done);
+  void pin(std::string spec_json, std::optional<ServiceDoc> before, bool maybe_image, Done done);
 
  private:
   [[nodiscard]] bool take_lookup(const std::string& image);
