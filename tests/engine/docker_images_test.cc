@@ -1,5 +1,7 @@
 #include "engine/docker/docker_images.h"
 
+#include <fstream>
+
 #include "image_engine.h"
 
 using namespace kith;
@@ -142,11 +144,22 @@ TEST_CASE("docker images: a background fetch needs room under the limit and on t
   const auto over = t.run<ImageFetched>(FetchImage{{t.digest_pin}, 999});
   CHECK(over.outcome == Outcome::kOverLimit);
   CHECK(over.size == 1000);
-  t.images.set_root_dir("/proc");  // has no free space
+  ImageStore store{t.dir.path(""), true, t.dir.path("containerd.sock"), t.dir.path("config.toml")};
+  SUBCASE("the classic store") {
+    store = {"/proc"};  // has no free space
+  }
+  SUBCASE("the system's containerd") {
+    std::ofstream(store.system_config) << "#root = \"/\"\nroot_x = '/'\n\n  root='/proc' # full\n";
+  }
+  SUBCASE("Docker's own containerd") {
+    std::ofstream(store.system_config) << "root = \"/\"\n";
+    std::ofstream(t.dir.path("containerd.toml")) << "root = \"/proc\"\n[plugins]\nroot = \"/\"\n";
+  }
+  t.images.set_store(store);
   const auto full = t.run<ImageFetched>(FetchImage{{t.digest_pin}, 1000});
   CHECK(full.error.starts_with("only 0 MiB are free in /proc"));
   CHECK(t.here.images.empty());
-  t.images.set_root_dir(t.dir.path("unknown"));
+  t.images.set_store({t.dir.path("unknown")});
   CHECK(t.run<ImageFetched>(FetchImage{{t.digest_pin}, 1000}).outcome == Outcome::kFetched);
   CHECK(t.run<ImageFetched>(FetchImage{{t.digest_pin}, 0}).outcome == Outcome::kPresent);
 }

@@ -5,6 +5,7 @@
 #include <nlohmann/json.hpp>
 
 #include "engine/docker/docker_task.h"
+#include "engine/docker/json_fields.h"
 #include "io/http.h"
 
 namespace kith {
@@ -52,6 +53,14 @@ bool has_security_option(const Json& info, const char* option) {
   const auto all = info.find("SecurityOptions");
   return all != info.end() && all->is_array() &&
          std::ranges::find(*all, Json(option)) != all->end();
+}
+
+ImageStore image_store_of(const Json& info) {
+  ImageStore out{string_at(info, "DockerRootDir")};
+  for (const Json& row : json_fields::at(info, "DriverStatus"))
+    if (row == Json::array({"driver-type", "io.containerd.snapshotter.v1"})) out.containerd = true;
+  out.containerd_socket = string_at(json_fields::at(info, "Containerd"), "Address");
+  return out;
 }
 
 FileAccess file_access_of(const Json& info) {
@@ -177,7 +186,7 @@ void DockerHost::take_info(const std::string& body) {
   file_access_ = file_access_of(info);
   platform_ = platform_text(up.info.os, up.info.architecture);
   images_.engines().prefix = api_.path_prefix();
-  images_.set_root_dir(string_at(info, "DockerRootDir"));
+  images_.set_store(image_store_of(info));
   follow_events(std::move(up));
 }
 

@@ -1,7 +1,5 @@
 #include "engine/docker/docker_images.h"
 
-#include <sys/statvfs.h>
-
 #include <algorithm>
 #include <nlohmann/json.hpp>
 #include <set>
@@ -40,12 +38,6 @@ std::vector<FetchedImage> fetched_images(const Json& list) {
     for (std::string& tag : own) out.emplace_back(image).tag = std::move(tag);
   }
   return out;
-}
-
-uint64_t free_bytes(const std::string& dir) {
-  struct statvfs disk {};
-  if (statvfs(dir.c_str(), &disk) != 0) return UINT64_MAX;
-  return uint64_t{disk.f_bavail} * disk.f_frsize;
 }
 
 }  // namespace
@@ -140,17 +132,18 @@ void DockerImages::check_room(const FetchImage& command, uint64_t size) {
   if (command.room == 0 || size > command.room)
     return on_event_(ImageFetched{Outcome::kOverLimit, size});
   const auto checked = [this, request = command.request, size,
-                        number = fetch_number_](uint64_t free) {
+                        number = fetch_number_](const ImageDisk& disk) {
     if (number != fetch_number_) return;
     // An engine holds the download and the unpacked layers at the same time.
-    if (free >= kKeptFree && (free - kKeptFree) / 2 >= size) return fetch(request);
+    if (disk.free >= kKeptFree && (disk.free - kKeptFree) / 2 >= size) return fetch(request);
     on_event_(ImageFetched{Outcome::kFailed, size,
-                           "only " + std::to_string(free >> 20) + " MiB are free in " + root_dir_ +
-                               ", and the image has " + std::to_string(size >> 20) + " MiB"});
+                           "only " + std::to_string(disk.free >> 20) + " MiB are free in " +
+                               disk.dir + ", and the image has " + std::to_string(size >> 20) +
+                               " MiB"});
   };
   if (!disk_) disk_ = std::make_unique<Worker>(engines_.loop);
-  if (!disk_->submit([dir = root_dir_] { return free_bytes(dir); }, checked))
-    on_event_(ImageFetched{Outcome::kFailed, size, root_dir_ + " does not answer"});
+  if (!disk_->submit([store = store_] { return measure_image_disk(store); }, checked))
+    on_event_(ImageFetched{Outcome::kFailed, size, "the disk of Docker's images does not answer"});
 }
 
 void DockerImages::fetch(const ImageRequest& request) {

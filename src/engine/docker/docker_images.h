@@ -6,6 +6,7 @@
 #include <string>
 #include <vector>
 
+#include "engine/docker/image_disk.h"
 #include "engine/docker/image_supply.h"
 #include "engine/images.h"
 #include "io/worker.h"
@@ -16,7 +17,7 @@ namespace kith {
 class DockerImages {
  public:
   using OnEvent = std::function<void(const ImageEvent&)>;
-  /// A background fetch leaves this much of Docker's disk free, even while it unpacks.
+  /// A background fetch leaves this much of the images' disk free, even while it unpacks.
   static constexpr uint64_t kKeptFree = uint64_t{2} << 30;
   static constexpr size_t kMaxEventLine = size_t{1} << 20;
 
@@ -29,8 +30,7 @@ class DockerImages {
   DockerImages& operator=(const DockerImages&) = delete;
 
   [[nodiscard]] ImageEngines& engines() { return engines_; }
-  /// Docker's data directory, whose free space is checked.
-  void set_root_dir(std::string dir) { root_dir_ = std::move(dir); }
+  void set_store(ImageStore store) { store_ = std::move(store); }
   /// `on_event` is never called from inside `run`.
   void report_to(OnEvent on_event) { on_event_ = std::move(on_event); }
 
@@ -54,7 +54,7 @@ class DockerImages {
   void read_events(ByteView data);
 
   ImageEngines engines_;
-  std::string root_dir_;
+  ImageStore store_;
   OnEvent on_event_;
   std::vector<std::weak_ptr<Shared>> supplies_;
   HttpCall call_;
