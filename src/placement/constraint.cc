@@ -61,6 +61,7 @@ bool starts_with_folded(std::string_view text, std::string_view prefix) {
 std::string architecture(std::string_view name) {
   std::string out = folded(name);
   if (out == "x86_64") return "amd64";
+  if (out == "i686") return "386";
   if (out == "aarch64") return "arm64";
   if (out.starts_with("armv") && out.ends_with('l')) return "arm";  // armv7l
   return out;

@@ -39,6 +39,21 @@ TEST_CASE_FIXTURE(Scripted, "docker variants: an image is prepared without a con
   CHECK(engine.containers.empty());
 }
 
+TEST_CASE_FIXTURE(Scripted,
+                  "docker variants: a 32-bit Docker on a 64-bit kernel is a 32-bit host") {
+  const auto reported = [&](const char* kernel, const char* docker) {
+    engine.info = {{"Architecture", kernel}};
+    engine.arch = docker;
+    reconnect();
+    return host.find<EngineUp>()->info.architecture;
+  };
+  CHECK(reported("aarch64", "arm") == "armv7l");
+  CHECK(reported("aarch64", "arm64") == "aarch64");
+  CHECK(reported("armv6l", "arm") == "armv6l");
+  CHECK(reported("x86_64", "386") == "i686");
+  CHECK(reported("x86_64", "amd64") == "x86_64");
+}
+
 TEST_CASE("api version: parsing, and the tested range") {
   CHECK(ApiVersion::parse("v1.44").path_prefix() == "/v1.44");
   CHECK(ApiVersion::parse("1.100") > ApiVersion::parse("1.99"));

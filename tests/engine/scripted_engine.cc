@@ -218,6 +218,7 @@ std::pair<int, std::string> ScriptedEngine::act(const std::string& method,
   std::string path = head.path;
   if (path.starts_with("/v1.")) path = path.substr(path.find('/', 1));
   if (path == "/_ping") return {200, "OK"};
+  if (path == "/version") return {200, Json{{"Arch", arch}}.dump()};
   if (path == "/info") {
     Json all = {{"ServerVersion", "20.10"},
                 {"NCPU", 2},

@@ -69,6 +69,7 @@ class ScriptedEngine {
   nlohmann::json image_volumes;                    ///< Config.Volumes of every image
   std::map<std::string, nlohmann::json> volumes;   ///< labels by name
   nlohmann::json info = nlohmann::json::object();  ///< merged into /info
+  std::string arch = "amd64";                      ///< of /version
   nlohmann::json networks;  ///< NetworkSettings.Networks of each new container
   std::string api_version = "1.41";
   nlohmann::json generic;  ///< GenericResources of /info

@@ -184,10 +184,25 @@ void DockerHost::take_info(const std::string& body) {
   up.apart = string_at(info, "OperatingSystem") == "Docker Desktop" ||
              has_security_option(info, "name=rootless");
   file_access_ = file_access_of(info);
-  platform_ = platform_text(up.info.os, up.info.architecture);
   images_.engines().prefix = api_.path_prefix();
   images_.set_store(image_store_of(info));
-  follow_events(std::move(up));
+  ask_architecture(std::move(up));
+}
+
+// /info names the kernel's. A 32-bit Docker on a 64-bit kernel, as in Raspberry Pi OS, pulls 32-bit
+// images. The names stay those of `uname -m`, which pins store and other agents compare.
+void DockerHost::ask_architecture(EngineUp up) {
+  const auto answered = [this, up = std::move(up)](const Result<HttpResponse>& version) mutable {
+    if (!version) return lost(version.error().message);
+    if (version->status >= 500) return lost("/version: " + engine_words(*version));
+    const std::string docker = string_at(Json::parse(version->body, nullptr, false), "Arch");
+    std::string& machine = up.info.architecture;
+    if (docker == "arm" && machine == "aarch64") machine = "armv7l";
+    if (docker == "386" && machine == "x86_64") machine = "i686";
+    platform_ = platform_text(up.info.os, machine);
+    follow_events(std::move(up));
+  };
+  probe_ = ask("GET", "/version", "", patience_.reach, answered);
 }
 
 void DockerHost::follow_events(EngineUp up) {

@@ -97,6 +97,7 @@ class DockerHost {
   void reach();
   void ask_info(ApiVersion newest);
   void take_info(const std::string& body);
+  void ask_architecture(EngineUp up);
   void follow_events(EngineUp up);
   void event_line(std::string_view line);
   void on_end_of(Task& task, int32_t exit_code);
