@@ -32,6 +32,7 @@ struct Progress {
   bool failing = false;         ///< that is an error, not a step on the way
   std::string paused;           ///< why its update goes no further
   bool rolled_back = false;
+  std::set<std::string> warnings;  ///< Docker's, each after its host
   std::string lacking;  ///< of a global service: why it does not run everywhere it should
 
   [[nodiscard]] bool done(compose::Condition condition) const {
@@ -83,6 +84,8 @@ void count(const Json& task, const std::string& generation, const Probation& pro
   const std::string health = text(task, "health");
   const bool present = text(task, "generation") == generation;
   if (text(task, "desired") == "running") out.tried.insert(slot);
+  if (present && state == "running" && !text(task, "warning").empty())
+    out.warnings.insert(text(task, "node") + ": " + text(task, "warning"));
   if (present && state == "complete") {
     out.ended.insert(slot);
   } else if (present && state == "running" && text(task, "desired") == "running" &&
@@ -174,8 +177,12 @@ Result<std::string> wait_for_service(const AgentClient& agent, const std::string
     if (wait.updated && now->rolled_back)
       return fail(name + ": the update failed and is rolled back; `kith service ps " + name +
                   "` shows why");
-    if (now->done(condition) && (now->wanted > 0 || looks >= kLooksForNone))
+    if (now->done(condition) && (now->wanted > 0 || looks >= kLooksForNone)) {
+      if (wait.lasts)
+        for (const std::string& warning : now->warnings)
+          print_err("warning: %s: Docker on %s\n", name.c_str(), warning.c_str());
       return reached(name, *now, condition);
+    }
     if (!now->paused.empty()) return fail(name + ": " + now->paused);
     if (condition == compose::Condition::kCompleted && now->failing && now->tried.empty())
       return fail(name + ": " + now->trouble +

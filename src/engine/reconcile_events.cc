@@ -313,6 +313,7 @@ void Reconciler::on(const TaskProgress& event, Now now, ReconcileEffects& out) {
   if (record.state != event.state) record.since = now.wall;
   record.state = event.state;
   record.message = event.message;
+  if (!event.warning.empty()) record.warning = event.warning;
   if (task.ready_since == kNever && event.state > TaskState::kPreparing)
     task.ready_since = now.mono;
   if (!event.container_id.empty()) record.container_id = event.container_id;

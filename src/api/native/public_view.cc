@@ -29,6 +29,7 @@ std::vector<TaskRecord> public_tasks(std::vector<TaskRecord> tasks) {
     else if (task.error != "task: non-zero exit (" + std::to_string(task.exit_code) + ")")
       hide(task.error);
     hide_detail(task.message);
+    hide(task.warning);
   }
   return tasks;
 }

@@ -5,6 +5,7 @@
 #include <nlohmann/json.hpp>
 #include <sstream>
 
+#include "engine/docker/json_fields.h"
 #include "engine/task_data.h"
 #include "io/http.h"
 
@@ -190,6 +191,8 @@ void DockerHost::created(Task& task, bool retried, Result<HttpResponse> answer) 
     const Json body = Json::parse(answer->body, nullptr, false);
     if (body.is_object() && body.contains("Id") && body["Id"].is_string())
       task.container = body["Id"].get<std::string>();
+    for (const Json& warning : json_fields::at(body, "Warnings"))
+      task.warning += (task.warning.empty() ? "" : " ") + json_fields::text(warning);
   }
   if (!answer) {
     looks_left_ = kLooksForLate;  // it may be made yet, when nobody waits for it any more
@@ -271,6 +274,7 @@ void DockerHost::started(Task& task, const std::string& inspected) {
       listing_->found.insert_or_assign(info->container_id, std::move(*info));
     }
   }
+  progress.warning = one_line(task.warning);
   task.has_run = true;
   link_volumes(task);
   progress.exclusive_volumes = any_exclusive(task.volumes);

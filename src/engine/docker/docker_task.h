@@ -31,6 +31,7 @@ struct DockerHost::Task {
   bool has_run = false;             ///< so its volumes may hold data
   std::string gate;                 ///< of a leased one: without this file it cannot start
   std::string container;  ///< its id, or its name until the engine has said the id; empty: none
+  std::string warning;    ///< of its creation
   uint32_t pid = 0;
   uint64_t process_start = 0;                 ///< of /proc/<pid>/stat: a pid may be given anew
   std::optional<Duration> stop_after_answer;  ///< the grace of a stop that awaits create or start

@@ -126,6 +126,14 @@ void TaskController::report(StatusReport& report) const {
     report.warnings.push_back(
         "Docker does not answer on this host: " +
         (ctx_.engine.fault().empty() ? std::string("not reached yet") : ctx_.engine.fault()));
+  std::map<std::string, std::string> warned;  // slots by warning
+  reconciler_.each_task([&](const TaskRecord& task) {
+    if (task.warning.empty()) return;
+    std::string& slots = warned[task.warning];
+    slots += (slots.empty() ? "" : ", ") + task.slot.text();
+  });
+  for (const auto& [warning, slots] : warned)
+    report.notes.push_back("Docker warned when it created " + slots + ": " + warning);
 }
 
 /// Why a copy that is there may not be moved here; empty: it may.
