@@ -8,6 +8,7 @@
 #include <filesystem>
 
 #include "api/json.h"
+#include "cli/json_path.h"
 #include "io/http.h"
 
 extern "C" char** environ;
@@ -37,7 +38,18 @@ bool has_service_options(const AgentClient& agent) {
                      answer->find("needs feature") == std::string::npos);
 }
 
+std::set<std::string> services_without_relabel(const AgentClient& agent) {
+  std::set<std::string> names;
+  for (const Json& service : ask_list(agent, "/services").value_or(Json()))
+    if (field(service, {"Spec", "Labels", "io.kith.relabel"}).is_null())
+      names.insert(text_of(&field(service, {"Spec", "Name"})));
+  return names;
+}
+
 bool uses_selinux(const AgentClient& agent) {
+  for (const Json& node : ask_list(agent, "/kith/v1/nodes").value_or(Json()))
+    if (field(node, {"selinux"}) == true) return true;
+  // Agents before 0.3.0 do not publish it.
   const auto info = ask_json(agent, "/info");
   const Json* options = info ? member(*info, "SecurityOptions") : nullptr;
   return options != nullptr && std::ranges::find(*options, Json("name=selinux")) != options->end();
@@ -97,6 +109,7 @@ Result<compose::Stack> read_stack(const AgentClient& agent, const StackChoice& c
   if (!input) return fail(input.error());
   input->service_options = has_service_options(agent);
   input->selinux = uses_selinux(agent);
+  input->without_relabel = services_without_relabel(agent);
   input->stack_exists = [&](const std::string& name) { return stack_exists(agent, name); };
   return compose::load_stack(*input);
 }

@@ -38,11 +38,11 @@ void name_volume(const std::string& key, const Field& at, Surroundings& around, 
 constexpr const char* kRelabel = "Relabel";
 constexpr const char* kTmpfsOptions = "AllOptions";
 
-/// Without SELinux it has no effect, and the service is not restarted for it.
+/// It has no effect without SELinux, but the service may fail over to a host that joins later.
 void relabel(const std::string& mode, const Field& at, const Surroundings& around, Json& mount) {
-  if (mount["Type"] != "bind" || !around.input->selinux || !around.supported(at)) return;
-  mount[kRelabel] = mode;
-  mount["BindOptions"]["CreateMountpoint"] = true;  // the engine relabels only such binds
+  if (mount["Type"] != "bind") return;
+  if (around.input->selinux ? around.supported(at) : around.input->service_options)
+    mount[kRelabel] = mode;
 }
 
 void read_modes(const std::string& modes, const Field& from, const Surroundings& around,
@@ -346,6 +346,8 @@ void read_mounts(const std::string& key, const Field& services, Surroundings& ar
     mounts.put({{"Type", "bind"}, {"Source", kSocket}, {"Target", kSocket}});
     at.warn("mounts Docker's socket, but does not copy your registry credentials");
   }
+  const bool relabelled = around.input->selinux ||
+                          !around.input->without_relabel.contains(spec["Name"].get<std::string>());
   Json relabels = Json::object();
   Json tmpfs = Json::object();
   for (Json& mount : mounts.take()) {
@@ -354,7 +356,10 @@ void read_mounts(const std::string& key, const Field& services, Surroundings& ar
       tmpfs[target] = mount[kTmpfsOptions];
       continue;
     }
-    if (mount.contains(kRelabel)) relabels[target] = mount[kRelabel];
+    if (relabelled && mount.contains(kRelabel)) {
+      relabels[target] = mount[kRelabel];
+      mount["BindOptions"]["CreateMountpoint"] = true;  // the engine relabels only such binds
+    }
     mount.erase(kRelabel);
     escape_braces(mount);
     spec["TaskTemplate"]["ContainerSpec"]["Mounts"].push_back(std::move(mount));

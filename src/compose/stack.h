@@ -103,7 +103,9 @@ struct StackInput {
   /// Every agent has the feature `service-options`. If not, the keys that kith 0.1.0 ignored are
   /// ignored with a warning.
   bool service_options = true;
-  bool selinux = false;  ///< this host's engine uses it
+  bool selinux = false;  ///< some host's engine uses it
+  /// Deployed services without SELinux modes. They are not restarted for them unless `selinux`.
+  std::set<std::string> without_relabel = {};
   /// Whether a stack of this name has services or volumes. May be empty.
   std::function<bool(const std::string& name)> stack_exists = {};
 };

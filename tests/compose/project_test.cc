@@ -116,6 +116,18 @@ TEST_CASE("project: extends inherits dependencies, as far as they exist") {
   CHECK(keys(folder.good()) == "db a ");
 }
 
+TEST_CASE("project: SELinux modes are kept, but restart a service only if some host needs them") {
+  Folder folder(web("    volumes: ['/a:/a:z']\n"));
+  const auto modes = [&] {
+    return folder.good().services[0].spec["Labels"].value("io.kith.relabel", "");
+  };
+  CHECK(modes() == R"({"/a":"z"})");
+  folder.input.without_relabel = {"s_web"};
+  CHECK(modes().empty());
+  folder.input.selinux = true;
+  CHECK(modes() == R"({"/a":"z"})");
+}
+
 TEST_CASE("project: beside agents of 0.1.0, what they ignored is ignored with a warning") {
   Folder folder(
       web("    container_name: c\n    domainname: d\n    annotations: {a: b}\n    labels: [a]\n"

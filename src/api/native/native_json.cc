@@ -154,6 +154,7 @@ std::string native_nodes_json(std::span<const NodeEntry> nodes) {
                    {"version", node.info ? node.info->version : ""},
                    {"engine", node.view.engine.version},
                    {"engine_error", node.view.engine.error},
+                   {"selinux", node.view.engine.selinux},
                    {"labels", map_of(node.view.labels)},
                    {"weight", node.view.weight},
                    {"nano_cpus", node.view.nano_cpus},

@@ -184,6 +184,7 @@ void DockerHost::take_info(const std::string& body) {
   up.apart = string_at(info, "OperatingSystem") == "Docker Desktop" ||
              has_security_option(info, "name=rootless");
   file_access_ = file_access_of(info);
+  up.info.selinux = file_access_.selinux;
   images_.engines().prefix = api_.path_prefix();
   images_.set_store(image_store_of(info));
   ask_architecture(std::move(up));
