@@ -208,7 +208,7 @@ class CommandLine {
     leave
         ->add_flag(
             "--shutdown", o.shutdown,
-            "For kith.service: if the host is shutting down, move its tasks but stay a member")
+            "Move this host's tasks but stay a member; under systemd, only during a shutdown")
         ->excludes("--keep-running", "--clean");
   }
 

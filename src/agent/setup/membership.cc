@@ -122,7 +122,11 @@ Status remove_installation() {
 }
 
 Status hand_over_at_shutdown(const std::string& socket) {
-  if (!host_is_shutting_down()) return {};
+  // kith.service also runs this for a restart. Other init systems decide for themselves.
+  if (runs_systemd() && !host_is_shutting_down()) {
+    print("systemd is not shutting this host down, so its tasks stay.\n");
+    return {};
+  }
   const auto config = load_config(kConfigPath);
   const AgentClient agent(socket.empty() && config ? config->api.socket : socket_path(socket));
   const auto nodes = ask_list(agent, "/kith/v1/nodes");
@@ -133,7 +137,10 @@ Status hand_over_at_shutdown(const std::string& socket) {
            (state == "ready" || state == "suspect" || state == "held down") &&
            text_of(member(node, "availability")) == "active";
   };
-  if (std::none_of(nodes->begin(), nodes->end(), takes_tasks)) return {};
+  if (std::none_of(nodes->begin(), nodes->end(), takes_tasks)) {
+    print("No other host can take tasks, so they stay.\n");
+    return {};
+  }
   const auto answer = agent.ask("POST", "/kith/v1/leave?shutdown=1", {}, AgentClient::kForEver);
   if (!answer) return fail(answer.error());
   print_warning(parse_json(*answer));

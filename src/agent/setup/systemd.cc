@@ -6,9 +6,13 @@
 
 namespace kith::setup {
 
+bool runs_systemd() {
+  return access("/run/systemd/system", F_OK) == 0;
+}
+
 Result<volumes::Fd> take_host(const std::string& command) {
   if (geteuid() != 0) return fail("`kith " + command + "` needs root; run it with sudo");
-  if (access("/run/systemd/system", F_OK) != 0)
+  if (!runs_systemd())
     return fail("`kith " + command +
                 "` needs systemd, which this host does not run; have your init system run `kith "
                 "agent --config FILE` instead, with a file from `kith init`");

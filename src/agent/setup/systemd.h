@@ -16,6 +16,7 @@ namespace kith::setup {
 [[nodiscard]] Status systemctl(std::vector<std::string> words);
 /// A property of kith.service; empty if systemd does not answer.
 [[nodiscard]] std::string unit_property(const std::string& name);
+[[nodiscard]] bool runs_systemd();
 [[nodiscard]] bool host_is_shutting_down();
 
 }  // namespace kith::setup
