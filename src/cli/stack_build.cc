@@ -116,6 +116,20 @@ Result<std::vector<const StackBuild*>> builds_to_run(const AgentClient& agent,
   return builds;
 }
 
+Status run_pull(const AgentClient& agent, const std::string& image) {
+  print_out(
+      "Pulling %s with your login. Other hosts copy it from here; hosts of another architecture "
+      "need --with-registry-auth\n",
+      image.c_str());
+  const auto status =
+      run_program({"docker", "-H", "unix://" + agent.socket(), "pull", "--", image}, {}, {});
+  if (status && *status == 0) return {};
+  return fail(
+      "cannot pull " + image + " on this host" +
+      (status ? "" : ": docker: " + status.error().message) +
+      "; nothing is deployed. With --with-registry-auth, each host pulls it with your login");
+}
+
 Status run_build(const AgentClient& agent, const StackBuild& build) {
   print_out("Building image %s\n", build.image.c_str());
   std::vector<std::string> words = {"docker",

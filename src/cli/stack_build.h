@@ -25,4 +25,7 @@ enum class BuildMode : uint8_t {
 /// Keeps each service whose image was built on this host to hosts of the same platform.
 [[nodiscard]] Status add_built_platforms(const AgentClient& agent, compose::Stack& stack);
 
+/// Pulls to the agent's host with the user's `docker login`, which is not stored.
+[[nodiscard]] Status run_pull(const AgentClient& agent, const std::string& image);
+
 }  // namespace kith

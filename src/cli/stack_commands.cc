@@ -45,10 +45,13 @@ Result<ComposeProject> predecessor(const AgentClient& agent, Stack& stack) {
   return project;
 }
 
-/// Builds, and plans again with the new images.
-Result<StackPlan> build_images(const AgentClient& agent, const PlanOptions& options,
-                               const std::vector<const compose::StackBuild*>& builds,
-                               Stack& stack) {
+/// Pulls and builds, and plans again with the new images.
+Result<StackPlan> get_images(const AgentClient& agent, const PlanOptions& options,
+                             std::set<std::string> pulls,
+                             const std::vector<const compose::StackBuild*>& builds, Stack& stack) {
+  for (const compose::StackBuild* build : builds) pulls.erase(build->image);
+  for (const std::string& image : pulls)
+    if (auto pulled = run_pull(agent, image); !pulled) return fail(pulled.error());
   for (const compose::StackBuild* build : builds)
     if (auto built = run_build(agent, *build); !built) return fail(built.error());
   if (auto done = add_built_platforms(agent, stack); !done) return fail(done.error());
@@ -77,6 +80,8 @@ void warn(const std::vector<std::string>& warnings) {
 }
 
 void print_plan(const StackPlan& plan) {
+  for (const std::string& image : plan.pulls)
+    print_out("+ image %s, pulled with your login\n", image.c_str());
   for (const Change& change : plan.changes) {
     switch (change.kind) {
       case ChangeKind::kKeep:
@@ -323,7 +328,8 @@ int deploy_stack(const AgentClient& agent, const StackChoice& choice) {
     if (mode == BuildMode::kAuto &&
         std::ranges::count(*builds, build.image, &compose::StackBuild::image) == 0)
       print_out("Using image %s as it is; --build builds it\n", build.image.c_str());
-  if (!builds->empty() && !choice.dry_run) plan = build_images(agent, options, *builds, *stack);
+  if ((!builds->empty() || !plan->pulls.empty()) && !choice.dry_run)
+    plan = get_images(agent, options, plan->pulls, *builds, *stack);
   if (!plan) return fail_with(plan.error(), true);
   if (choice.with_registry_auth)
     if (auto known = add_logins(*plan); !known) return fail_with(known.error());

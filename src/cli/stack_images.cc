@@ -38,11 +38,12 @@ std::string why_kept(const std::string& image, const Json& answer) {
   if (pin.is_null() || registry.is_null() || field(pin, {"Built"}) == true) return {};
   const bool answered = !text_of(member(registry, "digest")).empty();
   const bool held = field(pin, {"Held"}) == true;
-  if (answered && held)
+  if (answered ? held
+               : field(registry, {"needs_login"}) == true && field(answer, {"pull_first"}) != true)
     return "the registry has another " + image + " than the one that this service runs; to " +
            "update, run `docker pull " + image + "` on the host that first deployed it, then " +
            "deploy again";
-  if (!answered && !held)
+  if (!answered && !held && field(registry, {"needs_login"}) != true)
     return "cannot check whether " + image +
            " has changed, so the service keeps its image: " + text_of(member(registry, "error"));
   return {};
@@ -100,6 +101,7 @@ void StackImages::finish(StackPlan& plan) const {
     const Json& answer = found->second;
     const Json& pin = field(answer, {"pin"});
     const std::string image = image_in(change.body);
+    if (field(answer, {"pull_first"}) == true) plan.pulls.insert(image);
     if (pin.is_null() && change.service->only_built && change.kind != ChangeKind::kCreate)
       plan.warnings.push_back(change.at +
                               ": a rebuilt image does not roll out until every host is upgraded; "

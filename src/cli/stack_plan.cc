@@ -365,7 +365,7 @@ class Planner {
 }  // namespace
 
 bool StackPlan::anything() const {
-  return std::ranges::any_of(changes, [](const Change& one) {
+  return !pulls.empty() || std::ranges::any_of(changes, [](const Change& one) {
     return one.kind != ChangeKind::kKeep && one.kind != ChangeKind::kStray;
   });
 }

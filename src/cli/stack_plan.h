@@ -35,6 +35,7 @@ struct Change {
 struct StackPlan {
   std::vector<Change> changes;
   std::vector<std::string> warnings;
+  std::set<std::string> pulls = {};  ///< private images that this host has to pull first
   [[nodiscard]] bool anything() const;
 };
 

@@ -252,6 +252,20 @@ TEST_CASE("images: a digest is pinned only if the service's own credentials can 
   CHECK(t.resolve("&with_registry_auth=1", "c2VjcmV0")["pin"]["Digest"] == sha('a'));
 }
 
+TEST_CASE("images: a private image is pulled on the deploying host if it is missing, or always") {
+  Hosts t;
+  t.own.registry = {pushed('1')};
+  t.own.password = "c2VjcmV0";
+  CHECK(t.resolve("", "c2VjcmV0")["pull_first"] == true);
+  CHECK(t.resolve("&with_registry_auth=1", "c2VjcmV0")["pull_first"] == false);
+  CHECK(t.resolve("", "d3Jvbmc=")["pull_first"] == false);
+  t.own.images = {pushed('1')};
+  CHECK(t.resolve("&pull=always", "c2VjcmV0")["pin"]["Digest"] == sha('a'));
+  t.own.registry = {pushed('2')};
+  CHECK(t.resolve("", "c2VjcmV0")["pull_first"] == false);
+  CHECK(t.resolve("&pull=always", "c2VjcmV0")["pull_first"] == true);
+}
+
 TEST_CASE("images: a service without a pin gets that of its running container") {
   Hosts t;
   t.bench.cluster.upgraded = false;

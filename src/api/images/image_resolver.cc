@@ -163,9 +163,20 @@ class ImageResolver::Resolution {
         !query_.login.empty())
       lookups_.ask_registry(*hosts_.front(), query_.name, query_.login,
                             expect<RegistryAnswer>([this](RegistryAnswer known) {
-                              registry_->platforms = std::move(known.platforms);
+                              answered_login(std::move(known));
                             }));
     then(&Resolution::decide);
+  }
+
+  /// Hosts cannot pull that digest, so it counts only if they can copy the image from this one.
+  void answered_login(RegistryAnswer known) {
+    if (known.digest.empty()) return;
+    if (!evidence_.own || !pin_to_digest(query_.name, known.digest).matches(evidence_.own->info)) {
+      known.digest.clear();
+      known.error = registry_ ? registry_->error : "";
+    }
+    known.needs_login = true;
+    registry_ = std::move(known);
   }
 
   /// A copy that some host once pulled may be months old, so the registry still has to be heard.
@@ -199,6 +210,8 @@ class ImageResolver::Resolution {
   void finish() {
     ResolvedImage out{pin_, evidence_.running, registry_, {}, unpinned_};
     if (const HostImage* copy = known_copy()) out.volumes = copy->info.volumes;
+    out.pull_first = registry_ && registry_->needs_login && registry_->digest.empty() &&
+                     (query_.always || (!local_ && known_copy() == nullptr));
     if (out.before && !out.moved()) {  // the task template must stay as it is
       pin_.key = out.before->key;
       pin_.adopted = out.before->adopted;

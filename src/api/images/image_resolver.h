@@ -28,7 +28,7 @@ struct ImageQuery {
   std::optional<ServiceDoc> service = {};  ///< the one that is being updated
   bool always = false;                     ///< the label io.kith.pull
   std::string registry_auth = {};          ///< that the service will have
-  std::string login = {};  ///< the user's, to learn the platforms if the service has none
+  std::string login = {};                  ///< the user's, if the registry refuses the service's
   bool ask_registry = true;
 };
 
@@ -38,7 +38,8 @@ struct ResolvedImage {
   std::optional<ImagePin> before;  ///< what the service runs under this tag, if that is known
   std::optional<RegistryAnswer> registry;           ///< if it was asked
   std::optional<std::vector<std::string>> volumes;  ///< if a host has the image
-  bool unpinned = false;  ///< `before` is from a container, since the service has no pin
+  bool unpinned = false;    ///< `before` is from a container, since the service has no pin
+  bool pull_first = false;  ///< no host has the image, and only the user's login can pull it
 
   [[nodiscard]] bool moved() const { return before && pin && !pin->same_image(*before); }
 };

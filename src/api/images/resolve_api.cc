@@ -44,6 +44,7 @@ Json answer_of(const ResolvedImage& image) {
               {"before", pin_json(image.before)},
               {"moved", image.moved()},
               {"unpinned", image.unpinned},
+              {"pull_first", image.pull_first},
               {"volumes", image.volumes ? Json(*image.volumes) : Json()},
               {"registry", nullptr}};
   if (!image.registry) return out;
@@ -53,6 +54,7 @@ Json answer_of(const ResolvedImage& image) {
       {"digest", image.registry->digest},
       {"platforms", built ? Json() : parse_json(image.registry->platforms).value_or(Json())},
       {"error", image.registry->error},
+      {"needs_login", image.registry->needs_login},
       {"silent", image.registry->silent}};
   return out;
 }

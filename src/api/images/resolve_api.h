@@ -19,8 +19,9 @@ namespace kith {
 ///   before     the pin of what the service runs under this tag
 ///   moved      `pin` is another image than `before`
 ///   unpinned   the service has no pin yet; `before` is what one of its containers runs
+///   pull_first only the request's X-Registry-Auth can pull the image, and no host has it
 ///   volumes    the image's VOLUME paths, if a host has the image
-///   registry   `{"digest", "platforms", "error", "silent"}`, if it was asked
+///   registry   `{"digest", "platforms", "error", "needs_login", "silent"}`, if it was asked
 void answer_resolve(const ExchangePtr& exchange, Cluster& cluster, ImageResolver& resolver);
 
 }  // namespace kith
