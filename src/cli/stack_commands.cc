@@ -356,8 +356,11 @@ int diff_stack(const AgentClient& agent, const StackChoice& choice) {
   if (!stack) return fail_with(stack.error(), stack.error().code == ErrorCode::kInvalid), 2;
   const auto project = predecessor(agent, *stack);
   if (!project) return fail_with(project.error()), 2;
-  const auto plan =
-      plan_stack(agent, *stack, {choice.prune, choice.with_registry_auth, project->networks()});
+  const auto plan = plan_stack(agent, *stack,
+                               {.prune = choice.prune,
+                                .with_registry_auth = choice.with_registry_auth,
+                                .freed_networks = project->networks(),
+                                .cached_tags = true});
   if (!plan) return fail_with(plan.error(), plan.error().code == ErrorCode::kInvalid), 2;
   warn(plan->warnings);
   print_plan(*plan);

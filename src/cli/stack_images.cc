@@ -1,7 +1,9 @@
 #include "cli/stack_images.h"
 
+#include <algorithm>
 #include <utility>
 
+#include "base/size_text.h"
 #include "cli/image_platforms.h"
 #include "cli/json_path.h"
 #include "cli/registry_login.h"
@@ -55,12 +57,13 @@ Result<Json> StackImages::ask(const std::string& image, const Change& change) {
   std::string target = "/kith/v1/images/resolve?image=" + percent_encode(image);
   if (!change.id.empty()) target += "&service=" + percent_encode(change.id);
   if (field(change.body, {"Labels", "io.kith.pull"}) == "always") target += "&pull=always";
-  if (with_registry_auth_) target += "&with_registry_auth=1";
+  if (options_.with_registry_auth) target += "&with_registry_auth=1";
   if (const auto known = asked_.find(target); known != asked_.end()) return known->second;
   const auto login = registry_login(image);
+  std::string registry = options_.cached_tags ? "&registry=cached" : "";
+  if (silent_ || change.service->only_built) registry = "&registry=0";
   const auto body =
-      agent_.ask("POST", target + (silent_ || change.service->only_built ? "&registry=0" : ""), {},
-                 AgentClient::kPatience, login ? *login : "");
+      agent_.ask("POST", target + registry, {}, AgentClient::kPatience, login ? *login : "");
   if (!body) {
     // An agent of 0.1.0 has no such route. A bad name is reported by the check of the whole stack.
     const std::string& why = body.error().message;
@@ -95,6 +98,15 @@ Status StackImages::resolve(const Json& now, Change& change) {
 }
 
 void StackImages::finish(StackPlan& plan) const {
+  int64_t oldest_s = -1;
+  for (const auto& [service, answer] : answers_)
+    if (const Json& age = field(answer, {"registry", "age_s"}); age.is_number())
+      oldest_s = std::max(oldest_s, age.get<int64_t>());
+  if (oldest_s >= 0)
+    plan.warnings.push_back(
+        "tags on Docker Hub were last checked up to " +
+        span_text(std::chrono::seconds(oldest_s + 1)) +
+        " ago, because each check counts as a pull; `kith deploy --dry-run` checks them now");
   for (Change& change : plan.changes) {
     const auto found = answers_.find(change.name);
     if (change.service == nullptr || found == answers_.end()) continue;

@@ -13,8 +13,8 @@ namespace kith {
 /// results to the plan.
 class StackImages {
  public:
-  StackImages(const AgentClient& agent, bool with_registry_auth)
-      : agent_(agent), with_registry_auth_(with_registry_auth) {}
+  StackImages(const AgentClient& agent, const PlanOptions& options)
+      : agent_(agent), options_(options) {}
 
   /// Sets the image name and platforms in `change.body`, and `change.image_volumes`. `now` is the
   /// service as the agent lists it, or null for a new one.
@@ -26,7 +26,7 @@ class StackImages {
   [[nodiscard]] Result<Json> ask(const std::string& image, const Change& change);
 
   const AgentClient& agent_;
-  bool with_registry_auth_;
+  const PlanOptions& options_;
   bool silent_ = false;  ///< one registry did not answer: the others are not waited for
   std::map<std::string, Json> asked_;    ///< by request, so that new services share an answer
   std::map<std::string, Json> answers_;  ///< by service name

@@ -35,10 +35,7 @@ const Json& inside(const Json& object, std::initializer_list<const char*> path) 
 class Planner {
  public:
   Planner(const AgentClient& agent, const Stack& stack, const PlanOptions& options)
-      : agent_(agent),
-        stack_(stack),
-        options_(options),
-        images_(agent, options.with_registry_auth) {}
+      : agent_(agent), stack_(stack), options_(options), images_(agent, options) {}
 
   Result<StackPlan> plan() {
     auto services = ask_list(agent_, "/services");

@@ -43,6 +43,7 @@ struct PlanOptions {
   bool prune = false;  ///< services that the file has no more are removed; else they are kStray
   bool with_registry_auth = false;
   std::set<std::string> freed_networks = {};  ///< this host's bridges that will be gone by then
+  bool cached_tags = false;  ///< Docker Hub is not asked about a tag that it was asked about lately
 };
 
 /// Looks, and has the agent check, but writes nothing.

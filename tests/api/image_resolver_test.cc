@@ -1,6 +1,7 @@
 // Which image a create, an update and a deploy pin.
 
 #include "../engine/image_engine.h"
+#include "api/images/hub_answers.h"
 #include "server_fixture.h"
 
 namespace kith::test {
@@ -264,6 +265,38 @@ TEST_CASE("images: a private image is pulled on the deploying host if it is miss
   t.own.registry = {pushed('2')};
   CHECK(t.resolve("", "c2VjcmV0")["pull_first"] == false);
   CHECK(t.resolve("&pull=always", "c2VjcmV0")["pull_first"] == true);
+}
+
+TEST_CASE("images: a diff reuses Docker Hub's last answer, and a deploy does not") {
+  Hosts t;
+  t.own.registry = {pushed('1')};
+  t.deploy();
+  t.own.registry = {pushed('2')};
+  const Json cached = t.resolve("&registry=cached");
+  CHECK((cached["moved"] == false && cached["registry"].contains("age_s")));
+  CHECK(t.own.count("/distribution") == 1);
+  SUBCASE("a dry run refreshes it") {
+    CHECK(t.resolve()["moved"] == true);
+    CHECK(t.resolve("&registry=cached")["moved"] == true);
+  }
+  SUBCASE("it is not held against a later deploy on another host") {
+    ImagePin elsewhere = pin_to_digest("app:1", sha('b'));
+    elsewhere.resolved = read_now().wall;
+    t.update(parse_json(with_image_pin(dump(Hosts::spec()), elsewhere)).value());
+    CHECK(t.resolve("&registry=cached")["moved"] == false);
+  }
+}
+
+TEST_CASE("images: only Docker Hub's digests are reused, for six hours and the same login") {
+  HubAnswers hub;
+  for (const char* name : {"docker.io/me/app:1", "nas:5000/app:1", "localhost/app"})
+    hub.keep(name, "me", {sha('a')}, {});
+  hub.keep("failed", "me", {}, {});
+  CHECK(hub.find("docker.io/me/app:1", "me", Instant{std::chrono::hours(5)}));
+  CHECK_FALSE(hub.find("docker.io/me/app:1", "me", Instant{std::chrono::hours(6)}));
+  CHECK_FALSE(hub.find("docker.io/me/app:1", "", {}));
+  for (const char* name : {"nas:5000/app:1", "localhost/app", "failed"})
+    CHECK_FALSE(hub.find(name, "me", {}));
 }
 
 TEST_CASE("images: a service without a pin gets that of its running container") {

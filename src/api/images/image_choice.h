@@ -20,8 +20,9 @@ struct RegistryAnswer {
   std::string digest;          ///< empty: the registry did not give one
   std::string platforms = {};  ///< the `Platforms` of the engine's answer, as JSON
   std::string error = {};
-  bool silent = false;       ///< it did not answer in time
-  bool needs_login = false;  ///< it accepts the user's credentials, but not the service's
+  bool silent = false;               ///< it did not answer in time
+  bool needs_login = false;          ///< it accepts the user's credentials, but not the service's
+  std::optional<Duration> age = {};  ///< of an answer from HubAnswers
 };
 
 struct LocalEvidence {

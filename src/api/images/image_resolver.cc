@@ -15,8 +15,9 @@ class ImageResolver::Resolution {
   using Occasion = ImageQuery::Occasion;
   using Finished = std::function<void(const Result<ResolvedImage>&)>;
 
-  Resolution(Loop& loop, Cluster& cluster, ImageQuery query, Finished finished)
+  Resolution(Loop& loop, Cluster& cluster, HubAnswers& hub, ImageQuery query, Finished finished)
       : cluster_(cluster),
+        hub_(hub),
         query_(std::move(query)),
         finished_(std::move(finished)),
         lookups_(loop, cluster, query_.name),
@@ -42,11 +43,11 @@ class ImageResolver::Resolution {
 
   /// Runs `stage` once the questions asked so far are answered.
   void then(Stage stage) {
-    next_ = stage;
+    next_ = open_ == 0 ? nullptr : stage;
     if (open_ == 0) (this->*stage)();
   }
   void answered() {
-    if (--open_ == 0) (this->*next_)();
+    if (--open_ == 0 && next_ != nullptr) then(next_);
   }
   template <class Answer, class Keep>
   std::function<void(Answer)> expect(Keep keep) {
@@ -67,6 +68,27 @@ class ImageResolver::Resolution {
     return at == hosts_.end() ? nullptr : *at;
   }
   [[nodiscard]] bool names_digest() const { return query_.name.find('@') != std::string::npos; }
+
+  /// Calls `done` before it returns if the answer is cached.
+  void look_up(const std::string& reference, const std::string& auth,
+               std::function<void(RegistryAnswer)> done) {
+    if (const auto known = hub_.find(reference, auth, read_now().mono);
+        query_.cached && known && !superseded(*known))
+      return done(*known);
+    lookups_.ask_registry(*hosts_.front(), reference, auth,
+                          [this, reference, auth, done = std::move(done)](RegistryAnswer answer) {
+                            hub_.keep(reference, auth, answer, read_now().mono);
+                            done(std::move(answer));
+                          });
+  }
+
+  /// Whether a deploy, perhaps on another host, has chosen another image since.
+  [[nodiscard]] bool superseded(const RegistryAnswer& cached) const {
+    const std::optional<ImagePin>& running = evidence_.running;
+    return running && running->digest != cached.digest &&
+           read_now().wall.ms - running->resolved.ms <=
+               cached.age.value_or(Duration{}) / std::chrono::milliseconds(1) + 1;
+  }
 
   void ask_about_service(const ServiceDoc& service) {
     same_tag_ = !names_digest() && ImageName::parse(service.spec.image).tagged() ==
@@ -131,15 +153,13 @@ class ImageResolver::Resolution {
     const bool creating = query_.occasion == Occasion::kCreate;
     const bool only_local = local_ && !query_.always && (creating || local_->digest.empty());
     if (only_local || hosts_.empty() || !query_.ask_registry) return search_elsewhere();
-    const NodeEntry& through = *hosts_.front();
     if (local_ && local_->built && !query_.always)
-      lookups_.ask_registry(
-          through, ImageName::parse(query_.name).repository + "@" + local_->digest,
-          query_.registry_auth, expect<RegistryAnswer>([this](const RegistryAnswer& known) {
-            if (!known.digest.empty()) local_->built = false;
-          }));
+      look_up(ImageName::parse(query_.name).repository + "@" + local_->digest, query_.registry_auth,
+              expect<RegistryAnswer>([this](const RegistryAnswer& known) {
+                if (!known.digest.empty()) local_->built = false;
+              }));
     ++open_;
-    lookups_.ask_registry(through, query_.name, query_.registry_auth, [this](RegistryAnswer known) {
+    look_up(query_.name, query_.registry_auth, [this](RegistryAnswer known) {
       registry_ = std::move(known);
       // The other hosts no longer matter.
       if (query_.occasion == Occasion::kCreate && !registry_->digest.empty()) return decide();
@@ -161,10 +181,9 @@ class ImageResolver::Resolution {
         }));
     if (registry_ && unanswered && !registry_->silent && query_.login != query_.registry_auth &&
         !query_.login.empty())
-      lookups_.ask_registry(*hosts_.front(), query_.name, query_.login,
-                            expect<RegistryAnswer>([this](RegistryAnswer known) {
-                              answered_login(std::move(known));
-                            }));
+      look_up(query_.name, query_.login, expect<RegistryAnswer>([this](RegistryAnswer known) {
+                answered_login(std::move(known));
+              }));
     then(&Resolution::decide);
   }
 
@@ -234,6 +253,7 @@ class ImageResolver::Resolution {
   }
 
   Cluster& cluster_;
+  HubAnswers& hub_;
   ImageQuery query_;
   Finished finished_;
   ImageLookups lookups_;
@@ -268,7 +288,7 @@ void ImageResolver::resolve(ImageQuery query, Done done) {
     return done(fail(ErrorCode::kUnavailable, "too many images are being resolved; try again"));
   const auto at = resolutions_.emplace(resolutions_.end());
   *at = std::make_unique<Resolution>(
-      loop_, cluster_, std::move(query),
+      loop_, cluster_, hub_, std::move(query),
       [this, at, done = std::move(done)](const Result<ResolvedImage>& resolved) {
         resolutions_.erase(at);
         done(resolved);

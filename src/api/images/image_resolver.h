@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "api/cluster.h"
+#include "api/images/hub_answers.h"
 #include "api/images/image_choice.h"
 #include "io/loop.h"
 
@@ -30,6 +31,7 @@ struct ImageQuery {
   std::string registry_auth = {};          ///< that the service will have
   std::string login = {};                  ///< the user's, if the registry refuses the service's
   bool ask_registry = true;
+  bool cached = false;  ///< an answer from HubAnswers will do
 };
 
 struct ResolvedImage {
@@ -68,6 +70,7 @@ class ImageResolver {
 
   Loop& loop_;
   Cluster& cluster_;
+  HubAnswers hub_;
   std::list<std::unique_ptr<Resolution>> resolutions_;
 };
 

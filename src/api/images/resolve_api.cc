@@ -32,6 +32,7 @@ Answer<ImageQuery> image_query_of(const HttpRequestHead& request, const Cluster&
   if (docker_bool(parameter("with_registry_auth")) && !login->empty()) query.registry_auth = *login;
   query.always = parameter("pull") == "always";
   query.ask_registry = parameter("registry") != "0";
+  query.cached = parameter("registry") == "cached";
   return query;
 }
 
@@ -56,6 +57,8 @@ Json answer_of(const ResolvedImage& image) {
       {"error", image.registry->error},
       {"needs_login", image.registry->needs_login},
       {"silent", image.registry->silent}};
+  if (image.registry->age)
+    out["registry"]["age_s"] = *image.registry->age / std::chrono::seconds(1);
   return out;
 }
 

@@ -12,6 +12,8 @@ namespace kith {
 ///   pull=always            as the label io.kith.pull
 ///   with_registry_auth=1   the service will store the request's X-Registry-Auth
 ///   registry=0             do not ask the registry
+///   registry=cached        reuse a recent answer of Docker Hub; `registry.age_s` then gives its
+///   age
 ///
 /// The answer is an object. A value that is not known is null.
 ///
