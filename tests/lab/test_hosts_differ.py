@@ -5,6 +5,7 @@ import re
 
 from cases import case, create, wait_each_once, wait_settled
 from lab import wait_for
+from lan import deploy
 from test_overlay import all_reach, boxes, ours, run_box, sum_over
 from test_ports import answers_everywhere, own_address, wait_led_to_each, web
 from traffic import ask_once
@@ -125,3 +126,17 @@ def a_host_that_gets_another_address_is_found_there(lab):
     wait_for(lambda: any(node["Status"]["Addr"] == other for node in first.kith.get("/nodes")), 10, "the others look for it there")
     wait_each_once(lab, "web", 2, 30)
     assert there in {one["Id"] for one in second.engine.containers("web")}, "its container went on"
+
+
+@case(hosts=2, patient=True)
+def dockers_warnings_are_shown_and_a_host_without_systemd_hands_over(lab):
+    h1, h2 = lab
+    h1.kith_docker("node", "update", "--availability", "pause", "h2")
+    done = deploy(h1, "shop", {"web": {"oom_kill_disable": True}}, check=False)  # unsupported, or unwise without a limit
+    assert done.returncode == 0 and re.search("warning: shop_web: Docker on h1: .*(OOM|Oom)", done.stderr), done
+    assert "Docker warned when it created shop_web.1: " in h1.cli("doctor", check=False).stdout
+
+    assert "No other host can take tasks" in h1.cli("leave", "--shutdown")
+    h1.kith_docker("node", "update", "--availability", "active", "h2")
+    h1.cli("leave", "--shutdown", timeout=70)
+    assert h2.engine.running("shop_web") and not h1.engine.running("shop_web")
