@@ -50,6 +50,7 @@ void Reconciler::update(Situation situation, Now now, ReconcileEffects& out) {
   touch();
   situation_ = std::move(situation);
   if (situation_.synced) stalled_ = false;
+  sides_.observe(*situation_.nodes, now.mono);
   const size_t before = size_of(out);
   look_at_all(now, out);
   touched_ = size_of(out) != before;
@@ -70,6 +71,7 @@ void Reconciler::advance(Now now, ReconcileEffects& out) {
   seen_ = std::max(seen_, now.mono);
   next_.reset();
   ++changes_;
+  if (now.mono >= sides_.next_deadline()) sides_.observe(*situation_.nodes, now.mono);
   const size_t before = size_of(out);
   for (const SlotKey& slot : concerns()) look(slot, now, out);
   touched_ = size_of(out) != before;  // what was done for one slot may open the way for another
@@ -92,6 +94,7 @@ Instant Reconciler::next_deadline() const {
   const auto consider = [&](Instant at) {
     if (at > seen_) next = std::min(next, at);
   };
+  consider(sides_.next_deadline());
   for (const auto& [slot, local] : slots_) {
     for (const Task& task : local.tasks) {
       consider(task.due);
@@ -142,6 +145,7 @@ void Reconciler::withdraw(const std::string& task_id, Now now, ReconcileEffects&
 void Reconciler::stalled() {
   touch();
   stalled_ = true;
+  sides_.stalled();
 }
 
 void Reconciler::leave(Now now, ReconcileEffects& out) {
@@ -238,6 +242,7 @@ void Reconciler::look(const SlotKey& slot, Now now, ReconcileEffects& out) {
     for (const Action& action : actions) apply(action, view, local, now, out);
   }
   tend_image(slot, local, fetches, now, out);
+  record_sides(slot, local);
   start_waiting(slot, local, now, out);
   // It is given back: what is to run later asks anew.
   if (!local.asks_lease && local.tasks.empty()) local.contact = Instant::min();
@@ -447,6 +452,26 @@ void Reconciler::refuse(const TaskRecord& task, LocalSlot& local, Instant now,
                                 .reason = task.error};
   out.refuse.push_back(*local.refused);
   say(task, "refused", task.error, out);
+}
+
+void Reconciler::record_sides(const SlotKey& slot, LocalSlot& local) {
+  for (Task& task : local.tasks) {
+    const TaskRecord* lost = nullptr;
+    bool contested = false;
+    for (const TaskIndex::Entry& entry : situation_.tasks->of(slot)) {
+      const TaskRecord& other = *entry.record;
+      if (other.node == self_ || !present(other)) continue;
+      if (!peer_of(entry).hidden)
+        contested = contested || task.claims > 0 || other.node == task.stands_in_for;
+      else if (lost == nullptr || outranks(other, *lost))
+        lost = &other;
+    }
+    if (contested) continue;  // the other node is deciding by what was published
+    task.claims = 0;
+    task.stands_in_for = lost == nullptr ? NodeId{} : lost->node;
+    const uint32_t side = sides_.from(task.stands_in_for).side;
+    if (std::exchange(task.record.side, side) != side) task.dirty = true;
+  }
 }
 
 // A lead that is over becomes a stop; a run that lasted becomes stable.

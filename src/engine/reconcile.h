@@ -15,6 +15,7 @@
 #include "engine/host.h"
 #include "engine/plan.h"
 #include "engine/rollout.h"
+#include "engine/sides.h"
 #include "engine/task.h"
 #include "engine/task_index.h"
 #include "state/records.h"
@@ -211,6 +212,8 @@ class Reconciler {
   void clear_refusal(const SlotKey& slot, LocalSlot& local, ReconcileEffects& out);
   void drop_stale_refusal(const SlotKey& slot, LocalSlot& local, Now now, ReconcileEffects& out);
   void refuse(const TaskRecord& task, LocalSlot& local, Instant now, ReconcileEffects& out);
+  /// Keeps `side` of the slot's tasks up to date while a duplicate is unreachable.
+  void record_sides(const SlotKey& slot, LocalSlot& local);
   void fire(LocalSlot& local, Now now, ReconcileEffects& out);
   void start_waiting(const SlotKey& slot, LocalSlot& local, Now now, ReconcileEffects& out);
   void publish_dirty(LocalSlot& local, ReconcileEffects& out);
@@ -231,6 +234,9 @@ class Reconciler {
   // The life of a task.
   /// `before`: what it replaces; null if nothing of this host.
   Task& create(const SlotKey& slot, LocalSlot& local, const TaskRecord* before, Now now);
+  /// TaskRecord::held_since of a new task.
+  [[nodiscard]] WallTime tenure_start(const SlotKey& slot, const LocalSlot& local,
+                                      const TaskRecord* before, WallTime now) const;
   void succeed(const TaskRecord& before, LocalSlot& local, Duration wait, bool overlaps, Now now);
   void stop(LocalSlot& local, const std::string& task_id, bool lead, std::string_view why, Now now,
             ReconcileEffects& out);
@@ -281,6 +287,7 @@ class Reconciler {
   ReconcileConfig config_;
   Rng rng_;
   Situation situation_;
+  Sides sides_;
   Slots slots_;
   std::map<std::string, SlotKey> index_;  ///< task id, until it has ended
   bool engine_up_ = false;

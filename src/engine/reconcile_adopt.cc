@@ -170,6 +170,7 @@ void Reconciler::adopt_unknown(const ContainerInfo& container, Now now, Reconcil
   record.pid = container.pid;
   record.health = container.health;
   record.created = container.created;
+  if (!exit) record.held_since = container.created;
   record.since = container.started;
   record.ports = container.ports;
   record.attachments = container.attachments;

@@ -72,6 +72,7 @@ Task& Reconciler::create(const SlotKey& slot, LocalSlot& local, const TaskRecord
   record.state = TaskState::kAssigned;
   record.message = "assigned";
   record.created = record.since = now.wall;
+  record.held_since = tenure_start(slot, local, before, now.wall);
   if (before != nullptr) {
     record.service_id = before->service_id;
     record.generation = before->generation;
@@ -91,6 +92,17 @@ Task& Reconciler::create(const SlotKey& slot, LocalSlot& local, const TaskRecord
   record.failures = local.restarts.failures;
   index_[record.id] = slot;
   return local.tasks.emplace_back(std::move(task));
+}
+
+WallTime Reconciler::tenure_start(const SlotKey& slot, const LocalSlot& local,
+                                  const TaskRecord* before, WallTime now) const {
+  if (before == nullptr && !local.tasks.empty()) before = &local.tasks.front().record;
+  if (before != nullptr && before->held_since != WallTime{}) return before->held_since;
+  // Later than every task that it replaces, whatever the hosts' clocks say.
+  for (const TaskIndex::Entry& entry : situation_.tasks->of(slot))
+    if (present(*entry.record))
+      now.ms = std::max(now.ms, std::min(entry.record->held_since.ms, INT64_MAX - 1) + 1);
+  return now;
 }
 
 // The one that takes the place of a failed one; it shows the failure until it starts.

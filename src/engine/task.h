@@ -33,6 +33,8 @@ struct Task {
   Duration grace = std::chrono::seconds(10);
   Duration monitor = std::chrono::seconds(5);
   std::vector<std::string> asked;  ///< whom the current ask went to
+  NodeId stands_in_for;            ///< the unreachable node that `record.side` is about
+  uint32_t claims = 0;             ///< how often it has raised its term over the present duplicates
   bool overlaps = false;           ///< start-first: does not wait for its predecessor
   bool exclusive_volumes = false;  ///< it is updated stop-first, whatever the spec says
   bool again = false;              ///< in the place of one of the same generation

@@ -271,6 +271,8 @@ constexpr auto kTaskFields = [](auto& field, auto& task) {
   field.list("attachments", task.attachments, kAttachmentFields);
   field("generic", task.generic);
   field("warning", task.warning);
+  field("held_since", task.held_since.ms);
+  field("side", task.side);
 };
 
 constexpr auto kContainerFields = [](auto& field, auto& container) {
