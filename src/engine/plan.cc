@@ -179,7 +179,7 @@ class Planner {
     }
     if (mine.moving && peers_.empty()) add(ActionKind::kSettle, 4, mine.id);
     if (!healthy(mine)) return tend_unhealthy(mine);
-    if (ask_and_yield(mine)) return;
+    if (claim(mine) || ask_and_yield(mine)) return;
     if (update(mine)) return;
     confirm(mine);
   }
@@ -206,6 +206,38 @@ class Planner {
     const bool current = a.generation == service_->generation;
     if (view_.open && current != (b.generation == service_->generation)) return current;
     return outranks(a, b);
+  }
+
+  // The size of my side, if my task has the better right to stay.
+  std::optional<uint32_t> winning_side(const TaskRecord& mine, const PeerCopy& peer) const {
+    const TaskRecord& other = *peer.record;
+    if (other.side == 0 && peer.separation.side == 0) return std::nullopt;  // no partition
+    // A side that nobody measured is taken to be all the other nodes.
+    const auto rest = [](uint32_t all, uint32_t side) { return all > side ? all - side : 1; };
+    const uint32_t ours =
+        peer.separation.side != 0 ? peer.separation.side : rest(view_.alive, other.side);
+    const uint32_t theirs = other.side != 0 ? other.side : rest(view_.roster_size, ours);
+    // If both hosts booted apart, the terms show better than the clocks which one ran it before.
+    const bool earlier =
+        (peer.separation.witnessed || other.side != 0) &&
+        mine.held_since < (other.held_since != WallTime{} ? other.held_since : other.created);
+    return ours > theirs || (ours == theirs && earlier) ? std::optional(ours) : std::nullopt;
+  }
+
+  // Row 9. It changes only the rank, so agents without this row follow by rows 5 and 6.
+  bool claim(const TaskRecord& mine) {
+    if (!view_.facts.contested || view_.facts.unstartable || mine_->claims >= kMaxClaims)
+      return false;
+    std::optional<uint32_t> side;
+    for (const PeerCopy& peer : peers_) {
+      const TaskRecord& other = *peer.record;
+      if (peer.suspect || !healthy(other) || other.moving || !stays_over(other, mine)) continue;
+      side = winning_side(mine, peer);
+      if (!side || other.generation != mine.generation) return false;
+    }
+    if (side)
+      actions_.push_back({.kind = ActionKind::kClaim, .row = 9, .task_id = mine.id, .side = *side});
+    return side.has_value();
   }
 
   // Row 5: true while somebody higher may stay in my stead.

@@ -10,6 +10,7 @@
 
 #include "base/ids.h"
 #include "base/instant.h"
+#include "engine/sides.h"
 #include "placement/view.h"
 #include "state/records.h"
 
@@ -30,6 +31,7 @@ struct SlotFacts {
   bool outgrown = false;     ///< it moves for what it is updated to: not before its turn
   bool unstartable = false;  ///< this host lacks its storage: nothing starts or is updated here
   bool evicted = false;      ///< nor moved: this node is drained, or a global slot's does not fit
+  bool contested = false;  ///< it has duplicates, mine could stay, and only row 9 has a say in that
 };
 
 /// A task record of another node, or of an earlier start of this one, with what my view says of its
@@ -38,6 +40,7 @@ struct PeerCopy {
   const TaskRecord* record = nullptr;
   bool hidden = false;  ///< its node is dead or has left, or it is my own
   bool suspect = false;
+  Separation separation = {};
 };
 
 /// A task of mine that has not ended.
@@ -45,6 +48,7 @@ struct OwnCopy {
   const TaskRecord* record = nullptr;
   bool due = false;                                 ///< backing off, and the wait is over
   const std::vector<std::string>* asked = nullptr;  ///< task ids that the current ask went to
+  uint32_t claims = 0;                              ///< by row 9, against the present duplicates
 };
 
 /// All that the table looks at.
@@ -63,6 +67,8 @@ struct SlotView {
   Duration absent_for{};  ///< how long no copy has been present
   bool leased = true;     ///< this node has the slot's lease, if its service needs one
   bool has_image = true;  ///< that of the service's generation is on this host
+  uint32_t roster_size = 1;
+  uint32_t alive = 1;  ///< nodes, this one included
 };
 
 enum class ActionKind : uint8_t {
@@ -76,6 +82,7 @@ enum class ActionKind : uint8_t {
   kAsk,      ///< row 5: ask `asked` under a new nonce
   kUnask,    ///< nobody to ask any more
   kConfirm,  ///< row 6: `confirmations` is what my record should say
+  kClaim,    ///< row 9: raise my task's term above all others
   kSettle,   ///< a move is over: not `moving` any more
   kLease,    ///< rows 1 and 2 of a majority service: ask for the slot's lease first
   kLapse,    ///< its lease is not renewed any more: stop, whatever else is known
@@ -88,10 +95,13 @@ struct Action {
   bool moving = false;       ///< kStart by row 4
   std::vector<std::string> asked = {};
   std::vector<Confirmation> confirmations = {};
+  uint32_t side = 0;  ///< kClaim: the size of my side
 };
 
 constexpr Duration kTakeoverStep = std::chrono::seconds(3);  ///< row 2: times my place
 constexpr size_t kMaxConfirmations = 64;                     ///< in one record
+/// Nodes that disagree about their sides would outbid each other forever.
+constexpr uint32_t kMaxClaims = 4;
 
 /// Ordered actions for this slot; empty once converged.
 [[nodiscard]] std::vector<Action> plan(const SlotView& view);

@@ -16,7 +16,7 @@ bool ending(const Task& task) {
 }
 
 std::string_view why_of(const Action& action) {
-  if (action.kind == ActionKind::kYield) return "a newer task runs elsewhere";
+  if (action.kind == ActionKind::kYield) return "the task on another host stays";
   if (action.kind == ActionKind::kDrop) return "a healthy task runs elsewhere";
   if (action.kind == ActionKind::kReplace) return "updated";
   if (action.kind == ActionKind::kLapse) return "no majority of its voters is reachable";
@@ -203,7 +203,8 @@ PeerCopy Reconciler::peer_of(const TaskIndex::Entry& entry) const {
   const bool gone = liveness == Liveness::kDead || liveness == Liveness::kLeft;
   return {.record = entry.record.get(),
           .hidden = gone || node == self_,
-          .suspect = liveness == Liveness::kSuspect};
+          .suspect = liveness == Liveness::kSuspect,
+          .separation = sides_.from(node)};
 }
 
 void Reconciler::look_at_all(Now now, ReconcileEffects& out) {
@@ -260,6 +261,8 @@ SlotView Reconciler::view_of(const SlotKey& slot, LocalSlot& local, Instant now)
   view.paused = (paused(slot) || !announced_) && !defective(Defect::kNoBootPause);
   view.synced = situation_.synced && !stalled_;
   view.leaving = leaving_;
+  view.roster_size = static_cast<uint32_t>(situation_.nodes->size());
+  view.alive = sides_.alive();
   for (const TaskIndex::Entry& entry : situation_.tasks->of(slot))
     if (counts(entry)) view.peers.push_back(peer_of(entry));
 
@@ -268,7 +271,8 @@ SlotView Reconciler::view_of(const SlotKey& slot, LocalSlot& local, Instant now)
   bool outdated = false;
   for (const Task& task : local.tasks) {
     const bool due = task.phase == TaskPhase::kBackingOff && task.due <= now;
-    view.own.push_back({.record = &task.record, .due = due, .asked = &task.asked});
+    view.own.push_back(
+        {.record = &task.record, .due = due, .asked = &task.asked, .claims = task.claims});
     if (task.exclusive_volumes) view.facts.alone = true;
     if (!view.service) continue;
     any = any || occupies(*view.service, task.record);
@@ -374,8 +378,8 @@ void Reconciler::apply(const Action& action, const SlotView& view, LocalSlot& lo
       while (task.record.ask == 0);
       task.record.confirmations.clear();
       task.asked = action.asked;
-      return say(task.record, "ask",
-                 "has a newer duplicate, and stops once that is confirmed to run", out);
+      return say(task.record, "ask", "has a duplicate, and stops once that is confirmed to run",
+                 out);
     case ActionKind::kUnask:
       task.record.ask = 0;
       task.asked.clear();
@@ -383,6 +387,11 @@ void Reconciler::apply(const Action& action, const SlotView& view, LocalSlot& lo
     case ActionKind::kConfirm:
       task.record.confirmations = action.confirmations;
       return;
+    case ActionKind::kClaim:
+      ++task.claims;
+      task.record.term = next_term(view, {});
+      task.record.side = action.side;
+      return say(task.record, "claim", "stays after a partition, and its duplicate stops", out);
     case ActionKind::kSettle:
       task.record.moving = false;
       return;

@@ -101,7 +101,7 @@ std::string seat_note(const TaskRecord& task) {
   std::string note = "term " + std::to_string(task.term);
   if (healthy(task)) note += ", healthy";
   if (task.moving) note += ", moving here";
-  if (task.ask != 0) note += ", waiting to stop in favour of a newer task";
+  if (task.ask != 0) note += ", waiting to stop in favour of another task";
   if (task.backing_off) note += ", " + task.message;
   return note;
 }

@@ -492,3 +492,43 @@ TEST_CASE("restarts: the policy's condition and its last attempt") {
   CHECK(exit_words(1, false, {}) == "task: non-zero exit (1)");
   CHECK(waiting_words(std::chrono::milliseconds(7500), 4) == "restarting in 8 s (failure 4)");
 }
+
+TEST_CASE("row 9: the larger side claims the slot, and on a tie the task that ran before") {
+  struct Row {
+    const char* what;
+    uint32_t nodes;
+    Separation mine;
+    uint32_t theirs;
+    bool earlier;
+    bool claims;
+  };
+  for (const Row& row : std::initializer_list<Row>{
+           {"larger", 3, {2, true}, 1, false, true},
+           {"smaller", 3, {1, true}, 2, true, false},
+           {"tie, earlier", 3, {1, true}, 1, true, true},
+           {"tie, later", 3, {1, true}, 1, false, false},
+           {"only the other node noticed", 3, {}, 1, true, true},
+           {"frozen beside a majority", 3, {}, 2, true, false},
+           {"older agent, larger", 3, {2, true}, 0, true, true},
+           {"older agent, tie", 2, {1, true}, 0, true, true},
+           {"older agent, perhaps smaller", 3, {1, true}, 0, true, false},
+           {"both booted apart", 2, {1, false}, 0, true, false},
+           {"no partition", 3, {}, 0, true, false},
+       }) {
+    INFO(std::string(row.what));
+    Scene scene;
+    scene.view.facts.contested = true;
+    scene.view.roster_size = scene.view.alive = row.nodes;
+    scene.copy(5, 1).held_since = {row.earlier ? 10 : 30};
+    TaskRecord& other = scene.copy(6, 2);
+    other.created = {20};
+    other.side = row.theirs;
+    scene.view.peers[0].separation = row.mine;
+    CHECK((row.claims ? scene.only(ActionKind::kClaim, 9) : scene.only(ActionKind::kAsk, 5)));
+    other.moving = true;
+    CHECK(scene.only(ActionKind::kAsk, 5));
+    other.moving = false;
+    scene.view.own[0].claims = kMaxClaims;
+    CHECK(scene.only(ActionKind::kAsk, 5));
+  }
+}

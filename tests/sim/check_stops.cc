@@ -29,7 +29,12 @@ class StopChecker final : public Checker {
     if (std::exchange(looked_at_[host], from) != from) note_running(world, host);
     if (std::exchange(tasks_[host], world.tasks_changes(host)) == world.tasks_changes(host)) return;
     if (!at.up() || !at.agent_up()) return;
-    for (const TaskRecord& task : world.tasks_of(host)) look(world, at, task);
+    bool reranked = false;
+    for (const TaskRecord& task : world.tasks_of(host)) {
+      reranked |= std::exchange(terms_[task.id], task.term) != task.term;
+      look(world, at, task);
+    }
+    if (reranked) note_running(world, host);
   }
 
   void stopping(World& world, size_t host, const ContainerInfo& container) override {
@@ -38,7 +43,7 @@ class StopChecker final : public Checker {
     count("stops");
     if (asked_for(at, container)) return;
     if (!known_healthy_.contains(container.task_id)) return;  // its start came about just now
-    const Rank mine{container.term, at.id()};
+    const Rank mine{term_of(container), at.id()};
     const auto& copies = ran_[container.slot];
     // Its agent may have been frozen since it decided.
     const auto decided = decided_.find(container.task_id);
@@ -55,6 +60,12 @@ class StopChecker final : public Checker {
  private:
   using Rank = std::pair<Term, NodeId>;
 
+  /// A claim raises the term in the task's record, but not in its container's label.
+  [[nodiscard]] Term term_of(const ContainerInfo& container) const {
+    const auto published = terms_.find(container.task_id);
+    return published == terms_.end() ? container.term : published->second;
+  }
+
   void note_running(World& world, size_t host) {
     const SimHost& at = world.host(host);
     auto& here = here_[host];
@@ -62,7 +73,7 @@ class StopChecker final : public Checker {
     here.clear();
     if (!at.up()) return;
     for (const ContainerInfo* container : at.engine().running()) {
-      here.push_back({container->slot, {container->term, at.id()}});
+      here.push_back({container->slot, {term_of(*container), at.id()}});
       ran_[container->slot][here.back().second] = kNever;
     }
   }
@@ -190,6 +201,7 @@ class StopChecker final : public Checker {
   /// And not told to stop for a good reason: what they asked last.
   std::map<std::string, uint64_t> known_healthy_;
   std::map<std::string, Instant> decided_;
+  std::map<std::string, Term> terms_;
 };
 
 }  // namespace

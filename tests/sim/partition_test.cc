@@ -51,6 +51,37 @@ class HearsWhatIs final : public Checker {
   size_t heard_;
 };
 
+/// A cluster with one replica, which nothing but a fault moves.
+struct OneReplica {
+  OneReplica(uint64_t seed, size_t hosts) : world(settled(seed, hosts)) {
+    REQUIRE(world->create(0, "redis", 1).result);
+    world->run_for(10s);
+    home = host();
+    task = task_on(home);
+  }
+  [[nodiscard]] size_t host() const { return world->running().begin()->second.front(); }
+  [[nodiscard]] std::string task_on(size_t i) const {
+    const auto running = world->host(i).engine().running();
+    return running.empty() ? "" : running.front()->task_id;
+  }
+  void isolate_all() const {
+    for (size_t i = 0; i < world->size(); ++i) world->net().isolate(i, world->size());
+  }
+  void heal_after(Duration time) const {
+    world->run_for(time);
+    within(*world, 30s, "a duplicate runs", [&] { return world->running_count("redis") > 1; });
+    world->net().heal_all();
+    within(*world, 30s, "one stays",
+           [&] { return world->converged() && world->runs_exactly("redis", 1); });
+    world->run_for(5s);
+    sound(*world);
+  }
+
+  std::unique_ptr<World> world;
+  size_t home = 0;
+  std::string task;
+};
+
 }  // namespace
 
 TEST_CASE("sim: who hears that a node is back finds it and its tasks there") {
@@ -136,6 +167,60 @@ TEST_CASE("sim: both halves change one image: every copy runs the winner's") {
     CHECK(world->runs_exactly("web", 5));
     sound(*world);
   }
+}
+
+TEST_CASE("sim: an idle host that drops off the network replaces no task") {
+  for (const size_t hosts : {2U, 3U, 5U}) {
+    const OneReplica redis(230 + hosts, hosts);
+    for (size_t round = 0; round < 3; ++round) {
+      redis.world->net().isolate((redis.home + 1 + round % (hosts - 1)) % hosts, hosts);
+      redis.heal_after(12s);
+      CHECK(redis.task_on(redis.home) == redis.task);
+    }
+  }
+}
+
+TEST_CASE("sim: a reboot of the switch replaces no task") {
+  for (uint64_t seed = 240; seed < 248; ++seed) {
+    const OneReplica redis(seed, 2 + seed % 4);
+    for (const Duration outage : {12s, 60s}) {
+      redis.isolate_all();
+      redis.heal_after(outage);
+      INFO("seed ", seed, "\n", redis.world->story());
+      REQUIRE(redis.task_on(redis.home) == redis.task);
+    }
+  }
+}
+
+TEST_CASE("sim: on a tie the slot stays on its host, whatever else happens meanwhile") {
+  const OneReplica redis(250, 2);
+  World& world = *redis.world;
+  world.host(1 - redis.home).clocks().wall_offset_ms = -50'000;
+  redis.isolate_all();
+  world.run_for(15s);
+  SUBCASE("its container restarts") {
+    world.host(redis.home).engine().exit(redis.task, 1);
+  }
+  SUBCASE("the duplicate restarts") {
+    world.host(1 - redis.home).engine().exit(redis.task_on(1 - redis.home), 1);
+  }
+  SUBCASE("its agent restarts") {
+    world.host(redis.home).kill_agent();
+    world.start(redis.home);
+  }
+  redis.heal_after(15s);
+  CHECK(redis.host() == redis.home);
+}
+
+TEST_CASE("sim: the replacement on the larger side stays") {
+  const OneReplica redis(251, 3);
+  redis.world->net().isolate(redis.home, 3);
+  for (int i = 0; i < 3; ++i) {  // each restart raises the term on the smaller side
+    redis.world->host(redis.home).engine().exit(redis.task_on(redis.home), 1);
+    redis.world->run_for(10s);
+  }
+  redis.heal_after(10s);
+  CHECK(redis.host() != redis.home);
 }
 
 }  // namespace kith::sim

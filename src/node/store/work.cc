@@ -317,6 +317,13 @@ SlotFacts Work::facts_of(const SlotTarget& slot, const ServiceDoc& doc, const Ta
   if (drained && (nowhere || at_home)) facts.evicted = at_home || !waits_for_others(spec);
   facts.alone = node && (spec.update.start_first || spec.rollback.start_first) &&
                 !has_room_for_another(spec, *node);
+  // With another policy or with standby copies, a user, a lease or the data decides.
+  const auto duplicate = [&](const TaskIndex::Entry& other) {
+    return other.record->node != self_ && present(*other.record);
+  };
+  facts.contested = node && spec.failover == Failover::kEager &&
+                    std::ranges::any_of(tasks.of(slot.slot), duplicate) &&
+                    storage_.copy_set_of(slot.slot) == nullptr && may_keep(nodes()[*node], spec);
   // `kith move` has sent a manual slot with storage here, away from a host that may be dead.
   const ServiceStorage* storage = storage_.find(doc.name);
   if (storage != nullptr && storage->sent && slot.target == self_ && !slot.seated)

@@ -90,7 +90,8 @@ void TaskController::carry_out(ReconcileEffects& effects, Now now) {
   }
   for (const SlotEvent& event : effects.events) {
     // Changes of state are told from the records, of every node alike.
-    constexpr std::array<std::string_view, 4> kSteps = {"ask", "stop", "refused", "adopted"};
+    constexpr std::array<std::string_view, 5> kSteps = {"ask", "claim", "stop", "refused",
+                                                        "adopted"};
     if (std::find(kSteps.begin(), kSteps.end(), event.action) == kSteps.end()) continue;
     const std::string& host = ctx_.setup.name;
     std::string text = event.slot.text();
