@@ -197,7 +197,8 @@ class Reconciler {
   void end_stale_back_off(const SlotKey& slot, LocalSlot& local, Instant now);
   [[nodiscard]] const RolloutDoc* known_of(const ServiceDoc& service) const;
   [[nodiscard]] std::set<NodeId> nodes_of(const ServiceDoc& service) const;
-  /// When a copy that an update started has had its time to become healthy; kNever: none is set.
+  /// When a task that an update started, or that fails its first health checks, has had its time to
+  /// become healthy; kNever: none is set.
   [[nodiscard]] Instant progress_deadline(const Task& task) const;
   void note_failure(LocalSlot& local, const Task& task, Now now);
   /// What the slot would be given to run now.

@@ -272,6 +272,7 @@ void Reconciler::runs(LocalSlot& local, Task& task, Now now, ReconcileEffects& o
   if (task.running_since != kNever || !healthy(task.record)) return;
   task.running_since = now.mono;
   task.record.error.clear();
+  task.record.failing_check = false;
   local.restarts.start_failures = 0;
   clear_refusal(task.record.slot, local, out);
   say(task.record, "running", "term " + std::to_string(task.record.term), out);
@@ -281,7 +282,15 @@ void Reconciler::replace_unhealthy(const SlotKey& slot, LocalSlot& local, Now no
                                    ReconcileEffects& out) {
   if (paused(slot) || !engine_up_ || !listed_ || leaving_) return;
   std::vector<std::pair<std::string, std::string>> sick;
-  for (const Task& task : local.tasks) {
+  const ServiceDoc* service = service_of(slot);
+  for (Task& task : local.tasks) {
+    // Compose lets a slow start finish. A migration that is killed each time never would.
+    if (task.record.health == Health::kUnhealthy && task.running_since == kNever &&
+        service != nullptr && service->spec.labels.contains("com.docker.stack.namespace")) {
+      task.record.health = Health::kStarting;
+      task.record.failing_check = task.dirty = true;
+      task.ready_since = std::min(task.ready_since, now.mono);
+    }
     if (task.phase == TaskPhase::kRunning && task.record.desired == TaskState::kRunning &&
         task.record.health == Health::kUnhealthy)
       sick.emplace_back(task.record.id, kUnhealthyWords);

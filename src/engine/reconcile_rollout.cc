@@ -77,11 +77,11 @@ Instant Reconciler::progress_deadline(const Task& task) const {
   const ServiceDoc* service = service_of(task.record.slot);
   const bool comes_up = task.ready_since != kNever && task.running_since == kNever &&
                         task.record.desired == TaskState::kRunning;
-  if (!comes_up || service == nullptr || service->id != task.record.service_id ||
-      task.record.generation != service->generation)
-    return kNever;
+  if (!comes_up || service == nullptr || service->id != task.record.service_id) return kNever;
   const RolloutDoc* known = known_of(*service);
-  if (!rolls(*service) || (known != nullptr && known->ended)) return kNever;
+  const bool updating = rolls(*service) && task.record.generation == service->generation &&
+                        (known == nullptr || !known->ended);
+  if (!updating && !task.record.failing_check) return kNever;
   return task.ready_since + service->spec.progress_deadline;
 }
 

@@ -271,6 +271,7 @@ constexpr auto kTaskFields = [](auto& field, auto& task) {
   field.list("attachments", task.attachments, kAttachmentFields);
   field("generic", task.generic);
   field("warning", task.warning);
+  field("failing_check", task.failing_check);
   field("held_since", task.held_since.ms);
   field("side", task.side);
 };

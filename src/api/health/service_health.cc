@@ -131,7 +131,7 @@ class ReplicaJudge {
     }
     if (task.failures >= kCrashLoopFailures && !periodic()) return crashes(task);
     if (!task.error.empty()) return restarts(task);
-    if (task.health == Health::kUnhealthy)
+    if (task.health == Health::kUnhealthy || task.failing_check)
       return say(ServiceProblem::kFailed, task, "fails its health check" + on(task));
     if (const TaskRecord* last = failed_before(task)) return restarts(*last);
     if (unscheduled) return say(ServiceProblem::kNone, task, "is being scheduled");
