@@ -13,7 +13,7 @@ engine_docker_lib = static_library('engine_docker',
         'docker/docker_task.cc', 'guard/guard.cc', 'guard/guard_link.cc', 'guard/guard_process.cc', 'docker/image_fetch.cc', 'docker/task_files.cc',
         'docker/docker_images.cc', 'docker/image_disk.cc', 'docker/image_pull.cc', 'docker/image_search.cc', 'docker/image_supply.cc',
         'docker/anonymous_volumes.cc', 'docker/docker_volumes.cc', 'docker/json_fields.cc', 'docker/volume_links.cc', 'docker/volume_remover.cc',
-        'docker/path_pool.cc', 'docker/path_survey.cc', 'docker/storage_probe.cc'),
+        'docker/early_check.cc', 'docker/path_pool.cc', 'docker/path_survey.cc', 'docker/storage_probe.cc'),
   include_directories: inc, implicit_include_directories: false, override_options: small + unoptimized + unity,
   cpp_pch: json_pch, dependencies: [base, io, state, plan, json])
 engine_docker = declare_dependency(link_with: engine_docker_lib, include_directories: inc,

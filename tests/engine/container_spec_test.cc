@@ -2,6 +2,7 @@
 
 #include "docker_fixture.h"
 #include "engine/docker/docker_task.h"
+#include "engine/docker/early_check.h"
 
 namespace kith::test {
 namespace {
@@ -259,4 +260,22 @@ TEST_CASE("container spec: engine options add to what the spec says, and bad one
 }
 
 }  // namespace
+TEST_CASE("early check: runs what Docker would, unless the check keeps its own schedule") {
+  using Words = std::vector<std::string>;
+  const auto run = [](const std::string& check, const std::string& shell = "null") {
+    const auto command = early_command(
+        nlohmann::json::parse(R"({"Shell":)" + shell + R"(,"Healthcheck":)" + check + "}"));
+    return command ? command->arguments : Words{};
+  };
+  CHECK(run(R"({"Test":["CMD","a","b c"]})") == Words{"a", "b c"});
+  CHECK(run(R"({"Test":["CMD-SHELL","a b"]})") == Words{"/bin/sh", "-c", "a b"});
+  CHECK(run(R"({"Test":["CMD-SHELL","a"]})", R"(["bash","-ec"])") == Words{"bash", "-ec", "a"});
+  CHECK(run(R"({"Test":["CMD","a"],"Interval":1000000000,"StartPeriod":9})") == Words{"a"});
+  for (const char* check :
+       {"null", R"({"Test":["NONE"]})", R"({"Test":"a"})",
+        R"({"Test":["CMD-SHELL","a || kill 1"]})", R"({"Test":["CMD","a"],"Interval":1000000000})",
+        R"({"Test":["CMD","a"],"StartPeriod":9,"StartInterval":9})"})
+    CHECK_MESSAGE(run(check).empty(), std::string(check));
+}
+
 }  // namespace kith::test

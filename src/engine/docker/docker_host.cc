@@ -320,6 +320,7 @@ void DockerHost::event_line(std::string_view line) {
     on_end_of(task, exit_code_of(string_at(*attributes, "exitCode")));
   } else if (health != Health::kNone) {
     task.health = health;
+    task.early_check.reset();
     if (task.phase == Task::Phase::kStarting || task.phase == Task::Phase::kRunning)
       tell(TaskHealth{id, health});
   } else if (action == "destroy" &&
@@ -337,6 +338,8 @@ void DockerHost::event_line(std::string_view line) {
 void DockerHost::on_end_of(Task& task, int32_t exit_code) {
   task.exit_code = exit_code;
   task.finished_ms = read_now().wall.ms;
+  task.ended_in_early_check = task.early_check && !task.early_check->passed();
+  task.early_check.reset();
   task.pid = 0;
   task.generic.clear();
   if (task.phase == Task::Phase::kStarting) {

@@ -127,6 +127,7 @@ class DockerHost {
   void start_container(Task& task);
   void inspect(Task& task);
   void started(Task& task, const std::string& inspected);
+  void check_early(Task& task, Duration delay);
   void failed(Task& task, TaskState phase, std::string error);
   void clean_up(Task& task, TaskState phase, std::string error);
   void give_up(Task& task, TaskState phase, std::string error, bool removed);

@@ -338,6 +338,12 @@ void DockerHost::settle(Listing& listing) {
     task.pid = container.pid;
     task.process_start = process_start_time(container.pid);
     task.exit_code = container.exit_code;
+    if (!runs || container.health != Health::kStarting)
+      task.early_check.reset();
+    else if (task.early_check && task.early_check->passed())
+      container.health = Health::kHealthy;
+    else if (!known)
+      check_early(task, Duration::zero());
     // One that was only created may be starting yet.
     const bool ended = container.status == ContainerStatus::kExited;
     task.generic = ended ? GenericResources{} : container.generic;

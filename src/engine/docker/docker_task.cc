@@ -277,10 +277,24 @@ void DockerHost::started(Task& task, const std::string& inspected) {
   progress.warning = one_line(task.warning);
   task.has_run = true;
   link_volumes(task);
+  if (progress.health == Health::kStarting) check_early(task, EarlyCheck::kPause);
   progress.exclusive_volumes = any_exclusive(task.volumes);
   tell(std::move(progress));
   if (task.exited_early) on_end_of(task, task.exit_code);
   start_waiting();
+}
+
+void DockerHost::check_early(Task& task, Duration delay) {
+  // A check that ran too early may be what ended the task before this one.
+  const bool harmful = std::ranges::any_of(tasks_, [&](const auto& item) {
+    const Task& other = *item.second;
+    return other.ended_in_early_check && other.owner.service_id == task.owner.service_id;
+  });
+  if (harmful) return;
+  task.early_check =
+      std::make_unique<EarlyCheck>(loop_, requester(), task.container, delay, [this, &task] {
+        tell(TaskHealth{task.id, Health::kHealthy});
+      });
 }
 
 // An engine that shuts down closes its socket long before its event stream. If it does not answer,
@@ -338,6 +352,7 @@ void DockerHost::begin_stop(Task& task, Duration grace) {
   task.phase = Task::Phase::kStopping;
   task.grace = grace;
   task.call.cancel();
+  task.early_check.reset();
   task.pull.reset();
   task.image_wait.reset();
   if (!again) link_volumes(task);

@@ -10,6 +10,7 @@
 
 #include "engine/docker/container_spec.h"
 #include "engine/docker/docker_host.h"
+#include "engine/docker/early_check.h"
 
 namespace kith {
 
@@ -39,6 +40,8 @@ struct DockerHost::Task {
   Duration retry_pause{};
   int32_t exit_code = 0;
   std::optional<Health> health;  ///< by the last event: an inspection under way may be older
+  std::unique_ptr<EarlyCheck> early_check;  ///< until Docker reports a health of its own
+  bool ended_in_early_check = false;
   bool out_of_memory = false;
   bool signalled = false;
   bool exited_early = false;  ///< ended before its start was answered

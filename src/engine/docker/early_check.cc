@@ -1,0 +1,97 @@
+#include "engine/docker/early_check.h"
+
+#include <algorithm>
+#include <nlohmann/json.hpp>
+#include <utility>
+
+#include "engine/docker/json_fields.h"
+#include "io/http.h"
+
+namespace kith {
+
+std::optional<HealthCommand> early_command(const nlohmann::json& config) {
+  using json_fields::at;
+  using json_fields::text;
+  constexpr Duration kDockerDefault = std::chrono::seconds(30);  // of interval and timeout
+  const auto& check = at(config, "Healthcheck");
+  const auto time = [&](std::string_view key, Duration unset) -> Duration {
+    const auto& value = at(check, key);
+    return value.is_number_integer() && value > 0 ? std::chrono::nanoseconds(value.get<int64_t>())
+                                                  : unset;
+  };
+  const bool own_schedule = time("StartPeriod", {}) > Duration{}
+                                ? time("StartInterval", {}) > Duration{}
+                                : time("Interval", kDockerDefault) <= EarlyCheck::kPause;
+  const auto& test = at(check, "Test");
+  if (own_schedule || !test.is_array() || test.size() < 2) return std::nullopt;
+  HealthCommand command{{}, time("Timeout", kDockerDefault)};
+  if (text(test[0]) == "CMD-SHELL") {
+    for (const auto& word : at(config, "Shell")) command.arguments.push_back(text(word));
+    if (command.arguments.empty()) command.arguments = {"/bin/sh", "-c"};
+  } else if (text(test[0]) != "CMD") {
+    return std::nullopt;
+  }
+  for (size_t i = 1; i < test.size(); ++i) {
+    // `check || kill 1` is a common way to restart an unhealthy container under Compose.
+    if (text(test[i]).find("kill") != std::string::npos) return std::nullopt;
+    command.arguments.push_back(text(test[i]));
+  }
+  return command;
+}
+
+EarlyCheck::EarlyCheck(Loop& loop, EngineRequest request, const std::string& container,
+                       Duration delay, std::function<void()> on_pass)
+    : request_(std::move(request)),
+      container_path_("/containers/" + percent_encode(container)),
+      on_pass_(std::move(on_pass)),
+      began_(read_now().mono),
+      timer_(loop, [this] { resume(); }) {
+  timer_.start(delay);
+}
+
+void EarlyCheck::resume() {
+  if (read_now().mono - began_ > kGiveUpAfter) return;
+  if (!command_) return ask("GET", container_path_ + "/json", "", &EarlyCheck::inspected);
+  if (!exec_path_.empty()) return ask("GET", exec_path_ + "/json", "", &EarlyCheck::polled);
+  ask("POST", container_path_ + "/exec", json_fields::dump({{"Cmd", command_->arguments}}),
+      &EarlyCheck::created);
+}
+
+void EarlyCheck::ask(std::string method, std::string path, std::string body, Step next) {
+  call_ = request_(std::move(method), std::move(path), std::move(body),
+                   [this, next](const Result<HttpResponse>& answer) {
+                     if (!answer)
+                       return timer_.start(kSlowPause);  // the run may still be under way
+                     if (answer->status / 100 != 2) return pause();
+                     (this->*next)(nlohmann::json::parse(answer->body, nullptr, false));
+                   });
+}
+
+void EarlyCheck::inspected(const nlohmann::json& container) {
+  command_ = early_command(json_fields::at(container, "Config"));
+  if (command_) resume();
+}
+
+void EarlyCheck::created(const nlohmann::json& exec) {
+  exec_path_ = "/exec/" + percent_encode(json_fields::text(json_fields::at(exec, "Id")));
+  run_began_ = read_now().mono;
+  ask("POST", exec_path_ + "/start", R"({"Detach":true})", &EarlyCheck::polled);
+}
+
+void EarlyCheck::polled(const nlohmann::json& exec) {
+  constexpr Duration kShortestPoll = std::chrono::milliseconds(50);
+  const Duration took = read_now().mono - run_began_;
+  const auto& code = json_fields::at(exec, "ExitCode");
+  if (!code.is_number() || json_fields::at(exec, "Running") == true)
+    return timer_.start(std::clamp(took / 4, kShortestPoll, kSlowPause));
+  passed_ = code == 0 && command_ && took <= command_->timeout;
+  if (!passed_) return pause();
+  on_pass_();
+}
+
+void EarlyCheck::pause() {
+  exec_path_.clear();
+  timer_.start(read_now().mono - began_ < kSlowAfter ? kPause : kSlowPause);
+}
+
+}  // namespace kith
