@@ -59,6 +59,7 @@ class Loader {
     check_names(top["services"]);
     if (faults_.any()) return;
     sort_services(top["services"]);
+    for (StackService& service : stack_.services) label_dependencies(service);
     for (const StackService& service : stack_.services)
       if (const Field from = top["services"][service.key]; from["build"].present())
         stack_.builds.push_back(read_build(service.key, from, around_));
@@ -185,6 +186,22 @@ class Loader {
       stack_.services.erase(next);
     }
     stack_.services = std::move(sorted);
+  }
+
+  /// The label lacks the prefix `io.kith.`, under which older agents refuse unknown names. A job
+  /// gets none, because any change of its spec runs it again.
+  void label_dependencies(StackService& service) const {
+    const Json& mode = service.spec["Mode"];
+    if (mode.contains("ReplicatedJob") || mode.contains("GlobalJob")) return;
+    std::string list;
+    for (const auto& [key, condition] : service.depends_on) {
+      const auto other = std::ranges::find(stack_.services, key, &StackService::key);
+      if (other == stack_.services.end()) continue;
+      list += (list.empty() ? "" : ",") + other->name;
+      if (condition == Condition::kHealthy) list += ":healthy";
+      if (condition == Condition::kCompleted) list += ":completed";
+    }
+    if (!list.empty()) service.spec["Labels"]["kith.depends-on"] = list;
   }
 
   void take_rest(const Field& top) {

@@ -275,6 +275,21 @@ void read_own_labels(const Value& labels, ServiceSpec& spec) {
     read_word<bool, 2>(labels[kPull], always, {{{"always", true}, {"missing", false}}});
 }
 
+/// `NAME[:CONDITION],...`. Older agents accept any value, so none may make the spec unreadable.
+void read_dependencies(ServiceSpec& spec) {
+  const auto label = spec.labels.find("kith.depends-on");
+  if (label == spec.labels.end()) return;
+  std::string_view rest = label->second;
+  while (!rest.empty() && spec.dependencies.size() < kMaxDependencies) {
+    const std::string_view entry = rest.substr(0, rest.find(','));
+    rest.remove_prefix(std::min(rest.size(), entry.size() + 1));
+    Dependency& on = spec.dependencies.emplace_back();
+    on.service = entry.substr(0, entry.find(':'));
+    if (entry.ends_with(":healthy")) on.until = Dependency::Until::kHealthy;
+    if (entry.ends_with(":completed")) on.until = Dependency::Until::kCompleted;
+  }
+}
+
 /// Drops what says nothing: clients differ in whether they write it.
 void prune(Json& json) {
   if (!json.is_structured()) return;
@@ -370,6 +385,7 @@ Result<ServiceSpec> parse_service_spec(std::string_view json) {
     if (is_docker_id(network.target)) spec.overlay = OverlayUse::kPlain;
   read_failover(labels, spec);
   read_own_labels(labels, spec);
+  read_dependencies(spec);
   read_network_options(root, spec);
   if (fault.any()) return fail(ErrorCode::kInvalid, fault.message);
   return spec;

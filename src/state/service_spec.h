@@ -107,6 +107,14 @@ struct StorageLimits {
   bool operator==(const StorageLimits&) const = default;
 };
 
+/// An entry of Compose's `depends_on`.
+struct Dependency {
+  enum class Until : uint8_t { kStarted, kHealthy, kCompleted };
+  std::string service;
+  Until until = Until::kStarted;
+};
+constexpr size_t kMaxDependencies = 256;  ///< of one service; any more are not awaited
+
 /// The most demanding of a service's networks. Only the catalog knows which are encrypted.
 enum class OverlayUse : uint8_t { kNone, kPlain, kEncrypted };
 
@@ -139,7 +147,8 @@ struct ServiceSpec {
   /// the label io.kith.progress-deadline.
   Duration progress_deadline = std::chrono::minutes(10);
   StorageLimits storage = {};
-  bool rebalanced = true;  ///< the label io.kith.rebalance: auto, or manual
+  bool rebalanced = true;                     ///< the label io.kith.rebalance: auto, or manual
+  std::vector<Dependency> dependencies = {};  ///< the label kith.depends-on
   // See network_options.h.
   std::string hostname = {};                      ///< a template
   bool own_dns = false;                           ///< it names DNS servers

@@ -101,6 +101,9 @@ TEST_CASE("compose: what one depends on stands before it") {
   CHECK(stack.services[1].spec["Labels"][kRestartLabel] == "unless-completed");
   CHECK_FALSE(stack.services[0].spec["TaskTemplate"].contains("RestartPolicy"));
   CHECK(stack.services[3].depends_on.at("b") == Condition::kStarted);
+  CHECK(stack.services[2].spec["Labels"]["kith.depends-on"] == "s_c:healthy,s_d:completed");
+  CHECK(stack.services[3].spec["Labels"]["kith.depends-on"] == "s_b");
+  CHECK_FALSE(stack.services[4].spec["Labels"].contains("kith.depends-on"));
 }
 
 TEST_CASE("compose: .env, the environment before it, and env files") {
