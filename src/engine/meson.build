@@ -1,7 +1,7 @@
 # Two libraries: what to do is pure and leans on no engine; how to do it talks to Docker.
 plan_lib = static_library('plan',
   files('plan.cc', 'reconcile.cc', 'reconcile_adopt.cc', 'reconcile_events.cc', 'reconcile_lease.cc',
-        'reconcile_image.cc', 'reconcile_lead.cc', 'reconcile_rollout.cc', 'rollout.cc', 'sides.cc',
+        'reconcile_image.cc', 'reconcile_depends.cc', 'reconcile_lead.cc', 'reconcile_rollout.cc', 'rollout.cc', 'sides.cc',
         'go_template.cc', 'task.cc', 'task_data.cc', 'task_index.cc', 'volume_retention.cc'),
   include_directories: inc, implicit_include_directories: false, override_options: small + unity,
   cpp_pch: std_pch, dependencies: [base])

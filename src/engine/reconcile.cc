@@ -105,6 +105,7 @@ Instant Reconciler::next_deadline() const {
     consider(local.not_before);
     consider(local.retry_at);
     if (local.image) consider(local.image->retry_at);
+    consider(local.held_until);
     if (local.refused) consider(local.retry_at + kRefusalLasts);
     const SlotFacts facts = facts_of(slot);
     if (local.absent_since && facts.place) {
@@ -499,6 +500,7 @@ void Reconciler::start_waiting(const SlotKey& slot, LocalSlot& local, Now now,
   const bool waits = paused(slot) && !defective(Defect::kNoBootPause);
   if (waits || !engine_up_ || !listed_ || leaving_) return;
   if (!local.holds(now.mono) && !defective(Defect::kStartUnleased)) return;
+  if (await_dependencies(slot, local, now.mono)) return;
   const bool blocked = std::any_of(local.tasks.begin(), local.tasks.end(), ending);
   for (Task& task : local.tasks) {
     if (task.phase != TaskPhase::kWaiting || (blocked && !task.overlaps)) continue;

@@ -80,6 +80,8 @@ struct ReconcileConfig {
   Duration proxied_stop_lead = std::chrono::seconds(5);
   /// Wait before a slot that every node refused is tried again; doubles up to kMaxBackOff.
   Duration refused_retry = std::chrono::seconds(10);
+  /// How long a task waits for a dependency that has no task, or whose tasks keep failing.
+  Duration missing_dependency = std::chrono::minutes(1);
 };
 
 constexpr size_t kMaxLocalTasks = 2'000;  ///< beyond, nothing is started
@@ -149,6 +151,8 @@ class Reconciler {
   [[nodiscard]] std::vector<TaskRecord> history() const;
 
  private:
+  enum class Readiness : uint8_t { kMissing, kComing, kReady };
+
   struct LocalSlot {
     std::vector<Task> tasks;  ///< not ended
     std::vector<KeptTask> kept;
@@ -165,6 +169,8 @@ class Reconciler {
     std::optional<RefusedRecord> refused;
     uint32_t refusals = 0;  ///< in a row; paces the retries
     Instant retry_at = kNever;
+    Instant unready_since = kNever;    ///< a dependency has not been ready since then
+    Instant held_until = kNever;       ///< when the wait for it ends
     bool leased = false;               ///< its service is a majority's
     bool asks_lease = false;           ///< it would start if it had the lease
     Instant contact = Instant::min();  ///< what the lease is timed from
@@ -217,6 +223,9 @@ class Reconciler {
   void record_sides(const SlotKey& slot, LocalSlot& local);
   void fire(LocalSlot& local, Now now, ReconcileEffects& out);
   void start_waiting(const SlotKey& slot, LocalSlot& local, Now now, ReconcileEffects& out);
+  [[nodiscard]] Readiness readiness(const Dependency& dependency) const;
+  /// True while the slot's tasks are not to start yet. Their records then say why.
+  [[nodiscard]] bool await_dependencies(const SlotKey& slot, LocalSlot& local, Instant now);
   void publish_dirty(LocalSlot& local, ReconcileEffects& out);
   void remove_outlived(const SlotKey& slot, LocalSlot& local, ReconcileEffects& out);
   void forget_if_done(const SlotKey& slot, LocalSlot& local, ReconcileEffects& out);

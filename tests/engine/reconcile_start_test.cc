@@ -32,4 +32,68 @@ TEST_CASE("reconciler: a stack's task that was never healthy gets its progress d
   CHECK(bench.sent<StopTask>().size() == 1);
 }
 
+TEST_CASE("reconciler: a task waits for its dependency, for a bounded time") {
+  Bench bench;
+  ServiceDoc& db = bench.others.emplace_back();
+  db.name = db.id = "db";
+  const auto depend = [&](const std::string& label) {
+    bench.doc.spec =
+        *parse_service_spec(R"({"Name":"web","TaskTemplate":{"ContainerSpec":{"Image":"i"}},)"
+                            R"("Labels":{"kith.depends-on":")" +
+                            label + R"("}})");
+  };
+  const auto db_is = [&](TaskState state, Health health) {
+    TaskRecord task;
+    task.slot = {"db", 1, {}};
+    task.id = task.service_id = "db";
+    task.generation = 1;
+    task.node.key[0] = 2;
+    task.state = state;
+    task.health = health;
+    bench.peers = {std::make_shared<const TaskRecord>(task)};
+    bench.update();
+  };
+  const auto waits = [&] {
+    return bench.reconciler.tasks().at(0).message == "waiting for db (depends_on)";
+  };
+  depend("removed,db:healthy");
+  bench.up();
+  bench.facts.target = Bench::me();
+  bench.update();
+  CHECK(waits());
+  SUBCASE("healthy") {
+    db_is(TaskState::kRunning, Health::kStarting);
+    bench.pass(9min);
+    CHECK(waits());
+    SUBCASE("in time") {
+      db_is(TaskState::kRunning, Health::kHealthy);
+    }
+    SUBCASE("never") {
+      bench.pass(1min);
+    }
+  }
+  SUBCASE("started") {
+    depend("db");
+    db_is(TaskState::kRunning, Health::kStarting);
+  }
+  SUBCASE("completed") {
+    depend("db:completed");
+    db.spec.restart.condition = RestartCondition::kNone;
+    db_is(TaskState::kRunning, Health::kNone);
+    CHECK(waits());
+    db_is(TaskState::kComplete, Health::kNone);
+  }
+  SUBCASE("scaled to zero") {
+    db.spec.replicas = 0;
+    bench.update();
+  }
+  SUBCASE("it stays down, and a restart does not wait again") {
+    bench.pass(1min);
+    const std::string id = bench.sent<StartTask>().at(0).task_id;
+    bench.running(id);
+    bench.tell(TaskExited{id, 1, false, {}});
+  }
+  CHECK(bench.sent<StartTask>().size() == 1);
+}
+
 }  // namespace kith::test
