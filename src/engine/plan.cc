@@ -362,8 +362,20 @@ bool finished(const ServiceDoc& service, const SlotKey& slot, Generation wanted,
       return true;  // whatever became of others of it
     if (last == nullptr || outranks(*task, *last)) last = task;
   }
-  if (last == nullptr || present(*last) || last->generation != wanted) return false;
+  if (last == nullptr || present(*last)) return false;
   const RestartPolicy& policy = service.spec.restart;
+  const auto did_the_work = [&](const TaskRecord* task) {
+    if (task->slot != slot || task->service_id != service.id || task->state != TaskState::kComplete)
+      return false;
+    // An update that has failed or not reached the slot is no reason to run the old spec again.
+    if (wanted != service.generation) return task == last || task->generation == wanted;
+    // Nor is a duplicate that was stopped in favour of this task.
+    return task->generation == wanted && last->generation == wanted &&
+           last->state == TaskState::kShutdown && last->created < task->since;
+  };
+  if (policy.condition != RestartCondition::kAny && std::ranges::any_of(records, did_the_work))
+    return true;
+  if (last->generation != wanted) return false;
   // One that was given up, and has yet to end.
   const bool failing = last->desired != TaskState::kRunning && last->state <= TaskState::kRunning &&
                        !last->error.empty();

@@ -291,25 +291,28 @@ SlotView Reconciler::view_of(const SlotKey& slot, LocalSlot& local, Instant now)
     local.absent_since.reset();
   else if (!local.absent_since)
     local.absent_since = now;
-  if (local.absent_since) view.absent_for = now - *local.absent_since;
   if (view.service) local.leased = needs_lease(*view.service);
   view.leased = local.holds(now);
   view.has_image = has_image(local, view.service);
   outdated = outdated || view.facts.outgrown;
   view.open = view.service && (!outdated || is_open(*view.service, slot, local, now));
-  view.can_start = can_start(view, local, now);
+  const bool done = view.service && is_finished(view, local, now);
+  // A finished slot was not missed. After an update its target gets the first turn again.
+  if (std::exchange(local.was_finished, done) && !done && local.absent_since)
+    local.absent_since = now;
+  if (local.absent_since) view.absent_for = now - *local.absent_since;
+  view.can_start = !done && can_start(view, local, now);
   return view;
 }
 
-bool Reconciler::can_start(const SlotView& view, LocalSlot& local, Instant now) {
+bool Reconciler::can_start(const SlotView& view, const LocalSlot& local, Instant now) const {
   if (!engine_up_ || !listed_ || leaving_ || view.service == nullptr) return false;
   // What a copy that backs off is updated to may be the mend: it does not wait as long.
   const bool mended = std::any_of(view.own.begin(), view.own.end(), [&](const OwnCopy& own) {
     return own.record->backing_off && own.record->generation != view.service->generation;
   });
   if ((now < local.not_before && !mended) || index_.size() >= kMaxLocalTasks) return false;
-  if (local.refused) return false;
-  return !is_finished(view, local, now);
+  return !local.refused;
 }
 
 bool Reconciler::is_finished(const SlotView& view, LocalSlot& local, Instant now) {

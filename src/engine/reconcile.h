@@ -163,7 +163,8 @@ class Reconciler {
     std::optional<Instant> absent_since;  ///< no copy present, and not paused
     std::optional<Instant> open_since;  ///< the batch, in `open_rollout`; its delay counts from it
     RolloutId open_rollout;
-    RolloutId tried;  ///< that last started a copy here beside the one it replaces
+    bool was_finished = false;  ///< at the last look
+    RolloutId tried;            ///< that last started a copy here beside the one it replaces
     std::optional<RolloutNote> failed;  ///< in the rollout that it names
     std::optional<UpdateImage> image;
     std::optional<RefusedRecord> refused;
@@ -196,7 +197,7 @@ class Reconciler {
   void look(const SlotKey& slot, Now now, ReconcileEffects& out);
   void look_at_all(Now now, ReconcileEffects& out);
   [[nodiscard]] SlotView view_of(const SlotKey& slot, LocalSlot& local, Instant now);
-  [[nodiscard]] bool can_start(const SlotView& view, LocalSlot& local, Instant now);
+  [[nodiscard]] bool can_start(const SlotView& view, const LocalSlot& local, Instant now) const;
   [[nodiscard]] bool is_open(const ServiceDoc& service, const SlotKey& slot, LocalSlot& local,
                              Instant now);
   static void begin_run(const ServiceDoc& service, LocalSlot& local);

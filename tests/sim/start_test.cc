@@ -1,0 +1,37 @@
+// How often and how soon a slot is started.
+
+#include "scenario.h"
+
+namespace kith::sim {
+namespace {
+
+uint64_t all_starts(const World& world) {
+  uint64_t starts = 0;
+  for (size_t i = 0; i < world.size(); ++i) starts += world.host(i).engine().starts();
+  return starts;
+}
+
+}  // namespace
+
+TEST_CASE("sim: a one-shot service runs once per change") {
+  const auto spec = [](const std::string& image) {
+    return R"({"Name":"migrate","TaskTemplate":{"RestartPolicy":{"Condition":"none"},)"
+           R"("ContainerSpec":{"Image":")" +
+           image + R"("}}})";
+  };
+  const auto world = settled(260, 3);
+  REQUIRE(world->ask(0, CreateService{spec("once:1")}).result);
+  world->run_for(30s);
+  uint64_t changes = 1;
+  for (const char* image : {"once:2", "once:3", "bad:4", "once:5"}) {
+    auto edit = world->edit_of(0, "migrate", {}, image);
+    REQUIRE(edit);
+    std::get<UpdateService>(*edit).spec_json = spec(image);
+    REQUIRE(world->ask(0, *edit).result);
+    world->run_for(30s);
+    INFO(world->story());
+    REQUIRE(all_starts(*world) == ++changes);
+  }
+}
+
+}  // namespace kith::sim
