@@ -178,6 +178,7 @@ struct TaskFailed {
   TaskState phase = TaskState::kPreparing;  ///< where it failed
   std::string error;                        ///< one line, the engine's or the registry's words
   bool no_room = false;                     ///< not its fault: another host may have what it needs
+  bool at_create = false;  ///< the image is there, and the engine did not create the container
 };
 
 /// The container ended without having been asked to. It still exists.

@@ -451,13 +451,13 @@ void Reconciler::drop_stale_refusal(const SlotKey& slot, LocalSlot& local, Now n
   local.not_before = Instant::min();
 }
 
-void Reconciler::refuse(const TaskRecord& task, LocalSlot& local, Instant now,
+void Reconciler::refuse(const TaskRecord& task, LocalSlot& local, Duration longest, Instant now,
                         ReconcileEffects& out) {
   Duration wait = config_.refused_retry;
-  for (uint32_t i = 0; i < local.refusals && wait < kMaxBackOff; ++i) wait *= 2;
+  for (uint32_t i = 0; i < local.refusals && wait < longest; ++i) wait *= 2;
   ++local.refusals;
   // Who refuses no more is the target again, and has to be free to start.
-  local.retry_at = std::max(now + std::min(wait, kMaxBackOff), local.not_before);
+  local.retry_at = std::max(now + std::min(wait, longest), local.not_before);
   local.refused = RefusedRecord{.node = self_,
                                 .slot = task.slot,
                                 .service_id = task.service_id,

@@ -219,7 +219,8 @@ class Reconciler {
   [[nodiscard]] static Duration grace_left(const LocalSlot& local, Duration grace, Instant now);
   void clear_refusal(const SlotKey& slot, LocalSlot& local, ReconcileEffects& out);
   void drop_stale_refusal(const SlotKey& slot, LocalSlot& local, Now now, ReconcileEffects& out);
-  void refuse(const TaskRecord& task, LocalSlot& local, Instant now, ReconcileEffects& out);
+  void refuse(const TaskRecord& task, LocalSlot& local, Duration longest, Instant now,
+              ReconcileEffects& out);
   /// Keeps `side` of the slot's tasks up to date while a duplicate is unreachable.
   void record_sides(const SlotKey& slot, LocalSlot& local);
   void fire(LocalSlot& local, Now now, ReconcileEffects& out);

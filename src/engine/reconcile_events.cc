@@ -244,7 +244,9 @@ void Reconciler::start_failed(LocalSlot& local, Task& task, const TaskFailed& ev
   const bool rejected = event.phase <= TaskState::kReady;
   const ServiceDoc* service = service_of(task.record.slot);
   const RestartPolicy policy = service ? service->spec.restart : RestartPolicy{};
-  const Duration wait = local.restarts.failed(policy, Duration{}, rng_);
+  // A failed pull backs off further, because registries limit requests.
+  const Duration longest = !rejected || event.at_create ? kMaxStartBackOff : kMaxBackOff;
+  const Duration wait = local.restarts.failed(policy, Duration{}, rng_, longest);
   ++local.restarts.start_failures;
   const bool overlaps = task.overlaps;
   const bool again = service == nullptr || local.restarts.allowed(policy, false);
@@ -262,7 +264,7 @@ void Reconciler::start_failed(LocalSlot& local, Task& task, const TaskFailed& ev
       service && again && std::ranges::any_of(situation_.tasks->of(before.slot), lost);
   if (!stays &&
       (event.no_room || local.refused || local.restarts.start_failures >= kMaxStartFailures))
-    return refuse(before, local, now.mono, out);
+    return refuse(before, local, longest, now.mono, out);
   if (leaving_ || service == nullptr) return;
   succeed(before, local, wait, overlaps, now);
 }
@@ -273,6 +275,8 @@ void Reconciler::runs(LocalSlot& local, Task& task, Now now, ReconcileEffects& o
   task.running_since = now.mono;
   task.record.error.clear();
   task.record.failing_check = false;
+  // Refused starts must not lengthen the wait after a later crash.
+  local.restarts.failures -= std::min(local.restarts.failures, local.restarts.start_failures);
   local.restarts.start_failures = 0;
   clear_refusal(task.record.slot, local, out);
   say(task.record, "running", "term " + std::to_string(task.record.term), out);

@@ -9,7 +9,7 @@ constexpr Duration kDefaultDelay = RestartPolicy{}.delay;
 
 }  // namespace
 
-Duration Restarts::failed(const RestartPolicy& policy, Duration ran, Rng& rng) {
+Duration Restarts::failed(const RestartPolicy& policy, Duration ran, Rng& rng, Duration longest) {
   if (ran >= kHealthyRun && ran >= 10 * last_delay) {
     failures = 0;
     last_delay = {};
@@ -18,8 +18,8 @@ Duration Restarts::failed(const RestartPolicy& policy, Duration ran, Rng& rng) {
   ++failures;
 
   Duration delay = failures == 1 ? Duration{} : kFirstBackOff;
-  for (uint32_t i = 2; i < failures && delay < kMaxBackOff; ++i) delay *= 2;
-  delay = std::min(delay, kMaxBackOff);
+  for (uint32_t i = 2; i < failures && delay < longest; ++i) delay *= 2;
+  delay = std::min(delay, longest);
   // Docker's default of 5 s cannot be told from one that was asked for; it is no floor.
   if (policy.delay != kDefaultDelay) delay = std::max(delay, policy.delay);
   if (delay == Duration{}) return last_delay = {};

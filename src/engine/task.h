@@ -73,6 +73,11 @@ struct KeptTask {
   bool for_good = true;
 };
 
+constexpr Duration kMaxBackOff = std::chrono::minutes(5);
+/// After a start that Docker refused, for example for a share that is not up yet. With jitter and
+/// the attempt itself, tries are at most 15 s apart.
+constexpr Duration kMaxStartBackOff = std::chrono::seconds(10);
+
 /// How often a slot failed on this host lately, and how long to wait for the next try.
 struct Restarts {
   uint32_t failures = 0;        ///< in a row
@@ -81,15 +86,15 @@ struct Restarts {
   Duration last_delay{};
 
   /// Counts one failure after a run of `ran` (zero: it never ran) and gives the wait: none after
-  /// the first, then 1 s doubling up to kMaxBackOff, each within a tenth; never below the policy's
+  /// the first, then 1 s doubling up to `longest`, each within a tenth; never below the policy's
   /// delay if the service sets one. A run of ten times the last wait, and of a
   /// minute at least, counts as a new beginning.
-  Duration failed(const RestartPolicy& policy, Duration ran, Rng& rng);
+  Duration failed(const RestartPolicy& policy, Duration ran, Rng& rng,
+                  Duration longest = kMaxBackOff);
   /// Whether the policy allows one more start after an exit.
   [[nodiscard]] bool allowed(const RestartPolicy& policy, bool success) const;
 };
 
-constexpr Duration kMaxBackOff = std::chrono::minutes(5);
 /// A refusal is forgotten then, though others run the slot: what ailed this host may have passed.
 constexpr Duration kRefusalLasts = std::chrono::hours(1);
 constexpr Duration kFirstBackOff = std::chrono::seconds(1);

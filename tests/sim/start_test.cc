@@ -34,4 +34,18 @@ TEST_CASE("sim: a one-shot service runs once per change") {
   }
 }
 
+TEST_CASE("sim: a start that Docker refuses is retried at least every 15 s") {
+  for (const size_t hosts : {1U, 3U}) {
+    const auto world = settled(261, hosts);
+    for (size_t i = 0; i < hosts; ++i) world->host(i).engine().set_start_fault("the share is down");
+    REQUIRE(world->create(0, "web", 1).result);
+    REQUIRE(world->create(0, "each", 1).result);
+    world->run_for(4min);
+    world->host(hosts - 1).engine().set_start_fault({});
+    within(*world, 15s, "both run",
+           [&] { return world->running_count("web") == 1 && world->running_count("each") == 1; });
+    sound(*world);
+  }
+}
+
 }  // namespace kith::sim

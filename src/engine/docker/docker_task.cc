@@ -323,7 +323,9 @@ void DockerHost::give_up(Task& task, TaskState phase, std::string error, bool re
   // Of a leased one its end is told, when it has come: until then nobody else may start. That it
   // can't run any more is certain without its removal too, which may hang as the start did.
   const bool awaited = !removed && leased(task) && !unguard(task.id);
-  if (!stopped && !awaited) tell(TaskFailed{id, phase, one_line(std::move(error))});
+  const bool at_create = phase == TaskState::kPreparing && !task.container.empty();
+  if (!stopped && !awaited)
+    tell(TaskFailed{id, phase, one_line(std::move(error)), false, at_create});
   if (!removed) {  // what may be left of it is seen to later
     task.phase = Task::Phase::kStopping;
     retry_stop(task);
