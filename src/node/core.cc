@@ -37,7 +37,7 @@ Core::Core(NodeSetup made_of, Rng random, Now at)
 void Core::reconcile(Now at) {
   pass.begin(at);
   self_record.recheck_enrolment();
-  work.update(store.catalog(), store.take_news(), swim, pass.calm(at));
+  work.update(store.catalog(), store.take_news(), swim, pass.calm(at), at.mono);
   events.release(out.events);
   for (const auto& controller : controllers) controller->reconcile(at);
 }

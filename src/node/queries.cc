@@ -155,6 +155,14 @@ std::string controllers_words(const Context& ctx, const ServiceDoc& service, boo
   return {};
 }
 
+/// Empty until the slot's target has had ample time to start a task.
+std::string unstarted_words(const Context& ctx, const SlotTarget& slot) {
+  constexpr Duration kStartOverdue = std::chrono::minutes(1);
+  if (ctx.work.vacant_since(slot.slot) > ctx.now.mono - kStartOverdue) return {};
+  const std::string host = ctx.catalog.name_of(slot.target);
+  return host + " has not started it for over a minute; run `kith doctor` on " + host;
+}
+
 /// A user has removed the object after the conflict, so the overwritten change no longer matters.
 bool removed_since(const Context& ctx, const Conflict& conflict) {
   if (conflict.won.author.none()) return false;
@@ -350,6 +358,7 @@ std::vector<TaskRecord> tasks(const Context& ctx, bool lost) {
         if (auto why = explainer->explain(slot.slot)) error = std::move(why->error);
       } else {
         error = controllers_words(ctx, service, true);
+        if (error.empty()) error = unstarted_words(ctx, slot);
       }
       pending.push_back(pending_task(*doc->second, slot.slot, std::move(error)));
     }

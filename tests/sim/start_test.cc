@@ -48,4 +48,23 @@ TEST_CASE("sim: a start that Docker refuses is retried at least every 15 s") {
   }
 }
 
+TEST_CASE("sim: a task that its live host never starts gets an error") {
+  const auto world = settled(262, 2);
+  world->host(1).engine().pace().answer = 10min;
+  world->host(1).engine().stop_engine();
+  world->host(1).engine().start_engine();  // it is up, but does not list its containers
+  world->run_for(2min);
+  REQUIRE(world->create(0, "each", 1).result);
+  const auto error = [&] {
+    const auto tasks = world->host(0).node().tasks();
+    const auto pending = std::ranges::find(tasks, TaskState::kPending, &TaskRecord::state);
+    REQUIRE(pending != tasks.end());
+    return pending->error;
+  };
+  world->run_for(50s);
+  CHECK(error().empty());
+  world->run_for(15s);
+  CHECK(error() == "n2 has not started it for over a minute; run `kith doctor` on n2");
+}
+
 }  // namespace kith::sim

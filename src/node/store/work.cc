@@ -215,7 +215,8 @@ bool Work::may_start(const SlotKey& slot, const Catalog& catalog) const {
          });
 }
 
-void Work::update(const Catalog& catalog, Catalog::News news, const Swim& swim, bool calm) {
+void Work::update(const Catalog& catalog, Catalog::News news, const Swim& swim, bool calm,
+                  Instant now) {
   const bool members_changed = swim_changes_ != swim.changes();
   settle_liveness(catalog, swim, news.nodes);
   tell_of_nodes(news.nodes, catalog);
@@ -234,8 +235,28 @@ void Work::update(const Catalog& catalog, Catalog::News news, const Swim& swim, 
       if (slot.target == self_) mine_.push_back(&slot);
       if (!slot.seated && !slot.move) unseated_.push_back(&slot);
     }
+  track_vacancies(catalog, now);
   moves_.clear();
   if (calm && !assignment_->services.empty()) moves_ = rebalance(view(), *assignment_);
+}
+
+void Work::track_vacancies(const Catalog& catalog, Instant now) {
+  const auto before = std::exchange(vacancies_, {});
+  for (const SlotTarget* slot : unseated_) {
+    const auto service = catalog.services().find(slot->slot.service);
+    if (slot->target.none() || service == catalog.services().end()) continue;
+    Vacancy vacancy{slot->target, service->second->generation, now};
+    if (const auto was = before.find(slot->slot); was != before.end() &&
+                                                  was->second.target == vacancy.target &&
+                                                  was->second.generation == vacancy.generation)
+      vacancy.since = was->second.since;
+    vacancies_.emplace_hint(vacancies_.end(), slot->slot, vacancy);
+  }
+}
+
+Instant Work::vacant_since(const SlotKey& slot) const {
+  const auto at = vacancies_.find(slot);
+  return at == vacancies_.end() ? kNever : at->second.since;
 }
 
 std::vector<Move> Work::planned_moves() const {

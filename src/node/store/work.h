@@ -30,7 +30,7 @@ class Work {
 
   /// `news`: of `catalog`, since the last time. `calm`: membership has not changed for a while, so
   /// that healthy replicas may be moved. Works out again only what follows from what has changed.
-  void update(const Catalog& catalog, Catalog::News news, const Swim& swim, bool calm);
+  void update(const Catalog& catalog, Catalog::News news, const Swim& swim, bool calm, Instant now);
 
   // As of the last update.
   [[nodiscard]] const std::vector<NodeView>& nodes() const { return placer_.nodes(); }
@@ -46,6 +46,8 @@ class Work {
   }
   /// Slots of `assignment` that are to run on this node.
   [[nodiscard]] std::span<const SlotTarget* const> mine() const { return mine_; }
+  /// Since when the slot has had its present target and generation, but no task; else kNever.
+  [[nodiscard]] Instant vacant_since(const SlotKey& slot) const;
   /// Grows with each change of the answers.
   [[nodiscard]] uint64_t changes() const { return changes_; }
   /// All but `synced`. `epoch`: of this start of the agent; own records before it are hidden.
@@ -67,6 +69,13 @@ class Work {
                                           const Catalog& catalog) const;
 
  private:
+  struct Vacancy {
+    NodeId target;
+    Generation generation = 0;
+    Instant since;
+  };
+
+  void track_vacancies(const Catalog& catalog, Instant now);
   void settle_liveness(const Catalog& catalog, const Swim& swim, std::set<NodeId>& touched);
   void tell_of_nodes(const std::set<NodeId>& ids, const Catalog& catalog);
   void tell_of_tasks(const NodeId& id, const Catalog& catalog);
@@ -86,6 +95,7 @@ class Work {
   const Assignment* assignment_;
   std::vector<const SlotTarget*> mine_;
   std::vector<const SlotTarget*> unseated_;  ///< no copy is present anywhere
+  std::map<SlotKey, Vacancy> vacancies_;     ///< those of `unseated_` that have a target
   std::set<NodeId> lost_;
   std::vector<Move> moves_;
   bool calm_ = false;
