@@ -3,6 +3,7 @@
 import json
 import time
 
+import release
 from cases import case, create, down, views_agree, wait_each_once, wait_settled
 from lab import wait_for
 
@@ -100,3 +101,27 @@ def each_host_alone_and_then_together(lab):
         wait_each_once(lab, "web", 3, 20, [host])
     lab.heal_all()
     wait_settled(lab, "web", 3, 30)
+
+
+@case(hosts=2, agents=False, engine="26", client="26", needs=(release.binary,), seconds=180)
+def an_idle_host_of_any_version_returns_and_replaces_no_task(lab):
+    home, idle = lab
+    idle.binary = release.binary()
+    lab.start_agents()
+    home.kith_docker("node", "update", "--availability", "pause", idle.name)
+    create(home, "redis", 1)
+    wait_each_once(lab, "redis", 1, 20, [home])
+    home.kith_docker("node", "update", "--availability", "active", idle.name)
+    original = home.engine.containers("redis")[0]["Id"]
+    for upgraded in (False, True):
+        if upgraded:
+            idle.stop_agent()
+            idle.binary = None
+            idle.start_agent()
+        wait_for(lambda: views_agree(list(lab)), 30, "one view of everything")
+        lab.cut(idle.name)
+        wait_for(lambda: down(home, idle.name) and any(task["Status"]["State"] == "running" for task in idle.tasks("redis"))
+                 and idle.engine.running("redis"), 40, "each side runs it")
+        lab.heal_all()
+        wait_each_once(lab, "redis", 1, 40)
+        assert [one["Id"] for one in home.engine.containers("redis")] == [original]
