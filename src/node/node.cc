@@ -76,6 +76,7 @@ void Node::drain(NodeEffects& out) {
   if (core_.out.names) out.names = std::exchange(core_.out.names, std::nullopt);
   if (core_.out.traffic) out.traffic = std::exchange(core_.out.traffic, std::nullopt);
   if (core_.out.paths) out.paths = std::exchange(core_.out.paths, std::nullopt);
+  for (const auto& [address, loss] : std::exchange(core_.out.lost, {})) out.lost[address] = loss;
   if (core_.out.floating) out.floating = std::exchange(core_.out.floating, std::nullopt);
   if (core_.out.lans) out.lans = std::exchange(core_.out.lans, std::nullopt);
   if (core_.out.mesh) out.mesh = std::exchange(core_.out.mesh, std::nullopt);

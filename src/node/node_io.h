@@ -134,6 +134,7 @@ struct NodeEffects {
   std::optional<NamesServed> names;
   std::optional<Ruleset> traffic;  ///< where connections go, from now on
   std::optional<PathPlan> paths;   ///< to be tested from now on
+  LostAddresses lost;              ///< whose connections are to be reset
   std::optional<FloatingPlan> floating;
   std::optional<std::vector<LanNetwork>> lans;
   std::optional<MeshPlan> mesh;

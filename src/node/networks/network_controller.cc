@@ -248,7 +248,7 @@ void NetworkController::reconcile(Now now) {
     if (networks_needed_ != needed_before) overlay_dirty_ = true;
     if (ready && std::exchange(overlay_dirty_, false)) {
       look_at_overlay(view);
-      traffic_.look_at_paths(view);
+      traffic_.look_at_paths(view, now);
       traffic_.look_at_traffic(view, now);
     }
   }

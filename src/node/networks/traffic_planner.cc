@@ -48,17 +48,26 @@ void TrafficPlanner::look_at_traffic(const OverlayView& view, Now now) {
   ctx_.out.traffic = std::move(rules);
 }
 
-void TrafficPlanner::look_at_paths(const OverlayView& view) {
+void TrafficPlanner::look_at_paths(const OverlayView& view, Now now) {
   PathPlan paths{path_peers(view, overlay_told_, host_.up), path_sites(overlay_told_, host_.up),
                  doubtful_containers(view, host_.up)};
+  const auto on_a_bridge = [&](Ipv4 address) {
+    return std::ranges::any_of(paths.sites,
+                               [&](const auto& site) { return site.second.contains(address); });
+  };
+  for (const auto& [address, loss] : lost_.update(view, now.mono))
+    if (on_a_bridge(address)) ctx_.out.lost[address] = loss;
+  losses_due_ = lost_.next_deadline();
+  for (const Ipv4 address : lost_.to_ping())
+    if (on_a_bridge(address)) paths.containers.insert(address);
   if (paths == paths_told_) return;
   paths_told_ = paths;
   ctx_.out.paths = std::move(paths);
 }
 
 bool TrafficPlanner::expire(Now now) {
-  if (now.mono < grown_at_) return false;
-  grown_at_ = kNever;
+  if (now.mono < next_deadline()) return false;
+  grown_at_ = losses_due_ = kNever;
   return true;
 }
 

@@ -1,10 +1,12 @@
 #pragma once
 
+#include <algorithm>
 #include <chrono>
 #include <optional>
 
 #include "node/context.h"
 #include "node/networks/host_networks.h"
+#include "overlay/plan/lost_containers.h"
 #include "overlay/plan/overlay_view.h"
 
 namespace kith {
@@ -19,13 +21,13 @@ class TrafficPlanner {
   TrafficPlanner(Context& ctx, const HostNetworks& host, const HostOverlay& told)
       : ctx_(ctx), host_(host), overlay_told_(told) {}
 
-  void look_at_paths(const OverlayView& view);
+  void look_at_paths(const OverlayView& view, Now now);
   void look_at_traffic(const OverlayView& view, Now now);
   /// The driver has had rules since this start.
   [[nodiscard]] bool told() const { return traffic_told_.has_value(); }
   /// True once when `next_deadline` has come: the rules may be outdated.
   bool expire(Now now);
-  [[nodiscard]] Instant next_deadline() const { return grown_at_; }
+  [[nodiscard]] Instant next_deadline() const { return std::min(grown_at_, losses_due_); }
 
  private:
   Context& ctx_;
@@ -35,6 +37,8 @@ class TrafficPlanner {
   std::optional<Ruleset> traffic_told_;
   Instant grown_at_ = kNever;  ///< when the next task is young no more
   PathPlan paths_told_;
+  LostContainers lost_;
+  Instant losses_due_ = kNever;
 };
 
 }  // namespace kith

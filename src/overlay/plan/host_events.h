@@ -66,9 +66,18 @@ struct AddressesLead {
 struct Reachability {
   std::set<NodeId> silent;   ///< live hosts that this host's packets do not reach
   std::set<Ipv4> answering;  ///< containers that answer, though their agent does not vouch for them
+  std::set<Ipv4> unanswered = {};  ///< such containers that have missed several pings in a row
 
   bool operator==(const Reachability&) const = default;
 };
+
+/// What has become of the address of a container that is gone.
+enum class Loss : uint8_t {
+  kVacant,      ///< nothing answers there
+  kReused,      ///< something on another host does, whose own connections must stay
+  kReusedHere,  ///< the same on this host
+};
+using LostAddresses = std::map<Ipv4, Loss>;
 
 /// This host on its LANs. Of a floating address the driver gives the term 1 if it holds it.
 struct LanFacts {

@@ -46,6 +46,7 @@ std::shared_ptr<const HostRecords> host_records(HostRecords::Tasks tasks,
     out->healthy_since.push_back(since);
     Attached one;
     one.service = stable_hash(task->service_id);
+    one.container = stable_hash(task->id);
     one.running = task->state == TaskState::kRunning;
     one.healthy = since != kNever;
     one.checked = task->health != Health::kNone;
@@ -57,6 +58,7 @@ std::shared_ptr<const HostRecords> host_records(HostRecords::Tasks tasks,
   }
   for (const auto& container : out->containers) {
     Attached one;
+    one.container = stable_hash(container->id);
     one.running = container->running;
     attach(container->attachments, one, *out);
   }

@@ -17,8 +17,9 @@ namespace kith {
 /// One container on one overlay network: what packets need of its record, which is thousands of
 /// times a change, and so without a string.
 struct Attached {
-  uint64_t network = 0;  ///< stable_hash of its id
-  uint64_t service = 0;  ///< likewise; 0: of none
+  uint64_t network = 0;    ///< stable_hash of its id
+  uint64_t service = 0;    ///< likewise; 0: of none
+  uint64_t container = 0;  ///< likewise, of the task or the standalone container
   Ipv4 address;
   Mac mac;
   bool running = false;

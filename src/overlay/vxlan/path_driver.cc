@@ -102,7 +102,7 @@ void PathDriver::read_pings() {
 }
 
 void PathDriver::report() {
-  Reachability found{{}, containers_.answering()};
+  Reachability found{{}, containers_.answering(), containers_.silent()};
   for (const Ipv4 bridge : hosts_.silent()) found.silent.insert(peers_.at(bridge).node);
   if (found == reported_) return;
   // A path that has recovered must not be shown as faulty until its next round.
