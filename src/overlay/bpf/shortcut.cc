@@ -1,6 +1,7 @@
 #include "overlay/bpf/shortcut.h"
 
 #include <net/if.h>
+#include <netinet/in.h>
 
 #include <linux/bpf.h>
 #include <linux/rtnetlink.h>
@@ -48,6 +49,28 @@ std::chrono::nanoseconds monotonic_clock() {
   return std::chrono::seconds(now.tv_sec) + std::chrono::nanoseconds(now.tv_nsec);
 }
 
+/// 0: there is none.
+uint32_t attached_program(NetlinkSocket& socket, const std::vector<BridgePort>& ports) {
+  uint32_t id = 0;
+  for (const BridgePort& port : ports)
+    if (id == 0) id = BpfHook(socket, port.index, BpfSide::kIn).program_id();
+  return id;
+}
+
+Result<std::vector<ShortcutEntry>> read_shortcuts(const BpfObject& map) {
+  Bytes keys;
+  Bytes values;
+  if (auto read = map.read(sizeof(shortcut_key), sizeof(shortcut_value), keys, values); !read)
+    return fail(read.error());
+  std::vector<ShortcutEntry> all(keys.size() / sizeof(shortcut_key));
+  for (size_t number = 0; number < all.size(); ++number) {
+    std::memcpy(&all[number].key, &keys[number * sizeof(shortcut_key)], sizeof(shortcut_key));
+    std::memcpy(&all[number].value, &values[number * sizeof(shortcut_value)],
+                sizeof(shortcut_value));
+  }
+  return all;
+}
+
 }  // namespace
 
 Status Shortcut::open(const std::vector<std::string>& bridges) {
@@ -93,14 +116,36 @@ Status Shortcut::close() {
               std::strerror(error));
 }
 
+Result<std::vector<TranslatedTcp>> Shortcut::connections_to(const std::set<Ipv4>& peers,
+                                                            const std::set<Ipv4>& forget) {
+  auto socket = NetlinkSocket::open(NETLINK_ROUTE);
+  if (!socket) return fail(socket.error());
+  const auto ports = bridge_ports(*socket);
+  if (!ports) return fail(ports.error());
+  std::vector<TranslatedTcp> out;
+  const uint32_t id = attached_program(*socket, *ports);
+  if (id == 0) return out;
+  const auto map = BpfObject::map_of(BpfObject::program(id), kConnections);
+  if (!map) return fail(map.error());
+  const auto all = read_shortcuts(*map);
+  if (!all) return fail(all.error());
+  for (const auto& [key, value] : *all) {
+    const Ipv4 own{ntohl(key.own)};
+    const Ipv4 peer{ntohl(key.way == SHORTCUT_OUT ? value.peer : key.peer)};
+    if (key.way == SHORTCUT_OUT && peers.contains(peer))
+      out.push_back({{own, {ntohl(key.peer)}, ntohs(key.own_port), ntohs(key.peer_port)},
+                     {own, peer, ntohs(value.own_port), ntohs(key.peer_port)}});
+    if (forget.contains(peer)) (void)map->erase(bytes_of(key));
+  }
+  return out;
+}
+
 /// Connections that another agent's programs know go on.
 Result<Shortcut::Programs> Shortcut::load(NetlinkSocket& socket,
                                           const std::vector<BridgePort>& ports) {
   // Without this each agent would put its own beside those of the one before.
   if (auto may = BpfObject::may_find(); !may) return fail(may.error());
-  uint32_t id = 0;
-  for (const BridgePort& port : ports)
-    if (id == 0) id = BpfHook(socket, port.index, BpfSide::kIn).program_id();
+  const uint32_t id = attached_program(socket, ports);
   const BpfObject before = id == 0 ? BpfObject::none() : BpfObject::program(id);
   const auto map = [&](const BpfMapShape& shape) -> Result<BpfObject> {
     if (id != 0) {
@@ -151,17 +196,10 @@ Status Shortcut::attach(NetlinkSocket& socket, const BridgePort& port) const {
 
 /// Forgets those that are over, and has the others go by the tunnel that is there now.
 Status Shortcut::look_after_connections(const std::vector<BridgePort>& ports) const {
-  Bytes keys;
-  Bytes values;
   const auto& map = programs_->connections;
-  if (auto read = map.read(sizeof(shortcut_key), sizeof(shortcut_value), keys, values); !read)
-    return read;
-  std::vector<ShortcutEntry> all(keys.size() / sizeof(shortcut_key));
-  for (size_t number = 0; number < all.size(); ++number) {
-    std::memcpy(&all[number].key, &keys[number * sizeof(shortcut_key)], sizeof(shortcut_key));
-    std::memcpy(&all[number].value, &values[number * sizeof(shortcut_value)],
-                sizeof(shortcut_value));
-  }
+  auto read = read_shortcuts(map);
+  if (!read) return fail(read.error());
+  std::vector<ShortcutEntry>& all = *read;
   std::set<uint32_t> devices;
   std::map<int, uint32_t> tunnels;  // by bridge
   for (const BridgePort& port : ports) {

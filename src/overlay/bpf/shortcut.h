@@ -2,6 +2,7 @@
 
 #include <cstdint>
 #include <optional>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -9,6 +10,7 @@
 #include "overlay/bpf/bpf.h"
 #include "overlay/netlink/bridge_settings.h"
 #include "overlay/netlink/netlink_socket.h"
+#include "overlay/reset/tcp_ends.h"
 
 namespace kith {
 
@@ -24,6 +26,10 @@ class Shortcut {
   /// All packets go the long way from now on. Of the connections that knew the short one, those to
   /// a service with several replicas may end: the host has forgotten where it led them.
   [[nodiscard]] static Status close();
+  /// The connections on the fast path that lead to one of `peers`. Those to one of `forget` are
+  /// taken off it.
+  [[nodiscard]] static Result<std::vector<TranslatedTcp>> connections_to(
+      const std::set<Ipv4>& peers, const std::set<Ipv4>& forget);
 
  private:
   struct Programs {

@@ -4,6 +4,7 @@
 #include <netinet/in.h>
 
 #include <linux/netfilter/nf_conntrack_common.h>
+#include <linux/netfilter/nf_conntrack_tcp.h>
 #include <linux/netfilter/nfnetlink.h>
 #include <linux/netfilter/nfnetlink_conntrack.h>
 #include <linux/netlink.h>
@@ -69,6 +70,44 @@ bool is_left_behind(ByteView connection, const NewlyLed& led) {
          });
 }
 
+NetlinkBytes deletion_of(ByteView connection) {
+  NetlinkBytes one = request(IPCTNL_MSG_CT_DELETE);
+  one.attribute(CTA_TUPLE_ORIG | NLA_F_NESTED, find_attribute(connection, CTA_TUPLE_ORIG));
+  one.attribute(CTA_ID, find_attribute(connection, CTA_ID));  // not another that took its place
+  return one;
+}
+
+Status send_deletions(NetlinkSocket& socket, std::vector<NetlinkBytes> deletions) {
+  for (const auto& [place, error] : socket.ask_all(std::move(deletions)))
+    if (error != ENOENT)  // it ended by itself meanwhile
+      return fail("connections: " + socket.describe(error));
+  return {};
+}
+
+/// `own` is the tuple's source.
+TcpEnds ends_of_tuple(ByteView tuple) {
+  const ByteView addresses = find_attribute(tuple, CTA_TUPLE_IP);
+  const auto port = [&](uint16_t type) {
+    const ByteView value = find_attribute(find_attribute(tuple, CTA_TUPLE_PROTO), type);
+    return static_cast<uint16_t>(value.size() < 2 ? 0 : value[0] << 8 | value[1]);
+  };
+  return {{big_endian_at(find_attribute(addresses, CTA_IP_V4_SRC))},
+          {big_endian_at(find_attribute(addresses, CTA_IP_V4_DST))},
+          port(CTA_PROTO_SRC_PORT),
+          port(CTA_PROTO_DST_PORT)};
+}
+
+/// TCP that is open, or that only the client has closed.
+bool client_waits(ByteView connection) {
+  const ByteView tcp = find_attribute(find_attribute(connection, CTA_PROTOINFO), CTA_PROTOINFO_TCP);
+  const ByteView state = find_attribute(tcp, CTA_PROTOINFO_TCP_STATE);
+  const ByteView client = find_attribute(tcp, CTA_PROTOINFO_TCP_FLAGS_ORIGINAL);
+  if (state.empty() || client.empty()) return false;
+  if (state[0] == TCP_CONNTRACK_FIN_WAIT || state[0] == TCP_CONNTRACK_CLOSE_WAIT)
+    return (client[0] & IP_CT_TCP_FLAG_CLOSE_INIT) != 0;
+  return state[0] == TCP_CONNTRACK_ESTABLISHED;
+}
+
 }  // namespace
 
 void keep_half_closed_connections() {
@@ -89,18 +128,40 @@ Result<size_t> forget_connections(const std::set<Ipv4>& gone, const NewlyLed& le
     if (message.size() < kFixed) return;
     const ByteView connection = message.subspan(kFixed);
     if (!is_forgotten(connection, gone, doubted) && !is_left_behind(connection, led)) return;
-    NetlinkBytes one = request(IPCTNL_MSG_CT_DELETE);
-    one.attribute(CTA_TUPLE_ORIG | NLA_F_NESTED, find_attribute(connection, CTA_TUPLE_ORIG));
-    one.attribute(CTA_ID, find_attribute(connection, CTA_ID));  // not another that took its place
-    deletions.push_back(std::move(one));
+    deletions.push_back(deletion_of(connection));
   };
   if (auto listed = socket->scan(request(IPCTNL_MSG_CT_GET), list); !listed)
     return fail(listed.error());
   const size_t count = deletions.size();
-  for (const auto& [place, error] : socket->ask_all(std::move(deletions)))
-    if (error != ENOENT)  // it ended by itself meanwhile
-      return fail("connections: " + socket->describe(error));
+  if (auto sent = send_deletions(*socket, std::move(deletions)); !sent) return fail(sent.error());
   return count;
+}
+
+Result<std::vector<TrackedTcp>> tracked_connections_to(const std::set<Ipv4>& backends) {
+  auto socket = NetlinkSocket::open(NETLINK_NETFILTER);
+  if (!socket) return fail(socket.error());
+  std::vector<TrackedTcp> out;
+  const auto list = [&](const nlmsghdr&, ByteView message) {
+    if (message.size() < kFixed) return;
+    const ByteView connection = message.subspan(kFixed);
+    const TcpEnds reply = ends_of_tuple(find_attribute(connection, CTA_TUPLE_REPLY));
+    if (!backends.contains(reply.own) || !client_waits(connection)) return;
+    out.push_back({{ends_of_tuple(find_attribute(connection, CTA_TUPLE_ORIG)),
+                    {reply.peer, reply.own, reply.peer_port, reply.own_port}},
+                   Bytes(connection.begin(), connection.end())});
+  };
+  if (auto listed = socket->scan(request(IPCTNL_MSG_CT_GET), list); !listed)
+    return fail(listed.error());
+  return out;
+}
+
+Status forget_tracked(const std::vector<TrackedTcp>& connections) {
+  if (connections.empty()) return {};
+  auto socket = NetlinkSocket::open(NETLINK_NETFILTER);
+  if (!socket) return fail(socket.error());
+  std::vector<NetlinkBytes> deletions;
+  for (const TrackedTcp& one : connections) deletions.push_back(deletion_of(one.entry));
+  return send_deletions(*socket, std::move(deletions));
 }
 
 }  // namespace kith

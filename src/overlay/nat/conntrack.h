@@ -4,9 +4,11 @@
 #include <set>
 #include <vector>
 
+#include "base/bytes.h"
 #include "base/ipv4.h"
 #include "base/result.h"
 #include "overlay/plan/nft_ruleset.h"
+#include "overlay/reset/tcp_ends.h"
 
 namespace kith {
 
@@ -30,5 +32,15 @@ void keep_half_closed_connections();
 [[nodiscard]] Result<size_t> forget_connections(const std::set<Ipv4>& gone,
                                                 const NewlyLed& led = {},
                                                 const std::vector<Ipv4>& doubted = {});
+
+struct TrackedTcp {
+  TranslatedTcp ends;
+  Bytes entry;  ///< as the kernel listed it
+};
+
+/// The TCP connections whose client still expects data from one of `backends`.
+[[nodiscard]] Result<std::vector<TrackedTcp>> tracked_connections_to(
+    const std::set<Ipv4>& backends);
+[[nodiscard]] Status forget_tracked(const std::vector<TrackedTcp>& connections);
 
 }  // namespace kith
