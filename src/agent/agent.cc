@@ -22,6 +22,7 @@
 #include "dashboard/dashboard.h"
 #include "engine/docker/task_files.h"
 #include "membership/knobs.h"
+#include "overlay/reset/reset_driver.h"
 
 namespace kith {
 namespace {
@@ -51,6 +52,13 @@ SwimConfig swim_config(const Config& config) {
     if (const auto at = config.gossip.knobs.find(knob.name); at != config.gossip.knobs.end())
       knob.set(swim, at->second);
   return swim;
+}
+
+void log_resets(const Result<size_t>& count) {
+  if (!count)
+    log_line(LogLevel::kError, "connections to a lost task may hang: " + count.error().message);
+  else if (*count != 0)
+    log_line(LogLevel::kInfo, "connections to lost tasks were reset: " + std::to_string(*count));
 }
 
 }  // namespace
@@ -230,6 +238,7 @@ Status Agent::start() {
     soon();
   };
   paths_ = std::make_unique<PathDriver>(loop_, Rng(draw()), tell_node);
+  resets_ = std::make_unique<ResetDriver>(loop_, log_resets);
 
   ApiConfig api;
   api.socket = config_.api.socket;
@@ -463,6 +472,7 @@ void Agent::carry_out() {
   if (effects.names) others_known_ = effects.names->known;
   if (cluster_socket_) cluster_socket_->records_at({node_->observed().root(), others_known_});
   if (traffic_ && effects.traffic && !stopping_) traffic_->want(std::move(*effects.traffic));
+  resets_->reset(effects.lost);
   for (const ClusterEvent& event : effects.events) publish(event);
   for (EditDone& done : effects.edits) {
     const auto at = waiting_edits_.find(done.edit);

@@ -33,6 +33,7 @@ class AgentCopies;
 class AgentLan;
 class AgentMesh;
 class AgentNames;
+class ResetDriver;
 class ClusterSocket;
 class Dashboard;
 
@@ -210,6 +211,7 @@ class Agent final : public Cluster {
   std::unique_ptr<AgentMesh> mesh_;
   std::unique_ptr<TrafficDriver> traffic_;
   std::unique_ptr<PathDriver> paths_;
+  std::unique_ptr<ResetDriver> resets_;
   std::unique_ptr<ApiServer> api_;
   std::unique_ptr<Dashboard> dashboard_;
   std::unique_ptr<ClusterSocket> cluster_socket_;  ///< null on a witness

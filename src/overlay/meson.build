@@ -60,7 +60,8 @@ overlay_dns = declare_dependency(link_with: overlay_dns_lib, include_directories
 
 # What meets the LAN, or the inside of a container, instead of an overlay network.
 overlay_edge_lib = static_library('overlay_edge',
-  files('dns/dns_relay.cc', 'lan/floating_driver.cc', 'lan/lan_links.cc', 'lan/lan_networks.cc', 'proxy/ipv6_proxy.cc'),
+  files('dns/dns_relay.cc', 'lan/floating_driver.cc', 'lan/lan_links.cc', 'lan/lan_networks.cc', 'proxy/ipv6_proxy.cc',
+        'reset/container_namespaces.cc', 'reset/reset_driver.cc', 'reset/tcp_resetter.cc', 'reset/tcp_sockets.cc'),
   include_directories: inc, implicit_include_directories: false, override_options: small + unoptimized + unity,
   cpp_pch: json_pch, dependencies: [base, io, json])
 overlay_edge = declare_dependency(link_with: overlay_edge_lib, include_directories: inc,

@@ -93,6 +93,22 @@ int NetlinkSocket::ask(NetlinkBytes request) {
   return refused.empty() ? 0 : refused.front().second;
 }
 
+Result<Bytes> NetlinkSocket::get(NetlinkBytes request) {
+  request.number(0, ++sequence_);
+  const Bytes bytes = request.finish();
+  if (send(fd_, bytes.data(), bytes.size(), 0) < 0) return failure(errno);
+  std::vector<uint8_t> buffer;
+  Result<Bytes> answer = failure(EBADMSG);
+  const int failed = receive(fd_, buffer, [&](const nlmsghdr& header, ByteView rest) {
+    if (header.nlmsg_type == NLMSG_ERROR)
+      answer = failure(take_error(header, rest));
+    else if (header.nlmsg_seq == sequence_)
+      answer = Bytes(rest.begin(), rest.end());
+  });
+  if (failed != 0) return failure(failed);
+  return answer;
+}
+
 // The kernel answers what it refuses, and the last of a batch in any case.
 std::vector<std::pair<size_t, int>> NetlinkSocket::ask_all(std::vector<NetlinkBytes> requests) {
   reasons_.clear();

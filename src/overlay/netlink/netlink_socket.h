@@ -28,6 +28,8 @@ class NetlinkSocket {
   // Requests of one message each. What the kernel refuses comes as its errno.
   /// 0: done.
   [[nodiscard]] int ask(NetlinkBytes request);
+  /// For a request that one message answers: what follows its header.
+  [[nodiscard]] Result<Bytes> get(NetlinkBytes request);
   /// Those that were refused, by their place in `requests`.
   [[nodiscard]] std::vector<std::pair<size_t, int>> ask_all(std::vector<NetlinkBytes> requests);
   /// Each message of the answer: its header, and what comes after it.
