@@ -96,3 +96,23 @@ def macvlan_works_with_config_from(lab):
     h2.kith_docker("service", "rm", "web")
     wait_for(lambda: h2.kith_docker("network", "rm", "lan"), 20, "the network is removed")
     wait_for(lambda: all("macvlan" not in host.docker("network", "ls") for host in lab), 20, "Docker's networks go with it")
+
+
+@case(hosts=1, patient=True)
+def a_recreated_service_keeps_its_virtual_ip(lab):
+    (host,) = lab
+    host.kith_docker("network", "create", "-d", "overlay", "--subnet", "172.30.5.0/24", "app")
+
+    def created(names):
+        for name in names:
+            create(host, name, 0, options=("--network", "app"))
+        found = {name: host.kith.get(f"/services/{name}")["Endpoint"]["VirtualIPs"][0]["Addr"] for name in names}
+        host.kith_docker("service", "rm", *names)
+        return found
+
+    names = [f"web{number}" for number in range(10)]  # of 13 addresses, so that some names clash
+    first = created(names)
+    assert created(["other", *reversed(names)]).items() > first.items()
+    host.stop_agent()
+    host.start_agent()
+    assert created(names) == first

@@ -151,3 +151,16 @@ TEST_CASE("address plan: a pool that is used up names the keys to change") {
   CHECK(none.error().message.find("overlay.pool 10.192.0.0/15") != std::string::npos);
   CHECK(none.error().message.find("overlay.network_prefix") != std::string::npos);
 }
+
+TEST_CASE("addresses: a name gets its former virtual IP if that is free, and others avoid it") {
+  const auto address = [](const Services& services, const FormerAddresses& former) {
+    return free_service_address(network(), services, "web", former).value();
+  };
+  const Ipv4 by_name = address({}, {});
+  const Ipv4 earlier = *Ipv4::parse("10.192.255.7");
+  REQUIRE(by_name != earlier);
+  const FormerAddresses own = {{"web", {{"net1", earlier}}}};
+  CHECK(address({}, own) == earlier);
+  CHECK(address({{"db", service("db", 1, "10.192.255.7")}}, own) == by_name);
+  CHECK(address({}, {{"db", {{"net1", by_name}}}}) != by_name);
+}

@@ -56,26 +56,6 @@ Drafted drafted(const ServiceDoc& doc, Drafted out = {}) {
   return out;
 }
 
-/// Those that are to be had are as they were.
-void wish_addresses(ServiceDoc& doc, const Catalog& catalog) {
-  Services services = catalog.services();
-  services[doc.name] = std::make_shared<const ServiceDoc>(doc);
-  doc.addresses.clear();
-  for (const NetworkRef& ref : doc.spec.networks) {
-    const auto network = network_by_id(catalog.networks(), ref.target);
-    if (!network) continue;
-    const auto addresses = service_addresses(*network, services);
-    if (const auto at = addresses.find(doc.id); at != addresses.end())
-      doc.addresses[network->id] = at->second;
-  }
-}
-
-Status give_addresses(ServiceDoc& doc, const ServiceDoc* before, const Catalog& catalog) {
-  if (auto usable = check_addresses(doc, before, catalog); !usable) return usable;
-  wish_addresses(doc, catalog);
-  return assign_lan_addresses(doc, before, catalog);
-}
-
 Status check_networks(const ServiceSpec& spec, const Catalog& catalog) {
   for (const NetworkRef& ref : spec.networks)
     if (is_docker_id(ref.target) && !network_by_id(catalog.networks(), ref.target))
@@ -133,7 +113,8 @@ Result<Drafted> make(const CreateService& edit, const Catalog& catalog, const Do
     if (host.voters == 0) return fail(ErrorCode::kInvalid, host.no_voters);
     doc.voters = host.voters;
   }
-  if (auto given = give_addresses(doc, nullptr, catalog); !given) return fail(given.error());
+  if (auto given = give_addresses(doc, nullptr, catalog, host.former); !given)
+    return fail(given.error());
   if (auto fits = note_storage(doc, nullptr, host.self); !fits) return fail(fits.error());
   settle_homes(doc, catalog, work, host.planned);
   return drafted(doc);
@@ -174,7 +155,8 @@ Result<Drafted> make(const UpdateService& edit, const Catalog& catalog, const Do
   const Status settled = rolling.settle(*old, edit.rollback, doc, out);
   if (!settled) return fail(settled.error());
   if (auto known = check_networks(doc.spec, catalog); !known) return fail(known.error());
-  if (auto given = give_addresses(doc, old.get(), catalog); !given) return fail(given.error());
+  if (auto given = give_addresses(doc, old.get(), catalog, host.former); !given)
+    return fail(given.error());
   if (auto fits = note_storage(doc, old.get(), host.self); !fits) return fail(fits.error());
   if (old->spec.failover != Failover::kPinned && doc.spec.failover == Failover::kPinned) {
     doc.homes.clear();  // it has lived elsewhere since

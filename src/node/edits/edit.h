@@ -175,6 +175,7 @@ struct Drafting {
   bool containers_known = true;
   /// The homes that the last preview of each service has shown to the user.
   const PlannedHomes* planned = nullptr;
+  const FormerAddresses* former = nullptr;
 };
 
 /// Checks an edit of one document against what is known and drafts its document. Writes nothing.

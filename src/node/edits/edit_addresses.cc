@@ -161,6 +161,21 @@ Status assign_on_lan(ServiceDoc& service, const ServiceDoc* before, const Networ
   return {};
 }
 
+/// Those that the service has stay.
+void assign_virtual_ips(ServiceDoc& service, const Catalog& catalog,
+                        const FormerAddresses& former) {
+  for (const NetworkRef& ref : service.spec.networks) {
+    const auto network = network_by_id(catalog.networks(), ref.target);
+    if (!network || !has_address_in(service.spec, network->id)) continue;
+    const auto present = service_addresses(*network, catalog.services());
+    if (const auto own = present.find(service.id); own != present.end())
+      service.addresses[network->id] = own->second;
+    else if (const auto free =
+                 free_service_address(*network, catalog.services(), service.name, former))
+      service.addresses[network->id] = *free;
+  }
+}
+
 /// The subnet that the hosts have on this interface.
 Result<Ipv4Prefix> subnet_on_device(const std::string& device, const Catalog& catalog) {
   for (const NodeInfo* info : member_infos(catalog))
@@ -236,6 +251,16 @@ Status assign_lan_addresses(ServiceDoc& service, const ServiceDoc* before, const
         lan && ref.address.none() && assigns_addresses(*lan))
       if (auto given = assign_on_lan(service, before, *lan, catalog); !given) return given;
   return {};
+}
+
+Status give_addresses(ServiceDoc& service, const ServiceDoc* before, const Catalog& catalog,
+                      const FormerAddresses* former) {
+  static const FormerAddresses kNone;
+  if (former == nullptr) former = &kNone;
+  if (auto usable = check_addresses(service, before, catalog); !usable) return usable;
+  service.addresses.clear();
+  assign_virtual_ips(service, catalog, *former);
+  return assign_lan_addresses(service, before, catalog);
 }
 
 Result<NetworkDoc> lan_network(const NewNetwork& asked, const Catalog& catalog, WallTime now) {

@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "node/store/catalog.h"
+#include "overlay/plan/address_plan.h"
 
 namespace kith {
 
@@ -17,6 +18,10 @@ namespace kith {
 /// Gives each replica an address on the cluster's LAN networks. Those of `before` stay.
 [[nodiscard]] Status assign_lan_addresses(ServiceDoc& service, const ServiceDoc* before,
                                           const Catalog& catalog);
+
+/// Both of the above, and its virtual IPs. `former` may be null.
+[[nodiscard]] Status give_addresses(ServiceDoc& service, const ServiceDoc* before,
+                                    const Catalog& catalog, const FormerAddresses* former);
 
 /// Fails if the address is reserved for a service other than `service`.
 [[nodiscard]] Status check_reserved_for(const Catalog& catalog, const std::string& network,

@@ -60,11 +60,19 @@ NetworkController::NetworkController(Context& ctx, LocalTasks& tasks)
       overlay_feed_(ctx_.self(), {ctx_.setup.name, ctx_.setup.address.host, {}, Liveness::kAlive}),
       floating_(ctx) {}
 
-void NetworkController::document_changed(const std::string& key, const ServiceDoc*, Now) {
+void NetworkController::document_changed(const std::string& key, const ServiceDoc* before, Now) {
+  if (before != nullptr && !ctx_.catalog.services().contains(before->name))
+    remember_addresses(*before);
   addresses_.document_changed(key);
   if (!key.starts_with(kNetworkPrefix)) return;
   lans_dirty_ = true;
   name_the_adopted();
+}
+
+void NetworkController::remember_addresses(const ServiceDoc& removed) {
+  std::erase_if(former_, [&](const auto& one) { return one.first == removed.name; });
+  if (former_.size() == kMaxFormerServices) former_.erase(former_.begin());
+  former_.emplace_back(removed.name, removed.addresses);
 }
 
 void NetworkController::before_pass(Now now) {
@@ -92,6 +100,7 @@ void NetworkController::describe(NodeInfo& info) {
 }
 
 void NetworkController::describe_drafting(Drafting& host) const {
+  host.former = &former_;
   host.containers_known = !ctx_.setup.has_engine || host_.containers_listed;
 }
 

@@ -45,6 +45,7 @@ class NetworkController final : public Controller {
  private:
   void name_attachments(std::vector<Attachment>& attachments, const std::string& service) const;
   void name_the_adopted();
+  void remember_addresses(const ServiceDoc& removed);
   void keep_names(ContainerRecord& record) const;
   void publish_containers(Now now);
   [[nodiscard]] bool prepare_networks(Now now);
@@ -61,6 +62,7 @@ class NetworkController final : public Controller {
   NameService names_;
   OverlayFeed overlay_feed_;
   FloatingAddresses floating_;
+  FormerAddresses former_;
   bool lans_dirty_ = true;
   std::optional<std::vector<LanNetwork>> lans_told_;
   std::vector<ContainerInfo> unnamed_;  ///< as the engine listed them: on networks not known here

@@ -156,6 +156,28 @@ std::map<std::string, Ipv4> service_addresses(const NetworkDoc& network, const S
   return out;
 }
 
+std::optional<Ipv4> free_service_address(const NetworkDoc& network, const Services& services,
+                                         const std::string& name, const FormerAddresses& former) {
+  const AddressRange range = service_range(network);
+  std::set<Ipv4> taken;
+  for (const auto& [id, address] : service_addresses(network, services)) taken.insert(address);
+  std::set<Ipv4> vacated;
+  for (const auto& [service, addresses] : former) {
+    const auto at = addresses.find(network.id);
+    if (at == addresses.end() || !range.contains(at->second) || taken.contains(at->second))
+      continue;
+    if (service == name) return at->second;
+    vacated.insert(at->second);
+  }
+  for (uint32_t i = 0; i < range.count; ++i) {
+    const Ipv4 address{range.first.value +
+                       static_cast<uint32_t>((hash_of(name) + i) % range.count)};
+    if (!taken.contains(address) && !vacated.contains(address)) return address;
+  }
+  if (vacated.empty()) return std::nullopt;
+  return *vacated.begin();
+}
+
 std::vector<TakenPrefix> taken_prefixes(const Networks& networks,
                                         std::span<const NodeInfo* const> members) {
   std::vector<TakenPrefix> out;

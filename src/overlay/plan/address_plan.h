@@ -85,6 +85,18 @@ using Services = std::map<std::string, std::shared_ptr<const ServiceDoc>>;  ///<
 [[nodiscard]] std::map<std::string, Ipv4> service_addresses(const NetworkDoc& network,
                                                             const Services& services);
 
+/// The ServiceDoc::addresses of services that were removed, by name, oldest first.
+using FormerAddresses = std::vector<std::pair<std::string, std::map<std::string, Ipv4>>>;
+constexpr size_t kMaxFormerServices = 256;
+
+/// The virtual IP that a service should wish for when it joins the network: the one that its name
+/// had before, or else one that follows from its name. Proxies may still use the address of another
+/// removed service, so such a one comes last. Nothing: all are taken.
+[[nodiscard]] std::optional<Ipv4> free_service_address(const NetworkDoc& network,
+                                                       const Services& services,
+                                                       const std::string& name,
+                                                       const FormerAddresses& former);
+
 /// Something that no subnet may overlap, and what to call it: `route 10.0.0.0/24 (eth0) of node
 /// n1`.
 struct TakenPrefix {
