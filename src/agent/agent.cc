@@ -95,6 +95,8 @@ Agent::Agent(Loop& loop, const Config& config, std::string name, std::string add
                       heap_.trim_if_wasteful();
                     }),
       evidence_(address_evidence(address_, config.join)),
+      device_(interface_with(address_)),
+      address_gone_(device_.empty()),
       resolver_(loop) {}
 
 Agent::~Agent() {
@@ -112,7 +114,7 @@ Agent::~Agent() {
 }
 
 Result<std::unique_ptr<Agent>> Agent::open(Loop& loop, const Config& config) {
-  auto address = choose_address(config.node.address, config.join);
+  auto address = starting_address(config.node.address, config.join, load_address(config.data_dir));
   if (!address) return fail(config.file + ": " + address.error().message);
   const std::string name = config.node.name == "auto" ? host_name() : config.node.name;
   std::unique_ptr<Agent> agent(new Agent(loop, config, name, *address));
@@ -166,6 +168,7 @@ Result<NodeSetup> Agent::set_up() {
     epoch = std::strtoull(std::string(as_text(at->second)).c_str(), nullptr, 10) + 1;
   epoch = std::max(epoch, load_epoch(config_.data_dir) + 1);
   if (auto kept = save_epoch(config_.data_dir, epoch); !kept) return fail(kept.error());
+  if (auto kept = save_address(config_.data_dir, address_); !kept) return fail(kept.error());
   StoreBatch batch;
   const std::string text = std::to_string(epoch);
   batch.meta["epoch"] = Bytes(text.begin(), text.end());
@@ -213,10 +216,15 @@ Status Agent::start() {
     node_->stream_from(number, std::move(source));
     soon();
   };
-  auto udp = UdpSocket::open(loop_, setup->address, on_datagram);
+  // The host may not have the address yet.
+  auto udp_port = BoundSocket::bind(setup->address, false);
+  if (!udp_port) return fail(udp_port.error());
+  auto tcp_port = BoundSocket::bind(setup->address, true);
+  if (!tcp_port) return fail(tcp_port.error());
+  auto udp = UdpSocket::adopt(loop_, udp_port->release(), on_datagram);
   if (!udp) return fail(udp.error());
   udp_.emplace(std::move(*udp));
-  auto listener = Listener::open(loop_, StreamAddress::at(setup->address), {}, on_stream);
+  auto listener = Listener::adopt(loop_, tcp_port->release(), on_stream);
   if (!listener) return fail(listener.error());
   listener_.emplace(std::move(*listener));
 
@@ -249,6 +257,7 @@ Status Agent::start() {
     auto endpoint = parse_host_port(config_.api.listen, 0);
     if (!endpoint) return fail(endpoint.error());
     api.listen = *endpoint;
+    api.listen_ahead = address_gone_;
   }
   auto server = ApiServer::open(loop_, *this, api);
   if (!server) return fail(server.error());
@@ -392,8 +401,10 @@ std::string Agent::run() {
     });
     docker_->start();
   }
-  for (const HostAddress& one : host_addresses())
-    if (one.address == address_) device_ = one.interface;
+  if (address_gone_)
+    log_line(LogLevel::kWarn,
+             "this host does not have its address " + address_ +
+                 " yet. Local services start, and it joins the cluster once it has an address");
   housekeeping_.start_repeating(kHousekeeping);
   soon();
   loop_.run();
@@ -517,14 +528,14 @@ void Agent::finish() {
 
 /// Another lease of DHCP's, say: nobody reaches this host any more, and its sockets stay bound.
 void Agent::look_at_address() {
-  const std::vector<HostAddress> all = host_addresses();
-  const bool gone = std::ranges::find(all, address_, &HostAddress::address) == all.end();
+  const std::string device = interface_with(address_);
+  const bool gone = device.empty();
+  if (!gone) device_ = device;
   const bool for_long = std::exchange(address_gone_, gone) && gone;  // not for a moment only
-  if (!for_long || stopping_ || device_.empty()) return;
+  if (!for_long || stopping_) return;
   const auto now = choose_address(config_.node.address, config_.join);
   if (!now || !can_replace(*now, address_)) return;
-  const bool same_device = std::ranges::any_of(
-      all, [&](const HostAddress& one) { return one.address == *now && one.interface == device_; });
+  const bool same_device = device_.empty() || interface_with(*now) == device_;
   // Another device will do if it is on the network of the cluster, as after a move to a bridge.
   std::vector<std::string> known = config_.join;
   for (const NodeEntry& node : nodes()) known.push_back(node.address.host);

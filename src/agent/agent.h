@@ -190,8 +190,8 @@ class Agent final : public Cluster {
   HeapTrimmer heap_;
   HostChecks host_checks_;
   AddressEvidence evidence_ = AddressEvidence::kNone;  ///< the best that `address_` has had
-  std::string device_;                                 ///< that has `address_`
-  bool address_gone_ = false;                          ///< at the last look
+  std::string device_;         ///< that last had `address_`; empty: none since the start
+  bool address_gone_ = false;  ///< at the last look
   bool address_changed_ = false;
   Resolver resolver_;
   std::optional<UdpSocket> udp_;

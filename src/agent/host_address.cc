@@ -184,4 +184,20 @@ Result<std::string> choose_address(const std::string& wanted,
   return fail("node.address: " + wanted + " is not on this host; it has " + listing(all));
 }
 
+Result<std::string> starting_address(const std::string& wanted,
+                                     const std::vector<std::string>& join,
+                                     const std::string& last) {
+  auto chosen = choose_address(wanted, join);
+  if (chosen || !is_address(last)) return chosen;
+  const auto network = parse_network(wanted);
+  if (wanted == "auto" || wanted == last || (network && network->contains(last))) return last;
+  return chosen;
+}
+
+std::string interface_with(const std::string& address) {
+  for (const HostAddress& one : host_addresses())
+    if (one.address == address) return one.interface;
+  return {};
+}
+
 }  // namespace kith

@@ -35,6 +35,15 @@ struct HostAddress {
 [[nodiscard]] Result<std::string> choose_address(const std::string& wanted,
                                                  const std::vector<std::string>& join = {});
 
+/// As `choose_address`. If that finds none, as before DHCP has answered: `last`, the address of the
+/// previous start, provided that `wanted` still allows it.
+[[nodiscard]] Result<std::string> starting_address(const std::string& wanted,
+                                                   const std::vector<std::string>& join,
+                                                   const std::string& last);
+
+/// The interface that has the address; empty if none has.
+[[nodiscard]] std::string interface_with(const std::string& address);
+
 /// How well the routes support `address` as the choice of `auto`, weakest first.
 enum class AddressEvidence : uint8_t { kNone, kRouted, kOnLinkWithSeed };
 [[nodiscard]] AddressEvidence address_evidence(const std::string& address,

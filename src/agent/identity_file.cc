@@ -21,7 +21,8 @@ namespace kith {
 namespace {
 
 /// What this file's functions keep in data_dir.
-constexpr std::array<std::string_view, 5> kFiles = {"identity", "epoch", "ring", "key", "logins"};
+constexpr std::array<std::string_view, 6> kFiles = {"identity", "epoch",  "ring",
+                                                    "key",      "logins", "address"};
 
 const Bytes kUnreadable{0};
 
@@ -175,6 +176,17 @@ Result<std::string> restore_votes(const std::string& data_dir, std::map<std::str
 
 Status save_epoch(const std::string& data_dir, uint64_t epoch) {
   return replace_file(data_dir, data_dir + "/epoch", std::to_string(epoch) + "\n");
+}
+
+std::string load_address(const std::string& data_dir) {
+  std::string address;
+  std::ifstream(data_dir + "/address") >> address;
+  return address;
+}
+
+Status save_address(const std::string& data_dir, const std::string& address) {
+  if (load_address(data_dir) == address) return {};
+  return replace_file(data_dir, data_dir + "/address", address + "\n");
 }
 
 std::string load_logins(const std::string& data_dir) {

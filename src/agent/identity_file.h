@@ -19,6 +19,10 @@ namespace kith {
 [[nodiscard]] uint64_t load_epoch(const std::string& data_dir);
 [[nodiscard]] Status save_epoch(const std::string& data_dir, uint64_t epoch);
 
+/// `<data_dir>/address`: the address that the agent last started with. Empty if there is none.
+[[nodiscard]] std::string load_address(const std::string& data_dir);
+[[nodiscard]] Status save_address(const std::string& data_dir, const std::string& address);
+
 /// `<data_dir>/ring`: the key ring, secrets included, as SharedRing encodes it. Empty if there is
 /// none.
 [[nodiscard]] Bytes load_ring(const std::string& data_dir);

@@ -40,7 +40,9 @@ void keep_from_nss() {
 int check_config(const kith::Config& config) {
   for (const std::string& warning : config.warnings)
     kith::print_err("%s: warning: %s\n", config.file.c_str(), warning.c_str());
-  if (auto address = kith::choose_address(config.node.address, config.join); !address) {
+  if (auto address = kith::starting_address(config.node.address, config.join,
+                                            kith::load_address(config.data_dir));
+      !address) {
     kith::print_err("%s: %s\n", config.file.c_str(), address.error().message.c_str());
     return 1;
   }

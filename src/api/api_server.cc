@@ -8,6 +8,7 @@
 #include <fstream>
 
 #include "api/network_request.h"
+#include "io/handover.h"
 
 namespace kith {
 namespace {
@@ -83,9 +84,11 @@ Status ApiServer::listen(Loop& loop, const ApiConfig& config) {
       return fail("api.socket: cannot give " + config.socket + " to group " + config.group + ": " +
                   std::strerror(errno));
   if (!config.listen) return {};
-  auto network =
-      Listener::open(loop, StreamAddress::at(*config.listen), ListenOptions{},
-                     [this](ByteStream stream) { network_server_.serve(std::move(stream)); });
+  const auto serve = [this](ByteStream stream) { network_server_.serve(std::move(stream)); };
+  auto network = Listener::open(loop, StreamAddress::at(*config.listen), ListenOptions{}, serve);
+  if (!network && config.listen_ahead)
+    if (auto bound = BoundSocket::bind(*config.listen, true))
+      network = Listener::adopt(loop, bound->release(), serve);
   if (!network) return fail(network.error().code, "api.listen: " + network.error().message);
   network_.emplace(std::move(*network));
   return {};

@@ -20,6 +20,7 @@ struct ApiConfig {
   std::string socket = "/run/kith/docker.sock";
   std::string group = "docker";    ///< of the socket's file, if the host has such a group
   std::optional<Endpoint> listen;  ///< reads of the native API over TCP; nothing: off
+  bool listen_ahead = false;       ///< the host may get the address of `listen` later
   ListenOptions socket_options = {};
   std::vector<std::string> names = {};  ///< further values of Host that `listen` accepts
 };

@@ -160,6 +160,17 @@ TEST_CASE("address: a network contains what shares its prefix") {
   CHECK_FALSE(parse_network("10.1.2.0/33"));
 }
 
+TEST_CASE(
+    "address: a host without one starts with its last, unless the configuration has changed") {
+  CHECK(starting_address("192.0.2.77", {}, "192.0.2.77").value() == "192.0.2.77");
+  CHECK(starting_address("240.0.0.0/8", {}, "240.0.0.7").value() == "240.0.0.7");
+  CHECK(starting_address("127.0.0.0/8", {}, "127.0.0.9").value() == "127.0.0.1");
+  for (const char* last : {"192.0.2.78", "", "damaged"}) {
+    CHECK_FALSE(starting_address("192.0.2.77", {}, last));
+    CHECK_FALSE(starting_address("240.0.0.0/8", {}, last));
+  }
+}
+
 TEST_CASE("address: one that is not on this host is refused with those that are") {
   const auto chosen = choose_address("192.0.2.77");
   REQUIRE_FALSE(chosen);

@@ -6,8 +6,9 @@ import json
 import socketserver
 import threading
 
-from cases import case, containers, wait_known
+from cases import case, containers, views_agree, wait_known
 from lab import wait_for
+from lan import container, deploy, fetch, on
 from systemd_host import SystemdHost
 from test_overlay import ours
 from test_ports import web
@@ -221,4 +222,33 @@ def an_agent_started_before_dhcp_moves_to_the_address_that_reaches_its_seeds(lab
         assert announced() == "192.168.122.1"
         host.run("ip", "addr", "add", f"{host.address}/24", "dev", "eth0")
         wait_for(lambda: announced() == host.address, 30, "the agent announces the address of eth0", every=0.3)
+        host.stop_agent()
+
+
+@case(hosts=2, agents=False, seconds=240)
+def a_host_without_an_address_starts_its_services_and_joins_later(lab):
+    host, other = lab
+    host.write_config(node={"name": host.name}, api={"socket": host.kith_socket, "listen": f"{host.address}:7118"})
+    lab.start_agents()
+    deploy(host, "s", {"heating": {"command": "/lab/web", "volumes": ["state:/data"], "deploy": on(host)},
+                       "panel": {"deploy": on(host)}, "far": {"deploy": on(other)}}, volumes={"state": {}})
+    host.power_off()
+    host.power_on()
+
+    def joined():
+        if host.agent.poll() == 1:  # as Restart=on-failure does
+            host.start_agent()
+        return views_agree(list(lab)) and fetch(other, container(other, "s_far"), "heating")
+
+    for lease in (host.address, f"{lab.subnet}.99"):
+        host.run("ip", "address", "flush", "dev", "eth0")
+        host.run(host.binary, "agent", "--config", host.config_path, "--check")
+        host.start_agent()
+        wait_for(lambda: fetch(host, container(host, "s_panel"), "heating"), 60, "local services reach each other", every=0.5)
+        assert doctor_says(host, "FAULT", f"this host is not at {host.address}")
+        before = container(host, "s_heating")
+        host.write_config(node={"name": host.name})
+        host.run("ip", "address", "add", f"{lease}/24", "dev", "eth0")
+        wait_for(joined, 60, f"the host joins at {lease}", every=0.5)
+        assert container(host, "s_heating") == before
         host.stop_agent()
