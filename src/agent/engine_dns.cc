@@ -48,6 +48,20 @@ std::vector<std::string> values_of(const std::vector<std::string>& arguments,
   return values;
 }
 
+std::vector<std::string> arguments_of_engine(const std::string& socket) {
+  std::vector<std::string> arguments = daemon_arguments(listening_process(socket));
+  // With socket activation, systemd is the process that listens.
+  if (pid_t pid = 0; arguments.empty() && std::ifstream("/run/docker.pid") >> pid)
+    arguments = daemon_arguments(pid);
+  return arguments;
+}
+
+nlohmann::json daemon_settings(const std::vector<std::string>& arguments) {
+  const auto named = values_of(arguments, "--config-file");
+  std::ifstream file(named.empty() ? "/etc/docker/daemon.json" : named.back());
+  return nlohmann::json::parse(file, nullptr, false);
+}
+
 }  // namespace
 
 std::vector<std::string> dns_servers_of(const std::vector<std::string>& arguments) {
@@ -56,9 +70,7 @@ std::vector<std::string> dns_servers_of(const std::vector<std::string>& argument
     std::istringstream items(list);
     for (std::string item; std::getline(items, item, ',');) servers.push_back(item);
   }
-  const auto named = values_of(arguments, "--config-file");
-  std::ifstream file(named.empty() ? "/etc/docker/daemon.json" : named.back());
-  const auto settings = nlohmann::json::parse(file, nullptr, false);
+  const auto settings = daemon_settings(arguments);
   if (settings.is_object())
     for (const auto& server : settings.value("dns", nlohmann::json::array()))
       if (server.is_string()) servers.push_back(server);
@@ -66,11 +78,16 @@ std::vector<std::string> dns_servers_of(const std::vector<std::string>& argument
 }
 
 std::vector<std::string> engine_dns_servers(const std::string& socket) {
-  std::vector<std::string> arguments = daemon_arguments(listening_process(socket));
-  // With socket activation, systemd is the process that listens.
-  if (pid_t pid = 0; arguments.empty() && std::ifstream("/run/docker.pid") >> pid)
-    arguments = daemon_arguments(pid);
-  return dns_servers_of(arguments);
+  return dns_servers_of(arguments_of_engine(socket));
+}
+
+bool engine_writes_firewall(const std::string& socket) {
+  const std::vector<std::string> arguments = arguments_of_engine(socket);
+  if (arguments.empty()) return false;
+  for (const std::string& value : values_of(arguments, "--iptables"))
+    if (value.find_first_of("0fF") == 0) return false;  // Go's spellings of false
+  const auto settings = daemon_settings(arguments);
+  return !settings.contains("iptables") || settings["iptables"] != false;
 }
 
 }  // namespace kith

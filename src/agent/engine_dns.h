@@ -12,4 +12,7 @@ namespace kith {
 /// The same for a daemon with these arguments.
 [[nodiscard]] std::vector<std::string> dns_servers_of(const std::vector<std::string>& arguments);
 
+/// Whether that daemon is known to write firewall rules: it is dockerd, without `iptables: false`.
+[[nodiscard]] bool engine_writes_firewall(const std::string& socket);
+
 }  // namespace kith

@@ -2,7 +2,9 @@
 
 #include <net/if.h>
 
+#include "agent/engine_dns.h"
 #include "engine/api_version.h"
+#include "overlay/nat/docker_rules.h"
 #include "overlay/netlink/bridge_settings.h"
 #include "overlay/plan/forwarding.h"
 #include "overlay/plan/mesh.h"
@@ -45,7 +47,14 @@ void HostChecks::report_firewall(const Config& config, Instant now, StatusReport
     chains_expire_ = now + kCacheTime;
     // TrafficDriver reports a kernel without nftables, and missing privileges.
     if (auto chains = dropping_chains(ingress)) chains_ = std::move(*chains);
+    docker_rules_missing_ = engine_.info.up && !engine_.apart && docker_rules_missing() &&
+                            engine_writes_firewall(config.engine.docker_socket);
   }
+  if (docker_rules_missing_)
+    out.warnings.push_back(
+        std::string("Docker's firewall rules were flushed on this host, so containers may not "
+                    "reach the LAN or the Internet, and tasks may not start here; ") +
+        kDockerRulesFix);
   const bool tunnels = if_nametoindex(kMeshDevice) != 0;
   const std::string tunnel_rule = std::string("`iifname \"") + kMeshDevice + "\" accept`";
   const std::string forward_fix =

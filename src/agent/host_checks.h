@@ -23,6 +23,7 @@ class HostChecks {
   EngineUp engine_;
   // Cached, so that frequent status requests do not each list the kernel's chains.
   mutable std::vector<DroppingChain> chains_;
+  mutable bool docker_rules_missing_ = false;
   mutable Instant chains_expire_ = Instant::min();
 };
 

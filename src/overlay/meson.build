@@ -27,7 +27,7 @@ shortcut_programs = custom_target('shortcut_programs', input: shortcut_object, o
 
 overlay_nft_lib = static_library('overlay_nft',
   files('bpf/bpf.cc', 'bpf/bpf_hook.cc', 'netlink/bridge_settings.cc', 'nat/conntrack.cc', 'nat/docker_nftables.cc', 'nat/dropping_chains.cc',
-        'nat/host_firewall.cc', 'nat/nft_batch.cc',
+        'nat/docker_rules.cc', 'nat/host_firewall.cc', 'nat/nft_batch.cc',
         'nat/nft_expressions.cc', 'nat/nft_frame.cc', 'nat/nft_ipv6_ports.cc', 'nat/nft_socket.cc', 'nat/nft_table.cc', 'bpf/shortcut.cc',
         'nat/traffic_driver.cc'), shortcut_programs,
   include_directories: inc, implicit_include_directories: false, override_options: small + unoptimized + unity,
@@ -41,7 +41,7 @@ overlay_host_lib = static_library('overlay_host',
   include_directories: inc, implicit_include_directories: false, override_options: small + unoptimized + unity,
   cpp_pch: json_pch, dependencies: [base, io, json])
 overlay_host = declare_dependency(link_with: overlay_host_lib, include_directories: inc,
-  dependencies: [base, io, netlink, state, overlay_plan])
+  dependencies: [base, io, netlink, state, overlay_nft, overlay_plan])
 
 # Likewise: who is called what is pure; answering is not.
 overlay_names_lib = static_library('overlay_names',

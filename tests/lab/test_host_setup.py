@@ -252,3 +252,25 @@ def a_host_without_an_address_starts_its_services_and_joins_later(lab):
         wait_for(joined, 60, f"the host joins at {lease}", every=0.5)
         assert container(host, "s_heating") == before
         host.stop_agent()
+
+
+@case(hosts=2, agents=False, seconds=180)
+def doctor_names_flushed_firewall_rules_and_its_fix_works(lab):
+    host = lab["h1"]
+    answers = publish_on_first_host(lab)
+    before = container(host, "web")
+    assert "flushed" not in host.cli("doctor")
+    host.run("nft", "flush ruleset")
+    wait_for(lambda: doctor_says(host, "FAULT", "rules were flushed", "systemctl restart docker"), 10, every=0.3)
+    wait_for(answers, 10, "kith restores its own rules")
+    assert container(host, "web") == before
+    host.kith_docker("network", "create", "-d", "overlay", "--attachable", "app")
+    assert "rules were flushed" in host.kith_docker("run", "-d", "--network", "app", lab.image, check=False).stderr
+    host.restart_docker()
+    wait_for(lambda: answers() and "flushed" not in host.cli("doctor"), 60, "the fix works", every=0.5)
+
+    host.stop_docker()
+    host.run("nft", "flush ruleset")
+    host.docker_options = ["--iptables=false"]
+    host.start_docker()
+    wait_for(lambda: answers() and "flushed" not in host.cli("doctor"), 60, "a Docker that writes no rules lacks none", every=0.5)

@@ -6,6 +6,8 @@
 #include <nlohmann/json.hpp>
 #include <utility>
 
+#include "overlay/nat/docker_rules.h"
+
 namespace kith {
 namespace {
 
@@ -23,6 +25,14 @@ bool same_devices(const HostNetwork& a, const HostNetwork& b) {
   copy.addresses = b.addresses;
   copy.mtu = b.mtu;  // fixed when it was made
   return copy == b;
+}
+
+std::string network_refusal(const HttpResponse& answer) {
+  const std::string words = engine_words(answer.status, answer.body);
+  if (words.find("iptables") != std::string::npos && docker_rules_missing())
+    return std::string("Docker's firewall rules were flushed on this host; ") + kDockerRulesFix +
+           ". Docker says: " + words;
+  return "this host's engine refuses it: " + words;
 }
 
 }  // namespace
@@ -336,9 +346,7 @@ void OverlayDriver::make_network(const HostNetwork& network) {
 void OverlayDriver::create(const HostNetwork& network) {
   ask("POST", "/networks/create", create_body(network),
       [this, id = network.id, name = network.name, mtu = network.mtu](const HttpResponse& answer) {
-        if (answer.status != 201)
-          tell_down(id, "network " + name + ": this host's engine refuses it: " +
-                            engine_words(answer.status, answer.body));
+        if (answer.status != 201) tell_down(id, "network " + name + ": " + network_refusal(answer));
         const auto at = std::ranges::find(wanted_->networks, id, &HostNetwork::id);
         if (answer.status != 201 || at == wanted_->networks.end()) return next_network();
         settle(*at, mtu);
