@@ -37,7 +37,7 @@ overlay_nft = declare_dependency(link_with: overlay_nft_lib, include_directories
 
 overlay_host_lib = static_library('overlay_host',
   files('vxlan/engine_networks.cc', 'vxlan/gratuitous_arp.cc', 'vxlan/kernel.cc', 'vxlan/kernel_entries.cc', 'vxlan/overlay_containers.cc',
-        'vxlan/overlay_driver.cc', 'vxlan/path_driver.cc'),
+        'vxlan/overlay_driver.cc', 'vxlan/path_driver.cc', 'vxlan/routing_tables.cc'),
   include_directories: inc, implicit_include_directories: false, override_options: small + unoptimized + unity,
   cpp_pch: json_pch, dependencies: [base, io, json])
 overlay_host = declare_dependency(link_with: overlay_host_lib, include_directories: inc,

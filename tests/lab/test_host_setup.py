@@ -274,3 +274,26 @@ def doctor_names_flushed_firewall_rules_and_its_fix_works(lab):
     host.docker_options = ["--iptables=false"]
     host.start_docker()
     wait_for(lambda: answers() and "flushed" not in host.cli("doctor"), 60, "a Docker that writes no rules lacks none", every=0.5)
+
+
+@case(hosts=2, agents=False)
+def a_wide_vpn_route_is_bypassed_and_a_narrow_one_is_named(lab):
+    host = lab["h1"]
+    plain = host.run("ip", "rule")
+    host.run("sh", "-ec", "ip link add vpn0 up type veth peer name vpn1; ip link set vpn1 up; ip rule add pref 5270 lookup 52;"
+             f"ip route add 10.0.0.0/8 dev vpn0 table 52; ip route add throw {lab.subnet}.0/24 table 52;"
+             "ip route add 172.30.5.0/24 dev vpn0 table 52")
+    answers = publish_on_first_host(lab)
+    before = container(host, "web")
+    assert "vpn0" in host.run("ip", "route", "get", "10.1.2.3")
+    refused = host.kith_docker("network", "create", "-d", "overlay", "--subnet", "172.30.5.0/24", "app", check=False)
+    assert "172.30.5.0/24 (vpn0, table 52)" in refused.stderr, refused
+    for change in ("ip rule del pref 5269", "ip rule add pref 100 lookup 52; ip route add default dev vpn0 table 52"):
+        host.run("sh", "-ec", change)
+        wait_for(answers, 10, f"the port answers after `{change}`")
+    host.run("ip", "rule", "add", "pref", "0", "lookup", "52")
+    wait_for(lambda: doctor_says(host, "FAULT", "routing table 52", "priority above 0"), 10, every=0.3)
+    host.run("ip", "rule", "flush", "table", "52")
+    host.run("ip", "rule", "del", "lookup", "52", check=False)  # a flush spares priority 0
+    wait_for(lambda: answers() and host.run("ip", "rule") == plain and host.cli("doctor"), 10, "kith's rule goes with the VPN")
+    assert container(host, "web") == before

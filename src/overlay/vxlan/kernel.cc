@@ -16,14 +16,19 @@
 #include <set>
 #include <tuple>
 
+#include "overlay/plan/mesh.h"
 #include "overlay/vxlan/gratuitous_arp.h"
 #include "overlay/vxlan/kernel_entries.h"
+#include "overlay/vxlan/routing_tables.h"
 
 namespace kith {
 namespace {
 
 /// Bits of the two routes that VPNs lay over the default one.
 constexpr uint8_t kHalfOfAll = 1;
+/// A VPN's route up to this size leads to a real network, which is avoided. A wider one is a
+/// catch-all.
+constexpr uint8_t kWidestSite = 16;
 constexpr uint16_t kCreate = NLM_F_CREATE | NLM_F_EXCL;
 
 void read_vxlan(ByteView data, KernelLink& link) {
@@ -125,27 +130,17 @@ Result<HostRoutes> OverlayKernel::routes(const Links& links, const std::string& 
   for (const auto& [name, link] : links) by_index[link.index] = &link;
   HostRoutes out;
   std::set<HostRoute> found;
-  rtmsg all{};
-  all.rtm_family = AF_INET;
-  NetlinkBytes request(RTM_GETROUTE, 0);
-  request.body(all);
-  const Status dumped = netlink_.dump(request, [&](const nlmsghdr& header, ByteView bytes) {
-    const auto head = head_of<rtmsg>(bytes);
-    if (header.nlmsg_type != RTM_NEWROUTE || head.rtm_table != RT_TABLE_MAIN ||
-        head.rtm_dst_len <= kHalfOfAll)
-      return;
-    HostRoute route;
-    for_attributes(bytes, [&](uint16_t attribute, ByteView value) {
-      if (attribute == RTA_DST) route.prefix.base = ipv4_of(value);
-      if (attribute != RTA_OIF) return;
-      const auto link = by_index.find(static_cast<int>(u32_of(value)));
-      if (link == by_index.end()) return;
-      route.device = link->second->alias.starts_with(kAliasPrefix) ? "" : link->second->name;
-    });
-    route.prefix = Ipv4Prefix::around(route.prefix.base, head.rtm_dst_len);
-    if (!route.device.empty()) found.insert(std::move(route));
-  });
-  if (!dumped) return fail(dumped.error());
+  const auto tables = read_routing_tables(netlink_);
+  if (!tables) return fail(tables.error());
+  const auto add = [&](const KernelRoute& route, const std::string& table) {
+    const auto link = by_index.find(route.device);
+    if (link != by_index.end() && !link->second->alias.starts_with(kAliasPrefix))
+      found.insert({route.prefix, link->second->name + table});
+  };
+  for (const KernelRoute& route : tables->main)
+    if (route.prefix.bits > kHalfOfAll) add(route, "");
+  for (const auto& [priority, route] : tables->ahead)
+    if (route.prefix.bits >= kWidestSite) add(route, ", table " + std::to_string(route.table));
   for (const HostRoute& route : found)  // what another of its device holds whole says nothing more
     if (std::ranges::none_of(found, [&](const HostRoute& other) {
           return other.device == route.device && other.prefix != route.prefix &&
@@ -174,6 +169,13 @@ Result<HostRoutes> OverlayKernel::routes(const Links& links, const std::string& 
   });
   if (!listed) return fail(listed.error());
   return out;
+}
+
+std::map<Ipv4Prefix, std::string> OverlayKernel::exempt(const HostOverlay& overlay) {
+  std::set<Ipv4Prefix> subnets;
+  for (const HostNetwork& network : overlay.networks) subnets.insert(network.subnet);
+  if (!overlay.evict && if_nametoindex(kMeshDevice) != 0) subnets.insert(kMeshRange);
+  return exempt_subnets(netlink_, subnets);
 }
 
 Status OverlayKernel::make_bridge(const HostNetwork& network, const Links& links) {

@@ -41,8 +41,11 @@ class OverlayKernel {
 
   using Links = std::map<std::string, KernelLink>;  ///< by name
   [[nodiscard]] Result<Links> links();
-  /// Of the main table, and the size of packets on the device that has `address`.
+  /// Of the main table and those ahead of it, and the size of packets on the device that has
+  /// `address`.
   [[nodiscard]] Result<HostRoutes> routes(const Links& links, const std::string& address);
+  /// Keeps a VPN from taking the traffic of its networks and tunnels: see `exempt_subnets`.
+  [[nodiscard]] std::map<Ipv4Prefix, std::string> exempt(const HostOverlay& overlay);
 
   /// Before the engine's network is made, which gives it its address.
   [[nodiscard]] Status make_bridge(const HostNetwork& network, const Links& links);

@@ -41,8 +41,8 @@ Result<std::unique_ptr<OverlayDriver>> OverlayDriver::open(Loop& loop, std::stri
                                                            std::string address, OnEvent on_event) {
   auto kernel = OverlayKernel::open();
   if (!kernel) return fail(kernel.error());
-  auto news =
-      NetlinkSocket::open(NETLINK_ROUTE, {RTNLGRP_LINK, RTNLGRP_IPV4_ROUTE, RTNLGRP_IPV4_IFADDR});
+  auto news = NetlinkSocket::open(
+      NETLINK_ROUTE, {RTNLGRP_LINK, RTNLGRP_IPV4_ROUTE, RTNLGRP_IPV4_IFADDR, RTNLGRP_IPV4_RULE});
   if (!news) return fail(news.error());
   return std::unique_ptr<OverlayDriver>(new OverlayDriver(loop, std::move(socket),
                                                           std::move(address), std::move(on_event),
@@ -131,13 +131,18 @@ bool OverlayDriver::look_at_routes() {
   if (!links) return false;
   const auto routes = kernel_.routes(*links, address_);
   if (!routes) return false;
-  if (routes_ && routes_->routes == routes->routes && routes_->mtu == routes->mtu) return false;
+  const auto diverted_before = diverted_;
+  if (wanted_) diverted_ = kernel_.exempt(*wanted_);
+  if (routes_ && routes_->routes == routes->routes && routes_->mtu == routes->mtu)
+    return diverted_ != diverted_before;
   routes_ = *routes;
   tell(*routes_);
   return true;
 }
 
 std::string OverlayDriver::overlap(const HostNetwork& network) const {
+  if (const auto at = diverted_.find(network.subnet); at != diverted_.end())
+    return "network " + network.name + ": " + at->second;
   if (!routes_) return {};
   const bool up = settled_.contains(network.id);
   for (const HostRoute& route : routes_->routes)

@@ -137,6 +137,7 @@ class OverlayDriver {
   std::map<std::string, std::pair<HostContainer, HostContainer>> looked_into_;
   std::optional<std::vector<HostContainer>> containers_;  ///< as told last
   std::optional<HostRoutes> routes_;
+  std::map<Ipv4Prefix, std::string> diverted_;    ///< subnets whose traffic a VPN takes, and why
   std::vector<std::function<void()>> asked_;      ///< for the next pass
   std::vector<std::function<void()>> answering_;  ///< with this one
   bool evicted_ = false;
