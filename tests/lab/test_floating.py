@@ -141,3 +141,15 @@ def a_bad_address_is_refused_and_traffic_goes_on(lab):
     assert f"{ADDRESS} on {holder.name}, for site_dns" in other.cli("status")
     other.kith_docker("service", "rm", "site_dns", "site_web")
     wait_for(lambda: not holders(site.hosts, ADDRESS), 10, "the address goes with its last service")
+
+
+@case(seconds=180, **LAN)
+def wifi_does_not_keep_the_address_on_a_host_whose_cable_is_pulled(lab):
+    for number, host in enumerate(list(lab)[:2], 1):
+        lab.on_switch("sh", "-ec", f"ip link add w{number} up master br0 type veth peer name wlan0 netns {host.init.pid}")
+        host.run("sh", "-ec", f"ip link set wlan0 up; ip address add 10.77.0.10{number}/24 dev wlan0 metric 600")
+    site = Site(lab)
+    holder, = wait_for(lambda: site.answers() and holders([host for host in site.hosts if host.engine.running("site_web")], ADDRESS), 60)
+    lab.cut(holder.name)
+    site.comes_back(lab.others(holder.name)[0])
+    assert not holders([holder], ADDRESS)

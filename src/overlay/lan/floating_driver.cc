@@ -15,7 +15,8 @@ FloatingDriver::FloatingDriver(Loop& loop, OnFacts on_facts)
                 read_links();
                 advance();
               }),
-      news_(NetlinkSocket::open(NETLINK_ROUTE, {RTNLGRP_LINK, RTNLGRP_IPV4_IFADDR})) {
+      news_(NetlinkSocket::open(NETLINK_ROUTE,
+                                {RTNLGRP_LINK, RTNLGRP_IPV4_IFADDR, RTNLGRP_IPV4_ROUTE})) {
   if (news_) watch_.emplace(loop, news_->fd(), [this] { read_news(); });
   read_links();
   for (const Ipv4 address : links_.floating) {

@@ -52,6 +52,35 @@ std::map<std::string, LanLink> links_by_name(const ifaddrs* list) {
   return out;
 }
 
+/// The index of the link that the kernel would send by; 0 if there is none.
+int device_towards(Ipv4 address) {
+  auto socket = NetlinkSocket::open(NETLINK_ROUTE);
+  if (!socket) return 0;
+  NetlinkBytes request(RTM_GETROUTE, 0);
+  request.body(rtmsg{AF_INET, 32, 0, 0, 0, 0, 0, 0, 0}).be32(RTA_DST, address.value);
+  const auto route = socket->get(std::move(request));
+  if (!route || route->size() < sizeof(rtmsg)) return 0;
+  return static_cast<int>(u32_of(find_attribute(ByteView(*route).subspan(sizeof(rtmsg)), RTA_OIF)));
+}
+
+/// The kernel keeps the route of a static address whose cable is pulled. Replies then go there even
+/// if Wi-Fi is in the same subnet, so a floating address on Wi-Fi would answer only ARP.
+void disable_shadowed(std::vector<LanLink>& links, std::set<Ipv4> local) {
+  for (const LanLink& link : links) local.insert(link.own.address);
+  for (const LanLink& dead : links) {
+    const Ipv4Prefix subnet = dead.own.subnet();
+    const auto shadowed = [&](const LanLink& one) {
+      return !one.own.mac.none() && one.own.subnet() == subnet;
+    };
+    if (!dead.own.mac.none() || std::ranges::none_of(links, shadowed)) continue;
+    Ipv4 neighbour = subnet.at(subnet.size() / 2);
+    while (local.contains(neighbour)) ++neighbour.value;
+    if (device_towards(neighbour) != dead.index) continue;
+    for (LanLink& link : links)
+      if (shadowed(link)) link.own.mac = {};
+  }
+}
+
 NetlinkBytes floating_request(uint16_t type, uint16_t flags, const LanLink& link, Ipv4 address) {
   NetlinkBytes request(type, flags);
   request.body(ifaddrmsg{AF_INET, 32, 0, RT_SCOPE_UNIVERSE, static_cast<uint32_t>(link.index)})
@@ -96,6 +125,7 @@ Result<LanLinks> read_lan_links() {
     own.bits = static_cast<uint8_t>(std::popcount(ipv4_at(at->ifa_netmask).value));
   }
   freeifaddrs(list);
+  disable_shadowed(out.links, out.floating);
   return out;
 }
 
