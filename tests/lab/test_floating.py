@@ -2,6 +2,8 @@
 
 import contextlib
 import json
+import subprocess
+import sys
 import time
 
 from cases import case, down, views_agree
@@ -19,6 +21,17 @@ SITE = {
     "web": {"image": "lab/nginx:1", "ports": ["80:80"], "deploy": {"labels": LABEL}},
 }
 LAN = dict(hosts=3, agents=False, images=("nginx", "dnsmasq"))
+SLOW_DEVICE = f"""
+import socket, time
+own = socket.inet_aton("{ADDRESS}")
+arp = socket.socket(socket.AF_PACKET, socket.SOCK_DGRAM)
+arp.bind(("eth0", 0x806))
+print(flush=True)
+while (asked := arp.recv(28))[24:] != own:
+    pass
+time.sleep(2)
+arp.sendto(asked[:7] + bytes([2]) + arp.getsockname()[4] + own + asked[8:18], ("eth0", 0x806, 0, 0, asked[8:14]))
+"""
 
 
 class Site:
@@ -153,3 +166,11 @@ def wifi_does_not_keep_the_address_on_a_host_whose_cable_is_pulled(lab):
     lab.cut(holder.name)
     site.comes_back(lab.others(holder.name)[0])
     assert not holders([holder], ADDRESS)
+
+
+@case(hosts=2, agents=False)
+def the_address_of_a_slow_device_is_refused(lab):
+    host, device = lab
+    lab.start_agents([host])
+    device.spawn(sys.executable, "-c", SLOW_DEVICE, stdout=subprocess.PIPE).stdout.readline()
+    assert "another device" in refusal(host, "--label", f"io.kith.floating-ip={ADDRESS}")

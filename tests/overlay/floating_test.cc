@@ -77,6 +77,18 @@ TEST_CASE("floating: an address is not taken while anything answers for it") {
   }
 }
 
+TEST_CASE("floating: an address that no member has held waits four seconds for a slow device") {
+  for (const bool answers : {true, false}) {
+    Claiming taking;
+    taking.claim.wish({.address = kFloating, .first = true}, taking.now);
+    (void)taking.run(milliseconds(3900));
+    CHECK_FALSE(taking.claim.held());
+    if (answers) taking.claim.heard(Mac::of(kOldHolder), false, taking.now);
+    (void)taking.run(milliseconds(200));
+    CHECK(taking.claim.held() == !answers);
+  }
+}
+
 TEST_CASE("floating: a handover needs no probe, but a holder that was stalled probes again") {
   Claiming taking(kOldHolder);
   CHECK(taking.run(milliseconds(10)) ==

@@ -107,7 +107,7 @@ std::optional<FloatingWish> FloatingAddresses::wish_for(const Users::value_type&
   std::vector<FloatingCandidate> holders;
   std::ranges::copy_if(all, std::back_inserter(holders), &FloatingCandidate::term);
   const FloatingCandidate* holder = best_holder(holders, address);
-  FloatingWish wish{address, {}, round_of(all), all.size() == 1};
+  FloatingWish wish{address, {}, round_of(all), all.size() == 1, !once_held_.contains(address)};
 
   if (state_of_floating(facts_.floating, address).term != 0) {
     if (holder == nullptr || holder->node == ctx_.self()) return wish;
@@ -121,12 +121,23 @@ std::optional<FloatingWish> FloatingAddresses::wish_for(const Users::value_type&
   return has_waited(address, false, now) ? wish : std::optional<FloatingWish>();
 }
 
+void FloatingAddresses::note_held(const Users& all) {
+  if (all.empty()) return once_held_.clear();
+  for (const auto& [node, entry] : ctx_.catalog.roster())
+    if (const NodeInfo* info = ctx_.catalog.info(node))
+      for (const FloatingState& state : info->floating)
+        if (state.term != 0) once_held_.insert(state.address);
+  std::erase_if(once_held_, [&](Ipv4 address) { return !all.contains(address); });
+}
+
 void FloatingAddresses::reconcile(bool serving, Now now) {
   due_ = kNever;
   earlier_waits_ = std::exchange(waits_, {});
   if (!ctx_.setup.has_engine || !ctx_.life.synced || !ctx_.life.others_known) return;
   FloatingPlan plan;
-  for (const Users::value_type& floating : ctx_.life.leaving ? Users() : users()) {
+  const Users all = ctx_.life.leaving ? Users() : users();
+  note_held(all);
+  for (const Users::value_type& floating : all) {
     const bool held = state_of_floating(facts_.floating, floating.first).term != 0;
     if (const auto wish = wish_for(floating, now); wish && (held || serving))
       plan.wishes.push_back(*wish);

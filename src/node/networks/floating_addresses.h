@@ -3,6 +3,7 @@
 #include <chrono>
 #include <map>
 #include <optional>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -44,11 +45,13 @@ class FloatingAddresses {
   [[nodiscard]] std::optional<FloatingWish> wish_for(const Users::value_type& floating, Now now);
   [[nodiscard]] uint64_t round_of(const std::vector<FloatingCandidate>& all) const;
   [[nodiscard]] bool has_waited(Ipv4 address, bool to_leave, Now now);
+  void note_held(const Users& all);
   void report_one(const Users::value_type& floating, StatusReport& report) const;
 
   Context& ctx_;
   LanFacts facts_;  ///< with the terms that this host publishes
   std::optional<FloatingPlan> told_;
+  std::set<Ipv4> once_held_;  ///< of those in use: a member has been seen to hold them
   using Waits = std::map<std::pair<Ipv4, bool>, Instant>;  ///< since when; true: to give it up
   Waits waits_;
   Waits earlier_waits_;

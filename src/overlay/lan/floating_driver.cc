@@ -45,7 +45,8 @@ void FloatingDriver::want(FloatingPlan plan) {
 }
 
 void FloatingDriver::search(std::vector<Ipv4> addresses, std::function<void(const Found&)> done) {
-  searches_.push_back({std::move(addresses), std::move(done), read_now().mono + kSearchFor, {}});
+  searches_.push_back(
+      {std::move(addresses), std::move(done), read_now().mono + FloatingClaim::kFirstProbing, {}});
   timer_.start(Duration::zero());
 }
 

@@ -23,7 +23,6 @@ class FloatingDriver {
   static constexpr Duration kAfterStopAlone = std::chrono::hours(1);
   /// Connections that began before a handover still reach the old holder for this long.
   static constexpr Duration kForwardFor = std::chrono::seconds(3);
-  static constexpr Duration kSearchFor = std::chrono::milliseconds(800);
 
   using OnFacts = std::function<void(const LanFacts&)>;
 

@@ -38,6 +38,7 @@ struct FloatingWish {
   /// holder meanwhile. 0: it is about to give the address up, and announces nothing.
   uint64_t round = 1;
   bool alone = false;  ///< no other host could take it
+  bool first = false;  ///< no member is known to have held it, so it may be another device's
 
   bool operator==(const FloatingWish&) const = default;
 };

@@ -32,7 +32,8 @@ void FloatingClaim::heard(Mac from, bool member, Instant now) {
 }
 
 void FloatingClaim::probe(Instant now, std::vector<Step>& steps) {
-  if (wish_.from.none() && unanswered_ < kProbes) {
+  const bool unknown = wish_.first && other_.none();
+  if (wish_.from.none() && unanswered_ < (unknown ? kFirstProbing / kProbeEvery : kProbes)) {
     ++unanswered_;
     due_ = now + (stranger_heard_ == kNever ? kProbeEvery : kProbeStrangerEvery);
     steps.push_back(Step::kProbe);

@@ -19,6 +19,9 @@ class FloatingClaim {
   static constexpr Duration kRenew = std::chrono::seconds(1);
   static constexpr Duration kProbeEvery = std::chrono::milliseconds(100);
   static constexpr int kProbes = 3;  ///< unanswered in a row
+  /// For an address that is new to the cluster: a device that saves power answers late. RFC 5227
+  /// section 2.1.1 waits at least this long.
+  static constexpr Duration kFirstProbing = std::chrono::seconds(4);
   /// Once another device has answered: it may only be asleep.
   static constexpr Duration kProbeStrangerEvery = std::chrono::seconds(3);
   static constexpr Duration kAnnounceEvery = std::chrono::seconds(60);
