@@ -3,7 +3,7 @@ overlay_plan_lib = static_library('overlay_plan',
   files('plan/address_plan.cc', 'plan/addresses.cc', 'plan/forwarding.cc', 'plan/host_records.cc', 'plan/index_claim.cc', 'plan/nft_ruleset.cc',
         'plan/path_peers.cc', 'plan/path_probe.cc', 'bpf/shortcut_ends.cc', 'plan/traffic.cc', 'plan/echo_probe.cc',
         'plan/lost_containers.cc', 'plan/floating.cc', 'plan/floating_claim.cc', 'plan/reserved_addresses.cc',
-        'plan/mesh.cc', 'plan/mesh_paths.cc', 'plan/wireguard_peers.cc'),
+        'plan/small_subnet.cc', 'plan/mesh.cc', 'plan/mesh_paths.cc', 'plan/wireguard_peers.cc'),
   include_directories: inc, implicit_include_directories: false, override_options: small + unity,
   cpp_pch: std_pch, dependencies: [base])
 overlay_plan = declare_dependency(link_with: overlay_plan_lib, include_directories: inc,

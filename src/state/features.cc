@@ -91,6 +91,8 @@ constexpr std::array kFeatures = {
     Feature{kCopiesFeature, kTransferPrefix, [](const Value&) { return true; }},
     Feature{kNetworkFeature, "service/", sets_network_options},
     Feature{kNetworkFeature, kNetworkPrefix, [](const Value& doc) { return doc["lan"].present(); }},
+    Feature{"small-subnets", kNetworkPrefix,
+            [](const Value& doc) { return doc["bridges"].present(); }},
     Feature{kEncryptionFeature, kNetworkPrefix,
             [](const Value& doc) { return doc["options"][kEncryptedOption].present(); }},
 };

@@ -14,9 +14,9 @@ using json_read::Fault;
 using json_read::Json;
 using json_read::Value;
 
-constexpr std::array kFields = {"id",      "name",    "attachable", "internal",
-                                "labels",  "options", "subnet",     "slice_bits",
-                                "gateway", "vni",     "created",    "lan"};
+constexpr std::array kFields = {"id",      "name",   "attachable", "internal", "labels",
+                                "options", "subnet", "slice_bits", "gateway",  "vni",
+                                "created", "lan",    "bridges"};
 
 template <class T>
 void read_as(const Value& from, T& out, const char* what) {
@@ -64,6 +64,7 @@ std::string to_json(const NetworkDoc& doc) {
     json["lan"] = lan_json(*doc.lan);
   else
     json["slice_bits"] = doc.slice_bits;
+  if (doc.bridges) json["bridges"] = doc.bridges->text();
   json["gateway"] = doc.gateway.text();
   json["vni"] = doc.vni;
   json["created"] = doc.created.ms;
@@ -86,8 +87,11 @@ Result<NetworkDoc> network_from_json(std::string_view text) {
   root["options"].read(doc.options);
   read_as(root["subnet"], doc.subnet, "a network such as 10.192.0.0/16");
   if (root["lan"].present()) doc.lan = read_lan(root["lan"]);
+  if (root["bridges"].present()) read_as(root["bridges"], doc.bridges.emplace(), "a network");
+  if (doc.small() && doc.subnet.bits <= 24)
+    root["bridges"].refuse("needs a subnet smaller than /24");
   // At least four slices, of at least four addresses.
-  if (!doc.lan && !root["slice_bits"].read_number(doc.slice_bits, doc.subnet.bits + 2, 30))
+  if (!doc.lan && !root["slice_bits"].read_number(doc.slice_bits, doc.sliced().bits + 2, 30))
     root["slice_bits"].refuse("must be 2 more than the subnet's bits at least, 30 at most");
   read_as(root["gateway"], doc.gateway, "an address");
   root["vni"].read_number(doc.vni, 0, kMostVni);

@@ -53,8 +53,13 @@ struct NetworkDoc {
   /// If set, this is no overlay network. Its id is its name, so a service treats it like any
   /// network of the host's own. It has no slices and no VNI.
   std::optional<LanSettings> lan = {};
+  /// Of a subnet that is too small to divide: the range that is cut into slices instead. Only the
+  /// hosts' bridges have addresses there.
+  std::optional<Ipv4Prefix> bridges = {};
   std::string unknown;  ///< JSON object of fields this version does not know
 
+  [[nodiscard]] bool small() const { return bridges.has_value(); }
+  [[nodiscard]] Ipv4Prefix sliced() const { return bridges.value_or(subnet); }
   [[nodiscard]] bool encrypted() const { return options.contains(kEncryptedOption); }
 };
 

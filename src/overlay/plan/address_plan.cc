@@ -10,12 +10,12 @@ namespace kith {
 namespace {
 
 uint64_t slice_count(const NetworkDoc& network) {
-  return uint64_t{1} << (network.slice_bits - network.subnet.bits);
+  return uint64_t{1} << (network.slice_bits - network.sliced().bits);
 }
 
 Ipv4Prefix slice(const NetworkDoc& network, uint64_t number) {
   const uint64_t size = uint64_t{1} << (32 - network.slice_bits);
-  return {network.subnet.at(number * size), network.slice_bits};
+  return {network.sliced().at(number * size), network.slice_bits};
 }
 
 /// Oldest first, on every node alike.
@@ -53,7 +53,7 @@ AddressRange container_range(const Ipv4Prefix& slice) {
 
 bool lends_slices(const NetworkDoc& network) {
   constexpr uint8_t kRoomForAHundred = 25;
-  return network.slice_bits > kRoomForAHundred;
+  return network.small() || network.slice_bits > kRoomForAHundred;
 }
 
 uint32_t index_at(const NetworkDoc& network, Ipv4 address) {
@@ -79,12 +79,13 @@ Ipv4Prefix service_slice(const NetworkDoc& network) {
 
 // Less the first address, the resolver's and the broadcast's.
 AddressRange service_range(const NetworkDoc& network) {
+  if (network.small()) return {};
   const Ipv4Prefix all = service_slice(network);
   return {all.at(1), static_cast<uint32_t>(all.size() - 3)};
 }
 
 Ipv4 resolver_address(const NetworkDoc& network) {
-  return network.subnet.at(network.subnet.size() - 2);
+  return network.small() ? network.gateway : network.subnet.at(network.subnet.size() - 2);
 }
 
 std::vector<std::optional<uint32_t>> grant(std::span<const Wish> wishes, uint32_t count) {
@@ -182,7 +183,8 @@ std::vector<TakenPrefix> taken_prefixes(const Networks& networks,
                                         std::span<const NodeInfo* const> members) {
   std::vector<TakenPrefix> out;
   for (const auto& [name, network] : networks)
-    out.push_back({network->subnet, "network " + name + "'s " + network->subnet.text()});
+    for (const Ipv4Prefix& range : std::set{network->subnet, network->sliced()})
+      out.push_back({range, "network " + name + "'s " + range.text()});
   for (const NodeInfo* info : members)
     for (const HostRoute& route : info->routes)
       out.push_back({route.prefix, "node " + info->name + "'s " + route.prefix.text() + " (" +
@@ -190,11 +192,17 @@ std::vector<TakenPrefix> taken_prefixes(const Networks& networks,
   return out;
 }
 
+bool occupies(const NetworkDoc& network, const Ipv4Prefix& range) {
+  return network.subnet.overlaps(range) || network.sliced().overlaps(range);
+}
+
 const NetworkDoc* displaced(const Networks& networks) {
   const auto docs = by_age(networks);
   for (size_t younger = 1; younger < docs.size(); ++younger)
     for (size_t elder = 0; elder < younger; ++elder)
-      if (docs[younger]->subnet.overlaps(docs[elder]->subnet)) return docs[younger];
+      if (occupies(*docs[elder], docs[younger]->subnet) ||
+          occupies(*docs[elder], docs[younger]->sliced()))
+        return docs[younger];
   return nullptr;
 }
 

@@ -55,6 +55,7 @@ struct AddressRange {
 /// What services may have of it.
 [[nodiscard]] AddressRange service_range(const NetworkDoc& network);
 /// Where names are asked for: the same on every host, the last address before the broadcast's.
+/// In a small subnet it is the gateway.
 [[nodiscard]] Ipv4 resolver_address(const NetworkDoc& network);
 
 /// One that wants a number of a range for itself.
@@ -106,6 +107,8 @@ struct TakenPrefix {
 /// Of each member's routes and the other networks.
 [[nodiscard]] std::vector<TakenPrefix> taken_prefixes(const Networks& networks,
                                                       std::span<const NodeInfo* const> members);
+/// Whether any address of the network is in the range.
+[[nodiscard]] bool occupies(const NetworkDoc& network, const Ipv4Prefix& range);
 /// What overlaps it first; null: nothing.
 /// One whose subnet an older one has too, whole or in part, as those of two sides of a split may;
 /// null: there is none.

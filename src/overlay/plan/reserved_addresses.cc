@@ -1,6 +1,9 @@
 #include "overlay/plan/reserved_addresses.h"
 
+#include <algorithm>
 #include <tuple>
+
+#include "overlay/plan/small_subnet.h"
 
 namespace kith {
 
@@ -22,9 +25,20 @@ ReservedAddresses reserved_addresses(const Services& services, const std::string
   return out;
 }
 
+ReservedAddresses reserved_on_overlay(const Services& services, const NetworkDoc& network) {
+  ReservedAddresses out = reserved_addresses(services, network.id);
+  for (const auto& [replica, address] : replica_addresses(network, services))
+    out[address] = services.at(replica.first).get();
+  return out;
+}
+
 std::string why_not_assignable(const NetworkDoc& network, Ipv4 address) {
   if (!network.subnet.contains(address)) return "is outside its subnet " + network.subnet.text();
   if (address == network.gateway) return "is its gateway";
+  if (network.small())
+    return std::ranges::count(small_pool(network), address) != 0
+               ? ""
+               : "is its network or broadcast address";
   if (service_slice(network).contains(address))
     return "is in " + service_slice(network).text() + ", which holds its virtual IPs";
   const Ipv4Prefix slice = Ipv4Prefix::around(address, network.slice_bits);

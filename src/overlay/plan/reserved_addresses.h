@@ -18,6 +18,10 @@ using ReservedAddresses = std::map<Ipv4, const ServiceDoc*>;
 [[nodiscard]] ReservedAddresses reserved_addresses(const Services& services,
                                                    const std::string& network);
 
+/// The same for an overlay network, with the addresses of replicas if its subnet is small.
+[[nodiscard]] ReservedAddresses reserved_on_overlay(const Services& services,
+                                                    const NetworkDoc& network);
+
 /// Why an overlay network cannot give this address to a container; empty if it can.
 [[nodiscard]] std::string why_not_assignable(const NetworkDoc& network, Ipv4 address);
 
