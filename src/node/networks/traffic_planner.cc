@@ -51,9 +51,11 @@ void TrafficPlanner::look_at_traffic(const OverlayView& view, Now now) {
 void TrafficPlanner::look_at_paths(const OverlayView& view, Now now) {
   PathPlan paths{path_peers(view, overlay_told_, host_.up), path_sites(overlay_told_, host_.up),
                  doubtful_containers(view, host_.up)};
+  paths.stand_ins = ping_stand_ins(view, paths.containers);
   const auto on_a_bridge = [&](Ipv4 address) {
-    return std::ranges::any_of(paths.sites,
-                               [&](const auto& site) { return site.second.contains(address); });
+    return std::ranges::any_of(overlay_told_.networks, [&](const HostNetwork& network) {
+      return network.subnet.contains(address) && host_.up.contains(network.id);
+    });
   };
   for (const auto& [address, loss] : lost_.update(view, now.mono))
     if (on_a_bridge(address)) ctx_.out.lost[address] = loss;

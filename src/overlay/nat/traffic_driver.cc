@@ -65,8 +65,11 @@ NewlyLed newly_led(const std::optional<Ruleset>& before, const Ruleset& rules) {
 
 Passage passage_of(const Ruleset& rules) {
   Passage out;
-  for (const OverlayBridge& bridge : rules.bridges)
+  for (const OverlayBridge& bridge : rules.bridges) {
     out.bridges.emplace_back(bridge.name, bridge.subnet);
+    if (!bridge.address.none() && !bridge.subnet.contains(bridge.address))  // a small subnet's
+      out.bridges.emplace_back(bridge.name, Ipv4Prefix{bridge.address, 32});
+  }
   out.ingress = rules.ingress;
   return out;
 }

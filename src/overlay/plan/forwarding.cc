@@ -92,7 +92,7 @@ std::vector<Claim> claims_in(const OverlayView& view, const NetworkDoc& network,
   std::vector<Claim> out;
   const uint64_t id = stable_hash(network.id);
   const auto own = slice_in(network, self);
-  const ReservedAddresses fixed = reserved_addresses(view.services, network.id);
+  const ReservedAddresses fixed = reserved_on_overlay(view.services, network);
   const std::set<Ipv4> here = fixed_here(view, id, fixed);
   for (const Peer& peer : peers) {
     const auto slice = slice_in(network, *peer.host);
@@ -228,7 +228,11 @@ HostOverlay host_overlay(const OverlayView& view, const OverlayConfig& config,
                         UnderlayAddress::parse(network.source.empty() ? out.local : network.source),
                         network.encrypted);
     const std::vector<Peer>& peers = *cached;
-    network.addresses = {doc.gateway, resolver_address(doc)};
+    network.sliced = doc.sliced();
+    if (doc.small())
+      network.shared_gateway = doc.gateway;
+    else
+      network.addresses = {doc.gateway, resolver_address(doc)};
     for (const auto& [service, address] : service_addresses(doc, view.services))
       network.addresses.push_back(address);
     if (const auto slice = slice_of(doc, *self.index))

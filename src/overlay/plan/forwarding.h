@@ -59,8 +59,16 @@ struct HostNetwork {
   std::string fault;  ///< why it cannot be here; empty: it can
   /// Of its VXLAN packets, if not HostOverlay::local. kSourceByRoute: only some go through tunnels.
   std::string source = {};
-  bool encrypted = false;  ///< it uses kEncryptedVxlanPort
+  bool encrypted = false;    ///< it uses kEncryptedVxlanPort
+  Ipv4Prefix sliced = {};    ///< what `slice` is a part of
+  Ipv4 shared_gateway = {};  ///< of a small subnet: the same on every host
   bool operator==(const HostNetwork&) const = default;
+
+  [[nodiscard]] bool small() const { return !shared_gateway.none(); }
+  /// Of this host's containers.
+  [[nodiscard]] Ipv4 gateway() const { return small() ? shared_gateway : bridge_address(slice); }
+  /// The IP range of Docker's network.
+  [[nodiscard]] Ipv4Prefix engine_range() const { return small() ? subnet : slice; }
 };
 
 constexpr const char* kSourceByRoute = "0.0.0.0";

@@ -71,11 +71,28 @@ std::set<Ipv4> doubtful_containers(const OverlayView& view,
   return out;
 }
 
+std::map<Ipv4, Ipv4> ping_stand_ins(const OverlayView& view, const std::set<Ipv4>& containers) {
+  std::map<Ipv4, Ipv4> out;
+  for (const auto& [name, network] : view.networks) {
+    if (!network->small() || containers.empty()) continue;
+    for (const auto& [node, host] : view.hosts) {
+      const auto records = view.records.find(node);
+      const auto slice = slice_of(*network, host.index.value_or(0));
+      if (records == view.records.end() || !slice) continue;
+      for (const Attached& one : records->second->attached)
+        if (one.running && (host.liveness != Liveness::kAlive || one.unconfirmed) &&
+            network->subnet.contains(one.address) && containers.contains(one.address))
+          out[one.address] = bridge_address(*slice);
+    }
+  }
+  return out;
+}
+
 PathSites path_sites(const HostOverlay& overlay, const std::map<std::string, uint32_t>& mtus) {
   PathSites out;
   for (const HostNetwork& network : overlay.networks)
     if (network.fault.empty() && mtus.contains(network.id))
-      out[bridge_address(network.slice)] = network.subnet;
+      out[bridge_address(network.slice)] = network.sliced;
   return out;
 }
 

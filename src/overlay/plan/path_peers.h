@@ -27,11 +27,17 @@ namespace kith {
 [[nodiscard]] std::set<Ipv4> doubtful_containers(const OverlayView& view,
                                                  const std::map<std::string, uint32_t>& mtus);
 
+/// A container in a small subnet has no route back to another host. For each of `containers` that
+/// is in one: the bridge of its host, which is pinged in its place.
+[[nodiscard]] std::map<Ipv4, Ipv4> ping_stand_ins(const OverlayView& view,
+                                                  const std::set<Ipv4>& containers);
+
 /// What to test and where to answer.
 struct PathPlan {
   std::vector<PathPeer> peers;
   PathSites sites;
   std::set<Ipv4> containers = {};  ///< to ping
+  std::map<Ipv4, Ipv4> stand_ins = {};
   bool operator==(const PathPlan&) const = default;
 };
 

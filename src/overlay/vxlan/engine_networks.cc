@@ -56,11 +56,12 @@ bool is_obsolete(const EngineNetwork& network, const HostOverlay& wanted) {
 std::string create_body(const HostNetwork& network) {
   // Those that containers must not get, so that the engine never picks one of them either.
   const Ipv4 last = network.slice.at(network.slice.size() - 1);
-  const Json config = {
+  Json config = {
       {"Subnet", network.subnet.text()},
-      {"IPRange", network.slice.text()},
-      {"Gateway", bridge_address(network.slice).text()},
+      {"IPRange", network.engine_range().text()},
+      {"Gateway", network.gateway().text()},
       {"AuxiliaryAddresses", {{"first", network.slice.base.text()}, {"last", last.text()}}}};
+  if (network.small()) config.erase("AuxiliaryAddresses");
   return Json{
       {"Name", network.name},
       {"CheckDuplicate", true},

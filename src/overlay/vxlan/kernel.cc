@@ -173,13 +173,14 @@ Result<HostRoutes> OverlayKernel::routes(const Links& links, const std::string& 
 
 std::map<Ipv4Prefix, std::string> OverlayKernel::exempt(const HostOverlay& overlay) {
   std::set<Ipv4Prefix> subnets;
-  for (const HostNetwork& network : overlay.networks) subnets.insert(network.subnet);
+  for (const HostNetwork& network : overlay.networks)
+    subnets.insert({network.subnet, network.sliced});
   if (!overlay.evict && if_nametoindex(kMeshDevice) != 0) subnets.insert(kMeshRange);
   return exempt_subnets(netlink_, subnets);
 }
 
 Status OverlayKernel::make_bridge(const HostNetwork& network, const Links& links) {
-  const Mac mac = Mac::of(bridge_address(network.slice));
+  const Mac mac = Mac::of(network.gateway());
   const auto at = links.find(network.bridge);
   if (at == links.end()) {
     NetlinkBytes request = new_link(network.bridge, network, mac);
@@ -214,9 +215,13 @@ Status OverlayKernel::make_port(const HostNetwork& network, const HostOverlay& o
   auto at = links.find(network.port);
   const std::string& source = network.source.empty() ? overlay.local : network.source;
   const uint16_t udp_port = network.encrypted ? kEncryptedVxlanPort : overlay.port;
+  // Of the host's own: no container has it. In a small subnet all bridges have the gateway's MAC
+  // address, so other hosts reach this one at the port's.
+  const Mac mac = Mac::of(network.small() ? bridge_address(network.slice) : network.slice.base);
   // Changed in place where the kernel can, because connections on the shortcut name the device.
   if (at != links.end() &&
       (at->second.kind != "vxlan" || at->second.vni != network.vni || at->second.port != udp_port ||
+       (network.small() && at->second.mac != mac) ||
        (at->second.local != source && netlink_.ask(set_source(at->second, source)) != 0))) {
     if (auto removed = remove(at->second); !removed) return removed;
     at = links.end();
@@ -225,8 +230,6 @@ Status OverlayKernel::make_port(const HostNetwork& network, const HostOverlay& o
   if (at != links.end()) {
     port = at->second;
   } else {
-    // Of the host's own: no container has it.
-    const Mac mac = Mac::of(network.slice.base);
     NetlinkBytes request = new_link(network.port, network, mac);
     const size_t info = request.open(IFLA_LINKINFO);
     request.text(IFLA_INFO_KIND, "vxlan");
@@ -299,8 +302,9 @@ Status OverlayKernel::settle_addresses(const HostNetwork& network, const KernelL
     });
   });
   if (!dumped) return dumped;
-  const Address own{bridge_address(network.slice), network.subnet.bits};
+  const Address own{network.gateway(), network.subnet.bits};
   std::set<Address> wanted;
+  if (network.small()) wanted.insert({bridge_address(network.slice), network.sliced.bits});
   for (const Ipv4 address : network.addresses) wanted.insert({address, 32});
   std::vector<NetlinkBytes> requests;
   const auto say = [&](const Address& address, bool present) {
@@ -310,7 +314,7 @@ Status OverlayKernel::settle_addresses(const HostNetwork& network, const KernelL
     message.ifa_index = static_cast<uint32_t>(bridge.index);
     NetlinkBytes one(present ? RTM_NEWADDR : RTM_DELADDR, present ? kReplace : 0);
     one.body(message).be32(IFA_LOCAL, address.first.value).be32(IFA_ADDRESS, address.first.value);
-    if (present && address.second != 32)
+    if (present && address == own)
       one.be32(IFA_BROADCAST, network.subnet.at(network.subnet.size() - 1).value);
     requests.push_back(std::move(one));
   };

@@ -323,11 +323,11 @@ void OverlayDriver::make_network(const HostNetwork& network) {
   };
   if (!network.fault.empty()) return refuse(network.fault);
   const auto at = std::ranges::find(engine_networks_, network.id, &EngineNetwork::id);
-  if (at != engine_networks_.end() && at->slice != network.slice)
+  if (at != engine_networks_.end() && at->slice != network.engine_range())
     return leave_slice(HostNetwork(network), EngineNetwork(*at));
   if (at == engine_networks_.end()) {
     const auto old = std::ranges::find_if(engine_networks_, [&](const EngineNetwork& one) {
-      return one.name == network.name || one.slice.overlaps(network.slice);
+      return one.name == network.name || one.slice.overlaps(network.engine_range());
     });
     if (old != engine_networks_.end()) return wait_for_end(*old, network);
     kept_out_.erase(network.id);

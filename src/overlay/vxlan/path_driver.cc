@@ -62,6 +62,7 @@ void PathDriver::set(PathPlan plan) {
   probe_.set_peers(std::move(plan.peers), now);
   hosts_.set_targets(bridges, now);
   containers_.set_targets(plan.containers, now);
+  stand_ins_ = std::move(plan.stand_ins);
   if (plan.containers.empty()) {
     icmp_watch_.reset();
     icmp_ = BoundSocket();
@@ -76,6 +77,7 @@ void PathDriver::retest() {
 }
 
 void PathDriver::ping(Ipv4 address) {
+  if (const auto at = stand_ins_.find(address); at != stand_ins_.end()) address = at->second;
   if (icmp_.fd() < 0) {
     icmp_ = BoundSocket(::socket(AF_INET, SOCK_RAW | SOCK_CLOEXEC | SOCK_NONBLOCK, IPPROTO_ICMP));
     if (icmp_.fd() < 0) return;
@@ -95,8 +97,11 @@ void PathDriver::read_pings() {
   for (size_t i = 0; i < EchoProbe::kMaxTargets; ++i) {
     const ssize_t size = ::recv(icmp_.fd(), &packet, sizeof packet, 0);
     if (size < 0) break;
-    if (size == sizeof packet && packet.ip.ihl == 5 && packet.icmp.type == ICMP_ECHOREPLY)
-      containers_.answered({ntohl(packet.ip.saddr)}, read_now().mono);
+    if (size != sizeof packet || packet.ip.ihl != 5 || packet.icmp.type != ICMP_ECHOREPLY) continue;
+    const Ipv4 from{ntohl(packet.ip.saddr)};
+    containers_.answered(from, read_now().mono);
+    for (const auto& [container, bridge] : stand_ins_)
+      if (bridge == from) containers_.answered(container, read_now().mono);
   }
   report();
 }

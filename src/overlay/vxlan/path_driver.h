@@ -50,6 +50,7 @@ class PathDriver {
   EchoProbe hosts_;
   EchoProbe containers_;
   std::map<Ipv4, PathPeer> peers_;  ///< by the address of their bridge
+  std::map<Ipv4, Ipv4> stand_ins_;  ///< as in PathPlan
   Reachability reported_;
   BoundSocket icmp_;
   std::optional<Readable> icmp_watch_;
