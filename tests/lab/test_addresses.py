@@ -1,6 +1,6 @@
 """Networks as people write them: a /24, fixed addresses and macvlan."""
 
-from cases import case, create, wait_networks
+from cases import case, create, down, wait_networks
 from lan import container, deploy, fetch, on, refusal
 from polling import wait_for
 from traffic import ask_once
@@ -116,3 +116,37 @@ def a_recreated_service_keeps_its_virtual_ip(lab):
     host.stop_agent()
     host.start_agent()
     assert created(names) == first
+
+
+@case(hosts=2, seconds=240, br_netfilter=True)
+def small_subnets_hold_what_they_hold_under_compose(lab):
+    h1, h2 = lab
+    web = {"command": "/lab/web", "networks": ["a"]}
+    services = {"app": {"networks": ["a", "b"], "deploy": on(h1)},
+                "dns": web | {"networks": {"a": {"ipv4_address": "172.29.0.4"}}, "ports": ["80:80"], "deploy": on(h2)},
+                "web": web | {"deploy": {"replicas": 3}},
+                "db": web | {"networks": ["b"], "deploy": on(h2)},
+                "each": web | {"networks": ["b"], "deploy": {"mode": "global"}}}
+    networks = {"a": {"ipam": {"config": [{"subnet": "172.29.0.0/29"}]}},
+                "b": {"internal": True, "attachable": True, "ipam": {"config": [{"subnet": "172.29.0.8/29", "gateway": "172.29.0.14"}]}}}
+    deploy(h1, "s", services, networks=networks)
+    replicas = addresses(h1, "s_web", "s_a") + addresses(h2, "s_web", "s_a")
+    assert addresses(h2, "s_web", "s_a")
+    assert sorted(replicas + addresses(h1, "s_app", "s_a")) == [f"172.29.0.{last}" for last in (2, 3, 5, 6)]
+    assert "network s_a is full" in refusal(h1, "--network", "s_a")
+    h2.kith_docker("run", "-d", "--name", "plain", "--network", "s_b", lab.image, "/lab/web")
+    app = container(h1, "s_app")
+
+    def reaches(*names):
+        for name in names:
+            wait_for(lambda: fetch(h1, app, name), 40, f"{name} answers", every=0.3)
+
+    reaches("dns", "172.29.0.4", "db", "plain", *replicas, *addresses(h2, "s_each", "s_b"))
+    assert ask_once(h1, h2.address, 80) and ask_once(h2, h1.address, 80)
+    h1.docker("exec", app, "ping", "-c1", h2.address)
+    assert "FAULT" not in h1.cli("doctor")
+    h2.kill_agent()
+    wait_for(lambda: down(h1, "h2"), 30, "h2 counts as down")
+    reaches("db")
+    h2.power_off()
+    reaches(*replicas)

@@ -378,7 +378,7 @@ def what_cannot_be_is_refused_by_name(lab):
     lan = lab.subnet + ".0/24"
     said = create_network("--subnet", "10.77.0.0/16", "app")
     assert "subnet 10.77.0.0/16 overlaps" in said and lan in said, said
-    assert "too small" in create_network("--subnet", "10.9.9.0/26", "app")
+    assert "too small" in create_network("--subnet", "10.9.9.0/31", "app")
     assert "must be IPv4" in create_network("--subnet", "fd00::/64", "app")
     first.docker("network", "create", "mine")
     assert "already exists" in create_network("mine")

@@ -14,6 +14,7 @@
 #include "node/store/copy_policy.h"
 #include "node/store/homes.h"
 #include "node/store/storage_needs.h"
+#include "overlay/plan/small_subnet.h"
 #include "state/ingress.h"
 
 namespace kith {
@@ -264,12 +265,35 @@ Status check_subnet(const NetworkDoc& doc, const Catalog& catalog) {
                                            catalog.name_of(node) + " has index " +
                                            std::to_string(claim.index) +
                                            "; name a larger --subnet, or leave it out");
+  if (doc.small()) return {};
   if (const auto first = Ipv4Prefix{doc.subnet.base, doc.slice_bits};
       !first.contains(doc.gateway) || doc.gateway == first.base)
     return fail(ErrorCode::kInvalid, "gateway " + doc.gateway.text() + " is not in " +
                                          first.text() +
                                          ", the part of the subnet that no host has; "
                                          "name another --gateway, or leave it out");
+  return {};
+}
+
+/// A subnet that is too small for slices gets a range of the pool for them.
+Status divide_subnet(NetworkDoc& doc, const Catalog& catalog, const OverlayConfig& config) {
+  const auto bits = slice_bits_of(config, doc.subnet);
+  doc.slice_bits = bits.value_or(config.node_prefix);
+  doc.bridges.reset();
+  if (bits) return {};
+  const int smallest = doc.id == kIngressId ? kSmallSlice - kFewestSliceBits : kSmallestSubnet;
+  if (doc.subnet.bits > smallest)
+    return fail(ErrorCode::kInvalid, "subnet " + doc.subnet.text() + " is too small; use a /" +
+                                         std::to_string(smallest) + " or larger, or leave it out");
+  if (doc.gateway == doc.subnet.base || doc.gateway == doc.subnet.at(doc.subnet.size() - 1))
+    return fail(ErrorCode::kInvalid,
+                "gateway " + doc.gateway.text() + " is the network or broadcast address of " +
+                    doc.subnet.text() + "; name another --gateway, or leave it out");
+  auto taken = taken_prefixes(catalog);
+  taken.push_back({doc.subnet, "subnet " + doc.subnet.text()});
+  const auto bridges = choose_subnet(config, doc.id, taken);
+  if (!bridges) return fail(bridges.error());
+  doc.bridges = *bridges;
   return {};
 }
 
@@ -298,14 +322,8 @@ Result<Drafted> make(const CreateNetwork& edit, const Catalog& catalog, const Do
     if (!chosen) return fail(chosen.error());
     doc.subnet = *chosen;
   }
-  const auto bits = slice_bits_of(config, doc.subnet);
-  if (!bits)
-    return fail(ErrorCode::kInvalid, "subnet " + doc.subnet.text() +
-                                         " is too small to give each host a part of it; use a /" +
-                                         std::to_string(kSmallSlice - kFewestSliceBits) +
-                                         " or larger, or leave it out");
-  doc.slice_bits = *bits;
   doc.gateway = asked.gateway.value_or(doc.subnet.at(1));
+  if (auto divided = divide_subnet(doc, catalog, config); !divided) return fail(divided.error());
   if (auto good = check_subnet(doc, catalog); !good) return fail(good.error());
   doc.vni = free_vni(catalog.networks(), doc.id);
   return Drafted{network_key(doc.name), false, to_json(doc), doc.id};
@@ -316,11 +334,16 @@ Result<Drafted> make(const MoveNetwork& edit, const Catalog& catalog, const Over
   if (old == nullptr || old->id != edit.id)
     return fail(ErrorCode::kConflict, "network " + edit.id + " no longer overlaps another network");
   NetworkDoc doc = *old;
-  const auto subnet = choose_subnet(config, doc.id, taken_prefixes(catalog));
-  if (!subnet) return fail(subnet.error());
-  doc.subnet = *subnet;
-  doc.slice_bits = slice_bits_of(config, doc.subnet).value_or(doc.slice_bits);
-  doc.gateway = doc.subnet.at(1);
+  // Of a small subnet only the range of the bridges may be in the way.
+  if (std::ranges::any_of(catalog.networks(), [&](const auto& other) {
+        return other.second.get() != old && occupies(*other.second, doc.subnet);
+      })) {
+    const auto subnet = choose_subnet(config, doc.id, taken_prefixes(catalog));
+    if (!subnet) return fail(subnet.error());
+    doc.subnet = *subnet;
+    doc.gateway = doc.subnet.at(1);
+  }
+  if (auto divided = divide_subnet(doc, catalog, config); !divided) return fail(divided.error());
   return Drafted{network_key(doc.name), false, to_json(doc), {}, true};
 }
 

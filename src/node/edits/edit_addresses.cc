@@ -6,6 +6,8 @@
 #include "base/listed.h"
 #include "overlay/plan/floating.h"
 #include "overlay/plan/reserved_addresses.h"
+#include "overlay/plan/small_subnet.h"
+#include "overlay/plan/traffic.h"
 #include "state/network_options.h"
 
 namespace kith {
@@ -102,11 +104,12 @@ Status check_fixed(const ServiceDoc& service, const NetworkRef& ref, const Catal
   return check_reserved_for(catalog, ref.target, ref.address, service.name);
 }
 
-/// How many addresses the service's tasks take on the network at once. A fixed one takes no room.
+/// How many addresses the service's tasks take on the network at once. A fixed one takes room only
+/// in a small subnet.
 uint64_t addresses_wanted(const ServiceSpec& spec, const NetworkDoc& network,
                           const Catalog& catalog) {
   const auto ref = std::ranges::find(spec.networks, network.id, &NetworkRef::target);
-  if (ref == spec.networks.end() || !ref->address.none()) return 0;
+  if (ref == spec.networks.end() || (!ref->address.none() && !network.small())) return 0;
   if (is_global(spec)) return catalog.roster().size();
   return is_job(spec) ? std::min(spec.max_concurrent, spec.replicas) : spec.replicas;
 }
@@ -120,8 +123,9 @@ Status check_room(const ServiceDoc& service, const ServiceDoc* before, const Net
   uint64_t others = 0;
   for (const auto& [name, other] : catalog.services())
     if (name != service.name) others += addresses_wanted(other->spec, network, catalog);
-  const uint64_t room =
-      uint64_t{last_index(network)} * container_range(*slice_of(network, 1)).count;
+  const uint64_t room = network.small() ? small_pool(network).size()
+                                        : uint64_t{last_index(network)} *
+                                              container_range(*slice_of(network, 1)).count;
   if (own == 0 || others + own <= room) return {};
   return bad_address("network " + network.name + " is full: its subnet " + network.subnet.text() +
                      " holds " + std::to_string(room) +
@@ -176,6 +180,23 @@ void assign_virtual_ips(ServiceDoc& service, const Catalog& catalog,
   }
 }
 
+/// Replicas keep what they have, or else what they had before the service was removed.
+void assign_in_small_subnet(ServiceDoc& service, const NetworkDoc& network, const Catalog& catalog,
+                            const FormerAddresses& former) {
+  const auto wishing = std::make_shared<ServiceDoc>(service);
+  const auto write_down = [&](const Services& services, ServiceDoc& to) {
+    for (const auto& [replica, address] : replica_addresses(network, services))
+      if (replica.first == service.name)
+        to.addresses[small_address_key(network, replica.second)] = address;
+  };
+  Services services = catalog.services();
+  for (const auto& [name, addresses] : former)
+    if (name == service.name && !services.contains(name)) wishing->addresses = addresses;
+  write_down(services, *wishing);
+  services[service.name] = wishing;
+  write_down(services, service);
+}
+
 /// The subnet that the hosts have on this interface.
 Result<Ipv4Prefix> subnet_on_device(const std::string& device, const Catalog& catalog) {
   for (const NodeInfo* info : member_infos(catalog))
@@ -227,6 +248,13 @@ Status may_have_fixed(const Catalog& catalog, const NetworkDoc& network, Ipv4 ad
 
 Status check_addresses(const ServiceDoc& service, const ServiceDoc* before,
                        const Catalog& catalog) {
+  // Other hosts enter by that network, from an address that a small subnet has no room for.
+  if (const NetworkDoc* entry = encrypted_entry(service.spec, catalog.networks());
+      entry != nullptr && entry->small())
+    return bad_address("service " + service.name +
+                       " publishes ports through the encrypted network " + entry->name +
+                       ", whose subnet " + entry->subnet.text() +
+                       " is too small for that; use a /24 or larger");
   std::set<Ipv4> floating =
       service.spec.floating.empty() ? std::set<Ipv4>() : floating_addresses(catalog);
   for (const Ipv4 address : service.spec.floating) {
@@ -260,6 +288,10 @@ Status give_addresses(ServiceDoc& service, const ServiceDoc* before, const Catal
   if (auto usable = check_addresses(service, before, catalog); !usable) return usable;
   service.addresses.clear();
   assign_virtual_ips(service, catalog, *former);
+  for (const NetworkRef& ref : service.spec.networks)
+    if (const auto network = network_by_id(catalog.networks(), ref.target);
+        network && network->small())
+      assign_in_small_subnet(service, *network, catalog, *former);
   return assign_lan_addresses(service, before, catalog);
 }
 

@@ -8,6 +8,7 @@
 #include "node/edits/edit_queue.h"
 #include "node/networks/address_rights.h"
 #include "node/store/replica.h"
+#include "overlay/plan/small_subnet.h"
 #include "overlay/plan/traffic.h"
 
 namespace kith {
@@ -160,6 +161,11 @@ std::optional<Ipv4> AddressAllocator::free_address(const NetworkDoc& network,
                                                    const Ipv4Prefix& slice) {
   const AddressRights rights(ctx_, network, *claim_.index());
   const auto used = [&](Ipv4 one) { return rights.taken(one) || in_use(network.id, one); };
+  if (network.small()) {
+    for (const Ipv4 address : rights.spare_addresses())
+      if (!used(address)) return address;
+    return std::nullopt;
+  }
   if (const auto own = giver_.give(network.id, slice, used)) return own;
   for (const Ipv4Prefix& spare : rights.spare())
     if (const auto borrowed = giver_.give(network.id, spare, used)) return borrowed;
@@ -182,7 +188,11 @@ Result<Attachment> AddressAllocator::give(const NetworkDoc& network, const Attac
                     std::to_string(*claim_.index()) + "; recreate it with a larger --subnet");
   Attachment out{network.id, {}, {}, wish.aliases};
   if (wish.address) {
-    if (!container_range(*slice).contains(*wish.address))
+    if (const std::string why = why_not_assignable(network, *wish.address);
+        network.small() && !why.empty())
+      return fail(ErrorCode::kInvalid,
+                  what + "address " + wish.address->text() + " " + why + "; choose another");
+    if (!network.small() && !container_range(*slice).contains(*wish.address))
       return fail(ErrorCode::kInvalid, what + "address " + wish.address->text() +
                                            " is outside this host's part of the subnet, " +
                                            slice->text() +
@@ -218,17 +228,20 @@ Result<bool> AddressAllocator::allot(const NetworkDoc& network, const NetworkRef
     });
   }
   if (attachment_to(own, network.id) != nullptr) return true;
-  Result<Attachment> given = Attachment{network.id, ref.address, Mac::of(ref.address), ref.aliases};
-  if (ref.address.none() || !claim_.index()) {
+  const ReplicaAddresses replicas = replica_addresses(network, ctx_.catalog.services());
+  const auto replica = replicas.find({start.slot.service, start.slot.index});
+  const Ipv4 address = replica == replicas.end() ? ref.address : replica->second;
+  Result<Attachment> given = Attachment{network.id, address, Mac::of(address), ref.aliases};
+  if (address.none() || !claim_.index()) {
     given = give(network, {network.id, {}, {}, ref.aliases});
-  } else if (auto usable = may_have_fixed(ctx_.catalog, network, ref.address, start.slot.service);
+  } else if (auto usable = may_have_fixed(ctx_.catalog, network, address, start.slot.service);
              !usable) {
     given = fail(usable.error());
   } else {
     tasks_.each_task([&](const TaskRecord& task) {
-      if (task.id != start.task_id && has(task.attachments, network.id, ref.address))
+      if (task.id != start.task_id && has(task.attachments, network.id, address))
         given = fail(ErrorCode::kUnavailable, "network " + network.name + ": " + task.slot.text() +
-                                                  " still has the address " + ref.address.text());
+                                                  " still has the address " + address.text());
     });
   }
   if (!given && given.error().code != ErrorCode::kUnavailable) return fail(given.error());
@@ -403,7 +416,8 @@ bool AddressAllocator::leave_lost_slices(Now now) {
         std::ranges::lower_bound(host_.containers, container, {}, &HostContainer::id);
     if (slice && listed != host_.containers.end() && listed->id == container)
       if (const auto made = listed->slices.find(network->id);
-          made != listed->slices.end() && made->second != *slice)
+          made != listed->slices.end() &&
+          made->second != (network->small() ? network->subnet : *slice))
         return true;
     return !rights.try_emplace(network->id, ctx_, *network, *claim_.index())
                 .first->second.may_keep(attachment.address, service);

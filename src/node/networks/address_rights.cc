@@ -2,13 +2,15 @@
 
 #include <algorithm>
 
+#include "overlay/plan/small_subnet.h"
+
 namespace kith {
 
 AddressRights::AddressRights(const Context& ctx, const NetworkDoc& network, uint32_t index)
     : ctx_(ctx),
       network_(network),
       index_(index),
-      reserved_(reserved_addresses(ctx.catalog.services(), network.id)) {}
+      reserved_(reserved_on_overlay(ctx.catalog.services(), network)) {}
 
 const ServiceDoc* AddressRights::reserved_for(Ipv4 address) const {
   const auto at = reserved_.find(address);
@@ -56,6 +58,13 @@ std::vector<Ipv4Prefix> AddressRights::spare() const {
   return untouched;
 }
 
+std::vector<Ipv4> AddressRights::spare_addresses() const {
+  std::set<uint32_t> hosts = claimed();
+  const auto own = hosts.insert(index_).first;
+  return borrowing_order(network_, static_cast<size_t>(std::distance(hosts.begin(), own)),
+                         hosts.size());
+}
+
 /// Before the update that is replacing the service's task.
 bool AddressRights::was_fixed(Ipv4 address, const std::string& service) const {
   const auto doc = ctx_.catalog.services().find(service);
@@ -70,7 +79,8 @@ bool AddressRights::may_keep(Ipv4 address, const std::string& service) const {
   if (!network_.subnet.contains(address)) return false;
   if (const ServiceDoc* owner = reserved_for(address)) return owner->name == service;
   if (own->contains(address)) return true;
-  if (lends_slices(network_) && !claimed().contains(index_at(network_, address))) {
+  if (network_.small() ||
+      (lends_slices(network_) && !claimed().contains(index_at(network_, address)))) {
     // Two hosts may borrow one address at the same moment, or on two sides of a partition.
     const auto other = elsewhere().find(address);
     return other == elsewhere().end() || ctx_.self() < other->second;

@@ -22,6 +22,8 @@ class AddressRights {
   [[nodiscard]] bool taken(Ipv4 address) const;
   /// Slices to borrow from: first those that no other host borrows from.
   [[nodiscard]] std::vector<Ipv4Prefix> spare() const;
+  /// The same for a small subnet, address by address.
+  [[nodiscard]] std::vector<Ipv4> spare_addresses() const;
   /// Whether a container that has the address may keep it. `service`: its name, or empty.
   [[nodiscard]] bool may_keep(Ipv4 address, const std::string& service) const;
 
