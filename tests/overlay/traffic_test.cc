@@ -159,6 +159,24 @@ TEST_CASE(
   CHECK(records.to_port() == std::vector{records.address("app", 9)});
 }
 
+TEST_CASE(
+    "traffic: while no replica is healthy, a port and an address go to one that is starting") {
+  Records records;
+  records.view.tasks.clear();
+  TaskRecord& here = records.add_task(1, "web", 1);
+  TaskRecord& there = records.add_task(2, "web", 2);
+  here.health = there.health = Health::kStarting;
+  CHECK(records.to_port() == std::vector{records.address("app", 1)});
+  CHECK(records.to_service().size() == 2);
+  there.health = Health::kHealthy;
+  CHECK(records.to_port() == std::vector{records.address("ingress", 2)});
+  here.health = Health::kUnhealthy;
+  there.health = Health::kStarting;
+  CHECK(records.to_port() == std::vector{records.address("ingress", 2)});
+  there.desired = TaskState::kShutdown;
+  CHECK(records.to_port().empty());
+}
+
 TEST_CASE("traffic: hosts that do not answer are left out") {
   Records records;
   records.view.hosts[node(2)].liveness = Liveness::kSuspect;

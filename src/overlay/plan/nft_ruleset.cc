@@ -7,11 +7,10 @@ namespace kith {
 
 namespace {
 
-/// While no replica is healthy, those that start are reached by the service's address, as under
-/// Compose: the members of a cluster become healthy only once they have found each other.
-std::vector<Ipv4> starting_replicas(std::vector<Backend> backends) {
-  for (Backend& backend : backends) backend.healthy = backend.starting;
-  return choose(backends, false);
+size_t rank_of_backend(const Backend& backend) {
+  if (!backend.healthy) return backend.suspect ? 4 : 3;
+  if (backend.suspect) return 2;
+  return backend.young ? 1 : 0;
 }
 
 /// A replica that is about to stop still serves what other hosts sent before they heard of that.
@@ -40,10 +39,10 @@ std::vector<Ipv4> choose(const std::vector<Backend>& backends, bool prefer_local
     std::vector<Ipv4> all;
     std::vector<Ipv4> here;
   };
-  std::array<Group, 3> groups;  // the best first
+  std::array<Group, 5> groups;  // the best first
   for (const Backend& backend : backends) {
-    if (!backend.healthy || backend.stopping) continue;
-    Group& group = groups[backend.suspect ? 2 : (backend.young ? 1 : 0)];
+    if ((!backend.healthy && !backend.starting) || backend.stopping) continue;
+    Group& group = groups[rank_of_backend(backend)];
     group.all.push_back(backend.address);
     if (backend.local) group.here.push_back(backend.address);
   }
@@ -72,7 +71,7 @@ Ruleset ruleset_of(const TrafficFacts& facts) {
   const auto lead = [&](const std::vector<Backend>& backends, bool prefer_local) {
     std::vector<Ipv4> chosen = choose(backends, prefer_local);
     for (const Backend& backend : backends) {
-      if (!backend.healthy || backend.stopping ||
+      if ((!backend.healthy && !backend.starting) || backend.stopping ||
           std::ranges::binary_search(chosen, backend.address))
         continue;
       out.spared.push_back(backend.address);
@@ -81,11 +80,8 @@ Ruleset ruleset_of(const TrafficFacts& facts) {
     keep_own(backends);
     return chosen;
   };
-  for (const ServiceAddress& service : facts.services) {
-    Target target{0, lead(service.backends, false)};
-    if (target.backends.empty()) target.backends = starting_replicas(service.backends);
-    out.services.try_emplace(service.address, std::move(target));
-  }
+  for (const ServiceAddress& service : facts.services)
+    out.services.try_emplace(service.address, Target{0, lead(service.backends, false)});
   if (!facts.ingress.empty()) {
     out.ingress = facts.ingress;
     out.ports6 = facts.ports6;

@@ -30,8 +30,8 @@ struct Backend {
 
 /// Where new connections go: whoever is healthy and not about to stop, on hosts that answer, and
 /// has run for a moment. If there are only young ones, those; if only hosts that do not answer are
-/// left, those: the suspicion may be wrong. `prefer_local`: if any of this host are among them,
-/// only those.
+/// left, those: the suspicion may be wrong. While none is healthy, those that are starting, as
+/// under Compose. `prefer_local`: if any of this host are among them, only those.
 [[nodiscard]] std::vector<Ipv4> choose(const std::vector<Backend>& backends, bool prefer_local);
 
 /// A network's bridge on this host.
