@@ -17,6 +17,8 @@ constexpr const char* kShort =
     "a port mapping; write HOST:CONTAINER or CONTAINER, with /udp behind it for UDP";
 /// Docker's API lists ports one by one. A longer list is sent as ranges: api/port_ranges.h.
 constexpr int kMaxListed = 256;
+/// Of one service, counting a port once for each different entry that names it.
+constexpr size_t kMaxPortMentions = 150'000;
 
 struct Range {
   int first = 0;
@@ -125,7 +127,10 @@ void read_long(const Field& from, std::vector<Port>& out) {
 /// also with another address, counts once.
 std::vector<Port> read_all(const Field& list) {
   std::multimap<int, Port> sorted;
+  std::set<std::string> seen;
+  size_t mentions = 0;
   for (const Field& one : list.list()) {
+    if (one.is(Node::Kind::kScalar) && seen.contains(one.node()->text)) continue;
     std::vector<Port> more;
     if (one.is(Node::Kind::kMap))
       read_long(one, more);
@@ -133,10 +138,18 @@ std::vector<Port> read_all(const Field& list) {
       read_short(one, more);
     else
       one.refuse_value(kShort);
+    if (more.size() > 1 && more.front().published != 0) seen.insert(one.node()->text);
+    mentions += more.size();
+    if (mentions > kMaxPortMentions) {
+      one.refuse("the list names more than " + std::to_string(kMaxPortMentions) +
+                 " ports; merge ranges that overlap, or use network_mode: host");
+      return {};
+    }
     for (Port& port : more) {
       auto [same, end] = sorted.equal_range(port.published);
+      if (port.published == 0) same = end;
       while (same != end && same->second.protocol != port.protocol) ++same;
-      if (port.published == 0 || same == end) {
+      if (same == end) {
         sorted.emplace(port.published, std::move(port));
       } else if (same->second.target == port.target && same->second.mode == port.mode) {
         same->second.addresses.merge(port.addresses);
@@ -200,8 +213,10 @@ void add_bound_addresses(const std::vector<Port>& ports, Json& spec) {
                                                : std::to_string(port->published));
       if (count > 1) item += "-" + std::to_string(port->published + count - 1);
       if (port->protocol != "tcp") item += "/" + port->protocol;
-      const std::string before = spec["Labels"].value(kLabel, "");
-      spec["Labels"][kLabel] = before.empty() ? item : before + "," + item;
+      Json& label = spec["Labels"][kLabel];
+      if (!label.is_string()) label = "";
+      auto& text = label.get_ref<std::string&>();
+      text += text.empty() ? item : "," + item;
     }
 }
 

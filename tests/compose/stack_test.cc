@@ -162,6 +162,18 @@ TEST_CASE("compose: a service extends another, of this file or another") {
             "mean base?"));
 }
 
+TEST_CASE("compose: a repeated port range counts once, and overlapping ones have a limit") {
+  std::string repeated = "    ports:\n";
+  std::string overlapping = repeated;
+  for (int i = 0; i < 2'000; ++i) {
+    const std::string range = "10000-" + std::to_string(30'000 + i);
+    repeated += "      - 10000-30000:10000-30000\n";
+    overlapping += "      - " + range + ":" + range + "\n";
+  }
+  CHECK(spec_of(repeated)["EndpointSpec"]["Ports"].size() == 1);
+  CHECK(Folder(web(overlapping)).wrong().find("more than 150000 ports") != std::string::npos);
+}
+
 TEST_CASE("compose: ports keep their addresses, and a long range stays a range") {
   const Json bound =
       spec_of("    ports: ['127.0.0.1:80:80', '[::1]:80:80', '127.0.0.1::53/udp']\n");
