@@ -190,6 +190,7 @@ Result<NodeSetup> Agent::set_up() {
                   std::move(*loaded)};
   setup.overlay = config_.overlay;
   setup.images = config_.images;
+  setup.copier_port = config_.volumes.port;
   setup.wireguard_key = wireguard_public_key(setup.identity);
   setup.advertise = config_.node.advertise;
   for (const std::string& seed : config_.join) {

@@ -399,7 +399,7 @@ std::vector<DataEntry> Node::data(DataKind kind) const {
   return query::data(core_.context, kind);
 }
 OwnPorts Node::own_ports() const {
-  return {core_.setup.address.port, core_.setup.overlay.port};
+  return core_.setup.own_ports();
 }
 std::vector<NetworkEntry> Node::networks() const {
   return networks_->networks();

@@ -25,6 +25,7 @@
 #include "placement/ring.h"
 #include "report/entries.h"
 #include "state/copier_io.h"
+#include "state/ingress.h"
 #include "state/persist.h"
 
 namespace kith {
@@ -67,6 +68,11 @@ struct NodeSetup {
   /// The public one. None: this node looks for no NAT, and has no tunnels.
   std::optional<WireguardKey> wireguard_key{};
   std::string advertise{};
+  uint16_t copier_port = 7120;
+
+  [[nodiscard]] OwnPorts own_ports() const {
+    return {address.port, overlay.port, copier_port, overlay.wireguard_port};
+  }
 };
 
 /// Before the node id in hex: meta keys under which each member's last signed alive is kept.

@@ -28,6 +28,14 @@ bool has_port(const Own& own, const std::string& protocol, uint16_t number) {
   });
 }
 
+bool had_port(const ServiceDoc* before, const PortSpec& port) {
+  return before != nullptr && std::ranges::any_of(before->spec.ports, [&](const PortSpec& one) {
+           return one.published == port.published && one.protocol == port.protocol &&
+                  one.host_mode == port.host_mode && one.count == port.count &&
+                  one.addresses == port.addresses;
+         });
+}
+
 /// `choose(port, own ports)` for each port of every host that names none; 0: it goes on without.
 template <class Choose>
 Result<std::string> fill_in(std::string_view spec_json, Choose choose) {
@@ -81,14 +89,14 @@ bool clash(const PortSpec& a, const PortSpec& b) {
 }
 
 uint16_t OwnPorts::among(const PortSpec& port) const {
-  for (const uint16_t own : {gossip, tunnel})
+  for (const uint16_t own : {gossip, tunnel, copier, wireguard})
     if (port.published <= own && own <= port.last() && has(port.protocol, own)) return own;
   return 0;
 }
 
-Status check_own_ports(const ServiceSpec& spec, const OwnPorts& own) {
+Status check_own_ports(const ServiceSpec& spec, const ServiceDoc* before, const OwnPorts& own) {
   for (const PortSpec& port : spec.ports)
-    if (const uint16_t taken = own.among(port); taken != 0)
+    if (const uint16_t taken = own.among(port); taken != 0 && !had_port(before, port))
       return fail(ErrorCode::kInvalid, "port '" + std::to_string(taken) + "/" + port.protocol +
                                            "' is used by kith between the hosts; publish another");
   return {};
@@ -97,16 +105,9 @@ Status check_own_ports(const ServiceSpec& spec, const OwnPorts& own) {
 Status check_ports(const ServiceSpec& spec, const ServiceDoc* before, const ServiceDoc& other) {
   const bool elder = before != nullptr &&
                      std::tie(before->created, before->id) < std::tie(other.created, other.id);
-  const auto had = [&](const PortSpec& port) {
-    return elder && std::ranges::any_of(before->spec.ports, [&](const PortSpec& one) {
-             return one.published == port.published && one.protocol == port.protocol &&
-                    one.host_mode == port.host_mode && one.count == port.count &&
-                    one.addresses == port.addresses;
-           });
-  };
   for (const PortSpec& port : spec.ports)
     for (const PortSpec& theirs : other.spec.ports)
-      if (clash(port, theirs) && !had(port))
+      if (clash(port, theirs) && !(elder && had_port(before, port)))
         return fail(ErrorCode::kInvalid,
                     "port '" + std::to_string(std::max(port.published, theirs.published)) +
                         "' is already in use by service '" + other.name + "' (" + other.id +

@@ -23,15 +23,21 @@ constexpr std::string_view kIngressId = "kithingress00000000000000";
 
 /// Ports of every host that are kith's own: no service may publish them.
 struct OwnPorts {
-  uint16_t gossip = 0;  ///< TCP and UDP
-  uint16_t tunnel = 0;  ///< VXLAN's, UDP
+  uint16_t gossip = 0;     ///< TCP and UDP
+  uint16_t tunnel = 0;     ///< VXLAN's, UDP
+  uint16_t copier = 0;     ///< TCP
+  uint16_t wireguard = 0;  ///< UDP
   [[nodiscard]] bool has(std::string_view protocol, uint16_t port) const {
-    return (port == gossip && protocol != "sctp") || (port == tunnel && protocol == "udp");
+    if (protocol == "tcp") return port == gossip || port == copier;
+    return protocol == "udp" && (port == gossip || port == tunnel || port == wireguard);
   }
   /// The one that a port or range would take; 0: none.
   [[nodiscard]] uint16_t among(const PortSpec& port) const;
 };
-[[nodiscard]] Status check_own_ports(const ServiceSpec& spec, const OwnPorts& own);
+/// `before`: what the service was; null: it is new. It may keep a port that an earlier version of
+/// kith accepted.
+[[nodiscard]] Status check_own_ports(const ServiceSpec& spec, const ServiceDoc* before,
+                                     const OwnPorts& own);
 
 /// Where Swarm takes ports from for who names none.
 constexpr uint16_t kFirstFreePort = 30'000;

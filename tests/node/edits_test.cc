@@ -392,6 +392,8 @@ TEST_CASE("edits: a port by which hosts reach each other is never a service's") 
   const auto refused = alone.ask(CreateService{publishing("web", port(own.tunnel, "udp"))});
   REQUIRE_FALSE(refused);
   CHECK(refused.error().message.find("/udp' is used by kith") != std::string::npos);
+  CHECK_FALSE(alone.ask(CreateService{publishing("web", port(7120, "tcp"))}));
+  CHECK_FALSE(alone.ask(CreateService{publishing("web", port(7121, "udp"))}));
   const auto web = alone.ask(CreateService{publishing("web", port(own.tunnel, "tcp"))});
   REQUIRE(web);
   CHECK_FALSE(alone.ask(UpdateService{*web, index_of(alone.node->documents(), service_key("web")),

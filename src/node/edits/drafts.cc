@@ -9,7 +9,7 @@
 namespace kith {
 
 Drafting drafting(const Context& ctx) {
-  Drafting out{ctx.self(), ctx.setup.overlay, {ctx.setup.address.port, ctx.setup.overlay.port}};
+  Drafting out{ctx.self(), ctx.setup.overlay, ctx.setup.own_ports()};
   for (const auto& controller : ctx.controllers) controller->describe_drafting(out);
   return out;
 }

@@ -23,7 +23,7 @@ Result<std::string> with_free_ports(const std::string& spec_json, const Catalog&
 
 Status check_ports(const ServiceDoc& service, const ServiceDoc* before, const Catalog& catalog,
                    const OwnPorts& own) {
-  if (auto free = check_own_ports(service.spec, own); !free) return free;
+  if (auto free = check_own_ports(service.spec, before, own); !free) return free;
   for (const auto& [name, other] : catalog.services())
     if (other->id != service.id)
       if (auto free = check_ports(service.spec, before, *other); !free) return free;
