@@ -20,6 +20,9 @@ constexpr int kMaxListed = 256;
 /// Of one service, counting a port once for each different entry that names it.
 constexpr size_t kMaxPortMentions = 150'000;
 
+constexpr const char* kAllIpv4 = "0.0.0.0";
+constexpr const char* kAllIpv6 = "[::]";
+
 struct Range {
   int first = 0;
   int last = 0;
@@ -54,10 +57,11 @@ std::optional<Range> port_range(std::string_view text) {
 /// As io.kith.port-addresses has it; empty for all addresses. Nothing if it is no address.
 std::optional<std::string> bind_address(std::string text) {
   if (text.starts_with('[') && text.ends_with(']')) text = text.substr(1, text.size() - 2);
-  if (text.empty() || text == "0.0.0.0" || text == "::") return "";
+  if (text.empty()) return "";
   in6_addr parsed{};
   if (inet_pton(AF_INET, text.c_str(), &parsed) == 1) return text;
-  if (inet_pton(AF_INET6, text.c_str(), &parsed) == 1) return "[" + text + "]";
+  if (inet_pton(AF_INET6, text.c_str(), &parsed) == 1)
+    return IN6_IS_ADDR_UNSPECIFIED(&parsed) ? kAllIpv6 : "[" + text + "]";
   return std::nullopt;
 }
 
@@ -162,7 +166,9 @@ std::vector<Port> read_all(const Field& list) {
   }
   std::vector<Port> ports;
   for (auto& [number, port] : sorted) {
-    if (port.addresses.contains("")) port.addresses.clear();
+    if (port.addresses.contains("") ||
+        (port.addresses.contains(kAllIpv4) && port.addresses.contains(kAllIpv6)))
+      port.addresses.clear();
     ports.push_back(std::move(port));
   }
   return ports;
@@ -205,7 +211,6 @@ Json port_list(const std::vector<Port>& ports) {
 }
 
 void add_bound_addresses(const std::vector<Port>& ports, Json& spec) {
-  constexpr const char* kLabel = "io.kith.port-addresses";
   for (const auto& [port, count] : runs_of(ports))
     for (const std::string& address : port->addresses) {
       std::string item = address + ":" +
@@ -213,7 +218,8 @@ void add_bound_addresses(const std::vector<Port>& ports, Json& spec) {
                                                : std::to_string(port->published));
       if (count > 1) item += "-" + std::to_string(port->published + count - 1);
       if (port->protocol != "tcp") item += "/" + port->protocol;
-      Json& label = spec["Labels"][kLabel];
+      const bool family = port->addresses.contains(kAllIpv4) || port->addresses.contains(kAllIpv6);
+      Json& label = spec["Labels"][family ? "kith.port-families" : "io.kith.port-addresses"];
       if (!label.is_string()) label = "";
       auto& text = label.get_ref<std::string&>();
       text += text.empty() ? item : "," + item;

@@ -9,6 +9,7 @@
 #include <nlohmann/json.hpp>
 
 #include "state/json_read.h"
+#include "state/network_options.h"
 
 namespace kith {
 
@@ -84,7 +85,11 @@ bool clash(const PortSpec& a, const PortSpec& b) {
   if (a.published == 0 || b.published == 0 || a.published > b.last() || b.published > a.last() ||
       a.protocol != b.protocol || (a.host_mode && b.host_mode))
     return false;
-  return a.addresses.empty() || b.addresses.empty() ||
+  // Whatever the family, because older agents open both.
+  const auto unbound = [](const PortSpec& port) {
+    return port.addresses.empty() || std::ranges::any_of(port.addresses, is_wildcard_address);
+  };
+  return unbound(a) || unbound(b) ||
          std::ranges::find_first_of(a.addresses, b.addresses) != a.addresses.end();
 }
 

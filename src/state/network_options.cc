@@ -43,13 +43,11 @@ struct PortBinding {
 
 /// In its shortest form, so that equal addresses are equal texts.
 std::optional<std::string> bound_address(std::string_view text) {
-  if (const auto v4 = Ipv4::parse(text))
-    return v4->none() ? std::optional<std::string>() : v4->text();
+  if (const auto v4 = Ipv4::parse(text)) return v4->text();
   if (!text.starts_with('[') || !text.ends_with(']')) return std::nullopt;
   in6_addr v6{};
   std::array<char, INET6_ADDRSTRLEN> shortest{};
-  if (inet_pton(AF_INET6, std::string(text.substr(1, text.size() - 2)).c_str(), &v6) != 1 ||
-      IN6_IS_ADDR_UNSPECIFIED(&v6))
+  if (inet_pton(AF_INET6, std::string(text.substr(1, text.size() - 2)).c_str(), &v6) != 1)
     return std::nullopt;
   return inet_ntop(AF_INET6, &v6, shortest.data(), shortest.size());
 }
@@ -109,7 +107,8 @@ bool bind_ports(const PortBinding& binding, std::vector<PortSpec>& ports) {
   return any;
 }
 
-void read_port_addresses(const Value& label, std::string_view text, ServiceSpec& spec) {
+/// `families`: of kPortFamiliesLabel, which stays when an older agent removes the port.
+void read_bindings(const Value& label, std::string_view text, bool families, ServiceSpec& spec) {
   const auto items = comma_separated(text);
   if (items.empty() || items.size() > kMaxPortAddresses)
     return label.refuse("must list 1 to " + std::to_string(kMaxPortAddresses) + " addresses");
@@ -118,11 +117,17 @@ void read_port_addresses(const Value& label, std::string_view text, ServiceSpec&
     if (!binding)
       return label.refuse("'" + std::string(item) +
                           "' is not ADDRESS:PORT, such as 127.0.0.1:8080 or [::1]:53/udp");
-    if (!bind_ports(*binding, spec.ports))
+    if (is_wildcard_address(binding->address) && !families)
+      return label.refuse("'" + std::string(item) + "' belongs in the label " + kPortFamiliesLabel);
+    if (!bind_ports(*binding, spec.ports) && !families)
       return label.refuse("'" + std::string(item) +
                           "' names no port that the service publishes; publish it, or remove it "
                           "from the label");
   }
+}
+
+void read_port_addresses(const Value& label, std::string_view text, ServiceSpec& spec) {
+  read_bindings(label, text, false, spec);
 }
 
 void read_floating(const Value& label, std::string_view text, ServiceSpec& spec) {
@@ -170,6 +175,8 @@ void read_network_options(const Value& root, ServiceSpec& spec) {
   for (const NetworkLabel& label : kNetworkLabels)
     if (const auto at = spec.labels.find(label.name); at != spec.labels.end())
       label.read(root["Labels"][label.name], at->second, spec);
+  if (const auto at = spec.labels.find(kPortFamiliesLabel); at != spec.labels.end())
+    read_bindings(root["Labels"][kPortFamiliesLabel], at->second, true, spec);
 
   // kith 0.1.0 stored these unchecked, so a bad value must not make the spec unreadable.
   Fault ignored;

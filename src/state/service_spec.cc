@@ -433,6 +433,12 @@ Result<std::string> task_template_of(std::string_view spec_json) {
   if (fault.any()) return fail(ErrorCode::kInvalid, fault.message);
   if (!host_ports.empty() && labels.contains(kPortAddressesLabel))
     result["HostAddresses"] = labels[kPortAddressesLabel];
+  if (!host_ports.empty() && labels.contains(kPortFamiliesLabel))
+    if (const auto spec = parse_service_spec(json_read::write(*root.json())))
+      for (const PortSpec& port : spec->ports)
+        if (port.host_mode && std::ranges::any_of(port.addresses, is_wildcard_address))
+          result["HostFamilies"].push_back(
+              Json::array({port.published, port.protocol, port.addresses}));
   result["HostPorts"] = std::move(host_ports);
   for (const auto& [name, value] : labels)
     if (shapes_container(name)) result["RunOptions"][name] = value;

@@ -179,8 +179,11 @@ TEST_CASE("compose: ports keep their addresses, and a long range stays a range")
       spec_of("    ports: ['127.0.0.1:80:80', '[::1]:80:80', '127.0.0.1::53/udp']\n");
   CHECK(bound["EndpointSpec"]["Ports"].size() == 2);
   CHECK(bound["Labels"]["io.kith.port-addresses"] == "127.0.0.1::53/udp,127.0.0.1:80,[::1]:80");
-  for (const std::string any : {":8080:80", "[::]:8080:80", "0.0.0.0:8080:80"})
+  for (const std::string any : {":8080:80", "[::]:8080:80', '0.0.0.0:8080:80"})
     CHECK(spec_of("    ports: ['" + any + "']\n") == spec_of("    ports: ['8080:80']\n"));
+  const Json families = spec_of("    ports: ['0.0.0.0:80:80', '[::1]:80:80', '[::0]:81:80']\n");
+  CHECK(families["Labels"]["kith.port-families"] == "0.0.0.0:80,[::1]:80,[::]:81");
+  CHECK_FALSE(families["Labels"].contains("io.kith.port-addresses"));
   const Json range =
       spec_of("    ports: ['50000-50300:50000-50300/udp']\n")["EndpointSpec"]["Ports"];
   REQUIRE(range.size() == 1);

@@ -340,7 +340,8 @@ std::vector<std::string> address_warnings(const Catalog& catalog) {
         out.push_back("service " + name + ": " + own.error().message);
     for (const PortSpec& port : service->spec.ports)
       for (const std::string& text : port.addresses)
-        if (const auto address = Ipv4::parse(text); address && !some_host_has(catalog, *address))
+        if (const auto address = Ipv4::parse(text);
+            address && !address->none() && !some_host_has(catalog, *address))
           out.push_back("service " + name + ": port " + std::to_string(port.published) +
                         " is bound to " + text +
                         ", which no host has; bind it to a host's address or a floating address");
