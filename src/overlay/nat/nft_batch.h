@@ -76,12 +76,16 @@ class NftBatch {
   void differs(ByteView value, NftRegister at = NftRegister::k0);
   /// The rule goes on only for this protocol (IPPROTO_*) and these destination ports.
   void only_ports(uint8_t protocol, uint16_t first, uint16_t last);
+  /// The rule goes on only if the address at this offset of the IPv4 header is in the prefix.
+  void within(const Ipv4Prefix& prefix, uint32_t offset);
   /// The rule goes on only if the set has the key that begins in the register.
   void in(std::string_view set, NftRegister at = NftRegister::k0);
   /// Goes to the chain that the map has for the key; the rule goes on if it has none.
   void verdict_of(std::string_view map, NftRegister at = NftRegister::k0);
   void jump(std::string_view chain);
   void go_to(std::string_view chain);
+  /// Back to the chain that jumped here.
+  void leave();
   void accept();
   void drop();
   void masquerade();

@@ -103,6 +103,12 @@ void NftBatch::only_ports(uint8_t protocol, uint16_t first, uint16_t last) {
   compare(NFT_CMP_LTE, big_endian16(last), NftRegister::k0);
 }
 
+void NftBatch::within(const Ipv4Prefix& prefix, uint32_t offset) {
+  network_header(offset, sizeof(uint32_t));
+  mask(big_endian(prefix.mask()));
+  equals(big_endian(prefix.base.value));
+}
+
 void NftBatch::mark_connection() {
   const auto nests = open_expression("ct");
   number(NFTA_CT_KEY, NFT_CT_MARK);
@@ -216,6 +222,10 @@ void NftBatch::jump(std::string_view chain) {
 
 void NftBatch::go_to(std::string_view chain) {
   immediate(NFT_GOTO, chain);
+}
+
+void NftBatch::leave() {
+  immediate(NFT_RETURN, {});
 }
 
 void NftBatch::accept() {

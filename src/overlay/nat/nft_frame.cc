@@ -13,6 +13,7 @@
 
 #include "overlay/nat/nft_table.h"
 #include "overlay/plan/mesh.h"
+#include "overlay/plan/occupied_ports.h"
 #include "overlay/plan/path_port.h"
 
 namespace kith {
@@ -34,8 +35,6 @@ constexpr uint32_t kSource6 = 8;
 constexpr uint32_t kToPort = 2;  // of TCP's, UDP's and SCTP's
 
 constexpr Ipv4Prefix kLoopback{{0x7f000000}, 8};
-// systemd-resolved's, 127.0.0.53 and .54: a service that publishes port 53 asks it in the end.
-constexpr std::array<uint32_t, 2> kHostResolvers = {0x7f000035, 0x7f000036};
 
 // NF_CT_STATE_BIT of linux/netfilter/nf_conntrack_common.h, which is written for C.
 constexpr uint32_t kInvalid = 1;
@@ -116,11 +115,7 @@ class FrameWriter {
     batch_.meta(NFT_META_L4PROTO, NftRegister::k0);
     batch_.transport_header(kToPort, sizeof(uint16_t), NftRegister::k1);
   }
-  void within(const Ipv4Prefix& prefix, uint32_t offset) {
-    batch_.network_header(offset, sizeof(uint32_t));
-    batch_.mask(big_endian(prefix.mask()));
-    batch_.equals(big_endian(prefix.base.value));
-  }
+  void within(const Ipv4Prefix& prefix, uint32_t offset) { batch_.within(prefix, offset); }
   void from_device(const std::string& name) {
     batch_.meta(NFT_META_IIFNAME);
     batch_.equals(device(name));
@@ -163,7 +158,7 @@ void FrameWriter::sets() {
   batch_.add_set({kMemberSet, kAddressType, 4});
   for (const std::string_view set : {kMaskedSet, kRelaySet, kResolverSet})
     batch_.add_set({set, kAddressType, 4});
-  for (const std::string_view chain : {kListedPorts, kListedInput, kRelayedPorts})
+  for (const std::string_view chain : {kListedPorts, kListedInput, kRelayedPorts, kOccupiedPorts})
     batch_.add_chain(chain);
   batch_.add_set({kServiceMap, kAddressType, 4, true});
   batch_.add_set({kPortMap, kProtocolAndPort, 8, true});
@@ -230,6 +225,7 @@ void FrameWriter::before_routing() {
     within(kMeshRange, kDestination);
     batch_.accept();
   });
+  rule("published-ports", [&] { batch_.jump(kOccupiedPorts); });
   rule("published-ports", [&] {
     batch_.destination_type();
     batch_.equals(host_order(RTN_LOCAL));
@@ -424,6 +420,7 @@ void FrameWriter::to_this_host() {
 // of a connection that is over, to which an answer would do harm.
 void FrameWriter::refuse() {
   batch_.add_chain("refuse");
+  rule("refuse", [&] { batch_.jump(kOccupiedPorts); });
   rule("refuse", [&] {
     const uint8_t tcp = IPPROTO_TCP;
     batch_.meta(NFT_META_L4PROTO);
@@ -437,6 +434,7 @@ void FrameWriter::refuse() {
     state(kEstablishedOrRelated);
     batch_.accept();
   });
+  rule("not-sent-on", [&] { batch_.jump(kOccupiedPorts); });
   rule("not-sent-on", [&] {
     const uint8_t icmp = IPPROTO_ICMP;
     batch_.meta(NFT_META_L4PROTO);

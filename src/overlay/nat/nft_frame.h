@@ -28,6 +28,8 @@ constexpr std::string_view kResolverSet = "resolvers";
 constexpr std::string_view kListedPorts = "listed-ports";
 constexpr std::string_view kListedInput = "listed-input";
 constexpr std::string_view kRelayedPorts = "relayed-ports";
+/// Accepts, unchanged, what is for a program of the host.
+constexpr std::string_view kOccupiedPorts = "occupied-ports";
 
 /// Into a table that was just made.
 void write_frame(NftBatch& batch, const Ruleset& rules);

@@ -10,18 +10,33 @@
 
 namespace kith {
 
-NftBatch ipv6_ports_table(const std::set<Ipv6Port>& ports) {
+NftBatch ipv6_ports_table(const Ruleset& rules) {
   constexpr int32_t kAfterDestinationNat = -95;
   constexpr uint32_t kDestination6 = 24;
   constexpr uint32_t kProtocolAndPortType = 12 << 6 | 13;
   NftBatch batch(NFPROTO_IPV6, kIpv6PortsTable);
   batch.add_table();
   batch.delete_table();
-  if (ports.empty()) return batch;
+  if (rules.ports6.empty()) return batch;
   batch.add_table();
   batch.add_set({"published", kProtocolAndPortType, 8});
 
+  const auto begin_port_rule = [&](const char* chain, const PortKey& key,
+                                   const Ipv6Bytes& address) {
+    batch.begin_rule(chain);
+    batch.only_ports(static_cast<uint8_t>(key.protocol), key.port, key.last());
+    if (address == Ipv6Bytes{}) return;
+    batch.network_header(kDestination6, sizeof address);
+    batch.equals(address);
+  };
+
   batch.add_chain("to-proxy");
+  for (const auto& [listener, port] : rules.occupied) {
+    if (!listener.address6) continue;
+    begin_port_rule("to-proxy", {listener.protocol, listener.port}, *listener.address6);
+    batch.accept();
+    batch.end_rule();
+  }
   for (const uint8_t protocol : {uint8_t{IPPROTO_TCP}, uint8_t{IPPROTO_UDP}}) {
     const uint8_t original = 0;  // not the reply to a request from a port in a published range
     batch.begin_rule("to-proxy");
@@ -44,19 +59,14 @@ NftBatch ipv6_ports_table(const std::set<Ipv6Port>& ports) {
   batch.go_to("to-proxy");
   batch.end_rule();
   std::vector<NftBatch::Element> single;
-  for (const auto& [key, address] : ports) {
+  for (const auto& [key, address] : rules.ports6) {
     const auto protocol = static_cast<uint8_t>(key.protocol);
     if (key.count == 1 && address == Ipv6Bytes{}) {
       const Bytes port = big_endian16(key.port);
       single.emplace_back(Bytes{protocol, 0, 0, 0, port[0], port[1], 0, 0}, "");
       continue;
     }
-    batch.begin_rule("prerouting");
-    batch.only_ports(protocol, key.port, key.last());
-    if (address != Ipv6Bytes{}) {
-      batch.network_header(kDestination6, sizeof address);
-      batch.equals(address);
-    }
+    begin_port_rule("prerouting", key, address);
     batch.go_to("to-proxy");
     batch.end_rule();
   }

@@ -1,6 +1,5 @@
 #pragma once
 
-#include <set>
 #include <string_view>
 
 #include "overlay/nat/nft_batch.h"
@@ -11,8 +10,8 @@ namespace kith {
 /// Apart from the table `kith`, so that a kernel without TPROXY still guards the tunnels.
 constexpr std::string_view kIpv6PortsTable = "kith-ports";
 
-/// The whole table that hands these ports to Ipv6Proxy; removes it if there are none. Packets stay
+/// The whole table that hands `ports6` to Ipv6Proxy; removes it if there are none. Packets stay
 /// unchanged, so the host's firewall sees the published port, and no port is bound.
-[[nodiscard]] NftBatch ipv6_ports_table(const std::set<Ipv6Port>& ports);
+[[nodiscard]] NftBatch ipv6_ports_table(const Ruleset& rules);
 
 }  // namespace kith

@@ -83,6 +83,7 @@ class Writer {
   void listed_chain(const std::string& name, const PortKey& key, const Target* before,
                     const Target* after);
   void begin_listed_rule(std::string_view chain, const PortKey& key);
+  void occupied(const Ruleset& rules);
 
   NftBatch batch_;
 };
@@ -196,7 +197,34 @@ void Writer::change_listed(const std::map<PortKey, Target>& before,
   }
 }
 
+/// A program on all addresses does not get those that kith adds to the host.
+void Writer::occupied(const Ruleset& rules) {
+  constexpr uint32_t kDestinationAt = 16;
+  batch_.flush_chain(kOccupiedPorts);
+  if (rules.occupied.empty()) return;
+  const auto keep = [&](bool on_all) {
+    for (const auto& [listener, port] : rules.occupied) {
+      if (listener.address6 || listener.address.none() != on_all) continue;
+      begin_listed_rule(kOccupiedPorts, {listener.protocol, listener.port, 1, listener.address});
+      batch_.accept();
+      batch_.end_rule();
+    }
+  };
+  const auto except = [&](const Ipv4Prefix& prefix) {
+    batch_.begin_rule(kOccupiedPorts);
+    batch_.within(prefix, kDestinationAt);
+    batch_.leave();
+    batch_.end_rule();
+  };
+  keep(false);
+  except(kProxyTargets);
+  for (const Ipv4 address : rules.floating) except({address, 32});
+  for (const OverlayBridge& bridge : rules.bridges) except(bridge.subnet);
+  keep(true);
+}
+
 void Writer::change(const Ruleset& before, const Ruleset& after) {
+  if (before.occupied != after.occupied || before.floating != after.floating) occupied(after);
   for_differences(before.services, after.services, [&](Ipv4 address, auto* was, auto* is) {
     chain(chain_of(address), kServices, big_endian(address.value), was, is);
   });
@@ -216,8 +244,8 @@ void Writer::change(const Ruleset& before, const Ruleset& after) {
           (after.guard ? *after.guard : none).members, as_key);
 }
 
-NftTransaction ports_of_ipv6(const std::set<Ipv6Port>& ports) {
-  NftBatch batch = ipv6_ports_table(ports);
+NftTransaction ports_of_ipv6(const Ruleset& rules) {
+  NftBatch batch = ipv6_ports_table(rules);
   NftTransaction out = finished(batch, true);
   out.ipv6_ports = true;
   return out;
@@ -236,7 +264,7 @@ std::vector<NftTransaction> write_whole(const Ruleset& after) {
   std::vector<NftTransaction> out;
   out.push_back(writer.finish());
   out.push_back(six(after.guard));
-  out.push_back(ports_of_ipv6(after.ports6));
+  out.push_back(ports_of_ipv6(after));
   return out;
 }
 
@@ -253,7 +281,8 @@ std::vector<NftTransaction> write_change(const Ruleset& before, const Ruleset& a
   Writer writer;
   writer.change(before, after);
   if (!writer.idle()) out.push_back(writer.finish());
-  if (before.ports6 != after.ports6) out.push_back(ports_of_ipv6(after.ports6));
+  if (before.ports6 != after.ports6 || before.occupied != after.occupied)
+    out.push_back(ports_of_ipv6(after));
   return out;
 }
 

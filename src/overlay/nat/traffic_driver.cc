@@ -12,6 +12,8 @@
 #include "overlay/nat/host_firewall.h"
 #include "overlay/nat/nft_table.h"
 #include "overlay/netlink/bridge_settings.h"
+#include "overlay/netlink/host_listeners.h"
+#include "overlay/plan/occupied_ports.h"
 
 namespace kith {
 namespace {
@@ -58,6 +60,9 @@ NewlyLed newly_led(const std::optional<Ruleset>& before, const Ruleset& rules) {
       out.addresses.insert(address);
   for (const auto& [key, target] : rules.ports)
     if (!target.backends.empty() && !(before && led(before->ports, key))) out.ports.insert(key);
+  if (before)
+    for (const auto& [listener, key] : before->occupied)
+      if (!rules.occupied.contains(listener)) out.ports.insert(key);
   for (const Ipv4 resolver : rules.resolvers)
     if (!before || !before->resolvers.contains(resolver)) out.addresses.insert(resolver);
   return out;
@@ -248,10 +253,22 @@ TrafficDriver::~TrafficDriver() = default;
 void TrafficDriver::want(Ruleset rules) {
   for (OverlayBridge& bridge : rules.bridges)
     bridge.tracked = bridge.tracked && sees_bridged_packets();
+  const auto same_port = [](const auto& a, const auto& b) { return a.first == b.first; };
+  if (wanted_ && std::ranges::equal(wanted_->ports, rules.ports, same_port))
+    rules.occupied = occupied_ports(rules, listeners_, host_has_address);
+  else
+    find_occupied(rules);
   if (wanted_ == rules) return;
   wanted_ = std::move(rules);
   watch();
   go();
+}
+
+/// The kernel announces no new listener, so this is polled.
+void TrafficDriver::find_occupied(Ruleset& rules) {
+  if (rules.ports.empty()) return;
+  if (auto listed = host_listeners()) listeners_ = std::move(*listed);
+  rules.occupied = occupied_ports(rules, listeners_, host_has_address);
 }
 
 void TrafficDriver::look_at_bridges() {
@@ -344,6 +361,7 @@ void TrafficDriver::read_news() {
 
 void TrafficDriver::tick() {
   ++ticks_;
+  find_occupied(*wanted_);
   if (!firewall_tells_) todo_.unnoticed = true;
   if (ticks_ % kTicksToBridges == 0) todo_.bridges = true;
   if (ticks_ % kTicksToFirewall == 0) todo_.firewall = true;

@@ -66,6 +66,7 @@ class TrafficDriver {
   void watch();
   void read_news();
   void tick();
+  void find_occupied(Ruleset& rules);
 
   Loop& loop_;
   std::function<void(const State&)> on_state_;
@@ -81,6 +82,7 @@ class TrafficDriver {
   std::optional<Ruleset> wanted_;
   std::optional<Ruleset> done_;  ///< none: not known
   Todo todo_;
+  std::set<HostListener> listeners_;  ///< as last listed
   bool busy_ = false;
   bool forget_ = false;  ///< there are connections to forget
   State state_;

@@ -85,6 +85,7 @@ Ruleset ruleset_of(const TrafficFacts& facts) {
   if (!facts.ingress.empty()) {
     out.ingress = facts.ingress;
     out.ports6 = facts.ports6;
+    out.floating = facts.floating;
     for (const PublishedPort& port : facts.ports) {
       Target target{port.target, lead(port.backends, true)};
       if (port.relayed) add_relaying(port, target, out);

@@ -87,6 +87,19 @@ struct Ipv6Port {
   auto operator<=>(const Ipv6Port&) const = default;
 };
 
+/// The IPv6 proxy connects to addresses in the upper half of the loopback.
+constexpr Ipv4Prefix kProxyTargets{{0x7f800000}, 9};
+
+/// Where a program of the host listens.
+struct HostListener {
+  PortProtocol protocol = PortProtocol::kTcp;
+  uint16_t port = 0;
+  Ipv4 address = {};                       ///< none: all
+  std::optional<Ipv6Bytes> address6 = {};  ///< instead of `address`; all zero: all
+
+  auto operator<=>(const HostListener&) const = default;
+};
+
 /// Who may send to the VXLAN port.
 struct TunnelGuard {
   uint16_t port = 0;
@@ -103,6 +116,7 @@ struct TrafficFacts {
   std::vector<PublishedPort> ports;
   std::optional<TunnelGuard> guard;
   std::set<Ipv6Port> ports6 = {};
+  std::set<Ipv4> floating = {};
 };
 
 /// Where the connections of an address or a port go.
@@ -130,6 +144,10 @@ struct Ruleset {
   std::set<Ipv4> relays = {};  ///< the bridges of the hosts that this one passes them to
   std::set<Ipv6Port> ports6 = {};
   std::set<Ipv4> resolvers = {};  ///< whose port 53 is redirected to the agent's
+  std::set<Ipv4> floating = {};   ///< where a published port takes precedence over a program
+  /// Programs that keep their traffic, each with the published port that would take it. The driver
+  /// adds them.
+  std::map<HostListener, PortKey> occupied = {};
   bool operator==(const Ruleset&) const = default;
   [[nodiscard]] bool empty() const { return *this == Ruleset{}; }
 };

@@ -131,10 +131,9 @@ std::map<Ipv4, Ipv4> default_route_addresses(const OverlayView& view) {
 }
 
 /// Where the proxy passes connections to. A port that is bound to one IPv6 address is also bound to
-/// a loopback address of its own.
+/// a loopback address of its own. Never 127.0.0.1, where a program of the host may keep the port.
 Ipv4 loopback_for(const UnderlayAddress& bound) {
-  constexpr uint32_t kUpperHalfOfLoopback = 0x7f800000;
-  return {kUpperHalfOfLoopback | static_cast<uint32_t>(stable_hash(bound.view()) % 0x7fffff)};
+  return kProxyTargets.at(stable_hash(bound.view()) % (kProxyTargets.size() - 1));
 }
 
 class PortFacts {
@@ -168,13 +167,11 @@ class PortFacts {
       };
       if (port.addresses.empty()) {
         publish_at({});
-        proxy({}, {0x7f000001});
+        proxy({}, loopback_for({}));
       }
       for (const std::string& text : port.addresses) {
-        const auto v4 = Ipv4::parse(text);
-        const UnderlayAddress v6 = UnderlayAddress::parse(text);
-        publish_at(v4.value_or(loopback_for(v6)));
-        if (!v4) proxy(v6.bytes, loopback_for(v6));
+        publish_at(port_key_address(text));
+        if (!Ipv4::parse(text)) proxy(UnderlayAddress::parse(text).bytes, port_key_address(text));
       }
     }
   }
@@ -257,6 +254,10 @@ std::optional<PortKey> port_key(const PortSpec& port) {
   return std::nullopt;
 }
 
+Ipv4 port_key_address(const std::string& bound) {
+  return Ipv4::parse(bound).value_or(loopback_for(UnderlayAddress::parse(bound)));
+}
+
 std::vector<LostPort> clashing_ports(const Services& services) {
   std::vector<const ServiceDoc*> by_age;
   for (const auto& [name, service] : services)
@@ -302,8 +303,10 @@ TrafficFacts traffic_of(const OverlayView& view, const std::vector<BridgedNetwor
     if (doc->id != kIngressId) continue;
     out.ingress = network.bridge.name;
     PortFacts ports(view, *doc, replicas);
-    for (const auto& [name, service] : view.services)
+    for (const auto& [name, service] : view.services) {
       if (uses_ingress(service->spec)) ports.add(*service, own, out);
+      out.floating.insert(service->spec.floating.begin(), service->spec.floating.end());
+    }
   }
   return out;
 }

@@ -45,5 +45,7 @@ struct LostPort {
 
 /// Nothing if the protocol is not one of tcp, udp, sctp.
 [[nodiscard]] std::optional<PortKey> port_key(const PortSpec& port);
+/// PortKey::address for one of PortSpec::addresses.
+[[nodiscard]] Ipv4 port_key_address(const std::string& bound);
 
 }  // namespace kith
