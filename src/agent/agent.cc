@@ -282,8 +282,10 @@ Status Agent::start() {
     open_cluster_socket();
     traffic_ = std::make_unique<TrafficDriver>(
         loop_, config_.overlay.shortcut,
-        [this, known = TrafficDriver::State{}](const TrafficDriver::State& state) mutable {
+        [this, tell_node,
+         known = TrafficDriver::State{}](const TrafficDriver::State& state) mutable {
           names_->traffic_changed(state);
+          if (state.rules && state.rules != known.rules) tell_node(*state.rules);
           if (state.shortcut != known.shortcut && !state.shortcut.empty())
             log_line(LogLevel::kInfo, state.shortcut);
           const bool same = state.fault == known.fault && state.leads == known.leads;

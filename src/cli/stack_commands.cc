@@ -7,6 +7,7 @@
 #include <set>
 
 #include "cli/adopted_volumes.h"
+#include "cli/json_path.h"
 #include "cli/registry_login.h"
 #include "cli/report.h"
 #include "cli/stack_adopt.h"
@@ -268,6 +269,18 @@ bool record_adopted_volumes(const AgentClient& agent, const Stack& stack) {
   return noted.has_value();
 }
 
+void warn_of_ports_in_use(const AgentClient& agent, const StackPlan& plan) {
+  std::optional<Json> status;
+  for (const Change& change : plan.changes) {
+    if (change.service == nullptr || field(change.body, {"EndpointSpec", "Ports"}).empty())
+      continue;
+    if (!status)
+      status = Json::parse(agent.ask("GET", "/kith/v1/status").value_or(""), nullptr, false);
+    for (const Json& line : field(*status, {"ports_in_use", change.name.c_str()}))
+      warn({text_of(&line)});
+  }
+}
+
 /// Either the stack runs afterwards, or the project does again.
 int adopt(const AgentClient& agent, const StackChoice& choice, const Stack& stack, StackPlan& plan,
           ComposeProject& project) {
@@ -276,6 +289,7 @@ int adopt(const AgentClient& agent, const StackChoice& choice, const Stack& stac
   const Status stopped = project.take_over();
   if (!stopped) fail_with(stopped.error());
   if (stopped && Deployment(agent, choice, stack).run(plan) == 0) {
+    warn_of_ports_in_use(agent, plan);
     if (!record_adopted_volumes(agent, stack)) return 1;
     print_out(
         "The old containers are stopped and will not restart. `docker rm` removes them, with all "
@@ -348,6 +362,7 @@ int deploy_stack(const AgentClient& agent, const StackChoice& choice) {
     warn({"with --detach, depends_on only orders the services; its conditions are not awaited"});
   if (!in_the_way.empty()) return adopt(agent, choice, *stack, *plan, *project);
   const int status = Deployment(agent, choice, *stack).run(*plan);
+  warn_of_ports_in_use(agent, *plan);
   return record_adopted_volumes(agent, *stack) ? status : 1;
 }
 

@@ -238,6 +238,7 @@ struct StatusReport {
   std::vector<CopyEntry> copies = {};
   std::vector<CopySetEntry> copy_sets = {};
   std::vector<FloatingEntry> floating = {};
+  std::map<std::string, std::vector<std::string>> ports_in_use = {};  ///< warnings, by service
   std::vector<LinkEntry> links = {};
 };
 

@@ -180,6 +180,12 @@ constexpr auto kFloatingFields = [](auto& field, auto& floating) {
   field("other", floating.other);
 };
 
+constexpr auto kPortInUseFields = [](auto& field, auto& port) {
+  field("protocol", port.protocol);
+  field("port", port.port);
+  field("at", port.published_at);
+};
+
 constexpr auto kCapabilityFields = [](auto& field, auto& capabilities) {
   field("min_protocol", capabilities.min_protocol);
   field("max_protocol", capabilities.max_protocol);
@@ -216,6 +222,7 @@ constexpr auto kInfoFields = [](auto& field, auto& info) {
   kCapabilityFields(field, info.capabilities);
   field.list("addresses", info.addresses, kLanAddressFields);
   field.list("floating", info.floating, kFloatingFields);
+  field.list("ports_in_use", info.ports_in_use, kPortInUseFields);
 };
 
 constexpr auto kSlotFields = [](auto& field, auto& slot) {
@@ -412,6 +419,8 @@ Result<NodeInfo> decode_node_info(ByteView bytes) {
   if (info && (info->addresses.size() > kMaxLanAddresses || info->floating.size() > kMaxFloating ||
                std::ranges::any_of(info->addresses, too_long)))
     return fail(ErrorCode::kInvalid, "not a node's info: bad addresses");
+  if (info && info->ports_in_use.size() > kMaxPortsInUse)
+    return fail(ErrorCode::kInvalid, "not a node's info: too many ports in use");
   if (info && info->generic.size() > kMaxGenericResources)
     return fail(ErrorCode::kInvalid, "not a node's info: too many generic resources");
   if (info && !within_limits(info->capabilities.features))

@@ -144,6 +144,16 @@ struct FloatingState {
 constexpr size_t kMaxLanAddresses = 64;  ///< of one node
 constexpr size_t kMaxFloating = 64;      ///< of a cluster
 
+/// A published port that a host leaves to a program of its own.
+struct PortInUse {
+  uint8_t protocol = 0;  ///< IPPROTO_*
+  uint16_t port = 0;
+  Ipv4 published_at = {};  ///< as PortKey::address
+
+  auto operator<=>(const PortInUse&) const = default;
+};
+constexpr size_t kMaxPortsInUse = 16;  ///< that one node reports
+
 /// `node/<node>/info`
 struct NodeInfo {
   NodeId node;
@@ -170,6 +180,7 @@ struct NodeInfo {
   Capabilities capabilities;
   std::vector<LanAddress> addresses = {};
   std::vector<FloatingState> floating = {};
+  std::vector<PortInUse> ports_in_use = {};
 };
 
 /// Swarm's, in Swarm's order.

@@ -135,6 +135,7 @@ std::string status_json(const StatusReport& status, std::span<const NodeEntry> n
                    {"paths", std::move(paths)},
                    {"links", std::move(links)},
                    {"floating", std::move(floating)},
+                   {"ports_in_use", status.ports_in_use},
                    {"notes", status.notes},
                    {"warnings", status.warnings}});
 }

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <cstdint>
 #include <map>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -17,6 +18,7 @@ struct HostNetworks {
   std::vector<HostContainer> containers;
   bool containers_listed = false;
   HostRoutes routes;
+  std::optional<RulesWritten> rules;
 };
 
 [[nodiscard]] inline const Attachment* attachment_to(const std::vector<Attachment>& attachments,

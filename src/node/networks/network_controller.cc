@@ -97,6 +97,7 @@ void NetworkController::describe(NodeInfo& info) {
   info.routes = host_.routes.routes;
   info.mtu = host_.routes.mtu;
   floating_.describe(info);
+  traffic_.describe(info);
 }
 
 void NetworkController::describe_drafting(Drafting& host) const {
@@ -107,6 +108,7 @@ void NetworkController::describe_drafting(Drafting& host) const {
 void NetworkController::report(StatusReport& report) const {
   for (const auto& [id, fault] : host_.faults) report.warnings.push_back(fault);
   floating_.report(report);
+  traffic_.report(report);
   std::ranges::move(address_warnings(ctx_.catalog), std::back_inserter(report.warnings));
   if (addresses_.none_free())
     report.warnings.push_back(
@@ -208,6 +210,9 @@ void NetworkController::handle(const OverlayEvent& event, Now now) {
     ctx_.self_record.publish(now);
   } else if (const auto* addresses = std::get_if<AddressesLead>(&event)) {
     addresses_lead_ = addresses->lead;
+  } else if (const auto* rules = std::get_if<RulesWritten>(&event)) {
+    host_.rules = *rules;
+    ctx_.self_record.publish(now);
   } else if (const auto* reach = std::get_if<Reachability>(&event)) {
     overlay_feed_.reached(*reach);
   } else if (const auto* lan = std::get_if<LanFacts>(&event)) {

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/listed.h"
 #include "overlay/plan/traffic.h"
 
 namespace kith {
@@ -10,6 +11,25 @@ namespace {
 
 /// After a start; then what is up has to do without the others.
 constexpr Duration kNetworksComeUp = std::chrono::seconds(30);
+
+bool is_port_in_use(const PortSpec& port, const PortInUse& used) {
+  const auto key = port_key(port);
+  if (!key || port.host_mode || static_cast<uint8_t>(key->protocol) != used.protocol ||
+      used.port < port.published || used.port > port.last())
+    return false;
+  return port.addresses.empty() ||
+         std::ranges::count(port.addresses, used.published_at, port_key_address) != 0;
+}
+
+std::string port_in_use_text(const std::string& service, const std::string& protocol, uint16_t port,
+                             const std::set<std::string>& hosts) {
+  const std::string number = std::to_string(port);
+  return "service " + service + ": port " + number + "/" + protocol + " is in use on " +
+         listed(std::vector<std::string>(hosts.begin(), hosts.end())) +
+         " by another program, which keeps its traffic. Publish another port, bind the port to a "
+         "floating address, or stop the program; `sudo ss -lnp --" +
+         protocol + " sport = " + number + "` there shows it";
+}
 
 }  // namespace
 
@@ -65,6 +85,32 @@ void TrafficPlanner::look_at_paths(const OverlayView& view, Now now) {
   if (paths == paths_told_) return;
   paths_told_ = paths;
   ctx_.out.paths = std::move(paths);
+}
+
+void TrafficPlanner::describe(NodeInfo& info) const {
+  if (!host_.rules) return;
+  for (const PortKey& key : host_.rules->occupied)
+    if (info.ports_in_use.size() < kMaxPortsInUse)
+      info.ports_in_use.push_back({static_cast<uint8_t>(key.protocol), key.port, key.address});
+}
+
+void TrafficPlanner::report(StatusReport& report) const {
+  std::map<std::tuple<std::string, std::string, uint16_t>, std::set<std::string>> hosts;
+  for (const auto& [node, entry] : ctx_.catalog.roster()) {
+    const NodeInfo* info = ctx_.catalog.info(node);
+    const Member* member = ctx_.members.find(node);
+    if (info == nullptr || member == nullptr || member->state != MemberState::kAlive) continue;
+    for (const PortInUse& used : info->ports_in_use)
+      for (const auto& [name, service] : ctx_.catalog.services())
+        for (const PortSpec& port : service->spec.ports)
+          if (is_port_in_use(port, used))
+            hosts[{name, port.protocol, used.port}].insert(info->name);
+  }
+  for (const auto& [key, names] : hosts) {
+    const auto& [service, protocol, port] = key;
+    report.warnings.push_back(port_in_use_text(service, protocol, port, names));
+    report.ports_in_use[service].push_back(report.warnings.back());
+  }
 }
 
 bool TrafficPlanner::expire(Now now) {

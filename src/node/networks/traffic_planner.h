@@ -23,6 +23,9 @@ class TrafficPlanner {
 
   void look_at_paths(const OverlayView& view, Now now);
   void look_at_traffic(const OverlayView& view, Now now);
+  void describe(NodeInfo& info) const;
+  /// Warns of published ports that programs keep, on any live host.
+  void report(StatusReport& report) const;
   /// The driver has had rules since this start.
   [[nodiscard]] bool told() const { return traffic_told_.has_value(); }
   /// True once when `next_deadline` has come: the rules may be outdated.

@@ -126,6 +126,9 @@ class TrafficDriver::Kernel {
         !out.leads)
       note(set_loopback(before, rules, out.leads && !rules.ingress.empty()));
     if (!out.leads) return out;
+    out.rules.emplace();
+    for (const auto& [listener, key] : rules.occupied)
+      out.rules->occupied.insert(PortKey{key.protocol, listener.port, 1, key.address});
     if (todo.bridges && !rules.bridges.empty()) keep_half_closed_connections();
     look_who_is_gone(before, rules);
     led_.addresses.merge(led.addresses);

@@ -24,6 +24,7 @@ class TrafficDriver {
     std::string shortcut{};  ///< a sentence if it is not as it was to be
     std::string ipv6{};      ///< why published ports do not answer over IPv6
     bool written = false;    ///< by this agent, at least once
+    std::optional<RulesWritten> rules{};  ///< none: the kernel refused them
     bool operator==(const State&) const = default;
   };
   /// `shortcut`: TCP between hosts takes it. `on_state`: each time it is another.

@@ -6,6 +6,7 @@
 #include <variant>
 #include <vector>
 
+#include "overlay/plan/nft_ruleset.h"
 #include "state/records.h"
 
 namespace kith {
@@ -88,6 +89,6 @@ struct LanFacts {
 };
 
 using OverlayEvent = std::variant<NetworkUp, NetworkDown, NetworkTrouble, HostContainers,
-                                  HostRoutes, AddressesLead, Reachability, LanFacts>;
+                                  HostRoutes, AddressesLead, RulesWritten, Reachability, LanFacts>;
 
 }  // namespace kith

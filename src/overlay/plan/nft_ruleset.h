@@ -152,6 +152,13 @@ struct Ruleset {
   [[nodiscard]] bool empty() const { return *this == Ruleset{}; }
 };
 
+/// What the kernel's rules hold, each time that has changed.
+struct RulesWritten {
+  std::set<PortKey> occupied = {};  ///< single published ports that programs of the host keep
+
+  bool operator==(const RulesWritten&) const = default;
+};
+
 /// Pure. Of two facts about one address or port, the first counts.
 [[nodiscard]] Ruleset ruleset_of(const TrafficFacts& facts);
 
