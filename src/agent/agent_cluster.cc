@@ -62,11 +62,7 @@ StatusReport Agent::status() const {
                               ". Remove that file once your services are listed again");
   if (traffic_ && !traffic_->state().fault.empty())
     report.warnings.push_back(traffic_fault(traffic_->state()));
-  if (traffic_ && !traffic_->state().ipv6.empty())
-    report.notes.push_back(
-        "published ports do not answer over IPv6, which needs the kernel modules nft_tproxy and "
-        "nft_fib_ipv6: " +
-        traffic_->state().ipv6);
+  if (traffic_) traffic_->state().explain_refused(report.warnings, report.notes);
   for (const std::string& warning : config_.warnings) report.warnings.push_back(warning);
   return report;
 }

@@ -223,6 +223,7 @@ constexpr auto kInfoFields = [](auto& field, auto& info) {
   field.list("addresses", info.addresses, kLanAddressFields);
   field.list("floating", info.floating, kFloatingFields);
   field.list("ports_in_use", info.ports_in_use, kPortInUseFields);
+  field.choice("ingress", info.ingress_rules, IngressRules::kWritten);
 };
 
 constexpr auto kSlotFields = [](auto& field, auto& slot) {

@@ -154,6 +154,14 @@ struct PortInUse {
 };
 constexpr size_t kMaxPortsInUse = 16;  ///< that one node reports
 
+/// Whether a host's rules isolate the ingress network, and accept relayed connections for all
+/// ports.
+enum class IngressRules : uint8_t {
+  kOld,      ///< its agent is older than 0.3.0
+  kPending,  ///< the kernel still has whatever the agent before wrote
+  kWritten,
+};
+
 /// `node/<node>/info`
 struct NodeInfo {
   NodeId node;
@@ -181,6 +189,7 @@ struct NodeInfo {
   std::vector<LanAddress> addresses = {};
   std::vector<FloatingState> floating = {};
   std::vector<PortInUse> ports_in_use = {};
+  IngressRules ingress_rules = IngressRules::kOld;
 };
 
 /// Swarm's, in Swarm's order.

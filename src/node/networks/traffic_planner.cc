@@ -88,6 +88,7 @@ void TrafficPlanner::look_at_paths(const OverlayView& view, Now now) {
 }
 
 void TrafficPlanner::describe(NodeInfo& info) const {
+  info.ingress_rules = host_.rules ? IngressRules::kWritten : IngressRules::kPending;
   if (!host_.rules) return;
   for (const PortKey& key : host_.rules->occupied)
     if (info.ports_in_use.size() < kMaxPortsInUse)

@@ -117,6 +117,24 @@ void NftBatch::add_set(const NftSet& set) {
   number(NFTA_SET_ID, next_set_++);
 }
 
+void NftBatch::delete_set(std::string_view name) {
+  message(NFT_MSG_DELSET, 0);
+  text(NFTA_SET_TABLE, table_);
+  text(NFTA_SET_NAME, name);
+}
+
+void NftBatch::change_addresses(std::string_view set, const std::set<Ipv4>& before,
+                                const std::set<Ipv4>& after) {
+  const auto only_in = [](const std::set<Ipv4>& these, const std::set<Ipv4>& others) {
+    std::vector<Element> out;
+    for (const Ipv4 address : these)
+      if (!others.contains(address)) out.emplace_back(big_endian(address.value), "");
+    return out;
+  };
+  delete_elements(set, only_in(before, after));
+  add_elements(set, only_in(after, before));
+}
+
 void NftBatch::elements(uint16_t type, std::string_view set, const std::vector<Element>& elements,
                         bool with_verdicts) {
   for (size_t begin = 0; begin < elements.size(); begin += kMaxElements) {

@@ -1,6 +1,7 @@
 #pragma once
 
 #include <cstdint>
+#include <set>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -15,6 +16,10 @@ namespace kith {
 /// Where a rule keeps a value for its next expression: one of the 16 registers of 4 bytes. Longer
 /// values take the following ones too, so that neighbours are one key of a concatenation.
 enum class NftRegister : uint32_t { k0 = 8, k1, k2, k3, k4 };
+
+// Offsets in the IPv4 header.
+constexpr uint32_t kIpSource = 12;
+constexpr uint32_t kIpDestination = 16;
 
 /// A chain on a hook of the network stack.
 struct NftHook {
@@ -50,6 +55,10 @@ class NftBatch {
   void delete_chain(std::string_view name);
   void flush_chain(std::string_view name);
   void add_set(const NftSet& set);
+  void delete_set(std::string_view name);
+  /// Of a set of IPv4 addresses that holds exactly `before`.
+  void change_addresses(std::string_view set, const std::set<Ipv4>& before,
+                        const std::set<Ipv4>& after);
   /// Keys, each with the chain to go to if the set is a map; as many as there are.
   using Element = std::pair<Bytes, std::string>;
   void add_elements(std::string_view set, const std::vector<Element>& elements);
@@ -60,6 +69,12 @@ class NftBatch {
   /// A rule before all others of the chain. `comment` has at most 127 bytes.
   void begin_first_rule(std::string_view chain, std::string_view comment);
   void end_rule();
+  template <class Body>
+  void rule(std::string_view chain, Body body) {
+    begin_rule(chain);
+    body();
+    end_rule();
+  }
   void meta(uint32_t key, NftRegister to = NftRegister::k0);
   void network_header(uint32_t offset, uint32_t bytes, NftRegister to = NftRegister::k0);
   void transport_header(uint32_t offset, uint32_t bytes, NftRegister to = NftRegister::k0);
@@ -78,6 +93,10 @@ class NftBatch {
   void only_ports(uint8_t protocol, uint16_t first, uint16_t last);
   /// The rule goes on only if the address at this offset of the IPv4 header is in the prefix.
   void within(const Ipv4Prefix& prefix, uint32_t offset);
+  /// The same, if it is in the set.
+  void address_in(std::string_view set, uint32_t offset);
+  /// `side`: NFT_META_IIFNAME or _OIFNAME.
+  void only_device(uint32_t side, std::string_view name);
   /// The rule goes on only if the set has the key that begins in the register.
   void in(std::string_view set, NftRegister at = NftRegister::k0);
   /// Goes to the chain that the map has for the key; the rule goes on if it has none.

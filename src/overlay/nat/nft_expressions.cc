@@ -109,6 +109,19 @@ void NftBatch::within(const Ipv4Prefix& prefix, uint32_t offset) {
   equals(big_endian(prefix.base.value));
 }
 
+void NftBatch::address_in(std::string_view set, uint32_t offset) {
+  network_header(offset, sizeof(uint32_t));
+  in(set);
+}
+
+void NftBatch::only_device(uint32_t side, std::string_view name) {
+  constexpr size_t kNameBytes = 16;  // IFNAMSIZ
+  Bytes padded(name.begin(), name.end());
+  padded.resize(kNameBytes);
+  meta(side);
+  equals(padded);
+}
+
 void NftBatch::mark_connection() {
   const auto nests = open_expression("ct");
   number(NFTA_CT_KEY, NFT_CT_MARK);

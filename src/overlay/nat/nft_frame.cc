@@ -1,6 +1,5 @@
 #include "overlay/nat/nft_frame.h"
 
-#include <net/if.h>
 #include <netinet/in.h>
 
 #include <linux/netfilter.h>
@@ -11,6 +10,7 @@
 #include <algorithm>
 #include <array>
 
+#include "overlay/nat/nft_isolation.h"
 #include "overlay/nat/nft_table.h"
 #include "overlay/plan/mesh.h"
 #include "overlay/plan/occupied_ports.h"
@@ -41,12 +41,6 @@ constexpr uint32_t kInvalid = 1;
 constexpr uint32_t kNew = 1U << (IP_CT_NEW + 1);
 constexpr uint32_t kEstablishedOrRelated =
     1U << (IP_CT_ESTABLISHED + 1) | 1U << (IP_CT_RELATED + 1);
-
-Bytes device(const std::string& name) {
-  Bytes out(name.begin(), name.end());
-  out.resize(IFNAMSIZ);
-  return out;
-}
 
 /// What comes by a tunnel is decided here, and asked nothing else: of all packets these are most.
 void guard_tunnels(NftBatch& batch, const TunnelGuard& guard, uint32_t source, uint32_t bytes) {
@@ -92,10 +86,7 @@ class FrameWriter {
     const auto at = std::ranges::find(rules_.bridges, rules_.ingress, &OverlayBridge::name);
     return rules_.relayed.empty() || at == rules_.bridges.end() ? nullptr : &*at;
   }
-  void address_in(std::string_view set, uint32_t offset) {
-    batch_.network_header(offset, sizeof(uint32_t));
-    batch_.in(set);
-  }
+  void address_in(std::string_view set, uint32_t offset) { batch_.address_in(set, offset); }
   /// Addresses of this host that a network or a resolver has for itself.
   void never_published(std::string_view chain) {
     for (const OverlayBridge& bridge : rules_.bridges) {
@@ -116,14 +107,8 @@ class FrameWriter {
     batch_.transport_header(kToPort, sizeof(uint16_t), NftRegister::k1);
   }
   void within(const Ipv4Prefix& prefix, uint32_t offset) { batch_.within(prefix, offset); }
-  void from_device(const std::string& name) {
-    batch_.meta(NFT_META_IIFNAME);
-    batch_.equals(device(name));
-  }
-  void to_device(const std::string& name) {
-    batch_.meta(NFT_META_OIFNAME);
-    batch_.equals(device(name));
-  }
+  void from_device(const std::string& name) { batch_.only_device(NFT_META_IIFNAME, name); }
+  void to_device(const std::string& name) { batch_.only_device(NFT_META_OIFNAME, name); }
   void state(uint32_t bits) {
     batch_.connection(NFT_CT_STATE);
     batch_.mask(host_order(bits));
@@ -131,9 +116,7 @@ class FrameWriter {
   }
   template <class Body>
   void rule(std::string_view chain, Body body) {
-    batch_.begin_rule(chain);
-    body();
-    batch_.end_rule();
+    batch_.rule(chain, body);
   }
   void masquerade_if_self(std::string_view chain) {
     rule(chain, [&] {
@@ -244,6 +227,7 @@ void FrameWriter::before_routing() {
     within(kLoopback, kDestination);
     batch_.accept();
   });
+  if (rules_.isolation) write_isolation(batch_, "prerouting", *rules_.ingress_bridge());
   to_resolver("prerouting");
   from_other_hosts();
   for (const OverlayBridge& bridge : rules_.bridges) {
@@ -349,13 +333,6 @@ void FrameWriter::from_port() {
   batch_.add_chain("from-port");
   masquerade_if_self("from-port");
   for (const OverlayBridge& bridge : rules_.bridges) {
-    if (bridge.name == rules_.ingress && bridge.tracked) {
-      rule("from-port", [&] {
-        within(bridge.subnet, kSource);
-        to_device(bridge.name);
-        batch_.accept();
-      });
-    }
     rule("from-port", [&] {
       within(bridge.subnet, kSource);
       batch_.masquerade();

@@ -9,6 +9,7 @@
 #include "overlay/nat/nft_batch.h"
 #include "overlay/nat/nft_frame.h"
 #include "overlay/nat/nft_ipv6_ports.h"
+#include "overlay/nat/nft_isolation.h"
 
 namespace kith {
 namespace {
@@ -76,8 +77,7 @@ class Writer {
   /// Null: not there before, or not any more.
   void chain(const std::string& name, const Names& names, const Bytes& key, const Target* before,
              const Target* after);
-  void members(std::string_view set, const std::set<Ipv4>& before, const std::set<Ipv4>& after,
-               Bytes (*key)(Ipv4));
+  void change_self(const std::set<Ipv4>& before, const std::set<Ipv4>& after);
   void change_listed(const std::map<PortKey, Target>& before,
                      const std::map<PortKey, Target>& after, bool relayed);
   void listed_chain(const std::string& name, const PortKey& key, const Target* before,
@@ -122,16 +122,15 @@ void Writer::chain(const std::string& name, const Names& names, const Bytes& key
   if (after == nullptr) batch_.delete_elements(names.all, element);
 }
 
-void Writer::members(std::string_view set, const std::set<Ipv4>& before,
-                     const std::set<Ipv4>& after, Bytes (*key)(Ipv4)) {
+void Writer::change_self(const std::set<Ipv4>& before, const std::set<Ipv4>& after) {
   std::vector<NftBatch::Element> gone;
   std::vector<NftBatch::Element> come;
   for (const Ipv4 address : before)
-    if (!after.contains(address)) gone.emplace_back(key(address), "");
+    if (!after.contains(address)) gone.emplace_back(twice(address), "");
   for (const Ipv4 address : after)
-    if (!before.contains(address)) come.emplace_back(key(address), "");
-  batch_.delete_elements(set, gone);
-  batch_.add_elements(set, come);
+    if (!before.contains(address)) come.emplace_back(twice(address), "");
+  batch_.delete_elements(kSelfSet, gone);
+  batch_.add_elements(kSelfSet, come);
 }
 
 /// Calls `visit(key, before, after)` for each key whose values differ, null where there is none.
@@ -148,11 +147,10 @@ void for_differences(const Map& before, const Map& after, Visit visit) {
 }
 
 void Writer::begin_listed_rule(std::string_view chain, const PortKey& key) {
-  constexpr uint32_t kDestination = 16;
   batch_.begin_rule(chain);
   batch_.only_ports(static_cast<uint8_t>(key.protocol), key.port, key.last());
   if (key.address.none()) return;
-  batch_.network_header(kDestination, sizeof(uint32_t));
+  batch_.network_header(kIpDestination, sizeof(uint32_t));
   batch_.equals(big_endian(key.address.value));
 }
 
@@ -199,7 +197,6 @@ void Writer::change_listed(const std::map<PortKey, Target>& before,
 
 /// A program on all addresses does not get those that kith adds to the host.
 void Writer::occupied(const Ruleset& rules) {
-  constexpr uint32_t kDestinationAt = 16;
   batch_.flush_chain(kOccupiedPorts);
   if (rules.occupied.empty()) return;
   const auto keep = [&](bool on_all) {
@@ -212,7 +209,7 @@ void Writer::occupied(const Ruleset& rules) {
   };
   const auto except = [&](const Ipv4Prefix& prefix) {
     batch_.begin_rule(kOccupiedPorts);
-    batch_.within(prefix, kDestinationAt);
+    batch_.within(prefix, kIpDestination);
     batch_.leave();
     batch_.end_rule();
   };
@@ -233,22 +230,44 @@ void Writer::change(const Ruleset& before, const Ruleset& after) {
   });
   change_listed(before.ports, after.ports, false);
   change_listed(before.relayed, after.relayed, true);
-  const auto as_key = [](Ipv4 address) { return big_endian(address.value); };
-  members(kOwnSet, before.own, after.own, as_key);
-  members(kMaskedSet, before.masked, after.masked, as_key);
-  members(kRelaySet, before.relays, after.relays, as_key);
-  members(kResolverSet, before.resolvers, after.resolvers, as_key);
-  members(kSelfSet, before.own, after.own, twice);
+  batch_.change_addresses(kOwnSet, before.own, after.own);
+  batch_.change_addresses(kMaskedSet, before.masked, after.masked);
+  batch_.change_addresses(kRelaySet, before.relays, after.relays);
+  batch_.change_addresses(kResolverSet, before.resolvers, after.resolvers);
+  change_self(before.own, after.own);
+  if (after.isolation && before.isolation != after.isolation)
+    change_isolation(batch_, before.isolation.value_or(IngressIsolation{}), *after.isolation);
   const TunnelGuard none;
-  members(kMemberSet, (before.guard ? *before.guard : none).members,
-          (after.guard ? *after.guard : none).members, as_key);
+  batch_.change_addresses(kMemberSet, (before.guard ? *before.guard : none).members,
+                          (after.guard ? *after.guard : none).members);
+}
+
+NftTransaction finished_extra(NftBatch& batch, NftExtra extra, bool removes) {
+  NftTransaction out = finished(batch, true);
+  out.extra = extra;
+  out.removes = removes;
+  return out;
 }
 
 NftTransaction ports_of_ipv6(const Ruleset& rules) {
   NftBatch batch = ipv6_ports_table(rules);
-  NftTransaction out = finished(batch, true);
-  out.ipv6_ports = true;
-  return out;
+  return finished_extra(batch, NftExtra::kIpv6Ports, rules.ports6.empty());
+}
+
+bool needs_bridge_table(const Ruleset& rules) {
+  return rules.isolation && !rules.ingress_bridge()->tracked;
+}
+
+NftTransaction bridge_table(const Ruleset& rules) {
+  NftBatch batch(NFPROTO_BRIDGE, kNftTable);
+  batch.add_table();
+  batch.delete_table();
+  if (needs_bridge_table(rules)) {
+    batch.add_table();
+    write_bridge_isolation(batch, *rules.ingress_bridge());
+    change_isolation(batch, {}, *rules.isolation);
+  }
+  return finished_extra(batch, NftExtra::kBridgeIsolation, !needs_bridge_table(rules));
 }
 
 NftTransaction six(const std::optional<TunnelGuard>& guard) {
@@ -263,6 +282,7 @@ std::vector<NftTransaction> write_whole(const Ruleset& after) {
   writer.whole(after);
   std::vector<NftTransaction> out;
   out.push_back(writer.finish());
+  out.push_back(bridge_table(after));
   out.push_back(six(after.guard));
   out.push_back(ports_of_ipv6(after));
   return out;
@@ -273,7 +293,8 @@ std::vector<NftTransaction> write_change(const Ruleset& before, const Ruleset& a
   const auto port = [](const Ruleset& rules) { return rules.guard ? rules.guard->port : 0; };
   if (before.empty() || after.empty() || before.bridges != after.bridges ||
       before.ingress != after.ingress || port(before) != port(after) ||
-      before.relayed.empty() != after.relayed.empty())
+      before.relayed.empty() != after.relayed.empty() ||
+      before.isolation.has_value() != after.isolation.has_value())
     return write_whole(after);
   std::vector<NftTransaction> out;
   if (before.guard && before.guard->members6 != after.guard->members6)
@@ -281,6 +302,11 @@ std::vector<NftTransaction> write_change(const Ruleset& before, const Ruleset& a
   Writer writer;
   writer.change(before, after);
   if (!writer.idle()) out.push_back(writer.finish());
+  if (needs_bridge_table(after) && before.isolation != after.isolation) {
+    NftBatch batch(NFPROTO_BRIDGE, kNftTable);
+    change_isolation(batch, *before.isolation, *after.isolation);
+    out.push_back(finished_extra(batch, NftExtra::kBridgeIsolation, false));
+  }
   if (before.ports6 != after.ports6 || before.occupied != after.occupied)
     out.push_back(ports_of_ipv6(after));
   return out;

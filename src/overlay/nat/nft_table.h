@@ -14,12 +14,16 @@ namespace kith {
 
 constexpr std::string_view kNftTable = "kith";
 
+/// A table that needs kernel modules of its own. If it is refused, the others still work.
+enum class NftExtra : uint8_t { kNone, kIpv6Ports, kBridgeIsolation };
+
 /// One transaction: bytes for the socket, and the number under which its end is acknowledged.
 struct NftTransaction {
   Bytes bytes;
   uint32_t acknowledged = 0;
-  bool optional = false;    ///< a kernel without IPv6 refuses it, and all is well
-  bool ipv6_ports = false;  ///< if it is refused, published ports do not answer over IPv6
+  bool optional = false;  ///< a kernel without IPv6 refuses it, and all is well
+  NftExtra extra = NftExtra::kNone;
+  bool removes = false;  ///< the extra table, so that a refusal does not matter
 };
 
 /// What makes `after` of nothing, or of whatever is there; removes the table if `after` is empty.

@@ -120,13 +120,14 @@ class TrafficDriver::Kernel {
     const Status written = write(rules, todo.whole);
     out.leads = written.has_value();
     if (!written) out.fault = written.error().message;  // before all else: nothing leads anywhere
-    out.ipv6 = rules.ports6.empty() ? "" : ipv6_refused_;
+    out.refused = refused_;
     out.written = true;
     if (todo.bridges || before.ingress != rules.ingress || before.masked != rules.masked ||
         !out.leads)
       note(set_loopback(before, rules, out.leads && !rules.ingress.empty()));
     if (!out.leads) return out;
     out.rules.emplace();
+    if (rules.isolation) out.rules->confined = rules.isolation->confined;
     for (const auto& [listener, key] : rules.occupied)
       out.rules->occupied.insert(PortKey{key.protocol, listener.port, 1, key.address});
     if (todo.bridges && !rules.bridges.empty()) keep_half_closed_connections();
@@ -222,7 +223,9 @@ class TrafficDriver::Kernel {
     for (const NftTransaction& one : transactions) {
       Status sent = socket_->send(one.bytes, one.acknowledged);
       if (!sent && !one.optional) return sent;
-      if (one.ipv6_ports) ipv6_refused_ = sent ? "" : sent.error().message;
+      refused_.erase(one.extra);
+      if (!sent && one.extra != NftExtra::kNone && !one.removes)
+        refused_[one.extra] = sent.error().message;
     }
     return {};
   }
@@ -230,13 +233,27 @@ class TrafficDriver::Kernel {
   Result<NftSocket> socket_;
   HostFirewall firewall_;
   std::optional<Shortcut> shortcut_;
-  std::string ipv6_refused_;
+  std::map<NftExtra, std::string> refused_;
   std::string not_as_set_;        ///< the shortcut
   std::optional<Ruleset> rules_;  ///< as written last; none: not known
   std::set<Ipv4> gone_;           ///< whose connections are to be forgotten
   NewlyLed led_;                  ///< likewise
   bool forget_failed_ = false;    ///< so it is tried with all the rest
 };
+
+void TrafficDriver::State::explain_refused(std::vector<std::string>& warnings,
+                                           std::vector<std::string>& notes) const {
+  for (const auto& [table, why] : refused) {
+    if (table == NftExtra::kIpv6Ports)
+      notes.push_back(
+          "published ports do not answer over IPv6, which needs the kernel modules nft_tproxy and "
+          "nft_fib_ipv6: " +
+          why);
+    if (table == NftExtra::kBridgeIsolation)
+      warnings.push_back("containers that publish ports can reach each other on this host (" + why +
+                         "); run `modprobe br_netfilter`, then restart kith");
+  }
+}
 
 TrafficDriver::TrafficDriver(Loop& loop, bool shortcut, std::function<void(const State&)> on_state)
     : loop_(loop),

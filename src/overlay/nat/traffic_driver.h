@@ -9,6 +9,7 @@
 #include "io/timer.h"
 #include "io/worker.h"
 #include "overlay/nat/nft_socket.h"
+#include "overlay/nat/nft_table.h"
 #include "overlay/plan/nft_ruleset.h"
 
 namespace kith {
@@ -22,10 +23,12 @@ class TrafficDriver {
     std::string fault;       ///< what is wrong, for people; empty: nothing
     bool leads = true;       ///< the kernel sends connections to services' addresses on
     std::string shortcut{};  ///< a sentence if it is not as it was to be
-    std::string ipv6{};      ///< why published ports do not answer over IPv6
-    bool written = false;    ///< by this agent, at least once
-    std::optional<RulesWritten> rules{};  ///< none: the kernel refused them
+    std::map<NftExtra, std::string> refused{};  ///< tables that the kernel did not take, and why
+    bool written = false;                       ///< by this agent, at least once
+    std::optional<RulesWritten> rules{};        ///< none: the kernel refused them
     bool operator==(const State&) const = default;
+    /// Appends what each refused table costs, and the fix.
+    void explain_refused(std::vector<std::string>& warnings, std::vector<std::string>& notes) const;
   };
   /// `shortcut`: TCP between hosts takes it. `on_state`: each time it is another.
   TrafficDriver(Loop& loop, bool shortcut, std::function<void(const State&)> on_state);

@@ -57,6 +57,11 @@ std::vector<Ipv4> choose(const std::vector<Backend>& backends, bool prefer_local
   return {};
 }
 
+const OverlayBridge* Ruleset::ingress_bridge() const {
+  const auto at = std::ranges::find(bridges, ingress, &OverlayBridge::name);
+  return at == bridges.end() ? nullptr : &*at;
+}
+
 Ruleset ruleset_of(const TrafficFacts& facts) {
   Ruleset out;
   out.bridges = facts.bridges;
@@ -85,6 +90,7 @@ Ruleset ruleset_of(const TrafficFacts& facts) {
   if (!facts.ingress.empty()) {
     out.ingress = facts.ingress;
     out.ports6 = facts.ports6;
+    out.isolation = facts.isolation;
     out.floating = facts.floating;
     for (const PublishedPort& port : facts.ports) {
       Target target{port.target, lead(port.backends, true)};

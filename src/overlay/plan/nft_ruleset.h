@@ -108,6 +108,19 @@ struct TunnelGuard {
   bool operator==(const TunnelGuard&) const = default;
 };
 
+/// Who may reach whom on the ingress network, which tasks of all projects share.
+struct Isolation {
+  /// Reach every task, and are reached by it: the hosts' bridges. Also the tasks of hosts with
+  /// older agents, which pass a task's connection to a published port on under the task's address.
+  std::set<Ipv4> hosts;
+  /// Tasks that have another network in common, by its hash. Docker's resolver may give them each
+  /// other's ingress addresses.
+  std::map<uint64_t, std::set<Ipv4>> peers;
+  std::set<Ipv4> encrypted;  ///< local tasks of encrypted networks: other hosts may only ping them
+  std::set<Ipv4> confined;   ///< all addresses of tasks whose own networks are all internal
+  bool operator==(const Isolation&) const = default;
+};
+
 /// All facts of one host.
 struct TrafficFacts {
   std::vector<OverlayBridge> bridges;
@@ -117,6 +130,7 @@ struct TrafficFacts {
   std::optional<TunnelGuard> guard;
   std::set<Ipv6Port> ports6 = {};
   std::set<Ipv4> floating = {};
+  std::optional<Isolation> isolation = {};
 };
 
 /// Where the connections of an address or a port go.
@@ -148,13 +162,17 @@ struct Ruleset {
   /// Programs that keep their traffic, each with the published port that would take it. The driver
   /// adds them.
   std::map<HostListener, PortKey> occupied = {};
+  std::optional<Isolation> isolation = {};  ///< only with an ingress
   bool operator==(const Ruleset&) const = default;
+  /// Null if there is none.
+  [[nodiscard]] const OverlayBridge* ingress_bridge() const;
   [[nodiscard]] bool empty() const { return *this == Ruleset{}; }
 };
 
 /// What the kernel's rules hold, each time that has changed.
 struct RulesWritten {
   std::set<PortKey> occupied = {};  ///< single published ports that programs of the host keep
+  std::set<Ipv4> confined = {};     ///< see Isolation
 
   bool operator==(const RulesWritten&) const = default;
 };

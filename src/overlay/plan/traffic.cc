@@ -6,6 +6,7 @@
 
 #include "base/hash.h"
 #include "overlay/plan/forwarding.h"
+#include "overlay/plan/isolation.h"
 #include "state/ingress.h"
 
 namespace kith {
@@ -302,6 +303,7 @@ TrafficFacts traffic_of(const OverlayView& view, const std::vector<BridgedNetwor
       out.services.push_back({address, replicas.of(service, *doc)});
     if (doc->id != kIngressId) continue;
     out.ingress = network.bridge.name;
+    out.isolation = isolation_of(view, *doc);
     PortFacts ports(view, *doc, replicas);
     for (const auto& [name, service] : view.services) {
       if (uses_ingress(service->spec)) ports.add(*service, own, out);

@@ -1,0 +1,14 @@
+#pragma once
+
+#include "overlay/plan/nft_ruleset.h"
+#include "overlay/plan/overlay_view.h"
+
+namespace kith {
+
+/// Follows the networks that each task has, which may differ from its service's during an update.
+[[nodiscard]] IngressIsolation isolation_of(const OverlayView& view, const NetworkDoc& ingress);
+
+/// It publishes a port, and the networks that it names are all internal.
+[[nodiscard]] bool is_confined(const ServiceSpec& spec, const Networks& networks);
+
+}  // namespace kith
