@@ -325,6 +325,7 @@ DnsFinding DnsZone::find(Ipv4 client_address, std::string_view name, bool pointe
     }
     return {DnsFinding::kKnown, addresses(*network, meaning), {}};
   }
+  if (asks.service != nullptr && asks.service->confined) open = false;
   if (out.what == DnsFinding::kElsewhere && (!open || own_dns)) out.what = DnsFinding::kClosed;
   return out;
 }

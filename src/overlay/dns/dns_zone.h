@@ -34,6 +34,7 @@ struct DnsService {
   std::vector<DnsEndpoint> endpoints;
   std::map<std::string, std::string> links = {};  ///< as in ServiceSpec, in small letters
   bool own_dns = false;
+  bool confined = false;  ///< nothing is forwarded for it, although it is on the ingress
 };
 
 enum class DnsState : uint8_t { kServing, kStarting, kUnhealthy, kStopping, kEnded };
