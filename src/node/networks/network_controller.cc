@@ -8,6 +8,7 @@
 #include "node/engine_state.h"
 #include "node/self_record.h"
 #include "node/store/replica.h"
+#include "overlay/plan/isolation.h"
 #include "state/ingress.h"
 
 namespace kith {
@@ -87,6 +88,36 @@ void NetworkController::before_pass(Now now) {
 Instant NetworkController::next_deadline() const {
   return std::min(
       {addresses_.next_deadline(), traffic_.next_deadline(), floating_.next_deadline()});
+}
+
+/// A task of internal networks has its default route on the ingress, so it starts only when the
+/// kernel has closed that route.
+Result<bool> NetworkController::prepare_start(StartTask& start) {
+  const Result<bool> ready = addresses_.add_networks(start);
+  if (!ready || !*ready || !addresses_lead_ || start.networks.size() < 2) return ready;
+  const auto spec = parse_service_spec(start.spec_json);
+  if (!spec || !is_confined(*spec, ctx_.catalog.networks())) return true;
+  std::set<Ipv4> addresses;
+  for (const TaskNetwork& network : start.networks) addresses.insert(network.attachment.address);
+  if (std::exchange(confining_[start.task_id], addresses) != addresses) {
+    overlay_dirty_ = true;
+    ctx_.pass.request();
+  }
+  if (host_.rules && std::ranges::includes(host_.rules->confined, addresses)) return true;
+  start.fault = "the firewall rules for its internal networks were not written; see `kith doctor`";
+  return false;
+}
+
+std::set<Ipv4> NetworkController::settle_confining() {
+  std::set<Ipv4> addresses;
+  if (confining_.empty()) return addresses;
+  auto before = std::exchange(confining_, {});
+  tasks_.each_task([&](const TaskRecord& task) {
+    if (task.state <= TaskState::kRunning) confining_.insert(before.extract(task.id));
+  });
+  if (!before.empty()) overlay_dirty_ = true;
+  for (const auto& [task, its] : confining_) addresses.insert(its.begin(), its.end());
+  return addresses;
 }
 
 bool NetworkController::inventory_listed(Now now) const {
@@ -260,10 +291,11 @@ void NetworkController::reconcile(Now now) {
     }
     const auto needed_before = std::exchange(networks_needed_, addresses_.networks_needed());
     if (networks_needed_ != needed_before) overlay_dirty_ = true;
+    const std::set<Ipv4> confining = settle_confining();
     if (ready && std::exchange(overlay_dirty_, false)) {
       look_at_overlay(view);
       traffic_.look_at_paths(view, now);
-      traffic_.look_at_traffic(view, now);
+      traffic_.look_at_traffic(view, confining, now);
     }
   }
   names_.note_own_dns(addresses_.with_own_dns());

@@ -33,9 +33,7 @@ class NetworkController final : public Controller {
   void reconcile(Now now) override;
   void advance(Now now) override { addresses_.settle_attaching(now); }
   [[nodiscard]] Instant next_deadline() const override;
-  [[nodiscard]] Result<bool> prepare_start(StartTask& start) override {
-    return addresses_.add_networks(start);
-  }
+  [[nodiscard]] Result<bool> prepare_start(StartTask& start) override;
   [[nodiscard]] bool inventory_listed(Now now) const override;
   [[nodiscard]] bool hands_over() const override { return floating_.hands_over(); }
   void describe(NodeInfo& info) override;
@@ -51,6 +49,7 @@ class NetworkController final : public Controller {
   [[nodiscard]] bool prepare_networks(Now now);
   void look_at_overlay(const OverlayView& view);
   void look_at_lans();
+  [[nodiscard]] std::set<Ipv4> settle_confining();
   [[nodiscard]] bool ports_served() const;
 
   Context& ctx_;
@@ -66,6 +65,8 @@ class NetworkController final : public Controller {
   bool lans_dirty_ = true;
   std::optional<std::vector<LanNetwork>> lans_told_;
   std::vector<ContainerInfo> unnamed_;  ///< as the engine listed them: on networks not known here
+  /// By task: the addresses of confined tasks, from before their records have them.
+  std::map<std::string, std::set<Ipv4>> confining_;
   bool addresses_lead_ = true;
   std::set<std::string> networks_needed_;  ///< as of the last look
   bool overlay_dirty_ = true;  ///< what the host was told of networks, paths and traffic may be old

@@ -34,7 +34,8 @@ std::string port_in_use_text(const std::string& service, const std::string& prot
 }  // namespace
 
 /// What is not known to be here yet leads nowhere; what was told before goes on meanwhile.
-void TrafficPlanner::look_at_traffic(const OverlayView& view, Now now) {
+void TrafficPlanner::look_at_traffic(const OverlayView& view, const std::set<Ipv4>& confining,
+                                     Now now) {
   // After a start, what an earlier agent wrote stays until all of it can be worked out anew.
   const auto is_settled = [&](const HostNetwork& network) {
     return host_.up.contains(network.id) || host_.faults.contains(network.id);
@@ -59,6 +60,7 @@ void TrafficPlanner::look_at_traffic(const OverlayView& view, Now now) {
           grown_at_ = std::min(grown_at_, attached.since + kYoung);
   Ruleset rules =
       ruleset_of(traffic_of(view, here, {ctx_.setup.address.port, ctx_.setup.overlay.port}, grown));
+  if (rules.isolation) rules.isolation->confined.insert(confining.begin(), confining.end());
   // Ahead of the network, so that its first container finds the resolver.
   for (const HostNetwork& network : overlay_told_.networks)
     if (const auto doc = network_by_id(view.networks, network.id); doc && network.fault.empty())

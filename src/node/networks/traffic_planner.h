@@ -22,7 +22,8 @@ class TrafficPlanner {
       : ctx_(ctx), host_(host), overlay_told_(told) {}
 
   void look_at_paths(const OverlayView& view, Now now);
-  void look_at_traffic(const OverlayView& view, Now now);
+  /// `confining`: more addresses for IngressIsolation::confined.
+  void look_at_traffic(const OverlayView& view, const std::set<Ipv4>& confining, Now now);
   void describe(NodeInfo& info) const;
   /// Warns of published ports that programs keep, on any live host.
   void report(StatusReport& report) const;
