@@ -11,6 +11,7 @@
 #include <array>
 
 #include "overlay/nat/nft_isolation.h"
+#include "overlay/nat/nft_relay.h"
 #include "overlay/nat/nft_table.h"
 #include "overlay/plan/mesh.h"
 #include "overlay/plan/occupied_ports.h"
@@ -33,8 +34,6 @@ constexpr uint32_t kSource = 12;  // of the IPv4 header
 constexpr uint32_t kDestination = 16;
 constexpr uint32_t kSource6 = 8;
 constexpr uint32_t kToPort = 2;  // of TCP's, UDP's and SCTP's
-
-constexpr Ipv4Prefix kLoopback{{0x7f000000}, 8};
 
 // NF_CT_STATE_BIT of linux/netfilter/nf_conntrack_common.h, which is written for C.
 constexpr uint32_t kInvalid = 1;
@@ -78,14 +77,7 @@ class FrameWriter {
   void from_port();
   void refuse();
   void to_resolver(std::string_view chain);
-  void from_other_hosts();
-  void back_to_other_hosts();
 
-  /// Null unless a service preserves the addresses of its clients.
-  [[nodiscard]] const OverlayBridge* relaying() const {
-    const auto at = std::ranges::find(rules_.bridges, rules_.ingress, &OverlayBridge::name);
-    return rules_.relayed.empty() || at == rules_.bridges.end() ? nullptr : &*at;
-  }
   void address_in(std::string_view set, uint32_t offset) { batch_.address_in(set, offset); }
   /// Addresses of this host that a network or a resolver has for itself.
   void never_published(std::string_view chain) {
@@ -139,9 +131,10 @@ void FrameWriter::sets() {
   batch_.add_set({kOwnSet, kAddressType, 4});
   batch_.add_set({kSelfSet, kTwoAddresses, 8});
   batch_.add_set({kMemberSet, kAddressType, 4});
-  for (const std::string_view set : {kMaskedSet, kRelaySet, kResolverSet})
+  for (const std::string_view set : {kMaskedSet, kUnmaskedSet, kRelaySet, kResolverSet})
     batch_.add_set({set, kAddressType, 4});
-  for (const std::string_view chain : {kListedPorts, kListedInput, kRelayedPorts, kOccupiedPorts})
+  for (const std::string_view chain :
+       {kListedPorts, kListedInput, kRelayedPorts, kOutsidePorts, kOccupiedPorts})
     batch_.add_chain(chain);
   batch_.add_set({kServiceMap, kAddressType, 4, true});
   batch_.add_set({kPortMap, kProtocolAndPort, 8, true});
@@ -156,50 +149,6 @@ void FrameWriter::to_resolver(std::string_view chain) {
       batch_.redirect(tcp ? kResolverTcpPort : kResolverUdpPort);
     });
   }
-}
-
-// A connection that another host passes on with its client's address. The MAC address of that
-// host's bridge ends in its IP address, which becomes the connection's mark.
-void FrameWriter::from_other_hosts() {
-  constexpr uint32_t kEndOfSourceMac = 8;
-  const OverlayBridge* ingress = relaying();
-  if (ingress == nullptr) return;
-  batch_.add_chain("from-host");
-  rule("from-host", [&] {
-    within(ingress->subnet, kSource);
-    batch_.go_to(kRelayedPorts);
-  });
-  rule("from-host", [&] {
-    batch_.link_header(kEndOfSourceMac, sizeof(uint32_t));
-    batch_.mark_connection();
-    batch_.go_to(kRelayedPorts);
-  });
-  rule("prerouting", [&] {
-    from_device(ingress->name);
-    within({ingress->address, 32}, kDestination);
-    batch_.jump("from-host");
-  });
-}
-
-// Its replies go to the host in the mark instead of following the route to the client. A copy that
-// is sent to a neighbour needs no routing rule or table for each host.
-void FrameWriter::back_to_other_hosts() {
-  constexpr int32_t kAfterSource = 105;  // NF_IP_PRI_NAT_SRC + 5
-  const OverlayBridge* ingress = relaying();
-  if (ingress == nullptr) return;
-  batch_.add_chain("back-to-host", {"filter", NF_INET_POST_ROUTING, kAfterSource});
-  rule("back-to-host", [&] {
-    within({ingress->address, 32}, kSource);
-    const uint8_t reply = 1;  // IP_CT_DIR_REPLY
-    batch_.connection(NFT_CT_DIRECTION);
-    batch_.equals({&reply, 1});
-    batch_.connection(NFT_CT_MARK);
-    batch_.mask(big_endian(ingress->subnet.mask()));
-    batch_.equals(big_endian(ingress->subnet.base.value));
-    batch_.connection(NFT_CT_MARK);
-    batch_.duplicate();
-    batch_.drop();
-  });
 }
 
 void FrameWriter::before_routing() {
@@ -224,12 +173,12 @@ void FrameWriter::before_routing() {
   batch_.add_chain("prerouting", {"nat", NF_INET_PRE_ROUTING, kBeforeDestination});
   to_loopback("prerouting");
   rule("prerouting", [&] {  // or a neighbour could reach a port that is bound to 127.0.0.1
-    within(kLoopback, kDestination);
+    within(kLoopbackRange, kDestination);
     batch_.accept();
   });
   if (rules_.isolation) write_isolation(batch_, "prerouting", *rules_.ingress_bridge());
   to_resolver("prerouting");
-  from_other_hosts();
+  if (rules_.isolation) write_relay_entry(batch_, "prerouting", rules_);
   for (const OverlayBridge& bridge : rules_.bridges) {
     // Of its own network's services only: networks are isolated from each other.
     rule("prerouting", [&] {
@@ -246,6 +195,18 @@ void FrameWriter::before_routing() {
       batch_.accept();
     });
   }
+  add_outside_chain(batch_, "from-outside", rules_);
+  rule("from-outside", [&] {
+    within(kMeshRange, kDestination);
+    batch_.leave();
+  });
+  rule("from-outside", [&] { batch_.jump(kOccupiedPorts); });
+  rule("from-outside", [&] {
+    batch_.destination_type();
+    batch_.equals(host_order(RTN_LOCAL));
+    batch_.go_to(kOutsidePorts);
+  });
+  rule("prerouting", [&] { batch_.jump("from-outside"); });
   rule("prerouting", [&] { batch_.jump("published-ports"); });
 
   batch_.add_chain("output", {"nat", NF_INET_LOCAL_OUT, kBeforeDestination});
@@ -277,7 +238,7 @@ void FrameWriter::no_loopback() {
 
 void FrameWriter::to_loopback(std::string_view chain) {
   rule(chain, [&] {
-    within(kLoopback, kDestination);
+    within(kLoopbackRange, kDestination);
     batch_.jump("no-loopback");
   });
 }
@@ -293,6 +254,13 @@ void FrameWriter::after_routing() {
     batch_.go_to("from-service");
   });
   if (rules_.ingress.empty()) return;
+  add_outside_chain(batch_, "keep-outside", rules_);
+  rule("keep-outside", [&] { batch_.accept(); });
+  rule("postrouting", [&] {
+    batch_.only_redirected();
+    address_in(kUnmaskedSet, kDestination);
+    batch_.jump("keep-outside");
+  });
   rule("postrouting", [&] {
     batch_.only_redirected();
     to_device(rules_.ingress);
@@ -308,7 +276,6 @@ void FrameWriter::after_routing() {
     address_in(kMaskedSet, kDestination);
     batch_.go_to("from-port");
   });
-  back_to_other_hosts();
 }
 
 // Where the answer would not come back to this host by itself, the connection is made its own.
@@ -343,7 +310,7 @@ void FrameWriter::from_port() {
     batch_.masquerade();
   });
   rule("from-port", [&] {
-    within(kLoopback, kSource);
+    within(kLoopbackRange, kSource);
     batch_.masquerade();
   });
   rule("from-port", [&] {  // a replica here sees who calls

@@ -22,12 +22,14 @@ constexpr std::string_view kServiceMap = "services";  ///< address -> chain
 constexpr std::string_view kPortMap = "ports";        ///< protocol and port -> chain
 
 constexpr std::string_view kMaskedSet = "masked";
+constexpr std::string_view kUnmaskedSet = "unmasked";
 constexpr std::string_view kRelaySet = "relays";
 constexpr std::string_view kResolverSet = "resolvers";
 // Chains with a rule for each range and each port that is bound to an address.
 constexpr std::string_view kListedPorts = "listed-ports";
 constexpr std::string_view kListedInput = "listed-input";
 constexpr std::string_view kRelayedPorts = "relayed-ports";
+constexpr std::string_view kOutsidePorts = "outside-ports";
 /// Accepts, unchanged, what is for a program of the host.
 constexpr std::string_view kOccupiedPorts = "occupied-ports";
 

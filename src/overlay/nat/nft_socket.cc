@@ -14,6 +14,7 @@
 #include <utility>
 
 #include "overlay/nat/nft_ipv6_ports.h"
+#include "overlay/nat/nft_relay.h"
 #include "overlay/nat/nft_table.h"
 
 namespace kith {
@@ -102,7 +103,7 @@ NftNews::Seen NftNews::read(uint32_t port) {
     const uint32_t what = header.nlmsg_type & 0xff;
     if (what == NFT_MSG_NEWGEN || header.nlmsg_pid == port) return;
     const std::string table = table_of(rest);
-    if (table == kNftTable || table == kIpv6PortsTable) seen.ours = true;
+    if (table == kNftTable || table == kIpv6PortsTable || table == kRelayTable) seen.ours = true;
     if (table == kDockerTable) seen.filters = true;
     if (table == kFilterTable &&
         (what == NFT_MSG_DELRULE || what == NFT_MSG_DELCHAIN || what == NFT_MSG_DELTABLE ||

@@ -10,6 +10,7 @@
 #include "overlay/nat/nft_frame.h"
 #include "overlay/nat/nft_ipv6_ports.h"
 #include "overlay/nat/nft_isolation.h"
+#include "overlay/nat/nft_relay.h"
 
 namespace kith {
 namespace {
@@ -79,7 +80,8 @@ class Writer {
              const Target* after);
   void change_self(const std::set<Ipv4>& before, const std::set<Ipv4>& after);
   void change_listed(const std::map<PortKey, Target>& before,
-                     const std::map<PortKey, Target>& after, bool relayed);
+                     const std::map<PortKey, Target>& after, std::string_view list,
+                     const char* prefix);
   void listed_chain(const std::string& name, const PortKey& key, const Target* before,
                     const Target* after);
   void begin_listed_rule(std::string_view chain, const PortKey& key);
@@ -171,15 +173,15 @@ void Writer::listed_chain(const std::string& name, const PortKey& key, const Tar
 }
 
 void Writer::change_listed(const std::map<PortKey, Target>& before,
-                           const std::map<PortKey, Target>& after, bool relayed) {
-  const char* prefix = relayed ? "here-" : "to-";
-  const std::string_view list = relayed ? kRelayedPorts : kListedPorts;
-  const PortList ports = listed_ports(after, relayed);
-  const bool other_list = ports != listed_ports(before, relayed);
+                           const std::map<PortKey, Target>& after, std::string_view list,
+                           const char* prefix) {
+  const bool all = list != kListedPorts;  // the others have no map beside them
+  const PortList ports = listed_ports(after, all);
+  const bool other_list = ports != listed_ports(before, all);
   if (other_list) batch_.flush_chain(list);
-  if (other_list && !relayed) batch_.flush_chain(kListedInput);
+  if (other_list && !all) batch_.flush_chain(kListedInput);
   for_differences(before, after, [&](const PortKey& key, auto* was, auto* is) {
-    if (relayed || !key.plain()) listed_chain(chain_of(key, prefix), key, was, is);
+    if (all || !key.plain()) listed_chain(chain_of(key, prefix), key, was, is);
   });
   if (!other_list) return;
   for (const auto& [key, leads] : ports) {
@@ -188,7 +190,7 @@ void Writer::change_listed(const std::map<PortKey, Target>& before,
       batch_.go_to(chain_of(key, prefix));
       batch_.end_rule();
     }
-    if (relayed) continue;
+    if (all) continue;
     begin_listed_rule(kListedInput, key);
     batch_.go_to(leads ? "not-sent-on" : "refuse");
     batch_.end_rule();
@@ -228,8 +230,10 @@ void Writer::change(const Ruleset& before, const Ruleset& after) {
   for_differences(before.ports, after.ports, [&](const PortKey& key, auto* was, auto* is) {
     if (key.plain()) chain(chain_of(key), kPorts, key_of(key), was, is);
   });
-  change_listed(before.ports, after.ports, false);
-  change_listed(before.relayed, after.relayed, true);
+  change_listed(before.ports, after.ports, kListedPorts, "to-");
+  change_listed(before.relayed, after.relayed, kRelayedPorts, "here-");
+  change_listed(before.outside, after.outside, kOutsidePorts, "outside-");
+  batch_.change_addresses(kUnmaskedSet, before.unmasked, after.unmasked);
   batch_.change_addresses(kOwnSet, before.own, after.own);
   batch_.change_addresses(kMaskedSet, before.masked, after.masked);
   batch_.change_addresses(kRelaySet, before.relays, after.relays);
@@ -252,6 +256,12 @@ NftTransaction finished_extra(NftBatch& batch, NftExtra extra, bool removes) {
 NftTransaction ports_of_ipv6(const Ruleset& rules) {
   NftBatch batch = ipv6_ports_table(rules);
   return finished_extra(batch, NftExtra::kIpv6Ports, rules.ports6.empty());
+}
+
+NftTransaction relay_replies(const Ruleset& rules) {
+  const std::vector<OverlayBridge> bridges = relay_bridges(rules);
+  NftBatch batch = relay_table(bridges);
+  return finished_extra(batch, NftExtra::kRelay, bridges.empty());
 }
 
 bool needs_bridge_table(const Ruleset& rules) {
@@ -283,6 +293,7 @@ std::vector<NftTransaction> write_whole(const Ruleset& after) {
   std::vector<NftTransaction> out;
   out.push_back(writer.finish());
   out.push_back(bridge_table(after));
+  out.push_back(relay_replies(after));
   out.push_back(six(after.guard));
   out.push_back(ports_of_ipv6(after));
   return out;
@@ -293,12 +304,13 @@ std::vector<NftTransaction> write_change(const Ruleset& before, const Ruleset& a
   const auto port = [](const Ruleset& rules) { return rules.guard ? rules.guard->port : 0; };
   if (before.empty() || after.empty() || before.bridges != after.bridges ||
       before.ingress != after.ingress || port(before) != port(after) ||
-      before.relayed.empty() != after.relayed.empty() ||
+
       before.isolation.has_value() != after.isolation.has_value())
     return write_whole(after);
   std::vector<NftTransaction> out;
   if (before.guard && before.guard->members6 != after.guard->members6)
     out.push_back(six(after.guard));
+  if (relay_bridges(before) != relay_bridges(after)) out.push_back(relay_replies(after));
   Writer writer;
   writer.change(before, after);
   if (!writer.idle()) out.push_back(writer.finish());

@@ -15,7 +15,7 @@ namespace kith {
 constexpr std::string_view kNftTable = "kith";
 
 /// A table that needs kernel modules of its own. If it is refused, the others still work.
-enum class NftExtra : uint8_t { kNone, kIpv6Ports, kBridgeIsolation };
+enum class NftExtra : uint8_t { kNone, kIpv6Ports, kBridgeIsolation, kRelay };
 
 /// One transaction: bytes for the socket, and the number under which its end is acknowledged.
 struct NftTransaction {

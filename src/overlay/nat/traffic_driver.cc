@@ -29,6 +29,7 @@ std::set<Ipv4> led_to(const Ruleset& rules, const std::set<Ipv4>& some) {
   for (const auto& [address, target] : rules.services) look(target);
   for (const auto& [key, target] : rules.ports) look(target);
   for (const auto& [key, target] : rules.relayed) look(target);
+  for (const auto& [key, target] : rules.outside) look(target);
   return out;
 }
 
@@ -45,6 +46,7 @@ std::set<Ipv4> no_longer_led_to(const Ruleset& before, const Ruleset& after) {
   look(before.services, after.services);
   look(before.ports, after.ports);
   look(before.relayed, after.relayed);
+  look(before.outside, after.outside);
   for (const Ipv4 kept : led_to(after, out)) out.erase(kept);
   return out;
 }
@@ -249,6 +251,10 @@ void TrafficDriver::State::explain_refused(std::vector<std::string>& warnings,
           "published ports do not answer over IPv6, which needs the kernel modules nft_tproxy and "
           "nft_fib_ipv6: " +
           why);
+    if (table == NftExtra::kRelay)
+      warnings.push_back(
+          "tasks on this host cannot answer outside clients that connect to another host (" + why +
+          "); install the kernel module nft_dup_ipv4, then restart kith");
     if (table == NftExtra::kBridgeIsolation)
       warnings.push_back("containers that publish ports can reach each other on this host (" + why +
                          "); run `modprobe br_netfilter`, then restart kith");

@@ -17,8 +17,10 @@ class IsolationBuilder {
   }
 
   void add_host(const NodeId& node, const OverlayHost& host) {
-    if (const auto slice = host.index ? slice_of(ingress_, *host.index) : std::nullopt)
-      out_.hosts.insert(bridge_address(*slice));
+    for (const auto& [id, network] : networks_)
+      if (host.index && (id == ingress_.id || network->encrypted()))
+        if (const auto slice = slice_of(*network, *host.index))
+          out_.hosts.insert(bridge_address(*slice));
     const auto records = view_.records.find(node);
     if (records == view_.records.end()) return;
     for (const auto& task : records->second->tasks) {
@@ -29,7 +31,7 @@ class IsolationBuilder {
     }
   }
 
-  Isolation finish() {
+  IngressIsolation finish() {
     std::erase_if(out_.peers, [&](const auto& group) { return !here_.contains(group.first); });
     return std::move(out_);
   }
@@ -64,12 +66,12 @@ class IsolationBuilder {
   const NetworkDoc& ingress_;
   std::map<std::string_view, const NetworkDoc*> networks_;  ///< by id
   std::set<uint64_t> here_;  ///< groups of peers with a task of this host
-  Isolation out_;
+  IngressIsolation out_;
 };
 
 }  // namespace
 
-Isolation isolation_of(const OverlayView& view, const NetworkDoc& ingress) {
+IngressIsolation isolation_of(const OverlayView& view, const NetworkDoc& ingress) {
   IsolationBuilder builder(view, ingress);
   for (const auto& [node, host] : view.hosts) builder.add_host(node, host);
   return builder.finish();

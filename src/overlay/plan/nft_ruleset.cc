@@ -21,15 +21,38 @@ std::vector<Ipv4> local_replicas(std::vector<Backend> backends) {
   return choose(backends, false);
 }
 
+/// For a service that shows all clients' addresses.
 void add_relaying(const PublishedPort& port, Target& target, Ruleset& out) {
-  PortKey key = port.published;
-  key.address = {};
-  out.relayed.try_emplace(key, Target{port.target, local_replicas(port.backends)});
   for (const Backend& backend : port.backends) {
+    if (backend.masked && !backend.for_outside.none()) out.masked.insert(backend.for_outside);
     if (backend.local) continue;
     out.relays.insert(backend.address);
     if (std::ranges::binary_search(target.backends, backend.address)) target.port = 0;
   }
+}
+
+/// The `chosen` backends, which are all local or all remote, as outside clients reach them.
+Target outside_target(const PublishedPort& port, const std::vector<Ipv4>& chosen) {
+  std::set<Ipv4> addresses;
+  uint16_t number = 0;
+  for (const Backend& backend : port.backends) {
+    if (backend.for_outside.none() || !std::ranges::binary_search(chosen, backend.address))
+      continue;
+    addresses.insert(backend.for_outside);
+    number = backend.local ? port.target : port.relay_port;
+  }
+  return {number, {addresses.begin(), addresses.end()}};
+}
+
+void add_outside(const PublishedPort& port, const Target& inside, Ruleset& out) {
+  for (const Backend& backend : port.backends)
+    if (!backend.for_outside.none()) out.unmasked.insert(backend.for_outside);
+  if (Target target = outside_target(port, inside.backends);
+      !target.backends.empty() && target != inside)
+    out.outside.try_emplace(port.published, std::move(target));
+  if (std::ranges::any_of(port.backends, &Backend::local))
+    out.relayed.try_emplace({port.published.protocol, port.relay_port, port.published.count},
+                            outside_target(port, local_replicas(port.backends)));
 }
 
 }  // namespace
@@ -81,6 +104,9 @@ Ruleset ruleset_of(const TrafficFacts& facts) {
         continue;
       out.spared.push_back(backend.address);
       if (backend.suspect) out.doubted.push_back(backend.address);
+      if (backend.for_outside.none()) continue;
+      out.spared.push_back(backend.for_outside);
+      if (backend.suspect) out.doubted.push_back(backend.for_outside);
     }
     keep_own(backends);
     return chosen;
@@ -95,6 +121,7 @@ Ruleset ruleset_of(const TrafficFacts& facts) {
     for (const PublishedPort& port : facts.ports) {
       Target target{port.target, lead(port.backends, true)};
       if (port.relayed) add_relaying(port, target, out);
+      if (port.relay_port != 0) add_outside(port, target, out);
       out.ports.try_emplace(port.published, std::move(target));
     }
   }

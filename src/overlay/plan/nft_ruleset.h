@@ -26,6 +26,9 @@ struct Backend {
   bool young = false;     ///< may not listen yet: it has just begun, and no health check tells
   bool starting = false;  ///< runs, and awaits its first passed health check
   bool masked = false;    ///< its replies might leave by another way, so it must not see the client
+  /// Where an outside client is sent, under its own address: the local replica's address on the
+  /// network of its default route, or the bridge of a remote one's host. None: as other clients.
+  Ipv4 for_outside = {};
 };
 
 /// Where new connections go: whoever is healthy and not about to stop, on hosts that answer, and
@@ -72,9 +75,11 @@ struct PublishedPort {
   PortKey published;
   uint16_t target = 0;
   std::vector<Backend> backends;  ///< see `port_backends` in traffic.cc
-  /// Clients keep their address on the way to another host. A remote backend then has the address
-  /// of its host's ingress bridge, and that host picks the replica.
+  /// All clients keep their address on the way to another host. A remote backend then has the
+  /// address of its host's ingress bridge, and that host picks the replica.
   bool relayed = false;
+  /// Under which hosts relay it to each other. 0: they do not, and outside clients are masqueraded.
+  uint16_t relay_port = 0;
 };
 
 using Ipv6Bytes = std::array<uint8_t, 16>;
@@ -87,6 +92,7 @@ struct Ipv6Port {
   auto operator<=>(const Ipv6Port&) const = default;
 };
 
+constexpr Ipv4Prefix kLoopbackRange{{0x7f000000}, 8};
 /// The IPv6 proxy connects to addresses in the upper half of the loopback.
 constexpr Ipv4Prefix kProxyTargets{{0x7f800000}, 9};
 
@@ -110,8 +116,9 @@ struct TunnelGuard {
 
 /// Who may reach whom on the ingress network, which tasks of all projects share.
 struct Isolation {
-  /// Reach every task, and are reached by it: the hosts' bridges. Also the tasks of hosts with
-  /// older agents, which pass a task's connection to a published port on under the task's address.
+  /// Reach every task, and are reached by it: the hosts' bridges, also on encrypted networks. Also
+  /// the tasks of hosts with older agents, which pass a task's connection to a published port on
+  /// under the task's address.
   std::set<Ipv4> hosts;
   /// Tasks that have another network in common, by its hash. Docker's resolver may give them each
   /// other's ingress addresses.
@@ -163,6 +170,9 @@ struct Ruleset {
   /// adds them.
   std::map<HostListener, PortKey> occupied = {};
   std::optional<Isolation> isolation = {};  ///< only with an ingress
+  /// Where clients with public addresses go instead of `ports`, if that differs.
+  std::map<PortKey, Target> outside = {};
+  std::set<Ipv4> unmasked = {};  ///< backends to which those clients are never masqueraded
   bool operator==(const Ruleset&) const = default;
   /// Null if there is none.
   [[nodiscard]] const OverlayBridge* ingress_bridge() const;

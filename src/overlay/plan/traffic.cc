@@ -7,7 +7,9 @@
 #include "base/hash.h"
 #include "overlay/plan/forwarding.h"
 #include "overlay/plan/isolation.h"
+#include "overlay/plan/relay_ports.h"
 #include "state/ingress.h"
+#include "state/network_options.h"
 
 namespace kith {
 namespace {
@@ -22,7 +24,7 @@ class Replicas {
         networks_.push_back({stable_hash(doc->id), doc.get()});
     for (const auto& [name, service] : view.services) {
       by_service_[stable_hash(service->id)].resize(networks_.size());
-      if (service->spec.preserves_client_ip) relayed_.insert(stable_hash(service->id));
+      if (uses_ingress(service->spec)) relayed_.insert(stable_hash(service->id));
     }
     for (const auto& [node, records] : view.records) {
       const auto host = view.hosts.find(node);
@@ -54,7 +56,7 @@ class Replicas {
     return in_use_.contains(stable_hash(network));
   }
 
-  /// Of a replica of a service that preserves client addresses.
+  /// Of a replica of a service that publishes a port.
   [[nodiscard]] const NodeId& host_of(Ipv4 replica) const { return hosts_.at(replica); }
 
  private:
@@ -137,30 +139,57 @@ Ipv4 loopback_for(const UnderlayAddress& bound) {
   return kProxyTargets.at(stable_hash(bound.view()) % (kProxyTargets.size() - 1));
 }
 
+/// No outside client can reach it, or its service has opted out.
+bool hides_clients(const ServiceSpec& spec, const PortSpec& port) {
+  if (spec.labels.contains(kClientIpLabel) && !spec.preserves_client_ip) return true;
+  return !port.addresses.empty() &&
+         std::ranges::all_of(port.addresses, [](const std::string& text) {
+           return kLoopbackRange.contains(port_key_address(text));
+         });
+}
+
 class PortFacts {
  public:
-  PortFacts(const OverlayView& view, const NetworkDoc& ingress, const Replicas& replicas)
+  PortFacts(const OverlayView& view, const NetworkDoc& ingress, const Replicas& replicas,
+            const OwnPorts& own)
       : view_(view),
         ingress_(ingress),
         replicas_(replicas),
         entries_(default_route_addresses(view)) {
-    for (const LostPort& lost : clashing_ports(view.services)) lost_.insert(lost.port);
+    std::set<const PortSpec*> lost;
+    for (const LostPort& one : clashing_ports(view.services)) lost.insert(one.port);
+    std::vector<RelayWish> wishes;
+    for (const auto& [name, service] : view.services)
+      for (const PortSpec& port : service->spec.ports) {
+        const auto key = port_key(port);
+        if (!key || key->port == 0 || port.host_mode || own.among(port) != 0 ||
+            lost.contains(&port))
+          continue;
+        const bool relayed = service->spec.preserves_client_ip &&
+                             !encrypted_entry(service->spec, view.networks) && may_relay(*key);
+        served_[&port] = relayed;
+        if (relayed || !hides_clients(service->spec, port)) wishes.push_back({&port, relayed});
+      }
+    relay_ports_ = relay_ports(wishes);
   }
 
-  void add(const ServiceDoc& service, const OwnPorts& own, TrafficFacts& out) {
+  void add(const ServiceDoc& service, TrafficFacts& out) const {
     for (const PortSpec& port : service.spec.ports) {
+      if (!served_.contains(&port)) continue;
       const auto key = port_key(port);
-      if (!key || key->port == 0 || port.host_mode || own.among(port) != 0 || lost_.contains(&port))
-        continue;
       const NetworkDoc* encrypted = encrypted_entry(service.spec, view_.networks);
-      const bool relayed = service.spec.preserves_client_ip && !encrypted && may_relay(*key);
+      const bool relayed = served_.at(&port);
+      const uint16_t relay_port = relay_ports_.contains(&port) ? relay_ports_.at(&port) : 0;
       std::vector<Backend> backends = port_backends(service, relayed);
       if (encrypted != nullptr || may_be_encrypted(service))
         std::erase_if(backends, [](const Backend& backend) { return !backend.local; });
       if (encrypted != nullptr) enter_by(*encrypted, service, backends);
       const auto publish_at = [&](Ipv4 address) {
-        out.ports.push_back(
-            {{key->protocol, key->port, key->count, address}, port.target, backends, relayed});
+        out.ports.push_back({{key->protocol, key->port, key->count, address},
+                             port.target,
+                             backends,
+                             relayed,
+                             relay_port});
       };
       const auto proxy = [&](const Ipv6Bytes& from, Ipv4 to) {
         if (key->protocol != PortProtocol::kSctp)
@@ -189,8 +218,8 @@ class PortFacts {
   }
 
   /// A local replica sees the client's address, so it replies by its default route, and from the
-  /// address that it has there. It is therefore reached at that address. With a network that is
-  /// not an overlay its routes are not known.
+  /// address that it has there. It is therefore reached at that address. A network that is
+  /// not an overlay may have a shorter route to a private client.
   [[nodiscard]] std::vector<Backend> port_backends(const ServiceDoc& service, bool relayed) const {
     std::vector<Backend> backends = replicas_.of(service.id, ingress_);
     const bool masked = std::ranges::any_of(service.spec.networks, [&](const NetworkRef& ref) {
@@ -199,16 +228,30 @@ class PortFacts {
     for (Backend& backend : backends) {
       if (backend.local) {
         backend.masked = masked;
-        if (const auto entry = entries_.find(backend.address); !masked && entry != entries_.end())
-          backend.address = entry->second;
+        const auto entry = entries_.find(backend.address);
+        backend.for_outside = entry == entries_.end() ? backend.address : entry->second;
+        if (!masked) backend.address = backend.for_outside;
       } else if (relayed) {
-        const auto index = view_.hosts.at(replicas_.host_of(backend.address)).index;
-        const auto slice = slice_of(ingress_, index.value_or(0));
-        backend.address = slice ? bridge_address(*slice) : Ipv4();
+        backend.address = backend.for_outside = bridge_of(backend, ingress_);
+      } else {
+        backend.for_outside = relay_to(backend, ingress_);
       }
     }
     std::erase_if(backends, [](const Backend& backend) { return backend.address.none(); });
     return backends;
+  }
+
+  [[nodiscard]] Ipv4 bridge_of(const Backend& backend, const NetworkDoc& network) const {
+    const auto index = view_.hosts.at(replicas_.host_of(backend.address)).index;
+    const auto slice = slice_of(network, index.value_or(0));
+    return slice ? bridge_address(*slice) : Ipv4();
+  }
+
+  /// None if that host would not know what to do with the connection.
+  [[nodiscard]] Ipv4 relay_to(const Backend& backend, const NetworkDoc& network) const {
+    return view_.hosts.at(replicas_.host_of(backend.address)).old_rules
+               ? Ipv4()
+               : bridge_of(backend, network);
   }
 
   /// Also if its replicas are on an overlay network that this host has not heard of.
@@ -225,6 +268,7 @@ class PortFacts {
     if (!replicas_.has(network)) return;
     for (Backend backend : replicas_.of(service.id, network)) {
       backend.masked = true;
+      backend.for_outside = relay_to(backend, network);
       if (!backend.local) backends.push_back(backend);
     }
   }
@@ -233,7 +277,8 @@ class PortFacts {
   const NetworkDoc& ingress_;
   const Replicas& replicas_;
   std::map<Ipv4, Ipv4> entries_;
-  std::set<const PortSpec*> lost_;
+  std::map<const PortSpec*, bool> served_;  ///< true: see PublishedPort::relayed
+  std::map<const PortSpec*, uint16_t> relay_ports_;
   std::vector<PortKey> relayed_;
 };
 
@@ -304,9 +349,9 @@ TrafficFacts traffic_of(const OverlayView& view, const std::vector<BridgedNetwor
     if (doc->id != kIngressId) continue;
     out.ingress = network.bridge.name;
     out.isolation = isolation_of(view, *doc);
-    PortFacts ports(view, *doc, replicas);
+    PortFacts ports(view, *doc, replicas, own);
     for (const auto& [name, service] : view.services) {
-      if (uses_ingress(service->spec)) ports.add(*service, own, out);
+      if (uses_ingress(service->spec)) ports.add(*service, out);
       out.floating.insert(service->spec.floating.begin(), service->spec.floating.end());
     }
   }
