@@ -12,6 +12,17 @@ namespace {
 /// After a start; then what is up has to do without the others.
 constexpr Duration kNetworksComeUp = std::chrono::seconds(30);
 
+/// Empty if the address is on none, as with macvlan.
+std::string docker_bridge_of(const HostRoutes& routes, Ipv4 address) {
+  constexpr size_t kNameSize = 15;  // `br-` and 12 digits of the network's id
+  for (const HostRoute& route : routes.routes)
+    if (route.prefix.contains(address) &&
+        (route.device == "docker0" ||
+         (route.device.starts_with("br-") && route.device.size() == kNameSize)))
+      return route.device;
+  return {};
+}
+
 bool is_port_in_use(const PortSpec& port, const PortInUse& used) {
   const auto key = port_key(port);
   if (!key || port.host_mode || static_cast<uint8_t>(key->protocol) != used.protocol ||
@@ -58,8 +69,17 @@ void TrafficPlanner::look_at_traffic(const OverlayView& view, const std::set<Ipv
       for (const Attached& attached : records->attached)
         if (attached.healthy && !attached.checked && attached.since > grown)
           grown_at_ = std::min(grown_at_, attached.since + kYoung);
-  Ruleset rules =
-      ruleset_of(traffic_of(view, here, {ctx_.setup.address.port, ctx_.setup.overlay.port}, grown));
+  LocalEndpoints local;
+  for (const HostContainer& container : host_.containers)
+    if (container.local && !docker_bridge_of(host_.routes, container.local->address).empty())
+      local.emplace(container.task_id, *container.local);
+  // A range that was published before kith reserved its other ports stays open. Their listeners
+  // keep them, like any program's.
+  Ruleset rules = ruleset_of(
+      traffic_of(view, here, {ctx_.setup.address.port, ctx_.setup.overlay.port}, grown, local));
+  for (const auto& [task, endpoint] : local)
+    if (rules.unmasked.contains(endpoint.address))
+      rules.on_docker_bridges[endpoint.address] = docker_bridge_of(host_.routes, endpoint.address);
   if (rules.isolation) rules.isolation->confined.insert(confining.begin(), confining.end());
   // Ahead of the network, so that its first container finds the resolver.
   for (const HostNetwork& network : overlay_told_.networks)

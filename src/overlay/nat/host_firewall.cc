@@ -152,6 +152,11 @@ std::vector<std::string> HostFirewall::rules(const Passage& passage) {
     add(kChain, "-o " + bridge + " -m conntrack --ctstate DNAT --ctdir ORIGINAL");
     add(kChain, "-i " + bridge + " -m conntrack --ctstate DNAT --ctdir REPLY");
   }
+  for (const auto& [replica, bridge] : passage.on_docker_bridges) {
+    const std::string translated = bridge + " -m conntrack --ctstate DNAT --ctdir ";
+    add(kChain, "-d " + replica.text() + " -o " + translated + "ORIGINAL");
+    add(kChain, "-s " + replica.text() + " -i " + translated + "REPLY");
+  }
   return out;
 }
 

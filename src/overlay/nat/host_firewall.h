@@ -1,6 +1,7 @@
 #pragma once
 
 #include <cstdint>
+#include <map>
 #include <optional>
 #include <string>
 #include <utility>
@@ -16,6 +17,7 @@ struct Passage {
   /// Each to itself: frames that are bridged pass it too. What a network's own addresses are asked.
   std::vector<std::pair<std::string, Ipv4Prefix>> bridges;
   std::string ingress;  ///< what was sent on to this one, and the answers; empty: none
+  std::map<Ipv4, std::string> on_docker_bridges = {};  ///< likewise; see Ruleset
   bool operator==(const Passage&) const = default;
 };
 

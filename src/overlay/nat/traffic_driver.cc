@@ -78,6 +78,7 @@ Passage passage_of(const Ruleset& rules) {
       out.bridges.emplace_back(bridge.name, Ipv4Prefix{bridge.address, 32});
   }
   out.ingress = rules.ingress;
+  out.on_docker_bridges = rules.on_docker_bridges;
   return out;
 }
 
@@ -118,6 +119,9 @@ class TrafficDriver::Kernel {
     if (todo.firewall && socket_ && !rules.ingress.empty())
       for (const OverlayBridge& bridge : rules.bridges)
         note(open_docker_nftables(*socket_, bridge.name));
+    if (todo.firewall && socket_)
+      for (const auto& [replica, bridge] : rules.on_docker_bridges)
+        note(open_docker_nftables(*socket_, bridge));
     if (todo.firewall) note(set_firewall(rules));
     const Status written = write(rules, todo.whole);
     out.leads = written.has_value();

@@ -1,6 +1,7 @@
 #pragma once
 
 #include <map>
+#include <optional>
 #include <set>
 #include <string>
 #include <variant>
@@ -31,6 +32,14 @@ struct NetworkTrouble {
   std::string error;
 };
 
+/// A container's place on a network that is no overlay, and has a gateway.
+struct LocalEndpoint {
+  std::string network;  ///< its name
+  Ipv4 address;
+  bool dual_stack = false;  ///< Docker prefers such a network for the default route
+  bool operator==(const LocalEndpoint&) const = default;
+};
+
 /// A container on overlay networks; running or not, it has its addresses.
 struct HostContainer {
   std::string id;
@@ -45,6 +54,8 @@ struct HostContainer {
   std::string endpoints = {};         ///< the engine's ids, which change with each start
   std::vector<std::string> dns = {};  ///< the servers that it was created with
   std::string sandbox = {};           ///< path of its network namespace
+  /// Of a task: the one that Docker ranks first for the default route.
+  std::optional<LocalEndpoint> local = {};
   bool operator==(const HostContainer&) const = default;
 };
 /// All of them.

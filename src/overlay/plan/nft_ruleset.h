@@ -173,6 +173,7 @@ struct Ruleset {
   /// Where clients with public addresses go instead of `ports`, if that differs.
   std::map<PortKey, Target> outside = {};
   std::set<Ipv4> unmasked = {};  ///< backends to which those clients are never masqueraded
+  std::map<Ipv4, std::string> on_docker_bridges = {};  ///< those on no overlay, with their bridge
   bool operator==(const Ruleset&) const = default;
   /// Null if there is none.
   [[nodiscard]] const OverlayBridge* ingress_bridge() const;

@@ -113,7 +113,7 @@ TunnelGuard guard_of(const OverlayView& view, uint16_t port) {
 
 /// For each task of this host, by its address in the ingress: its address in the network that has
 /// its default route. Docker gives that to the first network by name that is not internal.
-std::map<Ipv4, Ipv4> default_route_addresses(const OverlayView& view) {
+std::map<Ipv4, Ipv4> default_route_addresses(const OverlayView& view, const LocalEndpoints& local) {
   std::map<Ipv4, Ipv4> out;
   const auto own = view.records.find(view.self);
   if (own == view.records.end()) return out;
@@ -127,6 +127,10 @@ std::map<Ipv4, Ipv4> default_route_addresses(const OverlayView& view) {
       if (network == by_id.end() || network->second->internal) continue;
       by_name[network->second->name] = one.address;
       if (one.network == kIngressId) in_ingress = one.address;
+    }
+    if (const auto other = local.find(task->id); other != local.end()) {
+      if (other->second.dual_stack) by_name.clear();
+      by_name[other->second.network] = other->second.address;
     }
     if (!in_ingress.none()) out[in_ingress] = by_name.begin()->second;
   }
@@ -151,11 +155,11 @@ bool hides_clients(const ServiceSpec& spec, const PortSpec& port) {
 class PortFacts {
  public:
   PortFacts(const OverlayView& view, const NetworkDoc& ingress, const Replicas& replicas,
-            const OwnPorts& own)
+            const OwnPorts& own, const LocalEndpoints& local)
       : view_(view),
         ingress_(ingress),
         replicas_(replicas),
-        entries_(default_route_addresses(view)) {
+        entries_(default_route_addresses(view, local)) {
     std::set<const PortSpec*> lost;
     for (const LostPort& one : clashing_ports(view.services)) lost.insert(one.port);
     std::vector<RelayWish> wishes;
@@ -227,10 +231,13 @@ class PortFacts {
     });
     for (Backend& backend : backends) {
       if (backend.local) {
-        backend.masked = masked;
         const auto entry = entries_.find(backend.address);
         backend.for_outside = entry == entries_.end() ? backend.address : entry->second;
-        if (!masked) backend.address = backend.for_outside;
+        // Also a task that still has such a network during an update.
+        backend.masked = masked || std::ranges::none_of(view_.networks, [&](const auto& one) {
+                           return one.second->subnet.contains(backend.for_outside);
+                         });
+        if (!backend.masked) backend.address = backend.for_outside;
       } else if (relayed) {
         backend.address = backend.for_outside = bridge_of(backend, ingress_);
       } else {
@@ -335,7 +342,7 @@ std::vector<LostPort> clashing_ports(const Services& services) {
 }
 
 TrafficFacts traffic_of(const OverlayView& view, const std::vector<BridgedNetwork>& here,
-                        const OwnPorts& own, Instant grown) {
+                        const OwnPorts& own, Instant grown, const LocalEndpoints& local) {
   TrafficFacts out;
   if (here.empty()) return out;
   out.guard = guard_of(view, own.tunnel);
@@ -349,7 +356,7 @@ TrafficFacts traffic_of(const OverlayView& view, const std::vector<BridgedNetwor
     if (doc->id != kIngressId) continue;
     out.ingress = network.bridge.name;
     out.isolation = isolation_of(view, *doc);
-    PortFacts ports(view, *doc, replicas, own);
+    PortFacts ports(view, *doc, replicas, own, local);
     for (const auto& [name, service] : view.services) {
       if (uses_ingress(service->spec)) ports.add(*service, out);
       out.floating.insert(service->spec.floating.begin(), service->spec.floating.end());

@@ -23,6 +23,15 @@ std::string text(const Json& value) {
   return value.is_string() ? value.get<std::string>() : "";
 }
 
+/// Called in the order of the networks' names.
+void read_local_endpoint(const std::string& name, const Json& endpoint, HostContainer& out) {
+  const auto address = Ipv4::parse(text(at(endpoint, "IPAddress")));
+  const bool dual_stack = !text(at(endpoint, "IPv6Gateway")).empty();
+  if (!address || text(at(endpoint, "Gateway")).empty()) return;
+  if (!out.local || (dual_stack && !out.local->dual_stack))
+    out.local = LocalEndpoint{name, *address, dual_stack};
+}
+
 void read_attachments(const Json& networks, const std::vector<EngineNetwork>& ours,
                       HostContainer& out) {
   if (!networks.is_object()) return;
@@ -32,6 +41,7 @@ void read_attachments(const Json& networks, const std::vector<EngineNetwork>& ou
     const auto network = std::ranges::find_if(ours, [&](const EngineNetwork& one) {
       return engine_id.empty() ? one.name == name : one.engine_id == engine_id;
     });
+    if (network == ours.end()) read_local_endpoint(name, endpoint, out);
     if (network == ours.end() || out.attachments.size() >= kMaxAttachments) continue;
     auto address = Ipv4::parse(text(at(endpoint, "IPAddress")));
     if (!address) address = Ipv4::parse(text(at(at(endpoint, "IPAMConfig"), "IPv4Address")));
@@ -143,7 +153,8 @@ bool concerns_networks(std::string_view line) {
   // Of tasks the engine's other listener knows: what they have was given to them here.
   const bool task = at(at(at(event, "Actor"), "Attributes"), kTask).is_string();
   // An ended task is listed, and keeps its networks on this host, until it is destroyed.
-  return type == "container" && (!task || action == "destroy");
+  // Its addresses on other networks are listed only once it has started.
+  return type == "container" && (!task || action == "destroy" || action == "start");
 }
 
 }  // namespace kith
