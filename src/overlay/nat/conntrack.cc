@@ -39,15 +39,21 @@ uint32_t big_endian_at(ByteView value) {
 
 /// Whether it was sent to one of `gone`, and would not miss it.
 bool is_forgotten(ByteView connection, const std::set<Ipv4>& gone,
-                  const std::vector<Ipv4>& doubted) {
+                  const std::set<PortKey>& unrelayed, const std::vector<Ipv4>& doubted) {
   const uint32_t status = big_endian_at(find_attribute(connection, CTA_STATUS));
   if ((status & IPS_DST_NAT) == 0) return false;
   const ByteView reply = find_attribute(connection, CTA_TUPLE_REPLY);
   const Ipv4 replica{
       big_endian_at(find_attribute(find_attribute(reply, CTA_TUPLE_IP), CTA_IP_V4_SRC))};
-  if (!gone.contains(replica)) return false;
+  const ByteView ends = find_attribute(reply, CTA_TUPLE_PROTO);
+  const ByteView port = find_attribute(ends, CTA_PROTO_SRC_PORT);
+  const int number = port.size() < 2 ? 0 : port[0] << 8 | port[1];
+  const auto was_relayed = [&](const PortKey& key) {
+    return key.address == replica && key.port <= number && number <= key.last();
+  };
+  if (!gone.contains(replica) && std::ranges::none_of(unrelayed, was_relayed)) return false;
   if ((status & IPS_SEEN_REPLY) == 0) return true;
-  const ByteView protocol = find_attribute(find_attribute(reply, CTA_TUPLE_PROTO), CTA_PROTO_NUM);
+  const ByteView protocol = find_attribute(ends, CTA_PROTO_NUM);
   return !protocol.empty() && protocol[0] == IPPROTO_UDP &&
          !std::ranges::binary_search(doubted, replica);
 }
@@ -127,7 +133,8 @@ Result<size_t> forget_connections(const std::set<Ipv4>& gone, const NewlyLed& le
   const auto list = [&](const nlmsghdr&, ByteView message) {
     if (message.size() < kFixed) return;
     const ByteView connection = message.subspan(kFixed);
-    if (!is_forgotten(connection, gone, doubted) && !is_left_behind(connection, led)) return;
+    if (!is_forgotten(connection, gone, led.unrelayed, doubted) && !is_left_behind(connection, led))
+      return;
     deletions.push_back(deletion_of(connection));
   };
   if (auto listed = socket->scan(request(IPCTNL_MSG_CT_GET), list); !listed)

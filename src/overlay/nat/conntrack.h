@@ -16,7 +16,11 @@ namespace kith {
 struct NewlyLed {
   std::set<Ipv4> addresses;
   std::set<PortKey> ports;
-  [[nodiscard]] bool empty() const { return addresses.empty() && ports.empty(); }
+  /// Of Ruleset::relay_targets, those that were removed. Their bridges may still serve other ports.
+  std::set<PortKey> unrelayed = {};
+  [[nodiscard]] bool empty() const {
+    return addresses.empty() && ports.empty() && unrelayed.empty();
+  }
 };
 
 /// Raises the time for which the kernel translates a connection that one side has closed, from a

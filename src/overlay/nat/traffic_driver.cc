@@ -140,6 +140,8 @@ class TrafficDriver::Kernel {
     look_who_is_gone(before, rules);
     led_.addresses.merge(led.addresses);
     led_.ports.merge(led.ports);
+    std::ranges::set_difference(before.relay_targets, rules.relay_targets,
+                                std::inserter(led_.unrelayed, led_.unrelayed.end()));
     if (forget_failed_) note(forget());
     return out;
   }

@@ -7,6 +7,10 @@ namespace kith {
 
 namespace {
 
+bool may_serve(const Backend& backend) {
+  return (backend.healthy || backend.starting) && !backend.stopping;
+}
+
 size_t rank_of_backend(const Backend& backend) {
   if (!backend.healthy) return backend.suspect ? 4 : 3;
   if (backend.suspect) return 2;
@@ -45,8 +49,13 @@ Target outside_target(const PublishedPort& port, const std::vector<Ipv4>& chosen
 }
 
 void add_outside(const PublishedPort& port, const Target& inside, Ruleset& out) {
-  for (const Backend& backend : port.backends)
-    if (!backend.for_outside.none()) out.unmasked.insert(backend.for_outside);
+  for (const Backend& backend : port.backends) {
+    if (backend.for_outside.none()) continue;
+    out.unmasked.insert(backend.for_outside);
+    if (!backend.local && may_serve(backend))
+      out.relay_targets.insert(PortKey{port.published.protocol, port.relay_port,
+                                       port.published.count, backend.for_outside});
+  }
   if (Target target = outside_target(port, inside.backends);
       !target.backends.empty() && target != inside)
     out.outside.try_emplace(port.published, std::move(target));
@@ -64,7 +73,7 @@ std::vector<Ipv4> choose(const std::vector<Backend>& backends, bool prefer_local
   };
   std::array<Group, 5> groups;  // the best first
   for (const Backend& backend : backends) {
-    if ((!backend.healthy && !backend.starting) || backend.stopping) continue;
+    if (!may_serve(backend)) continue;
     Group& group = groups[rank_of_backend(backend)];
     group.all.push_back(backend.address);
     if (backend.local) group.here.push_back(backend.address);
@@ -99,9 +108,7 @@ Ruleset ruleset_of(const TrafficFacts& facts) {
   const auto lead = [&](const std::vector<Backend>& backends, bool prefer_local) {
     std::vector<Ipv4> chosen = choose(backends, prefer_local);
     for (const Backend& backend : backends) {
-      if ((!backend.healthy && !backend.starting) || backend.stopping ||
-          std::ranges::binary_search(chosen, backend.address))
-        continue;
+      if (!may_serve(backend) || std::ranges::binary_search(chosen, backend.address)) continue;
       out.spared.push_back(backend.address);
       if (backend.suspect) out.doubted.push_back(backend.address);
       if (backend.for_outside.none()) continue;

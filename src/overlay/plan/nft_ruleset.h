@@ -115,7 +115,7 @@ struct TunnelGuard {
 };
 
 /// Who may reach whom on the ingress network, which tasks of all projects share.
-struct Isolation {
+struct IngressIsolation {
   /// Reach every task, and are reached by it: the hosts' bridges, also on encrypted networks. Also
   /// the tasks of hosts with older agents, which pass a task's connection to a published port on
   /// under the task's address.
@@ -125,7 +125,7 @@ struct Isolation {
   std::map<uint64_t, std::set<Ipv4>> peers;
   std::set<Ipv4> encrypted;  ///< local tasks of encrypted networks: other hosts may only ping them
   std::set<Ipv4> confined;   ///< all addresses of tasks whose own networks are all internal
-  bool operator==(const Isolation&) const = default;
+  bool operator==(const IngressIsolation&) const = default;
 };
 
 /// All facts of one host.
@@ -137,7 +137,7 @@ struct TrafficFacts {
   std::optional<TunnelGuard> guard;
   std::set<Ipv6Port> ports6 = {};
   std::set<Ipv4> floating = {};
-  std::optional<Isolation> isolation = {};
+  std::optional<IngressIsolation> isolation = {};
 };
 
 /// Where the connections of an address or a port go.
@@ -169,9 +169,11 @@ struct Ruleset {
   /// Programs that keep their traffic, each with the published port that would take it. The driver
   /// adds them.
   std::map<HostListener, PortKey> occupied = {};
-  std::optional<Isolation> isolation = {};  ///< only with an ingress
+  std::optional<IngressIsolation> isolation = {};  ///< only with an ingress
   /// Where clients with public addresses go instead of `ports`, if that differs.
   std::map<PortKey, Target> outside = {};
+  std::set<PortKey> relay_targets =
+      {};                        ///< ports of other hosts' bridges behind which a replica serves
   std::set<Ipv4> unmasked = {};  ///< backends to which those clients are never masqueraded
   std::map<Ipv4, std::string> on_docker_bridges = {};  ///< those on no overlay, with their bridge
   bool operator==(const Ruleset&) const = default;
@@ -183,7 +185,7 @@ struct Ruleset {
 /// What the kernel's rules hold, each time that has changed.
 struct RulesWritten {
   std::set<PortKey> occupied = {};  ///< single published ports that programs of the host keep
-  std::set<Ipv4> confined = {};     ///< see Isolation
+  std::set<Ipv4> confined = {};     ///< see IngressIsolation
 
   bool operator==(const RulesWritten&) const = default;
 };
