@@ -2,6 +2,8 @@
 
 #include <doctest/doctest.h>
 
+#include "base/hash.h"
+#include "overlay/plan/occupied_ports.h"
 #include "overlay/plan/traffic.h"
 #include "seen.h"
 #include "state/ingress.h"
@@ -56,11 +58,22 @@ class Records {
     task->service_id = service;
     task->node = node(on);
     task->slot.index = number;
+    task->slot.service = service;
     task->state = TaskState::kRunning;
     for (const std::string network : {"app", "ingress"})
       task->attachments.push_back({id_of(network), address(network, number), {}, {}});
     view.tasks.push_back(task);
     return *task;
+  }
+  ServiceSpec& edit(const std::string& service) {
+    auto doc = std::make_shared<ServiceDoc>(*view.services.at(service));
+    view.services[service] = doc;
+    return doc->spec;
+  }
+  NetworkDoc& edit_network(const std::string& name) {
+    auto doc = std::make_shared<NetworkDoc>(*view.networks.at(name));
+    view.networks[name] = doc;
+    return *doc;
   }
   [[nodiscard]] Ipv4 address(const std::string& network, uint8_t number) const {
     return view.networks.at(network)->subnet.at(256 + number);
@@ -175,6 +188,94 @@ TEST_CASE(
   CHECK(records.to_port() == std::vector{records.address("ingress", 2)});
   there.desired = TaskState::kShutdown;
   CHECK(records.to_port().empty());
+}
+
+TEST_CASE("traffic: outside clients are relayed to hosts that take them, unless a label says no") {
+  Records records;
+  const PortKey port{PortProtocol::kTcp, 8080};
+  const auto rules = [&] { return ruleset_of(records.facts()); };
+  CHECK(rules().outside.empty());
+  CHECK(rules().relayed.at(port) == Target{80, {records.address("app", 1)}});
+  records.view.tasks.erase(records.view.tasks.begin());
+  const Ipv4 second = *Ipv4::parse("10.201.2.1");
+  CHECK(rules().relayed.empty());
+  CHECK(rules().outside.at(port) == Target{8080, {second, *Ipv4::parse("10.201.3.1")}});
+  records.view.hosts[node(3)].old_rules = true;
+  CHECK(rules().outside.at(port) == Target{8080, {second}});
+  SUBCASE("only old hosts") {
+    records.view.hosts[node(2)].old_rules = true;
+  }
+  SUBCASE("opted out") {
+    records.edit("web").labels["io.kith.preserve-client-ip"] = "false";
+  }
+  CHECK(rules().outside.empty());
+  CHECK(records.to_port().size() == 2);
+}
+
+TEST_CASE("traffic: one number on two addresses is relayed under two, and a loopback port never") {
+  Records records;
+  records.add_service("api", 200, 8080);
+  records.add_task(1, "api", 7);
+  records.edit("web").ports[0].addresses = {"10.0.0.2"};
+  records.edit("api").ports[0].addresses = {"10.0.0.3"};
+  CHECK(ruleset_of(records.facts()).relayed.size() == 2);
+  records.edit("api").ports[0].addresses = {"127.0.0.1", "::1"};
+  const Ruleset rules = ruleset_of(records.facts());
+  CHECK(rules.relayed.size() == 1);
+  CHECK(rules.relayed.at({PortProtocol::kTcp, 8080}).backends ==
+        std::vector{records.address("app", 1)});
+}
+
+TEST_CASE("traffic: on the ingress, a task's peers and its way out follow its own networks") {
+  Records records;
+  records.add_task(1, "other", 7).attachments.front().network = "unknown";
+  const auto isolation = [&] { return *records.facts().isolation; };
+  const auto on_ingress = [&](uint8_t number) { return records.address("ingress", number); };
+  const auto peers = [&] { return isolation().peers.at(stable_hash("app")); };
+  CHECK(peers() == std::set{on_ingress(1), on_ingress(2), on_ingress(3)});
+  CHECK(isolation().confined.empty());
+  records.edit_network("app").options["encrypted"] = "";
+  CHECK(peers() == std::set{on_ingress(1)});
+  CHECK(isolation().encrypted == std::set{on_ingress(1)});
+  records.edit_network("app").internal = true;
+  CHECK(isolation().confined.contains(on_ingress(2)));
+  CHECK_FALSE(isolation().confined.contains(on_ingress(7)));
+  records.edit("web").networks.push_back({"bridge", {}});
+  CHECK(isolation().confined.empty());
+  CHECK_FALSE(isolation().hosts.contains(on_ingress(2)));
+  records.view.hosts[node(2)].old_rules = true;
+  CHECK(isolation().hosts.contains(on_ingress(2)));
+}
+
+TEST_CASE("traffic: a program keeps a port where its address and the published one meet") {
+  struct Row {
+    std::string published;
+    std::string listening;
+    std::string kept;
+  };
+  for (const Row& row : {Row{"0.0.0.0", "0.0.0.0", "0.0.0.0"},
+                         {"0.0.0.0", "127.0.0.1", "127.0.0.1"},
+                         {"0.0.0.0", "127.0.0.53", ""},
+                         {"10.0.0.1", "0.0.0.0", "10.0.0.1"},
+                         {"10.0.0.1", "127.0.0.1", ""},
+                         {"10.0.0.2", "0.0.0.0", ""},
+                         {"10.0.0.80", "0.0.0.0", ""}}) {
+    CAPTURE(row.published);
+    CAPTURE(row.listening);
+    Ruleset rules;
+    rules.floating = {*Ipv4::parse("10.0.0.80")};
+    rules.ports[{PortProtocol::kTcp, 20, 5, *Ipv4::parse(row.published)}] = {};
+    const Ipv4 at = *Ipv4::parse(row.listening);
+    const auto is_local = [](const HostListener& one) { return one.address.text() != "10.0.0.2"; };
+    std::string kept;
+    for (const auto& [listener, port] : occupied_ports(rules,
+                                                       {{PortProtocol::kTcp, 22, at},
+                                                        {PortProtocol::kUdp, 22, at},
+                                                        {PortProtocol::kTcp, 25, at}},
+                                                       is_local))
+      kept += listener.address.text();
+    CHECK(kept == row.kept);
+  }
 }
 
 TEST_CASE("traffic: hosts that do not answer are left out") {
