@@ -1,4 +1,4 @@
-"""What can go wrong with the network between the lab's hosts. Mixed into Lab."""
+"""What can go wrong with the power of the lab's hosts and the network between them. Mixed into Lab."""
 
 
 class Faults:
@@ -12,7 +12,16 @@ class Faults:
         self.on_switch("ip", "link", "set", self[name].port, "down")
 
     def heal(self, name):
-        self.on_switch("ip", "link", "set", self[name].port, "up")
+        if self[name].init:
+            self.on_switch("ip", "link", "set", self[name].port, "up")
+
+    def cut_power(self, *hosts):
+        """No peer hears from these hosts again, not even that a connection has closed."""
+        hosts = [host for host in hosts if host.init]
+        self.each(lambda host: host.unplug(), hosts)
+        self.each(lambda host: host.halt(), hosts)
+        # Sockets that are still closing keep a dead host's network stack alive.
+        self.each(lambda host: host.remove_cable(), hosts)
 
     def cut_one_way(self, source, target):
         """What `source` sends does not reach `target`; the other way is whole."""

@@ -84,8 +84,7 @@ class Host:
     def plug_in(self):
         """A new cable, to the switch or to the host's router."""
         there = self.router.run if self.router else self.lab.on_switch
-        # After a power cut the kernel may still be taking the old cable down.
-        there("sh", "-c", f"ip link del {self.port} 2>/dev/null; true")
+        self.remove_cable()
         there("ip", "link", "add", self.port, "type", "veth", "peer", "name", "eth0", "netns", str(self.init.pid))
         there("ip", "link", "set", self.port, "master", "br0", "up")
         address = f"{self.address}/64 dev eth0 nodad" if self.lab.ipv6 else f"{self.address}/24 dev eth0"
@@ -110,8 +109,22 @@ class Host:
     def load_br_netfilter(self):
         self.run("modprobe", "br_netfilter")
 
+    def unplug(self):
+        self._at_far_end("set", self.port, "down")
+
+    def remove_cable(self):
+        self._at_far_end("del", self.port)
+
+    def _at_far_end(self, *change):
+        """`ip link` on the switch or the router, if the cable exists."""
+        there = self.router.run if self.router else self.lab.on_switch
+        there("sh", "-c", 'ip link "$@" || ! ip link show "$0"', self.port, *change)
+
     def power_off(self):
-        """Like pulling the plug: every process of the host ends at once, the disk stays."""
+        self.lab.cut_power(self)
+
+    def halt(self):
+        """Ends every process at once. Unlike in a power cut, the kernel closes their connections and keeps their writes."""
         self.agent = self.dockerd = None
         if self.init:
             self.init.kill()

@@ -239,7 +239,7 @@ class Lab(Faults):
         old = {number: signal.signal(number, signal.SIG_IGN) for number in ENDING_SIGNALS}
         try:
             if self.hosts:
-                self.each(lambda host: host.power_off())
+                self.each(lambda host: host.halt())
             for router in self.routers:
                 router.close()
             if self.switch:

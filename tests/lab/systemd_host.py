@@ -75,8 +75,8 @@ class SystemdHost(Host):
         os.close(pidfd)
         wait_for(lambda: self.systemctl("is-system-running"), 30, f"systemd boots on {self.name}")
 
-    def power_off(self) -> None:
-        super().power_off()
+    def halt(self) -> None:
+        super().halt()
         if self.watchdog:
             self.watchdog.kill()
             self.watchdog.communicate()

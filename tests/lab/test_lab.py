@@ -99,6 +99,24 @@ def docker_restarts_and_the_machine_too(lab):
     wait_for(lambda: host.engine.get(f"/containers/{box}/json")["State"]["Running"], 10)
 
 
+@case(hosts=2, agents=False)
+def a_power_cut_closes_no_connection(lab):
+    client, server = lab
+    server.spawn(sys.executable, "-c", "import signal, socket; peer = socket.create_server(('', 9000)).accept(); signal.pause()")
+    wait_for(lambda: server.run("ss", "-Hlt", "sport", "9000"), 20, "the server listens")
+    client.spawn("busybox", "nc", server.address, "9000", stdin=subprocess.PIPE)
+
+    def connected():
+        return client.run("ss", "-Ht", "state", "established", "dport", "9000")
+
+    wait_for(connected, 20)
+    server.power_off()
+    lab.heal_all()
+    assert not reaches(client, server) and connected()
+    server.power_on()
+    wait_for(lambda: reaches(server, client), 10)
+
+
 def _other_lab(number):
     process = subprocess.Popen([sys.executable, "-u", os.path.join(HERE, "lab.py"), "1"], stdout=subprocess.PIPE, text=True)
     process.stdout.readline()
