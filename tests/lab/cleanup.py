@@ -7,7 +7,7 @@ import socket
 import threading
 import time
 
-from linux import Cgroups, kill_if_same, start_time
+from linux import Cgroups, kill_if_same, loop_devices, start_time
 
 PREFIX = "kl-"
 BASE = os.environ.get("KITH_LAB_DIR", "/tmp")  # short: a unix socket's path holds 107 bytes
@@ -80,6 +80,8 @@ def remove(folder, cgroups):
         shutil.rmtree(folder, ignore_errors=True)
         if time.monotonic() > deadline:
             break
+    while loop_devices(f"/{cgroups.name}/") and time.monotonic() < deadline:  # the kernel detaches them in the background
+        time.sleep(0.01)
 
 
 def reap():
@@ -109,6 +111,7 @@ def leaks(name):
     for pid in cgroups.processes():
         found.append(f"process {pid} in a control group of {name}")
     found += [f"control group {root}" for root in cgroups.roots()]
+    found += [f"loop device {device}" for device in loop_devices(f"/{name}/")]
     with open("/proc/self/mountinfo") as mounts:
         found += [f"mount {line.split()[4]}" for line in mounts if name in line]
     for entry in os.listdir("/proc"):

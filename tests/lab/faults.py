@@ -16,9 +16,11 @@ class Faults:
             self.on_switch("ip", "link", "set", self[name].port, "up")
 
     def cut_power(self, *hosts):
-        """No peer hears from these hosts again, not even that a connection has closed."""
+        """No peer hears from these hosts again, not even that a connection has closed. Their own disks lose unsynced writes."""
         hosts = [host for host in hosts if host.init]
         self.each(lambda host: host.unplug(), hosts)
+        # Before the processes end, because unmounting a container's overlay syncs the disk below it.
+        self.each(lambda host: host.drive and host.drive.fail(), hosts)
         self.each(lambda host: host.halt(), hosts)
         # Sockets that are still closing keep a dead host's network stack alive.
         self.each(lambda host: host.remove_cable(), hosts)

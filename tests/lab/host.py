@@ -8,10 +8,12 @@ import socket
 import subprocess
 import time
 import urllib.parse
+from pathlib import Path
 
 import images
 import versions
 from docker_http import Engine
+from drives import Drive
 from linux import spawn_in
 from polling import wait_for
 
@@ -57,6 +59,7 @@ class Host:
         self.spawned = []
         os.makedirs(self.dir)
         self.procs = lab.cgroups.add(name)
+        self.drive = Drive(self, lab.disk_mb) if lab.disk_mb else None
 
     @property
     def binary(self):
@@ -71,6 +74,12 @@ class Host:
 
     def _boot(self):
         self.init = self.lab._init(self.name)
+        if self.drive:
+            self.drive.mount()
+
+    def path(self, inside: str | Path) -> Path:
+        """Where the lab finds an absolute path of this host."""
+        return Path(f"/proc/{self.init.pid}/root{inside}")
 
     def power_on(self):
         self._boot()
@@ -224,6 +233,8 @@ class Host:
         status, answer = self.engine.raw("POST", path, tar, {"Content-Type": "application/x-tar"}, timeout=120)
         if status != 200 or b'"errorDetail"' in answer:
             raise RuntimeError(f"{self.name}: POST {path}: {status} {answer.decode(errors='replace')}")
+        if self.drive:
+            self.drive.sync()  # Docker does not sync layers
 
     def client_env(self, **more):
         env = {key: value for key, value in os.environ.items() if not key.startswith("DOCKER_")}

@@ -97,13 +97,17 @@ def end_in_order_on_signals():
 
 class Lab(Faults):
     def __init__(self, hosts=5, names=None, subnet="10.77.0", ipv6=False, engine=None, client=None, br_netfilter=False,
-                 images=(), systemd=False, patient=False):
+                 images=(), systemd=False, patient=False, disk_mb=0):
         """`ipv6`: the hosts have IPv6 addresses only. `br_netfilter`: the module is loaded at boot.
 
         `engine`, `client`: exactly these versions (versions.py) instead of the run's. Raises Unavailable if a download fails.
         `images`: names in images.py, loaded on every host. `systemd`: True, or the names of the hosts that boot systemd.
         `patient`: for tests that lose no host. Agents suspect nobody for a stall of a few seconds.
+        `disk_mb`: each host has a disk of that size, which loses unsynced writes in a power cut (drives.py).
         """
+        if disk_mb and systemd:
+            raise ValueError("a systemd host cannot have its own disk; drop disk_mb or systemd")
+        self.disk_mb = disk_mb
         self.patient = patient
         self.daemon = versions.engine(engine) if engine else versions.default_engine()
         self.client = versions.client(client) if client else versions.default_client()
@@ -259,6 +263,7 @@ class Lab(Faults):
 if __name__ == "__main__":
     parser = argparse.ArgumentParser(description="Docker hosts to play with, until ctrl-C.")
     parser.add_argument("hosts", nargs="?", type=int, default=3, help="how many (3)")
+    parser.add_argument("--disk-mb", type=int, default=0, help="give each host its own disk of this size")
     parser.add_argument("--reap", action="store_true", help="remove what labs that were killed have left, and end")
     asked = parser.parse_args()
     if asked.reap:
@@ -268,7 +273,7 @@ if __name__ == "__main__":
         print("\n".join(left) if left else "nothing is left of any lab")
         sys.exit(1 if left else 0)
     begun = time.monotonic()
-    with Lab(asked.hosts) as lab:
+    with Lab(asked.hosts, disk_mb=asked.disk_mb) as lab:
         print(f"{asked.hosts} hosts in {time.monotonic() - begun:.1f} s; ctrl-C ends them")
         for host in lab:
             print(f"  export DOCKER_HOST=unix://{host.docker_socket}   # {host.name} {host.address}")

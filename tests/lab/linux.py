@@ -1,6 +1,8 @@
 """The kernel side of the lab: processes in PID namespaces of their own, control groups, process identity."""
 
+import contextlib
 import ctypes
+import glob
 import os
 import signal
 import subprocess
@@ -115,6 +117,16 @@ def io_counters(pid):
     """/proc/PID/io as a dictionary: wchar counts every write() byte, write_bytes what goes to a disk."""
     with open(f"/proc/{pid}/io") as io:
         return {key.rstrip(":"): int(value) for key, value in (line.split() for line in io)}
+
+
+def loop_devices(part):
+    """Those with `part` in the path of their backing file, which may be deleted."""
+    found = []
+    for path in glob.glob("/sys/block/loop*/loop/backing_file"):
+        with contextlib.suppress(OSError), open(path) as backing:  # another lab's may vanish meanwhile
+            if part in backing.read():
+                found.append(path.split("/")[3])
+    return found
 
 
 class Cgroups:

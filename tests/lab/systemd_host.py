@@ -48,10 +48,6 @@ class SystemdHost(Host):
         for unit in ("kith.service", "kith-copier.service"):
             shutil.copy(Path(REPO, "config", unit), self.units)
 
-    def path(self, inside: str) -> Path:
-        """Where the lab finds an absolute path of this host."""
-        return Path(f"/proc/{self.init.pid}/root{inside}")
-
     def systemctl(self, *args: str, timeout: float = 60.0, check: bool = True) -> str:
         return str(self.run("systemctl", "--no-pager", *args, timeout=timeout, check=check))
 

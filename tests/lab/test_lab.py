@@ -9,14 +9,16 @@ import signal
 import subprocess
 import sys
 import time
+import unittest
 
 import cleanup
 import versions
 from cases import case
+from copies import mount_small_disk
 from downloads import cached, output_of
 from host_init import NAME_SERVER
 from lab import HERE, wait_for
-from linux import start_time
+from linux import loop_devices, start_time
 
 
 RECEIVE = """
@@ -117,10 +119,43 @@ def a_power_cut_closes_no_connection(lab):
     wait_for(lambda: reaches(server, client), 10)
 
 
+@case(hosts=1, agents=False, disk_mb=64)
+def a_power_cut_loses_unsynced_writes(lab):
+    host, = lab
+    host.docker("run", "-d", "--name", "writer", "-v", "rows:/data", lab.image)
+    folders = (f"{host.dir}/docker/volumes/rows/_data", host.data_dir)
+    for folder in folders:
+        (host.path(folder) / "synced").write_text("old")
+    host.drive.sync()
+    for folder in folders:
+        with open(host.path(folder) / "synced", "r+") as file:
+            file.write("new")
+        (host.path(folder) / "unsynced").write_text("new")
+    host.power_off()
+    host.power_on()
+    assert host.docker("run", "-v", "rows:/data", lab.image, "sh", "-c", "cat /data/*") == "old"
+    assert host.run("sh", "-c", 'cat "$0"/*', host.data_dir) == "old"
+
+
+@case(hosts=1, agents=False, disk_mb=64)
+def only_the_disk_of_the_host_can_be_failed(lab):
+    host, = lab
+    memory, other = f"{host.dir}/memory", f"{host.dir}/other"
+    host.run("mount", "--mkdir", "-t", "tmpfs", "none", memory)
+    mount_small_disk(host, other, 8)
+    for folder, refusal in ((memory, "is not on a loop device of the lab"), (other, "other.ext4, not on")):
+        host.run("mount", "--bind", folder, host.drive.mount_point)
+        with unittest.TestCase().assertRaisesRegex(RuntimeError, refusal):
+            host.drive.fail()
+        host.run("touch", f"{folder}/writable")
+
+
 def _other_lab(number):
-    process = subprocess.Popen([sys.executable, "-u", os.path.join(HERE, "lab.py"), "1"], stdout=subprocess.PIPE, text=True)
+    process = subprocess.Popen([sys.executable, "-u", os.path.join(HERE, "lab.py"), "1", "--disk-mb=64"],
+                               stdout=subprocess.PIPE, text=True)
     process.stdout.readline()
     name = process.stdout.readline().split("unix://")[1].split("/h1/")[0].split("/")[-1]
+    assert loop_devices(name)
     process.send_signal(number)
     status = process.wait(20)
     process.stdout.close()
