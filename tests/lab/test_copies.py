@@ -41,14 +41,30 @@ def survives_power_cuts(lab, db, cuts):
             standby.cli("volume", "rm", name)
 
 
-@case(hosts=2, seconds=600, needs=IMAGES)
+@case(hosts=2, seconds=600, needs=IMAGES, disk_mb=2000)
 def postgresql_survives_ten_power_cuts(lab):
     survives_power_cuts(lab, Postgres(lab, *COPIES), 10)
 
 
-@case(hosts=2, seconds=600, needs=IMAGES)
+@case(hosts=2, seconds=600, needs=IMAGES, disk_mb=1000)
 def sqlite_survives_ten_power_cuts(lab):
     survives_power_cuts(lab, Sqlite(lab, *COPIES), 10)
+
+
+@case(hosts=2, seconds=300, needs=IMAGES, disk_mb=1000)
+def a_standby_keeps_what_it_acknowledged_when_both_hosts_lose_power(lab):
+    db = Sqlite(lab, *COPIES, megabytes=2)
+    with db.load():
+        standby = wait_standby(lab["h1"])
+        primary = db.host()
+        wait_commits_copied(db, standby)
+        safe = time.monotonic() - metric(standby, "kith_volume_copy_lag_seconds")
+        lab.cut_power(primary, standby)
+    standby.power_on()
+    standby.start_agent()
+    wait_for(lambda: down(standby, primary.name) and standby.workers() == [standby.name], 60, "the standby is ready, and alone")
+    standby.cli("move", "db.1", standby.name, timeout=90)
+    assert db.check() >= db.acknowledged(safe) > 0
 
 
 @case(hosts=3, agents=False, seconds=300, needs=IMAGES)

@@ -70,12 +70,12 @@ def a_move_ends_whole_after_a_fault_at_each_step(lab):
     assert kept(lab["h1"]) == []
 
 
-@case(hosts=2, seconds=900, needs=IMAGES)
+@case(hosts=2, seconds=900, needs=IMAGES, disk_mb=1000)
 def a_standby_stays_whole_and_nothing_stays_frozen_after_a_fault_at_each_step(lab):
     db = Sqlite(lab, *COPIES, megabytes=30)
     standby = wait_standby(lab["h1"])
     primary, container = db.place()
-    state, folder = freezer_state(primary, container), copies_folder(standby)
+    state, folder = freezer_state(primary, container), standby.path(copies_folder(standby))
     # More than a round holds in memory, so that each step lasts long enough to be hit.
     primary.docker("exec", "-d", container, "sh", "-c", "while :; do dd if=/dev/urandom of=/data/noise bs=64k count=48 conv=notrunc; done")
 

@@ -40,7 +40,7 @@ def waits_for(host, service):
     return host.kith_docker("service", "ps", "--no-trunc", "--format", "{{.CurrentState}}: {{.Error}}", service)
 
 
-@case(hosts=3, seconds=120)
+@case(hosts=3, seconds=120, disk_mb=500)
 def it_waits_for_its_host_and_is_back_with_its_data(lab, long):
     db = Database(lab, lab["h1"])
     home = db.last()[1]

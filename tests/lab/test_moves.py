@@ -103,7 +103,7 @@ def a_drain_does_not_return_a_service_to_the_copy_that_a_move_left(lab):
     assert not source.engine.containers("folder")
 
 
-@case(hosts=2, seconds=180)
+@case(hosts=2, seconds=180, disk_mb=500)
 def a_group_with_an_ended_job_starts_again_after_a_move(lab):
     source, target = lab
     fill(source, "site")

@@ -23,7 +23,7 @@ class Database:
         host.kith_docker("service", "create", "-d", "--no-resolve-image", "--name", "db", "--mount", "type=volume,target=/extra",
                          "--update-order", "start-first", "--update-monitor", "100ms", "db:1")
         self.await_replacement()
-        host.docker("exec", self.container, "sh", "-c", f"for path in {' '.join(PATHS)}; do echo $path > $path/rows; done")
+        host.docker("exec", self.container, "sh", "-c", f"for path in {' '.join(PATHS)}; do echo $path > $path/rows; sync $path/rows; done")
 
     def await_replacement(self):
         def replaced():
@@ -59,7 +59,7 @@ class Database:
         wait_for(lambda: volumes(self.host) == set(left), 60, "the volumes are removed with the service")
 
 
-@case(hosts=1, seconds=240)
+@case(hosts=1, seconds=240, disk_mb=500)
 def data_survives_a_crash_an_update_a_rollback_and_a_power_cut(lab):
     host = lab["h1"]
     db = Database(host)
