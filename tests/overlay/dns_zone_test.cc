@@ -72,6 +72,24 @@ TEST_CASE("dns: a name on two networks resolves to the encrypted one") {
   CHECK(shop.ask("10.1.1.2", "web") == "10.1.255.1");
 }
 
+TEST_CASE("dns: the only replica of a service resolves its service to itself") {
+  Shop shop;
+  shop.zone.put(DnsService{.name = "Queue",
+                           .endpoints = {on("n-app", "10.1.255.2", {"broker", "shared"})},
+                           .single = true});
+  // Two tasks, as during a start-first update.
+  shop.zone.put(task("Queue", "1", 1, {on("n-app", "10.1.1.3")}));
+  shop.zone.put(task("Queue", "1", 2, {on("n-app", "10.1.2.3")}, DnsState::kStarting));
+  for (const char* name : {"queue", "broker", "broker.app"}) {
+    CHECK(shop.ask("10.1.1.3", name) == "10.1.1.3");
+    CHECK(shop.ask("10.1.2.3", name) == "10.1.2.3");
+    CHECK(shop.ask("10.1.1.1", name) == "10.1.255.2");
+  }
+  CHECK(shop.ask("10.1.1.3", "web") == "10.1.255.1");
+  CHECK(shop.ask("10.1.1.3", "shared") == "10.1.255.1 10.1.255.2");
+  CHECK(shop.ask("10.1.1.1", "web") == "10.1.255.1");
+}
+
 TEST_CASE("dns: every form of a name, on its network") {
   const Shop shop;
   struct Row {

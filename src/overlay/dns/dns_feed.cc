@@ -70,7 +70,7 @@ void put_or_drop(std::optional<DnsContainer> container, const std::string& id, D
 
 bool same(const DnsService& a, const DnsService& b) {
   return a.name == b.name && a.links == b.links && a.own_dns == b.own_dns &&
-         a.confined == b.confined &&
+         a.confined == b.confined && a.single == b.single &&
          std::ranges::equal(a.endpoints, b.endpoints,
                             [](const DnsEndpoint& one, const DnsEndpoint& other) {
                               return one.network == other.network && one.address == other.address &&
@@ -149,6 +149,7 @@ void DnsFeed::update_documents(const OverlayView& view, DnsZone& zone) {
     DnsService service{name, {}};
     service.own_dns = doc->spec.own_dns;
     service.confined = is_confined(doc->spec, view.networks);
+    service.single = !is_global(doc->spec) && doc->spec.replicas == 1;
     for (const auto& [alias, to] : doc->spec.links) service.links[dns_lower(alias)] = dns_lower(to);
     if (const auto was = services_.find(name); was == services_.end() || was->second != doc)
       changed_.insert(name);

@@ -140,8 +140,10 @@ DnsZone::Client DnsZone::client(Ipv4 address) const {
       if (container.state == DnsState::kEnded) continue;
       out.known = true;
       if (const auto service = services_.find(dns_lower(container.service));
-          service != services_.end())
+          service != services_.end()) {
         out.service = &service->second;
+        out.task = &container;
+      }
       for (const DnsEndpoint& on : container.endpoints) {
         const auto network = networks_.find(on.network);
         if (network == networks_.end()) continue;
@@ -268,6 +270,15 @@ std::vector<Ipv4> DnsZone::addresses(const DnsNetwork& network, const Meaning& m
   return {out.begin(), out.end()};
 }
 
+const DnsEndpoint* DnsZone::itself(const Client& client, const DnsNetwork& network,
+                                   const Meaning& meaning) {
+  const bool own_name = client.service != nullptr && client.service->single &&
+                        meaning.containers.empty() && meaning.services.size() == 1 &&
+                        meaning.services.contains(dns_lower(client.service->name));
+  const DnsEndpoint* on = own_name ? dns_endpoint_on(client.task->endpoints, network.id) : nullptr;
+  return on != nullptr && !on->address.none() ? on : nullptr;
+}
+
 std::string DnsZone::name_at(const DnsNetwork& network, Ipv4 address) const {
   if (network.nameless) return {};
   if (const auto at = containers_at_.find(address); at != containers_at_.end()) {
@@ -323,6 +334,8 @@ DnsFinding DnsZone::find(Ipv4 client_address, std::string_view name, bool pointe
       out.what = DnsFinding::kNoSuchName;
       continue;
     }
+    if (const DnsEndpoint* own = itself(asks, *network, meaning))
+      return {DnsFinding::kKnown, {own->address}, {}};
     return {DnsFinding::kKnown, addresses(*network, meaning), {}};
   }
   if (asks.service != nullptr && asks.service->confined) open = false;

@@ -35,6 +35,7 @@ struct DnsService {
   std::map<std::string, std::string> links = {};  ///< as in ServiceSpec, in small letters
   bool own_dns = false;
   bool confined = false;  ///< nothing is forwarded for it, although it is on the ingress
+  bool single = false;    ///< it has one replica
 };
 
 enum class DnsState : uint8_t { kServing, kStarting, kUnhealthy, kStopping, kEnded };
@@ -136,6 +137,7 @@ class DnsZone {
     bool known = false;
     std::vector<const DnsNetwork*> networks;
     const DnsService* service = nullptr;
+    const DnsContainer* task = nullptr;  ///< set with `service`
   };
 
   void index(const std::string& key, const DnsService& service, bool add);
@@ -155,6 +157,10 @@ class DnsZone {
                     std::set<Ipv4>& out) const;
   [[nodiscard]] std::vector<Ipv4> addresses(const DnsNetwork& network,
                                             const Meaning& meaning) const;
+  /// The only replica of a service resolves that service to itself, as under Compose, because a
+  /// program cannot listen on a virtual IP. Null for any other client or name.
+  [[nodiscard]] static const DnsEndpoint* itself(const Client& client, const DnsNetwork& network,
+                                                 const Meaning& meaning);
   [[nodiscard]] std::string name_at(const DnsNetwork& network, Ipv4 address) const;
   [[nodiscard]] DnsFinding find_reverse(const Client& client, Ipv4 address, bool pointer) const;
   [[nodiscard]] DnsHost host(const NodeId& node) const;
