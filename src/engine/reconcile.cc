@@ -274,7 +274,7 @@ SlotView Reconciler::view_of(const SlotKey& slot, LocalSlot& local, Instant now)
     const bool due = task.phase == TaskPhase::kBackingOff && task.due <= now;
     view.own.push_back(
         {.record = &task.record, .due = due, .asked = &task.asked, .claims = task.claims});
-    if (task.exclusive_volumes) view.facts.alone = true;
+    if (task.record.exclusive_volumes) view.facts.alone = true;
     if (!view.service) continue;
     any = any || occupies(*view.service, task.record);
     if (!present(task.record)) continue;
@@ -361,7 +361,8 @@ void Reconciler::apply(const Action& action, const SlotView& view, LocalSlot& lo
       return restart(task, local, now, out);
     case ActionKind::kReplace: {
       const TaskRecord before = task.record;
-      const bool reordered = task.exclusive_volumes && rollout_config(*view.service).start_first;
+      const bool reordered =
+          task.record.exclusive_volumes && rollout_config(*view.service).start_first;
       stop(local, action.task_id, true,
            reordered ? "updated stop-first, because it has an anonymous volume" : why_of(action),
            now, out);

@@ -90,7 +90,7 @@ void Reconciler::meet_again(const ContainerInfo& container, Now now, ReconcileEf
   if (task.phase == TaskPhase::kStarting && container.status == ContainerStatus::kCreated) return;
   task.record.container_id = container.container_id;
   task.record.pid = container.pid;
-  task.exclusive_volumes = any_exclusive(container.volumes);
+  task.record.exclusive_volumes = any_exclusive(container.volumes);
   if (!container.attachments.empty()) task.record.attachments = container.attachments;
   task.dirty = true;
   if (container.status == ContainerStatus::kExited) {
@@ -177,7 +177,7 @@ void Reconciler::adopt_unknown(const ContainerInfo& container, Now now, Reconcil
   record.generic = container.generic;
   task.phase = TaskPhase::kRunning;
   task.ready_since = now.mono;
-  task.exclusive_volumes = any_exclusive(container.volumes);
+  task.record.exclusive_volumes = any_exclusive(container.volumes);
   if (const ServiceDoc* service = service_of(container.slot)) {
     task.monitor = rollout_config(*service).monitor;
     if (service->id == container.service_id) task.grace = service->spec.stop_grace;

@@ -36,7 +36,6 @@ struct Task {
   NodeId stands_in_for;            ///< the unreachable node that `record.side` is about
   uint32_t claims = 0;             ///< how often it has raised its term over the present duplicates
   bool overlaps = false;           ///< start-first: does not wait for its predecessor
-  bool exclusive_volumes = false;  ///< it is updated stop-first, whatever the spec says
   bool again = false;              ///< in the place of one of the same generation
   /// kBackingOff after an exit whose service was not known yet: the policy is asked when it is.
   std::optional<bool> after_success;

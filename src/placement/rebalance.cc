@@ -171,7 +171,8 @@ void Rebalancer::stand(const ServiceDoc& doc) {
 }
 
 /// Where a slot counts. A slot that lacks a healthy copy, or has more than one, or is not of the
-/// current generation, keeps its whole service from moving.
+/// current generation, keeps its whole service from moving. So does an anonymous volume, which a
+/// move would leave behind.
 Rebalancer::Stood Rebalancer::stand_slot(Standing& standing, const SlotTarget& target,
                                          std::vector<Seat>::const_iterator& next) {
   std::vector<const Seat*>& seats = seats_;
@@ -187,7 +188,7 @@ Rebalancer::Stood Rebalancer::stand_slot(Standing& standing, const SlotTarget& t
   }
   const bool settled = seats.size() == 1 && seats[0]->healthy && target.seated &&
                        seats[0]->generation == standing.doc->generation;
-  if (!settled) standing.movable = false;
+  if (!settled || seats[0]->exclusive_volumes) standing.movable = false;
   Stood out;
   for (const Seat* seat : seats) {
     out.healthy = out.healthy || seat->healthy;

@@ -48,6 +48,7 @@ struct Seat {
   bool moving = false;
   WallTime created;
   uint64_t task = 0;  ///< a hash of its id: a slot that is updated may have two copies on one node
+  bool exclusive_volumes = false;  ///< as in TaskRecord
   bool operator==(const Seat&) const = default;
 };
 

@@ -280,6 +280,7 @@ constexpr auto kTaskFields = [](auto& field, auto& task) {
   field("generic", task.generic);
   field("warning", task.warning);
   field("failing_check", task.failing_check);
+  field("exclusive_volumes", task.exclusive_volumes);
   field("held_since", task.held_since.ms);
   field("side", task.side);
 };

@@ -260,6 +260,8 @@ struct TaskRecord {
   GenericResources generic;             ///< that it was given
   std::string warning = {};             ///< Docker's, from the creation of its container
   bool failing_check = false;  ///< unhealthy for Docker, but still starting until its deadline
+  /// It has a local anonymous volume, so it is updated stop-first and is not rebalanced.
+  bool exclusive_volumes = false;
   // These decide which duplicate stays after a partition. Agents before 0.3.0 leave them zero.
   WallTime held_since = {};  ///< its node has run the slot since then, restarts included
   uint32_t side = 0;         ///< nodes that its node reached while another task's was unreachable

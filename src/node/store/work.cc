@@ -152,7 +152,8 @@ void Work::tell_of_tasks(const NodeId& id, const Catalog& catalog) {
   for (const auto& task : seated)
     if (at(before, *task) != task.get())
       placer_.set_seat({task->slot, id, task->service_id, task->generation, task->term,
-                        healthy(*task), task->moving, task->created, stable_hash(task->id)});
+                        healthy(*task), task->moving, task->created, stable_hash(task->id),
+                        task->exclusive_volumes});
   before = std::move(seated);
   if (before.empty()) seated_.erase(id);
 
