@@ -95,6 +95,7 @@ Instant Reconciler::next_deadline() const {
     if (at > seen_) next = std::min(next, at);
   };
   consider(sides_.next_deadline());
+  consider(engine_awaited_until_);
   for (const auto& [slot, local] : slots_) {
     for (const Task& task : local.tasks) {
       consider(task.due);
@@ -228,6 +229,9 @@ void Reconciler::look(const SlotKey& slot, Now now, ReconcileEffects& out) {
   LocalSlot& local = at->second;
   drop_stale_refusal(slot, local, now, out);
   end_stale_back_off(slot, local, now.mono);
+  if (now.mono >= engine_awaited_until_ && !local.tasks.empty() &&
+      !awaits_engine(local.tasks.back().record, now.mono))
+    end_waiting(local, now, out);
   fire(local, now, out);
   replace_unhealthy(slot, local, now, out);
   constexpr int kRounds = 4;  // an action may call for the next; none calls for itself

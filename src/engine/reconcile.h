@@ -84,6 +84,9 @@ struct ReconcileConfig {
   Duration missing_dependency = std::chrono::minutes(1);
 };
 
+/// How long a slot with an anonymous volume waits for Docker before it starts empty elsewhere.
+constexpr Duration kEngineWait = std::chrono::minutes(2);
+
 constexpr size_t kMaxLocalTasks = 2'000;  ///< beyond, nothing is started
 /// Beyond, nothing is kept of a job's slots that have completed, neither records nor containers.
 constexpr size_t kMaxLocalSlots = 1'000;
@@ -284,6 +287,8 @@ class Reconciler {
   void on(const StorageFound&, Now, ReconcileEffects&) {}
   void on(const StorageChanged&, Now, ReconcileEffects&) {}
   void adopt(const ContainerInfo& container, Now now, ReconcileEffects& out);
+  /// Whether this host keeps the task's slot while its engine is down.
+  [[nodiscard]] bool awaits_engine(const TaskRecord& task, Instant now) const;
   void end_waiting(LocalSlot& local, Now now, ReconcileEffects& out);
   void adopt_unknown(const ContainerInfo& container, Now now, ReconcileEffects& out);
   void meet_again(const ContainerInfo& container, Now now, ReconcileEffects& out);
@@ -303,9 +308,10 @@ class Reconciler {
   Slots slots_;
   std::map<std::string, SlotKey> index_;  ///< task id, until it has ended
   bool engine_up_ = false;
-  bool listed_ = false;            ///< since the engine came up last
-  bool announced_ = false;         ///< listed once since boot
-  Instant seen_ = Instant::min();  ///< the latest moment acted upon
+  Instant engine_awaited_until_ = kNever;  ///< see kEngineWait; kNever while it is up
+  bool listed_ = false;                    ///< since the engine came up last
+  bool announced_ = false;                 ///< listed once since boot
+  Instant seen_ = Instant::min();          ///< the latest moment acted upon
   bool stalled_ = false;
   bool leaving_ = false;
   uint64_t changes_ = 0;

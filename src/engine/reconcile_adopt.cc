@@ -17,12 +17,21 @@ bool finished_for_good(const TaskRecord& task) {
 
 void Reconciler::on(const EngineUp&, Now, ReconcileEffects& out) {
   engine_up_ = true;
+  engine_awaited_until_ = kNever;
   listed_ = false;
   out.commands.emplace_back(std::in_place_type<ListTasks>);
 }
 
+bool Reconciler::awaits_engine(const TaskRecord& task, Instant now) const {
+  const ServiceDoc* const service = service_of(task.slot);
+  if (service == nullptr) return false;
+  if (service->spec.failover == Failover::kManual) return true;
+  return service->spec.failover == Failover::kEager && !is_job(service->spec) &&
+         task.exclusive_volumes && now < engine_awaited_until_;
+}
+
 void Reconciler::on(const EngineDown& event, Now now, ReconcileEffects& out) {
-  engine_up_ = false;
+  if (std::exchange(engine_up_, false)) engine_awaited_until_ = now.mono + kEngineWait;
   listed_ = false;
   std::vector<std::string> lost;
   for (const auto& [id, slot] : index_)
@@ -33,10 +42,7 @@ void Reconciler::on(const EngineDown& event, Now now, ReconcileEffects& out) {
     if (found.task == nullptr) continue;
     const bool stopping = found.task->record.desired != TaskState::kRunning;
     if (!stopping) found.task->record.error = "engine unreachable: " + event.reason;
-    // Of a manual slot the next copy waits for the engine: nobody has said that it may go
-    // elsewhere.
-    const ServiceDoc* const service = service_of(found.task->record.slot);
-    const bool stays = !stopping && service && service->spec.failover == Failover::kManual;
+    const bool stays = !stopping && awaits_engine(found.task->record, now.mono);
     if (stays && !started(*found.task)) continue;
     const TaskRecord before = found.task->record;
     end(*found.local, id, stopping ? TaskState::kShutdown : TaskState::kOrphaned, now, out);

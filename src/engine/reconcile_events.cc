@@ -89,6 +89,8 @@ Task& Reconciler::create(const SlotKey& slot, LocalSlot& local, const TaskRecord
     task.grace = service->spec.stop_grace;
     task.monitor = rollout_config(*service).monitor;
   }
+  record.exclusive_volumes =
+      before != nullptr && before->exclusive_volumes && before->generation == record.generation;
   record.failures = local.restarts.failures;
   index_[record.id] = slot;
   return local.tasks.emplace_back(std::move(task));
