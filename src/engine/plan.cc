@@ -178,10 +178,23 @@ class Planner {
       if (!to.none() && to != view_.self && has_turn()) return stop(*mine_, 4);
     }
     if (mine.moving && peers_.empty()) add(ActionKind::kSettle, 4, mine.id);
+    if (returns_to_its_data(mine)) return add(ActionKind::kReturn, 10, mine.id);
     if (!healthy(mine)) return tend_unhealthy(mine);
     if (claim(mine) || ask_and_yield(mine)) return;
     if (update(mine)) return;
     confirm(mine);
+  }
+
+  // Row 10. After a power cut of all hosts, the first one to boot starts the slot on an empty
+  // volume. Its term shows that it knew nothing of my task, as it would have in a failover.
+  bool returns_to_its_data(const TaskRecord& mine) const {
+    if (!mine.exclusive_volumes || mine.moving || !view_.facts.contested || view_.facts.unstartable)
+      return false;
+    return !peers_.empty() && std::ranges::all_of(peers_, [&](const PeerCopy& peer) {
+      const TaskRecord& other = *peer.record;
+      return other.term <= mine_->term_before_boot && other.generation == mine.generation &&
+             other.held_since.ms > mine.created.ms - kBootSpread.count();
+    });
   }
 
   // Row 3, and its like between two that back off: only the higher one goes on trying.

@@ -49,6 +49,7 @@ struct OwnCopy {
   bool due = false;                                 ///< backing off, and the wait is over
   const std::vector<std::string>* asked = nullptr;  ///< task ids that the current ask went to
   uint32_t claims = 0;                              ///< by row 9, against the present duplicates
+  Term term_before_boot = 0;                        ///< as in Task
 };
 
 /// All that the table looks at.
@@ -83,6 +84,7 @@ enum class ActionKind : uint8_t {
   kUnask,    ///< nobody to ask any more
   kConfirm,  ///< row 6: `confirmations` is what my record should say
   kClaim,    ///< row 9: raise my task's term above all others
+  kReturn,   ///< row 10: my task takes the slot back, as in a planned move
   kSettle,   ///< a move is over: not `moving` any more
   kLease,    ///< rows 1 and 2 of a majority service: ask for the slot's lease first
   kLapse,    ///< its lease is not renewed any more: stop, whatever else is known
@@ -102,6 +104,8 @@ constexpr Duration kTakeoverStep = std::chrono::seconds(3);  ///< row 2: times m
 constexpr size_t kMaxConfirmations = 64;                     ///< in one record
 /// Nodes that disagree about their sides would outbid each other forever.
 constexpr uint32_t kMaxClaims = 4;
+/// Row 10: hosts that start within this time of each other count as booting together.
+constexpr std::chrono::milliseconds kBootSpread = std::chrono::minutes(10);
 
 /// Ordered actions for this slot; empty once converged.
 [[nodiscard]] std::vector<Action> plan(const SlotView& view);

@@ -276,8 +276,11 @@ SlotView Reconciler::view_of(const SlotKey& slot, LocalSlot& local, Instant now)
   bool outdated = false;
   for (const Task& task : local.tasks) {
     const bool due = task.phase == TaskPhase::kBackingOff && task.due <= now;
-    view.own.push_back(
-        {.record = &task.record, .due = due, .asked = &task.asked, .claims = task.claims});
+    view.own.push_back({.record = &task.record,
+                        .due = due,
+                        .asked = &task.asked,
+                        .claims = task.claims,
+                        .term_before_boot = task.term_before_boot});
     if (task.record.exclusive_volumes) view.facts.alone = true;
     if (!view.service) continue;
     any = any || occupies(*view.service, task.record);
@@ -401,8 +404,9 @@ void Reconciler::apply(const Action& action, const SlotView& view, LocalSlot& lo
       task.record.term = next_term(view, {});
       task.record.side = action.side;
       return say(task.record, "claim", "stays after a partition, and its duplicate stops", out);
+    case ActionKind::kReturn:
     case ActionKind::kSettle:
-      task.record.moving = false;
+      task.record.moving = action.kind == ActionKind::kReturn;
       return;
     case ActionKind::kStart:
     case ActionKind::kLease:

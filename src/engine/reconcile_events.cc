@@ -118,6 +118,7 @@ void Reconciler::succeed(const TaskRecord& before, LocalSlot& local, Duration wa
     return;
   Task& next = create(before.slot, local, &before, now);
   next.overlaps = overlaps;
+  if (!announced_) next.term_before_boot = before.term;
   next.record.error = before.error;
   const ServiceDoc* service = service_of(before.slot);
   const bool known = service && service->id == before.service_id;

@@ -35,8 +35,9 @@ struct Task {
   std::vector<std::string> asked;  ///< whom the current ask went to
   NodeId stands_in_for;            ///< the unreachable node that `record.side` is about
   uint32_t claims = 0;             ///< how often it has raised its term over the present duplicates
-  bool overlaps = false;           ///< start-first: does not wait for its predecessor
-  bool again = false;              ///< in the place of one of the same generation
+  Term term_before_boot = 0;  ///< of the stopped container that it replaces at the agent's start
+  bool overlaps = false;      ///< start-first: does not wait for its predecessor
+  bool again = false;         ///< in the place of one of the same generation
   /// kBackingOff after an exit whose service was not known yet: the policy is asked when it is.
   std::optional<bool> after_success;
   bool after_interruption = false;  ///< that exit may not have been the task's own doing
