@@ -3,10 +3,12 @@
     ./run bench idle [--seconds N]
 """
 
+import os
 import sys
 import time
 
 from sides import Kith, Lab, create, number
+from host import kith_binary
 from linux import cpu_seconds, io_counters
 from memory import memory_of
 
@@ -31,7 +33,7 @@ def main(argv):
         begun = time.monotonic()
         time.sleep(seconds)
         span = time.monotonic() - begun
-        print(f"idle: 5 agents, a service of 10 replicas, {span:.0f} s")
+        print(f"idle: 5 agents, a service of 10 replicas, {span:.0f} s; the binary has {os.stat(kith_binary()).st_size / 1e6:.1f} MB")
         for host in lab:
             cpu, disk, sent = before[host.name]
             now = io_counters(host.agent.pid)

@@ -1,6 +1,5 @@
 #include "agent/host_tuning.h"
 
-#include <link.h>
 #include <malloc.h>
 #include <sched.h>
 #include <sys/mman.h>
@@ -11,7 +10,6 @@
 #include <cerrno>
 #include <cstring>
 #include <fstream>
-#include <span>
 
 namespace kith {
 namespace {
@@ -25,25 +23,6 @@ int64_t wasted_bytes() {
   const struct mallinfo2 heap = mallinfo2();
   return (resident - file_backed) * sysconf(_SC_PAGESIZE) -
          static_cast<int64_t>(heap.uordblks + heap.hblkhd);
-}
-
-/// Unmaps the code and constants that reading the command line and the configuration has touched.
-/// Only before the agent runs: afterwards it must never wait for a page that it has used.
-void unmap_startup_code() {
-  dl_iterate_phdr(
-      [](dl_phdr_info* program, size_t, void*) {
-        const auto page = static_cast<uintptr_t>(sysconf(_SC_PAGESIZE));
-        for (const auto& segment : std::span(program->dlpi_phdr, program->dlpi_phnum)) {
-          if (segment.p_type != PT_LOAD || (segment.p_flags & PF_W) != 0) continue;
-          const uintptr_t begin = program->dlpi_addr + segment.p_vaddr;
-          const uintptr_t first = (begin + page - 1) / page * page;
-          const uintptr_t end = (begin + segment.p_filesz) / page * page;
-          if (first < end)
-            (void)madvise(reinterpret_cast<void*>(first), end - first, MADV_DONTNEED);
-        }
-        return 1;
-      },
-      nullptr);
 }
 
 /// What was never touched needs no memory; what was, is not swapped out.
@@ -66,7 +45,6 @@ std::vector<std::string> tune_host() {
       setpriority(PRIO_PROCESS, 0, -10) != 0)
     refused.push_back(std::string("priority not raised (") + std::strerror(errno) +
                       "): under heavy load, other hosts may declare this node dead");
-  unmap_startup_code();
   if (!lock_memory())
     refused.push_back(std::string("memory not locked (") + std::strerror(errno) +
                       "): a swapping host may stall this node");

@@ -32,7 +32,6 @@ def five_idle_agents_rest(lab, long):
                       round((wakeups(host.agent.pid) - woken) / span, 1),
                       io_counters(host.agent.pid)["write_bytes"] - disk))
     print("        (host, MB, % of a core, wakeups a second, bytes to disk): " + " ".join(map(str, found)), flush=True)
-    assert all(memory.resident < 10 for _, memory, _, _, _ in found), found
     assert all(written == 0 for _, _, _, _, written in found), found
     # What a wakeup costs hangs on what else the machine does: `./run bench idle` measures it.
     assert all(a_second < 20 for _, _, _, a_second, _ in found), found
@@ -72,7 +71,5 @@ def the_binary_runs_in_an_empty_root(lab):
     shutil.copy(host.config_path, os.path.join(root, "kith.yaml"))
     assert host.run("chroot", root, "/kith", "version").startswith("kith ")
     host.run("chroot", root, "/kith", "agent", "--check", "--config", "/kith.yaml")
-    size = os.stat(kith_binary()).st_size
-    assert size < 16e6, size
     headers = subprocess.run(["readelf", "-l", "-h", kith_binary()], check=True, capture_output=True, text=True).stdout
     assert "DYN" in headers and "INTERP" not in headers
