@@ -19,18 +19,18 @@ std::optional<NodeId> NodeId::from_hex(std::string_view text) {
 }
 
 constexpr std::string_view kDigits = "0123456789abcdefghijklmnopqrstuvwxyz";
-constexpr size_t kLength = 25;
+constexpr size_t kIdLength = 25;
 
 bool is_docker_id(std::string_view text) {
-  return text.size() == kLength && text.find_first_not_of(kDigits) == std::string_view::npos;
+  return text.size() == kIdLength && text.find_first_not_of(kDigits) == std::string_view::npos;
 }
 
 std::string docker_id_from(ByteView seed) {
   constexpr size_t kDigitsAWord = 12;  // 36^12 < 2^64
   std::string out;
-  for (uint64_t round = 0; out.size() < kLength; ++round) {
+  for (uint64_t round = 0; out.size() < kIdLength; ++round) {
     uint64_t word = stable_hash(seed, 0x6b697468 + round);
-    for (size_t i = 0; i < kDigitsAWord && out.size() < kLength; ++i, word /= 36)
+    for (size_t i = 0; i < kDigitsAWord && out.size() < kIdLength; ++i, word /= 36)
       out += kDigits[word % 36];
   }
   return out;

@@ -5,7 +5,7 @@
 #include "api/json.h"
 #include "fake_cluster.h"
 
-namespace kith {
+namespace kith::docker_json_test {
 namespace {
 
 using test::make_node;
@@ -233,4 +233,4 @@ TEST_CASE("docker json: text that is not UTF-8 does not throw") {
 }
 
 }  // namespace
-}  // namespace kith
+}  // namespace kith::docker_json_test

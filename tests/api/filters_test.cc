@@ -5,7 +5,7 @@
 #include "api/lookup.h"
 #include "fake_cluster.h"
 
-namespace kith {
+namespace kith::filters_test {
 namespace {
 
 using test::make_node;
@@ -186,4 +186,4 @@ TEST_CASE("lookup: two nodes of one name are ambiguous, and self is this one") {
 }
 
 }  // namespace
-}  // namespace kith
+}  // namespace kith::filters_test

@@ -2,7 +2,7 @@
 
 #include "fixture.h"
 
-namespace kith::compose::test {
+namespace kith::compose::test::fields_test {
 namespace {
 
 struct Row {
@@ -318,4 +318,4 @@ TEST_CASE("compose: networks of a stack, and the default one") {
 }
 
 }  // namespace
-}  // namespace kith::compose::test
+}  // namespace kith::compose::test::fields_test

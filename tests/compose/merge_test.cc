@@ -2,7 +2,7 @@
 
 #include "fixture.h"
 
-namespace kith::compose::test {
+namespace kith::compose::test::merge_test {
 namespace {
 
 Json container(const Stack& stack) {
@@ -87,4 +87,4 @@ TEST_CASE("override: further services, and networks of services") {
 }
 
 }  // namespace
-}  // namespace kith::compose::test
+}  // namespace kith::compose::test::merge_test

@@ -2,7 +2,7 @@
 
 #include "fixture.h"
 
-namespace kith::compose::test {
+namespace kith::compose::test::project_test {
 namespace {
 
 std::string keys(const Stack& stack) {
@@ -145,4 +145,4 @@ TEST_CASE("project: beside agents of 0.1.0, what they ignored is ignored with a 
 }
 
 }  // namespace
-}  // namespace kith::compose::test
+}  // namespace kith::compose::test::project_test

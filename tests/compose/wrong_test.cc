@@ -2,7 +2,7 @@
 
 #include "fixture.h"
 
-namespace kith::compose::test {
+namespace kith::compose::test::wrong_test {
 namespace {
 
 struct Row {
@@ -213,4 +213,4 @@ TEST_CASE("wrong: a line of a value that an anchor brings is the anchor's") {
 }
 
 }  // namespace
-}  // namespace kith::compose::test
+}  // namespace kith::compose::test::wrong_test

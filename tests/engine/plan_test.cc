@@ -9,6 +9,7 @@
 
 using namespace kith;
 
+namespace plan_test {
 namespace {
 
 NodeId node(uint8_t n) {
@@ -532,3 +533,5 @@ TEST_CASE("row 9: the larger side claims the slot, and on a tie the task that ra
     CHECK(scene.only(ActionKind::kAsk, 5));
   }
 }
+
+}  // namespace plan_test

@@ -4,6 +4,7 @@
 
 using namespace kith;
 
+namespace rollout_test {
 namespace {
 
 NodeId node(uint8_t n) {
@@ -190,3 +191,5 @@ TEST_CASE("rollout: a slot that is not open runs what was settled, in a rollback
   r.doc.previous_json.clear();  // an automatic one has nothing before it
   CHECK(spec_of(r.doc, 1) == "new");
 }
+
+}  // namespace rollout_test

@@ -11,6 +11,7 @@
 
 using namespace kith;
 
+namespace channel_test {
 namespace {
 
 constexpr uint64_t kCluster = 99;
@@ -458,3 +459,5 @@ TEST_CASE("channel: a member with the cluster key cannot pass for another member
   CHECK_FALSE(b.channel.established());
   CHECK(b.channel.peer().none());
 }
+
+}  // namespace channel_test

@@ -11,6 +11,7 @@
 using namespace kith;
 using namespace std::chrono_literals;
 
+namespace disseminator_test {
 namespace {
 
 constexpr Instant kStart = Instant(1h);
@@ -313,3 +314,5 @@ TEST_CASE("disseminator: everybody hears, as epidemics do") {
     for (const Disseminator& node : nodes) CHECK(node.queue().empty());
   }
 }
+
+}  // namespace disseminator_test

@@ -12,6 +12,7 @@ using namespace kith;
 using Pushed = RumorQueue::Pushed;
 using namespace std::chrono_literals;
 
+namespace rumor_queue_test {
 namespace {
 
 constexpr size_t kPlenty = 100'000;
@@ -350,3 +351,5 @@ TEST_CASE("rumor queue: agrees with the obvious one over random histories") {
     }
   }
 }
+
+}  // namespace rumor_queue_test

@@ -9,6 +9,7 @@
 
 using namespace kith;
 
+namespace seal_test {
 namespace {
 
 constexpr uint64_t kCluster = 99;
@@ -190,3 +191,5 @@ TEST_CASE("seal: a full message makes a datagram within the limit") {
   }
   CHECK(largest > kMaxDatagram - 200);
 }
+
+}  // namespace seal_test

@@ -5,6 +5,7 @@
 using namespace kith;
 using namespace kith::test;
 
+namespace http_proxy_test {
 namespace {
 
 /// The engine behind the proxy, played by the test: keeps what it hears, says what it is told.
@@ -369,3 +370,5 @@ TEST_CASE("http proxy: its end cuts what is under way, pipes too") {
   CHECK(client.is_let_go());
   CHECK(loop.run_until([&] { return upstream.ended || upstream.closed; }, kPatience));
 }
+
+}  // namespace http_proxy_test

@@ -6,6 +6,7 @@ using namespace kith;
 using namespace kith::test;
 using std::chrono::milliseconds;
 
+namespace http_server_test {
 namespace {
 
 struct Fixture {
@@ -350,3 +351,5 @@ TEST_CASE("http server: may be destroyed from its own handler") {
   CHECK(client.is_let_go());
   CHECK(client.heard.empty());
 }
+
+}  // namespace http_server_test

@@ -7,6 +7,7 @@
 using namespace kith;
 using namespace kith::test;
 
+namespace claims_test {
 namespace {
 
 constexpr Instant kStart = Instant{} + 1h;
@@ -529,3 +530,5 @@ TEST_CASE("swim: no sequence of claims breaks the table or moves an incarnation 
     }
   }
 }
+
+}  // namespace claims_test

@@ -9,6 +9,7 @@
 using namespace kith;
 using namespace kith::test;
 
+namespace copy_test {
 namespace {
 
 constexpr Instant kStart = Instant{} + 1h;
@@ -72,3 +73,5 @@ TEST_CASE("swim: who hears only the memory of its own later starts goes on, in a
     CHECK(restored.swim.self().epoch > memory.epoch);
   }
 }
+
+}  // namespace copy_test

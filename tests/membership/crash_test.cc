@@ -9,7 +9,7 @@ using namespace kith::test;
 
 namespace {
 
-struct Spread {
+struct TimeSpread {
   double median = 0;
   double p99 = 0;
   size_t unknown = 0;
@@ -17,9 +17,9 @@ struct Spread {
 };
 
 /// Crash -> held dead by every other, in seconds, over `trials` seeds.
-Spread crash_times(size_t n, const SwimConfig& config, unsigned loss, int trials) {
+TimeSpread crash_times(size_t n, const SwimConfig& config, unsigned loss, int trials) {
   std::vector<double> seconds;
-  Spread out;
+  TimeSpread out;
   for (int t = 0; t < trials; ++t) {
     Net net(n, config, 1000 + static_cast<uint64_t>(t));
     net.loss_percent = loss;
@@ -60,7 +60,7 @@ TEST_CASE("swim: a crash is known to all within the bound, whatever the size and
       {5, SwimConfig::lan(), 10, 1.8, 3.4}, {5, SwimConfig::edge(), 25, 8.5, 12.5},
   };
   for (const Row& row : rows) {
-    const Spread seen = crash_times(row.n, row.config, row.loss, 60);
+    const TimeSpread seen = crash_times(row.n, row.config, row.loss, 60);
     MESSAGE("n=", row.n, " loss=", row.loss, "%: median ", seen.median, " s, p99 ", seen.p99, " s");
     CHECK(seen.unknown == 0);
     CHECK(seen.median <= row.median);

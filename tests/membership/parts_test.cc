@@ -8,6 +8,7 @@
 using namespace kith;
 using namespace kith::test;
 
+namespace parts_test {
 namespace {
 constexpr Instant kStart = Instant{} + 1h;
 double ms(Duration d) {
@@ -336,3 +337,5 @@ TEST_CASE("revival: once a second for a while, then seldom, for ever, and never 
   CHECK(in_all <= 121 * Revival::kKnocksASecond);
   CHECK(reached.size() == 500);
 }
+
+}  // namespace parts_test

@@ -6,6 +6,7 @@
 using namespace kith;
 using namespace kith::test;
 
+namespace plain_test {
 namespace {
 
 constexpr Instant kStart = Instant{} + 1h;
@@ -150,3 +151,5 @@ TEST_CASE("plain swim: finds a crash, and its dead return") {
   CHECK(net.run_until([&] { return net.all_see(4, MemberState::kDead); }, 30s));
   CHECK(net.run_until([&] { return net.all_alive(); }, 40s));
 }
+
+}  // namespace plain_test

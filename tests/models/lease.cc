@@ -13,7 +13,7 @@ int index_of(const NodeId& node) {
   return node.key[0] - 1;
 }
 
-NodeId node_of(int host) {
+NodeId model_node(int host) {
   NodeId id;
   id.key[0] = static_cast<uint8_t>(host + 1);
   return id;
@@ -31,7 +31,7 @@ void LeaseWorld::deliver(const Letter& letter) {
     return;
   }
   LeaseEffects effects;
-  host.agent->hear(node_of(letter.from), letter.message, clock(letter.to), effects);
+  host.agent->hear(model_node(letter.from), letter.message, clock(letter.to), effects);
   carry_out(letter.to, effects);
 }
 
@@ -98,7 +98,7 @@ void LeaseWorld::change_voters() {
   const int changes = defective(Defect::kVotersTwoAtOnce) ? 2 : 1;
   std::set<NodeId> touched;
   while (static_cast<int>(touched.size()) < changes) {
-    const NodeId which = node_of(static_cast<int>(rng_.below(hosts_.size())));
+    const NodeId which = model_node(static_cast<int>(rng_.below(hosts_.size())));
     if (!touched.insert(which).second) continue;
     if (std::erase(next, which) == 0) next.push_back(which);
   }

@@ -6,8 +6,8 @@
 namespace kith::model {
 namespace {
 
-constexpr Millis kTick = 200;
-constexpr Millis kFaults = 120'000;
+constexpr Millis kRolloutTick = 200;
+constexpr Millis kRolloutFaults = 120'000;
 /// Each batch may wait for its deadline, or its last retry, and its monitor, and a rollback goes
 /// through them again.
 constexpr Millis kEnds = 2 * kMaxSlots * 25'000;
@@ -47,7 +47,7 @@ void RolloutWorld::talk(size_t at) {
 }
 
 void RolloutWorld::step() {
-  now_ += kTick;
+  now_ += kRolloutTick;
   while (!mail_.empty() && mail_.begin()->first <= now_) {
     const RolloutLetter letter = mail_.begin()->second;
     mail_.erase(mail_.begin());
@@ -105,7 +105,7 @@ void RolloutWorld::injure() {
 }
 
 RolloutRun RolloutWorld::run() {
-  while (out_.wrong.empty() && now_ < kFaults) {
+  while (out_.wrong.empty() && now_ < kRolloutFaults) {
     injure();
     step();
   }
@@ -119,9 +119,9 @@ RolloutRun RolloutWorld::run() {
   std::string why = "?";
   while (out_.wrong.empty() && !ended(why)) {
     step();
-    if (now_ > kFaults + kEnds) wrong("it does not end: " + why);
+    if (now_ > kRolloutFaults + kEnds) wrong("it does not end: " + why);
   }
-  out_.ended_ms = now_ - kFaults;
+  out_.ended_ms = now_ - kRolloutFaults;
   return out_;
 }
 

@@ -9,6 +9,7 @@
 using namespace kith;
 using namespace kith::test;
 
+namespace edits_test {
 namespace {
 
 using Labels = std::map<std::string, std::string>;
@@ -484,3 +485,5 @@ TEST_CASE("edits: an automatic rollback no longer requires the features of the f
   REQUIRE(back);
   CHECK(required_features(back->body).empty());
 }
+
+}  // namespace edits_test

@@ -8,6 +8,7 @@
 using namespace kith;
 using namespace kith::test;
 
+namespace restore_test {
 namespace {
 
 std::string spec(const std::string& name, const std::string& image) {
@@ -322,3 +323,5 @@ TEST_CASE("restore: a large one takes many steps, and one transaction") {
     CHECK_FALSE(fresh.out.edits.at(0).outcome);
   }
 }
+
+}  // namespace restore_test

@@ -6,6 +6,7 @@
 
 using namespace kith;
 
+namespace address_plan_test {
 namespace {
 
 NetworkDoc network(const char* subnet = "10.192.0.0/16", uint8_t slice_bits = 24) {
@@ -164,3 +165,5 @@ TEST_CASE("addresses: a name gets its former virtual IP if that is free, and oth
   CHECK(address({{"db", service("db", 1, "10.192.255.7")}}, own) == by_name);
   CHECK(address({}, {{"db", {{"net1", by_name}}}}) != by_name);
 }
+
+}  // namespace address_plan_test

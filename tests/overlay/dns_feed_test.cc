@@ -13,6 +13,7 @@
 using namespace kith;
 using namespace kith::dns_fixture;
 
+namespace dns_feed_test {
 namespace {
 
 NodeId node(uint8_t number) {
@@ -289,3 +290,5 @@ TEST_CASE("dns: fed change by change, or all at once, a zone answers the same") 
     }
   }
 }
+
+}  // namespace dns_feed_test

@@ -12,6 +12,7 @@
 using namespace kith;
 using namespace kith::dns_fixture;
 
+namespace dns_zone_test {
 namespace {
 
 NodeId node(uint8_t number) {
@@ -338,3 +339,5 @@ TEST_CASE("dns: why a name is answered as it is") {
   CHECK(shop.zone.explain("7.web", "").at(0).meaning ==
         "a service has this name, but no such slot");
 }
+
+}  // namespace dns_zone_test

@@ -9,6 +9,7 @@
 using namespace kith;
 using namespace kith::three_hosts;
 
+namespace forwarding_test {
 namespace {
 
 HostNetwork made(Seen view) {
@@ -163,3 +164,5 @@ TEST_CASE(
 TEST_CASE("forwarding: a node's address in the tunnels is the same in every version") {
   CHECK(mesh_address(node(1)).text() == "247.199.70.226");
 }
+
+}  // namespace forwarding_test

@@ -8,6 +8,7 @@
 using namespace kith;
 using namespace std::chrono_literals;
 
+namespace index_claim_test {
 namespace {
 
 NodeId node(uint32_t n) {
@@ -156,3 +157,5 @@ TEST_CASE("index claim: two hundred that join at once all get one within a few r
   CHECK(rounds <= 8);
   CHECK(done());
 }
+
+}  // namespace index_claim_test

@@ -11,7 +11,7 @@
 #include "overlay/nat/nft_table.h"
 #include "small_net.h"
 
-namespace kith::test {
+namespace kith::test::nft_kernel_test {
 namespace {
 
 const Ipv4 kVip = *Ipv4::parse("10.210.255.7");
@@ -319,4 +319,4 @@ TEST_CASE("nft: 5,000 replicas, and one more") {
 
 TEST_SUITE_END();
 
-}  // namespace kith::test
+}  // namespace kith::test::nft_kernel_test

@@ -5,7 +5,7 @@
 #include "overlay/nat/nft_table.h"
 #include "overlay/plan/nft_ruleset.h"
 
-namespace kith::test {
+namespace kith::test::nft_test {
 namespace {
 
 constexpr Ipv4 kVip{0x0AD2FF07};  // 10.210.255.7
@@ -104,4 +104,4 @@ TEST_CASE("nft: nothing to do is nothing to write, and one change is small") {
   CHECK(write_whole(before)[0].bytes.size() > 500'000);
 }
 
-}  // namespace kith::test
+}  // namespace kith::test::nft_test

@@ -8,6 +8,7 @@
 
 using namespace kith;
 
+namespace path_probe_test {
 namespace {
 
 constexpr uint32_t kMtu = 1450;
@@ -201,3 +202,5 @@ TEST_CASE("path probe: a peer that goes takes its fault along") {
   CHECK(pair.faults(0).empty());
   CHECK(pair.probes[0].next_deadline() == kNever);
 }
+
+}  // namespace path_probe_test

@@ -22,7 +22,7 @@
 #include "overlay/nat/nft_table.h"
 #include "small_net.h"
 
-namespace kith::test {
+namespace kith::test::shortcut_kernel_test {
 namespace {
 
 const Ipv4 kVip = *Ipv4::parse("10.210.255.7");
@@ -349,4 +349,4 @@ TEST_CASE("shortcut: who asks a container that began anew is reset") {
 
 TEST_SUITE_END();
 
-}  // namespace kith::test
+}  // namespace kith::test::shortcut_kernel_test

@@ -14,7 +14,7 @@
 #include "overlay/netlink/bridge_settings.h"
 #include "small_net.h"
 
-namespace kith::test {
+namespace kith::test::traffic_driver_test {
 namespace {
 
 constexpr Duration kPatience = std::chrono::seconds(20);
@@ -293,4 +293,4 @@ TEST_CASE("traffic: a flow of datagrams that began before its rule is sent on al
 
 TEST_SUITE_END();
 
-}  // namespace kith::test
+}  // namespace kith::test::traffic_driver_test

@@ -12,6 +12,7 @@
 using namespace kith;
 using namespace kith::test;
 
+namespace assign_property_test {
 namespace {
 
 bool same(const SlotTarget& a, const SlotTarget& b) {
@@ -363,3 +364,5 @@ TEST_CASE("assign: without seats a node's death renames few of the others' slots
   MESSAGE("renamed without seats: " << renamed << " of " << others);
   CHECK(renamed * 100 <= others * 15);
 }
+
+}  // namespace assign_property_test

@@ -9,6 +9,7 @@
 using namespace kith;
 using namespace kith::test;
 
+namespace placer_test {
 namespace {
 
 bool same(const SlotTarget& a, const SlotTarget& b) {
@@ -191,3 +192,5 @@ TEST_CASE("placer: a change that is undone leaves no trace") {
     CHECK(same(placer.assignment(), before));
   }
 }
+
+}  // namespace placer_test

@@ -7,7 +7,7 @@
 #include "scenario.h"
 #include "state/job.h"
 
-namespace kith::sim {
+namespace kith::sim::job_test {
 namespace {
 
 std::string job(const std::string& mode, const std::string& image = "once:1") {
@@ -182,4 +182,4 @@ TEST_CASE("sim: a global job runs once on each host that was there when it was m
   sound(*jobs.world);
 }
 
-}  // namespace kith::sim
+}  // namespace kith::sim::job_test

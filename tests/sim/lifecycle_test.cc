@@ -6,7 +6,7 @@
 #include "people.h"
 #include "scenario.h"
 
-namespace kith::sim {
+namespace kith::sim::lifecycle_test {
 namespace {
 
 std::string spec_with(const std::string& name, const std::string& mode, const std::string& image,
@@ -433,4 +433,4 @@ TEST_CASE("sim: a paused host keeps its copy of a global service when its agent 
   sound(*world);
 }
 
-}  // namespace kith::sim
+}  // namespace kith::sim::lifecycle_test

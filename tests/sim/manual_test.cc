@@ -2,7 +2,7 @@
 
 #include "scenario.h"
 
-namespace kith::sim {
+namespace kith::sim::manual_test {
 namespace {
 
 std::string create(const std::string& mode) {
@@ -135,4 +135,4 @@ TEST_CASE("sim: a manual slot that was moved off a lost host outlasts starts tha
   sound(*world);
 }
 
-}  // namespace kith::sim
+}  // namespace kith::sim::manual_test

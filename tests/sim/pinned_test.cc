@@ -2,7 +2,7 @@
 
 #include "scenario.h"
 
-namespace kith::sim {
+namespace kith::sim::pinned_test {
 namespace {
 
 const std::string kSpec =
@@ -179,4 +179,4 @@ TEST_CASE("sim: a pinned copy is not updated to a reservation that its home cann
   sound(*world);
 }
 
-}  // namespace kith::sim
+}  // namespace kith::sim::pinned_test

@@ -3,7 +3,7 @@
 #include "engine/rollout.h"
 #include "scenario.h"
 
-namespace kith::sim {
+namespace kith::sim::rollout_edits_test {
 namespace {
 
 constexpr uint32_t kReplicas = 6;
@@ -167,4 +167,4 @@ TEST_CASE("sim: a host that comes back after a global service's update fails alo
   sound(*world);
 }
 
-}  // namespace kith::sim
+}  // namespace kith::sim::rollout_edits_test

@@ -3,7 +3,7 @@
 #include "engine/rollout.h"
 #include "scenario.h"
 
-namespace kith::sim {
+namespace kith::sim::rollout_test {
 namespace {
 
 const ServiceDoc& doc(const World& world, size_t host, const std::string& name) {
@@ -152,4 +152,4 @@ TEST_CASE("sim: the back-off of a crash loop ends with the update that mends it"
   sound(*world);
 }
 
-}  // namespace kith::sim
+}  // namespace kith::sim::rollout_test

@@ -3,7 +3,7 @@
 #include <doctest/doctest.h>
 #include <algorithm>
 
-namespace kith {
+namespace kith::backup_test {
 namespace {
 
 const ClusterKey& key(uint8_t seed) {
@@ -105,4 +105,4 @@ TEST_CASE("backup: what cannot be opened says why") {
 }
 
 }  // namespace
-}  // namespace kith
+}  // namespace kith::backup_test

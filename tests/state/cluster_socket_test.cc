@@ -7,6 +7,7 @@
 
 using namespace kith;
 
+namespace cluster_socket_test {
 namespace {
 
 const std::string kLabels = R"("Labels":{"io.kith.docker-socket":"cluster"})";
@@ -58,3 +59,5 @@ TEST_CASE("cluster socket: it takes the place of every Docker socket that the sp
                           bind_mount("/run/kith/docker.sock", "/api"))) ==
         "/s>/tmp/docker.sock /s>/api ");
 }
+
+}  // namespace cluster_socket_test

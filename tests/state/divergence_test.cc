@@ -7,6 +7,7 @@
 
 using namespace kith;
 
+namespace divergence_test {
 namespace {
 
 constexpr int64_t kStart = 1'790'000'000'000;
@@ -180,3 +181,5 @@ TEST_CASE("sync: an exchange costs what differs, however much is alike") {
   MESSAGE("all " << all << " bytes, 20 of 5,000 documents " << some << " bytes");
   oracle.check(a);
 }
+
+}  // namespace divergence_test

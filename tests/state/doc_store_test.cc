@@ -11,6 +11,7 @@
 
 using namespace kith;
 
+namespace doc_store_test {
 namespace {
 
 constexpr int64_t kStart = 1'790'000'000'000;
@@ -395,3 +396,5 @@ TEST_CASE("doc store: a restart gives back the same root, and stamps that go on"
   CHECK(b.digests_hold());
   CHECK(put(b, "service/new", "z", 0, 1).version.stamp > a.last_stamp());
 }
+
+}  // namespace doc_store_test

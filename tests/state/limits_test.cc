@@ -10,6 +10,7 @@
 
 using namespace kith;
 
+namespace limits_test {
 namespace {
 
 constexpr int64_t kStart = 1'790'000'000'000;
@@ -316,3 +317,5 @@ TEST_CASE("sync: each key is answered once, however often it is asked for") {
   CHECK(bytes < 1'500);
   CHECK(session.counters().documents_sent == 1);
 }
+
+}  // namespace limits_test

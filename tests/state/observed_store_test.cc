@@ -7,6 +7,7 @@
 
 using namespace kith;
 
+namespace observed_store_test {
 namespace {
 
 NodeId node(uint8_t n) {
@@ -287,3 +288,5 @@ TEST_CASE("observed: no bytes crash the decoder, and a key must be its node's") 
     (void)decode_observed(bad);
   }
 }
+
+}  // namespace observed_store_test

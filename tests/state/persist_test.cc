@@ -15,6 +15,7 @@
 
 using namespace kith;
 
+namespace persist_test {
 namespace {
 
 constexpr WallTime kNow{1'790'000'000'000};
@@ -306,3 +307,5 @@ TEST_CASE("persist: whatever was acknowledged is there after kill -9 at any mome
     acknowledged = std::stoull(loaded->documents[0].body);
   }
 }
+
+}  // namespace persist_test

@@ -8,6 +8,7 @@
 
 using namespace kith;
 
+namespace records_test {
 namespace {
 
 NodeId node(uint8_t n) {
@@ -211,3 +212,5 @@ TEST_CASE("records: no bytes crash a decoder") {
   CHECK_FALSE(decode_task(Bytes{0xdf, 0xff, 0xff, 0xff, 0xff}));  // a map of 2^32 - 1
   CHECK_FALSE(decode_task(Bytes(4096, 0x91)));                    // nested without end
 }
+
+}  // namespace records_test

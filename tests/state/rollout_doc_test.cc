@@ -12,6 +12,7 @@
 using namespace kith;
 using namespace std::chrono_literals;
 
+namespace rollout_doc_test {
 namespace {
 
 NodeId node(uint8_t n) {
@@ -313,3 +314,5 @@ TEST_CASE("conflicts: the same ones, whatever the order in which edits and rollb
   }
   CHECK(with_rollback > 100);
 }
+
+}  // namespace rollout_doc_test

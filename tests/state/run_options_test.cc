@@ -4,7 +4,7 @@
 
 #include "state/service_spec.h"
 
-namespace kith {
+namespace kith::run_options_test {
 namespace {
 
 RunOptions options(const std::string& name, const std::string& value) {
@@ -110,4 +110,4 @@ TEST_CASE("run options: a change of them, and of no other label, makes new conta
 }
 
 }  // namespace
-}  // namespace kith
+}  // namespace kith::run_options_test

@@ -7,6 +7,7 @@
 using namespace kith;
 using namespace std::chrono_literals;
 
+namespace spec_test {
 namespace {
 
 std::string spec_with(std::string_view more) {
@@ -261,3 +262,5 @@ TEST_CASE("spec: a port that names none gets one that is free") {
             .error()
             .code == ErrorCode::kUnavailable);
 }
+
+}  // namespace spec_test

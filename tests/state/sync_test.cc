@@ -8,6 +8,7 @@
 
 using namespace kith;
 
+namespace sync_test {
 namespace {
 
 constexpr int64_t kStart = 1'790'000'000'000;
@@ -375,3 +376,5 @@ TEST_CASE("sync: a document of a newer format is skipped and counted, and not ta
   sync(older, newer);
   CHECK(newer.docs.find("service/a") != nullptr);
 }
+
+}  // namespace sync_test
