@@ -3,7 +3,7 @@ project('kith', 'c', 'cpp',
   meson_version: '>= 1.0',
   default_options: [
     'cpp_std=c++20', 'c_std=c11', 'warning_level=3', 'werror=true',
-    'buildtype=release', 'optimization=2', 'b_ndebug=false', 'b_pie=true', 'strip=true', 'unity_size=12',
+    'buildtype=release', 'optimization=2', 'b_ndebug=false', 'b_pie=true', 'strip=true', 'unity=on', 'unity_size=12',
   ])
 
 link = get_option('link')
@@ -43,16 +43,6 @@ if get_option('optimization') != '0' and get_option('b_sanitize') == 'none'
   add_project_arguments('-U_FORTIFY_SOURCE', '-D_FORTIFY_SOURCE=2', language: ['c', 'cpp'])
 endif
 
-# Precompiled headers. Meson wants paths relative to the target's folder, which is always two levels down.
-std_pch = '../../src/base/pch/std_pch.h'
-json_pch = '../../src/base/pch/json_pch.h'
-msgpack_pch = '../../src/base/pch/msgpack_pch.h'
-test_pch = '../../tests/pch/test_pch.h'
-test_json_pch = '../../tests/pch/test_json_pch.h'
-if cxx.get_id() == 'clang'
-  add_project_arguments('-fpch-instantiate-templates', '-Xclang', '-fno-pch-timestamp', language: 'cpp')
-endif
-
 if get_option('defects')
   add_project_arguments('-DKITH_DEFECTS', language: 'cpp')
 endif
@@ -63,11 +53,11 @@ endif
 # Under sanitizers, compiling takes longer than all the tests: CONTRIBUTING.md, "The build".
 sanitized = get_option('b_sanitize') != 'none'
 unoptimized = sanitized ? ['optimization=0'] : []
-unity = ['unity=on']
 if sanitized
-  # A report needs lines and no types. Unity files name their parts by full paths, which ccache must not see.
-  add_project_arguments('-g1', '-fmacro-prefix-map=@0@/='.format(meson.project_build_root()), language: 'cpp')
+  add_project_arguments('-g1', language: 'cpp')  # a report needs lines and no types
 endif
+# Unity files name their parts by full paths, which must not reach the binary.
+add_project_arguments('-fmacro-prefix-map=@0@/='.format(meson.project_build_root()), language: 'cpp')
 
 # Debian's .pc files do not all say what a static link needs: CONTRIBUTING.md, "The build".
 system = 'system'

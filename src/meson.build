@@ -29,4 +29,4 @@ commit = vcs_tag(input: 'agent/commit.cc.in', output: 'commit.cc', fallback: 'un
 
 kith = executable('kith', 'agent/main.cc', commit,
   include_directories: inc, implicit_include_directories: false,
-  dependencies: [agent, cli, setup, sodium], link_args: exe_link_args, install: true)
+  dependencies: [agent, cli, setup, sodium], link_args: exe_link_args, override_options: small + ['unity=off'], install: true)

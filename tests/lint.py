@@ -13,7 +13,6 @@ import hashlib
 import json
 import os
 import re
-import shlex
 import subprocess
 import sys
 from collections.abc import Iterator
@@ -29,7 +28,13 @@ TIDY = "clang-tidy-19"
 class Job(NamedTuple):
     name: str
     command: list[str]
-    passed_marker: Path | None = None
+    passed_markers: tuple[Path, ...] = ()  # one for each file
+
+
+class Target(NamedTuple):
+    name: str
+    sources: list[Path]
+    flags: list[str]
 
 
 def output(*command: str) -> str:
@@ -62,21 +67,46 @@ def with_includes(path: Path) -> frozenset[Path]:
     return frozenset(found)
 
 
+def targets(build: Path) -> Iterator[Target]:
+    for target in json.loads((build / "meson-info/intro-targets.json").read_text()):
+        for part in target["target_sources"]:
+            if part.get("language") == "cpp":
+                # The build's other flags are g++'s own.
+                flags = [flag for flag in part["parameters"] if flag.startswith(("-D", "-I", "-isystem"))]
+                yield Target(target["name"], [Path(name).resolve() for name in part["sources"] if name.endswith(".cc")], flags)
+
+
+def tidy_groups(files: list[Path], build: Path) -> Iterator[Target]:
+    """Each new source once, and each new header that none of them includes, grouped so that they can share a translation unit."""
+    left = {path for path in files if path.suffix == ".cc"}
+    left |= {path for path in files if path.suffix == ".h"} - {header for source in left for header in with_includes(source)}
+    for target in targets(build):
+        taken = [path for path in target.sources if path in left]
+        if taken:
+            taken += sorted((left - set(taken)) & {header for source in target.sources for header in with_includes(source)})
+            left -= set(taken)
+            yield target._replace(sources=taken)
+    for path in sorted(left):
+        yield Target("-".join(path.relative_to(ROOT).parts), [path], [])
+
+
 def tidy_jobs(files: list[Path], build: Path) -> Iterator[Job]:
-    database = json.loads((build / "compile_commands.json").read_text())
-    commands = {(build / entry["file"]).resolve(): entry["command"] for entry in database}
-    sources = [path for path in files if path.suffix == ".cc"]
-    headers = {path for path in files if path.suffix == ".h"}
-    covered = {header for source in sources for header in with_includes(source)}
+    """Most of clang-tidy's time goes into library headers, so it reads the unchecked files of a target as one unit."""
     setup = output(TIDY, "--version") + (ROOT / ".clang-tidy").read_text()
-    for path in sources + sorted(headers - covered):
-        # The build's other flags are g++'s own, as are its precompiled headers.
-        flags = [flag for flag in shlex.split(commands.get(path, "")) if flag.startswith(("-D", "-I", "-isystem"))]
-        shown = "|".join(sorted(f"/{header.name}$" for header in headers & with_includes(path)))
-        command = [TIDY, "--quiet", f"--header-filter={shown}", str(path), "--",
-                   "-xc++", "-std=c++20", "-w", "-DMSGPACK_NO_BOOST", f"-I{ROOT}/src", *flags]
-        inputs = [setup, " ".join(command).replace(str(ROOT), ""), *(one.read_text() for one in sorted(with_includes(path)))]
-        yield Job(f"clang-tidy {path.relative_to(ROOT)}", command, CACHE / hashlib.sha256("\0".join(inputs).encode()).hexdigest())
+    (build / "lint").mkdir(exist_ok=True)
+    for group in sorted(tidy_groups(files, build), key=lambda one: -len(one.sources)):
+        flags = ["-xc++", "-std=c++20", "-w", "-DMSGPACK_NO_BOOST", f"-I{ROOT}/src", *group.flags]
+        markers = {}
+        for path in group.sources:
+            inputs = [setup, " ".join(flags).replace(str(ROOT), ""), *(one.read_text() for one in sorted(with_includes(path)))]
+            markers[path] = CACHE / hashlib.sha256("\0".join(inputs).encode()).hexdigest()
+        unchecked = [path for path in group.sources if not markers[path].exists()]
+        unit = build / "lint" / f"{group.name}.cc"
+        unit.write_text("".join(f'#include "{path}"\n' for path in unchecked))
+        new = {one for path in unchecked for one in with_includes(path)} & set(files)
+        shown = "|".join(sorted(f"/{one.name}$" for one in new))
+        command = [TIDY, "--quiet", f"--config-file={ROOT}/.clang-tidy", f"--header-filter={shown}", str(unit), "--", *flags]
+        yield Job(f"clang-tidy {group.name}", command, tuple(markers.values()))
 
 
 def jobs(build: Path) -> Iterator[Job]:
@@ -97,14 +127,15 @@ def jobs(build: Path) -> Iterator[Job]:
 
 
 def passes(job: Job, build: Path) -> bool:
-    if job.passed_marker and job.passed_marker.exists():
+    if job.passed_markers and all(marker.exists() for marker in job.passed_markers):
         return True
     done = subprocess.run(job.command, cwd=build, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
     if done.returncode:
         print(f"--- {job.name}\n{done.stdout}", flush=True)
-    elif job.passed_marker:
+    else:
         CACHE.mkdir(parents=True, exist_ok=True)
-        job.passed_marker.touch()
+        for marker in job.passed_markers:
+            marker.touch()
     return done.returncode == 0
 
 
@@ -118,7 +149,8 @@ def main() -> int:
     chosen = [job for job in jobs(asked.build) if job.name.startswith(asked.only or "")]
     with concurrent.futures.ThreadPoolExecutor(os.cpu_count()) as pool:
         results = list(pool.map(lambda job: passes(job, asked.build), chosen))
-    print(f"{results.count(True)} passed, {results.count(False)} failed")
+    passed = sum(len(job.passed_markers) or 1 for job, result in zip(chosen, results) if result)
+    print(f"{passed} passed, {results.count(False)} failed")
     return 0 if results and all(results) else 1
 
 

@@ -10,6 +10,7 @@ from unittest import mock
 
 import lint
 import units
+import unity_names
 
 
 def program(script, parallel=True):
@@ -46,6 +47,30 @@ class Runners(unittest.TestCase):
                 echo other > moved; echo new > added; commit; touch untracked"""
             subprocess.run(["sh", "-ec", script], cwd=folder, check=True, capture_output=True)
             self.assertEqual([path.name for path in lint.new_files()], ["added", "untracked"])
+
+    def test_lint_finds_a_fault_in_one_file_of_a_unit_and_none_in_old_files(self):
+        checks = (lint.ROOT / ".clang-tidy").read_text()
+        with tempfile.TemporaryDirectory() as name:
+            folder = Path(name).resolve()
+            (folder / ".clang-tidy").write_text(checks)
+            old, first, second = folder / "old.cc", folder / "first.cc", folder / "second.cc"
+            old.write_text("bool old(int a) { return a == a; }")
+            first.write_text("int first();")
+            target = lint.Target("unit", [old, first, second], [])
+            with mock.patch.multiple(lint, ROOT=folder, CACHE=folder / "cache", targets=lambda _: [target]), mock.patch("sys.stdout"):
+                for operand, clean in (("a", False), ("a", False), ("1", True), ("a", False)):
+                    second.write_text(f"bool second(int a) {{ return a == {operand}; }}")
+                    self.assertEqual([lint.passes(job, folder) for job in lint.tidy_jobs([first, second], folder)], [clean])
+
+    def test_a_file_local_overload_is_a_clash(self):
+        local = "namespace {\nint twice(long a) {\n}\n}  // namespace\n"
+        texts = {"a.cc": local, "b.cc": local.replace("long", "int"), "c.h": "int twice(int a);\n",
+                 "c.cc": '#include "c.h"\nint four = twice(2L);\n', "d.cc": f"namespace d {{\n{local}}}  // namespace d\n"}
+        with tempfile.TemporaryDirectory() as folder:
+            for name, text in texts.items():
+                Path(folder, name).write_text(text)
+            for other, names in (("b.cc", {"twice"}), ("c.cc", {"twice"}), ("d.cc", set())):
+                self.assertEqual({clash[0] for clash in unity_names.clashes([Path(folder, "a.cc"), Path(folder, other)])}, names)
 
 
 if __name__ == "__main__":

@@ -1,6 +1,6 @@
 config_lib = static_library('config',
   files('config.cc', 'host_address.cc', 'identity_file.cc'),
-  include_directories: inc, implicit_include_directories: false, override_options: small + unity,
+  include_directories: inc, implicit_include_directories: false, override_options: small,
   dependencies: [base, gossip, io, membership, yaml])
 config = declare_dependency(link_with: config_lib, include_directories: inc,
   dependencies: [base, gossip, io, membership])
@@ -8,8 +8,8 @@ config = declare_dependency(link_with: config_lib, include_directories: inc,
 agent_lib = static_library('agent',
   files('agent.cc', 'agent_cluster.cc', 'agent_copies.cc', 'agent_lan.cc', 'agent_mesh.cc', 'agent_names.cc', 'agent_storage.cc', 'agent_streams.cc', 'agent_tunnels.cc', 'cluster_socket.cc', 'copier_link.cc',
         'debug_log.cc', 'engine_dns.cc', 'host_checks.cc', 'host_tuning.cc', 'log.cc'),
-  include_directories: inc, implicit_include_directories: false, override_options: small + unoptimized + unity,
+  include_directories: inc, implicit_include_directories: false, override_options: small + unoptimized,
   cpp_args: ['-DSPDLOG_FMT_EXTERNAL', '-DFMT_HEADER_ONLY'],
-  cpp_pch: std_pch, dependencies: [node, config, api, dashboard, engine_docker, overlay_dns, overlay_edge, overlay_host, overlay_nft, overlay_wireguard, io, json, sodium])
+  dependencies: [node, config, api, dashboard, engine_docker, overlay_dns, overlay_edge, overlay_host, overlay_nft, overlay_wireguard, io, json, sodium])
 agent = declare_dependency(link_with: agent_lib, include_directories: inc,
   dependencies: [node, config, api, dashboard, engine_docker, overlay_dns, overlay_edge, overlay_host, overlay_nft, overlay_wireguard, io, volumes])

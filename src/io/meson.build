@@ -7,7 +7,7 @@ endforeach
 if import('fs').exists(llhttp_sources[0])
   llhttp_lib = static_library('llhttp', llhttp_sources,
     c_args: ['-I' + llhttp_prefix / 'include/llhttp', '-DLLHTTP_STRICT_MODE=1', '-w'],
-    override_options: ['warning_level=0', 'werror=false'], implicit_include_directories: false)
+    override_options: ['warning_level=0', 'werror=false', 'unity=off'], implicit_include_directories: false)
   llhttp = declare_dependency(link_with: llhttp_lib,
     compile_args: ['-isystem' + llhttp_prefix / 'include', '-DLLHTTP_STRICT_MODE=1'])
 else
@@ -19,7 +19,7 @@ io_lib = static_library('io',
   files('address.cc', 'command.cc', 'connect.cc', 'handover.cc', 'http.cc', 'http_client.cc', 'http_connection.cc',
         'http_parser.cc', 'http_proxy.cc', 'http_server.cc', 'kept_socket.cc', 'listener.cc', 'loop.cc',
         'readable.cc', 'resolver.cc', 'stream.cc', 'stream_pipe.cc', 'timer.cc', 'udp.cc', 'worker.cc'),
-  include_directories: inc, implicit_include_directories: false, override_options: small + unity,
-  cpp_pch: std_pch, dependencies: [base, uv, cares, threads, llhttp])
+  include_directories: inc, implicit_include_directories: false, override_options: small,
+  dependencies: [base, uv, cares, threads, llhttp])
 io = declare_dependency(link_with: io_lib, include_directories: inc,
   dependencies: [base, uv, cares, threads])

@@ -1,4 +1,4 @@
 lease_lib = static_library('lease',
   files('asker.cc', 'founding.cc', 'leases.cc', 'succession.cc', 'voter.cc', 'wire.cc'),
-  include_directories: inc, implicit_include_directories: false, cpp_pch: std_pch, override_options: small + unity)
+  include_directories: inc, implicit_include_directories: false, override_options: small)
 lease = declare_dependency(link_with: lease_lib, include_directories: inc, dependencies: [base])

@@ -1,14 +1,14 @@
 test('engine', executable('test_engine',
   files('go_template_test.cc', 'plan_test.cc', 'reconcile_adopt_test.cc', 'reconcile_rollout_test.cc', 'reconcile_test.cc', 'rollout_test.cc', 'task_data_test.cc',
         'reconcile_data_test.cc', 'reconcile_start_test.cc', 'sides_test.cc', 'volume_retention_test.cc', 'world.cc', 'world_test.cc'),
-  cpp_pch: test_pch, dependencies: [plan, test_deps], link_args: exe_link_args, override_options: sanitized ? quick : computing),
+  dependencies: [plan, test_deps], link_args: exe_link_args, override_options: sanitized ? quick : computing),
   env: sanitized ? ['KITH_SEEDS=30'] : [], suite: 'unit', timeout: 300)
 
 test_engine_docker = executable('test_engine_docker',
   files('container_spec_test.cc', 'docker_engine.cc', 'docker_fault_test.cc', 'docker_generic_test.cc',
         'docker_stop_test.cc', 'docker_variants_test.cc', 'docker_volumes_test.cc',
         'docker_images_test.cc', 'dockerd_test.cc', 'image_fetch_test.cc', 'path_survey_test.cc', 'scripted_engine.cc'),
-  cpp_pch: test_json_pch, dependencies: [engine_docker, json, test_deps], link_args: exe_link_args, override_options: quick)
+  dependencies: [engine_docker, json, test_deps], link_args: exe_link_args, override_options: quick)
 test('engine_docker', test_engine_docker, args: '--test-suite-exclude=dockerd', suite: 'unit')
 # A real engine of its own: what is left when the test ends, the kernel ends with the namespaces.
 test('dockerd', find_program('unshare'),
@@ -18,4 +18,4 @@ test('dockerd', find_program('unshare'),
 guard_program = executable('guard_program', 'guard_program.cc', dependencies: engine_docker, link_args: exe_link_args)
 test('guard', executable('test_guard', 'docker_lease_test.cc', 'guard_link_test.cc', 'guard_test.cc', 'scripted_engine.cc',
   cpp_args: '-DKITH_GUARD_PROGRAM="@0@"'.format(guard_program.full_path()),
-  cpp_pch: test_json_pch, dependencies: [engine_docker, json, test_deps], link_args: exe_link_args, override_options: quick), depends: guard_program, suite: 'unit', timeout: 90)
+  dependencies: [engine_docker, json, test_deps], link_args: exe_link_args, override_options: quick), depends: guard_program, suite: 'unit', timeout: 90)

@@ -9,5 +9,5 @@ test('models', executable('test_models',
   files('founding_test.cc', 'lease.cc', 'lease_script.cc', 'lease_test.cc', 'lease_world.cc', 'rollout.cc',
         'rollout_check.cc', 'rollout_test.cc', 'rollout_world.cc') + lease_core,
   include_directories: inc, cpp_args: '-DKITH_DEFECTS',
-  cpp_pch: test_pch, dependencies: [base, test_deps], link_args: exe_link_args, override_options: computing),
+  dependencies: [base, test_deps], link_args: exe_link_args, override_options: computing),
   args: sanitized ? ['--test-case-exclude=lease: each seeded defect is found'] : [], suite: 'unit')

@@ -3,4 +3,4 @@ test('state', executable('test_state',
         'image_pin_test.cc', 'job_test.cc', 'limits_test.cc', 'observed_store_test.cc', 'persist_test.cc', 'records_test.cc',
         'rollout_doc_test.cc', 'run_options_test.cc',
         'spec_test.cc', 'sync_test.cc'),
-  cpp_pch: test_pch, dependencies: [state, gossip, base, msgpack, test_deps], link_args: exe_link_args, override_options: computing), suite: 'unit')
+  dependencies: [state, gossip, base, msgpack, test_deps], link_args: exe_link_args, override_options: computing), suite: 'unit')

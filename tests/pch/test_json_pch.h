@@ -1,4 +1,0 @@
-// Precompiled, for test programs in which most files use JSON.
-#include <doctest/doctest.h>
-
-#include "base/pch/json_pch.h"
