@@ -1,11 +1,13 @@
 #!/usr/bin/env python3
-"""The released kith, and a cluster that uses every format it stores.
+"""The released versions of kith, and a cluster that uses every format they store.
 
-Run as a program, it writes that cluster's files to tests/formats/<version>. Do so once for each release.
+Run as a program, it writes the files of the last release's cluster to tests/formats/<version>. Do so once for each release.
 """
 
+import fcntl
 import json
 import os
+import re
 import shutil
 import subprocess
 import tempfile
@@ -13,34 +15,49 @@ from pathlib import Path
 from typing import Any
 
 from cases import create, views_agree, wait_each_once
+from copies import copies_folder, volume_path, wait_standby
 from downloads import cached, output_of
 from host import REPO, Host
-from lab import Lab, wait_for
+from lab import Lab, image_tar, wait_for
+from lan import deploy, on
 
-VERSION = "0.1.0"
-COMMIT = "5d57d9a"
+COMMITS = {"0.1.0": "5d57d9a", "0.2.0": "e449aaf"}
+FIRST, *_, LAST = COMMITS
 SAMPLES = Path(REPO) / "tests" / "formats"
 SECRET = "sample secret"
-PORT = 8080
+PORT, PROJECT_PORT, LOOPBACK_PORT = 8080, 8081, 8082
+FLOATING = "10.77.0.80"
+ROWS = b"old " * 10_000  # three blocks of the copier
+PATCH, PATCH_AT = b"new ", 20_000
 REPLICAS = {"web": 3, "notes": 1, "leader": 1}
 
 
-def binary() -> Path:
-    """Built from this repository's history on first use."""
+def binary(version: str = FIRST) -> Path:
+    """Built from this repository's history on first use, without optimisation."""
     def build(folder: Path) -> None:
         with tempfile.TemporaryDirectory(dir=folder) as source:
-            output_of("git", "-c", f"safe.directory={REPO}", "-C", REPO, "archive", "-o", f"{source}/source.tar", COMMIT)
+            output_of("git", "-c", f"safe.directory={REPO}", "-C", REPO, "archive", "-o", f"{source}/source.tar", COMMITS[version])
             output_of("tar", "-C", source, "-xf", f"{source}/source.tar")
-            subprocess.run([f"{source}/run", "build"], check=True)
+            # 0.1.0 has its unity builds only under sanitizers.
+            output_of("sed", "-i", "s/^unity = sanitized ?/unity = true ?/", f"{source}/meson.build")
+            compilers = {"CC": "clang-19", "CXX": "clang++-19"} if shutil.which("clang++-19") else {}  # faster than g++
+            jobs = os.environ.get("KITH_JOBS") or str(len(os.sched_getaffinity(0)))
+            for command in (("meson", "setup", "build", "-Dbuildtype=plain", "-Doptimization=0", "-Dwerror=false", "-Dwarning_level=0"),
+                            ("ninja", "-C", "build", "-j", jobs, "src/kith")):
+                subprocess.run(command, cwd=source, env=os.environ | compilers, check=True)
             shutil.copy(f"{source}/build/src/kith", folder)
 
-    return cached(f"kith-{VERSION}", COMMIT, build) / "kith"
+    return cached(f"kith-{version}", COMMITS[version], build) / "kith"
 
 
-def start_cluster(lab: Lab) -> None:
-    """On three hosts. The release's networks need an engine older than 28, and its updates a client older than 29."""
+def last_binary() -> Path:
+    return binary(LAST)
+
+
+def start_cluster(lab: Lab, version: str) -> None:
+    """On three hosts. The networks of 0.1.0 need an engine older than 28, and its updates a client older than 29."""
     for host in lab:
-        host.binary = binary()
+        host.binary = binary(version)
     lab.start_agents()
     first = lab["h1"]
     first.kith_docker("secret", "create", "word", "-", text=SECRET)
@@ -58,6 +75,30 @@ def start_cluster(lab: Lab) -> None:
     wait_for(lambda: views_agree(list(lab)), 20, "the hosts agree")
 
 
+def add_standby(lab: Lab) -> None:
+    """The service db on h2, with a standby copy of its volume `rows` on h1. Since 0.2.0."""
+    primary = lab["h2"]
+    primary.docker("volume", "create", "rows")
+    (volume_path(primary, "rows") / "table").write_bytes(ROWS)
+    create(primary, "db", 1, options=("--constraint", "node.hostname!=h3", "--mount", "source=rows,target=/data",
+                                      "--label", "io.kith.volume-copies=2", "--label", "io.kith.volume-interval=1s"))
+    assert wait_standby(primary, "rows") is lab["h1"]
+
+
+def deploy_project(host: Host) -> None:
+    """A Compose project with the keys that 0.2.0 added."""
+    first, second, third = host.lab
+    deploy(host, "site", {
+        "init": {"command": "true", "restart": "no", "deploy": on(first)},
+        "store": {"command": "/lab/web", "container_name": "store", "volumes": ["/data"], "ports": [f"127.0.0.1:{LOOPBACK_PORT}:80"],
+                  "networks": {"default": {}, "back": {"ipv4_address": "172.29.0.53"}}, "healthcheck": {"test": "true", "interval": "5s"},
+                  "depends_on": {"init": {"condition": "service_completed_successfully"}}, "deploy": on(third)},
+        "front": {"command": "/lab/web", "ports": [f"0.0.0.0:{PROJECT_PORT}:80"], "networks": ["default", "back"],
+                  "depends_on": {"store": {"condition": "service_healthy"}},
+                  "deploy": on(second, labels={"io.kith.floating-ip": FLOATING})},
+    }, networks={"back": {"internal": True, "ipam": {"config": [{"subnet": "172.29.0.0/24"}]}}})
+
+
 def objects(host: Host) -> dict[str, Any]:
     """What users have created, as the API shows it."""
     found: dict[str, Any] = {kind: {one["ID"]: one["Spec"] for one in host.kith.get(f"/{kind}")}
@@ -71,20 +112,54 @@ def key_ids(host: Host) -> list[str]:
     return sorted(key["id"] for key in host.kith.get("/kith/v1/keys"))
 
 
+def stop_with_a_journal(standby: Host, primary: Host, target: Path) -> None:
+    """Saves the standby's files when it has acknowledged PATCH and has not applied it."""
+    folder = copies_folder(standby)
+    copy = os.open(folder / "copy-rows", os.O_RDONLY)
+    try:
+        fcntl.flock(copy, fcntl.LOCK_EX)  # as an export does
+        with open(volume_path(primary, "rows") / "table", "r+b") as table:
+            table.seek(PATCH_AT)
+            table.write(PATCH)
+        journal, = wait_for(lambda: [path for path in folder.glob("journal-*") if not path.suffix], 60, "the round is in the journal")
+        standby.stop_agent()
+        target.mkdir()
+        for path in (journal, folder / "ledger.json"):
+            shutil.copy(path, target)
+        output_of("tar", "--format=posix", "-C", folder, "-czf", target / "copy-rows.tar.gz", "copy-rows")  # git keeps no times or owners
+    finally:
+        os.close(copy)
+
+
+def install_standby(samples: Path, host: Host) -> None:
+    """The ledger knows a copy by inode and birth time, which no archive keeps. Only that value is replaced."""
+    folder = copies_folder(host)
+    shutil.copytree(samples / "kith-copies", folder, ignore=shutil.ignore_patterns("*.tar.gz"))
+    output_of("tar", "-C", folder, "-xzf", samples / "kith-copies" / "copy-rows.tar.gz")
+    identity = ".".join(str(int(part)) for part in re.findall(r"\d+", output_of("stat", "-c", "%i %.9W", folder / "copy-rows")))
+    ledger, count = re.subn(r'("root": ?")[\d.]+', rf"\g<1>{identity}", (folder / "ledger.json").read_text())
+    assert count == 1, ledger
+    (folder / "ledger.json").write_text(ledger)
+
+
 def write_samples(folder: Path) -> None:
     folder.mkdir(parents=True)
-    with Lab(3, engine="26", client="26") as lab:
-        start_cluster(lab)
+    with Lab(3, patient=True) as lab:
+        # The lab's image differs between machines. This one differs on all of them, so that no test comes to rely on the pinned image.
+        lab.each(lambda host: host.import_image(image_tar(), changes=('CMD ["/lab/term"]', "ENV SAMPLE=1")))
+        start_cluster(lab, LAST)
+        add_standby(lab)
         host = lab["h1"]
+        deploy_project(host)
         host.cli("backup", str(folder / "backup"))
         container = host.engine.containers("notes")[0]
         facts = {"key": lab.key, "key_ids": key_ids(host), "node": host.kith.get("/info")["Swarm"]["NodeID"], "objects": objects(host),
                  "container": {"name": container["Names"][0].lstrip("/"), "labels": container["Labels"]}}
         (folder / "expected.json").write_text(json.dumps(facts, indent=1, sort_keys=True) + "\n")
-        host.stop_agent()
-        shutil.copytree(host.data_dir, folder / "data_dir", ignore=shutil.ignore_patterns("lock", "guard.*"))
+        stop_with_a_journal(host, lab["h2"], folder / "kith-copies")
+        shutil.copytree(host.data_dir, folder / "data_dir", ignore=shutil.ignore_patterns("lock", "guard.*", "*.sock"))
     print(f"wrote {os.path.relpath(folder)}")
 
 
 if __name__ == "__main__":
-    write_samples(SAMPLES / VERSION)
+    write_samples(SAMPLES / LAST)

@@ -143,7 +143,7 @@ def it_upgrades_the_first_release_and_uninstalling_keeps_the_data(lab):
     download(host, release.binary(), "old")
     unit = "/etc/systemd/system/kith.service"
     host.path(unit).write_text(release.output_of("git", "-c", f"safe.directory={REPO}", "-C", REPO, "show",
-                                                 f"{release.COMMIT}:config/kith.service"))
+                                                 f"{release.COMMITS[release.FIRST]}:config/kith.service"))
     shell(host, "cp old /usr/local/bin/kith; mkdir /etc/kith; umask 077; kith init > /etc/kith/kith.yaml; systemctl enable --now kith")
     wait_for(host.workers, 30, "the old agent is ready")
     create(host, "notes", 1, options=("--mount", "source=notes,target=/data"))
@@ -152,7 +152,7 @@ def it_upgrades_the_first_release_and_uninstalling_keeps_the_data(lab):
     host.docker("exec", *before, "sh", "-c", "echo kept > /data/f")
 
     shell(host, "./kith install --context")
-    assert host.kith.get("/kith/v1/status")["version"] != release.VERSION
+    assert host.kith.get("/kith/v1/status")["version"] != release.FIRST
     assert "notes" in shell(host, "docker service ls")
     invitation = shell(host, "kith invite")
     typed = f"{invitation[:40]}\n{invitation[40:]}y\n"  # wrapped by the terminal, then the answer about a context
