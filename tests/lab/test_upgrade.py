@@ -1,4 +1,4 @@
-"""Upgrades from the released binary, and the files that it stored."""
+"""Upgrades from the released binaries, and the files that they stored."""
 
 import contextlib
 import json
@@ -7,15 +7,17 @@ import shutil
 import time
 
 import release
-from cases import case, containers, views_agree, wait_each_once, wait_known, wait_settled
+from cases import case, containers, create, down, views_agree, wait_each_once, wait_known, wait_settled
+from copies import copies_folder, kept, volume_path, wait_standby
 from lab import wait_for
+from lan import deploy, on
 from traffic import Client, ask_once
 
 VOTER_SILENCE_S = 20  # a restarted agent grants no lease for this long
 
 
 def all_containers(lab):
-    return {service: containers(lab, service) for service in release.REPLICAS}
+    return {service: containers(lab, service) for service in lab["h1"].services()}
 
 
 def inside(host, service, script):
@@ -47,33 +49,32 @@ def restore_on_a_new_node(host, backup, expected):
     assert host.kith.get(f"/nodes/{host.name}")["Spec"]["Labels"]["disk"] == "ssd"
 
 
-@case(hosts=3, agents=False, engine="26", client="26", needs=(release.binary,), seconds=400)
-def a_released_cluster_is_upgraded_host_by_host_under_traffic(lab):
-    release.start_cluster(lab)
+def upgrade_under_traffic(lab, ports, after_each_host=lambda host: None):
     hosts = list(lab)
     first = hosts[0]
     wait_settled(lab, "web", 3, 60)
     wait_known(lab, "web")
-    wait_for(lambda: all(ask_once(first, host.address, release.PORT) for host in hosts), 20, "every host answers")
+    wait_for(lambda: all(ask_once(first, host.address, port) for host in hosts for port in ports), 60, "every host answers")
     inside(first, "notes", "echo named > /data/f; echo anonymous > /scratch/f")
-    backup = os.path.join(lab.dir, "backup")
-    first.cli("backup", backup)
     objects, keys, running = release.objects(first), release.key_ids(first), all_containers(lab)
 
     with contextlib.ExitStack() as stack:
-        clients = [stack.enter_context(Client(hosts[index - 1], host.address, release.PORT, every=0.1)) for index, host in enumerate(hosts)]
+        clients = [stack.enter_context(Client(hosts[index - 1], host.address, port, every=0.1))
+                   for index, host in enumerate(hosts) for port in ports]
         caller = first.engine.containers("web")[0]["Id"]
         address = first.kith.get("/services/web")["Endpoint"]["VirtualIPs"]
         app = next(one["Addr"] for one in address if objects["networks"][one["NetworkID"]][0] == "app")
         clients.append(stack.enter_context(Client(first, app.split("/")[0], 80, inside=caller, every=0.1)))
         for host in hosts:
+            released = host.binary
             switch(host, None)
-            assert os.readlink(f"/proc/{host.agent.pid}/exe") != str(release.binary())
+            assert os.readlink(f"/proc/{host.agent.pid}/exe") != released
             for writer in hosts:  # both versions take changes, and pass them on
                 writer.kith_docker("config", "create", "probe", "-", text=writer.name)
                 wait_for(lambda: views_agree(hosts), 30, f"a change on {writer.name} reaches every host")
                 writer.kith_docker("config", "rm", "probe")
                 wait_for(lambda: views_agree(hosts), 30, "and so does its removal")
+            after_each_host(host)
             # Longer than a lease lasts: the container runs on only if the lease is renewed.
             wait_for(lambda: all_containers(lab) != running or time.monotonic() > host.agent_started + VOTER_SILENCE_S + 3, 60, every=1)
             assert all_containers(lab) == running, f"after upgrading {host.name}"
@@ -81,7 +82,7 @@ def a_released_cluster_is_upgraded_host_by_host_under_traffic(lab):
                 assert inside(asker, "web", "nslookup -type=a tasks.web").count("Address: 10.") == 3, f"names on {asker.name}"
             assert ":53 " not in host.run("ss", "-Hltun")
     for client in clients:
-        assert client.attempts and not client.failures, client.summary()
+        assert client.attempts and not client.failures, (client.summary(), client.failures[:5], [one.agent_started for one in hosts])
     for host in hosts:
         assert release.objects(host) == objects and release.key_ids(host) == keys
         assert inside(host, "web", "cat /run/secrets/word") == release.SECRET
@@ -90,9 +91,55 @@ def a_released_cluster_is_upgraded_host_by_host_under_traffic(lab):
     wait_for(lambda: containers(lab, "notes").keys() - running["notes"].keys(), 60, "notes is replaced")
     assert inside(first, "notes", "cat /data/f /scratch/f /run/secrets/word") == f"named\nanonymous\n{release.SECRET}"
 
-    lab.each(lambda host: host.stop_agent(), hosts[1:])
+
+@case(hosts=3, agents=False, engine="26", client="26", patient=True, needs=(release.binary,), seconds=400)
+def a_cluster_of_the_first_release_is_upgraded_host_by_host_under_traffic(lab):
+    release.start_cluster(lab, release.FIRST)
+    first, backup = lab["h1"], os.path.join(lab.dir, "backup")
+    first.cli("backup", backup)
+    objects = release.objects(first)
+    upgrade_under_traffic(lab, [release.PORT])
+    lab.each(lambda host: host.stop_agent(), lab.others("h1"))
     restore_on_a_new_node(first, backup, objects)
     wait_each_once(lab, "web", 3, 60)
+
+
+@case(hosts=3, agents=False, br_netfilter=True, patient=True, needs=(release.last_binary,), seconds=600)
+def a_cluster_of_the_last_release_is_upgraded_host_by_host_under_traffic(lab):
+    release.start_cluster(lab, release.LAST)
+    first, second, third = lab
+    release.add_standby(lab)
+    # A second copy goes the other way, so that each version sends to the other one.
+    first.docker("volume", "create", "mail")
+    (volume_path(first, "mail") / "box").touch()
+    create(first, "mail", 1, options=("--constraint", "node.hostname!=h3", "--mount", "source=mail,target=/data",
+                                      "--label", "io.kith.volume-copies=2", "--label", "io.kith.volume-interval=1s"))
+    assert wait_standby(first, "mail") is second
+    release.deploy_project(first)
+
+    def goes_on(upgraded):
+        for primary, standby, volume, file in ((second, first, "rows", "table"), (first, second, "mail", "box")):
+            source, copy = volume_path(primary, volume) / file, copies_folder(standby) / f"copy-{volume}" / file
+            with open(source, "a") as data:
+                data.write(upgraded.name)
+            wait_for(lambda: copy.read_bytes() == source.read_bytes(), 60, f"{volume} is copied after upgrading {upgraded.name}")
+            assert wait_standby(upgraded, volume) is standby
+        assert kept(upgraded) == []
+        assert all(ask_once(host, "127.0.0.1", release.LOOPBACK_PORT) for host in lab)
+        assert ask_once(third, release.FLOATING, release.PROJECT_PORT)
+        assert inside(second, "site_front", "wget -qO- store && wget -qO- 172.29.0.53")
+        if upgraded is first:
+            deploy(first, "plain", {"db": {"healthcheck": {"test": "true", "interval": "2s"}},
+                                    "web": {"command": "/lab/web", "ports": ["8090:80"], "depends_on": ["db"], "deploy": on(second)}})
+            wait_for(lambda: all(ask_once(third, host.address, 8090) for host in lab), 30, "a new project answers in the mixed cluster")
+            first.kith_docker("stack", "rm", "plain")
+            wait_for(lambda: lab.running("plain_db") + lab.running("plain_web") == 0, 30, "it is removed")
+
+    upgrade_under_traffic(lab, [release.PORT, release.PROJECT_PORT], goes_on)
+    running = all_containers(lab)
+    release.deploy_project(first)
+    assert all_containers(lab) == running, "deploying the unchanged file restarts nothing"
+    assert "equal to the primary" in first.cli("volume", "verify", "rows", timeout=90)
 
 
 @case(hosts=2, agents=False, needs=(release.binary,), seconds=180)
@@ -103,15 +150,15 @@ def a_new_feature_waits_for_the_last_upgrade_and_then_keeps_the_release_out(lab)
     spec = {"Name": "swap", "TaskTemplate": {"ContainerSpec": {"Image": lab.image}, "Placement": {"Constraints": ["node.hostname==h1"]},
                                              "Resources": {"Limits": {"MemoryBytes": 64 << 20}, "SwapBytes": 0}}}
 
-    def create():
+    def submit():
         status, answer = new.kith.raw("POST", "/services/create", json.dumps(spec).encode(), {"Content-Type": "application/json"})
         return status, answer.decode()
 
-    status, answer = create()
+    status, answer = submit()
     assert status >= 400 and "feature memory-swap" in answer and "Upgrade kith on h2" in answer, answer
     assert new.services() == []
     switch(old, None)
-    wait_for(lambda: create()[0] == 201, 20, "the service is accepted")
+    wait_for(lambda: submit()[0] == 201, 20, "the service is accepted")
     wait_for(lambda: old.services() == ["swap"], 20, "it reaches the upgraded host")
 
     old.stop_agent()
@@ -129,9 +176,8 @@ def a_new_feature_waits_for_the_last_upgrade_and_then_keeps_the_release_out(lab)
     assert "cannot join" not in warnings(new)
 
 
-@case(hosts=3, agents=False, seconds=180)
-def the_sample_files_of_the_release_open(lab):
-    samples = release.SAMPLES / "0.1.0"
+def start_on_samples(lab, samples, pinned=()):
+    """Starts h1, and returns the objects that the samples hold. `pinned`: services that need this machine's image to start."""
     expected = json.loads((samples / "expected.json").read_text())
     host = lab["h1"]
     lab.key = expected["key"]
@@ -144,10 +190,31 @@ def the_sample_files_of_the_release_open(lab):
     assert host.kith.get("/kith/v1/status")["epoch"] > int((samples / "data_dir" / "epoch").read_text())
     assert release.objects(host) == expected["objects"]
     assert release.key_ids(host) == expected["key_ids"]
+    for service in pinned:
+        host.kith_docker("service", "update", "-d", "--force", service)
     wait_each_once(lab, "web", 3, 60)
     assert inside(host, "web", "cat /run/secrets/word") == release.SECRET
     assert [task["Status"]["ContainerStatus"]["ContainerID"] for task in host.tasks("notes")] == [container]
     for fault in ("cannot read", "cannot be read", "damaged"):
         assert fault not in warnings(host) + host.log()
+    return expected["objects"]
 
-    restore_on_a_new_node(host, samples / "backup", expected["objects"])
+
+@case(hosts=3, agents=False, seconds=180)
+def the_sample_files_of_the_first_release_open(lab):
+    samples = release.SAMPLES / "0.1.0"
+    restore_on_a_new_node(lab["h1"], samples / "backup", start_on_samples(lab, samples))
+
+
+@case(hosts=3, agents=False, seconds=240)
+def the_sample_files_of_the_second_release_open_with_a_standby_and_its_journal(lab):
+    samples, host = release.SAMPLES / "0.2.0", lab["h1"]
+    release.install_standby(samples, host)
+    assert (copies_folder(host) / "copy-rows" / "table").read_bytes() == release.ROWS
+    objects = start_on_samples(lab, samples, pinned=("web", "db"))
+    wait_for(lambda: down(host, "h2"), 30, "the primary is seen to be down")
+    host.cli("move", "db.1", "h1", timeout=90)
+    wait_for(lambda: host.engine.running("db"), 60, "db runs on the standby copy")
+    patched = release.ROWS[:release.PATCH_AT] + release.PATCH + release.ROWS[release.PATCH_AT + len(release.PATCH):]
+    assert (volume_path(host, "rows") / "table").read_bytes() == patched and kept(host) == []
+    restore_on_a_new_node(host, samples / "backup", objects)
