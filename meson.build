@@ -3,7 +3,8 @@ project('kith', 'c', 'cpp',
   meson_version: '>= 1.0',
   default_options: [
     'cpp_std=c++20', 'c_std=c11', 'warning_level=3', 'werror=true',
-    'buildtype=release', 'optimization=2', 'b_ndebug=false', 'b_pie=true', 'strip=true', 'unity=on', 'unity_size=12',
+    'buildtype=release', 'optimization=2', 'b_ndebug=false', 'b_pie=true', 'b_staticpic=false', 'strip=true',
+    'unity=on', 'unity_size=12',
   ])
 
 link = get_option('link')
@@ -41,6 +42,11 @@ add_project_arguments('-D_GLIBCXX_ASSERTIONS', language: 'cpp')
 # _FORTIFY_SOURCE needs the optimiser, and hides calls from AddressSanitizer.
 if get_option('optimization') != '0' and get_option('b_sanitize') == 'none'
   add_project_arguments('-U_FORTIFY_SOURCE', '-D_FORTIFY_SOURCE=2', language: ['c', 'cpp'])
+endif
+
+# Both shorten compiling: a unit has many functions with one caller, and little garbage to collect.
+if cxx.get_id() == 'gcc'
+  add_project_arguments('-fno-inline-functions-called-once', '--param=ggc-min-heapsize=786432', language: 'cpp')
 endif
 
 if get_option('defects')

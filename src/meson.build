@@ -2,9 +2,9 @@
 # tests/layers checks the includes against the same directions.
 inc = include_directories('.')
 
-# What a person or an engine waits for anyway is built for size: the shipped binary has a limit.
-# The simulator's own build has none.
-small = get_option('buildtype') == 'release' and get_option('optimization') != '0' and not get_option('defects') ? ['optimization=s'] : []
+# Code that waits for a person, Docker or the network is optimised less, and so compiles sooner.
+# The simulator's own build optimises everything.
+light = get_option('buildtype') == 'release' and get_option('optimization') != '0' and not get_option('defects') ? ['optimization=1'] : []
 
 subdir('base')
 subdir('io')
@@ -29,4 +29,4 @@ commit = vcs_tag(input: 'agent/commit.cc.in', output: 'commit.cc', fallback: 'un
 
 kith = executable('kith', 'agent/main.cc', commit,
   include_directories: inc, implicit_include_directories: false,
-  dependencies: [agent, cli, setup, sodium], link_args: exe_link_args, override_options: small + ['unity=off'], install: true)
+  dependencies: [agent, cli, setup, sodium], link_args: exe_link_args, override_options: light + ['unity=off'], install: true)

@@ -6,7 +6,7 @@ computing = get_option('optimization') == '2' ? ['optimization=1'] : []
 # No fuzzer runs the tests' code.
 unfuzzed = declare_dependency(compile_args: get_option('fuzz') ? ['-fno-sanitize=fuzzer-no-link'] : [])
 
-doctest_main = static_library('doctest_main', 'doctest_main.cc', dependencies: unfuzzed)
+doctest_main = static_library('doctest_main', 'doctest_main.cc', dependencies: unfuzzed, override_options: ['optimization=1'])
 # An assertion compiles to one call, without a try block of its own. Unoptimised code cannot be fortified.
 test_deps = declare_dependency(link_with: doctest_main, dependencies: unfuzzed,
   compile_args: ['-DDOCTEST_CONFIG_SUPER_FAST_ASSERTS', '-U_FORTIFY_SOURCE'])

@@ -12,7 +12,7 @@ api_lib = static_library('api',
         'validate/spec_keys.cc', 'validate/template_check.cc', 'time_text.cc', 'docker/versions.cc', 'words.cc',
         'cluster_socket/container.cc', 'cluster_socket/container_index.cc', 'cluster_socket/container_inspector.cc',
         'cluster_socket/container_json.cc', 'cluster_socket/discovery_api.cc', 'cluster_socket/standalone_watch.cc'),
-  include_directories: inc, implicit_include_directories: false, override_options: small + unoptimized,
+  include_directories: inc, implicit_include_directories: false, override_options: light + unoptimized,
   dependencies: [base, io, state, json])
 api = declare_dependency(link_with: api_lib, include_directories: inc,
   dependencies: [base, io, state, placement, overlay_plan, plan])

@@ -4,6 +4,6 @@ cli_lib = static_library('cli',
         'stack_images.cc', 'stack_plan.cc', 'stack_undo.cc', 'stack_wait.cc', 'table.cc', 'task_commands.cc',
         'adopted_volumes.cc', 'conflict_commands.cc', 'explain_command.cc', 'report.cc', 'status_command.cc',
         'socket_hint.cc', 'terminal.cc', 'ui_commands.cc', 'volume_commands.cc'),
-  include_directories: inc, implicit_include_directories: false, override_options: small + unoptimized,
+  include_directories: inc, implicit_include_directories: false, override_options: light + unoptimized,
   dependencies: [base, io, api, compose, json, cli11])
 cli = declare_dependency(link_with: cli_lib, include_directories: inc, dependencies: [base, io, api, compose, volumes])

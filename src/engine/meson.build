@@ -3,7 +3,7 @@ plan_lib = static_library('plan',
   files('plan.cc', 'reconcile.cc', 'reconcile_adopt.cc', 'reconcile_events.cc', 'reconcile_lease.cc',
         'reconcile_image.cc', 'reconcile_depends.cc', 'reconcile_lead.cc', 'reconcile_rollout.cc', 'rollout.cc', 'sides.cc',
         'go_template.cc', 'task.cc', 'task_data.cc', 'task_index.cc', 'volume_retention.cc'),
-  include_directories: inc, implicit_include_directories: false, override_options: small,
+  include_directories: inc, implicit_include_directories: false, override_options: light,
   dependencies: [base])
 plan = declare_dependency(link_with: plan_lib, include_directories: inc,
   dependencies: [base, state])
@@ -14,7 +14,7 @@ engine_docker_lib = static_library('engine_docker',
         'docker/docker_images.cc', 'docker/image_disk.cc', 'docker/image_pull.cc', 'docker/image_search.cc', 'docker/image_supply.cc',
         'docker/anonymous_volumes.cc', 'docker/docker_volumes.cc', 'docker/json_fields.cc', 'docker/volume_links.cc', 'docker/volume_remover.cc',
         'docker/early_check.cc', 'docker/path_pool.cc', 'docker/path_survey.cc', 'docker/storage_probe.cc'),
-  include_directories: inc, implicit_include_directories: false, override_options: small + unoptimized,
+  include_directories: inc, implicit_include_directories: false, override_options: light + unoptimized,
   dependencies: [base, io, state, plan, json])
 engine_docker = declare_dependency(link_with: engine_docker_lib, include_directories: inc,
   dependencies: [base, io, state, plan])

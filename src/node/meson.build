@@ -18,7 +18,7 @@ node_lib = static_library('node',
         'store/liveness.cc', 'store/replica.cc', 'store/storage_draft.cc', 'store/storage_needs.cc', 'store/storage_view.cc',
         'store/work.cc',
         'tasks/start_queue.cc', 'tasks/task_controller.cc'),
-  include_directories: inc, implicit_include_directories: false, override_options: small,
+  include_directories: inc, implicit_include_directories: false, override_options: light,
   dependencies: [base, gossip, lease, membership, state, placement, plan, overlay_plan, overlay_names])
 node = declare_dependency(link_with: node_lib, include_directories: inc,
   dependencies: [base, gossip, lease, membership, state, placement, plan, overlay_plan, overlay_names])

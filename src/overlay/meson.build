@@ -5,13 +5,13 @@ overlay_plan_lib = static_library('overlay_plan',
         'plan/isolation.cc', 'plan/occupied_ports.cc', 'plan/relay_ports.cc',
         'plan/lost_containers.cc', 'plan/floating.cc', 'plan/floating_claim.cc', 'plan/reserved_addresses.cc',
         'plan/small_subnet.cc', 'plan/mesh.cc', 'plan/mesh_paths.cc', 'plan/wireguard_peers.cc'),
-  include_directories: inc, implicit_include_directories: false, override_options: small,
+  include_directories: inc, implicit_include_directories: false, override_options: light,
   dependencies: [base])
 overlay_plan = declare_dependency(link_with: overlay_plan_lib, include_directories: inc,
   dependencies: [base, state])
 
 netlink_lib = static_library('netlink', files('netlink/netlink_bytes.cc', 'netlink/netlink_socket.cc'),
-  include_directories: inc, implicit_include_directories: false, override_options: small, dependencies: [base])
+  include_directories: inc, implicit_include_directories: false, override_options: light, dependencies: [base])
 netlink = declare_dependency(link_with: netlink_lib, include_directories: inc, dependencies: [base])
 
 # For the kernel's own machine, whatever the host's is; headers are the same on all.
@@ -32,7 +32,7 @@ overlay_nft_lib = static_library('overlay_nft',
         'netlink/host_listeners.cc', 'nat/nft_isolation.cc', 'nat/nft_relay.cc',
         'nat/nft_expressions.cc', 'nat/nft_frame.cc', 'nat/nft_ipv6_ports.cc', 'nat/nft_socket.cc', 'nat/nft_table.cc', 'bpf/shortcut.cc',
         'nat/traffic_driver.cc'), shortcut_programs,
-  include_directories: inc, implicit_include_directories: false, override_options: small + unoptimized,
+  include_directories: inc, implicit_include_directories: false, override_options: light + unoptimized,
   dependencies: [base, io])
 overlay_nft = declare_dependency(link_with: overlay_nft_lib, include_directories: inc,
   dependencies: [base, io, netlink, overlay_plan])
@@ -40,7 +40,7 @@ overlay_nft = declare_dependency(link_with: overlay_nft_lib, include_directories
 overlay_host_lib = static_library('overlay_host',
   files('vxlan/engine_networks.cc', 'vxlan/gratuitous_arp.cc', 'vxlan/kernel.cc', 'vxlan/kernel_entries.cc', 'vxlan/overlay_containers.cc',
         'vxlan/overlay_driver.cc', 'vxlan/path_driver.cc', 'vxlan/routing_tables.cc'),
-  include_directories: inc, implicit_include_directories: false, override_options: small + unoptimized,
+  include_directories: inc, implicit_include_directories: false, override_options: light + unoptimized,
   dependencies: [base, io, json])
 overlay_host = declare_dependency(link_with: overlay_host_lib, include_directories: inc,
   dependencies: [base, io, netlink, state, overlay_nft, overlay_plan])
@@ -48,14 +48,14 @@ overlay_host = declare_dependency(link_with: overlay_host_lib, include_directori
 # Likewise: who is called what is pure; answering is not.
 overlay_names_lib = static_library('overlay_names',
   files('dns/dns_explain.cc', 'dns/dns_feed.cc', 'dns/dns_message.cc', 'dns/dns_zone.cc'),
-  include_directories: inc, implicit_include_directories: false, override_options: small,
+  include_directories: inc, implicit_include_directories: false, override_options: light,
   dependencies: [base])
 overlay_names = declare_dependency(link_with: overlay_names_lib, include_directories: inc,
   dependencies: [base, state, overlay_plan])
 
 overlay_dns_lib = static_library('overlay_dns',
   files('dns/dns_cache.cc', 'dns/dns_forward.cc', 'dns/dns_responder.cc', 'dns/dns_server.cc'),
-  include_directories: inc, implicit_include_directories: false, override_options: small,
+  include_directories: inc, implicit_include_directories: false, override_options: light,
   dependencies: [base, io])
 overlay_dns = declare_dependency(link_with: overlay_dns_lib, include_directories: inc,
   dependencies: [overlay_names, base, io])
@@ -64,7 +64,7 @@ overlay_dns = declare_dependency(link_with: overlay_dns_lib, include_directories
 overlay_edge_lib = static_library('overlay_edge',
   files('dns/dns_relay.cc', 'lan/floating_driver.cc', 'lan/lan_links.cc', 'lan/lan_networks.cc', 'proxy/ipv6_proxy.cc',
         'reset/container_namespaces.cc', 'reset/reset_driver.cc', 'reset/tcp_resetter.cc', 'reset/tcp_sockets.cc'),
-  include_directories: inc, implicit_include_directories: false, override_options: small + unoptimized,
+  include_directories: inc, implicit_include_directories: false, override_options: light + unoptimized,
   dependencies: [base, io, json])
 overlay_edge = declare_dependency(link_with: overlay_edge_lib, include_directories: inc,
   dependencies: [overlay_dns, overlay_host, overlay_nft, threads])
@@ -72,7 +72,7 @@ overlay_edge = declare_dependency(link_with: overlay_edge_lib, include_directori
 overlay_wireguard_lib = static_library('overlay_wireguard',
   files('wireguard/mesh_device.cc', 'wireguard/mesh_driver.cc', 'wireguard/mesh_firewall.cc', 'wireguard/mesh_guard.cc',
         'wireguard/mesh_pinger.cc', 'wireguard/wireguard_kernel.cc', 'wireguard/wireguard_socket.cc'),
-  include_directories: inc, implicit_include_directories: false, override_options: small + unoptimized,
+  include_directories: inc, implicit_include_directories: false, override_options: light + unoptimized,
   dependencies: [base, io])
 overlay_wireguard = declare_dependency(link_with: overlay_wireguard_lib, include_directories: inc,
   dependencies: [overlay_host, overlay_nft, threads])

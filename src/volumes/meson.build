@@ -9,7 +9,7 @@ copier_lib = static_library('copier',
   files('archive.cc', 'copier/control.cc', 'copier/copier.cc', 'copier/copy_host.cc', 'copier/engine.cc', 'copier/jobs.cc', 'copier/ledger.cc',
         'copier/messages.cc', 'copier/places.cc', 'copier/receiver.cc', 'copier/sender.cc', 'copier/session.cc', 'copier/standby.cc',
         'copier/wire.cc'),
-  include_directories: inc, implicit_include_directories: false, override_options: small + unoptimized,
+  include_directories: inc, implicit_include_directories: false, override_options: light + unoptimized,
   dependencies: [base, io, json, sodium])
 volumes = declare_dependency(link_with: [copier_lib, tree_lib], include_directories: inc,
   dependencies: [base, io, gossip, state, sqlite, sodium, xxhash])

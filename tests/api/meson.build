@@ -1,4 +1,4 @@
-fake_cluster = static_library('fake_cluster', files('fake_cluster.cc'), dependencies: [api], override_options: unoptimized)
+fake_cluster = static_library('fake_cluster', files('fake_cluster.cc'), dependencies: [api], override_options: light + unoptimized)
 test('api', executable('test_api',
   files('docker_json_test.cc', 'filters_test.cc', 'log_merge_test.cc', 'log_test.cc', 'network_json_test.cc', 'network_options_test.cc', 'service_validate_test.cc',
         'backup_api_test.cc', 'container_names_test.cc', 'discovery_api_test.cc', 'engine_versions_test.cc', 'image_resolver_test.cc', 'routes_test.cc', 'server_test.cc', 'service_view_test.cc', 'text_test.cc'),

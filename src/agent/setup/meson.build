@@ -5,6 +5,6 @@ embedded_units = custom_target('embedded_units', input: unit_files, output: 'uni
 setup_lib = static_library('setup',
   files('docker_context.cc', 'file_changes.cc', 'install.cc', 'invitation.cc', 'layout.cc', 'membership.cc', 'preflight.cc', 'systemd.cc'),
   embedded_units,
-  include_directories: inc, implicit_include_directories: false, override_options: small + unoptimized,
+  include_directories: inc, implicit_include_directories: false, override_options: light + unoptimized,
   dependencies: [base, io, json])
 setup = declare_dependency(link_with: setup_lib, include_directories: inc, dependencies: [config, cli, gossip, volumes])
