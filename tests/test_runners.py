@@ -72,6 +72,27 @@ class Runners(unittest.TestCase):
             for other, names in (("b.cc", {"twice"}), ("c.cc", {"twice"}), ("d.cc", set())):
                 self.assertEqual({clash[0] for clash in unity_names.clashes([Path(folder, "a.cc"), Path(folder, other)])}, names)
 
+    def test_an_edited_file_is_compiled_apart_from_its_unit(self):
+        with tempfile.TemporaryDirectory() as name:
+            folder = Path(name)
+            (folder / "main.cc").write_text('#include "value.h"\nint part(); int main() { return kValue + part(); }')
+            (folder / "x-unity0.cpp").write_text(f"#include<{folder}/main.cc>\n#include<{folder}/part.cc>\n")
+            (folder / "build.ninja").write_text(
+                f"rule cxx\n command = '{lint.ROOT}/packaging/compile_unit.py' c++ -MD -MQ $out -MF $out.d -o $out -c $in\n"
+                " deps = gcc\n depfile = $out.d\nbuild x.o: cxx x-unity0.cpp\n")
+
+            def result_with(file, text):
+                (folder / file).write_text(text)
+                return subprocess.run("ninja && c++ x.o && ./a.out", shell=True, cwd=folder, capture_output=True).returncode
+
+            (folder / "value.h").write_text("const int kValue = 10;")
+            self.assertEqual(result_with("part.cc", "int part() { return __INCLUDE_LEVEL__; }"), 11)
+            self.assertEqual(result_with("part.cc", "int part() { return __INCLUDE_LEVEL__ + 5; }"), 15)
+            self.assertIn(b"no work", subprocess.check_output("ninja", cwd=folder))
+            self.assertEqual(result_with("value.h", "const int kValue = 20;"), 25)
+            self.assertEqual(result_with("part.cc", "broken"), 1)
+            self.assertEqual(result_with("part.cc", "int part() { return 7; }"), 27)
+
 
 if __name__ == "__main__":
     result = unittest.main(exit=False).result
