@@ -1,8 +1,12 @@
 """Real applications as services: nginx, PostgreSQL, a web app, Redis and dnsmasq."""
 
+import time
+
 import shop_stack as shop
 from cases import case, containers, wait_networks
+from copies import metric, wait_standby
 from lab import wait_for
+from lan import deploy, on
 
 
 def assert_no_failure(clients):
@@ -51,6 +55,48 @@ def a_web_stack_serves_through_a_rolling_update_and_a_power_failure(lab):
     visits = [answer["visit"] for answer in shop.answers(updating + failing_over) + afterwards]
     assert len(visits) == len(set(visits)) and set(visits) <= shop.stored_visits(database), "every answered request has its own row"
     assert containers(lab, "shop_db", survivors) == postgres, "the database never restarted"
+
+
+@case(hosts=3, images=(*shop.IMAGES, "postgres"), br_netfilter=True, disk_mb=1500, seconds=400)
+def pooled_connections_recover_after_a_power_cut_of_the_database_host(lab):
+    """nginx resolves the app once. Each app holds one connection without a timeout; one is in a query at the cut, and one is idle."""
+    front = lab["h1"]
+    app = {"image": "lab/webapp:1", "environment": {"PGHOST": "db", "PGUSER": "postgres", "PGPASSWORD": "lab"}, "deploy": on(front),
+           "depends_on": {"db": {"condition": "service_healthy"}}}
+    site = "server { listen 80; location / { proxy_pass http://busy:8000; } location /idle { proxy_pass http://idle:8000; } }"
+    deploy(front, "shop", {
+        "db": {"image": "lab/postgres:1", "environment": {"POSTGRES_PASSWORD": "lab"}, "volumes": ["data:/var/lib/postgresql/data"],
+               "healthcheck": {"test": "pg_isready -h 127.0.0.1"},
+               "deploy": {"placement": {"constraints": ["node.hostname!=h1"]},
+                          "labels": {"io.kith.volume-copies": "2", "io.kith.volume-interval": "1s", "io.kith.failover": "majority"}}},
+        "busy": app, "idle": app,
+        "proxy": {"image": "lab/nginx:1", "ports": [f"{shop.PORT}:80"], "depends_on": ["busy", "idle"], "deploy": on(front),
+                  "configs": [{"source": "site", "target": "/etc/nginx/conf.d/default.conf"}]},
+    }, volumes={"data": {}}, configs={"site": {"content": site}})
+    standby = wait_standby(front, "shop_data")
+    primary, = lab.others(front.name, standby.name)
+
+    def visit(path):
+        return shop.fields(standby.run("busybox", "wget", "-qO-", f"http://{front.address}:{shop.PORT}/{path}", timeout=5))["visit"]
+
+    visits = [wait_for(lambda: visit(path), 30, f"the {path} app answers", every=0.3) for path in ("busy", "idle")]
+    written = time.monotonic()
+    wait_for(lambda: time.monotonic() - written > metric(standby, "kith_volume_copy_lag_seconds"), 60, "the standby has them", every=0.3)
+    running = containers(lab, None, [front])
+
+    # The lock holds a query whose bytes are acknowledged, so the app has nothing to retransmit and only a reset can wake it.
+    psql = (*containers(lab, "shop_db"), "psql", "-U", "postgres", "-Atc")
+    locks = "SELECT granted FROM pg_locks WHERE relation = 'visits'::regclass"
+    primary.docker("exec", "-d", *psql, "BEGIN; LOCK visits; SELECT pg_sleep(600)")
+    wait_for(lambda: "t" in primary.docker("exec", *psql, locks), 30, "the table is locked", every=0.3)
+    standby.spawn("busybox", "wget", "-qO/dev/null", "-o/dev/null", f"http://{front.address}:{shop.PORT}/busy")
+    wait_for(lambda: "f" in primary.docker("exec", *psql, locks), 30, "a query waits", every=0.3)
+    primary.power_off()
+
+    wait_for(lambda: shop.stored_visits(standby), 120, "PostgreSQL has recovered on the standby", every=1)
+    visits += [wait_for(lambda: visit(path), 30, f"the {path} app answers again", every=0.3) for path in ("busy", "idle")]
+    assert len(set(visits)) == 4 and set(visits) <= shop.stored_visits(standby)
+    assert containers(lab, None, [front]) == running, "nginx and the apps never restarted"
 
 
 @case(hosts=2, images=("redis",))
