@@ -178,23 +178,53 @@ class Planner {
       if (!to.none() && to != view_.self && has_turn()) return stop(*mine_, 4);
     }
     if (mine.moving && peers_.empty()) add(ActionKind::kSettle, 4, mine.id);
-    if (returns_to_its_data(mine)) return add(ActionKind::kReturn, 10, mine.id);
+    if (should_return(mine)) {
+      if (view_.facts.target.none()) return;  // just adopted: placement has yet to see my task
+      if (view_.facts.contested && !view_.facts.unstartable)
+        return add(ActionKind::kReturn, 10, mine.id);
+    }
     if (!healthy(mine)) return tend_unhealthy(mine);
     if (claim(mine) || ask_and_yield(mine)) return;
     if (update(mine)) return;
     confirm(mine);
   }
 
-  // Row 10. After a power cut of all hosts, the first one to boot starts the slot on an empty
-  // volume. Its term shows that it knew nothing of my task, as it would have in a failover.
-  bool returns_to_its_data(const TaskRecord& mine) const {
-    if (!mine.exclusive_volumes || mine.moving || !view_.facts.contested || view_.facts.unstartable)
-      return false;
-    return !peers_.empty() && std::ranges::all_of(peers_, [&](const PeerCopy& peer) {
-      const TaskRecord& other = *peer.record;
-      return other.term <= mine_->term_before_boot && other.generation == mine.generation &&
-             other.held_since.ms > mine.created.ms - kBootSpread.count();
-    });
+  // The term with which the task's host took the slot. Each restart there has added one.
+  Term first_term(const TaskRecord& task) const {
+    Term first = task.term - std::min<Term>(task.term, task.failures);
+    for (const PeerCopy& peer : view_.peers)
+      if (peer.record->node == task.node && peer.record->held_since == task.held_since)
+        first = std::min(first, peer.record->term);
+    return first;
+  }
+
+  // After a power cut of all hosts, the first one to boot starts the slot on an empty volume. Its
+  // term shows that it knew nothing of the original, as it would have in a failover.
+  bool started_unaware(const TaskRecord& task, const TaskRecord& original, Term before_boot) const {
+    return original.exclusive_volumes && before_boot != 0 && first_term(task) <= before_boot &&
+           task.generation == original.generation && task.held_since.ms >= 0 &&
+           std::max<int64_t>(original.created.ms, 0) - task.held_since.ms < kBootSpread.count();
+  }
+
+  // OwnCopy::term_before_boot of a peer. A container that was found stopped has no `held_since`.
+  Term term_before_boot(const TaskRecord& task) const {
+    for (const PeerCopy& peer : view_.peers) {
+      const TaskRecord& found = *peer.record;
+      if (found.node == task.node && found.held_since == WallTime{} && found.since == task.created)
+        return found.term;
+    }
+    return 0;
+  }
+
+  // Row 10.
+  bool should_return(const TaskRecord& mine) const {
+    if (service_->spec.failover != Failover::kEager || mine_->claims >= kMaxClaims) return false;
+    bool threatened = false;
+    for (const PeerCopy& peer : peers_) {
+      if (!started_unaware(*peer.record, mine, mine_->term_before_boot)) return false;
+      threatened = threatened || !mine.moving || outranks(*peer.record, mine);
+    }
+    return threatened;
   }
 
   // Row 3, and its like between two that back off: only the higher one goes on trying.
@@ -245,6 +275,7 @@ class Planner {
     for (const PeerCopy& peer : peers_) {
       const TaskRecord& other = *peer.record;
       if (peer.suspect || !healthy(other) || other.moving || !stays_over(other, mine)) continue;
+      if (started_unaware(mine, other, term_before_boot(other))) return false;
       side = winning_side(mine, peer);
       if (!side || other.generation != mine.generation) return false;
     }

@@ -405,8 +405,12 @@ void Reconciler::apply(const Action& action, const SlotView& view, LocalSlot& lo
       task.record.side = action.side;
       return say(task.record, "claim", "stays after a partition, and its duplicate stops", out);
     case ActionKind::kReturn:
+      ++task.claims;
+      task.record.term = next_term(view, {});
+      task.record.moving = true;
+      return say(task.record, "claim", "returns to its anonymous volume after a boot", out);
     case ActionKind::kSettle:
-      task.record.moving = action.kind == ActionKind::kReturn;
+      task.record.moving = false;
       return;
     case ActionKind::kStart:
     case ActionKind::kLease:

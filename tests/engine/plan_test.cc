@@ -534,4 +534,18 @@ TEST_CASE("row 9: the larger side claims the slot, and on a tie the task that ra
   }
 }
 
+TEST_CASE("row 10: a larger side that booted first does not claim the slot from its data") {
+  Scene scene;
+  scene.view.facts.contested = true;
+  scene.view.roster_size = scene.view.alive = 3;
+  scene.copy(5, 1).held_since = {10};
+  TaskRecord& other = scene.copy(6, 2);
+  other.created = other.held_since = {20};
+  other.exclusive_volumes = true;
+  scene.view.peers[0].separation = {2, false};
+  CHECK(scene.only(ActionKind::kClaim, 9));
+  scene.copy(6, 1, TaskState::kFailed).since = other.created;  // found stopped at its boot
+  CHECK(scene.only(ActionKind::kAsk, 5));
+}
+
 }  // namespace plan_test
