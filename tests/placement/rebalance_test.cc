@@ -499,3 +499,18 @@ TEST_CASE("rebalance: five nodes and twenty small services end near the mean") {
   CHECK(after / kCases <= 1.25);
   CHECK(worst <= 1.25);
 }
+
+TEST_CASE("rebalance: a task with an anonymous volume is never moved") {
+  Rng rng(7);
+  size_t spared = 0;
+  for (int round = 0; round < 30; ++round) {
+    PlacementView view = scattered(rng, false);
+    const std::vector<Move> moves = rebalance(view, assign(view));
+    if (moves.empty()) continue;
+    ++spared;
+    for (Seat& task : view.seats) task.exclusive_volumes = task.slot == moves[0].slot;
+    for (const Move& move : rebalance(view, assign(view), {100, 100, true}))
+      CHECK(move.slot.text() != moves[0].slot.text());
+  }
+  CHECK(spared > 0);
+}
