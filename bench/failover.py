@@ -1,8 +1,10 @@
 """A host's link is cut: seconds until all 10 replicas run on the others, Swarm and kith on the same five hosts.
 
-    ./run bench failover [swarm] [kith] [--cuts N] [--image-mb N]
+    ./run bench failover [swarm] [kith] [--cuts N] [--image-mb N] [--health]
 
 `--image-mb` adds a second measurement, in which one of the replicas has an image of that size that only the lost host pulled to run it.
+`--health` adds one in which a single replica loses its host's link: seconds until its published port answers again, in turn without a
+health check and with one at Docker's default interval. The program needs half a second to listen, so a check at its start fails.
 """
 
 import contextlib
@@ -11,11 +13,12 @@ import statistics
 import sys
 import time
 
-from sides import Lab, balance, create, number, ratio, sides, summary, wait_for
+from sides import Lab, balance, create, number, ratio, remove, sides, summary, wait_for
 from test_pull import AT, Registry, big_image
 
 REPLICAS = 10
 LARGE = f"{AT}/large"
+HEALTH_CHECKS = {"without a health check": (), "with a default health check": ("--health-cmd", "wget -qO- http://127.0.0.1/")}
 QUIET_S = 60  # the longest wait between a deploy and the cut
 
 
@@ -84,16 +87,44 @@ def measure_large(side, cuts, megabytes):
     return times
 
 
+def measure_health(side, cuts):
+    lab, times = side.lab, {kind: [] for kind in HEALTH_CHECKS}
+    client = lab[0]
+    remove(side, "web")
+
+    def answers():
+        return client.run("curl", "--noproxy", "*", "-s", "-m", "0.1", f"http://{client.address}:8080/", check=False)
+
+    for round_, (kind, check) in enumerate(list(HEALTH_CHECKS.items()) * cuts):
+        name = f"single{round_}"
+        create(side, name, 1, "sh", "-c", "sleep 0.5; exec /lab/web",
+               options=("-p", "8080:80", f"--constraint=node.hostname!={client.name}", *check))
+        wait_for(lambda: "Running" in side.client("service", "ps", "--format", "{{.CurrentState}}", name) and answers() and side.at_rest(),
+                 90, f"{name} is healthy", every=0.3)
+        victim, = (host.name for host in lab if host.engine.running(name))
+        begun = time.monotonic()
+        lab.cut(victim)
+        wait_for(answers, 120, f"{name} answers without {victim}", every=0.02)
+        times[kind].append(time.monotonic() - begun)
+        print(f"  {side.name}: cut {victim}, {kind}: {times[kind][-1]:.2f} s", flush=True)
+        lab.heal(victim)
+        wait_for(side.whole, 60, "all hosts back")
+        remove(side, name)
+    return times
+
+
 def main(argv):
     cuts = number(argv, "cuts", 5)
     megabytes = number(argv, "image-mb", 0)
-    results, large = {}, {}
+    results, large, health = {}, {}, {}
     for kind in sides(argv):
         with Lab(5) as lab:
             side = kind(lab)
             results[kind.name] = measure(side, cuts)
             if megabytes:
                 large[kind.name] = measure_large(side, cuts, megabytes)
+            if "--health" in argv:
+                health[kind.name] = measure_health(side, cuts)
     print(f"failover: link of one of 5 hosts cut -> {REPLICAS} replicas running on the others")
     for name, times in results.items():
         print(f"  {name:6} {summary(times)}")
@@ -101,6 +132,11 @@ def main(argv):
     for name, times in large.items():
         factor = statistics.median(times) / statistics.median(results[name])
         print(f"  {name:6} with a {megabytes} MB image: {summary(times)}; {factor:.2f} times the small image's median")
+    for name, kinds in health.items():
+        for kind, times in kinds.items():
+            print(f"  {name:6} one replica's port answers again, {kind}: {summary(times)}")
+        plain, checked = map(statistics.median, kinds.values())
+        print(f"  {name:6} the health check changes the median by {checked - plain:+.2f} s")
 
 
 if __name__ == "__main__":
