@@ -214,7 +214,10 @@ Status stage(const Site& site, const Freezer& freezer, const std::string& path,
     return taken;
   if (Status sent = manifest.send_pending(applier); !sent) return sent;
   if (standby && manifest.digest(0) != image->digest)
-    return fail("this host's copy is between two images. Try again, or export it on its primary");
+    return fail(
+        "this host's copy is between two rounds, or damaged. Try again, or export it on its "
+        "primary. `kith volume export " +
+        path + "` exports its files unchecked");
   return applier.sync();
 }
 
