@@ -6,7 +6,7 @@ using namespace kith;
 
 namespace {
 
-struct Peer {
+struct Caller {
   SecureChannel channel;
   Bytes last;  ///< of its handshake, held back
 };
@@ -43,11 +43,11 @@ TEST_CASE("links: the eldest of a peer's streams goes, even if it is the one tha
   Handler handler;
   Links links(self, keys, 1, handler);
   handler.links = &links;
-  std::vector<Peer> peers;
+  std::vector<Caller> peers;
   for (uint64_t i = 0; i <= Links::kMaxAcceptedAPeer; ++i) {
     std::vector<StreamCommand> out;
     std::vector<Bytes> frames;
-    Peer peer{SecureChannel::client(other, keys, 1), {}};
+    Caller peer{SecureChannel::client(other, keys, 1), {}};
     links.accepted(2 * i, {}, out);
     links.data(2 * i, peer.channel.start(), {}, out);
     REQUIRE(peer.channel.receive(written_to(2 * i, out), frames, peer.last));
