@@ -138,6 +138,10 @@ class StoragePlanner {
     return hosts_.where([&](uint32_t host) {
       const auto there = [&](uint32_t slot, const NodeId& home) {
         const auto at = hosts_.find(home);
+        // Restored replicas that shared a host share its data again.
+        const ServiceDoc& doc = unit.doc();
+        if (doc.storage.had_data && value_at(doc.homes, slot) == value_at(doc.homes, unit.slot))
+          return false;
         return slot != unit.slot && at && (*at == host || hosts_.successor(*at) == host);
       };
       return std::ranges::any_of(

@@ -400,6 +400,19 @@ void StorageRules::follow_own_copy(const Set& claimed, Location& out) const {
            need.item.text() + " is there"};
     return;
   }
+  // A restored replica must not settle on the data that was brought for another.
+  for (const StorageNeed& need : unit.service->needs->items) {
+    if (!need.data || need.slot != 0 || !hosts_.awaited(unit.doc(), need.item) ||
+        hosts_.shared(*unit.service, need.item))
+      continue;
+    out.waits = wait_for(
+        need.item,
+        "it is not part of the restored backup. Bring the data of " + unit.text() +
+            " to a host that no other replica uses, for example with `kith volume import " +
+            need.item.name + "`. " + move_command(unit, "HOST") +
+            " starts it on what that host has, or empty");
+    return;
+  }
 }
 
 void StorageRules::keep_startable(Location& out) const {

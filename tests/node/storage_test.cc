@@ -44,6 +44,25 @@ TEST_CASE("storage plan: each replica follows its own volume") {
   CHECK(site.plan().groups.empty());
 }
 
+TEST_CASE("storage plan: restored replicas share data only if they did before") {
+  for (const uint32_t first_home : {1U, 50U}) {  // hosts of this cluster, or unknown ones
+    CAPTURE(first_home);
+    Site site;
+    ServiceDoc& doc =
+        site.add(mounting("db", volume("rows"), R"(,"Mode":{"Replicated":{"Replicas":3}})"));
+    doc.homes = {{1, node_id(first_home)}, {2, node_id(first_home + 1)}, {3, node_id(first_home)}};
+    doc.storage.tentative = doc.homes;
+    doc.storage.had_data.emplace()["rows"].hosts = 2;
+    site.has(1, Kind::kVolume, "rows");
+    CHECK(site.where("db", 1) == "n1");
+    CHECK(site.where("db", 3) == "n1");
+    CHECK(site.where("db", 2).starts_with("waits for volume rows: it is not part of the restored"));
+    CHECK(site.plan().services.at("db").slots.at(2).choices.empty());
+    site.has(3, Kind::kVolume, "rows");
+    CHECK(site.where("db", 2) == "n3");
+  }
+}
+
 TEST_CASE("storage plan: a global service runs wherever its sources exist or can be created") {
   Site site;
   const std::string global = R"(,"Mode":{"Global":{}})";
