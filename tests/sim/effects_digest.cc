@@ -36,7 +36,7 @@ void EffectsDigest::mix(const char* kind, uint64_t hash, Instant now) {
 void EffectsDigest::add(const NodeEffects& effects, Instant now) {
   // A new kind of effect fails to compile here.
   const auto& [datagrams, streams, persists, tunnels, commands, images, copier, overlay, names,
-               traffic, paths, floating, lans, mesh, edits, attached, events, stop] = effects;
+               traffic, paths, lost, floating, lans, mesh, edits, attached, events, stop] = effects;
   for (const auto& one : datagrams) mix("datagram", hash_all(one.to, one.bytes.size()), now);
   for (const auto& one : streams) mix("stream", hash_stream(one), now);
   for (const auto& one : persists) mix("disk write", hash_persist(one), now);
@@ -51,6 +51,7 @@ void EffectsDigest::add(const NodeEffects& effects, Instant now) {
   if (mesh) mix("tunnels", hash_of(mesh), now);
   if (traffic) mix("traffic rules", hash_of(traffic), now);
   if (paths) mix("path tests", hash_of(paths), now);
+  if (!lost.empty()) mix("lost addresses", hash_of(lost), now);
   for (const auto& [id, outcome] : edits) mix("edit result", hash_all(id, outcome), now);
   for (const auto& [id, outcome] : attached) mix("attachment", hash_all(id, outcome), now);
   for (const auto& one : events) mix("event", hash_of(one), now);

@@ -41,7 +41,7 @@ constexpr size_t field_count() {
 template <class T>
 uint64_t hash_aggregate([[maybe_unused]] const T& value) {
   constexpr size_t kCount = field_count<T>();
-  static_assert(kCount <= 16, "add a line below");
+  static_assert(kCount <= 24, "add a line below");
 #define KITH_FIELDS(count, ...)        \
   if constexpr (kCount == (count)) {   \
     const auto& [__VA_ARGS__] = value; \
@@ -63,6 +63,14 @@ uint64_t hash_aggregate([[maybe_unused]] const T& value) {
   KITH_FIELDS(14, a, b, c, d, e, f, g, h, i, j, k, l, m, n)
   KITH_FIELDS(15, a, b, c, d, e, f, g, h, i, j, k, l, m, n, o)
   KITH_FIELDS(16, a, b, c, d, e, f, g, h, i, j, k, l, m, n, o, p)
+  KITH_FIELDS(17, a, b, c, d, e, f, g, h, i, j, k, l, m, n, o, p, q)
+  KITH_FIELDS(18, a, b, c, d, e, f, g, h, i, j, k, l, m, n, o, p, q, r)
+  KITH_FIELDS(19, a, b, c, d, e, f, g, h, i, j, k, l, m, n, o, p, q, r, s)
+  KITH_FIELDS(20, a, b, c, d, e, f, g, h, i, j, k, l, m, n, o, p, q, r, s, t)
+  KITH_FIELDS(21, a, b, c, d, e, f, g, h, i, j, k, l, m, n, o, p, q, r, s, t, u)
+  KITH_FIELDS(22, a, b, c, d, e, f, g, h, i, j, k, l, m, n, o, p, q, r, s, t, u, v)
+  KITH_FIELDS(23, a, b, c, d, e, f, g, h, i, j, k, l, m, n, o, p, q, r, s, t, u, v, w)
+  KITH_FIELDS(24, a, b, c, d, e, f, g, h, i, j, k, l, m, n, o, p, q, r, s, t, u, v, w, x)
 #undef KITH_FIELDS
   return 0;
 }

@@ -118,9 +118,9 @@ Outcome run(const RunShape& shape, bool stop_at_violation, const std::string& hi
   World world(shape.seed, shape.hosts);
   const History* follows = nullptr;
   if (!history.empty()) {
-    auto made = std::make_unique<History>(history);
-    follows = made.get();
-    world.watch(std::move(made));
+    auto watcher = std::make_unique<History>(history);
+    follows = watcher.get();
+    world.watch(std::move(watcher));
   }
   outcome.chaos_at = play(world, shape, stop_at_violation);
   outcome.violations = world.violations();
