@@ -234,8 +234,10 @@ class Planner {
       const TaskRecord& other = *peer.record;
       const bool better = healthy(other) && (other.generation == mine.generation ||
                                              other.generation == service_->generation);
-      if ((better && !mine.moving) || (mine.backing_off && outranks(other, mine)))
-        return add(ActionKind::kDrop, 3, mine.id);
+      if ((better && !mine.moving) || (mine.backing_off && outranks(other, mine))) {
+        if (!claim_for_volume(mine, peer)) add(ActionKind::kDrop, 3, mine.id);
+        return;
+      }
     }
     if (mine.ask != 0) add(ActionKind::kUnask, 5, mine.id);
     if (!mine.confirmations.empty()) add(ActionKind::kConfirm, 6, mine.id);
@@ -269,8 +271,7 @@ class Planner {
 
   // Row 9. It changes only the rank, so agents without this row follow by rows 5 and 6.
   bool claim(const TaskRecord& mine) {
-    if (!view_.facts.contested || view_.facts.unstartable || mine_->claims >= kMaxClaims)
-      return false;
+    if (!may_claim()) return false;
     std::optional<uint32_t> side;
     for (const PeerCopy& peer : peers_) {
       const TaskRecord& other = *peer.record;
@@ -282,6 +283,26 @@ class Planner {
     if (side)
       actions_.push_back({.kind = ActionKind::kClaim, .row = 9, .task_id = mine.id, .side = *side});
     return side.has_value();
+  }
+
+  // Row 9 for a task that is down, perhaps because the partition cut it off from its database. It
+  // may try again while the separation is remembered, since the duplicate lacks its volume.
+  bool claim_for_volume(const TaskRecord& mine, const PeerCopy& peer) {
+    if (!mine.exclusive_volumes || !peer.separation.witnessed || !may_claim() ||
+        peer.record->moving || peer.record->generation != mine.generation)
+      return false;
+    const std::optional<uint32_t> side = winning_side(mine, peer);
+    if (side)
+      actions_.push_back({.kind = ActionKind::kClaim,
+                          .row = 9,
+                          .task_id = mine.id,
+                          .moving = true,
+                          .side = *side});
+    return side.has_value();
+  }
+
+  bool may_claim() const {
+    return view_.facts.contested && !view_.facts.unstartable && mine_->claims < kMaxClaims;
   }
 
   // Row 5: true while somebody higher may stay in my stead.

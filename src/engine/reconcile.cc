@@ -403,6 +403,7 @@ void Reconciler::apply(const Action& action, const SlotView& view, LocalSlot& lo
       ++task.claims;
       task.record.term = next_term(view, {});
       task.record.side = action.side;
+      task.record.moving |= action.moving;
       return say(task.record, "claim", "stays after a partition, and its duplicate stops", out);
     case ActionKind::kReturn:
       ++task.claims;

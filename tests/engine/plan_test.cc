@@ -494,6 +494,24 @@ TEST_CASE("restarts: the policy's condition and its last attempt") {
   CHECK(waiting_words(std::chrono::milliseconds(7500), 4) == "restarting in 8 s (failure 4)");
 }
 
+TEST_CASE("row 9: a task that is down at the heal tries again on its anonymous volume") {
+  Scene scene;
+  scene.view.facts.contested = true;
+  TaskRecord& mine = scene.copy(5, 1, TaskState::kReady);
+  mine.backing_off = true;
+  scene.copy(6, 2).side = 1;
+  scene.view.peers[0].separation = {2, true};
+  CHECK(scene.only(ActionKind::kDrop, 3));
+  mine.exclusive_volumes = true;
+  REQUIRE(scene.only(ActionKind::kClaim, 9));
+  mine.moving = scene.actions()[0].moving;
+  mine.term = 3;
+  scene.view.peers[0].separation = {};
+  CHECK(scene.nothing());
+  mine.moving = false;  // it has failed again, long after the partition
+  CHECK(scene.only(ActionKind::kDrop, 3));
+}
+
 TEST_CASE("row 9: the larger side claims the slot, and on a tie the task that ran before") {
   struct Row {
     const char* what;
