@@ -97,7 +97,7 @@ struct Action {
   bool moving = false;       ///< kStart by row 4
   std::vector<std::string> asked = {};
   std::vector<Confirmation> confirmations = {};
-  uint32_t side = 0;  ///< kClaim: the size of my side
+  uint32_t side = 0;  ///< kClaim: the size of my side; 0: lower my term instead
 };
 
 constexpr Duration kTakeoverStep = std::chrono::seconds(3);  ///< row 2: times my place

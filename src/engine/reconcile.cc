@@ -401,6 +401,10 @@ void Reconciler::apply(const Action& action, const SlotView& view, LocalSlot& lo
       return;
     case ActionKind::kClaim:
       ++task.claims;
+      if (action.side == 0) {
+        task.record.term = 0;
+        return;
+      }
       task.record.term = next_term(view, {});
       task.record.side = action.side;
       task.record.moving |= action.moving;

@@ -103,25 +103,34 @@ def each_host_alone_and_then_together(lab):
     wait_settled(lab, "web", 3, 30)
 
 
-@case(hosts=2, agents=False, engine="26", client="26", needs=(release.binary,), seconds=180)
-def an_idle_host_of_any_version_returns_and_replaces_no_task(lab):
-    home, idle = lab
-    idle.binary = release.binary()
-    lab.start_agents()
+def idle_host_returns(lab, home, idle):
     home.kith_docker("node", "update", "--availability", "pause", idle.name)
     create(home, "redis", 1)
     wait_each_once(lab, "redis", 1, 20, [home])
     home.kith_docker("node", "update", "--availability", "active", idle.name)
     original = home.engine.containers("redis")[0]["Id"]
-    for upgraded in (False, True):
-        if upgraded:
-            idle.stop_agent()
-            idle.binary = None
-            idle.start_agent()
-        wait_for(lambda: views_agree(list(lab)), 30, "one view of everything")
-        lab.cut(idle.name)
-        wait_for(lambda: down(home, idle.name) and any(task["Status"]["State"] == "running" for task in idle.tasks("redis"))
-                 and idle.engine.running("redis"), 40, "each side runs it")
-        lab.heal_all()
-        wait_each_once(lab, "redis", 1, 40)
-        assert [one["Id"] for one in home.engine.containers("redis")] == [original]
+    wait_for(lambda: views_agree(list(lab)), 30, "one view of everything")
+    lab.cut(idle.name)
+    wait_for(lambda: down(home, idle.name) and idle.engine.running("redis"), 40, "each side runs it")
+    duplicate = idle.engine.containers("redis")[0]["Id"]
+    wait_for(lambda: any(task["Status"]["State"] == "running" and task["Status"]["ContainerStatus"]["ContainerID"] == duplicate
+                         for task in idle.tasks("redis")), 20, "the duplicate counts as running")
+    lab.heal_all()
+    wait_each_once(lab, "redis", 1, 40)
+    assert [one["Id"] for one in home.engine.containers("redis")] == [original]
+    home.kith_docker("service", "rm", "redis")
+    wait_for(lambda: views_agree(list(lab)) and not lab.running("redis"), 30, "it is removed")
+
+
+@case(hosts=2)
+def an_idle_host_returns_and_replaces_no_task(lab):
+    idle_host_returns(lab, *lab)
+
+
+@case(hosts=2, agents=False, needs=(release.last_binary,), seconds=180)
+def old_and_new_agents_agree_on_the_task_that_stays(lab):
+    new, old = lab
+    old.binary = release.last_binary()
+    lab.start_agents()
+    idle_host_returns(lab, new, old)
+    idle_host_returns(lab, old, new)
