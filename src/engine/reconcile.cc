@@ -244,6 +244,11 @@ void Reconciler::look(const SlotKey& slot, Now now, ReconcileEffects& out) {
         std::erase_if(actions, [](const Action& a) { return a.kind == ActionKind::kLease; }) > 0;
     fetches =
         std::erase_if(actions, [](const Action& a) { return a.kind == ActionKind::kFetch; }) > 0;
+    // A task keeps serving while its replacement could not start.
+    std::erase_if(actions, [&](const Action& a) {
+      return a.kind == ActionKind::kReplace && healthy(find(a.task_id).task->record) &&
+             await_dependencies(slot, local, now.mono);
+    });
     if (actions.empty()) break;
     for (const Action& action : actions) apply(action, view, local, now, out);
   }

@@ -83,6 +83,17 @@ TEST_CASE("reconciler: a task waits for its dependency, for a bounded time") {
     CHECK(waits());
     db_is(TaskState::kComplete, Health::kNone);
   }
+  SUBCASE("an update stops nothing meanwhile") {
+    db_is(TaskState::kRunning, Health::kHealthy);
+    const std::string id = bench.sent<StartTask>().at(0).task_id;
+    bench.running(id);
+    db_is(TaskState::kRunning, Health::kStarting);
+    bench.roll(2);
+    CHECK(healthy(bench.reconciler.tasks().at(0)));
+    db_is(TaskState::kRunning, Health::kHealthy);
+    CHECK_FALSE(healthy(bench.reconciler.tasks().at(0)));
+    bench.tell(TaskGone{id, 0});
+  }
   SUBCASE("scaled to zero") {
     db.spec.replicas = 0;
     bench.update();
