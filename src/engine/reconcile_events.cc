@@ -296,6 +296,7 @@ void Reconciler::replace_unhealthy(const SlotKey& slot, LocalSlot& local, Now no
         service != nullptr && service->spec.labels.contains("com.docker.stack.namespace")) {
       task.record.health = Health::kStarting;
       task.record.failing_check = task.dirty = true;
+      task.record.error = "its health check fails; it has until its progress deadline to pass";
       task.ready_since = std::min(task.ready_since, now.mono);
     }
     if (task.phase == TaskPhase::kRunning && task.record.desired == TaskState::kRunning &&

@@ -130,9 +130,12 @@ class ReplicaJudge {
       return say(ServiceProblem::kNone, task, "has succeeded, and waits for its next run");
     }
     if (task.failures >= kCrashLoopFailures && !periodic()) return crashes(task);
-    if (!task.error.empty()) return restarts(task);
     if (task.health == Health::kUnhealthy || task.failing_check)
       return say(ServiceProblem::kFailed, task, "fails its health check" + on(task));
+    if (task.state == TaskState::kAssigned && task.message.starts_with("waiting"))
+      return say(task.error.empty() ? ServiceProblem::kNone : ServiceProblem::kWaiting, task,
+                 "is " + task.message);
+    if (!task.error.empty()) return restarts(task);
     if (const TaskRecord* last = failed_before(task)) return restarts(*last);
     if (unscheduled) return say(ServiceProblem::kNone, task, "is being scheduled");
     const std::string step =
