@@ -354,9 +354,8 @@ class Planner {
       add(ActionKind::kStart, 0);
       return true;
     }
-    const bool replaces = view_.has_image || mine.state != TaskState::kRunning;
-    add(replaces ? ActionKind::kReplace : ActionKind::kFetch, 0, mine.id);
-    return replaces;
+    add(view_.has_image ? ActionKind::kReplace : ActionKind::kFetch, 0, mine.id);
+    return view_.has_image;
   }
 
   // Row 6. Confirmations that nobody asks for any more are taken back.

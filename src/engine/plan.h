@@ -67,7 +67,7 @@ struct SlotView {
   bool leaving = false;   ///< this node stops all it runs
   Duration absent_for{};  ///< how long no copy has been present
   bool leased = true;     ///< this node has the slot's lease, if its service needs one
-  bool has_image = true;  ///< that of the service's generation is on this host
+  bool has_image = true;  ///< false: an update has to fetch its image first
   uint32_t roster_size = 1;
   uint32_t alive = 1;  ///< nodes, this one included
 };

@@ -85,6 +85,10 @@ Task& Reconciler::create(const SlotKey& slot, LocalSlot& local, const TaskRecord
     task.again = again;
     record.service_id = service->id;
     record.generation = again ? service->generation : wanted_of(*service, slot, local, now.mono);
+    // The old version restarts for as long as the update's image is known to be missing.
+    if (before != nullptr && before->generation == settled_generation(*service) && local.image &&
+        !has_image(local, service))
+      record.generation = before->generation;
     record.image = image_of(*service, record.generation);
     task.grace = service->spec.stop_grace;
     task.monitor = rollout_config(*service).monitor;

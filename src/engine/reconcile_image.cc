@@ -1,5 +1,6 @@
 // A stop-first update gets its image before it stops the running task.
 
+#include <algorithm>
 #include <utility>
 
 #include "engine/reconcile.h"
@@ -13,8 +14,10 @@ constexpr Duration kImageRetry = std::chrono::seconds(30);
 }  // namespace
 
 bool Reconciler::has_image(const LocalSlot& local, const ServiceDoc* service) {
-  return service != nullptr && local.image && local.image->is_for(*service) &&
-         local.image->state == UpdateImage::State::kPresent;
+  if (service != nullptr && local.image && local.image->is_for(*service))
+    return local.image->state == UpdateImage::State::kPresent;
+  // If nothing runs, the new task may as well fetch it.
+  return std::ranges::count(local.tasks, TaskPhase::kRunning, &Task::phase) == 0;
 }
 
 void Reconciler::tend_image(const SlotKey& slot, LocalSlot& local, bool wanted, Now now,

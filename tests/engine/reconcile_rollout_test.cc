@@ -82,6 +82,15 @@ TEST_CASE("reconciler: a stop-first update keeps the old task while the image do
     bench.tell(progress(fetch, TaskState::kReady));
     CHECK_FALSE(healthy(bench.reconciler.tasks().at(0)));
   }
+  SUBCASE("the old task crashes meanwhile, and restarts") {
+    bench.tell(exits(old));
+    CHECK(bench.sent<StopTask>().empty());
+    const StartTask restart = bench.sent<StartTask>().at(0);
+    CHECK(restart.generation == 1);
+    bench.running(restart.task_id);
+    bench.tell(progress(fetch, TaskState::kReady));
+    CHECK(bench.reconciler.tasks().back().generation == 2);
+  }
   SUBCASE("a rollback cancels it") {
     bench.roll(1, true);
     CHECK(bench.sent<StopTask>().at(0).task_id == fetch);
@@ -133,6 +142,8 @@ TEST_CASE("reconciler: an image that cannot be fetched fails the update and stop
   SUBCASE("an update that continues tries again") {
     bench.doc.spec.update.on_failure = FailureAction::kContinue;
     bench.update();
+    bench.tell(exits(old));
+    CHECK(bench.sent<StartTask>().at(0).generation == 1);
     bench.pass(seconds(29));
     CHECK(bench.effects.commands.empty());
     bench.pass(seconds(1));
