@@ -356,7 +356,10 @@ void read_mounts(const std::string& key, const Field& services, Surroundings& ar
       tmpfs[target] = mount[kTmpfsOptions];
       continue;
     }
-    if (relabelled && mount.contains(kRelabel)) {
+    // A source that must exist does not become optional for a mode that no host needs.
+    const bool creates =
+        mount.contains("BindOptions") && mount["BindOptions"].contains("CreateMountpoint");
+    if (relabelled && mount.contains(kRelabel) && (creates || around.input->selinux)) {
       relabels[target] = mount[kRelabel];
       mount["BindOptions"]["CreateMountpoint"] = true;  // the engine relabels only such binds
     }

@@ -117,7 +117,8 @@ TEST_CASE("project: extends inherits dependencies, as far as they exist") {
 }
 
 TEST_CASE("project: SELinux modes are kept, but restart a service only if some host needs them") {
-  Folder folder(web("    volumes: ['/a:/a:z']\n"));
+  Folder folder(
+      web("    volumes: ['/a:/a:z', {type: bind, source: /b, target: /b, bind: {selinux: Z}}]\n"));
   const auto modes = [&] {
     return folder.good().services[0].spec["Labels"].value("io.kith.relabel", "");
   };
@@ -125,7 +126,7 @@ TEST_CASE("project: SELinux modes are kept, but restart a service only if some h
   folder.input.without_relabel = {"s_web"};
   CHECK(modes().empty());
   folder.input.selinux = true;
-  CHECK(modes() == R"({"/a":"z"})");
+  CHECK(modes() == R"({"/a":"z","/b":"Z"})");
 }
 
 TEST_CASE("project: beside agents of 0.1.0, what they ignored is ignored with a warning") {
