@@ -18,7 +18,7 @@
 namespace kith::test {
 namespace {
 
-constexpr Duration kPatience = std::chrono::seconds(30);
+constexpr Duration kDaemonPatience = std::chrono::seconds(30);
 constexpr Duration kStacksPatience = std::chrono::seconds(3);
 constexpr const char* kParent = "/kith-test";  ///< control group of the containers
 
@@ -56,7 +56,7 @@ bool within(Duration patience, const std::function<bool()>& done) {
 bool end(pid_t& child, int signal) {
   if (child == 0) return true;
   ::kill(child, signal);
-  if (!within(kPatience, [&] { return waitpid(child, nullptr, WNOHANG) != 0; })) return false;
+  if (!within(kDaemonPatience, [&] { return waitpid(child, nullptr, WNOHANG) != 0; })) return false;
   child = 0;
   return true;
 }
@@ -103,7 +103,7 @@ void DockerEngine::start(bool live_restore) {
   std::error_code ignored;
   std::filesystem::remove(dir_ + "/docker.pid", ignored);
   engine_ = spawn(std::move(words), dir_ + "/dockerd.log");
-  if (!within(kPatience, [&] { return call("GET", "/_ping").status == 200; }))
+  if (!within(kDaemonPatience, [&] { return call("GET", "/_ping").status == 200; }))
     give_up("does not start");
 }
 
@@ -140,13 +140,13 @@ HttpResponse DockerEngine::call(const std::string& method, const std::string& pa
   HttpResponse response;
   bool done = false;
   HttpClient client(loop_, StreamAddress::local(socket()));
-  const HttpLimits limits{.timeout = 2 * kPatience};  // or silence would pass for an answer
+  const HttpLimits limits{.timeout = 2 * kDaemonPatience};  // or silence would pass for an answer
   const HttpCall call =
       client.request(std::move(request), limits, [&](Result<HttpResponse> answer) {
         done = true;
         if (answer) response = std::move(*answer);
       });
-  if (!loop_.run_until([&] { return done; }, kPatience))
+  if (!loop_.run_until([&] { return done; }, kDaemonPatience))
     give_up("does not answer " + method + " " + path);
   return response;
 }

@@ -8,6 +8,7 @@
 #include <string>
 #include <vector>
 
+#include "../io/fixture.h"
 #include "engine/docker/docker_host.h"
 #include "io/loop.h"
 
@@ -16,8 +17,6 @@ namespace kith::test {
 using Json = nlohmann::json;
 using std::chrono::milliseconds;
 using std::chrono::seconds;
-
-constexpr Duration kPatience = seconds(10);
 
 /// A service that runs `command` in the image `box`; `container` is merged into its ContainerSpec.
 inline Json service(std::vector<std::string> command, const Json& container = Json::object()) {
