@@ -27,6 +27,14 @@ void set_failures(TaskRecord& task, uint32_t failures, const RestartPolicy& poli
     task.failures = again ? std::min(failures, attempts) : std::max(failures, attempts + 1);
 }
 
+/// Compose lets a slow start finish. A migration that is killed each time never would. But an
+/// update that asks for a rollback gets it as soon as under Swarm, unless it sets a deadline.
+bool may_start_slowly(const ServiceSpec& spec, bool updating) {
+  return spec.labels.contains("com.docker.stack.namespace") &&
+         (!updating || spec.update.on_failure != FailureAction::kRollback ||
+          spec.labels.contains("io.kith.progress-deadline"));
+}
+
 }  // namespace
 
 void Reconciler::LocalSlot::back_off(Instant until, const ServiceDoc* service) {
@@ -295,9 +303,9 @@ void Reconciler::replace_unhealthy(const SlotKey& slot, LocalSlot& local, Now no
   std::vector<std::pair<std::string, std::string>> sick;
   const ServiceDoc* service = service_of(slot);
   for (Task& task : local.tasks) {
-    // Compose lets a slow start finish. A migration that is killed each time never would.
+    const bool updating = !task.record.failing_check && progress_deadline(task) != kNever;
     if (task.record.health == Health::kUnhealthy && task.running_since == kNever &&
-        service != nullptr && service->spec.labels.contains("com.docker.stack.namespace")) {
+        service != nullptr && may_start_slowly(service->spec, updating)) {
       task.record.health = Health::kStarting;
       task.record.failing_check = task.dirty = true;
       task.record.error = "its health check fails; it has until its progress deadline to pass";

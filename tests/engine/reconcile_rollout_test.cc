@@ -365,6 +365,30 @@ TEST_CASE("reconciler: a start that does not come up in time has failed") {
   CHECK(bench.sent<StopTask>().size() == 1);
 }
 
+TEST_CASE("reconciler: a stack's unhealthy update fails at once only if it asks for a rollback") {
+  Bench bench;
+  bench.doc.spec.labels["com.docker.stack.namespace"] = "shop";
+  bench.doc.spec.update.on_failure = FailureAction::kRollback;
+  size_t failures = 0;
+  SUBCASE("rollback") {
+    failures = 1;
+  }
+  SUBCASE("rollback with a deadline") {
+    bench.doc.spec.labels["io.kith.progress-deadline"] = "10m";
+  }
+  SUBCASE("pause") {
+    bench.doc.spec.update.on_failure = FailureAction::kPause;
+  }
+  const std::string id = bench.run();
+  bench.roll(2);
+  bench.pass(seconds(1));
+  bench.tell(TaskGone{.task_id = id});
+  const std::string next = bench.sent<StartTask>().at(0).task_id;
+  bench.tell(progress(next, TaskState::kRunning));
+  bench.tell(TaskHealth{next, Health::kUnhealthy});
+  CHECK(bench.reconciler.rollout_notes().size() == failures);
+}
+
 TEST_CASE("reconciler: outside of an update nobody sets a start a time") {
   Bench bench;
   bench.doc.spec.progress_deadline = seconds(40);
