@@ -7,7 +7,7 @@ import sys
 
 import release
 from cases import case
-from lan import container, deploy, holders, on
+from lan import container, deploy, fetch, holders, on
 from polling import wait_for
 from probes import ask, serve
 from test_overlay import address_of
@@ -70,6 +70,7 @@ def projects_stay_apart(lab):
     serve(h2, None, "lan", 9000)
     h2.docker("run", "-d", "--network", "host", lab.image, "/lab/web", "9001")
     deploy(h1, "shop", {"near": {"ports": ["8080:7000"], "deploy": on(h1)}, "far": {"ports": ["8081:7000"], "deploy": on(h2)}})
+    wait_for(lambda: fetch(h1, container(h1, "shop_near"), f"{h2.address}:9001"), 10, "a task of an ordinary network gets out")
     at_once = f"timeout 2 wget -qO /tmp/fetched http://{h2.address}:9001/; echo $$? > /tmp/status; exec /lab/term"
     deploy(h1, "vault", {"db": {"container_name": "store", "ports": both("127.0.0.1:5432:7000", "5000:7001"), "deploy": on(h1)},
                          "app": {"ports": ["8082:7000"], "deploy": on(h1)},

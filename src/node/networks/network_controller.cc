@@ -94,7 +94,7 @@ Instant NetworkController::next_deadline() const {
 /// kernel has closed that route.
 Result<bool> NetworkController::prepare_start(StartTask& start) {
   const Result<bool> ready = addresses_.add_networks(start);
-  if (!ready || !*ready || !addresses_lead_ || start.networks.size() < 2) return ready;
+  if (!ready || !*ready || start.networks.size() < 2) return ready;
   const auto spec = parse_service_spec(start.spec_json);
   if (!spec || !is_confined(*spec, ctx_.catalog.networks())) return true;
   std::set<Ipv4> addresses;
