@@ -131,6 +131,11 @@ def outsiders_keep_their_address(lab):
     for (name, address, port), protocol in itertools.product(ways, PROTOCOLS):
         assert (answer := answered(client, protocol, address, port))[:2] == (name, OUTSIDER), (address, port, protocol, answer)
 
+    # The replica's own host calls from a public address that the cluster does not use.
+    h1.run("sh", "-ec", "ip address add 198.51.100.1/32 dev eth0; ip route add 10.77.0.22 dev eth0 src 198.51.100.1")
+    h2.run("ip", "route", "add", "198.51.100.1", "dev", "eth0")
+    assert answered(h1, "tcp", "10.77.0.22", 5001).server == "plain"
+
     # The encrypted network's MTU is below that of the task's default route.
     size = 1 << 20
     for name, port in (("plain", 6001), ("secret", 6002)):

@@ -322,6 +322,11 @@ void FrameWriter::from_port() {
     address_in(kMemberSet, kSource);
     batch_.masquerade();
   });
+  if (rules_.isolation)
+    rule("from-port", [&] {
+      address_in(kHostSet, kSource);
+      batch_.masquerade();
+    });
   rule("from-port", [&] {
     address_in(kRelaySet, kDestination);
     batch_.accept();

@@ -5,19 +5,13 @@
 #include <linux/netfilter.h>
 #include <linux/netfilter/nf_tables.h>
 
-#include <array>
-
 #include "overlay/nat/nft_frame.h"
 #include "overlay/nat/nft_isolation.h"
 #include "overlay/plan/path_port.h"
+#include "overlay/plan/relay_ports.h"
 
 namespace kith {
 namespace {
-
-// RFC 1918, link-local and loopback.
-constexpr std::array<Ipv4Prefix, 5> kPrivateRanges = {
-    Ipv4Prefix{{0x0a000000}, 8}, Ipv4Prefix{{0xac100000}, 12}, Ipv4Prefix{{0xc0a80000}, 16},
-    Ipv4Prefix{{0xa9fe0000}, 16}, kLoopbackRange};
 
 /// The MAC address of a host's bridge ends in its IP address.
 void load_sending_bridge(NftBatch& batch) {
@@ -39,6 +33,11 @@ void add_outside_chain(NftBatch& batch, std::string_view chain, const Ruleset& r
   for (const OverlayBridge& bridge : rules.bridges) except(bridge.subnet);
   batch.rule(chain, [&] {  // a host would drop a packet from its own address
     batch.address_in(kMemberSet, kIpSource);
+    batch.leave();
+  });
+  if (!rules.isolation) return;
+  batch.rule(chain, [&] {
+    batch.address_in(kHostSet, kIpSource);
     batch.leave();
   });
 }

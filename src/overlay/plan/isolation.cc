@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "base/hash.h"
+#include "overlay/plan/relay_ports.h"
 #include "state/ingress.h"
 
 namespace kith {
@@ -21,6 +22,8 @@ class IsolationBuilder {
       if (host.index && (id == ingress_.id || network->encrypted()))
         if (const auto slice = slice_of(*network, *host.index))
           out_.hosts.insert(bridge_address(*slice));
+    for (const Ipv4 address : host.other_addresses)  // so that a host is never relayed to itself
+      if (is_public_client(address)) out_.hosts.insert(address);
     const auto records = view_.records.find(node);
     if (records == view_.records.end()) return;
     for (const auto& task : records->second->tasks) {

@@ -8,6 +8,11 @@
 
 namespace kith {
 
+bool is_public_client(Ipv4 address) {
+  return std::ranges::none_of(kPrivateRanges,
+                              [&](const Ipv4Prefix& range) { return range.contains(address); });
+}
+
 std::map<const PortSpec*, uint16_t> relay_ports(const std::vector<RelayWish>& wishes) {
   constexpr uint64_t kAttempts = 256;
   struct Span {

@@ -1,12 +1,21 @@
 #pragma once
 
+#include <array>
 #include <cstdint>
 #include <map>
 #include <vector>
 
+#include "overlay/plan/nft_ruleset.h"
 #include "state/service_spec.h"
 
 namespace kith {
+
+/// RFC 1918, link-local and loopback. Clients with any other address are relayed by default.
+constexpr std::array<Ipv4Prefix, 5> kPrivateRanges = {
+    Ipv4Prefix{{0x0a000000}, 8}, Ipv4Prefix{{0xac100000}, 12}, Ipv4Prefix{{0xc0a80000}, 16},
+    Ipv4Prefix{{0xa9fe0000}, 16}, kLoopbackRange};
+
+[[nodiscard]] bool is_public_client(Ipv4 address);
 
 /// A port that hosts relay to each other.
 struct RelayWish {
