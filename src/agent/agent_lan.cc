@@ -2,9 +2,38 @@
 
 #include <algorithm>
 
+#include "overlay/netlink/default_route.h"
+#include "overlay/plan/relay_ports.h"
 #include "state/network_options.h"
 
 namespace kith {
+namespace {
+
+/// A host behind a public one must route a reply before it can hand it back.
+void report_route_to_clients(const Catalog& catalog, StatusReport& report) {
+  const auto is_public = [&](const NodeId& node) {
+    const NodeInfo* info = catalog.info(node);
+    return info != nullptr &&
+           std::ranges::any_of(info->addresses, is_public_client, &LanAddress::address);
+  };
+  const auto is_relayed_to = [&](const auto& task) {
+    const auto service = catalog.services().find(task.second.record->slot.service);
+    return task.second.record->state == TaskState::kRunning &&
+           service != catalog.services().end() && shows_public_clients(service->second->spec);
+  };
+  const auto tasks = catalog.tasks().find(report.node);
+  if (tasks == catalog.tasks().end() || is_public(report.node) ||
+      std::ranges::none_of(catalog.roster(),
+                           [&](const auto& one) { return is_public(one.first); }) ||
+      std::ranges::none_of(tasks->second, is_relayed_to) || has_default_route())
+    return;
+  report.warnings.push_back(
+      std::string("this host has no default route, so its tasks cannot answer clients with public "
+                  "addresses that connect to another host; add one. ") +
+      kHideClientsFix);
+}
+
+}  // namespace
 
 AgentLan::AgentLan(Loop& loop, const Catalog& catalog, const std::string& engine_socket,
                    FloatingDriver::OnFacts on_facts)
@@ -53,6 +82,7 @@ void AgentLan::check_floating(const std::string& spec_json, std::function<void(S
 }
 
 void AgentLan::report(StatusReport& report) const {
+  report_route_to_clients(catalog_, report);
   if (const std::string fault = floating_.fault(); !fault.empty())
     report.warnings.push_back("floating addresses: " + fault);
   if (!proxy_fault_.empty())

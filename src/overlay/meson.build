@@ -10,7 +10,7 @@ overlay_plan_lib = static_library('overlay_plan',
 overlay_plan = declare_dependency(link_with: overlay_plan_lib, include_directories: inc,
   dependencies: [base, state])
 
-netlink_lib = static_library('netlink', files('netlink/netlink_bytes.cc', 'netlink/netlink_socket.cc'),
+netlink_lib = static_library('netlink', files('netlink/default_route.cc', 'netlink/netlink_bytes.cc', 'netlink/netlink_socket.cc'),
   include_directories: inc, implicit_include_directories: false, override_options: light, dependencies: [base])
 netlink = declare_dependency(link_with: netlink_lib, include_directories: inc, dependencies: [base])
 

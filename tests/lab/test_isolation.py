@@ -159,6 +159,18 @@ def it_keeps_it_on_the_fast_path_too(lab):
     outsiders_keep_their_address(lab)
 
 
+@case(hosts=2, patient=True)
+def doctor_names_routes_that_cannot_answer_outside_clients(lab):
+    h1, h2 = lab
+    h2.run("ip", "address", "add", "198.51.100.2/24", "dev", "eth0")
+    h1.docker("network", "create", "-d", "macvlan", "-o", "parent=eth0", "--subnet", "192.168.77.0/24", "home")
+    for labels in ({}, {"io.kith.preserve-client-ip": "false"}):
+        deploy(h1, "s", {"web": {"ports": ["5001:7000"], "networks": ["home"], "deploy": on(h1, labels=labels)}},
+               networks={"home": {"external": True}})
+        for cause in ("its default route is on network home", "this host has no default route"):
+            wait_for(lambda: (cause in faults(h1)) == (not labels), 15, f"{cause}: {labels}", every=0.5)
+
+
 @case(hosts=4, agents=False, patient=True, seconds=180, br_netfilter=True)
 def a_relayed_flow_follows_its_entrance_and_its_replica(lab):
     *hosts, client = lab

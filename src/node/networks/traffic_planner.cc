@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "base/listed.h"
+#include "overlay/plan/relay_ports.h"
 #include "overlay/plan/traffic.h"
 
 namespace kith {
@@ -40,6 +41,34 @@ std::string port_in_use_text(const std::string& service, const std::string& prot
          " by another program, which keeps its traffic. Publish another port, bind the port to a "
          "floating address, or stop the program; `sudo ss -lnp --" +
          protocol + " sport = " + number + "` there shows it";
+}
+
+/// Whether its default route is on a network whose replies may bypass this host's translation.
+bool replies_elsewhere(const HostContainer& container, const HostRoutes& routes,
+                       const Networks& networks) {
+  if (!container.local || !docker_bridge_of(routes, container.local->address).empty()) return false;
+  return container.local->dual_stack ||
+         std::ranges::none_of(container.attachments, [&](const Attachment& one) {
+           const auto network = network_by_id(networks, one.network);
+           return network && !network->internal && network->name < container.local->network;
+         });
+}
+
+void report_default_routes(const Context& ctx, const HostNetworks& host, StatusReport& report) {
+  const auto tasks = ctx.catalog.tasks().find(ctx.self());
+  if (tasks == ctx.catalog.tasks().end()) return;
+  std::map<std::string, std::string> networks;  // by service
+  for (const HostContainer& container : host.containers)
+    if (const auto task = tasks->second.find(container.task_id);
+        task != tasks->second.end() &&
+        replies_elsewhere(container, host.routes, ctx.catalog.networks()))
+      networks[task->second.record->slot.service] = container.local->network;
+  for (const auto& [name, service] : ctx.catalog.services())
+    if (networks.contains(name) && shows_public_clients(service->spec))
+      report.warnings.push_back(
+          "service " + name + ": its default route is on network " + networks.at(name) +
+          ", so its published ports may not answer clients with public addresses. " +
+          kHideClientsFix);
 }
 
 }  // namespace
@@ -118,6 +147,7 @@ void TrafficPlanner::describe(NodeInfo& info) const {
 }
 
 void TrafficPlanner::report(StatusReport& report) const {
+  report_default_routes(ctx_, host_, report);
   std::map<std::tuple<std::string, std::string, uint16_t>, std::set<std::string>> hosts;
   for (const auto& [node, entry] : ctx_.catalog.roster()) {
     const NodeInfo* info = ctx_.catalog.info(node);

@@ -5,12 +5,28 @@
 #include <string_view>
 
 #include "base/hash.h"
+#include "overlay/plan/traffic.h"
+#include "state/network_options.h"
 
 namespace kith {
 
 bool is_public_client(Ipv4 address) {
   return std::ranges::none_of(kPrivateRanges,
                               [&](const Ipv4Prefix& range) { return range.contains(address); });
+}
+
+bool hides_clients(const ServiceSpec& spec, const PortSpec& port) {
+  if (spec.labels.contains(kClientIpLabel) && !spec.preserves_client_ip) return true;
+  return !port.addresses.empty() &&
+         std::ranges::all_of(port.addresses, [](const std::string& text) {
+           return kLoopbackRange.contains(port_key_address(text));
+         });
+}
+
+bool shows_public_clients(const ServiceSpec& spec) {
+  return std::ranges::any_of(spec.ports, [&](const PortSpec& port) {
+    return !port.host_mode && !hides_clients(spec, port);
+  });
 }
 
 std::map<const PortSpec*, uint16_t> relay_ports(const std::vector<RelayWish>& wishes) {

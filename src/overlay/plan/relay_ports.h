@@ -17,6 +17,14 @@ constexpr std::array<Ipv4Prefix, 5> kPrivateRanges = {
 
 [[nodiscard]] bool is_public_client(Ipv4 address);
 
+/// No outside client can reach it, or its service has opted out.
+[[nodiscard]] bool hides_clients(const ServiceSpec& spec, const PortSpec& port);
+/// On any port that every host publishes.
+[[nodiscard]] bool shows_public_clients(const ServiceSpec& spec);
+constexpr const char* kHideClientsFix =
+    "With the label io.kith.preserve-client-ip=false they are answered, but appear with a private "
+    "address";
+
 /// A port that hosts relay to each other.
 struct RelayWish {
   const PortSpec* port = nullptr;

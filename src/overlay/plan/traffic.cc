@@ -9,7 +9,6 @@
 #include "overlay/plan/isolation.h"
 #include "overlay/plan/relay_ports.h"
 #include "state/ingress.h"
-#include "state/network_options.h"
 
 namespace kith {
 namespace {
@@ -141,15 +140,6 @@ std::map<Ipv4, Ipv4> default_route_addresses(const OverlayView& view, const Loca
 /// a loopback address of its own. Never 127.0.0.1, where a program of the host may keep the port.
 Ipv4 loopback_for(const UnderlayAddress& bound) {
   return kProxyTargets.at(stable_hash(bound.view()) % (kProxyTargets.size() - 1));
-}
-
-/// No outside client can reach it, or its service has opted out.
-bool hides_clients(const ServiceSpec& spec, const PortSpec& port) {
-  if (spec.labels.contains(kClientIpLabel) && !spec.preserves_client_ip) return true;
-  return !port.addresses.empty() &&
-         std::ranges::all_of(port.addresses, [](const std::string& text) {
-           return kLoopbackRange.contains(port_key_address(text));
-         });
 }
 
 class PortFacts {
