@@ -269,7 +269,9 @@ bool record_adopted_volumes(const AgentClient& agent, const Stack& stack) {
   return noted.has_value();
 }
 
-void warn_of_ports_in_use(const AgentClient& agent, const StackPlan& plan) {
+/// False if one is in use on every host.
+bool warn_of_ports_in_use(const AgentClient& agent, const StackPlan& plan) {
+  bool open = true;
   std::optional<Json> status;
   for (const Change& change : plan.changes) {
     if (change.service == nullptr || field(change.body, {"EndpointSpec", "Ports"}).empty())
@@ -278,7 +280,14 @@ void warn_of_ports_in_use(const AgentClient& agent, const StackPlan& plan) {
       status = Json::parse(agent.ask("GET", "/kith/v1/status").value_or(""), nullptr, false);
     for (const Json& line : field(*status, {"ports_in_use", change.name.c_str()}))
       warn({text_of(&line)});
+    for (const Json& service : field(*status, {"ports_in_use_everywhere"})) {
+      if (text_of(&service) != change.name) continue;
+      print_err("kith: service %s is deployed, but a port of it is in use on every host\n",
+                change.name.c_str());
+      open = false;
+    }
   }
+  return open;
 }
 
 /// Either the stack runs afterwards, or the project does again.
@@ -362,8 +371,8 @@ int deploy_stack(const AgentClient& agent, const StackChoice& choice) {
     warn({"with --detach, depends_on only orders the services; its conditions are not awaited"});
   if (!in_the_way.empty()) return adopt(agent, choice, *stack, *plan, *project);
   const int status = Deployment(agent, choice, *stack).run(*plan);
-  warn_of_ports_in_use(agent, *plan);
-  return record_adopted_volumes(agent, *stack) ? status : 1;
+  const bool open = warn_of_ports_in_use(agent, *plan);
+  return record_adopted_volumes(agent, *stack) && open ? status : 1;
 }
 
 int diff_stack(const AgentClient& agent, const StackChoice& choice) {

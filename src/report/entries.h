@@ -239,6 +239,7 @@ struct StatusReport {
   std::vector<CopySetEntry> copy_sets = {};
   std::vector<FloatingEntry> floating = {};
   std::map<std::string, std::vector<std::string>> ports_in_use = {};  ///< warnings, by service
+  std::vector<std::string> shut_out = {};  ///< services with a port that is in use on every host
   std::vector<LinkEntry> links = {};
 };
 

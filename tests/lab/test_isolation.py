@@ -209,6 +209,11 @@ def a_port_takes_neither_a_hosts_program_nor_the_other_family(lab):
         assert answered(h1, protocol, h2.address, 5004) and answered(h1, protocol, "fd77::2", 5006)
     assert closed(h1, None, "fd77::2", 5004) and closed(h1, None, h2.address, 5006)
 
+    for host in lab:
+        serve(host, None, "nginx", 80)
+    done = deploy(h1, "t", {"web": {"ports": ["80:80"]}}, check=False)
+    assert done.returncode == 1 and "in use on every host" in done.stderr, done
+
     # A program that starts later, as at a boot, and that has one socket for both families.
     late = h2.spawn(sys.executable, "-c", LATE, stdin=subprocess.PIPE)
     for server in ("late", "git"):

@@ -136,6 +136,7 @@ std::string status_json(const StatusReport& status, std::span<const NodeEntry> n
                    {"links", std::move(links)},
                    {"floating", std::move(floating)},
                    {"ports_in_use", status.ports_in_use},
+                   {"ports_in_use_everywhere", status.shut_out},
                    {"notes", status.notes},
                    {"warnings", status.warnings}});
 }

@@ -149,10 +149,13 @@ void TrafficPlanner::describe(NodeInfo& info) const {
 void TrafficPlanner::report(StatusReport& report) const {
   report_default_routes(ctx_, host_, report);
   std::map<std::tuple<std::string, std::string, uint16_t>, std::set<std::string>> hosts;
+  size_t engines = 0;
+  std::set<std::string> shut_out;
   for (const auto& [node, entry] : ctx_.catalog.roster()) {
     const NodeInfo* info = ctx_.catalog.info(node);
     const Member* member = ctx_.members.find(node);
     if (info == nullptr || member == nullptr || member->state != MemberState::kAlive) continue;
+    if (info->engine.present) ++engines;
     for (const PortInUse& used : info->ports_in_use)
       for (const auto& [name, service] : ctx_.catalog.services())
         for (const PortSpec& port : service->spec.ports)
@@ -163,7 +166,10 @@ void TrafficPlanner::report(StatusReport& report) const {
     const auto& [service, protocol, port] = key;
     report.warnings.push_back(port_in_use_text(service, protocol, port, names));
     report.ports_in_use[service].push_back(report.warnings.back());
+    if (names.size() == engines && ctx_.catalog.services().at(service)->spec.floating.empty())
+      shut_out.insert(service);
   }
+  report.shut_out.assign(shut_out.begin(), shut_out.end());
 }
 
 bool TrafficPlanner::expire(Now now) {
