@@ -197,6 +197,7 @@ def a_port_takes_neither_a_hosts_program_nor_the_other_family(lab):
         host.run("ip", "address", "add", f"fd77::{index}/64", "dev", "eth0", "nodad")
     serve(h2, None, "sshd", 22)
     ports = both("22:7000", "23:7000", "0.0.0.0:5004:7000", "[::]:5006:7000")
+    ports.append({"mode": "host", "host_ip": "0.0.0.0", "published": 5008, "target": 7000})
     done = deploy(h1, "s", {"git": {"ports": ports, "deploy": on(h2, labels={"io.kith.floating-ip": FLOATING})}}, check=False)
     assert done.returncode == 0 and "port 22/tcp is in use on h2 by another program" in done.stderr, done
     assert "port 22/udp is in use on h2" in faults(h1)
@@ -208,6 +209,7 @@ def a_port_takes_neither_a_hosts_program_nor_the_other_family(lab):
             assert answered(asker, protocol, address, 22).server == server, (protocol, address)
         assert answered(h1, protocol, h2.address, 5004) and answered(h1, protocol, "fd77::2", 5006)
     assert closed(h1, None, "fd77::2", 5004) and closed(h1, None, h2.address, 5006)
+    assert answered(h1, "tcp", h2.address, 5008) and closed(h1, None, "fd77::2", 5008)
 
     for host in lab:
         serve(host, None, "nginx", 80)

@@ -366,7 +366,8 @@ Result<ContainerSpec> container_spec(const StartTask& task, const std::vector<Pl
     body["HostConfig"]["Mounts"].push_back(
         {{"Type", "bind"}, {"Source", file.source}, {"Target", file.target}, {"ReadOnly", true}});
   Result<ServiceSpec> bound;
-  if (templates.scope.labels->contains(kPortAddressesLabel))
+  if (templates.scope.labels->contains(kPortAddressesLabel) ||
+      templates.scope.labels->contains(kPortFamiliesLabel))
     bound = parse_service_spec(task.spec_json);
   if (!bound) return fail(bound.error());
   add_ports(spec, bound->ports, body, body["HostConfig"]);
