@@ -62,7 +62,7 @@ StatusReport Agent::status() const {
                               ". Remove that file once your services are listed again");
   if (traffic_ && !traffic_->state().fault.empty())
     report.warnings.push_back(traffic_fault(traffic_->state()));
-  if (traffic_) traffic_->state().explain_refused(report.warnings, report.notes);
+  if (traffic_) traffic_->explain(report.warnings, report.notes);
   for (const std::string& warning : config_.warnings) report.warnings.push_back(warning);
   return report;
 }

@@ -37,7 +37,8 @@ while True:
     peer.sendto(*peer.recvfrom(65535))
 """
 LATE = """
-import select, socket, sys
+import os, select, socket, sys
+os.setuid(int(sys.argv[1]))
 server = socket.create_server(("", 23), family=socket.AF_INET6, dualstack_ipv6=True)
 while sys.stdin not in select.select([server, sys.stdin], [], [])[0]:
     with server.accept()[0] as peer:
@@ -217,12 +218,16 @@ def a_port_takes_neither_a_hosts_program_nor_the_other_family(lab):
     assert done.returncode == 1 and "in use on every host" in done.stderr, done
 
     # A program that starts later, as at a boot, and that has one socket for both families.
-    late = h2.spawn(sys.executable, "-c", LATE, stdin=subprocess.PIPE)
+    late = h2.spawn(sys.executable, "-c", LATE, "0", stdin=subprocess.PIPE)
     for server in ("late", "git"):
         for address in (h2.address, "fd77::2"):
             wait_for(lambda: answered(h1, "tcp", address, 23).server == server, 10, f"{server} has port 23 of {address}")
         wait_for(lambda: ("port 23/tcp" in h1.cli("status", check=False).stdout) == (server == "late"), 10, "the warning follows")
         late.stdin.close()
+    h2.run("sysctl", "-qw", "net.ipv4.ip_unprivileged_port_start=0")
+    late = h2.spawn(sys.executable, "-c", LATE, "1000", stdin=subprocess.PIPE)
+    wait_for(lambda: "a program of user 1000 listens on port 23" in faults(h2), 10, "a login user's program is named", every=0.5)
+    assert answered(h1, "tcp", h2.address, 23).server == "git"
 
 
 @case(hosts=3, agents=False, patient=True, seconds=240, br_netfilter=True, needs=(release.last_binary,))

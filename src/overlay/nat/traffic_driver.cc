@@ -70,6 +70,11 @@ NewlyLed newly_led(const std::optional<Ruleset>& before, const Ruleset& rules) {
   return out;
 }
 
+/// Or one of their rootless containers. systemd's dynamic users and `nobody` lie in the gap.
+bool is_login_user(uint32_t id) {
+  return (id >= 1000 && id < 61184) || id > 65535;
+}
+
 Passage passage_of(const Ruleset& rules) {
   Passage out;
   for (const OverlayBridge& bridge : rules.bridges) {
@@ -249,9 +254,16 @@ class TrafficDriver::Kernel {
   bool forget_failed_ = false;    ///< so it is tried with all the rest
 };
 
-void TrafficDriver::State::explain_refused(std::vector<std::string>& warnings,
-                                           std::vector<std::string>& notes) const {
-  for (const auto& [table, why] : refused) {
+void TrafficDriver::explain(std::vector<std::string>& warnings,
+                            std::vector<std::string>& notes) const {
+  std::map<uint16_t, uint32_t> users;  // by port
+  for (const auto& [listener, user] : latecomers_) users[listener.port] = user;
+  for (const auto& [port, user] : users)
+    warnings.push_back("a program of user " + std::to_string(user) + " listens on port " +
+                       std::to_string(port) +
+                       " of this host and gets no traffic, because a service had published that "
+                       "port before; give one of them another port");
+  for (const auto& [table, why] : state_.refused) {
     if (table == NftExtra::kIpv6Ports)
       notes.push_back(
           "published ports do not answer over IPv6, which needs the kernel modules nft_tproxy and "
@@ -296,10 +308,20 @@ void TrafficDriver::want(Ruleset rules) {
   go();
 }
 
-/// The kernel announces no new listener, so this is polled.
+/// The kernel announces no new listener, so this is polled. A system program may take a port that
+/// is published already, because it restarts and may boot after kith.
 void TrafficDriver::find_occupied(Ruleset& rules) {
-  if (rules.ports.empty()) return;
-  if (auto listed = host_listeners()) listeners_ = std::move(*listed);
+  if (const auto listed = rules.ports.empty() ? Result<ListenerOwners>() : host_listeners()) {
+    const std::set<HostListener> before = std::exchange(listeners_, {});
+    latecomers_.clear();
+    for (const auto& [listener, user] : *listed) {
+      if (!is_login_user(user) || before.contains(listener) || !wanted_ ||
+          occupied_ports(*wanted_, {listener}, host_has_address).empty())
+        listeners_.insert(listener);
+      else if (latecomers_.size() < kMaxOccupied)
+        latecomers_.emplace(listener, user);
+    }
+  }
   rules.occupied = occupied_ports(rules, listeners_, host_has_address);
 }
 

@@ -27,8 +27,6 @@ class TrafficDriver {
     bool written = false;                       ///< by this agent, at least once
     std::optional<RulesWritten> rules{};        ///< none: the kernel refused them
     bool operator==(const State&) const = default;
-    /// Appends what each refused table costs, and the fix.
-    void explain_refused(std::vector<std::string>& warnings, std::vector<std::string>& notes) const;
   };
   /// `shortcut`: TCP between hosts takes it. `on_state`: each time it is another.
   TrafficDriver(Loop& loop, bool shortcut, std::function<void(const State&)> on_state);
@@ -43,6 +41,8 @@ class TrafficDriver {
   /// The rules are as wanted; connections to replicas that are gone may be left.
   [[nodiscard]] bool written() const;
   [[nodiscard]] const State& state() const { return state_; }
+  /// Appends what does not work although the rules are written, and the fix.
+  void explain(std::vector<std::string>& warnings, std::vector<std::string>& notes) const;
 
   static constexpr Duration kRetry = std::chrono::seconds(1);  ///< and twice as long each time
   static constexpr Duration kLongestRetry = std::chrono::seconds(60);
@@ -86,7 +86,10 @@ class TrafficDriver {
   std::optional<Ruleset> wanted_;
   std::optional<Ruleset> done_;  ///< none: not known
   Todo todo_;
-  std::set<HostListener> listeners_;  ///< as last listed
+  std::set<HostListener> listeners_;  ///< as last listed, without `latecomers_`
+  /// Programs of login users that began to listen on a port that was published already, with the
+  /// user's ID.
+  std::map<HostListener, uint32_t> latecomers_;
   bool busy_ = false;
   bool forget_ = false;  ///< there are connections to forget
   State state_;

@@ -10,6 +10,7 @@
 #include <charconv>
 #include <cstring>
 #include <fstream>
+#include <sstream>
 #include <string>
 
 #include "overlay/netlink/netlink_socket.h"
@@ -17,7 +18,7 @@
 namespace kith {
 namespace {
 
-void read_listener(PortProtocol protocol, ByteView message, std::set<HostListener>& out) {
+void read_listener(PortProtocol protocol, ByteView message, ListenerOwners& out) {
   inet_diag_msg found{};
   if (message.size() < sizeof found) return;
   std::memcpy(&found, message.data(), sizeof found);
@@ -26,18 +27,18 @@ void read_listener(PortProtocol protocol, ByteView message, std::set<HostListene
   std::memcpy(&address, found.id.idiag_src, sizeof address);
   if (found.idiag_family == AF_INET || IN6_IS_ADDR_V4MAPPED(&address)) {
     const Ipv4 bound{ntohl(found.id.idiag_src[found.idiag_family == AF_INET ? 0 : 3])};
-    out.insert(HostListener{protocol, port, bound});
+    out.emplace(HostListener{protocol, port, bound}, found.idiag_uid);
     return;
   }
-  out.insert(HostListener{protocol, port, {}, std::to_array(address.s6_addr)});
+  out.emplace(HostListener{protocol, port, {}, std::to_array(address.s6_addr)}, found.idiag_uid);
   const ByteView only_ipv6 = find_attribute(message.subspan(sizeof found), INET_DIAG_SKV6ONLY);
   if (IN6_IS_ADDR_UNSPECIFIED(&address) && (only_ipv6.empty() || only_ipv6[0] == 0))
-    out.insert(HostListener{protocol, port});
+    out.emplace(HostListener{protocol, port}, found.idiag_uid);
 }
 
 /// For kernels without the module udp_diag or tcp_diag. It is slower, and takes every wildcard IPv6
 /// socket for one of both families.
-bool read_proc_listeners(PortProtocol protocol, uint8_t family, std::set<HostListener>& out) {
+bool read_proc_listeners(PortProtocol protocol, uint8_t family, ListenerOwners& out) {
   const bool tcp = protocol == PortProtocol::kTcp;
   std::ifstream file(std::string("/proc/thread-self/net/") + (tcp ? "tcp" : "udp") +
                      (family == AF_INET ? "" : "6"));
@@ -48,6 +49,8 @@ bool read_proc_listeners(PortProtocol protocol, uint8_t family, std::set<HostLis
     if (state != (tcp ? "0A" : "07") || local.find(':') != words * kDigits) continue;
     inet_diag_msg found{};
     found.idiag_family = family;
+    std::string skipped;
+    std::istringstream(rest) >> skipped >> skipped >> skipped >> found.idiag_uid;
     const char* at = local.data();
     for (size_t i = 0; i < words; ++i, at += kDigits)
       std::from_chars(at, at + kDigits, found.id.idiag_src[i], 16);
@@ -61,12 +64,12 @@ bool read_proc_listeners(PortProtocol protocol, uint8_t family, std::set<HostLis
 
 }  // namespace
 
-Result<std::set<HostListener>> host_listeners() {
+Result<ListenerOwners> host_listeners() {
   constexpr uint32_t kUnconnected = 1U << 7;  // TCP_CLOSE
   constexpr uint32_t kListening = 1U << 10;   // TCP_LISTEN
   auto socket = NetlinkSocket::open(NETLINK_SOCK_DIAG);
   if (!socket) return fail(socket.error());
-  std::set<HostListener> out;
+  ListenerOwners out;
   for (const PortProtocol protocol : {PortProtocol::kTcp, PortProtocol::kUdp})
     for (const uint8_t family : {uint8_t{AF_INET}, uint8_t{AF_INET6}}) {
       inet_diag_req_v2 which{};
