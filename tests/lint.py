@@ -73,7 +73,11 @@ def targets(build: Path) -> Iterator[Target]:
             if part.get("language") == "cpp":
                 # The build's other flags are g++'s own.
                 flags = [flag for flag in part["parameters"] if flag.startswith(("-D", "-I", "-isystem"))]
-                yield Target(target["name"], [Path(name).resolve() for name in part["sources"] if name.endswith(".cc")], flags)
+                units = [Path(name).read_text() for name in part["generated_sources"] if re.search(r"-unity\d+\.cpp$", name)]
+                paths = [Path(name).resolve() for name in part["sources"] + re.findall(r"#include ?<(.+)>", "".join(units))]
+                sources = [path for path in paths if not path.is_relative_to(build.resolve())]
+                assert sources, f"meson names no source of {target['name']}"
+                yield Target(target["name"], sources, flags)
 
 
 def tidy_groups(files: list[Path], build: Path) -> Iterator[Target]:

@@ -64,12 +64,12 @@ class Runners(unittest.TestCase):
 
     def test_a_file_local_overload_is_a_clash(self):
         local = "namespace {\nint twice(long a) {\n}\n}  // namespace\n"
-        texts = {"a.cc": local, "b.cc": local.replace("long", "int"), "c.h": "int twice(int a);\n",
+        texts = {"a.cc": local, "b.cc": local.replace("long", "int"), "c.h": "int twice(int a);\n", "e.cc": '#include "c.h"\n',
                  "c.cc": '#include "c.h"\nint four = twice(2L);\n', "d.cc": f"namespace d {{\n{local}}}  // namespace d\n"}
         with tempfile.TemporaryDirectory() as folder:
             for name, text in texts.items():
                 Path(folder, name).write_text(text)
-            for other, names in (("b.cc", {"twice"}), ("c.cc", {"twice"}), ("d.cc", set())):
+            for other, names in (("b.cc", {"twice"}), ("c.cc", {"twice"}), ("d.cc", set()), ("e.cc", {"twice"})):
                 self.assertEqual({clash[0] for clash in unity_names.clashes([Path(folder, "a.cc"), Path(folder, other)])}, names)
 
     def test_an_edited_file_is_compiled_apart_from_its_unit(self):

@@ -4,7 +4,7 @@
     tests/unity_names.py BUILD_DIR
 
 The files of a target share translation units, so a file-local function could silently overload that of another file, or one
-that another file takes from a header. It reads formatted code, where each declaration begins at the start of a line.
+in a header that another file includes. It reads formatted code, where each declaration begins at the start of a line.
 """
 
 import collections
@@ -52,6 +52,11 @@ def clashes(sources: list[Path]) -> Iterator[tuple[str, Path, Path]]:
         own = declarations(source)
         called = set(re.findall(r"(?<![\w.>:])(\w+)\(", source.read_text()))
         included = {one.name for header in with_includes(source) - {source} for one in declarations(header)} & called
+        for header in sorted(with_includes(source) - {source}):
+            for shared in declarations(header):
+                for namespace, owner in owners[shared.name]:
+                    if namespace in ("", shared.namespace) and header not in with_includes(owner):
+                        yield shared.name, owner, header
         for name in sorted(included | {one.name for one in own}):
             for namespace, owner in owners[name]:
                 redeclared = any((one.namespace, one.name) == (namespace, name) for one in own)
@@ -61,7 +66,7 @@ def clashes(sources: list[Path]) -> Iterator[tuple[str, Path, Path]]:
 
 
 def main(build: Path) -> int:
-    found = [clash for target in targets(build) for clash in clashes(target.sources)]
+    found = sorted({clash for target in targets(build) for clash in clashes(target.sources)})
     for name, owner, other in found:
         print(f"{owner.relative_to(ROOT)}: '{name}' means something else in {other.relative_to(ROOT)}; rename one, or share it")
     return 1 if found else 0

@@ -160,7 +160,8 @@ def a_failed_adoption_starts_the_old_containers_again(lab):
     before = project.old_containers()
     services["app"]["command"] = ["false"]
     project.write({"services": services, "volumes": {"site": {}}})
-    assert "runs under Compose again" in project.deploy("--adopt", "--timeout", "10", status=1)
+    said = project.deploy("--adopt", "--timeout", "10", status=1)
+    assert "runs under Compose again" in said, said
     assert project.old_containers() == before
     assert not host.kith.get("/services") and not any(one.engine.containers(running=False) for one in lab)
     name = wait_for(lambda: host.docker("exec", "shop-app-1", "wget", "-qO-", "http://web"), 10, "the old containers find each other")
