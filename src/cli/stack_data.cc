@@ -28,13 +28,13 @@ std::array<Kind, 2> kinds() {
            {"config", &Stack::configs, "Configs", "ConfigName", "ConfigID"}}};
 }
 
-std::string text_at(const Json& object, const std::string& pointer) {
+std::string text_at_pointer(const Json& object, const std::string& pointer) {
   const Json::json_pointer at(pointer);
   return object.contains(at) ? text_of(&object[at]) : "";
 }
 
 std::string name_of(const Json& object) {
-  return text_at(object, "/Spec/Name");
+  return text_at_pointer(object, "/Spec/Name");
 }
 
 /// The name of the first version.
@@ -44,12 +44,13 @@ std::string first_name(const StackData& data) {
 }
 
 std::string first_name(const Json& object) {
-  const std::string label = text_at(object, std::string("/Spec/Labels/") + kVersionOfLabel);
+  const std::string label = text_at_pointer(object, std::string("/Spec/Labels/") + kVersionOfLabel);
   return label.empty() ? name_of(object) : label;
 }
 
 bool is_of(const Json& object, const Stack& stack) {
-  return text_at(object, std::string("/Spec/Labels/") + compose::kNamespaceLabel) == stack.name;
+  return text_at_pointer(object, std::string("/Spec/Labels/") + compose::kNamespaceLabel) ==
+         stack.name;
 }
 
 uint64_t version_number(std::string_view name) {

@@ -44,7 +44,7 @@ Place place_of(const Member& member) {
   return member.value.kind == Node::Kind::kScalar ? member.value.place : member.place;
 }
 
-std::string joined(std::initializer_list<std::string_view> words) {
+std::string word_list(std::initializer_list<std::string_view> words) {
   std::string out;
   for (const std::string_view word : words) out += (out.empty() ? "" : ", ") + std::string(word);
   return out;
@@ -203,7 +203,7 @@ std::optional<std::string> Field::word(std::initializer_list<std::string_view> w
   const auto found = text();
   if (!found || std::ranges::find(words, *found) != words.end()) return found;
   const std::string meant = nearest(*found, std::vector<std::string>(words.begin(), words.end()));
-  refuse(shown(*node_) + " is not one of " + joined(words) +
+  refuse(shown(*node_) + " is not one of " + word_list(words) +
          (meant.empty() ? "" : "; did you mean " + meant + "?"));
   return std::nullopt;
 }

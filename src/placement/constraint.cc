@@ -110,7 +110,7 @@ std::optional<Subnet> parse_subnet(const std::string& text) {
   return subnet;
 }
 
-bool contains(const Subnet& subnet, const Address& address) {
+bool in_subnet(const Subnet& subnet, const Address& address) {
   if (subnet.base.bits != address.bits) return false;
   for (int bit = 0; bit < subnet.prefix; ++bit) {
     const size_t at = static_cast<size_t>(bit) / 8;
@@ -197,7 +197,7 @@ bool matches(const Constraint& constraint, const NodeView& node) {
     case Constraint::Key::kAddress: {
       const auto subnet = parse_subnet(constraint.value);
       const auto address = parse_address(node.address);
-      return subnet && is(address && contains(*subnet, *address));
+      return subnet && is(address && in_subnet(*subnet, *address));
     }
     case Constraint::Key::kRole:
       return wanted == "manager" || wanted == "worker" || !constraint.equal;

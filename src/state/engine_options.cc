@@ -44,7 +44,7 @@ bool all_strings(const Json& values) {
   return std::ranges::all_of(values, [](const Json& value) { return value.is_string(); });
 }
 
-Parsed as_text(const std::string& value) {
+Parsed as_plain_text(const std::string& value) {
   return value.empty() ? Parsed() : Json(value);
 }
 
@@ -148,7 +148,7 @@ constexpr std::array<Option, 22> kOptions = {{
     {"blkio-weight", "/HostConfig/BlkioWeight", as_weight, "a whole number from 10 to 1000"},
     {"blkio-weight-device", "/HostConfig/BlkioWeightDevice", as_weights, kRates},
     {"cgroup", "/HostConfig/CgroupnsMode", as_cgroup_mode, "host or private"},
-    {"cgroup-parent", "/HostConfig/CgroupParent", as_text, "the name of a cgroup"},
+    {"cgroup-parent", "/HostConfig/CgroupParent", as_plain_text, "the name of a cgroup"},
     {"cpu-period", "/HostConfig/CpuPeriod", as_number, kMicros},
     {"cpu-quota", "/HostConfig/CpuQuota", as_number, kMicros},
     {"cpu-rt-period", "/HostConfig/CpuRealtimePeriod", as_number, kMicros},
@@ -159,7 +159,7 @@ constexpr std::array<Option, 22> kOptions = {{
      "a JSON list of Docker's DeviceRequests"},
     {"device-write-bps", "/HostConfig/BlkioDeviceWriteBps", as_rates, kRates},
     {"device-write-iops", "/HostConfig/BlkioDeviceWriteIOps", as_rates, kRates},
-    {"domainname", "/Domainname", as_text, "a domain name"},
+    {"domainname", "/Domainname", as_plain_text, "a domain name"},
     {"expose", "/ExposedPorts", as_ports, "a list of ports, such as 80,53/udp,8000-8010"},
     {"oom-kill-disable", "/HostConfig/OomKillDisable", as_flag, "true or false"},
     {"relabel", nullptr, as_relabels,

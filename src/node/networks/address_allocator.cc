@@ -19,11 +19,11 @@ constexpr Duration kClaimRetry = std::chrono::seconds(5);
 constexpr Duration kMovePause = std::chrono::seconds(10);
 
 /// Of a subnet of the configuration: what every network but a small one has a slice for.
-uint32_t last_index(const OverlayConfig& config) {
+uint32_t last_host_index(const OverlayConfig& config) {
   NetworkDoc usual;
   usual.subnet = {config.pool.base, config.network_prefix};
   usual.slice_bits = config.node_prefix;
-  return kith::last_index(usual);
+  return last_index(usual);
 }
 
 bool has(const std::vector<Attachment>& attachments, const std::string& network, Ipv4 address) {
@@ -88,7 +88,7 @@ void AddressAllocator::claim_index(Now now) {
                           [&](const NodeId& node) { return roster.contains(node); }};
   sight.roster = roster.size();
   sight.most_seen = 2 * ctx_.members.present_count() > roster.size();
-  sight.last_index = last_index(ctx_.setup.overlay);
+  sight.last_index = last_host_index(ctx_.setup.overlay);
   auto claim = claim_.look(sight, now);
   if (before != claim_.index()) ctx_.pass.request();
   if (before && !claim_.index()) {
@@ -179,7 +179,7 @@ Result<Attachment> AddressAllocator::give(const NetworkDoc& network, const Attac
                 what + (claim_.none_free()
                             ? "no node index is free for this host: overlay.network_prefix and "
                               "overlay.node_prefix leave " +
-                                  std::to_string(last_index(ctx_.setup.overlay)) + " of them"
+                                  std::to_string(last_host_index(ctx_.setup.overlay)) + " of them"
                             : "this host has no node index yet"));
   const auto slice = slice_of(network, *claim_.index());
   if (!slice)
