@@ -285,11 +285,32 @@ class Planner {
       const auto now = std::ranges::find_if(
           services_, [&](const Json& one) { return text(one, "ID") == change.id; });
       change.lines = spec_diff(inside(*now, {"Spec"}), inside(answers[i], {"spec"}));
+      if (change.lines.empty() && failed_for_good(change)) {
+        Json& task = change.body["TaskTemplate"];
+        task["ForceUpdate"] = task.value("ForceUpdate", uint64_t{0}) + 1;
+        change.lines = {"it has failed, and is started again"};
+      }
       if (change.lines.empty() && inside(*now, {"UpdateStatus", "State"}) == "paused")
         change.lines = {"its paused update is tried again"};
       change.kind = change.lines.empty() ? ChangeKind::kKeep : ChangeKind::kUpdate;
     }
     return {};
+  }
+
+  /// Its restart policy has given up on every slot. `docker compose up` starts such a service.
+  bool failed_for_good(const Change& change) const {
+    const Json& mode = inside(change.body, {"Mode"});
+    if (mode.contains("ReplicatedJob") || mode.contains("GlobalJob") ||
+        inside(mode, {"Replicated", "Replicas"}) == 0)
+      return false;
+    const auto tasks = ask_list(agent_, "/kith/v1/tasks?service=" + change.id);
+    if (!tasks) return false;
+    std::map<std::string, bool> failed;  // by slot, whose newest task is listed first
+    for (const Json& task : *tasks)
+      if (text(task, "desired") == "running" ||
+          !failed.try_emplace(text(task, "slot"), text(task, "state") == "failed").first->second)
+        return false;
+    return !failed.empty();
   }
 
   /// Without the prefix that only Swarm's clients expect.

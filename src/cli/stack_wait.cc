@@ -93,7 +93,8 @@ void count(const Json& task, const std::string& generation, const Probation& pro
     out.there.insert(slot);
   } else if (text(task, "desired") == "ready") {
     out.trouble = slot + " runs its old version until the image is there: " + text(task, "message");
-  } else if (text(task, "desired") == "running" || state == "failed" || state == "rejected") {
+  } else if (text(task, "desired") == "running" ||
+             (present && (state == "failed" || state == "rejected"))) {
     const std::string why = text(task, "error");
     if (!why.empty() || out.trouble.empty())
       out.trouble = slot + " is " + state + (health.empty() ? "" : " (" + health + ")") +

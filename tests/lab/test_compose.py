@@ -107,6 +107,22 @@ def a_service_without_restart_completes_once_but_survives_shutdowns(lab):
             assert runs.read() == "ran\n", interrupt.__name__
 
 
+@case(hosts=1, seconds=180)
+def deploying_again_retries_a_failed_migration(lab):
+    host, = lab
+    for version in "12":
+        folder = write(lab, {"compose.yaml": {"services": {
+            "migrate": {"image": lab.image, "restart": "no", "volumes": ["./out:/out"],
+                        "command": ["sh", "-c", f"cat /out/{version} >> /out/runs"]},
+            "app": {"image": lab.image, "depends_on": {"migrate": {"condition": "service_completed_successfully"}}}}}})
+        assert "Run the command again" in deploy(host, check=False).stderr
+        write(lab, {f"out/{version}": version})
+        assert "is failed" not in deploy(host).stdout
+    assert "Updating" not in deploy(host).stdout
+    with open(os.path.join(folder, "out", "runs")) as runs:
+        assert runs.read() == "12"
+
+
 @case(hosts=2, seconds=180)
 def a_service_without_restart_fails_over_unless_it_has_completed(lab):
     first, second = lab
