@@ -33,7 +33,7 @@ struct Progress {
   std::string paused;           ///< why its update goes no further
   bool rolled_back = false;
   std::set<std::string> warnings;  ///< Docker's, each after its host
-  std::string lacking;  ///< of a global service: why it does not run everywhere it should
+  std::string lacking;  ///< why it does not run everywhere it should, although its tasks do
 
   [[nodiscard]] bool done(compose::Condition condition) const {
     if (condition == compose::Condition::kCompleted) return ended.size() >= wanted && wanted > 0;
@@ -104,13 +104,14 @@ void count(const Json& task, const std::string& generation, const Probation& pro
 }
 
 /// The replicas of a global service do not count hosts where it cannot run or has failed for good.
-Result<std::string> global_problem(const AgentClient& agent, const std::string& name) {
+/// The tasks of any service still read as running on a host whose Docker is down.
+Result<std::string> hidden_problem(const AgentClient& agent, const std::string& name, bool global) {
   const auto services = ask_health(agent, false);
   if (!services) return fail(services.error());
   for (const Json& one : *services)
     if (const std::string problem = text(one, "problem");
         text(one, "name") == name &&
-        (problem == "failed" || (problem == "waiting" && text(one, "state") == "down")))
+        ((global && problem == "failed") || (problem == "waiting" && text(one, "state") == "down")))
       return text(one, "reason");
   return std::string();
 }
@@ -136,8 +137,9 @@ Result<Progress> look(const AgentClient& agent, const std::string& name, const S
   std::erase_if(out.ended, [&](const std::string& slot) { return out.tried.contains(slot); });
   if (update.ends_with("paused")) out.paused = text(*service, "update_message");
   out.rolled_back = update.starts_with("rollback");
-  if (text(*service, "mode") == "global" && out.done(wait.condition)) {
-    auto problem = global_problem(agent, name);
+  const bool global = text(*service, "mode") == "global";
+  if ((global || (wait.lasts && !out.there.empty())) && out.done(wait.condition)) {
+    auto problem = hidden_problem(agent, name, global);
     if (!problem) return fail(problem.error());
     out.lacking = std::move(*problem);
     if (!out.lacking.empty()) out.trouble = out.lacking;

@@ -20,9 +20,9 @@ def write(lab, files):
     return folder
 
 
-def deploy(host, *args, check=True, **environment):
+def deploy(host, *args, check=True, timeout=90, **environment):
     offline = ["nsenter", f"--net=/proc/{host.lab.switch.pid}/ns/net"]  # a build's client may contact a registry
-    done = subprocess.run([*offline, host.binary, "deploy", "--timeout", "90", *args], cwd=write(host.lab, {}), capture_output=True,
+    done = subprocess.run([*offline, host.binary, "deploy", "--timeout", str(timeout), *args], cwd=write(host.lab, {}), capture_output=True,
                           text=True, input="", env=host.client_env(KITH_SOCKET=host.kith_socket, **environment), timeout=200)
     assert not check or done.returncode == 0, done
     return done
@@ -121,6 +121,18 @@ def deploying_again_retries_a_failed_migration(lab):
     assert "Updating" not in deploy(host).stdout
     with open(os.path.join(folder, "out", "runs")) as runs:
         assert runs.read() == "12"
+
+
+@case(hosts=2, patient=True, seconds=180)
+def deploy_fails_while_a_services_docker_is_down(lab):
+    first, second = lab
+    db = {"image": lab.image, "deploy": {"placement": {"constraints": ["node.hostname==h2"]}}}
+    write(lab, {"compose.yaml": {"services": {"db": db}}})
+    deploy(first)
+    second.stop_docker(kill=True)
+    wait_for(lambda: "may not be running" in first.cli("status", check=False).stdout, 40, "status reports it")
+    done = deploy(first, check=False, timeout=3)
+    assert done.returncode == 1 and "Docker is down on h2" in done.stderr, done
 
 
 @case(hosts=2, seconds=180)
