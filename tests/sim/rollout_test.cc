@@ -34,13 +34,13 @@ size_t running_of(const World& world, const std::string& image) {
 
 TEST_CASE("sim: an update to an image that no host can fetch stops no replica") {
   auto world = settled(31, 3);
-  REQUIRE(world->create(0, "web", 3, "image:1").result);
-  within(*world, 5s, "it runs", [&] { return world->runs_exactly("web", 3); });
+  REQUIRE(world->create(0, "s3", 3, "image:1").result);
+  within(*world, 5s, "it runs", [&] { return world->runs_exactly("s3", 3); });
   world->run_for(10s);
-  REQUIRE(world->set_image(1, "web", "missing:1").result);
+  REQUIRE(world->set_image(1, "s3", "missing:1").result);
   within(*world, 10s, "it pauses", [&] {
     REQUIRE(running_of(*world, "image:1") == 3);
-    return all_say(*world, "web", "paused");
+    return all_say(*world, "s3", "paused");
   });
   world->run_for(60s);
   CHECK(running_of(*world, "image:1") == 3);
