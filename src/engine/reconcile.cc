@@ -237,6 +237,7 @@ void Reconciler::look(const SlotKey& slot, Now now, ReconcileEffects& out) {
   constexpr int kRounds = 4;  // an action may call for the next; none calls for itself
   local.asks_lease = false;
   bool fetches = false;
+  bool postponed = false;
   for (int round = 0; round < kRounds; ++round) {
     const SlotView view = view_of(slot, local, now.mono);
     std::vector<Action> actions = plan(view);
@@ -245,14 +246,16 @@ void Reconciler::look(const SlotKey& slot, Now now, ReconcileEffects& out) {
     fetches =
         std::erase_if(actions, [](const Action& a) { return a.kind == ActionKind::kFetch; }) > 0;
     // A task keeps serving while its replacement could not start.
-    std::erase_if(actions, [&](const Action& a) {
+    const auto too_early = [&](const Action& a) {
       return a.kind == ActionKind::kReplace && healthy(find(a.task_id).task->record) &&
              await_dependencies(slot, local, now.mono);
-    });
+    };
+    postponed = std::erase_if(actions, too_early) > 0;
     if (actions.empty()) break;
     for (const Action& action : actions) apply(action, view, local, now, out);
   }
-  tend_image(slot, local, fetches, now, out);
+  // The image that a postponed update has fetched stays known.
+  if (!postponed) tend_image(slot, local, fetches, now, out);
   record_sides(slot, local);
   start_waiting(slot, local, now, out);
   // It is given back: what is to run later asks anew.

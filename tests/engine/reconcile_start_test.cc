@@ -90,6 +90,8 @@ TEST_CASE("reconciler: a task waits for its dependency, for a bounded time") {
     db_is(TaskState::kRunning, Health::kStarting);
     bench.roll(2);
     CHECK(healthy(bench.reconciler.tasks().at(0)));
+    db_is(TaskState::kRunning, Health::kStarting);
+    CHECK(bench.sent<PrepareImage>().empty());  // it has been fetched
     db_is(TaskState::kRunning, Health::kHealthy);
     CHECK_FALSE(healthy(bench.reconciler.tasks().at(0)));
     bench.tell(TaskGone{id, 0});
