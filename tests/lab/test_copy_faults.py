@@ -4,6 +4,7 @@ import contextlib
 import itertools
 import os
 import re
+import shutil
 import signal
 import time
 
@@ -183,6 +184,23 @@ def a_damaged_standby_is_repaired_or_refused(lab):
     assert done.returncode == 1 and "were changed or removed" in done.stderr, done
     waits(first, "db", "No host that is up has a whole copy")
     assert not first.engine.containers("db")
+
+
+@case(hosts=2, seconds=180)
+def no_copy_does_not_start_empty_in_place_of_a_removed_standby(lab):
+    first, second = lab
+    fill(first, "db")
+    with_mount(first, "db", "source=db", *LABELS)
+    wait_standby(first)
+    first.power_off()
+    wait_for(lambda: down(second, "h1"), 30, "the primary is seen to be down")
+    shutil.rmtree(copies_folder(second) / "copy-db")
+    done = second.cli("move", "--no-copy", "db.1", "h2", check=False, timeout=60)
+    assert done.returncode == 1 and "kith volume rm --force --node HOST db" in done.stderr, done
+    assert not second.engine.containers("db")
+    second.cli("volume", "rm", "--force", "--node", "h2", "db")
+    assert "starts empty" in second.cli("move", "--no-copy", "db.1", "h2", timeout=60)
+    assert second.engine.running("db") == 1
 
 
 @case(hosts=2, seconds=180)

@@ -132,6 +132,14 @@ Status take(CopyHost& host, const CopyJob& job) {
   Copies chosen;
   for (const StorageItem& item : job.items) {
     const auto own = host.ledger.find(item);
+    // The user was told of this copy, and expects its data.
+    if (own && own->role == CopyRole::kStandby && own->whole() &&
+        host.places.locate(item, *own).empty())
+      return fail(ErrorCode::kInvalid,
+                  "the standby copy of " + item.text() +
+                      " there was removed, or its disk is not mounted. To start without it, forget "
+                      "it with `kith volume rm --force --node HOST " +
+                      item.name + "`, and move again");
     const Status ready = own && own->whole() ? check_installable(host, item, *own) : gone(item);
     if (!ready && ready.error().code != ErrorCode::kInvalid) return ready;
     auto copy = ready ? Result<Copy>(*own) : in_use(host, item, true);
