@@ -310,16 +310,17 @@ int adopt(const AgentClient& agent, const StackChoice& choice, const Stack& stac
     print_err(
         "kith: %s. The old containers stay stopped, so that nothing writes twice. Run `docker "
         "stack rm %s`, and when its containers are gone, `docker compose up -d --force-recreate`. "
-        "The first deletes the stack's anonymous volumes, except the adopted ones\n",
+        "The first deletes the stack's anonymous volumes, except the adopted ones, and the second "
+        "the old containers' files outside volumes\n",
         removed.error().message.c_str(), stack.name.c_str());
     return 1;
   }
   const std::vector<std::string> left = project.give_back();
   for (const std::string& line : left) print_err("kith: cannot restore %s\n", line.c_str());
-  print_err("kith: %s\n",
-            left.empty()
-                ? "the project runs under Compose again"
-                : "run `docker compose up -d --force-recreate` to start the project again");
+  print_err("kith: %s\n", left.empty()
+                              ? "the project runs under Compose again"
+                              : "run `docker compose up -d --force-recreate` to start the project "
+                                "again. That deletes the containers' files outside volumes");
   return 1;
 }
 

@@ -373,8 +373,8 @@ void StorageRules::follow_data(Location& out) const {
   }
   if (out.best.empty())
     out.waits = {"waits for its data to be on one host: " + listed(places) +
-                 ". Copy it to one host and remove the other copies, or constrain the service to a "
-                 "host that has all of it"};
+                 ". Copy all of it to one host and then delete the other copies, or constrain the "
+                 "service to a host that has all of it"};
 }
 
 /// After `stack rm`, each replica takes up a copy that no other replica has.

@@ -75,7 +75,9 @@ class Aftermath {
     const std::string to = name(target->target);
     if (doc.spec.failover == Failover::kManual)
       return waits(fate, "waits for `kith move " + fate.slot.text() + " " + to +
-                             "`, because its failover is manual");
+                             "`, because its failover is manual. That starts it without the data "
+                             "that is only on " +
+                             name(fate.from));
     if (copied)
       return set(fate, Fate::kMoves, target->target, "starts on the standby copy on " + to);
     if (!stranded.empty())
@@ -88,7 +90,8 @@ class Aftermath {
   void judge_delayed(const CopySet& copies, TaskFate& fate) const {
     if (2 * std::ranges::count_if(view_.nodes, is_reachable) < std::ssize(view_.nodes))
       return waits(fate, "waits for `kith move " + copies.name() + " " + name(copies.heir) +
-                             "`, because more than half of the hosts would be down");
+                             "`, because more than half of the hosts would be down. That starts it "
+                             "without the writes that were not copied");
     set(fate, Fate::kMoves, copies.heir,
         "starts on the standby copy on " + name(copies.heir) + " after " +
             span_text(copies.policy.delay));

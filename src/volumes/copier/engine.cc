@@ -35,9 +35,10 @@ Result<Engine::Volume> volume_in(const Result<std::string>& body, const std::str
   Engine::Volume out{text(at(json, "Mountpoint")), {}};
   if (text(at(json, "Driver")) != "local" || !at(json, "Options").empty() ||
       !out.mountpoint.starts_with('/'))
-    return fail(ErrorCode::kInvalid, "volume " + name +
-                                         " has a driver or driver_opts there, so it is not a plain "
-                                         "folder. Remove it on that host");
+    return fail(ErrorCode::kInvalid,
+                "volume " + name +
+                    " has a driver or driver_opts there, so it is not a plain "
+                    "folder. If you do not need its data, delete it on that host");
   for (const auto& [key, value] : at(json, "Labels").items()) out.labels[key] = text(value);
   return out;
 }

@@ -102,8 +102,9 @@ Status Places::check_same_place(const StorageItem& item, const Copy& copy) const
       ErrorCode::kInvalid,
       item.name + " now leads to " + *real + " there, but its copy is of " + copy.path +
           (copy.role == CopyRole::kStandby
-               ? ". Remove that copy with `kith volume rm --force --node`"
-               : ". Change that back, or restart the service and run `kith move --no-copy`"));
+               ? ". Delete that copy with `kith volume rm --force --node`, and it is made again"
+               : ". Change that back, or restart the service and run `kith move --no-copy`, which "
+                 "starts it on what the new folder has"));
 }
 
 Status Places::check_unused(const StorageItem& item, const std::string& path) const {
