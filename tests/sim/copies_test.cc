@@ -229,6 +229,30 @@ TEST_CASE("sim: a primary whose volume is gone does not start empty, and its sta
   CHECK(before.within(at.data(at.second)));
 }
 
+TEST_CASE("sim: a restored service with standbys waits for its data, and is protected again") {
+  for (const char* service : {"kept", "quorum", "hasty"}) {
+    CAPTURE(service);
+    Copied old(911, 3, service);
+    const RestoreDocuments backup{
+        std::make_shared<const Backup>(old.world.host(0).node().backup().contents())};
+    World world(912, 3);
+    FakeCopiers& copiers = add_copiers(world);
+    world.start_all();
+    world.run_for(30s);
+    REQUIRE(world.ask(0, backup).result);
+    world.run_for(40s);
+    CHECK(world.running_count(service) == 0);
+    CHECK(status_says(world, 0, "not part of the restored backup"));
+    for (const std::string& volume : {old.name, old.name + "-log"})
+      world.host(2).engine().storage().put({StorageItem::Kind::kVolume, volume});
+    within(world, 60s, "it runs on its data, and has a standby", [&] {
+      return world.running()[{service, 1, {}}] == std::vector<size_t>{2} &&
+             copiers.disk(0).standbys.size() + copiers.disk(1).standbys.size() == 2;
+    });
+    sound(world);
+  }
+}
+
 TEST_CASE("sim: copies under faults") {
   using enum FaultKind;
   std::map<std::string_view, uint64_t> judged;
