@@ -7,7 +7,7 @@ import sys
 
 SRC = os.path.join(os.path.dirname(os.path.dirname(os.path.abspath(__file__))), "src")
 
-EVERYTHING = {"base", "io", "gossip", "lease", "membership", "state", "placement", "engine", "overlay", "report", "api"}
+EVERYTHING = {"base", "io", "gossip", "lease", "membership", "state", "placement", "failover", "engine", "overlay", "report", "api"}
 MAY_INCLUDE = {
     "base": set(),
     "io": {"base"},
@@ -16,12 +16,13 @@ MAY_INCLUDE = {
     "membership": {"base", "gossip"},
     "state": {"base", "gossip"},
     "placement": {"base", "state"},
+    "failover": {"base", "state", "placement"},
     "engine": {"base", "io", "lease", "state"},
     "overlay": {"base", "io", "state"},
-    "report": {"base", "state", "placement"},
+    "report": {"base", "state", "placement", "failover"},
     "node": EVERYTHING - {"io", "api"},
     "api": EVERYTHING - {"api"},
-    "dashboard": {"base", "io", "gossip", "state", "placement", "engine", "report", "api"},
+    "dashboard": {"base", "io", "gossip", "state", "placement", "failover", "engine", "report", "api"},
     "compose": {"base"},
     "volumes": {"base", "io", "gossip", "state"},
     "cli": {"base", "io", "api", "compose", "volumes"},
@@ -35,7 +36,7 @@ SINGLE |= {(folder, '#include "engine/api_version.h"') for folder in ("overlay",
 
 # A core takes (input, now) and returns effects: no sockets, clocks, files, threads, chance of its own.
 # Subfolders count by themselves: engine/docker is a driver.
-CORES = ("gossip", "lease", "membership", "placement", "engine", "overlay/plan", "report", "state")
+CORES = ("gossip", "lease", "membership", "placement", "failover", "engine", "overlay/plan", "report", "state")
 # All of node/ is a core too. The exception in state/ is the SQLite driver.
 DRIVERS = {"state/persist.cc", "state/persist.h"}
 WORLD = re.compile(r'#include <(uv\.h|thread|mutex|fstream|iostream|random|filesystem|spdlog/.*|sys/socket\.h|unistd\.h)>'

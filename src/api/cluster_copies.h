@@ -7,7 +7,7 @@
 #include <string>
 #include <vector>
 
-#include "placement/storage.h"
+#include "failover/storage.h"
 #include "state/copier_io.h"
 
 namespace kith {

@@ -19,6 +19,6 @@ node_lib = static_library('node',
         'store/work.cc',
         'tasks/start_queue.cc', 'tasks/task_controller.cc'),
   include_directories: inc, implicit_include_directories: false, override_options: light,
-  dependencies: [base, gossip, lease, membership, state, placement, plan, overlay_plan, overlay_names])
+  dependencies: [base, gossip, lease, membership, state, placement, failover, plan, overlay_plan, overlay_names])
 node = declare_dependency(link_with: node_lib, include_directories: inc,
-  dependencies: [base, gossip, lease, membership, state, placement, plan, overlay_plan, overlay_names])
+  dependencies: [base, gossip, lease, membership, state, placement, failover, plan, overlay_plan, overlay_names])

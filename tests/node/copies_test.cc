@@ -1,7 +1,7 @@
 // The rules of docs/design/volumes.md that need no second agent. tests/sim has the rest.
 
+#include "failover/copy_moves.h"
 #include "node/copies/copy_controller.h"
-#include "placement/copy_moves.h"
 #include "site.h"
 
 namespace kith::test {

@@ -3,8 +3,8 @@
 #include <map>
 #include <set>
 
+#include "failover/storage.h"
 #include "placement/assign.h"
-#include "placement/storage.h"
 
 namespace kith {
 

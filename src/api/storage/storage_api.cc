@@ -9,8 +9,8 @@
 #include "api/filters.h"
 #include "api/json.h"
 #include "base/advice.h"
+#include "failover/storage_hosts.h"
 #include "io/http.h"
-#include "placement/storage_hosts.h"
 
 namespace kith {
 namespace {

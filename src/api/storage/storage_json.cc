@@ -7,7 +7,7 @@
 #include "api/cluster_storage.h"
 #include "api/json.h"
 #include "api/time_text.h"
-#include "placement/storage_groups.h"
+#include "failover/storage_groups.h"
 
 namespace kith {
 namespace {

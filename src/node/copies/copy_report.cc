@@ -4,9 +4,9 @@
 
 #include "base/escape.h"
 #include "base/size_text.h"
+#include "failover/copy_sets.h"
 #include "node/copies/primary_role.h"
 #include "node/store/work.h"
-#include "placement/copy_sets.h"
 #include "state/damaged_copy.h"
 
 namespace kith {

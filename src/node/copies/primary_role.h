@@ -3,8 +3,8 @@
 #include <map>
 #include <string>
 
+#include "failover/storage.h"
 #include "node/context.h"
-#include "placement/storage.h"
 
 namespace kith {
 

@@ -2,9 +2,9 @@
 
 #include <algorithm>
 
+#include "failover/copy_moves.h"
 #include "node/store/storage_needs.h"
 #include "node/store/storage_view.h"
-#include "placement/copy_moves.h"
 
 namespace kith {
 

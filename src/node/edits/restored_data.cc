@@ -4,9 +4,9 @@
 #include <set>
 
 #include "engine/plan.h"
+#include "failover/storage_hosts.h"
 #include "node/store/storage_needs.h"
 #include "node/store/storage_view.h"
-#include "placement/storage_hosts.h"
 
 namespace kith {
 namespace {

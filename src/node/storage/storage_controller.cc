@@ -4,11 +4,11 @@
 #include <utility>
 
 #include "engine/plan.h"
+#include "failover/storage_hosts.h"
 #include "node/engine_state.h"
 #include "node/storage/storage_preview.h"
 #include "node/store/replica.h"
 #include "node/store/storage_view.h"
-#include "placement/storage_hosts.h"
 
 namespace kith {
 namespace {

@@ -3,9 +3,9 @@
 #include <string>
 #include <vector>
 
+#include "failover/storage.h"
 #include "node/store/homes.h"
 #include "placement/assign.h"
-#include "placement/storage.h"
 #include "report/entries.h"
 
 namespace kith {

@@ -5,8 +5,8 @@
 #include <tuple>
 
 #include "engine/task_data.h"
+#include "failover/storage_groups.h"
 #include "node/store/copy_policy.h"
-#include "placement/storage_groups.h"
 #include "state/run_options.h"
 
 namespace kith {

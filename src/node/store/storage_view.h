@@ -2,8 +2,8 @@
 
 #include <span>
 
+#include "failover/storage.h"
 #include "node/store/catalog.h"
-#include "placement/storage.h"
 
 namespace kith {
 

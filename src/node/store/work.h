@@ -8,11 +8,11 @@
 #include <vector>
 
 #include "engine/reconcile.h"
+#include "failover/storage.h"
 #include "membership/swim.h"
 #include "node/store/catalog.h"
 #include "placement/placer.h"
 #include "placement/rebalance.h"
-#include "placement/storage.h"
 
 namespace kith {
 

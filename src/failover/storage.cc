@@ -1,12 +1,12 @@
-#include "placement/storage.h"
+#include "failover/storage.h"
 
 #include <algorithm>
 #include <tuple>
 
 #include "base/hash.h"
-#include "placement/copy_sets.h"
+#include "failover/copy_sets.h"
+#include "failover/storage_rules.h"
 #include "placement/eligibility.h"
-#include "placement/storage_rules.h"
 
 namespace kith {
 namespace {

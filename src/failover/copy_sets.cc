@@ -1,4 +1,4 @@
-#include "placement/copy_sets.h"
+#include "failover/copy_sets.h"
 
 #include <algorithm>
 #include <set>
@@ -7,7 +7,7 @@
 
 #include "base/hash.h"
 #include "base/size_text.h"
-#include "placement/storage_rules.h"
+#include "failover/storage_rules.h"
 
 namespace kith {
 namespace {

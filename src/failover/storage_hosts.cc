@@ -1,4 +1,4 @@
-#include "placement/storage_hosts.h"
+#include "failover/storage_hosts.h"
 
 #include <algorithm>
 #include <array>

@@ -3,7 +3,7 @@
 #include <optional>
 #include <vector>
 
-#include "placement/storage.h"
+#include "failover/storage.h"
 
 namespace kith {
 

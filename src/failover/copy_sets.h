@@ -3,7 +3,7 @@
 #include <optional>
 #include <vector>
 
-#include "placement/storage_groups.h"
+#include "failover/storage_groups.h"
 
 namespace kith {
 

@@ -4,7 +4,7 @@
 #include <span>
 #include <string>
 
-#include "placement/storage_groups.h"
+#include "failover/storage_groups.h"
 
 namespace kith {
 

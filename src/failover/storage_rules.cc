@@ -1,4 +1,4 @@
-#include "placement/storage_rules.h"
+#include "failover/storage_rules.h"
 
 #include <algorithm>
 #include <functional>

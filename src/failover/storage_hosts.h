@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "base/listed.h"
-#include "placement/storage.h"
+#include "failover/storage.h"
 
 namespace kith {
 

@@ -4,7 +4,7 @@
 #include <string_view>
 #include <vector>
 
-#include "placement/storage_hosts.h"
+#include "failover/storage_hosts.h"
 
 namespace kith {
 

@@ -1,9 +1,9 @@
-#include "placement/copy_moves.h"
+#include "failover/copy_moves.h"
 
 #include <algorithm>
 
-#include "placement/copy_sets.h"
-#include "placement/storage_rules.h"
+#include "failover/copy_sets.h"
+#include "failover/storage_rules.h"
 
 namespace kith {
 namespace {

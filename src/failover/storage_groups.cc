@@ -1,4 +1,4 @@
-#include "placement/storage_groups.h"
+#include "failover/storage_groups.h"
 
 #include <algorithm>
 #include <array>
