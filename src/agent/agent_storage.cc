@@ -5,10 +5,8 @@
 #include <utility>
 
 #include "api/health/disk_use.h"
-#include "api/health/placement_input.h"
+#include "failover/input.h"
 #include "node/store/storage_needs.h"
-#include "node/store/storage_view.h"
-#include "overlay/plan/floating.h"
 
 namespace kith {
 
@@ -85,18 +83,8 @@ std::optional<std::vector<SlotKey>> AgentStorage::moved_with(const SlotKey& slot
   return others;
 }
 
-PlacementInput AgentStorage::placement() const {
-  const Work& work = node_.work();
-  const Catalog& catalog = node_.catalog();
-  PlacementInput out{work.view(), work.ring(), work.assignment(),
-                     storage_view(catalog, work.nodes()), work.storage()};
-  for (const auto& [name, service] : catalog.services())
-    for (const Ipv4 address : service->spec.floating)
-      for (const NodeView& node : work.nodes())
-        if (const NodeInfo* info = catalog.info(node.id);
-            info != nullptr && link_for(info->addresses, address) != nullptr)
-          out.floating[address].insert(node.id);
-  return out;
+FailoverInput AgentStorage::placement() const {
+  return node_.failover_input();
 }
 
 std::vector<DiskUse> AgentStorage::disks() const {

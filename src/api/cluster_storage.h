@@ -14,7 +14,7 @@ namespace kith {
 
 class ClusterCopies;
 struct DiskUse;
-struct PlacementInput;
+struct FailoverInput;
 
 /// The cluster's storage as the API sees it; the agent implements it. Callbacks never come from
 /// within the call.
@@ -41,7 +41,7 @@ class ClusterStorage {
   /// the request, because it moves without a change of its home.
   [[nodiscard]] virtual std::optional<std::vector<SlotKey>> moved_with(
       const SlotKey& slot) const = 0;
-  [[nodiscard]] virtual PlacementInput placement() const = 0;
+  [[nodiscard]] virtual FailoverInput placement() const = 0;
   /// This host's, as far as they can be measured.
   [[nodiscard]] virtual std::vector<DiskUse> disks() const = 0;
   /// Deletes the overwritten version that this host keeps.

@@ -5,7 +5,6 @@
 #include <set>
 
 #include "api/cluster_storage.h"
-#include "api/health/host_loss.h"
 #include "api/health/service_health.h"
 #include "api/json.h"
 #include "api/lookup.h"
@@ -16,6 +15,7 @@
 #include "api/words.h"
 #include "dashboard/assets.h"
 #include "engine/plan.h"
+#include "failover/forecast.h"
 #include "state/image_pin.h"
 
 namespace kith {
@@ -121,7 +121,7 @@ std::string state_json(Cluster& cluster, WallTime now) {
   const auto nodes = cluster.nodes();
   const auto services = cluster.services();
   const auto tasks = cluster.tasks();
-  std::optional<PlacementInput> placement;
+  std::optional<FailoverInput> placement;
   if (cluster.storage() != nullptr) placement.emplace(cluster.storage()->placement());
   const auto health =
       service_health(services, tasks, nodes, placement ? &*placement : nullptr, now);
@@ -149,16 +149,16 @@ std::string state_json(Cluster& cluster, WallTime now) {
 
 std::string survival_json(Cluster& cluster, WallTime now) {
   if (cluster.storage() == nullptr) return "{}";
-  const PlacementInput placement = cluster.storage()->placement();
+  const FailoverInput placement = cluster.storage()->placement();
   auto health =
       service_health(cluster.services(), cluster.tasks(), cluster.nodes(), &placement, now);
   add_survival(health, placement);
   Json out = Json::object();
   for (const ServiceHealth& one : health)
-    if (one.survival > Survival::kYes)
-      out[one.id] = {{"survival", to_string(one.survival)},
-                     {"hosts", one.critical_hosts},
-                     {"reason", one.survival_reason}};
+    if (one.forecast.survival > Survival::kYes)
+      out[one.id] = {{"survival", to_string(one.forecast.survival)},
+                     {"hosts", one.forecast.critical_hosts},
+                     {"reason", one.forecast.reason}};
   return dump(out);
 }
 
@@ -188,7 +188,7 @@ Answer<std::string> host_loss_json(Cluster& cluster, const std::string& host) {
   const auto node = find_node(nodes, host);
   if (!node) return tl::unexpected(node.error());
   if (cluster.storage() == nullptr) return refuse(404, "page not found");
-  const PlacementInput placement = cluster.storage()->placement();
+  const FailoverInput placement = cluster.storage()->placement();
   JsonList out;
   for (const TaskFate& fate : HostLoss(placement).without({(*node)->view.id}))
     out.add({{"service", fate.slot.service},

@@ -15,6 +15,7 @@
 #include "node/rollouts/rollout_controller.h"
 #include "node/storage/home_controller.h"
 #include "node/storage/storage_controller.h"
+#include "node/store/failover_input.h"
 #include "node/tasks/task_controller.h"
 
 namespace kith {
@@ -415,6 +416,9 @@ std::vector<TaskRecord> Node::history() const {
 }
 Result<Explanation> Node::explain(const SlotKey& slot) const {
   return query::explain(core_.context, slot);
+}
+FailoverInput Node::failover_input() const {
+  return kith::failover_input(core_.context);
 }
 std::vector<ConflictEntry> Node::conflicts() const {
   std::vector<ConflictEntry> all = query::conflicts(core_.context);

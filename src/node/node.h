@@ -6,6 +6,7 @@
 #include <string>
 #include <vector>
 
+#include "failover/input.h"
 #include "node/core.h"
 #include "node/peers/peers.h"
 #include "overlay/dns/dns_zone.h"
@@ -102,6 +103,7 @@ class Node final : private Peers::Listener {
   [[nodiscard]] std::vector<TaskRecord> history() const;
   [[nodiscard]] Result<Explanation> explain(const SlotKey& slot) const;
   [[nodiscard]] std::vector<Move> planned_moves() const { return core_.work.planned_moves(); }
+  [[nodiscard]] FailoverInput failover_input() const;
   [[nodiscard]] std::vector<ConflictEntry> conflicts() const;
   [[nodiscard]] Result<NameReport> name(std::string_view name, std::string_view network) const;
   /// Goes on changing.

@@ -5,8 +5,8 @@
 #include <deque>
 
 #include "api/health/disk_use.h"
-#include "api/health/host_loss.h"
 #include "base/hash.h"
+#include "failover/forecast.h"
 #include "fake_cluster.h"
 #include "state/voters_doc.h"
 
@@ -76,7 +76,7 @@ struct World {
     put_in_order(view);
     const Ring ring(view);
     const Assignment assignment = assign(view, ring);
-    const PlacementInput input{view, ring, assignment, storage, plan, floating};
+    const FailoverInput input{view, ring, assignment, storage, plan, floating};
     auto out = service_health(std::vector(services.begin(), services.end()),
                               std::vector(tasks.begin(), tasks.end()), nodes, &input, kNow);
     add_survival(out, input);
@@ -182,11 +182,11 @@ TEST_CASE("survival: a floating address needs another host in its subnet") {
   const Ipv4 address = *Ipv4::parse("192.168.1.53");
   world.add("dns", {0, 1}).spec.floating = {address};
   world.floating[address] = {world.id(0), world.id(2)};
-  CHECK(world.first().survival == Survival::kYes);
+  CHECK(world.first().forecast.survival == Survival::kYes);
   world.floating[address] = {world.id(2)};
-  CHECK(world.first().survival == Survival::kNo);
-  CHECK(world.first().critical_hosts == std::vector<std::string>{"cat"});
-  CHECK(world.first().survival_reason.find("floating address 192.168.1.53") != std::string::npos);
+  CHECK(world.first().forecast.survival == Survival::kNo);
+  CHECK(world.first().forecast.critical_hosts == std::vector<std::string>{"cat"});
+  CHECK(world.first().forecast.reason.find("floating address 192.168.1.53") != std::string::npos);
 }
 
 TEST_CASE("health: a task that starts is no problem until its deadline, one that waits is") {
@@ -267,8 +267,8 @@ TEST_CASE("health: a global service that no host may run is down") {
 TEST_CASE("survival: constraints, free memory and manual failover decide") {
   World world;
   ServiceSpec& spec = world.add("web", {0}).spec;
-  CHECK(world.first().survival == Survival::kYes);
-  CHECK(world.first().critical_hosts.empty());
+  CHECK(world.first().forecast.survival == Survival::kYes);
+  CHECK(world.first().forecast.critical_hosts.empty());
   SUBCASE("a constraint") {
     spec.constraints = {"node.hostname == ant"};
   }
@@ -278,23 +278,23 @@ TEST_CASE("survival: constraints, free memory and manual failover decide") {
   SUBCASE("other services have reserved the memory") {
     spec.reservations.memory_bytes = 5'000'000'000;
     world.add("zoo", {1, 2}).spec.reservations.memory_bytes = 5'000'000'000;
-    CHECK(world.all()[1].survival == Survival::kDegraded);
-    CHECK(world.all()[1].critical_hosts == std::vector<std::string>{"bee", "cat"});
+    CHECK(world.all()[1].forecast.survival == Survival::kDegraded);
+    CHECK(world.all()[1].forecast.critical_hosts == std::vector<std::string>{"bee", "cat"});
   }
-  CHECK(world.first().survival == Survival::kNo);
-  CHECK(world.first().critical_hosts == std::vector<std::string>{"ant"});
+  CHECK(world.first().forecast.survival == Survival::kNo);
+  CHECK(world.first().forecast.critical_hosts == std::vector<std::string>{"ant"});
 }
 
 TEST_CASE("survival: a local volume ties a service to its host, or stays behind") {
   World world;
   world.add_with_volume("db", Failover::kPinned);
   world.add_with_volume("eager", Failover::kEager);
-  CHECK(world.first().survival == Survival::kNo);
-  CHECK(world.first().survival_reason ==
+  CHECK(world.first().forecast.survival == Survival::kNo);
+  CHECK(world.first().forecast.reason ==
         "If ant fails, db.1 waits for ant, which has its volume db.");
-  CHECK(world.all()[1].survival == Survival::kLosesData);
+  CHECK(world.all()[1].forecast.survival == Survival::kLosesData);
   world.presence = Presence::kShared;
-  CHECK(world.all()[1].survival == Survival::kYes);
+  CHECK(world.all()[1].forecast.survival == Survival::kYes);
 }
 
 TEST_CASE("survival: a standby copy helps only while it is current") {
@@ -310,21 +310,21 @@ TEST_CASE("survival: a standby copy helps only while it is current") {
   PublishedCopy& primary = world.copies[world.id(0)].copies[item] = standby;
   primary.copy.role = CopyRole::kPrimary;
   primary.standbys[world.id(1)] = StandbyState::kCurrent;
-  CHECK(world.first().survival == Survival::kYes);
-  CHECK(world.first().survival_reason ==
+  CHECK(world.first().forecast.survival == Survival::kYes);
+  CHECK(world.first().forecast.reason ==
         "If ant fails, db.1 starts on the standby copy on bee after 3 min.");
   primary.standbys[world.id(1)] = StandbyState::kStale;
-  CHECK(world.first().survival == Survival::kNo);
+  CHECK(world.first().forecast.survival == Survival::kNo);
 }
 
 TEST_CASE("survival: a majority service depends on every voter once one is down") {
   World world;
   for (NodeEntry& node : world.nodes) node.view.labels[std::string(kVotesLabel)] = "yes";
   world.add("db", {0}).spec.failover = Failover::kMajority;
-  CHECK(world.first().survival == Survival::kYes);
+  CHECK(world.first().forecast.survival == Survival::kYes);
   world.nodes[2].view.liveness = Liveness::kDead;
-  CHECK(world.first().survival == Survival::kNo);
-  CHECK(world.first().critical_hosts == std::vector<std::string>{"ant", "bee"});
+  CHECK(world.first().forecast.survival == Survival::kNo);
+  CHECK(world.first().forecast.critical_hosts == std::vector<std::string>{"ant", "bee"});
 }
 
 TEST_CASE("survival: of 1,000 tasks on 50 hosts, exactly those with volumes are at risk") {
@@ -335,7 +335,8 @@ TEST_CASE("survival: of 1,000 tasks on 50 hosts, exactly those with volumes are 
   for (size_t i = 100; i < 400; ++i)
     world.add("web" + std::to_string(i), {i % 50, (i + 1) % 50, (i + 2) % 50});
   for (const ServiceHealth& service : world.all())
-    CHECK(service.survival == (service.name.starts_with("db") ? Survival::kNo : Survival::kYes));
+    CHECK(service.forecast.survival ==
+          (service.name.starts_with("db") ? Survival::kNo : Survival::kYes));
 }
 
 TEST_CASE("disks: a large disk is not full at 95 %, and inodes count") {

@@ -4,14 +4,14 @@
 
 #include "api/cluster_storage.h"
 #include "api/health/disk_use.h"
-#include "api/health/placement_input.h"
 #include "api/health/service_health.h"
 #include "api/json.h"
+#include "failover/input.h"
 
 namespace kith {
 
 std::string health_json(Cluster& cluster, bool survival, WallTime now) {
-  std::optional<PlacementInput> placement;
+  std::optional<FailoverInput> placement;
   if (cluster.storage() != nullptr) placement.emplace(cluster.storage()->placement());
   auto services = service_health(cluster.services(), cluster.tasks(), cluster.nodes(),
                                  placement ? &*placement : nullptr, now);

@@ -7,7 +7,6 @@
 #include <set>
 #include <utility>
 
-#include "api/health/host_loss.h"
 #include "api/json.h"
 #include "api/service_view.h"
 #include "base/size_text.h"
@@ -206,7 +205,7 @@ class ReplicaJudge {
 /// The tasks of each slot that the service still asks for.
 std::map<SlotKey, std::vector<const TaskRecord*>> wanted_slots(const ServiceDoc& doc,
                                                                std::span<const TaskRecord> tasks,
-                                                               const PlacementInput* placement) {
+                                                               const FailoverInput* placement) {
   std::map<SlotKey, std::vector<const TaskRecord*>> slots;
   for (const TaskRecord& task : tasks_of(doc, tasks)) {
     if (task.service_id != doc.id || desired_state(task, &doc) == TaskState::kRemove) continue;
@@ -248,7 +247,7 @@ void judge_update(const ServiceEntry& service, const UpdateReport& update, Servi
 }
 
 ServiceHealth judge_service(const ServiceEntry& service, std::span<const TaskRecord> tasks,
-                            const NodesById& nodes, const PlacementInput* placement, WallTime now) {
+                            const NodesById& nodes, const FailoverInput* placement, WallTime now) {
   const ServiceDoc& doc = service.doc;
   ServiceHealth out;
   out.id = doc.id;
@@ -300,23 +299,6 @@ ServiceHealth judge_service(const ServiceEntry& service, std::span<const TaskRec
   return out;
 }
 
-/// `fates` are of one service, and `worst` is set to the one that decides.
-Survival survival_of(std::span<const TaskFate> fates, size_t replicas, const TaskFate*& worst) {
-  size_t lost = 0;
-  worst = &fates.front();
-  const TaskFate* without_data = nullptr;
-  for (const TaskFate& fate : fates) {
-    if (fate.to.none()) ++lost;
-    if (fate.kind > worst->kind) worst = &fate;
-    if (fate.kind == TaskFate::Kind::kMovesWithoutData) without_data = &fate;
-  }
-  if (lost >= replicas) return Survival::kNo;
-  if (without_data == nullptr)
-    return worst->kind == TaskFate::Kind::kWaits ? Survival::kDegraded : Survival::kYes;
-  worst = without_data;
-  return Survival::kLosesData;
-}
-
 }  // namespace
 
 std::string_view to_string(ServiceState state) {
@@ -331,16 +313,10 @@ std::string_view to_string(ServiceProblem problem) {
   return kWords.at(static_cast<size_t>(problem));
 }
 
-std::string_view to_string(Survival survival) {
-  constexpr std::array<std::string_view, 5> kWords = {"unknown", "yes", "degraded", "loses_data",
-                                                      "no"};
-  return kWords.at(static_cast<size_t>(survival));
-}
-
 std::vector<ServiceHealth> service_health(std::span<const ServiceEntry> services,
                                           std::span<const TaskRecord> tasks,
                                           std::span<const NodeEntry> nodes,
-                                          const PlacementInput* placement, WallTime now) {
+                                          const FailoverInput* placement, WallTime now) {
   NodesById by_id;
   for (const NodeEntry& node : nodes) by_id[node.view.id] = &node.view;
   std::vector<ServiceHealth> out;
@@ -350,44 +326,14 @@ std::vector<ServiceHealth> service_health(std::span<const ServiceEntry> services
   return out;
 }
 
-void add_survival(std::span<ServiceHealth> services, const PlacementInput& placement) {
-  std::map<std::string_view, ServiceHealth*> by_name;
+void add_survival(std::span<ServiceHealth> services, const FailoverInput& placement) {
+  auto forecasts = forecast_services(placement);
   for (ServiceHealth& service : services)
-    if (service.running != 0) by_name[service.name] = &service;
-  // Only replicas that serve now can keep a service up.
-  std::map<std::string_view, std::set<SlotKey>> serving;
-  for (const Seat& seat : placement.view.seats)
-    if (seat.healthy && placement.assignment.find(seat.slot) != nullptr)
-      serving[seat.slot.service].insert(seat.slot);
-  std::multimap<std::string_view, NodeId> hosts;
-  for (const NodeView& node : placement.view.nodes)
-    if (node.liveness == Liveness::kAlive || node.liveness == Liveness::kSuspect)
-      hosts.emplace(node.name, node.id);
-
-  HostLoss loss(placement);
-  for (const auto& [host, id] : hosts) {
-    std::map<std::string, std::vector<TaskFate>> by_service;
-    for (TaskFate& fate : loss.without({id}))
-      if (const auto at = serving.find(fate.slot.service);
-          at != serving.end() && at->second.contains(fate.slot))
-        by_service[fate.slot.service].push_back(std::move(fate));
-    for (const auto& [name, fates] : by_service) {
-      const auto at = by_name.find(name);
-      if (at == by_name.end()) continue;
-      ServiceHealth& service = *at->second;
-      const TaskFate* worst = nullptr;
-      const Survival survival = survival_of(fates, serving.at(name).size(), worst);
-      if (survival > service.survival) {
-        service.survival = survival;
-        service.critical_hosts.clear();
-        const std::string task = worst->slot.node.none() ? worst->slot.text() : "its task there";
-        service.survival_reason =
-            as_sentence("If " + std::string(host) + " fails, " + task + " " + worst->reason);
-      }
-      if (survival == service.survival && survival != Survival::kYes)
-        service.critical_hosts.emplace_back(host);
+    if (const auto at = forecasts.find(service.name);
+        at != forecasts.end() && service.running != 0) {
+      service.forecast = std::move(at->second);
+      service.forecast.reason = as_sentence(service.forecast.reason);
     }
-  }
 }
 
 Json to_json(const ServiceHealth& health) {
@@ -400,9 +346,9 @@ Json to_json(const ServiceHealth& health) {
           {"desired", health.desired},
           {"reason", health.reason},
           {"hosts", health.hosts},
-          {"survival", to_string(health.survival)},
-          {"critical_hosts", health.critical_hosts},
-          {"survival_reason", health.survival_reason}};
+          {"survival", to_string(health.forecast.survival)},
+          {"critical_hosts", health.forecast.critical_hosts},
+          {"survival_reason", health.forecast.reason}};
 }
 
 }  // namespace kith

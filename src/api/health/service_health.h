@@ -2,11 +2,11 @@
 
 // Whether each service is up, why not, and whether it would survive the loss of a host. Pure.
 //
-//   const PlacementInput placement = cluster.storage()->placement();
+//   const FailoverInput placement = cluster.storage()->placement();
 //   auto health = service_health(services, tasks, nodes, &placement, now);
 //   add_survival(health, placement);
 //
-// api/health/host_loss.h answers "what if this host dies?" task by task.
+// failover/forecast.h answers "what if this host dies?" task by task.
 
 #include <cstdint>
 #include <span>
@@ -15,11 +15,10 @@
 #include <vector>
 
 #include "api/json_fwd.h"
+#include "failover/forecast.h"
 #include "report/entries.h"
 
 namespace kith {
-
-struct PlacementInput;
 
 enum class ServiceState : uint8_t {
   kUp,
@@ -40,15 +39,6 @@ enum class ServiceProblem : uint8_t {
   kCrashLoop,
 };
 
-/// The worst that the loss of any one host would do to a service.
-enum class Survival : uint8_t {
-  kUnknown,    ///< nothing of it runs, it is a job, or `add_survival` was not called
-  kYes,        ///< every task is replaced, or a global service goes on elsewhere
-  kDegraded,   ///< it goes on with fewer replicas
-  kLosesData,  ///< a task is replaced, but without its data
-  kNo,         ///< it is down until the host returns or a user acts
-};
-
 struct ServiceHealth {
   std::string id;
   std::string name;
@@ -61,28 +51,24 @@ struct ServiceHealth {
   std::string reason;
   std::vector<std::string> hosts;  ///< where it runs; sorted names
 
-  Survival survival = Survival::kUnknown;
-  std::vector<std::string> critical_hosts;  ///< whose loss has that result; sorted names
-  std::string survival_reason;              ///< a sentence about the first of them
+  ServiceForecast forecast;
 };
 
 /// `up`, `starting`, `updating`, `degraded`, `down`, `stopped`, `completed`
 [[nodiscard]] std::string_view to_string(ServiceState state);
 /// Empty, `waiting`, `update_paused`, `failed`, `crash_loop`
 [[nodiscard]] std::string_view to_string(ServiceProblem problem);
-/// `unknown`, `yes`, `degraded`, `loses_data`, `no`
-[[nodiscard]] std::string_view to_string(Survival survival);
 
 /// In the order of `services`. The spans are as ClusterReader gives them. Without `placement`, a
 /// failed task of a global service counts even if its host is not to run one any more.
 [[nodiscard]] std::vector<ServiceHealth> service_health(std::span<const ServiceEntry> services,
                                                         std::span<const TaskRecord> tasks,
                                                         std::span<const NodeEntry> nodes,
-                                                        const PlacementInput* placement,
+                                                        const FailoverInput* placement,
                                                         WallTime now);
 
 /// Fills in the survival of each service. It runs placement once for every host that is up.
-void add_survival(std::span<ServiceHealth> services, const PlacementInput& placement);
+void add_survival(std::span<ServiceHealth> services, const FailoverInput& placement);
 
 [[nodiscard]] Json to_json(const ServiceHealth& health);
 

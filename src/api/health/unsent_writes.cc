@@ -4,14 +4,14 @@
 #include <vector>
 
 #include "api/cluster_storage.h"
-#include "api/health/placement_input.h"
 #include "base/listed.h"
+#include "failover/input.h"
 
 namespace kith {
 
 std::string unsent_writes(Cluster& cluster, const NodeId& node) {
   if (cluster.storage() == nullptr) return {};
-  const PlacementInput placement = cluster.storage()->placement();
+  const FailoverInput placement = cluster.storage()->placement();
   const auto host = std::ranges::find(placement.storage.hosts, node, &StorageView::Host::id);
   if (host == placement.storage.hosts.end() || host->copies == nullptr) return {};
   std::vector<std::string> names;

@@ -8,10 +8,10 @@
 
 #include "api/cluster_storage.h"
 #include "api/health/disk_use.h"
-#include "api/health/placement_input.h"
 #include "api/health/service_health.h"
 #include "api/native/native_json.h"
 #include "api/service_view.h"
+#include "failover/input.h"
 
 namespace kith {
 namespace {
@@ -194,7 +194,7 @@ std::string metrics_text(const ClusterReader& cluster, const ClusterStorage* sto
   for (const auto& [state, count] : by_state) out.value("kith_tasks", label("state", state), count);
 
   write_copies(status, out);
-  std::optional<PlacementInput> placement;
+  std::optional<FailoverInput> placement;
   if (storage != nullptr) placement.emplace(storage->placement());
   write_health(service_health(services, tasks, nodes, placement ? &*placement : nullptr, now), out);
   write_nodes(nodes, out);

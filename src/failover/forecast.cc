@@ -1,6 +1,7 @@
-#include "api/health/host_loss.h"
+#include "failover/forecast.h"
 
 #include <algorithm>
+#include <array>
 #include <map>
 #include <utility>
 
@@ -29,7 +30,7 @@ bool voters_have_majority(const std::vector<NodeView>& nodes) {
 }
 
 /// The floating addresses that only `hosts` can hold now.
-std::set<Ipv4> held_only_by(const std::set<NodeId>& hosts, const PlacementInput& input) {
+std::set<Ipv4> held_only_by(const std::set<NodeId>& hosts, const FailoverInput& input) {
   std::set<Ipv4> out;
   for (const auto& [address, able] : input.floating) {
     std::set<NodeId> live;
@@ -115,7 +116,30 @@ class Aftermath {
   SlotExplainer explainer_;
 };
 
+/// `fates` are of one service, and `worst` is set to the one that decides.
+Survival survival_of(std::span<const TaskFate> fates, size_t replicas, const TaskFate*& worst) {
+  size_t lost = 0;
+  worst = &fates.front();
+  const TaskFate* without_data = nullptr;
+  for (const TaskFate& fate : fates) {
+    if (fate.to.none()) ++lost;
+    if (fate.kind > worst->kind) worst = &fate;
+    if (fate.kind == TaskFate::Kind::kMovesWithoutData) without_data = &fate;
+  }
+  if (lost >= replicas) return Survival::kNo;
+  if (without_data == nullptr)
+    return worst->kind == TaskFate::Kind::kWaits ? Survival::kDegraded : Survival::kYes;
+  worst = without_data;
+  return Survival::kLosesData;
+}
+
 }  // namespace
+
+std::string_view to_string(Survival survival) {
+  constexpr std::array<std::string_view, 5> kWords = {"unknown", "yes", "degraded", "loses_data",
+                                                      "no"};
+  return kWords.at(static_cast<size_t>(survival));
+}
 
 std::string_view to_string(TaskFate::Kind kind) {
   switch (kind) {
@@ -131,7 +155,7 @@ std::string_view to_string(TaskFate::Kind kind) {
   return "waits";
 }
 
-HostLoss::HostLoss(const PlacementInput& input) : input_(input), view_(input.view) {}
+HostLoss::HostLoss(const FailoverInput& input) : input_(input), view_(input.view) {}
 
 /// Groups are planned independently, so only those of the given services need planning again.
 std::set<std::string> HostLoss::with_storage_partners(std::set<std::string> services) const {
@@ -226,6 +250,40 @@ std::vector<TaskFate> HostLoss::without(const std::set<NodeId>& hosts) {
   for (size_t i = 0; i < view_.nodes.size(); ++i)
     view_.nodes[i].liveness = input_.view.nodes[i].liveness;
   return fates;
+}
+
+std::map<std::string, ServiceForecast> forecast_services(const FailoverInput& input) {
+  // Only replicas that serve now can keep a service up.
+  std::map<std::string_view, std::set<SlotKey>> serving;
+  for (const Seat& seat : input.view.seats)
+    if (seat.healthy && input.assignment.find(seat.slot) != nullptr)
+      serving[seat.slot.service].insert(seat.slot);
+  std::multimap<std::string_view, NodeId> hosts;
+  for (const NodeView& node : input.view.nodes)
+    if (is_reachable(node)) hosts.emplace(node.name, node.id);
+
+  std::map<std::string, ServiceForecast> out;
+  HostLoss loss(input);
+  for (const auto& [host, id] : hosts) {
+    std::map<std::string, std::vector<TaskFate>> by_service;
+    for (TaskFate& fate : loss.without({id}))
+      if (const auto at = serving.find(fate.slot.service);
+          at != serving.end() && at->second.contains(fate.slot))
+        by_service[fate.slot.service].push_back(std::move(fate));
+    for (const auto& [name, fates] : by_service) {
+      ServiceForecast& service = out[name];
+      const TaskFate* worst = nullptr;
+      const Survival survival = survival_of(fates, serving.at(name).size(), worst);
+      if (survival > service.survival) {
+        const std::string task = worst->slot.node.none() ? worst->slot.text() : "its task there";
+        service = {
+            survival, {}, "If " + std::string(host) + " fails, " + task + " " + worst->reason};
+      }
+      if (survival == service.survival && survival != Survival::kYes)
+        service.critical_hosts.emplace_back(host);
+    }
+  }
+  return out;
 }
 
 }  // namespace kith

@@ -10,7 +10,7 @@ namespace kith {
 
 /// The inputs and results of this agent's last placement. It points into the agent's state, so it
 /// is valid only until the caller returns to the event loop.
-struct PlacementInput {
+struct FailoverInput {
   const PlacementView& view;  ///< its services carry the limits of `plan`
   const Ring& ring;
   const Assignment& assignment;
