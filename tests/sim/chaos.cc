@@ -230,6 +230,27 @@ class Player {
   Rng rng_{0};
 };
 
+/// Each second, one host in turn. A forecast places everything once per host, so large worlds do
+/// without.
+class OutlookSampler final : public Checker {
+ public:
+  static constexpr size_t kMostHosts = 10;
+
+  OutlookSampler() : Checker("outlook") {}
+
+  void now_and_then(World& world) override {
+    if (world.now() < next_) return;
+    next_ = world.now() + 1s;
+    if (const std::vector<size_t> live = world.live(); !live.empty())
+      world.host(live[turn_++ % live.size()]).digest_outlook(spec_);
+  }
+
+ private:
+  std::string spec_ = people::copied_spec("previewed", 2);
+  Instant next_ = Instant::min();
+  size_t turn_ = 0;
+};
+
 std::string minutes(Duration time) {
   char text[32];
   std::snprintf(text, sizeof text, "%.4g", std::chrono::duration<double>(time).count() / 60);
@@ -270,6 +291,7 @@ std::string command_line(const RunShape& shape) {
 
 Duration play(World& world, const RunShape& shape, bool stop_at_violation) {
   const auto over = [&] { return stop_at_violation && !world.violations().empty(); };
+  if (world.size() <= OutlookSampler::kMostHosts) world.watch(std::make_unique<OutlookSampler>());
   FakeCopiers* copiers =
       std::ranges::count(shape.kinds, FaultKind::kCopier) != 0 ? &add_copiers(world) : nullptr;
   world.start_all();

@@ -25,7 +25,9 @@ class LineageChecker final : public Checker {
 
   void asked(World&, size_t, const Edit& edit) override {
     if (const auto* move = std::get_if<MoveSlot>(&edit); move != nullptr && move->no_copy)
-      abandoned_.insert(move->slot.service == "mate" ? "kept" : move->slot.service);
+      abandoned_.insert(move->slot.service == "mate"   ? "kept"
+                        : move->slot.service == "peer" ? "quorum"
+                                                       : move->slot.service);
   }
 
   void now_and_then(World& world) override {

@@ -4,6 +4,7 @@
 #include <cstdio>
 #include <cstdlib>
 
+#include "failover/forecast.h"
 #include "hash_fields.h"
 
 namespace kith::sim {
@@ -69,6 +70,20 @@ void EffectsDigest::add_answers(const Node& node, Now now) {
   mix("networks", hash_of(node.networks()), now.mono);
   for (const auto& [name, service] : node.catalog().services())
     mix("DNS answer", hash_of(node.name("tasks." + name, {})), now.mono);
+}
+
+void EffectsDigest::add_outlook(Node& node, const std::string& spec, Now now) {
+  const StatusReport status = node.status(now);
+  mix("warnings", hash_all(status.warnings, status.copies, status.copy_sets), now.mono);
+  const FailoverInput input = node.failover_input();
+  for (const auto& [name, one] : forecast_services(input))
+    mix("forecast", hash_all(name, one.survival, one.critical_hosts, one.reason), now.mono);
+  for (const auto& [name, service] : input.assignment.services)
+    if (!service.slots.empty())
+      mix("explanation", hash_of(node.explain(service.slots.front().slot)), now.mono);
+  if (const auto previews = node.preview({&spec, 1}, {}))
+    for (const ServicePreview& one : *previews)
+      mix("preview", hash_all(one.hosts, one.reason, one.tied_by, one.waits), now.mono);
 }
 
 }  // namespace kith::sim

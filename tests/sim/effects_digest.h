@@ -18,6 +18,8 @@ class EffectsDigest {
   void add_deadline(Instant deadline, Instant now);
   /// What the node answers to queries: for the end of a run.
   void add_answers(const Node& node, Now now);
+  /// The status, the forecast, a preview of `spec`, and each slot's explanation.
+  void add_outlook(Node& node, const std::string& spec, Now now);
   [[nodiscard]] uint64_t value() const { return value_; }
 
  private:

@@ -11,20 +11,21 @@ std::string copied_spec(const std::string& name, uint32_t copies, uint32_t repli
   };
   std::string labels = R"("io.kith.volume-copies":")" + std::to_string(copies) +
                        R"(","io.kith.volume-interval":"1s","io.kith.volume-delay":"8s")";
-  if (name == "quorum") labels += R"(,"io.kith.failover":"majority")";
+  if (name == "quorum" || name == "peer") labels += R"(,"io.kith.failover":"majority")";
   if (name == "hasty") labels += R"(,"io.kith.failover":"eager")";
-  const std::string mounts =
-      name == "mate" ? volume("kept") : volume(name) + "," + volume(name + "-log");
+  const std::string mounts = name == "mate"   ? volume("kept")
+                             : name == "peer" ? volume("quorum")
+                                              : volume(name) + "," + volume(name + "-log");
   return R"({"Name":")" + name + R"(","Labels":{)" + labels +
          R"(},"TaskTemplate":{"ContainerSpec":{"Image":")" + image + R"(","Mounts":[)" + mounts +
          R"(]}},"Mode":{"Replicated":{"Replicas":)" + std::to_string(replicas) + "}}}";
 }
 
 void edit_copied_service(World& world, size_t host, Rng& rng) {
-  constexpr std::array kCopied = {"kept", "kept", "mate", "quorum", "hasty", "moved"};
+  constexpr std::array kCopied = {"kept", "kept", "mate", "quorum", "peer", "hasty", "moved"};
   if (!world.host(host).agent_up()) return;
   const std::string name = kCopied.at(rng.below(kCopied.size()));
-  const bool optional = name == "mate" || name == "moved";
+  const bool optional = name == "mate" || name == "peer" || name == "moved";
   const uint32_t copies = optional ? (rng.chance(1, 5) ? 2 : 1) : rng.chance(1, 4) ? 3 : 2;
   const Node& node = world.host(host).node();
   const auto service = node.catalog().services().find(name);

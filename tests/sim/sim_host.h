@@ -82,6 +82,8 @@ class SimHost final : private NodeWatcher {
   [[nodiscard]] size_t identities() const { return identities_; }
   /// Of all effects and deadlines of its agents so far, and of what the present one answers.
   [[nodiscard]] uint64_t digest() const;
+  /// Adds what its agent would tell a user now to the digest.
+  void digest_outlook(const std::string& spec) { digest_.add_outlook(*node_, spec, now()); }
   /// By timers.
   [[nodiscard]] uint64_t wakeups() const { return wakeups_; }
 
