@@ -7,6 +7,7 @@
 
 #include "base/hash.h"
 #include "base/size_text.h"
+#include "failover/policy.h"
 #include "failover/storage_rules.h"
 
 namespace kith {
@@ -24,12 +25,6 @@ bool same_architecture(const StorageView::Host& a, const StorageView::Host& b) {
     return host.node == nullptr ? "" : host.node->engine.architecture;
   };
   return of(a).empty() || of(b).empty() || of(a) == of(b);
-}
-
-bool writes_to(const StorageUnit& unit, const std::vector<StorageItem>& items) {
-  return std::ranges::any_of(unit.service->needs->items, [&](const StorageNeed& need) {
-    return need.writes && unit.uses(need) && covers(items, need.item);
-  });
 }
 
 class CopyPlanner {
@@ -74,27 +69,12 @@ class CopyPlanner {
       set_.fault =
           "it has nothing to copy: its storage is shared by all hosts, or each replica has its own "
           "under the same name. Put {{.Task.Slot}} into the volume's name, or remove the label";
-    read_failover();
-  }
-
-  void read_failover() {
-    std::optional<Failover> asked;
-    for (const StorageUnit& unit : group_) {
-      const ServiceSpec& spec = unit.doc().spec;
-      if (!spec.labels.contains("io.kith.failover") || !writes_to(unit, set_.items)) continue;
-      asked = asked.value_or(spec.failover) == spec.failover ? spec.failover : Failover::kManual;
-    }
-    if (asked == Failover::kEager || asked == Failover::kMajority) set_.failover = *asked;
-    for (const StorageUnit& unit : group_) {
-      const Failover own = unit.doc().spec.failover;
-      const bool unleased = set_.failover == Failover::kMajority && own != Failover::kMajority;
-      const bool overruled = asked == Failover::kManual && own == Failover::kMajority;
-      if (!writes_to(unit, set_.items) || (!unleased && !overruled)) continue;
-      set_.failover = Failover::kManual;
+    const GroupFailover failover = group_failover(group_, set_.items);
+    set_.failover = failover.policy;
+    if (failover.mixed)
       set_.fault =
           "it does not fail over automatically, because not every service that writes to its data "
           "has io.kith.failover=majority";
-    }
   }
 
   void find_transfer() {

@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "base/size_text.h"
+#include "failover/policy.h"
 #include "placement/explain.h"
 #include "state/voters_doc.h"
 
@@ -13,10 +14,6 @@ namespace kith {
 namespace {
 
 using Fate = TaskFate::Kind;
-
-bool is_reachable(const NodeView& node) {
-  return node.liveness == Liveness::kAlive || node.liveness == Liveness::kSuspect;
-}
 
 bool voters_have_majority(const std::vector<NodeView>& nodes) {
   size_t voters = 0;
@@ -89,7 +86,7 @@ class Aftermath {
 
  private:
   void judge_delayed(const CopySet& copies, TaskFate& fate) const {
-    if (2 * std::ranges::count_if(view_.nodes, is_reachable) < std::ssize(view_.nodes))
+    if (quorum_of(view_.nodes) == Quorum::kMinority)
       return waits(fate, "waits for `kith move " + copies.name() + " " + name(copies.heir) +
                              "`, because more than half of the hosts would be down. That starts it "
                              "without the writes that were not copied");

@@ -5,6 +5,7 @@
 
 #include "base/hash.h"
 #include "failover/copy_sets.h"
+#include "failover/policy.h"
 #include "failover/storage_rules.h"
 #include "placement/eligibility.h"
 
@@ -239,8 +240,7 @@ class StoragePlanner {
     }
     for (const StorageUnit& unit : group) {
       if (unit.pinned()) continue;
-      if (unit.doc().spec.labels.contains("io.kith.failover") &&
-          unit.doc().spec.failover == Failover::kEager && host && !hosts_.usable(*host))
+      if (chosen_failover(unit.doc().spec) == Failover::kEager && host && !hosts_.usable(*host))
         plan_alone(unit, StorageRules(hosts_, {&unit, 1}));  // the user has asked for a failover
       else
         follow(unit, host, rules, follower_waits, together);

@@ -120,6 +120,8 @@ struct CopySet {
   std::string fault = {};                        ///< why it is not protected as its labels ask
 
   [[nodiscard]] bool has(const SlotKey& slot) const;
+  /// A lease keeps its writers from running on two hosts.
+  [[nodiscard]] bool leased() const { return failover == Failover::kMajority; }
   /// For people and commands: `db.1`.
   [[nodiscard]] std::string name() const;
   /// Those of the transfer, which include the others.

@@ -7,6 +7,7 @@
 #include <set>
 
 #include "base/defects.h"
+#include "failover/policy.h"
 
 namespace kith {
 namespace {
@@ -14,10 +15,6 @@ namespace {
 /// A service that mounts one of these, such as a backup tool, is not grouped with all below it.
 constexpr std::array<std::string_view, 7> kBroadFolders = {"/home", "/media", "/mnt", "/opt",
                                                            "/root", "/srv",   "/tmp"};
-
-bool pinned_replicas(const ServiceSpec& spec) {
-  return spec.failover == Failover::kPinned && spec.mode == ServiceMode::kReplicated;
-}
 
 /// Whether several hosts have the item, and none of them used it later than the others.
 bool on_several_hosts(const StorageView::Service& service, const StorageNeed& need,

@@ -7,6 +7,7 @@
 #include <iterator>
 
 #include "base/size_text.h"
+#include "failover/policy.h"
 #include "placement/constraint.h"
 
 namespace kith {
@@ -61,8 +62,7 @@ std::vector<NodeId> StorageHosts::ids(const Set& hosts) const {
 
 bool StorageHosts::present(uint32_t host) const {
   const NodeView* node = view_.hosts[host].node;
-  return node != nullptr &&
-         (node->liveness == Liveness::kAlive || node->liveness == Liveness::kSuspect);
+  return node != nullptr && is_reachable(*node);
 }
 
 bool StorageHosts::keeps(uint32_t host) const {

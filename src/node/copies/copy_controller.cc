@@ -255,7 +255,7 @@ void CopyController::act(const CopySet& set, Part& part) {
   if (set.heir == self) {
     const bool waited = part.owner_lost &&
                         ctx_.now.mono - part.owner_lost->mono >= set.policy.delay &&
-                        majority_margin(ctx_) >= 0;
+                        quorum_of(ctx_.work.nodes()) != Quorum::kMinority;
     if (set.how != How::kLease && (set.how != How::kDelay || (waited && !too_old(set, part))))
       inherit(set, part);
   } else if (set.contender == self) {
@@ -300,7 +300,7 @@ void CopyController::inherit(const CopySet& set, Part& part) {
   if (set.how == How::kHandover) job.round = last.round;
   // The host that it was handed over to may have promoted its copy before it went down.
   if (set.how != How::kHandover && last.role == CopyRole::kClosed) ++job.rank.generation;
-  job.rank.automatic = set.how == How::kDelay && majority_margin(ctx_) == 0;
+  job.rank.automatic = set.how == How::kDelay && quorum_of(ctx_.work.nodes()) == Quorum::kHalf;
   const auto lag = set.how == How::kHandover ? std::nullopt : own_lag(set, part);
   const std::string text =
       ctx_.setup.name + " has the primary copy of " + set.name() + " now" +

@@ -25,12 +25,6 @@ const NodeView* view_of(const Context& ctx, const NodeId& node) {
 
 }  // namespace
 
-int majority_margin(const Context& ctx) {
-  int margin = 0;
-  for (const NodeView& node : ctx.work.nodes()) margin += ctx.work.hidden(node.id) ? -1 : 1;
-  return margin;
-}
-
 const CopyLink* link_to(const CopierFacts& facts, const CopySet& set, const NodeId& peer) {
   const auto at = std::ranges::find_if(facts.links, [&](const CopyLink& link) {
     return link.peer == peer && (link.items == set.items || link.items == set.all_items());
@@ -79,11 +73,12 @@ void PrimaryRole::follow_link(const CopySet& set, const CopyLink* link, Standby&
 void PrimaryRole::listen_for_rivals(const CopySet& set, const Tasks& tasks) {
   const Instant now = ctx_.now.mono;
   const auto up = [&](const auto& one) { return !ctx_.work.hidden(one.first); };
-  const bool in_company = majority_margin(ctx_) > 0 || std::ranges::all_of(standbys_, up);
+  const bool in_majority = quorum_of(ctx_.work.nodes()) == Quorum::kMajority;
+  const bool in_company = in_majority || std::ranges::all_of(standbys_, up);
   in_company_since_ = in_company ? std::min(in_company_since_, now) : kNever;
   heard_ = heard_ || tasks.running || (in_company && now - in_company_since_ >= kToHear) ||
            std::ranges::all_of(standbys_, [](const auto& one) { return one.second.greeted; }) ||
-           (set.failover == Failover::kMajority && majority_margin(ctx_) > 0);
+           (set.leased() && in_majority);
 }
 
 NodeId PrimaryRole::spare(const CopySet& set) const {
@@ -139,8 +134,8 @@ NodeId PrimaryRole::fit_standby(const CopySet& set) const {
 void PrimaryRole::plan_handover(const CopySet& set, const CopierFacts& facts, const Tasks& tasks) {
   const NodeView* self = view_of(ctx_, ctx_.self());
   // In a minority it would outrank a promotion that the others have made.
-  const bool drains =
-      self != nullptr && self->availability == Availability::kDrain && majority_margin(ctx_) >= 0;
+  const bool drains = self != nullptr && self->availability == Availability::kDrain &&
+                      quorum_of(ctx_.work.nodes()) != Quorum::kMinority;
   const NodeId to = carries(set) ? set.transfer->to : drains ? fit_standby(set) : NodeId{};
   const CopyLink* link = link_to(facts, set, to);
   const bool works =

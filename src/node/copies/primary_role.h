@@ -3,13 +3,11 @@
 #include <map>
 #include <string>
 
+#include "failover/policy.h"
 #include "failover/storage.h"
 #include "node/context.h"
 
 namespace kith {
-
-/// How many hosts of the roster are up, in halves of it: below 0 a minority, above 0 a majority.
-[[nodiscard]] int majority_margin(const Context& ctx);
 
 /// What a host decides while it is the primary of one set: which hosts are its standbys, when it
 /// may start after a boot, and when it stops for a handover.

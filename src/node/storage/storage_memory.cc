@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "failover/policy.h"
 #include "node/edits/edit_queue.h"
 #include "node/self_record.h"
 #include "node/store/storage_view.h"
@@ -85,7 +86,7 @@ void StorageMemory::task_runs(const ServiceDoc& service, uint32_t slot) {
   const auto home = service.homes.find(slot);
   // A task that is being moved away must not count as the start that ends the move.
   const bool sent_here = moved && home != service.homes.end() && home->second == ctx_.self();
-  if (slot != 0 && (service.spec.failover == Failover::kPinned || sent_here))
+  if (slot != 0 && (is_pinned(service.spec) || sent_here))
     marks_.started[started_key(service.id, slot)] = sent_here ? moves->second + 1 : 1;
   if (const auto needs = ctx_.catalog.storage_needs().find(service.name);
       needs != ctx_.catalog.storage_needs().end())

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "failover/policy.h"
 #include "node/store/storage_draft.h"
 #include "node/store/storage_needs.h"
 #include "placement/eligibility.h"
@@ -22,8 +23,7 @@ Result<ServiceDoc> doc_after(const Context& ctx, const std::string& spec_json, i
     doc.name = spec->name;
     doc.created = {ctx.now.wall.ms + order};
   }
-  if (before != nullptr && before->spec.failover != Failover::kPinned &&
-      spec->failover == Failover::kPinned) {
+  if (before != nullptr && !is_pinned(before->spec) && is_pinned(*spec)) {
     doc.homes.clear();
     doc.storage.tentative.clear();
   }
@@ -80,8 +80,7 @@ std::string tied_by(const ServiceDoc& doc, const ServicePreview& preview, const 
   const bool pinned_group =
       std::ranges::any_of(group, [](const SlotKey& slot) { return slot.index != 0; });
   const bool data = std::ranges::any_of(preview.needs, &StorageNeed::data);
-  const bool eager =
-      doc.spec.labels.contains("io.kith.failover") && doc.spec.failover == Failover::kEager;
+  const bool eager = chosen_failover(doc.spec) == Failover::kEager;
   if (const CopySet* set = plan.copy_set_of({doc.name, 1, {}});
       set != nullptr && !set->items.empty())
     return view.nodes.size() < 2                ? "there is no other host"

@@ -1,0 +1,51 @@
+#include "failover/policy.h"
+
+#include <algorithm>
+
+namespace kith {
+namespace {
+
+bool writes_to(const StorageUnit& unit, const std::vector<StorageItem>& items) {
+  return std::ranges::any_of(unit.service->needs->items, [&](const StorageNeed& need) {
+    return need.writes && unit.uses(need) && covers(items, need.item);
+  });
+}
+
+}  // namespace
+
+std::optional<Failover> chosen_failover(const ServiceSpec& spec) {
+  return spec.labels.contains("io.kith.failover") ? std::optional(spec.failover) : std::nullopt;
+}
+
+bool is_pinned(const ServiceSpec& spec) {
+  return spec.failover == Failover::kPinned;
+}
+
+bool pinned_replicas(const ServiceSpec& spec) {
+  return is_pinned(spec) && spec.mode == ServiceMode::kReplicated;
+}
+
+GroupFailover group_failover(const StorageGroup& group, const std::vector<StorageItem>& items) {
+  std::optional<Failover> asked;
+  bool leased = false;
+  bool unleased = false;
+  for (const StorageUnit& unit : group) {
+    if (!writes_to(unit, items)) continue;
+    (unit.doc().spec.failover == Failover::kMajority ? leased : unleased) = true;
+    if (const auto own = chosen_failover(unit.doc().spec))
+      asked = asked.value_or(*own) == *own ? *own : Failover::kManual;
+  }
+  if (leased) return {unleased ? Failover::kManual : Failover::kMajority, unleased};
+  return {asked == Failover::kEager ? Failover::kEager : Failover::kManual};
+}
+
+bool is_reachable(const NodeView& node) {
+  return node.liveness == Liveness::kAlive || node.liveness == Liveness::kSuspect;
+}
+
+Quorum quorum_of(std::span<const NodeView> nodes) {
+  const auto margin = 2 * std::ranges::count_if(nodes, is_reachable) - std::ssize(nodes);
+  return margin < 0 ? Quorum::kMinority : margin == 0 ? Quorum::kHalf : Quorum::kMajority;
+}
+
+}  // namespace kith
