@@ -111,7 +111,7 @@ class MovePlanner {
   std::string missing_source() const {
     const StorageRules rules(hosts_, group_);
     for (const StorageUnit& unit : group_)
-      if (const StorageWait wait = rules.check_restored(unit, to_)) return "it " + wait.text;
+      if (const Reason wait = rules.check_restored(unit, to_)) return "it " + wait.text();
     const StorageHosts::Set standbys = hosts_.where([&](uint32_t host) {
       return hosts_[host].node != nullptr && !whole_standbys(hosts_[host], items_).empty();
     });
@@ -155,9 +155,8 @@ class MovePlanner {
     if (replicated())
       return set_->transfer || set_->waits ? transfer(TransferDoc::Mode::kPromote)
                                            : Planned(std::nullopt);
-    const StorageWait& wait = plan_.find(wish_.slot.service)->wait_of(wish_.slot.index);
-    if (wait && !wait.checking && (set_ == nullptr || !set_->transfer))
-      return refuse("it " + wait.text);
+    const Reason& wait = plan_.find(wish_.slot.service)->wait_of(wish_.slot.index);
+    if (wait.lasting() && (set_ == nullptr || !set_->transfer)) return refuse("it " + wait.text());
     return std::nullopt;
   }
 

@@ -14,6 +14,7 @@ namespace kith {
 namespace {
 
 using Succession = CopySet::Succession;
+using Code = ReasonCode;
 
 const PublishedCopy* record_on(const StorageView::Host& host, const StorageItem& item) {
   return host.copies == nullptr ? nullptr : host.copies->find(item);
@@ -65,16 +66,10 @@ class CopyPlanner {
     }
     if (set_.since.empty()) return;
     set_.items = copied_items(hosts_, group_, policy.binds, false);
-    if (set_.items.empty())
-      set_.fault =
-          "it has nothing to copy: its storage is shared by all hosts, or each replica has its own "
-          "under the same name. Put {{.Task.Slot}} into the volume's name, or remove the label";
+    if (set_.items.empty()) set_.fault = reason(Code::kNothingToCopy);
     const GroupFailover failover = group_failover(group_, set_.items);
     set_.failover = failover.policy;
-    if (failover.mixed)
-      set_.fault =
-          "it does not fail over automatically, because not every service that writes to its data "
-          "has io.kith.failover=majority";
+    if (failover.mixed) set_.fault = reason(Code::kMixedPolicy);
   }
 
   void find_transfer() {
@@ -155,11 +150,7 @@ class CopyPlanner {
     std::erase_if(winners, [&](const auto& winner) { return losers.contains(winner.first); });
     if (winners.size() != 1) {
       set_.split = any;
-      if (any)
-        set_.fault =
-            "its volumes have their primary copies on different hosts. Bring them together, and "
-            "run `kith move --no-copy " +
-            set_.name() + " HOST`; what that host lacks starts empty";
+      if (any) set_.fault = reason(Code::kPrimariesSplit);
       return;
     }
     primary_ = winners.begin()->first;
@@ -288,25 +279,25 @@ class CopyPlanner {
     return best ? std::optional(std::get<uint32_t>(*best)) : std::nullopt;
   }
 
-  std::string command(uint32_t host) const {
-    return "`kith move " + set_.name() + " " + hosts_.name(host) + "`";
+  Reason reason(Code code, std::optional<uint32_t> host = {},
+                std::vector<std::string> details = {}) const {
+    return {code, group_.front().key(), host ? hosts_.name(*host) : "", std::move(details)};
   }
 
-  /// The words for a host that is down, with the way around it.
-  StorageWait waits_for_host(uint32_t host) const {
-    const std::string text = "waits for " + hosts_.names({host}) + ", which has its data. ";
+  /// For a host that is down, with the way around it.
+  Reason waits_for_host(uint32_t host) const {
+    const std::string down = hosts_.names({host});
     if (const auto standby = set_.items.empty() ? std::nullopt : newest_standby(false))
-      return {text + command(*standby) + " starts it on the copy that " + hosts_.name(*standby) +
-              " has, without the writes since that was made"};
+      return reason(Code::kPrimaryDown, host, {down, hosts_.name(*standby)});
     if (primary_ && host != primary_ && hosts_.present(*primary_))
-      return {text + command(*primary_) + " starts it where it ran before, without any writes on " +
-              hosts_.name(host)};
+      return reason(Code::kSuccessorDown, host, {down, hosts_.name(*primary_)});
     for (const auto& [node, state] : set_.record.standbys)
       if (const auto other = hosts_.find(node);
           other && hosts_.usable(*other) && !whole_standbys(hosts_[*other], set_.items).empty())
-        return {text + "`kith move --no-copy " + set_.name() + " " + hosts_.name(*other) +
-                "` starts it " + no_copy_outcome(hosts_, group_, set_.items, *other)};
-    return {text + "No host that is up has a whole copy"};
+        return reason(
+            Code::kPrimaryDownPartlyCopied, host,
+            {down, hosts_.name(*other), no_copy_outcome(hosts_, group_, set_.items, *other)});
+    return reason(Code::kPrimaryDownUncopied, host, {down});
   }
 
   void decide() {
@@ -317,25 +308,20 @@ class CopyPlanner {
                                               : set_.transfer->from;
     const uint32_t host = *hosts_.find(set_.host);
     if (delayed) {
-      const uint32_t heir = *hosts_.find(set_.heir);
-      set_.waits = {"fails over to " + hosts_.name(heir) + " once its host has been down for " +
-                    span_text(set_.policy.delay) + ", if half of the hosts are up. " +
-                    command(heir) + " does that now, without the writes that were not copied"};
+      set_.waits =
+          reason(Code::kFailoverDelayed, hosts_.find(set_.heir), {span_text(set_.policy.delay)});
     } else if (!hosts_.present(host)) {
       set_.waits = waits_for_host(host);
     } else if (!set_.heir.none()) {
-      if (set_.how != Succession::kLease)
-        set_.waits = {"switching to the copy on " + hosts_.name(host), true};
+      if (set_.how != Succession::kLease) set_.waits = reason(Code::kSwitching, host);
     } else if (set_.record.stopping) {
       set_.stops = true;
-      set_.waits = {"sending the last changes from " + hosts_.name(host), true};
+      set_.waits = reason(Code::kHandingOver, host);
     } else if (set_.record.unheard) {
       const auto standby = [&](uint32_t other) {
         return set_.record.standbys.contains(hosts_[other].id);
       };
-      set_.waits = {"waits to hear from " + hosts_.names(hosts_.where(standby)) +
-                    ", whose copy may have been promoted while " + hosts_.name(host) +
-                    " was down. If it was not, run " + command(host)};
+      set_.waits = reason(Code::kStandbyUnheard, host, {hosts_.names(hosts_.where(standby))});
     }
   }
 
@@ -354,8 +340,8 @@ bool CopySet::has(const SlotKey& slot) const {
   });
 }
 
-std::string CopySet::name() const {
-  return SlotKey{members.front().service, std::max(members.front().index, 1U), {}}.text();
+SlotKey CopySet::slot() const {
+  return {members.front().service, std::max(members.front().index, 1U), {}};
 }
 
 std::optional<CopySet> plan_copy_set(const StorageView& view, const StorageHosts& hosts,
@@ -463,9 +449,8 @@ std::string obstacle(const StorageHosts& hosts, const StorageGroup& group,
     return "it writes to " + folder->name +
            ", which is not copied. Add that to the label io.kith.volume-binds";
   for (const StorageUnit& unit : group)
-    if (const StorageWait wait = rules.check(unit, to, StorageRules::Start::kFirst);
-        wait && !wait.checking)
-      return "it " + wait.text;
+    if (const Reason wait = rules.check(unit, to, StorageRules::Start::kFirst); wait.lasting())
+      return "it " + wait.text();
   return {};
 }
 

@@ -60,8 +60,8 @@ class Aftermath {
     if (target != nullptr && target->seated)
       return set(fate, Fate::kMoves, target->target, "already runs on " + name(target->target));
     const ServiceStorage* storage = plan_.find(doc.name);
-    const StorageWait wait = storage != nullptr ? storage->wait_of(fate.slot.index) : StorageWait{};
-    if (wait && !wait.checking) return waits(fate, wait.text);
+    const Reason wait = storage != nullptr ? storage->wait_of(fate.slot.index) : Reason{};
+    if (wait.lasting()) return waits(fate, wait.text());
     if (target == nullptr || target->target.none() || target->all_refused) {
       if (doc.spec.failover == Failover::kPinned)
         return waits(fate, "waits for " + name(fate.from) +

@@ -14,6 +14,7 @@ namespace {
 
 using Set = StorageHosts::Set;
 using Start = StorageRules::Start;
+using Code = ReasonCode;
 
 template <class Map>
 typename Map::mapped_type value_at(const Map& map, uint32_t slot) {
@@ -164,9 +165,10 @@ class StoragePlanner {
       const uint32_t host = found.best.front();
       out.home = hosts_[host].id;
       if (!hosts_.present(host))
-        out.waits = {"waits for " + hosts_.names({host}) + ": " + found.reason +
-                     ". If that data is gone for good, run `kith volume rm --force --node " +
-                     hosts_.name(host) + "` on it, and the service starts without it"};
+        out.waits = {Code::kDataHostDown,
+                     first.key(),
+                     hosts_.name(host),
+                     {hosts_.names({host}) + ": " + found.reason}};
       return out;
     }
     out.choices = hosts_.ids(found.best);
@@ -174,11 +176,10 @@ class StoragePlanner {
         !out.home.none() && !contains(found.best, home) && !found.best.empty()) {
       // Only that host may choose again: it could be starting the slot right now.
       const bool up = home && hosts_.present(*home);
-      out.waits = {up ? "choosing another host than " + hosts_.name(*home)
-                      : "waits for its home" + (home ? " " + hosts_.names({*home}) : "") +
-                            "; `kith move " + first.text() +
-                            " HOST` starts it elsewhere, without what it may have written there",
-                   up};
+      out.waits = {up ? Code::kChoosingHost : Code::kHomeDown,
+                   first.key(),
+                   home ? hosts_.name(*home) : "",
+                   {home ? " " + hosts_.names({*home}) : ""}};
     }
     if (!out.home.none() || view_.drafting) return out;
     for (const StorageView::Task& task : first.service->tasks)
@@ -213,9 +214,12 @@ class StoragePlanner {
     for (const StorageUnit& unit : group)
       if (lead.tentative && !lead.waits && host)
         lead.waits = check_home(unit, *host, rules, Start::kFirst);
-    StorageWait follower_waits = lead.waits;
+    Reason follower_waits = lead.waits;
     if (!follower_waits && lead.home.none())
-      follower_waits = {"waits for " + anchor->text() + " to get a host", !lead.choices.empty()};
+      follower_waits = {lead.choices.empty() ? Code::kGroupWithoutHost : Code::kGroupChoosingHost,
+                        anchor->key(),
+                        {},
+                        {anchor->text()}};
 
     for (size_t i = 0; i < group.size(); ++i) {
       const StorageUnit& unit = group[i];
@@ -247,32 +251,24 @@ class StoragePlanner {
     }
   }
 
-  StorageWait check_home(const StorageUnit& unit, uint32_t host, const StorageRules& rules,
-                         Start start) const {
+  Reason check_home(const StorageUnit& unit, uint32_t host, const StorageRules& rules,
+                    Start start) const {
     if (hosts_.present(host)) return rules.check(unit, host, start);
     const auto next = hosts_.successor(host);
     if (unit.service->needs->items.empty()) return {};
     if (!next && hosts_[host].node == nullptr)
-      return {"waits for its home " + hosts_.names({host}) +
-              ". Bring its data to a host and run `kith move --no-copy " + unit.text() +
-              " HOST`; what that host lacks starts empty"};
+      return {Code::kHomeRemoved, unit.key(), hosts_.name(host), {hosts_.names({host})}};
     if (!next || !hosts_.present(*next)) return {};
-    return {
-        "waits for its data: " + hosts_.name(host) +
-        " was reinstalled and does not have it. Restore it there, or start without that data with "
-        "`kith move --no-copy " +
-        unit.text() + " " + hosts_.name(host) + "`"};
+    return {Code::kHomeReinstalled, unit.key(), hosts_.name(host)};
   }
 
   /// A unit that joins a group which has its host.
-  StorageWait check_member(const StorageUnit& unit, uint32_t host,
-                           const StorageRules& rules) const {
+  Reason check_member(const StorageUnit& unit, uint32_t host, const StorageRules& rules) const {
     if (contains(hosts_.suiting(unit.doc().spec), host))
       return check_home(unit, host, rules, Start::kFirst);
     if (const std::string why = hosts_.unable(unit.doc().spec, {host}); !why.empty())
-      return {"waits for its group's host: " + why};
-    return {"waits for its group: it shares storage or a namespace with services on " +
-            hosts_.name(host) + ", which its constraints rule out. Change the constraints"};
+      return {Code::kGroupHostUnable, unit.key(), hosts_.name(host), {why}};
+    return {Code::kGroupRuledOut, unit.key(), hosts_.name(host)};
   }
 
   void add_slot(const StorageUnit& unit, SlotStorage slot) {
@@ -291,24 +287,26 @@ class StoragePlanner {
 
   /// All of its tasks go to the group's host.
   void follow(const StorageUnit& unit, std::optional<uint32_t> host, const StorageRules& rules,
-              const StorageWait& group_waits, const std::string& reason,
-              Start start = Start::kFirst) {
+              const Reason& group_waits, const std::string& reason, Start start = Start::kFirst) {
     ServiceStorage& out = out_of(unit);
     out.limits.hosts.emplace();
     out.reason = reason;
     out.sent = start == Start::kAccepted;
     out.waits = group_waits;
     if (!host) {
-      if (!out.waits) out.waits = {"waits for its group, whose host is gone"};
+      if (!out.waits) out.waits = {Code::kGroupHostGone, unit.key()};
       return;
     }
     if (!out.waits)
       out.waits = start == Start::kFirst ? check_member(unit, *host, rules)
                                          : rules.check(unit, *host, start);
-    if (!out.waits || out.waits.checking) out.limits.hosts->push_back(hosts_[*host].id);
+    if (!out.waits || out.waits.passing()) out.limits.hosts->push_back(hosts_[*host].id);
     if (!out.waits) out.startable = *out.limits.hosts;
     if (!out.waits && !hosts_.usable(*host))
-      out.waits = {"waits for " + hosts_.names({*host}) + ": " + reason};
+      out.waits = {Code::kGroupHostUnusable,
+                   unit.key(),
+                   hosts_.name(*host),
+                   {hosts_.names({*host}), reason}};
     // What kith 0.1.0 has placed stays where it is.
     out.limits.bound = (out.sent || !unit.doc().storage.origin.none()) && !group_waits;
     for (uint32_t other = 0; other < hosts_.size(); ++other) {
@@ -325,15 +323,13 @@ class StoragePlanner {
                                unit.service->needs->copies.count < 2);
   }
 
-  StorageWait wait_for_data(const Set& holders) const {
-    if (holders.empty())
-      return {"waits for the latest copies of its data to be on one host; see `kith volume ls`"};
-    return {"waits for its data, which is on " + hosts_.names(holders) +
-            (hosts_.present(holders.front())
-                 ? ""
-                 : ". If that data is gone for good, run `kith volume rm --force --node " +
-                       hosts_.name(holders.front()) +
-                       "` on it, and the service starts without it")};
+  Reason wait_for_data(const StorageUnit& unit, const Set& holders) const {
+    if (holders.empty()) return {Code::kLatestDataScattered, unit.key()};
+    const std::string& host = hosts_.name(holders.front());
+    if (hosts_.present(holders.front()))
+      return {Code::kDataHostUnusable, unit.key(), host, {hosts_.names(holders)}};
+    return {
+        Code::kDataHostDown, unit.key(), host, {"its data, which is on " + hosts_.names(holders)}};
   }
 
   /// The hosts that can start the unit, and those that have yet to say.
@@ -348,19 +344,18 @@ class StoragePlanner {
     const bool replicated = unit.doc().spec.replicas > 1 || is_global(unit.doc().spec);
     return hosts_.where([&](uint32_t host) {
       if (hosts_[host].node == nullptr) return false;
-      StorageWait wait =
-          rules.check(unit, host, takes_any_data(unit) ? Start::kAnyCopy : Start::kFirst);
-      if (!wait && data && !contains(*data, host)) wait = wait_for_data(*data);
+      Reason wait = rules.check(unit, host, takes_any_data(unit) ? Start::kAnyCopy : Start::kFirst);
+      if (!wait && data && !contains(*data, host)) wait = wait_for_data(unit, *data);
       // Which host is preferred depends on every host's answer.
       if (!wait && !replicated &&
           std::ranges::any_of(unit.service->needs->items, &StorageNeed::data))
         wait = rules.checking();
       if (!wait) out.startable.push_back(hosts_[host].id);
-      if (wait) out.lacks[hosts_[host].id] = wait.text;
-      if (wait && !wait.checking) out.limits.unfit.push_back(hosts_[host].id);
-      if (wait && (!out.waits || (out.waits.checking && !wait.checking)) && hosts_.usable(host))
+      if (wait) out.lacks[hosts_[host].id] = wait.text();
+      if (wait.lasting()) out.limits.unfit.push_back(hosts_[host].id);
+      if (wait && (!out.waits || (out.waits.passing() && !wait.passing())) && hosts_.usable(host))
         out.waits = wait;
-      return !wait || wait.checking;
+      return !wait || wait.passing();
     });
   }
 
@@ -423,7 +418,7 @@ class StoragePlanner {
   /// No member is pinned: the group stays where it runs, and fails over as one.
   void plan_moving_group(const StorageGroup& group, const StorageRules& rules) {
     Set hosts = rules.suiting();
-    StorageWait waits = hosts.empty() ? rules.contradiction() : StorageWait{};
+    Reason waits = hosts.empty() ? rules.contradiction() : Reason{};
     for (const StorageUnit& unit : group) {
       hosts = intersect(hosts, possible(unit, rules));
       if (!waits && hosts.empty()) waits = out_of(unit).waits;
@@ -438,10 +433,10 @@ class StoragePlanner {
     std::string reason;
     if (!host && !waits) waits = rules.checking();
     if (!host && !waits) host = pick(group, rules, preferred(group, rules, hosts, reason));
-    if (!host && !waits) waits = {"waits for a host that can run its whole group"};
+    if (!host && !waits) waits = {Code::kGroupFitsNowhere, group.front().key()};
     for (const StorageUnit& unit : group) {
       const StorageUnit& other = group[&unit == &group.front() ? 1 : 0];
-      follow(unit, host, rules, host ? StorageWait{} : waits,
+      follow(unit, host, rules, host ? Reason{} : waits,
              "it shares storage or a namespace with " + other.text(),
              sent                   ? Start::kAccepted
              : takes_any_data(unit) ? Start::kAnyCopy
@@ -477,7 +472,7 @@ bool ServiceStorage::allows(uint32_t slot, const NodeId& node) const {
          (own.home.none() ? std::ranges::binary_search(own.choices, node) : own.home == node);
 }
 
-const StorageWait& ServiceStorage::wait_of(uint32_t slot) const {
+const Reason& ServiceStorage::wait_of(uint32_t slot) const {
   const auto at = slots.find(slot);
   return at == slots.end() ? waits : at->second.waits;
 }

@@ -8,6 +8,7 @@
 #include <string>
 #include <vector>
 
+#include "failover/reason.h"
 #include "placement/view.h"
 #include "state/copies.h"
 #include "state/storage.h"
@@ -46,15 +47,6 @@ struct StorageView {
   std::vector<const TransferDoc*> transfers = {};
 };
 
-/// Why a task cannot start, for people. It begins with what it waits for.
-struct StorageWait {
-  std::string text;
-  bool checking = false;  ///< only for hosts' reports, which take moments
-  /// The volumes of which a person has to choose a copy; hosts measure those.
-  std::vector<StorageItem> copies = {};
-  explicit operator bool() const { return !text.empty(); }
-};
-
 /// A slot of a pinned service.
 struct SlotStorage {
   NodeId home;             ///< none: any of `choices`
@@ -62,7 +54,7 @@ struct SlotStorage {
   /// Of the tentative slot that decides its group's host, unless the data does: the hosts that
   /// would do.
   std::vector<NodeId> choices = {};
-  StorageWait waits = {};
+  Reason waits = {};
   std::string reason = {};  ///< why there: `volume db is there`
 };
 
@@ -73,12 +65,12 @@ struct ServiceStorage {
   std::vector<NodeId> startable;          ///< `limits.hosts` without those that may yet say no
   std::map<NodeId, std::string> lacks;    ///< why not on the other hosts
   bool sent = false;  ///< `kith move` has chosen its host, and it has not run there yet
-  StorageWait waits;  ///< if no host that is up can start it
+  Reason waits;       ///< if no host that is up can start it
   std::string reason;
 
   /// Whether a task of the slot may start there now.
   [[nodiscard]] bool allows(uint32_t slot, const NodeId& node) const;
-  [[nodiscard]] const StorageWait& wait_of(uint32_t slot) const;
+  [[nodiscard]] const Reason& wait_of(uint32_t slot) const;
 };
 
 /// A group whose data has standby copies or is being moved: docs/design/volumes.md.
@@ -112,18 +104,19 @@ struct CopySet {
   CopyRank highest = {};  ///< each number is the highest of any copy
   NodeId host = {};       ///< where the members belong; none: the other rules decide
   bool stops = false;     ///< no member may run even there
-  StorageWait waits = {};
+  Reason waits = {};
 
   std::vector<NodeId> candidates = {};           ///< for standbys, the best first; some may be down
   std::map<NodeId, std::string> obstacles = {};  ///< why the members could not start on a standby
   bool split = false;                            ///< its items have different primaries
-  std::string fault = {};                        ///< why it is not protected as its labels ask
+  Reason fault = {};                             ///< why it is not protected as its labels ask
 
   [[nodiscard]] bool has(const SlotKey& slot) const;
   /// A lease keeps its writers from running on two hosts.
   [[nodiscard]] bool leased() const { return failover == Failover::kMajority; }
-  /// For people and commands: `db.1`.
-  [[nodiscard]] std::string name() const;
+  /// The slot that stands for the set in commands.
+  [[nodiscard]] SlotKey slot() const;
+  [[nodiscard]] std::string name() const { return slot().text(); }
   /// Those of the transfer, which include the others.
   [[nodiscard]] const std::vector<StorageItem>& all_items() const {
     return transfer ? transfer->items : items;

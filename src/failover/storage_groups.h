@@ -19,6 +19,8 @@ struct StorageUnit {
   [[nodiscard]] bool uses(const StorageNeed& need) const {
     return need.slot == 0 || need.slot == slot;
   }
+  /// Its first slot.
+  [[nodiscard]] SlotKey key() const { return {doc().name, slot == 0 ? 1 : slot, {}}; }
   /// For people: `db.1`, or `web`.
   [[nodiscard]] std::string text() const;
 };

@@ -12,15 +12,7 @@ namespace {
 
 using enum Presence;
 using Kind = StorageItem::Kind;
-
-StorageWait wait_for(const StorageItem& item, const std::string& why) {
-  return {"waits for " + item.text() + ": " + why};
-}
-
-std::string move_command(const StorageUnit& unit, const std::string& host) {
-  return "`kith move --no-copy " + SlotKey{unit.doc().name, std::max(unit.slot, 1U), {}}.text() +
-         " " + host + "`";
-}
+using Code = ReasonCode;
 
 StorageHosts::Set standbys_of(const StorageHosts& hosts, const StorageItem& item) {
   return hosts.where([&](uint32_t host) {
@@ -38,7 +30,7 @@ StorageRules::StorageRules(const StorageHosts& hosts, std::span<const StorageUni
     : hosts_(hosts), group_(group), copied_(std::move(copied)) {
   for (const StorageUnit& unit : group)
     if (const Set& silent = hosts_.silent(*unit.service); !silent.empty() && !checking_)
-      checking_ = {"checking storage on " + hosts_.names(silent), true};
+      checking_ = {Code::kChecking, unit.key(), hosts_.names(silent)};
   std::set<StorageItem> seen;
   for (const StorageUnit& unit : group)
     for (const StorageNeed& need : unit.service->needs->items)
@@ -78,7 +70,7 @@ bool StorageRules::refused(uint32_t host) const {
   });
 }
 
-StorageWait StorageRules::contradiction() const {
+Reason StorageRules::contradiction() const {
   std::vector<std::string> parts;
   std::set<std::string> named;
   for (const StorageUnit& unit : group_) {
@@ -92,43 +84,31 @@ StorageWait StorageRules::contradiction() const {
   }
   std::vector<std::string> members;
   for (const StorageUnit& unit : group_) members.push_back(unit.text());
-  return {"waits for its group: " + listed(members) +
-          " share storage or a namespace and must run on one host, but constraints allow " +
-          listed(parts) + ". Change the constraints"};
+  return {Code::kGroupContradicts, group_.front().key(), {}, {listed(members), listed(parts)}};
 }
 
 // --- May it start there ------------------------------------------------------------------------
 
-StorageWait StorageRules::check(const StorageUnit& unit, uint32_t host, Start start) const {
+Reason StorageRules::check(const StorageUnit& unit, uint32_t host, Start start) const {
   const std::string& name = hosts_.name(host);
   for (const StorageNeed& need : unit.service->needs->items) {
     if (!unit.uses(need) || covers(copied_, need.item)) continue;
     const Presence found = hosts_.presence(*unit.service, need.item, host);
-    if (found == kUnknown) return {"checking storage on " + name, true};
-    if (found == kSlow)
-      return wait_for(need.item, "its file system on " + name + " does not answer");
+    const auto lack = [&](Code code) { return Reason{code, unit.key(), name, {}, need.item}; };
+    if (found == kUnknown) return lack(Code::kChecking);
+    if (found == kSlow) return lack(Code::kFileSystemHangs);
     if (found == kOtherOptions && !unit.doc().storage.origin.none())
-      return wait_for(
-          need.item,
-          "on " + name +
-              " it was created with another driver or other driver_opts, which Docker cannot "
-              "change. Give it a new name, which starts without the old data. Or remove the "
-              "service and run `kith volume rm " +
-              need.item.name + "`, which deletes that data and its anonymous volumes");
-    if (found == kUnmounted && start != Start::kAccepted)
-      return wait_for(need.item, "its disk is not mounted on " + name +
-                                     ". Mount it, or start without its data with " +
-                                     move_command(unit, name));
+      return lack(Code::kOtherVolumeOptions);
+    if (found == kUnmounted && start != Start::kAccepted) return lack(Code::kDiskNotMounted);
     if (found != kMissing && found != kEmpty) continue;
     const bool data = need.data && !hosts_.shared(*unit.service, need.item);
-    if (StorageWait wait =
-            data ? check_data(unit, need, host, start) : check_other(unit, need, host))
+    if (Reason wait = data ? check_data(unit, need, host, start) : check_other(unit, need, host))
       return wait;
   }
-  return start == Start::kAccepted ? StorageWait{} : check_restored(unit, host);
+  return start == Start::kAccepted ? Reason{} : check_restored(unit, host);
 }
 
-StorageWait StorageRules::check_restored(const StorageUnit& unit, uint32_t host) const {
+Reason StorageRules::check_restored(const StorageUnit& unit, uint32_t host) const {
   const ServiceDoc& doc = unit.doc();
   for (const StorageNeed& need : unit.service->needs->items) {
     const StorageItem& item = need.item;
@@ -139,36 +119,29 @@ StorageWait StorageRules::check_restored(const StorageUnit& unit, uint32_t host)
     if (found != kMissing && found != kEmpty && !hosts_.outdated(doc, item, host)) continue;
     const std::string where =
         is_global(doc.spec) ? hosts_.name(host) : "any host that may run the service";
-    const std::string restore = "it is not part of the restored backup. Bring its data to " +
-                                where + ", for example with `kith volume import " + item.name + "`";
+    const auto awaited = [&](Code code, uint32_t on) {
+      return Reason{code, unit.key(), hosts_.name(on), {where}, item};
+    };
     for (const uint32_t other : hosts_.having(*unit.service, item, kData))
-      if (hosts_.outdated(doc, item, other))
-        return wait_for(item, restore + ". The copy on " + hosts_.name(other) +
-                                  " may be outdated; " + move_command(unit, hosts_.name(other)) +
-                                  " starts on it");
+      if (hosts_.outdated(doc, item, other)) return awaited(Code::kRestoredOutdated, other);
     if (found != kMissing && found != kEmpty) continue;
     const bool movable =
         unit.pinned() || (doc.spec.mode == ServiceMode::kReplicated && doc.spec.replicas == 1);
-    if (found == kEmpty && movable)
-      return wait_for(item, restore + ". It is empty on " + hosts_.name(host) +
-                                "; if it always was, start with it empty: " +
-                                move_command(unit, hosts_.name(host)));
-    return wait_for(
-        item,
-        restore + (movable ? ", or start with it empty: " + move_command(unit, hosts_.name(host))
-                           : ", or put any file into it to start without that data"));
+    if (!movable) return awaited(Code::kRestoredUnmovable, host);
+    return awaited(found == kEmpty ? Code::kRestoredEmpty : Code::kRestoredMissing, host);
   }
   return {};
 }
 
 /// The host has nothing in it.
-StorageWait StorageRules::check_data(const StorageUnit& unit, const StorageNeed& need,
-                                     uint32_t host, Start start) const {
+Reason StorageRules::check_data(const StorageUnit& unit, const StorageNeed& need, uint32_t host,
+                                Start start) const {
   const bool missing = hosts_.presence(*unit.service, need.item, host) == kMissing;
-  const std::string& name = hosts_.name(host);
   const Set holders = hosts_.holders(*unit.service, need.item);
   if (contains(holders, host)) return {};
-  const std::string start_empty = "start on empty storage with " + move_command(unit, name);
+  const auto lack = [&](Code code, uint32_t on, const Set& others) {
+    return Reason{code, unit.key(), hosts_.name(on), {hosts_.names(others)}, need.item};
+  };
   // Another replica would create the volume, and then this service's first ones would start on it.
   const auto ran_here = [&](const auto& home) {
     return hosts_.started(unit.doc(), home.first, host) != 0;
@@ -177,36 +150,27 @@ StorageWait StorageRules::check_data(const StorageUnit& unit, const StorageNeed&
                                                 std::ranges::any_of(unit.doc().homes, ran_here));
   if (again && (missing ? hosts_.used(need.item, host) != 0 : hosts_.lost(need.item, host)) &&
       !defective(Defect::kLostDataIgnored))
-    return wait_for(need.item, "it was on " + name + " and is gone. Restore it, or " + start_empty);
+    return lack(Code::kDataGone, host, {});
   if (start < Start::kAnyCopy && local_data(unit, need) && !defective(Defect::kDataIgnored)) {
-    if (StorageWait wait = checking()) return wait;
-    if (!holders.empty())
-      return wait_for(need.item, "it is on " + hosts_.names(holders) +
-                                     ", and the service must run on " + name +
-                                     ". Copy it there, or " + start_empty);
+    if (Reason wait = checking()) return wait;
+    if (!holders.empty()) return lack(Code::kDataElsewhere, host, holders);
     if (const Set slow = hosts_.having(*unit.service, need.item, kSlow); !slow.empty())
-      return wait_for(need.item,
-                      "it may be on " + hosts_.names(slow) + ", whose file system does not answer");
+      return lack(Code::kDataMayBeElsewhere, slow.front(), slow);
     if (const Set left = standbys_of(hosts_, need.item); !left.empty())
-      return wait_for(need.item,
-                      "only a standby copy is left, on " + hosts_.names(left) +
-                          ". Restore it there with `kith volume export " + need.item.name +
-                          " | kith volume import " + need.item.name +
-                          "`, or delete it and start empty with `kith volume rm --force --node " +
-                          hosts_.name(left.front()) + " " + need.item.name + "`");
+      return lack(Code::kOnlyStandbyLeft, left.front(), left);
   }
   return may_create(unit, need, host);
 }
 
 /// Any host's copy will do, and this host has nothing in it.
-StorageWait StorageRules::check_other(const StorageUnit& unit, const StorageNeed& need,
-                                      uint32_t host) const {
+Reason StorageRules::check_other(const StorageUnit& unit, const StorageNeed& need,
+                                 uint32_t host) const {
   const StorageView::Service& service = *unit.service;
   const bool missing = hosts_.presence(service, need.item, host) == kMissing;
   const bool defined_by_spec = need.item.kind == Kind::kVolume && !need.data;
   if (defined_by_spec) return {};
   if (!need.system && !written_by_group(need)) {
-    if (StorageWait wait = checking()) return wait;
+    if (Reason wait = checking()) return wait;
     const bool anywhere =
         !unit.pinned() && !is_global(unit.doc().spec) && !unit.doc().storage.origin.none();
     Set others = hosts_.having(service, need.item, kShared);
@@ -214,27 +178,32 @@ StorageWait StorageRules::check_other(const StorageUnit& unit, const StorageNeed
     // The folder that was created on the deploying host may have been filled since.
     if (others.empty() && missing && anywhere) others = hosts_.having(service, need.item, kEmpty);
     if (!others.empty())
-      return wait_for(need.item, "it is on " + hosts_.names(others) + ", but " +
-                                     (missing ? "not on " : "empty on ") + hosts_.name(host) +
-                                     ". Copy or mount it there");
+      return {Code::kSourceElsewhere,
+              unit.key(),
+              hosts_.name(host),
+              {hosts_.names(others), missing ? "not" : "empty", ". Copy or mount it there"},
+              need.item};
   }
   return may_create(unit, need, host);
 }
 
-StorageWait StorageRules::may_create(const StorageUnit& unit, const StorageNeed& need,
-                                     uint32_t host) const {
+Reason StorageRules::may_create(const StorageUnit& unit, const StorageNeed& need,
+                                uint32_t host) const {
   const std::string& name = hosts_.name(host);
   const bool missing = hosts_.presence(*unit.service, need.item, host) == kMissing;
   if (need.item.kind == Kind::kPath) {
     if (const Set& silent = hosts_.silent(*unit.service);
         !silent.empty() && (need.creatable || !missing))
-      return {"checking storage on " + hosts_.names(silent), true};
+      return {Code::kChecking, unit.key(), hosts_.names(silent)};
     if (const Set files = hosts_.having(*unit.service, need.item, kFile); !files.empty())
-      return wait_for(need.item, "it is on " + hosts_.names(files) + ", but " +
-                                     (missing ? "not on " : "an empty folder on ") + name +
-                                     (need.system ? "" : ". Copy it there"));
+      return {Code::kSourceElsewhere,
+              unit.key(),
+              name,
+              {hosts_.names(files), missing ? "not" : "an empty folder",
+               need.system ? "" : ". Copy it there"},
+              need.item};
   }
-  if (missing && !need.creatable) return wait_for(need.item, "it does not exist on " + name);
+  if (missing && !need.creatable) return {Code::kSourceMissing, unit.key(), name, {}, need.item};
   return {};
 }
 
@@ -337,12 +306,11 @@ StorageRules::Location StorageRules::locate(const Set& claimed) const {
   for (const Data& data : data_) {
     const StorageItem& item = data.need->item;
     if (item.kind != Kind::kVolume || data.holders.empty()) continue;
-    out.waits =
-        wait_for(item, "there are copies on " + hosts_.copies(*data.unit->service, item, out.best) +
-                           ". Constrain the service to the host with the right one, or delete the "
-                           "others with `kith volume rm --node HOST " +
-                           item.name + "`");
-    out.waits.copies.push_back(item);
+    out.waits = {Code::kSeveralCopies,
+                 data.unit->key(),
+                 {},
+                 {hosts_.copies(*data.unit->service, item, out.best)},
+                 item};
     break;
   }
   return out;
@@ -358,12 +326,10 @@ void StorageRules::follow_data(Location& out) const {
     const Set newest = latest(item, data.holders);
     const Set last = intersect(newest, allowed);
     if (last.empty()) {
-      out.waits = wait_for(item, "it is on " + hosts_.names(data.holders) +
-                                     ", which the constraints rule out. Change the constraints, or "
-                                     "copy the data to a host that they allow");
+      out.waits = {Code::kDataRuledOut, data.unit->key(), {}, {hosts_.names(data.holders)}, item};
       for (const StorageUnit& unit : group_)
         if (const std::string why = hosts_.unable(unit.doc().spec, newest); !why.empty())
-          out.waits = wait_for(item, "it is on " + hosts_.names(newest) + ", and " + why);
+          out.waits = {Code::kDataHostUnable, unit.key(), {}, {hosts_.names(newest), why}, item};
       return;
     }
     places.push_back(item.text() + " on " + hosts_.names(last));
@@ -372,9 +338,7 @@ void StorageRules::follow_data(Location& out) const {
       out.reason = item.text() + (last.size() < fit.size() ? " was last used there" : " is there");
   }
   if (out.best.empty())
-    out.waits = {"waits for its data to be on one host: " + listed(places) +
-                 ". Copy all of it to one host and then delete the other copies, or constrain the "
-                 "service to a host that has all of it"};
+    out.waits = {Code::kDataScattered, group_.front().key(), {}, {listed(places)}};
 }
 
 /// After `stack rm`, each replica takes up a copy that no other replica has.
@@ -405,21 +369,16 @@ void StorageRules::follow_own_copy(const Set& claimed, Location& out) const {
     if (!need.data || need.slot != 0 || !hosts_.awaited(unit.doc(), need.item) ||
         hosts_.shared(*unit.service, need.item))
       continue;
-    out.waits = wait_for(
-        need.item,
-        "it is not part of the restored backup. Bring the data of " + unit.text() +
-            " to a host that no other replica uses, for example with `kith volume import " +
-            need.item.name + "`. " + move_command(unit, "HOST") +
-            " starts it on what that host has, or empty");
+    out.waits = {Code::kRestoredReplica, unit.key(), {}, {unit.text()}, need.item};
     return;
   }
 }
 
 void StorageRules::keep_startable(Location& out) const {
   if (out.by_data && out.best.size() == 1) return;  // `check` tells what that host lacks
-  const auto lack_on = [&](uint32_t host) -> StorageWait {
+  const auto lack_on = [&](uint32_t host) -> Reason {
     for (const StorageUnit& unit : group_)
-      if (StorageWait wait = check(unit, host, Start::kFirst)) return wait;
+      if (Reason wait = check(unit, host, Start::kFirst)) return wait;
     return {};
   };
   Set startable = out.best;

@@ -17,7 +17,7 @@ class StorageRules {
   struct Location {
     Set best;
     bool by_data = false;  ///< the data is on `best`; otherwise any of them can make it
-    StorageWait waits = {};
+    Reason waits = {};
     std::string reason = {};
   };
   /// What a unit may do about data that is not on the host.
@@ -35,9 +35,9 @@ class StorageRules {
   /// `claimed`: the homes of the other slots, of a service whose hosts each have their own copy.
   [[nodiscard]] Location locate(const Set& claimed) const;
   /// Why the unit cannot start on the host; nothing if it can.
-  [[nodiscard]] StorageWait check(const StorageUnit& unit, uint32_t host, Start start) const;
+  [[nodiscard]] Reason check(const StorageUnit& unit, uint32_t host, Start start) const;
   /// The part of `check` that keeps a restored service from starting without the data that it had.
-  [[nodiscard]] StorageWait check_restored(const StorageUnit& unit, uint32_t host) const;
+  [[nodiscard]] Reason check_restored(const StorageUnit& unit, uint32_t host) const;
   /// Whether the host has the unit's data, and it is not all empty.
   [[nodiscard]] bool has_data(const StorageUnit& unit, uint32_t host) const;
   /// The hosts that every member's constraints allow.
@@ -48,9 +48,9 @@ class StorageRules {
   [[nodiscard]] std::optional<Set> latest_data_hosts(const StorageUnit& unit) const;
   /// The host that the unit's files were deployed from, if it names any.
   [[nodiscard]] std::optional<uint32_t> origin_of_paths(const StorageUnit& unit) const;
-  [[nodiscard]] StorageWait contradiction() const;
+  [[nodiscard]] Reason contradiction() const;
   /// Unless every host that is up has reported on every member.
-  [[nodiscard]] const StorageWait& checking() const { return checking_; }
+  [[nodiscard]] const Reason& checking() const { return checking_; }
   /// A host that cannot have the unit.
   [[nodiscard]] bool refused(uint32_t host) const;
 
@@ -65,12 +65,12 @@ class StorageRules {
   [[nodiscard]] bool local_data(const StorageUnit& unit, const StorageNeed& need) const;
   [[nodiscard]] Set latest(const StorageItem& item, const Set& holders) const;
   [[nodiscard]] bool written_by_group(const StorageNeed& need) const;
-  [[nodiscard]] StorageWait check_data(const StorageUnit& unit, const StorageNeed& need,
-                                       uint32_t host, Start start) const;
-  [[nodiscard]] StorageWait check_other(const StorageUnit& unit, const StorageNeed& need,
-                                        uint32_t host) const;
-  [[nodiscard]] StorageWait may_create(const StorageUnit& unit, const StorageNeed& need,
-                                       uint32_t host) const;
+  [[nodiscard]] Reason check_data(const StorageUnit& unit, const StorageNeed& need, uint32_t host,
+                                  Start start) const;
+  [[nodiscard]] Reason check_other(const StorageUnit& unit, const StorageNeed& need,
+                                   uint32_t host) const;
+  [[nodiscard]] Reason may_create(const StorageUnit& unit, const StorageNeed& need,
+                                  uint32_t host) const;
   void follow_data(Location& out) const;
   void follow_own_copy(const Set& claimed, Location& out) const;
   void keep_startable(Location& out) const;
@@ -82,7 +82,7 @@ class StorageRules {
   std::span<const StorageUnit> group_;
   std::vector<StorageItem> copied_;
   std::vector<Data> data_;
-  StorageWait checking_;
+  Reason checking_;
 };
 
 }  // namespace kith

@@ -139,14 +139,13 @@ std::vector<TaskRecord> in_listing_order(std::vector<TaskRecord> recorded,
   return merged;
 }
 
-/// Null unless storage is why the slot does not start.
-const std::string* storage_wait(const Context& ctx, const SlotTarget& slot) {
+/// Empty unless storage is why the slot does not start.
+std::string storage_wait(const Context& ctx, const SlotTarget& slot) {
   const ServiceStorage* storage = ctx.work.storage().find(slot.slot.service);
-  if (storage == nullptr) return nullptr;
+  if (storage == nullptr) return {};
   if (const auto lack = storage->lacks.find(slot.target); lack != storage->lacks.end())
-    return &lack->second;
-  const StorageWait& wait = storage->wait_of(slot.slot.index);
-  return wait && slot.target.none() ? &wait.text : nullptr;
+    return lack->second;
+  return slot.target.none() ? storage->wait_of(slot.slot.index).text() : "";
 }
 
 std::string controllers_words(const Context& ctx, const ServiceDoc& service, bool waits) {
@@ -351,8 +350,8 @@ std::vector<TaskRecord> tasks(const Context& ctx, bool lost) {
       std::string error;
       if (const TaskRecord* last = ctx.work.awaited(service, slot.slot, ctx.catalog)) {
         error = waiting_words(ctx.catalog, slot, *last);
-      } else if (const std::string* wait = storage_wait(ctx, slot)) {
-        error = *wait;
+      } else if (std::string wait = storage_wait(ctx, slot); !wait.empty()) {
+        error = std::move(wait);
       } else if (slot.target.none() || slot.all_refused) {
         if (!explainer) explainer.emplace(ctx.work.view(), ctx.work.ring(), ctx.work.assignment());
         if (auto why = explainer->explain(slot.slot)) error = std::move(why->error);
@@ -402,8 +401,8 @@ Result<Explanation> explain(const Context& ctx, const SlotKey& slot) {
   }
   out.verdict = why->verdict;
   const ServiceStorage* storage = ctx.work.storage().find(slot.service);
-  if (const std::string* wait = why->slot.seated ? nullptr : storage_wait(ctx, why->slot))
-    out.verdict = slot.text() + (wait->starts_with("waits") ? " " : ": ") + *wait;
+  if (const std::string wait = why->slot.seated ? "" : storage_wait(ctx, why->slot); !wait.empty())
+    out.verdict = slot.text() + (wait.starts_with("waits") ? " " : ": ") + wait;
   for (const auto& [node, tasks] : ctx.catalog.tasks()) {
     for (const auto& [id, task] : tasks) {
       if (task.record->slot != slot || !present(*task.record)) continue;

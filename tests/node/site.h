@@ -71,7 +71,7 @@ struct Site {
     std::string hosts;
     for (const NodeView& one : nodes)
       if (storage.allows(slot, one.id)) hosts += (hosts.empty() ? "" : " ") + one.name;
-    return hosts.empty() ? storage.wait_of(slot).text : hosts;
+    return hosts.empty() ? storage.wait_of(slot).text() : hosts;
   }
 
   std::vector<NodeView> nodes = {node(1), node(2), node(3)};

@@ -111,8 +111,8 @@ class SlotChecker final : public Checker {
     if (own != storage->slots.end() && !own->second.home.none() && away(own->second.home))
       return true;
     if (slot.service == "sidecar" && world.running_count("stored") == 0) return true;
-    const StorageWait& wait = storage->wait_of(slot.index);
-    if (!wait || wait.checking) return false;
+    const Reason& wait = storage->wait_of(slot.index);
+    if (!wait || wait.passing()) return false;
     size_t writers = 0;
     for (size_t i = 0; i < world.size(); ++i) {
       const SimHost& host = world.host(i);

@@ -12,47 +12,46 @@
 namespace kith {
 namespace {
 
-/// What is wrong with one standby; empty if nothing is.
-std::string standby_fault(const Context& ctx, const CopySet& set, const NodeId& node,
-                          const std::vector<CopyLag>& lags) {
+/// What is wrong with one standby, if anything.
+Reason standby_fault(const Context& ctx, const CopySet& set, const NodeId& node,
+                     const std::vector<CopyLag>& lags) {
   const std::string name = ctx.catalog.name_of(node);
   const StandbyState state = set.record.standbys.at(node);
   const auto doc = ctx.catalog.copies().find(node);
   const PublishedCopy* record =
       doc == ctx.catalog.copies().end() ? nullptr : doc->second->find(set.items.front());
-  if (ctx.work.hidden(node)) return "its standby " + name + " is down";
+  if (ctx.work.hidden(node)) return {ReasonCode::kStandbyDown, set.slot(), name};
   if (state == StandbyState::kCopying || record == nullptr ||
       !has_whole_copy({.id = node, .copies = doc->second.get()}, set.items))
-    return "its copy on " + name + " is not complete yet";
+    return {ReasonCode::kStandbyIncomplete, set.slot(), name};
   if (state == StandbyState::kCurrent && !record->stale) return {};
   const auto lag = std::ranges::find_if(
       lags, [&](const CopyLag& one) { return one.node == node && one.item == set.items.front(); });
-  return "its copy on " + name + " lags" + (lag == lags.end() ? "" : " by " + span_text(lag->lag)) +
-         (state == StandbyState::kStale || record->stale
-              ? ", and is too old for an automatic failover"
-              : "") +
-         ". See `kith volume ls`";
+  const bool stale = state == StandbyState::kStale || record->stale;
+  return {stale ? ReasonCode::kStandbyStale : ReasonCode::kStandbyLags,
+          set.slot(),
+          name,
+          {lag == lags.end() ? "" : " by " + span_text(lag->lag)}};
 }
 
 void report_set(const Context& ctx, const CopySet& set, const CopierFacts& facts,
                 const std::vector<CopyLag>& lags, StatusReport& report) {
-  const auto warn = [&](const std::string& text) {
-    report.warnings.push_back("data of " + set.name() + ": " + text);
+  const auto warn = [&](const Reason& reason) {
+    report.warnings.push_back("data of " + set.name() + ": " + reason.text());
   };
-  if (!set.fault.empty()) warn(set.fault);
+  if (set.fault) warn(set.fault);
   for (const auto& [node, doc] : ctx.catalog.copies())
     if (const auto trouble = doc->troubles.find(set.name());
         trouble != doc->troubles.end() && !ctx.work.hidden(node))
-      warn(doc->name + " reports: " + trouble->second);
+      warn({ReasonCode::kCopierTrouble, set.slot(), doc->name, {trouble->second}});
   if (set.items.empty()) return;
   CopySetEntry entry{set.name(), set.policy.count,
                      set.primary.none() || ctx.work.hidden(set.primary) ? 0U : 1U};
   for (const auto& [node, state] : set.record.standbys) {
-    const std::string fault = standby_fault(ctx, set, node, lags);
-    fault.empty() ? (void)++entry.current : warn(fault);
+    const Reason fault = standby_fault(ctx, set, node, lags);
+    fault ? warn(fault) : (void)++entry.current;
     if (const auto obstacle = set.obstacles.find(node); obstacle != set.obstacles.end())
-      warn("it could not start on its standby " + ctx.catalog.name_of(node) + ": " +
-           obstacle->second);
+      warn({ReasonCode::kStandbyUnfit, set.slot(), ctx.catalog.name_of(node), {obstacle->second}});
     if (const CopyLink* link = link_to(facts, set, node); link != nullptr && link->sends) {
       entry.sent_bytes += link->sent_bytes;
       entry.pauses += link->pauses;
@@ -60,12 +59,12 @@ void report_set(const Context& ctx, const CopySet& set, const CopierFacts& facts
     }
   }
   if (set.primary.none())
-    warn("it has no standby copy yet");
+    warn({ReasonCode::kNoStandby, set.slot()});
   else if (set.record.standbys.size() + 1 < set.policy.count)
-    warn("it has " + std::to_string(set.record.standbys.size() + 1) + " of " +
-         std::to_string(set.policy.count) +
-         " copies. A standby needs another host that is up, meets the constraints and has the same "
-         "architecture");
+    warn({ReasonCode::kTooFewCopies,
+          set.slot(),
+          {},
+          {std::to_string(set.record.standbys.size() + 1), std::to_string(set.policy.count)}});
   report.copy_sets.push_back(std::move(entry));
 }
 

@@ -18,10 +18,10 @@ constexpr Duration kProbeRetry = std::chrono::seconds(1);
 constexpr size_t kMaxToldDirectly = 64;
 
 /// The first wait of a service that lasts until something changes on a host; null if it has none.
-const StorageWait* lasting_wait(const ServiceStorage& storage) {
+const Reason* lasting_wait(const ServiceStorage& storage) {
   for (const auto& [index, slot] : storage.slots)
-    if (slot.waits && !slot.waits.checking) return &slot.waits;
-  return storage.waits && !storage.waits.checking ? &storage.waits : nullptr;
+    if (slot.waits.lasting()) return &slot.waits;
+  return storage.waits.lasting() ? &storage.waits : nullptr;
 }
 
 }  // namespace
@@ -156,13 +156,12 @@ void StorageController::look_for_the_waiting() {
            facts->second.presence == Presence::kEmpty))
         restores_.expect(need->item);
     const ServiceStorage* storage = ctx_.work.storage().find(name);
-    const StorageWait* wait = storage == nullptr ? nullptr : lasting_wait(*storage);
-    if (wait == nullptr) continue;
-    for (const StorageItem& item : wait->copies)
-      if (const auto facts = facts_.find(item); facts != facts_.end() &&
-                                                facts->second.presence == Presence::kData &&
-                                                facts->second.bytes < 0)
-        next_.measure = true;
+    const Reason* wait = storage == nullptr ? nullptr : lasting_wait(*storage);
+    if (wait == nullptr || wait->code != ReasonCode::kSeveralCopies) continue;
+    if (const auto facts = facts_.find(wait->item); facts != facts_.end() &&
+                                                    facts->second.presence == Presence::kData &&
+                                                    facts->second.bytes < 0)
+      next_.measure = true;
   }
 }
 
@@ -313,8 +312,8 @@ void StorageController::publish(const std::string& service, Now now) {
 void StorageController::report(StatusReport& report) const {
   const StoragePlan& plan = ctx_.work.storage();
   for (const auto& [name, storage] : plan.services)
-    if (const StorageWait* wait = lasting_wait(storage))
-      report.warnings.push_back("service " + name + " " + wait->text);
+    if (const Reason* wait = lasting_wait(storage))
+      report.warnings.push_back("service " + name + " " + wait->text());
   for (const std::vector<SlotKey>& group : plan.groups) {
     std::set<NodeId> hosts;
     std::vector<std::string> places;

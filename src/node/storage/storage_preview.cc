@@ -47,8 +47,8 @@ Result<ServiceDoc> doc_after(const Context& ctx, const std::string& spec_json, i
 }
 
 /// Docker keeps using an existing volume, whatever the new spec says of it.
-std::string dropped_options(const Context& ctx, const ServicePreview& preview,
-                            const StorageSurvey& survey) {
+Reason dropped_options(const Context& ctx, const ServicePreview& preview,
+                       const StorageSurvey& survey) {
   const auto before = ctx.catalog.storage_needs().find(preview.name);
   for (const StorageNeed& need : preview.needs) {
     if (need.item.kind != StorageItem::Kind::kVolume) continue;
@@ -63,11 +63,11 @@ std::string dropped_options(const Context& ctx, const ServicePreview& preview,
       if (facts == answer.items.end() || facts->second.presence == Presence::kMissing ||
           facts->second.options == need.options)
         continue;
-      return "waits for " + need.item.text() + ": on " + ctx.catalog.name_of(node) +
-             " it was created with another driver or other driver_opts, which Docker cannot "
-             "change. Give it a new name, which starts without the old data. Or remove the service "
-             "and run `kith volume rm " +
-             need.item.name + "`, which deletes that data and its anonymous volumes";
+      return {ReasonCode::kOtherVolumeOptions,
+              {preview.name, 1, {}},
+              ctx.catalog.name_of(node),
+              {},
+              need.item};
     }
   }
   return {};
@@ -134,9 +134,9 @@ Result<std::vector<ServicePreview>> preview_services(const Context& ctx,
     preview.name = doc.name;
     preview.needs = draft.needs(i).items;
     homes.erase(doc.name);
-    const auto wait_for_storage = [&](const StorageWait& wait) {
-      if (!wait || wait.checking || preview.storage_fault) return;
-      preview.waits = wait.text;
+    const auto wait_for_storage = [&](const Reason& wait) {
+      if (!wait.lasting() || preview.storage_fault) return;
+      preview.waits = wait.text();
       preview.storage_fault = true;
     };
     const std::vector<SlotTarget>& slots = assignment.services.at(doc.name).slots;
@@ -150,7 +150,7 @@ Result<std::vector<ServicePreview>> preview_services(const Context& ctx,
     preview.tied_by = tied_by(doc, preview, view, draft.plan());
     if (storage == nullptr) continue;
     if (slots.empty() && is_global(doc.spec)) wait_for_storage(storage->waits);
-    wait_for_storage({dropped_options(ctx, preview, survey)});
+    wait_for_storage(dropped_options(ctx, preview, survey));
     preview.reason = storage->reason;
     if (const auto shared = std::ranges::find_if(
             preview.needs, [](const StorageNeed& need) { return need.data && need.slot == 0; });

@@ -72,7 +72,7 @@ const std::vector<NodeId>& StorageDraft::choices_of(const SlotKey& slot) const {
   const auto& slots = plan_.find(slot.service)->slots;
   const SlotStorage& own = slots.at(slot.index);
   const SlotStorage& first = slots.begin()->second;
-  const bool follows = own.choices.empty() && own.waits.checking && first.home.none() &&
+  const bool follows = own.choices.empty() && own.waits.passing() && first.home.none() &&
                        std::ranges::all_of(plan_.group_of(slot), [&](const SlotKey& other) {
                          return other.service == slot.service;
                        });

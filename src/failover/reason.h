@@ -1,0 +1,99 @@
+#pragma once
+
+// Why a service waits, or is not protected. Code branches on the code, and only reason.cc words it.
+
+#include <cstdint>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "base/ids.h"
+#include "state/storage.h"
+
+namespace kith {
+
+/// Each has a row in reason.cc, in this order.
+enum class ReasonCode : uint8_t {
+  kNone,
+  // Passing states, which end within moments.
+  kChecking,
+  kChoosingHost,
+  kGroupChoosingHost,
+  kHandingOver,
+  kSwitching,
+  // A host lacks what the service mounts.
+  kFileSystemHangs,
+  kOtherVolumeOptions,
+  kDiskNotMounted,
+  kSourceMissing,
+  kSourceElsewhere,
+  kDataGone,
+  kOnlyStandbyLeft,
+  // The data is on another host.
+  kDataElsewhere,
+  kDataMayBeElsewhere,
+  kDataRuledOut,
+  kDataHostUnable,
+  kDataHostUnusable,
+  kDataHostDown,
+  kDataScattered,
+  kLatestDataScattered,
+  kSeveralCopies,
+  kHomeDown,
+  kHomeRemoved,
+  kHomeReinstalled,
+  // After `kith restore`.
+  kRestoredMissing,
+  kRestoredEmpty,
+  kRestoredOutdated,
+  kRestoredUnmovable,
+  kRestoredReplica,
+  // Services that must run on one host.
+  kGroupContradicts,
+  kGroupRuledOut,
+  kGroupWithoutHost,
+  kGroupFitsNowhere,
+  kGroupHostUnable,
+  kGroupHostUnusable,
+  kGroupHostGone,
+  // A service with standby copies does not run.
+  kPrimaryDown,
+  kPrimaryDownPartlyCopied,
+  kPrimaryDownUncopied,
+  kSuccessorDown,
+  kFailoverDelayed,
+  kStandbyUnheard,
+  // Its data is not protected as its labels ask.
+  kNothingToCopy,
+  kMixedPolicy,
+  kPrimariesSplit,
+  kCopierTrouble,
+  kNoStandby,
+  kTooFewCopies,
+  kStandbyDown,
+  kStandbyIncomplete,
+  kStandbyLags,
+  kStandbyStale,
+  kStandbyUnfit,
+  kCount,
+};
+
+/// Code, slot and host identify a problem. The details may change while it lasts.
+struct Reason {
+  ReasonCode code = ReasonCode::kNone;
+  SlotKey slot = {};
+  std::string host = {};  ///< a name
+  std::vector<std::string> details = {};
+  StorageItem item = {};
+
+  explicit operator bool() const { return code != ReasonCode::kNone; }
+  [[nodiscard]] bool passing() const { return *this && code <= ReasonCode::kSwitching; }
+  /// It stays until something changes on a host, or a user acts.
+  [[nodiscard]] bool lasting() const { return code > ReasonCode::kSwitching; }
+  /// `disk_not_mounted`. It is part of the API, and never changes.
+  [[nodiscard]] std::string_view name() const;
+  /// Empty for kNone.
+  [[nodiscard]] std::string text() const;
+};
+
+}  // namespace kith
