@@ -33,7 +33,8 @@ class MovePlanner {
       return transfer(TransferDoc::Mode::kPromote);
     if (set_ != nullptr && hosts_.find(set_->host) && hosts_.present(*hosts_.find(set_->host)) &&
         !wish_.no_copy &&
-        (set_->stops || set_->arrived || set_->how == CopySet::Succession::kHandover))
+        (set_->phase == CopySet::Phase::kHandingOver || set_->arrived ||
+         set_->how == CopySet::Succession::kHandover))
       return refuse("it is being handed over right now. Try again in a moment");
     if (const std::string why = wish_.no_copy || from_ ? "" : missing_source(); !why.empty())
       return refuse(why);

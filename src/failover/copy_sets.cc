@@ -1,6 +1,7 @@
 #include "failover/copy_sets.h"
 
 #include <algorithm>
+#include <cassert>
 #include <set>
 #include <tuple>
 #include <utility>
@@ -14,6 +15,7 @@ namespace kith {
 namespace {
 
 using Succession = CopySet::Succession;
+using Phase = CopySet::Phase;
 using Code = ReasonCode;
 
 const PublishedCopy* record_on(const StorageView::Host& host, const StorageItem& item) {
@@ -44,6 +46,7 @@ class CopyPlanner {
     if (primary_) list_candidates();
     find_heir();
     decide();
+    assert(set_.consistent());
     return std::move(set_);
   }
 
@@ -149,7 +152,7 @@ class CopyPlanner {
     const bool any = !winners.empty();
     std::erase_if(winners, [&](const auto& winner) { return losers.contains(winner.first); });
     if (winners.size() != 1) {
-      set_.split = any;
+      split_ = any;
       if (any) set_.fault = reason(Code::kPrimariesSplit);
       return;
     }
@@ -249,9 +252,7 @@ class CopyPlanner {
         }))
       return inherit(hosts_[*next].id, Succession::kReinstall, set_.items);
     if (const auto standby = newest_standby(true); standby && set_.failover != Failover::kManual)
-      inherit(hosts_[*standby].id,
-              set_.failover == Failover::kMajority ? Succession::kLease : Succession::kDelay,
-              set_.items);
+      inherit(hosts_[*standby].id, Succession::kFailover, set_.items);
   }
 
   /// `fresh`: one that may be promoted without a user.
@@ -300,29 +301,39 @@ class CopyPlanner {
     return reason(Code::kPrimaryDownUncopied, host, {down});
   }
 
+  Phase find_phase() const {
+    if (!primary_ && !set_.transfer) return split_ ? Phase::kSplit : Phase::kUnclaimed;
+    if (set_.how == Succession::kFailover)
+      return set_.leased() ? Phase::kAwaitingLease : Phase::kAwaitingDelay;
+    if (!hosts_.present(*hosts_.find(set_.host))) return Phase::kHostDown;
+    if (!set_.heir.none()) return Phase::kPromoting;
+    if (split_) return Phase::kSplit;
+    if (set_.record.stopping) return Phase::kHandingOver;
+    if (set_.record.unheard) return Phase::kUnheard;
+    if (!set_.contender.none()) return Phase::kContested;
+    if (set_.arrived) return Phase::kArrived;
+    return set_.transfer ? Phase::kCopying : Phase::kServing;
+  }
+
   void decide() {
-    if (!primary_ && !set_.transfer) return;
-    const bool delayed = set_.how == Succession::kDelay;
-    set_.host = !set_.heir.none() && !delayed ? set_.heir
-                : primary_                    ? set_.primary
-                                              : set_.transfer->from;
-    const uint32_t host = *hosts_.find(set_.host);
-    if (delayed) {
+    // Until an unleased failover is made, the members stay where they were.
+    if (!set_.heir.none() && (set_.how != Succession::kFailover || set_.leased()))
+      set_.host = set_.heir;
+    else if (primary_ || set_.transfer)
+      set_.host = primary_ ? set_.primary : set_.transfer->from;
+    set_.phase = find_phase();
+    const auto host = hosts_.find(set_.host);
+    const auto standby = [&](uint32_t other) {
+      return set_.record.standbys.contains(hosts_[other].id);
+    };
+    if (set_.phase == Phase::kAwaitingDelay)
       set_.waits =
           reason(Code::kFailoverDelayed, hosts_.find(set_.heir), {span_text(set_.policy.delay)});
-    } else if (!hosts_.present(host)) {
-      set_.waits = waits_for_host(host);
-    } else if (!set_.heir.none()) {
-      if (set_.how != Succession::kLease) set_.waits = reason(Code::kSwitching, host);
-    } else if (set_.record.stopping) {
-      set_.stops = true;
-      set_.waits = reason(Code::kHandingOver, host);
-    } else if (set_.record.unheard) {
-      const auto standby = [&](uint32_t other) {
-        return set_.record.standbys.contains(hosts_[other].id);
-      };
+    if (set_.phase == Phase::kHostDown) set_.waits = waits_for_host(*host);
+    if (set_.phase == Phase::kPromoting) set_.waits = reason(Code::kSwitching, host);
+    if (set_.phase == Phase::kHandingOver) set_.waits = reason(Code::kHandingOver, host);
+    if (set_.phase == Phase::kUnheard)
       set_.waits = reason(Code::kStandbyUnheard, host, {hosts_.names(hosts_.where(standby))});
-    }
   }
 
   const StorageView& view_;
@@ -330,9 +341,45 @@ class CopyPlanner {
   const StorageGroup& group_;
   CopySet set_;
   std::optional<uint32_t> primary_;
+  bool split_ = false;
 };
 
 }  // namespace
+
+bool CopySet::consistent() const {
+  if (heir.none() != (how == Succession::kNone) || (arrived && !transfer)) return false;
+  const bool at_primary =
+      !primary.none() && host == primary && heir.none() && record.copy.role == CopyRole::kPrimary;
+  const bool fails_over =
+      how == Succession::kFailover && !primary.none() && failover != Failover::kManual;
+  switch (phase) {
+    case Phase::kUnclaimed:
+      return primary.none() && host.none() && !transfer;
+    case Phase::kSplit:
+      return primary.none() && heir.none() && fault;
+    case Phase::kServing:
+      return at_primary && !waits && !transfer && contender.none();
+    case Phase::kContested:
+      return at_primary && !waits && !contender.none();
+    case Phase::kUnheard:
+      return at_primary && waits.lasting();
+    case Phase::kCopying:
+      return transfer && transfer->mode == TransferDoc::Mode::kCarry && heir.none() && !waits;
+    case Phase::kHandingOver:
+      return at_primary && waits.passing();
+    case Phase::kPromoting:
+      return host == heir && waits.passing();
+    case Phase::kArrived:
+      return at_primary && arrived && !waits;
+    case Phase::kAwaitingLease:
+      return fails_over && host == heir && !waits;
+    case Phase::kAwaitingDelay:
+      return fails_over && host == primary && waits.lasting();
+    case Phase::kHostDown:
+      return !host.none() && waits.lasting();
+  }
+  return false;
+}
 
 bool CopySet::has(const SlotKey& slot) const {
   return std::ranges::any_of(members, [&](const SlotKey& member) {

@@ -54,7 +54,8 @@ class Aftermath {
       return waits(fate, "stops, because half of the voters or more would be down");
     const CopySet* copies = plan_.copy_set_of(fate.slot);
     const bool copied = copies != nullptr && !copies->items.empty();
-    if (copied && copies->how == CopySet::Succession::kDelay) return judge_delayed(*copies, fate);
+    if (copied && copies->phase == CopySet::Phase::kAwaitingDelay)
+      return judge_delayed(*copies, fate);
 
     const SlotTarget* target = assignment_.find(fate.slot);
     if (target != nullptr && target->seated)

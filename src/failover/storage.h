@@ -82,9 +82,25 @@ struct CopySet {
     kChoice,     ///< a user promotes its copy
     kTake,       ///< a user starts on whatever it has
     kReinstall,  ///< it is the primary's host under a new identity
-    kLease,      ///< the primary is down; once the heir has the lease
-    kDelay,      ///< the primary is down; once that has lasted for the policy's delay
+    kFailover,   ///< the primary is down
   };
+  /// Derived from the hosts' records, and stored nowhere. CopySet::consistent has what holds in
+  /// each.
+  enum class Phase : uint8_t {
+    kUnclaimed,  ///< no copier has taken the data on yet
+    kSplit,      ///< its items have different primaries
+    kServing,
+    kContested,      ///< two hosts are primaries, and `contender` has yet to raise its rank
+    kUnheard,        ///< the primary has booted, and cannot rule out a promotion elsewhere
+    kCopying,        ///< for a move, while the members run
+    kHandingOver,    ///< the members stop, and the primary sends the rest
+    kPromoting,      ///< the heir makes its copy the primary
+    kArrived,        ///< a move's target has to record the new home
+    kAwaitingLease,  ///< the heir takes over once it has the lease
+    kAwaitingDelay,  ///< the heir takes over after the policy's delay
+    kHostDown,       ///< only the return of `host`, or a user, can start it
+  };
+  Phase phase = Phase::kUnclaimed;
   std::vector<SlotKey> members;         ///< as in StoragePlan::groups
   std::vector<StorageItem> items = {};  ///< that have standby copies; ordered
   CopyPolicy policy = {};
@@ -103,14 +119,13 @@ struct CopySet {
   uint64_t outranks = 0;  ///< the decisions of that rank
   CopyRank highest = {};  ///< each number is the highest of any copy
   NodeId host = {};       ///< where the members belong; none: the other rules decide
-  bool stops = false;     ///< no member may run even there
   Reason waits = {};
 
   std::vector<NodeId> candidates = {};           ///< for standbys, the best first; some may be down
   std::map<NodeId, std::string> obstacles = {};  ///< why the members could not start on a standby
-  bool split = false;                            ///< its items have different primaries
   Reason fault = {};                             ///< why it is not protected as its labels ask
 
+  [[nodiscard]] bool consistent() const;
   [[nodiscard]] bool has(const SlotKey& slot) const;
   /// A lease keeps its writers from running on two hosts.
   [[nodiscard]] bool leased() const { return failover == Failover::kMajority; }
@@ -122,7 +137,7 @@ struct CopySet {
     return transfer ? transfer->items : items;
   }
   [[nodiscard]] bool evicts(const NodeId& node) const {
-    return !host.none() && node != contender && (stops || node != host);
+    return !host.none() && node != contender && (phase == Phase::kHandingOver || node != host);
   }
 };
 

@@ -30,6 +30,12 @@ class LineageChecker final : public Checker {
                                                        : move->slot.service);
   }
 
+  void stepped(World& world, size_t host) override {
+    if (!world.host(host).agent_up()) return;
+    for (const CopySet& set : world.host(host).node().work().storage().copy_sets)
+      count(kPhaseNames.at(static_cast<size_t>(set.phase)));
+  }
+
   void now_and_then(World& world) override {
     if (world.settled_since() != kNever && world.now() - world.settled_since() > kToActivate)
       activate_hosts();
@@ -139,7 +145,7 @@ class LineageChecker final : public Checker {
     if (hosts.size() != 1 || set == nullptr) return;
     expect(world_, "moves", !set->transfer && !set->overtaken,
            [&] { return "the move of " + doc.name + " does not end" + warnings; });
-    if (set->items.empty() || set->split ||
+    if (set->items.empty() || set->phase == CopySet::Phase::kSplit ||
         (!copied && std::ranges::any_of(set->members, waits, &SlotKey::service)))
       return;
     const auto current = std::ranges::count_if(

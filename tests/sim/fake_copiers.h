@@ -1,5 +1,6 @@
 #pragma once
 
+#include <array>
 #include <cstdint>
 #include <map>
 #include <optional>
@@ -98,6 +99,12 @@ class FakeCopiers final : public Checker {
   uint64_t last_write_ = 0;
   Instant next_step_ = Instant::min();
 };
+
+/// By CopySet::Phase: what the checker `lineage` counts.
+inline constexpr std::array<std::string_view, 12> kPhaseNames = {
+    "phase unclaimed", "phase split",          "phase serving",        "phase contested",
+    "phase unheard",   "phase copying",        "phase handing over",   "phase promoting",
+    "phase arrived",   "phase awaiting lease", "phase awaiting delay", "phase host down"};
 
 /// Gives every host a copier, and puts the checker `lineage` in the place of those that know only
 /// services which stay with their data.

@@ -112,10 +112,10 @@ void CopiesApi::progress(const ExchangePtr& exchange, const SlotKey& slot) {
                  {"from", name_of(move->from)},
                  {"node", name_of(move->to)},
                  {"error", refused},
-                 {"state", !open        ? (done ? "done" : "ended")
-                           : !sends     ? "switching"
-                           : set->stops ? "stopping"
-                                        : "copying"}};
+                 {"state", !open                                        ? (done ? "done" : "ended")
+                           : !sends                                     ? "switching"
+                           : set->phase == CopySet::Phase::kHandingOver ? "stopping"
+                                                                        : "copying"}};
   if (!open) return exchange->send_json(200, dump(answer));
   if (const CopyLink* link = sending(copies.copier(), move->items.front(), move->to);
       sends && link != nullptr)

@@ -13,6 +13,7 @@ namespace kith {
 namespace {
 
 using How = CopySet::Succession;
+using Phase = CopySet::Phase;
 
 /// After its own restart a standby learns within this that it is current.
 constexpr Duration kStaleSettles = std::chrono::seconds(20);
@@ -256,7 +257,8 @@ void CopyController::act(const CopySet& set, Part& part) {
     const bool waited = part.owner_lost &&
                         ctx_.now.mono - part.owner_lost->mono >= set.policy.delay &&
                         quorum_of(ctx_.work.nodes()) != Quorum::kMinority;
-    if (set.how != How::kLease && (set.how != How::kDelay || (waited && !too_old(set, part))))
+    if (set.phase != Phase::kAwaitingLease &&
+        (set.phase != Phase::kAwaitingDelay || (waited && !too_old(set, part))))
       inherit(set, part);
   } else if (set.contender == self) {
     if (set.primary == self || tasks_of(set).running)
@@ -300,7 +302,8 @@ void CopyController::inherit(const CopySet& set, Part& part) {
   if (set.how == How::kHandover) job.round = last.round;
   // The host that it was handed over to may have promoted its copy before it went down.
   if (set.how != How::kHandover && last.role == CopyRole::kClosed) ++job.rank.generation;
-  job.rank.automatic = set.how == How::kDelay && quorum_of(ctx_.work.nodes()) == Quorum::kHalf;
+  job.rank.automatic =
+      set.phase == Phase::kAwaitingDelay && quorum_of(ctx_.work.nodes()) == Quorum::kHalf;
   const auto lag = set.how == How::kHandover ? std::nullopt : own_lag(set, part);
   const std::string text =
       ctx_.setup.name + " has the primary copy of " + set.name() + " now" +
@@ -318,7 +321,7 @@ void CopyController::inherit(const CopySet& set, Part& part) {
 /// Puts the data that tasks use here under the copier's care.
 void CopyController::claim(const CopySet& set, Part& part) {
   const bool moves = moves_from(set, ctx_.self());
-  if (!set.heir.none() || set.split ||
+  if (!set.heir.none() || set.phase == Phase::kSplit ||
       (moves ? part.claimed_for == set.transfer->decisions
              : set.transfer || !tasks_of(set).running))
     return;
@@ -424,7 +427,7 @@ Result<bool> CopyController::prepare_start(StartTask& start) {
     if (!facts_.fault.empty()) start.fault = "its data cannot be checked: " + facts_.fault;
     return false;
   }
-  if (set->heir == ctx_.self() && set->how == How::kLease) {
+  if (set->heir == ctx_.self() && set->phase == Phase::kAwaitingLease) {
     if (start.run_until == kNever || part.busy || !record_.settled() || ctx_.pass.requested())
       return false;
     if (ctx_.now.mono < part.retry_at && !part.error.empty())

@@ -150,7 +150,7 @@ void PrimaryRole::plan_handover(const CopySet& set, const CopierFacts& facts, co
     successor_ = to;
   }
   hand_over_ = 0;
-  if (!successor_.none() && set.stops && !tasks.any)
+  if (!successor_.none() && set.phase == CopySet::Phase::kHandingOver && !tasks.any)
     hand_over_ = carries(set) ? set.transfer->decisions : set.record.copy.rank.decisions + 1;
 }
 
