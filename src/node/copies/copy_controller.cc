@@ -1,7 +1,6 @@
 #include "node/copies/copy_controller.h"
 
 #include <algorithm>
-#include <limits>
 #include <utility>
 
 #include "base/size_text.h"
@@ -12,18 +11,10 @@
 namespace kith {
 namespace {
 
-using How = CopySet::Succession;
-using Phase = CopySet::Phase;
-
 /// After its own restart a standby learns within this that it is current.
 constexpr Duration kStaleSettles = std::chrono::seconds(20);
 /// A move may be heard of before its service.
 constexpr Duration kOrphanStays = std::chrono::minutes(1);
-
-bool moves_from(const CopySet& set, const NodeId& node) {
-  return set.transfer && set.transfer->mode == TransferDoc::Mode::kCarry &&
-         set.transfer->from == node && !set.arrived && set.heir.none();
-}
 
 }  // namespace
 
@@ -81,15 +72,22 @@ bool CopyController::all_primary(const std::vector<StorageItem>& items) const {
   });
 }
 
-std::optional<Duration> CopyController::own_lag(const CopySet& set, const Part& part) const {
+LocalFacts CopyController::facts_of(const CopySet& set, const Part& part) const {
+  const PrimaryRole::Tasks tasks = tasks_of(set);
+  LocalFacts out{ctx_.self(),   facts_,   ctx_.engine.up(), quorum_of(ctx_.work.nodes()),
+                 tasks.running, tasks.any};
+  if (part.owner_lost) out.owner_down = ctx_.now.mono - part.owner_lost->mono;
   for (const CopyLag& one : copy_lags(facts_, ctx_.self(), part.owner_lost.value_or(ctx_.now)))
-    if (one.node == ctx_.self() && std::ranges::binary_search(set.all_items(), one.item))
-      return one.lag;
-  return std::nullopt;
-}
-
-bool CopyController::too_old(const CopySet& set, const Part& part) const {
-  return own_lag(set, part).value_or(Duration{}) > set.policy.max_lag;
+    if (!out.lag && one.node == ctx_.self() &&
+        std::ranges::binary_search(set.all_items(), one.item))
+      out.lag = one.lag;
+  out.claimed_for = part.claimed_for;
+  if (!ctx_.work.hidden(set.primary)) out.primary = ctx_.catalog.copies().at(set.primary).get();
+  if (set.transfer) {
+    out.target = ctx_.catalog.name_of(set.transfer->to);
+    out.target_removed = !ctx_.catalog.roster().contains(set.transfer->to);
+  }
+  return out;
 }
 
 // --- Each pass ---------------------------------------------------------------------------------
@@ -183,7 +181,7 @@ void CopyController::follow(const CopySet& set, Part& part, CopyOrders& orders) 
 }
 
 void CopyController::add_to_record(const CopySet& set, Part& part, CopiesDoc& doc) const {
-  const bool stale = facts_.up && too_old(set, part);
+  const bool stale = facts_.up && facts_of(set, part).too_old(set);
   part.stale_since = stale ? std::min(part.stale_since, ctx_.now.mono) : kNever;
   for (const StorageItem& item : set.all_items()) {
     const auto at = doc.copies.find(item);
@@ -248,63 +246,29 @@ void CopyController::submit(const CopySet& set, Part& part, Edit edit) {
 }
 
 void CopyController::act(const CopySet& set, Part& part) {
-  const NodeId& self = ctx_.self();
-  if (part.busy || ctx_.now.mono < part.retry_at || end_failed_move(set, part)) return;
-  if (set.arrived && set.primary == self)
-    return submit(set, part, MoveHome{set.transfer->slot, self});
-  if (!facts_.up || !ctx_.engine.up()) return;
-  if (set.heir == self) {
-    const bool waited = part.owner_lost &&
-                        ctx_.now.mono - part.owner_lost->mono >= set.policy.delay &&
-                        quorum_of(ctx_.work.nodes()) != Quorum::kMinority;
-    if (set.phase != Phase::kAwaitingLease &&
-        (set.phase != Phase::kAwaitingDelay || (waited && !too_old(set, part))))
-      inherit(set, part);
-  } else if (set.contender == self) {
-    if (set.primary == self || tasks_of(set).running)
-      run(set, part,
-          {.kind = CopyJob::Kind::kResume,
-           .items = set.items,
-           .rank = {set.outranks, set.highest.generation + 1}});
-  } else if (set.primary.none() || set.primary == self) {
-    claim(set, part);
-  } else {
-    give_way(set, part);
+  if (part.busy || ctx_.now.mono < part.retry_at) return;
+  Step step = next_step(set, facts_of(set, part));
+  switch (step.kind) {
+    case Step::Kind::kEndMove:
+      return submit(set, part, EndTransfer{step.move.slot, step.move.decisions, step.move.refused});
+    case Step::Kind::kRecordMove:
+      return submit(set, part, MoveHome{set.transfer->slot, ctx_.self()});
+    case Step::Kind::kPromote:
+      return promote(set, part, std::move(step.job));
+    case Step::Kind::kRunJob:
+      return run(set, part, std::move(step.job));
+    case Step::Kind::kClaim:
+      claim(set, part, std::move(step.job));
+      break;
+    case Step::Kind::kWait:
+      break;
   }
-  if (!part.busy && set.heir != self) part.error.clear();
+  if (facts_.up && ctx_.engine.up() && !part.busy && set.heir != ctx_.self()) part.error.clear();
 }
 
-bool CopyController::end_failed_move(const CopySet& set, Part& part) {
-  const NodeId& self = ctx_.self();
-  std::optional<TransferDoc> move = set.overtaken;
-  if (moves_from(set, self)) {
-    move = set.transfer;
-    const CopyLink* link = link_to(facts_, set, move->to);
-    if (link != nullptr && link->lasting && !link->error.empty())
-      move->refused = "copying to " + ctx_.catalog.name_of(move->to) + ": " + link->error;
-    if (!ctx_.catalog.roster().contains(move->to))
-      move->refused = "its target was removed from the cluster";
-  }
-  if (!move || move->refused.empty() || (move->from != self && set.primary != self)) return false;
-  submit(set, part, EndTransfer{move->slot, move->decisions, move->refused});
-  return true;
-}
-
-void CopyController::inherit(const CopySet& set, Part& part) {
-  const Copy& last = set.record.copy;
-  CopyJob job{.kind = CopyJob::Kind::kPromote,
-              .items = set.inherits,
-              .rank = {last.rank.decisions, set.highest.generation + 1}};
-  const bool chosen = set.how == How::kChoice || set.how == How::kTake;
-  if (chosen) job.rank.decisions = set.transfer->decisions;
-  if (set.how == How::kTake) job.kind = CopyJob::Kind::kTake;
-  if (set.how == How::kReinstall) job.kind = CopyJob::Kind::kResume;
-  if (set.how == How::kHandover) job.round = last.round;
-  // The host that it was handed over to may have promoted its copy before it went down.
-  if (set.how != How::kHandover && last.role == CopyRole::kClosed) ++job.rank.generation;
-  job.rank.automatic =
-      set.phase == Phase::kAwaitingDelay && quorum_of(ctx_.work.nodes()) == Quorum::kHalf;
-  const auto lag = set.how == How::kHandover ? std::nullopt : own_lag(set, part);
+void CopyController::promote(const CopySet& set, Part& part, CopyJob job) {
+  const auto lag =
+      set.how == CopySet::Succession::kHandover ? std::nullopt : facts_of(set, part).lag;
   const std::string text =
       ctx_.setup.name + " has the primary copy of " + set.name() + " now" +
       (lag ? "; changes of the last " + span_text(*lag) + " on the old primary may be missing"
@@ -318,24 +282,8 @@ void CopyController::inherit(const CopySet& set, Part& part) {
       });
 }
 
-/// Puts the data that tasks use here under the copier's care.
-void CopyController::claim(const CopySet& set, Part& part) {
-  const bool moves = moves_from(set, ctx_.self());
-  if (!set.heir.none() || set.phase == Phase::kSplit ||
-      (moves ? part.claimed_for == set.transfer->decisions
-             : set.transfer || !tasks_of(set).running))
-    return;
-  CopyJob job{.kind = CopyJob::Kind::kClaim,
-              .items = set.all_items(),
-              .rank = {set.highest.decisions, set.highest.generation + 1}};
-  const uint64_t decisions = moves ? set.transfer->decisions : 0;
-  if (moves) job.rank.decisions = std::min(job.rank.decisions, decisions - 1);
-  // A primary with standbys stays what it is: it may have been lost, or handed over.
-  if (!set.primary.none())
-    std::erase_if(job.items, [&](const StorageItem& item) {
-      return std::ranges::binary_search(set.items, item) && own(item) != nullptr &&
-             own(item)->role != CopyRole::kStandby;
-    });
+void CopyController::claim(const CopySet& set, Part& part, CopyJob job) {
+  const uint64_t decisions = moves_from(set, ctx_.self()) ? set.transfer->decisions : 0;
   if (job.items.empty()) {
     if (std::exchange(part.claimed_for, decisions) != decisions) ctx_.pass.request();
     return;
@@ -345,35 +293,6 @@ void CopyController::claim(const CopySet& set, Part& part) {
         done.claimed_for = decisions;
         for (const StorageItem& item : items) record_.mark(item, since);
       });
-}
-
-/// Another host is the primary. While that one is down, every other copy stays as it is.
-void CopyController::give_way(const CopySet& set, Part& part) {
-  if (ctx_.work.hidden(set.primary) || !set.heir.none() || tasks_of(set).any) return;
-  const CopiesDoc& winner = *ctx_.catalog.copies().at(set.primary);
-  const auto current = [](const auto& standby) { return standby.second == StandbyState::kCurrent; };
-  const bool surplus =
-      !set.record.standbys.contains(ctx_.self()) && !set.transfer &&
-      std::cmp_greater_equal(std::ranges::count_if(set.record.standbys, current) + 1,
-                             set.policy.count);
-  CopyJob retire{.kind = CopyJob::Kind::kRetire, .items = {}};
-  CopyJob discard{.kind = CopyJob::Kind::kDiscard, .items = {}};
-  for (const StorageItem& item : set.items) {
-    const Copy* copy = own(item);
-    const PublishedCopy* theirs = winner.find(item);
-    if (copy == nullptr || theirs == nullptr) continue;
-    Lineage history = theirs->copy.lineage;
-    if (copy->role == CopyRole::kPrimary && copy->rank.below(theirs->copy.rank)) {
-      retire.items.push_back(item);
-      retire.winner.push_back(history);
-    }
-    history.sequence = std::numeric_limits<uint64_t>::max();  // it is not published
-    if (surplus && copy->role == CopyRole::kStandby &&
-        (!copy->whole() || copy->lineage.ancestor_of(history)))
-      discard.items.push_back(item);
-  }
-  if (!retire.items.empty() || !discard.items.empty())
-    run(set, part, std::move(retire.items.empty() ? discard : retire));
 }
 
 void CopyController::forget_deleted() {
@@ -427,12 +346,13 @@ Result<bool> CopyController::prepare_start(StartTask& start) {
     if (!facts_.fault.empty()) start.fault = "its data cannot be checked: " + facts_.fault;
     return false;
   }
-  if (set->heir == ctx_.self() && set->phase == Phase::kAwaitingLease) {
+  if (set->heir == ctx_.self() && set->phase == CopySet::Phase::kAwaitingLease) {
     if (start.run_until == kNever || part.busy || !record_.settled() || ctx_.pass.requested())
       return false;
     if (ctx_.now.mono < part.retry_at && !part.error.empty())
       return fail("its standby copy cannot be promoted: " + part.error);
-    if (!too_old(*set, part)) inherit(*set, part);
+    if (Step step = step_with_lease(*set, facts_of(*set, part)); step.kind == Step::Kind::kPromote)
+      promote(*set, part, std::move(step.job));
     return false;
   }
   if (!part.role || !part.role->may_start() || !set->heir.none() || set->arrived || part.busy ||

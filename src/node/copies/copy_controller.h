@@ -54,9 +54,7 @@ class CopyController final : public Controller {
   [[nodiscard]] bool has_part(const CopySet& set) const;
   [[nodiscard]] const Copy* own(const StorageItem& item) const;
   [[nodiscard]] bool all_primary(const std::vector<StorageItem>& items) const;
-  /// When the primary was lost, or else now.
-  [[nodiscard]] std::optional<Duration> own_lag(const CopySet& set, const Part& part) const;
-  [[nodiscard]] bool too_old(const CopySet& set, const Part& part) const;
+  [[nodiscard]] LocalFacts facts_of(const CopySet& set, const Part& part) const;
 
   void mark(const CopySet& set);
   void follow(const CopySet& set, Part& part, CopyOrders& orders);
@@ -64,10 +62,8 @@ class CopyController final : public Controller {
   [[nodiscard]] std::string trouble(const CopySet& set, const Part& part) const;
 
   void act(const CopySet& set, Part& part);
-  [[nodiscard]] bool end_failed_move(const CopySet& set, Part& part);
-  void inherit(const CopySet& set, Part& part);
-  void claim(const CopySet& set, Part& part);
-  void give_way(const CopySet& set, Part& part);
+  void promote(const CopySet& set, Part& part, CopyJob job);
+  void claim(const CopySet& set, Part& part, CopyJob job);
   void forget_deleted();
   void remove_old_transfers();
 

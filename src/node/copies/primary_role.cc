@@ -25,13 +25,6 @@ const NodeView* view_of(const Context& ctx, const NodeId& node) {
 
 }  // namespace
 
-const CopyLink* link_to(const CopierFacts& facts, const CopySet& set, const NodeId& peer) {
-  const auto at = std::ranges::find_if(facts.links, [&](const CopyLink& link) {
-    return link.peer == peer && (link.items == set.items || link.items == set.all_items());
-  });
-  return at == facts.links.end() ? nullptr : &*at;
-}
-
 PrimaryRole::PrimaryRole(const Context& ctx, const CopySet& set, bool promoted)
     : ctx_(ctx), since_(ctx.now.mono), heard_(promoted) {
   for (const auto& [node, state] : set.record.standbys) standbys_[node] = {state, since_};

@@ -3,8 +3,7 @@
 #include <map>
 #include <string>
 
-#include "failover/policy.h"
-#include "failover/storage.h"
+#include "failover/next_step.h"
 #include "node/context.h"
 
 namespace kith {
@@ -60,9 +59,5 @@ class PrimaryRole {
   Instant handover_not_before_ = Instant::min();
   Duration handover_retry_ = std::chrono::seconds(5);
 };
-
-/// Null if there is none with that host for any of the set's items.
-[[nodiscard]] const CopyLink* link_to(const CopierFacts& facts, const CopySet& set,
-                                      const NodeId& peer);
 
 }  // namespace kith

@@ -1,0 +1,137 @@
+#include "failover/next_step.h"
+
+#include <algorithm>
+#include <limits>
+#include <utility>
+
+namespace kith {
+namespace {
+
+using Succession = CopySet::Succession;
+using Phase = CopySet::Phase;
+
+/// The set's move with why it cannot go on, if this host is to end it.
+std::optional<TransferDoc> failed_move(const CopySet& set, const LocalFacts& facts) {
+  std::optional<TransferDoc> move = set.overtaken;
+  if (moves_from(set, facts.self)) {
+    move = set.transfer;
+    const CopyLink* link = link_to(facts.copier, set, move->to);
+    if (link != nullptr && link->lasting && !link->error.empty())
+      move->refused = "copying to " + facts.target + ": " + link->error;
+    if (facts.target_removed) move->refused = "its target was removed from the cluster";
+  }
+  if (!move || move->refused.empty() || (move->from != facts.self && set.primary != facts.self))
+    return std::nullopt;
+  return move;
+}
+
+Step promotion(const CopySet& set, const LocalFacts& facts) {
+  const Copy& last = set.record.copy;
+  CopyJob job{.kind = CopyJob::Kind::kPromote,
+              .items = set.inherits,
+              .rank = {last.rank.decisions, set.highest.generation + 1}};
+  const bool chosen = set.how == Succession::kChoice || set.how == Succession::kTake;
+  if (chosen) job.rank.decisions = set.transfer->decisions;
+  if (set.how == Succession::kTake) job.kind = CopyJob::Kind::kTake;
+  if (set.how == Succession::kReinstall) job.kind = CopyJob::Kind::kResume;
+  if (set.how == Succession::kHandover) job.round = last.round;
+  // The host that it was handed over to may have promoted its copy before it went down.
+  if (set.how != Succession::kHandover && last.role == CopyRole::kClosed) ++job.rank.generation;
+  job.rank.automatic = set.phase == Phase::kAwaitingDelay && facts.quorum == Quorum::kHalf;
+  return {Step::Kind::kPromote, std::move(job)};
+}
+
+Step step_of_heir(const CopySet& set, const LocalFacts& facts) {
+  if (set.phase == Phase::kAwaitingLease) return {};
+  if (set.phase == Phase::kAwaitingDelay &&
+      (facts.owner_down < set.policy.delay || !may_fail_over(facts.quorum) || facts.too_old(set)))
+    return {};
+  return promotion(set, facts);
+}
+
+Step claim_data(const CopySet& set, const LocalFacts& facts) {
+  const bool moves = moves_from(set, facts.self);
+  if (!set.heir.none() || set.phase == Phase::kSplit ||
+      (moves ? facts.claimed_for == set.transfer->decisions : set.transfer || !facts.task_runs))
+    return {};
+  CopyJob job{.kind = CopyJob::Kind::kClaim,
+              .items = set.all_items(),
+              .rank = {set.highest.decisions, set.highest.generation + 1}};
+  if (moves) job.rank.decisions = std::min(job.rank.decisions, set.transfer->decisions - 1);
+  // A primary with standbys stays what it is: it may have been lost, or handed over.
+  if (!set.primary.none())
+    std::erase_if(job.items, [&](const StorageItem& item) {
+      return std::ranges::binary_search(set.items, item) && facts.own(item) != nullptr &&
+             facts.own(item)->role != CopyRole::kStandby;
+    });
+  return {Step::Kind::kClaim, std::move(job)};
+}
+
+/// Another host is the primary. While that one is down, every other copy stays as it is.
+Step give_way(const CopySet& set, const LocalFacts& facts) {
+  if (facts.primary == nullptr || !set.heir.none() || facts.has_task) return {};
+  const auto current = [](const auto& standby) { return standby.second == StandbyState::kCurrent; };
+  const bool surplus =
+      !set.record.standbys.contains(facts.self) && !set.transfer &&
+      std::cmp_greater_equal(std::ranges::count_if(set.record.standbys, current) + 1,
+                             set.policy.count);
+  CopyJob retire{.kind = CopyJob::Kind::kRetire, .items = {}};
+  CopyJob discard{.kind = CopyJob::Kind::kDiscard, .items = {}};
+  for (const StorageItem& item : set.items) {
+    const Copy* copy = facts.own(item);
+    const PublishedCopy* theirs = facts.primary->find(item);
+    if (copy == nullptr || theirs == nullptr) continue;
+    Lineage history = theirs->copy.lineage;
+    if (copy->role == CopyRole::kPrimary && copy->rank.below(theirs->copy.rank)) {
+      retire.items.push_back(item);
+      retire.winner.push_back(history);
+    }
+    history.sequence = std::numeric_limits<uint64_t>::max();  // it is not published
+    if (surplus && copy->role == CopyRole::kStandby &&
+        (!copy->whole() || copy->lineage.ancestor_of(history)))
+      discard.items.push_back(item);
+  }
+  if (retire.items.empty() && discard.items.empty()) return {};
+  return {Step::Kind::kRunJob, std::move(retire.items.empty() ? discard : retire)};
+}
+
+}  // namespace
+
+const Copy* LocalFacts::own(const StorageItem& item) const {
+  const auto at = copier.copies.find(item);
+  return at == copier.copies.end() ? nullptr : &at->second;
+}
+
+Step next_step(const CopySet& set, const LocalFacts& facts) {
+  if (auto move = failed_move(set, facts)) return {Step::Kind::kEndMove, {}, std::move(*move)};
+  if (set.arrived && set.primary == facts.self) return {Step::Kind::kRecordMove};
+  if (!facts.copier.up || !facts.engine_up) return {};
+  if (set.heir == facts.self) return step_of_heir(set, facts);
+  if (set.contender == facts.self) {
+    if (set.primary != facts.self && !facts.task_runs) return {};
+    return {Step::Kind::kRunJob,
+            {.kind = CopyJob::Kind::kResume,
+             .items = set.items,
+             .rank = {set.outranks, set.highest.generation + 1}}};
+  }
+  return set.primary.none() || set.primary == facts.self ? claim_data(set, facts)
+                                                         : give_way(set, facts);
+}
+
+Step step_with_lease(const CopySet& set, const LocalFacts& facts) {
+  return facts.too_old(set) ? Step{} : promotion(set, facts);
+}
+
+bool moves_from(const CopySet& set, const NodeId& node) {
+  return set.transfer && set.transfer->mode == TransferDoc::Mode::kCarry &&
+         set.transfer->from == node && !set.arrived && set.heir.none();
+}
+
+const CopyLink* link_to(const CopierFacts& facts, const CopySet& set, const NodeId& peer) {
+  const auto at = std::ranges::find_if(facts.links, [&](const CopyLink& link) {
+    return link.peer == peer && (link.items == set.items || link.items == set.all_items());
+  });
+  return at == facts.links.end() ? nullptr : &*at;
+}
+
+}  // namespace kith

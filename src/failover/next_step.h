@@ -1,0 +1,65 @@
+#pragma once
+
+// What one host does about a CopySet now. Pure: CopyController gathers the facts, and performs the
+// step.
+
+#include <optional>
+
+#include "failover/policy.h"
+#include "failover/storage.h"
+#include "state/copier_io.h"
+
+namespace kith {
+
+/// What a host knows of a set beyond the plan.
+struct LocalFacts {
+  NodeId self;
+  const CopierFacts& copier;
+  bool engine_up = false;
+  Quorum quorum = Quorum::kMinority;
+  bool task_runs = false;
+  bool has_task = false;  ///< that has not ended
+  /// How long the host that should run the set has been down.
+  std::optional<Duration> owner_down = {};
+  /// Of this host's copy when the owner was lost, or else now.
+  std::optional<Duration> lag = {};
+  uint64_t claimed_for = 0;  ///< the decisions of the move for which it has claimed the data
+  const CopiesDoc* primary = nullptr;  ///< null while that host is down
+  std::string target = {};             ///< the name of the target of the set's move
+  bool target_removed = false;         ///< from the cluster
+
+  [[nodiscard]] const Copy* own(const StorageItem& item) const;
+  [[nodiscard]] bool too_old(const CopySet& set) const {
+    return lag.value_or(Duration{}) > set.policy.max_lag;
+  }
+};
+
+struct Step {
+  enum class Kind : uint8_t {
+    kWait,
+    kEndMove,     ///< `move` has failed
+    kRecordMove,  ///< the data has arrived, so the slot's home changes
+    kPromote,     ///< `job` makes this host the primary
+    kClaim,       ///< `job` puts what tasks use under the copier's care; it may have no items
+    kRunJob,
+  };
+  Kind kind = Kind::kWait;
+  CopyJob job = {};
+  TransferDoc move = {};
+};
+[[nodiscard]] Step next_step(const CopySet& set, const LocalFacts& facts);
+/// For a task that holds its lease on the heir, in Phase::kAwaitingLease.
+[[nodiscard]] Step step_with_lease(const CopySet& set, const LocalFacts& facts);
+
+/// Whether so many hosts may fail over without a lease. The forecast asks this too.
+[[nodiscard]] inline bool may_fail_over(Quorum quorum) {
+  return quorum != Quorum::kMinority;
+}
+
+/// Whether the host is the source of a move that still copies.
+[[nodiscard]] bool moves_from(const CopySet& set, const NodeId& node);
+/// Null if there is none with that host for any of the set's items.
+[[nodiscard]] const CopyLink* link_to(const CopierFacts& facts, const CopySet& set,
+                                      const NodeId& peer);
+
+}  // namespace kith
