@@ -61,7 +61,7 @@ constexpr std::array kWordings = {
             "waits for {0}. If that data is gone for good, run `kith volume rm --force --node "
             "{host}` on it, and the service starts without it"},
     Wording{Code::kDataScattered, "data_scattered",
-            "waits for its data to be on one host: {0}. Copy all of it to one host and then delete "
+            "waits for its data to be on one host: {0}. Copy it to one host, and only then delete "
             "the other copies, or constrain the service to a host that has all of it"},
     Wording{Code::kLatestDataScattered, "latest_data_scattered",
             "waits for the latest copies of its data to be on one host; see `kith volume ls`"},

@@ -12,6 +12,7 @@
 
 #include "base/ids.h"
 #include "base/instant.h"
+#include "failover/reason.h"
 #include "placement/view.h"
 #include "state/data_doc.h"
 #include "state/network_doc.h"
@@ -241,6 +242,13 @@ struct StatusReport {
   std::map<std::string, std::vector<std::string>> ports_in_use = {};  ///< warnings, by service
   std::vector<std::string> shut_out = {};  ///< services with a port that is in use on every host
   std::vector<LinkEntry> links = {};
+  std::vector<Reason> problems = {};  ///< of the warnings about storage and copies
+
+  /// `subject` begins the warning: `service db `.
+  void warn(const std::string& subject, const Reason& reason) {
+    warnings.push_back(subject + reason.text());
+    problems.push_back(reason);
+  }
 };
 
 /// A slot that would run better elsewhere.

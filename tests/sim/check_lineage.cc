@@ -136,7 +136,8 @@ class LineageChecker final : public Checker {
     // a user.
     const bool copied = set != nullptr && !set->primary.none() && !set->items.empty();
     const auto waits = [&](const std::string& service) {
-      return warnings.find("service " + service + " waits") != std::string::npos;
+      const ServiceStorage* storage = viewer.node().work().storage().find(service);
+      return storage != nullptr && storage->wait_of(1).lasting();
     };
     if (!copied && hosts.empty() && waits(doc.name)) return count("services that wait");
     expect(world_, "services", hosts.size() == 1, [&] {

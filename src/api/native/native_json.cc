@@ -118,6 +118,12 @@ std::string status_json(const StatusReport& status, std::span<const NodeEntry> n
   for (const FloatingEntry& one : status.floating)
     floating.push_back(
         {{"address", one.address}, {"holders", one.holders}, {"services", one.services}});
+  Json problems = Json::array();
+  for (const Reason& one : status.problems)
+    problems.push_back({{"code", one.name()},
+                        {"slot", one.slot.text()},
+                        {"host", one.host},
+                        {"text", one.text()}});
   return dump(Json{{"cluster", status.cluster},
                    {"cluster_id", status.cluster_id},
                    {"version", KITH_VERSION},
@@ -138,6 +144,7 @@ std::string status_json(const StatusReport& status, std::span<const NodeEntry> n
                    {"ports_in_use", status.ports_in_use},
                    {"ports_in_use_everywhere", status.shut_out},
                    {"notes", status.notes},
+                   {"problems", std::move(problems)},
                    {"warnings", status.warnings}});
 }
 

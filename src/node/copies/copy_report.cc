@@ -37,7 +37,7 @@ Reason standby_fault(const Context& ctx, const CopySet& set, const NodeId& node,
 void report_set(const Context& ctx, const CopySet& set, const CopierFacts& facts,
                 const std::vector<CopyLag>& lags, StatusReport& report) {
   const auto warn = [&](const Reason& reason) {
-    report.warnings.push_back("data of " + set.name() + ": " + reason.text());
+    report.warn("data of " + set.name() + ": ", reason);
   };
   if (set.fault) warn(set.fault);
   for (const auto& [node, doc] : ctx.catalog.copies())
