@@ -59,6 +59,7 @@ struct StartTask {
   /// The container of each service whose namespaces it joins.
   std::map<std::string, std::string> partners = {};
   std::map<std::string, Ipv4> addresses = {};  ///< on networks that are not overlays, by name
+  int64_t host_nano_cpus = 0;                  ///< 0: not known
 };
 
 /// Gets the image as StartTask would, and creates no container. Answered by TaskProgress while it

@@ -99,6 +99,17 @@ TEST_CASE("container spec: each field stands where Swarm's executor puts it") {
   }
 }
 
+TEST_CASE("container spec: a CPU limit above the host's cores is lowered to them") {
+  Json spec = service({"x"});
+  spec["TaskTemplate"]["Resources"]["Limits"]["NanoCPUs"] = 4'000'000'000;
+  StartTask start = start_of("task1", spec);
+  for (const int64_t cores : {1, 8}) {
+    start.host_nano_cpus = cores * 1'000'000'000;
+    CHECK(Json::parse(container_spec(start)->body)["HostConfig"]["NanoCpus"] ==
+          std::min<int64_t>(cores, 4) * 1'000'000'000);
+  }
+}
+
 TEST_CASE("container spec: resources, log driver, ports and networks of the service") {
   Json spec = service({"x"});
   spec["TaskTemplate"]["Resources"] = {

@@ -360,6 +360,10 @@ Result<ContainerSpec> container_spec(const StartTask& task, const std::vector<Pl
   if (const Json& grace = at(container, "StopGracePeriod"); grace.is_number_integer())
     body["StopTimeout"] = (grace.get<int64_t>() + 999'999'999) / 1'000'000'000;
   body["HostConfig"] = host_config(spec, container, templates);
+  // Docker refuses a limit above its host's cores, and all of them is what such a limit allows.
+  if (const Json& cpus = at(body["HostConfig"], "NanoCpus");
+      task.host_nano_cpus > 0 && cpus.is_number() && cpus > task.host_nano_cpus)
+    body["HostConfig"]["NanoCpus"] = task.host_nano_cpus;
   if (auto added = add_run_options(task, spec, body["HostConfig"]); !added)
     return fail(added.error());
   for (const PlacedFile& file : files)

@@ -17,6 +17,7 @@ bool StartQueue::add_files(StartTask& start) const {
   if (!spec) return true;
   if (const NodeInfo* info = ctx_.catalog.info(ctx_.self()))
     start.platform = {info->engine.os, info->engine.architecture};
+  start.host_nano_cpus = ctx_.engine.facts().nano_cpus;
   auto files = task_data(start, *spec, [this](const DataRef& ref) -> const DataDoc* {
     const auto at = ctx_.catalog.data().find(data_key(ref.kind, ref.name));
     const bool there =
