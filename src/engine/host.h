@@ -130,6 +130,18 @@ struct AnonymousVolume {
   return std::ranges::any_of(volumes, &AnonymousVolume::exclusive);
 }
 
+/// For a task's record, which must stay small.
+[[nodiscard]] inline std::vector<std::string> exclusive_paths(
+    const std::vector<AnonymousVolume>& volumes) {
+  constexpr size_t kMostPaths = 8;
+  constexpr size_t kLongestPath = 200;
+  std::vector<std::string> out;
+  for (const AnonymousVolume& volume : volumes)
+    if (volume.exclusive && out.size() < kMostPaths)
+      out.push_back(volume.target.substr(0, kLongestPath));
+  return out;
+}
+
 enum class ContainerStatus : uint8_t { kCreated, kRunning, kPaused, kExited };
 
 /// A container of ours, by its labels.
@@ -171,6 +183,7 @@ struct TaskProgress {
   GenericResources generic = {};             ///< that it is given; none: as told before
   bool exclusive_volumes = false;            ///< no other task of its slot may run beside it
   std::string warning = {};                  ///< the engine's, such as a limit that it discarded
+  std::vector<std::string> anonymous_paths = {};  ///< as in TaskRecord
 };
 
 /// The start did not come about; nothing of the task is left behind.

@@ -97,6 +97,7 @@ void Reconciler::meet_again(const ContainerInfo& container, Now now, ReconcileEf
   task.record.container_id = container.container_id;
   task.record.pid = container.pid;
   task.record.exclusive_volumes = any_exclusive(container.volumes);
+  task.record.anonymous_paths = exclusive_paths(container.volumes);
   if (!container.attachments.empty()) task.record.attachments = container.attachments;
   task.dirty = true;
   if (container.status == ContainerStatus::kExited) {
@@ -184,6 +185,7 @@ void Reconciler::adopt_unknown(const ContainerInfo& container, Now now, Reconcil
   task.phase = TaskPhase::kRunning;
   task.ready_since = now.mono;
   task.record.exclusive_volumes = any_exclusive(container.volumes);
+  task.record.anonymous_paths = exclusive_paths(container.volumes);
   if (const ServiceDoc* service = service_of(container.slot)) {
     task.monitor = rollout_config(*service).monitor;
     if (service->id == container.service_id) task.grace = service->spec.stop_grace;

@@ -47,6 +47,10 @@ class Leases {
   [[nodiscard]] Instant contact(LeaseKey slot) const { return asker_.contact(slot); }
   [[nodiscard]] bool taken(LeaseKey slot) const { return asker_.taken(slot); }
 
+  /// Whether this node, if it is a voter, answers those who ask for a lease.
+  [[nodiscard]] bool grants(Instant now) const {
+    return !voter_.silent(now) && ask_anew_ == kNever;
+  }
   [[nodiscard]] const VoterList& list() const { return list_; }
   /// A list that was chosen; an earlier one than the present changes nothing.
   void adopt(const VoterList& list, Instant now);

@@ -224,6 +224,8 @@ constexpr auto kInfoFields = [](auto& field, auto& info) {
   field.list("floating", info.floating, kFloatingFields);
   field.list("ports_in_use", info.ports_in_use, kPortInUseFields);
   field.choice("ingress", info.ingress_rules, IngressRules::kWritten);
+  field("silent_voter", info.silent_voter);
+  field("images", info.images);
 };
 
 constexpr auto kSlotFields = [](auto& field, auto& slot) {
@@ -281,6 +283,7 @@ constexpr auto kTaskFields = [](auto& field, auto& task) {
   field("warning", task.warning);
   field("failing_check", task.failing_check);
   field("exclusive_volumes", task.exclusive_volumes);
+  field("anonymous_paths", task.anonymous_paths);
   field("held_since", task.held_since.ms);
   field("side", task.side);
 };
@@ -423,6 +426,8 @@ Result<NodeInfo> decode_node_info(ByteView bytes) {
     return fail(ErrorCode::kInvalid, "not a node's info: bad addresses");
   if (info && info->ports_in_use.size() > kMaxPortsInUse)
     return fail(ErrorCode::kInvalid, "not a node's info: too many ports in use");
+  if (info && info->images.size() > kMaxImagesListed)
+    return fail(ErrorCode::kInvalid, "not a node's info: too many images");
   if (info && info->generic.size() > kMaxGenericResources)
     return fail(ErrorCode::kInvalid, "not a node's info: too many generic resources");
   if (info && !within_limits(info->capabilities.features))

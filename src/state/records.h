@@ -162,6 +162,8 @@ enum class IngressRules : uint8_t {
   kWritten,
 };
 
+constexpr size_t kMaxImagesListed = 1'024;  ///< of one node
+
 /// `node/<node>/info`
 struct NodeInfo {
   NodeId node;
@@ -190,6 +192,9 @@ struct NodeInfo {
   std::vector<FloatingState> floating = {};
   std::vector<PortInUse> ports_in_use = {};
   IngressRules ingress_rules = IngressRules::kOld;
+  bool silent_voter = false;  ///< it is a voter, and grants no lease yet
+  /// Of the images that it runs or keeps for a failover, those that it has: image_mark, ordered.
+  std::vector<uint64_t> images = {};
 };
 
 /// Swarm's, in Swarm's order.
@@ -262,6 +267,7 @@ struct TaskRecord {
   bool failing_check = false;  ///< unhealthy for Docker, but still starting until its deadline
   /// It has a local anonymous volume, so it is updated stop-first and is not rebalanced.
   bool exclusive_volumes = false;
+  std::vector<std::string> anonymous_paths = {};  ///< where the first few of those are mounted
   // These decide which duplicate stays after a partition. Agents before 0.3.0 leave them zero.
   WallTime held_since = {};  ///< its node has run the slot since then, restarts included
   uint32_t side = 0;         ///< nodes that its node reached while another task's was unreachable

@@ -279,6 +279,7 @@ void DockerHost::started(Task& task, const std::string& inspected) {
   link_volumes(task);
   if (progress.health == Health::kStarting) check_early(task, EarlyCheck::kPause);
   progress.exclusive_volumes = any_exclusive(task.volumes);
+  progress.anonymous_paths = exclusive_paths(task.volumes);
   tell(std::move(progress));
   if (task.exited_early) on_end_of(task, task.exit_code);
   start_waiting();

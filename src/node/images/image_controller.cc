@@ -3,11 +3,13 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/hash.h"
 #include "engine/plan.h"
 #include "engine/rollout.h"
 #include "node/edits/drafts.h"
 #include "node/edits/edit_queue.h"
 #include "node/engine_state.h"
+#include "node/self_record.h"
 #include "node/store/replica.h"
 #include "node/store/work.h"
 
@@ -15,6 +17,11 @@ namespace kith {
 namespace {
 
 constexpr Duration kBetweenPlanSteps = std::chrono::milliseconds(5);
+
+/// Short, because a host lists many.
+uint64_t image_mark(const std::string& key) {
+  return stable_hash(key) >> 32;
+}
 
 bool runs_current_version(const TaskRecord& task, const ServiceDoc& service) {
   return task.service_id == service.id && task.generation == service.generation &&
@@ -220,6 +227,19 @@ void ImageController::fetch_next(Instant now) {
 
 void ImageController::handle(const ImageEvent& event, Now now) {
   std::visit([&](const auto& one) { on(one, now); }, event);
+  if (present() != described_) ctx_.self_record.publish(now);
+}
+
+std::vector<uint64_t> ImageController::present() const {
+  std::vector<uint64_t> out;
+  for (const auto& [key, attempt] : attempts_)
+    if (attempt.present && out.size() < kMaxImagesListed) out.push_back(image_mark(key));
+  std::ranges::sort(out);
+  return out;
+}
+
+void ImageController::describe(NodeInfo& info) {
+  info.images = described_ = present();
 }
 
 void ImageController::on(const ImageList& list, Now now) {

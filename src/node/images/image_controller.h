@@ -32,6 +32,7 @@ class ImageController final : public Controller {
   void reconcile(Now now) override;
   void advance(Now now) override;
   [[nodiscard]] Instant next_deadline() const override;
+  void describe(NodeInfo& info) override;
   void report(StatusReport& report) const override;
 
  private:
@@ -54,6 +55,7 @@ class ImageController final : public Controller {
   [[nodiscard]] uint64_t room() const;
   [[nodiscard]] bool runs_somewhere(const ServiceDoc& service) const;
   [[nodiscard]] std::optional<Unpinned> find_unpinned() const;
+  [[nodiscard]] std::vector<uint64_t> present() const;
   void read_service(const std::string& name, Instant now);
   void plan(Instant now);
   void want(const std::set<std::string>& services, Instant now);
@@ -77,6 +79,7 @@ class ImageController final : public Controller {
   uint64_t planned_changes_ = 0;             ///< Work::changes, as of the last pass
   std::vector<ImageRequest> wanted_;         ///< builds first
   std::map<std::string, Attempt> attempts_;  ///< of `wanted_`, by key
+  std::vector<uint64_t> described_;          ///< NodeInfo::images
   Instant list_at_ = kNever;
   std::optional<ImageCommand> under_way_;
   std::optional<Unpinned> pinning_;

@@ -57,6 +57,7 @@ Instant LeaseController::next_deadline() const {
 
 void LeaseController::describe(NodeInfo& info) {
   votes_ = votes();
+  info.silent_voter = silent_ = silent();
   if (votes_) info.labels[std::string(kVotesLabel)] = "yes";
 }
 
@@ -169,6 +170,7 @@ void LeaseController::advance(Now now) {
   if (std::exchange(leases_tended_, tasks_.changes()) != tasks_.changes() ||
       ctx_.pass.requested() || std::ranges::any_of(leases_, due))
     renew_leases(now);
+  if (silent_ != silent()) ctx_.self_record.publish(now);
   tend_voters(now);
 }
 
@@ -211,6 +213,12 @@ void LeaseController::renew_leases(Now now) {
 bool LeaseController::votes() const {
   return std::any_of(leases_.begin(), leases_.end(),
                      [this](const auto& one) { return one.second.list().has(ctx_.self()); });
+}
+
+bool LeaseController::silent() const {
+  return std::ranges::any_of(leases_, [this](const auto& one) {
+    return one.second.list().has(ctx_.self()) && !one.second.grants(ctx_.now.mono);
+  });
 }
 
 /// The group that a new service gets; 0: one has to be made first. The same on both sides of a cut,

@@ -47,6 +47,7 @@ class LeaseController final : public Controller, private EditGate {
   void keep_vote(const LeaseEffects::Keep& keep, uint64_t group, Now now);
   void lease_written(uint64_t persist, const Status& status, Now now);
   [[nodiscard]] bool votes() const;
+  [[nodiscard]] bool silent() const;
   [[nodiscard]] uint64_t usable_voters() const;
 
   Context& ctx_;
@@ -63,7 +64,8 @@ class LeaseController final : public Controller, private EditGate {
   std::map<uint64_t, VoteWrite> votes_being_saved_;
   std::optional<Founding> founding_;  ///< of the next group, once anybody asked for one
   Instant voters_not_before_ = Instant::min();
-  bool votes_ = false;  ///< as its info says
+  bool votes_ = false;   ///< as its info says
+  bool silent_ = false;  ///< likewise
 };
 
 }  // namespace kith
