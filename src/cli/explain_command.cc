@@ -65,9 +65,12 @@ void print_service(const Json& service) {
   static const std::map<std::string, std::string> kSurvival = {
       {"yes", "It would survive the loss of any one host. "},
       {"degraded", "It would survive the loss of any one host, with fewer replicas. "},
+      {"unknown", "It may not survive the loss of a host. "},
       {"loses_data", "It would lose its data with its host. "},
       {"no", "It would not survive the loss of a host. "}};
-  if (const auto at = kSurvival.find(text_at(service, "survival")); at != kSurvival.end())
+  if (const auto at = kSurvival.find(text_at(service, "survival"));
+      at != kSurvival.end() &&
+      (at->first != "unknown" || !text_at(service, "survival_reason").empty()))
     print_sentence(at->second + text_at(service, "survival_reason"));
 }
 

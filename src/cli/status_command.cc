@@ -57,22 +57,29 @@ void print_services(const Json& services, bool verbose, Format format) {
 void print_survival(const Json& services, const Json& nodes, bool verbose, Format format) {
   std::vector<const Json*> shown;
   size_t at_risk = 0;
+  size_t unsure = 0;
   bool known = false;
-  for (const char* survival : {"no", "loses_data", "degraded", "yes"})
+  for (const std::string_view survival : {"no", "loses_data", "unknown", "degraded", "yes"})
     for (const Json& service : services) {
-      if (text_at(service, "survival") != survival) continue;
+      if (text_at(service, "survival") != survival ||
+          (survival == "unknown" && text_at(service, "survival_reason").empty()))
+        continue;
       known = true;
-      const bool risk =
-          std::string_view(survival) == "no" || std::string_view(survival) == "loses_data";
+      const bool risk = survival != "degraded" && survival != "yes";
       if (risk) ++at_risk;
-      if (verbose ? std::string_view(survival) != "yes" : risk && at_risk <= kMaxRisksShown)
+      if (survival == "unknown") ++unsure;
+      if (verbose ? survival != "yes" : risk && at_risk <= kMaxRisksShown)
         shown.push_back(&service);
     }
   if (!known) return;
   if (nodes.size() == 1) return print_field("Failover", "none, because the cluster has one host");
+  const std::string loss = " survive the loss of a host";
   print_field("Failover",
-              at_risk == 0 ? "every running service would survive the loss of a host"
-                           : counted(at_risk, "service") + " would not survive the loss of a host");
+              at_risk == 0 ? "every running service would" + loss
+              : at_risk == unsure
+                  ? counted(unsure, "service") + " may not" + loss
+                  : counted(at_risk - unsure, "service") + " would not" + loss +
+                        (unsure == 0 ? "" : ", and " + std::to_string(unsure) + " may not"));
   if (shown.empty()) return;
   Table table({"SERVICE", "NEEDS", "REASON"});
   for (const Json* service : shown)

@@ -158,7 +158,7 @@ std::string survival_json(Cluster& cluster, WallTime now) {
     if (one.forecast.survival > Survival::kYes)
       out[one.id] = {{"survival", to_string(one.forecast.survival)},
                      {"hosts", one.forecast.critical_hosts},
-                     {"reason", one.forecast.reason}};
+                     {"reason", one.forecast.sentence()}};
   return dump(out);
 }
 
@@ -190,12 +190,12 @@ Answer<std::string> host_loss_json(Cluster& cluster, const std::string& host) {
   if (cluster.storage() == nullptr) return refuse(404, "page not found");
   const FailoverInput placement = cluster.storage()->placement();
   JsonList out;
-  for (const TaskFate& fate : HostLoss(placement).without({(*node)->view.id}))
+  for (const TaskFate& fate : HostLoss(placement).without((*node)->view.id))
     out.add({{"service", fate.slot.service},
              {"slot", fate.slot.node.none() ? Json(fate.slot.index) : Json()},
              {"kind", to_string(fate.kind)},
-             {"to", id_or_empty(fate.to)},
-             {"reason", fate.reason}});
+             {"to", id_or_empty(fate.replaced() ? fate.to : NodeId{})},
+             {"reason", fate.reason.text()}});
   return out.finish();
 }
 

@@ -316,8 +316,9 @@ class CopyPlanner {
   }
 
   void decide() {
-    // Until an unleased failover is made, the members stay where they were.
-    if (!set_.heir.none() && (set_.how != Succession::kFailover || set_.leased()))
+    // Until an unleased failover is due, the members stay where they were.
+    const bool delayed = set_.how == Succession::kFailover && !set_.leased() && !view_.forecasting;
+    if (!set_.heir.none() && !delayed)
       set_.host = set_.heir;
     else if (primary_ || set_.transfer)
       set_.host = primary_ ? set_.primary : set_.transfer->from;
@@ -326,7 +327,7 @@ class CopyPlanner {
     const auto standby = [&](uint32_t other) {
       return set_.record.standbys.contains(hosts_[other].id);
     };
-    if (set_.phase == Phase::kAwaitingDelay)
+    if (delayed)
       set_.waits =
           reason(Code::kFailoverDelayed, hosts_.find(set_.heir), {span_text(set_.policy.delay)});
     if (set_.phase == Phase::kHostDown) set_.waits = waits_for_host(*host);
@@ -374,7 +375,7 @@ bool CopySet::consistent() const {
     case Phase::kAwaitingLease:
       return fails_over && host == heir && !waits;
     case Phase::kAwaitingDelay:
-      return fails_over && host == primary && waits.lasting();
+      return fails_over && host == (waits ? primary : heir);
     case Phase::kHostDown:
       return !host.none() && waits.lasting();
   }

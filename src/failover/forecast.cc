@@ -2,158 +2,108 @@
 
 #include <algorithm>
 #include <array>
-#include <map>
 #include <utility>
 
-#include "base/size_text.h"
+#include "failover/aftermath.h"
 #include "failover/policy.h"
-#include "placement/explain.h"
-#include "state/voters_doc.h"
 
 namespace kith {
 namespace {
 
 using Fate = TaskFate::Kind;
 
-bool voters_have_majority(const std::vector<NodeView>& nodes) {
-  size_t voters = 0;
-  size_t reachable = 0;
-  for (const NodeView& node : nodes) {
-    if (!node.labels.contains(std::string(kVotesLabel))) continue;
-    ++voters;
-    if (is_reachable(node)) ++reachable;
+/// `fates` are those of one service's `replicas` that serve, and at least one.
+ServiceForecast sum_up(const std::vector<TaskFate>& fates, size_t replicas) {
+  const TaskFate* worst = &*std::ranges::max_element(fates, {}, &TaskFate::kind);
+  const auto lost = std::ranges::count(fates, false, &TaskFate::replaced);
+  Survival survival = worst->kind == Fate::kWaits ? Survival::kDegraded : Survival::kYes;
+  if (std::cmp_greater_equal(lost, replicas)) {
+    survival = Survival::kNo;
+  } else if (const auto empty = std::ranges::find(fates, Fate::kMovesWithoutData, &TaskFate::kind);
+             empty != fates.end()) {
+    survival = Survival::kLosesData;
+    worst = &*empty;
+  } else if (const auto unsure = std::ranges::find(fates, Fate::kUnsure, &TaskFate::kind);
+             unsure != fates.end()) {
+    // A replica on another host keeps it up in any case.
+    const bool all =
+        fates.size() >= replicas && std::ranges::count(fates, Fate::kMoves, &TaskFate::kind) == 0;
+    survival = all ? Survival::kUnsure : Survival::kDegraded;
+    worst = &*unsure;
   }
-  return voters == 0 || 2 * reachable > voters;
+  return {.survival = survival, .slot = worst->slot, .reason = worst->reason};
 }
 
-/// The floating addresses that only `hosts` can hold now.
-std::set<Ipv4> held_only_by(const std::set<NodeId>& hosts, const FailoverInput& input) {
-  std::set<Ipv4> out;
-  for (const auto& [address, able] : input.floating) {
-    std::set<NodeId> live;
-    for (const NodeView& node : input.view.nodes)
-      if (able.contains(node.id) && is_reachable(node)) live.insert(node.id);
-    if (!live.empty() && std::ranges::includes(hosts, live)) out.insert(address);
-  }
-  return out;
-}
-
-/// Placement after the loss.
-class Aftermath {
- public:
-  Aftermath(const PlacementView& view, const Ring& ring, const StoragePlan& plan)
-      : view_(view),
-        plan_(plan),
-        assignment_(assign(view, ring)),
-        explainer_(view, ring, assignment_) {}
-
-  /// `stranded`: data that only the lost host has; empty: none.
-  void judge(const ServiceDoc& doc, const std::string& stranded, TaskFate& fate) {
-    if (is_global(doc.spec)) return set(fate, Fate::kEnds, {}, "is not replaced");
-    if (doc.spec.failover == Failover::kMajority && !voters_have_majority(view_.nodes))
-      return waits(fate, "stops, because half of the voters or more would be down");
-    const CopySet* copies = plan_.copy_set_of(fate.slot);
-    const bool copied = copies != nullptr && !copies->items.empty();
-    if (copied && copies->phase == CopySet::Phase::kAwaitingDelay)
-      return judge_delayed(*copies, fate);
-
-    const SlotTarget* target = assignment_.find(fate.slot);
-    if (target != nullptr && target->seated)
-      return set(fate, Fate::kMoves, target->target, "already runs on " + name(target->target));
-    const ServiceStorage* storage = plan_.find(doc.name);
-    const Reason wait = storage != nullptr ? storage->wait_of(fate.slot.index) : Reason{};
-    if (wait.lasting()) return waits(fate, wait.text());
-    if (target == nullptr || target->target.none() || target->all_refused) {
-      if (doc.spec.failover == Failover::kPinned)
-        return waits(fate, "waits for " + name(fate.from) +
-                               (stranded.empty() ? ", to which it is pinned"
-                                                 : ", which has its " + stranded));
-      const auto why = explainer_.explain(fate.slot);
-      return waits(fate, "cannot start: " + (why ? why->error : why.error().message));
-    }
-    const std::string to = name(target->target);
-    if (doc.spec.failover == Failover::kManual)
-      return waits(fate, "waits for `kith move " + fate.slot.text() + " " + to +
-                             "`, because its failover is manual. That starts it without the data "
-                             "that is only on " +
-                             name(fate.from));
-    if (copied)
-      return set(fate, Fate::kMoves, target->target, "starts on the standby copy on " + to);
-    if (!stranded.empty())
-      return set(fate, Fate::kMovesWithoutData, target->target,
-                 "starts on " + to + " without its " + stranded);
-    set(fate, Fate::kMoves, target->target, "starts on " + to);
-  }
-
- private:
-  void judge_delayed(const CopySet& copies, TaskFate& fate) const {
-    if (quorum_of(view_.nodes) == Quorum::kMinority)
-      return waits(fate, "waits for `kith move " + copies.name() + " " + name(copies.heir) +
-                             "`, because more than half of the hosts would be down. That starts it "
-                             "without the writes that were not copied");
-    set(fate, Fate::kMoves, copies.heir,
-        "starts on the standby copy on " + name(copies.heir) + " after " +
-            span_text(copies.policy.delay));
-  }
-  static void set(TaskFate& fate, Fate kind, const NodeId& to, std::string reason) {
-    fate.kind = kind;
-    fate.to = to;
-    fate.reason = std::move(reason);
-  }
-  static void waits(TaskFate& fate, std::string reason) {
-    set(fate, Fate::kWaits, {}, std::move(reason));
-  }
-  [[nodiscard]] std::string name(const NodeId& id) const {
-    const auto node = find_node(view_, id);
-    return node ? view_.nodes[*node].name : id.docker_id();
-  }
-
-  const PlacementView& view_;
-  const StoragePlan& plan_;
-  Assignment assignment_;
-  SlotExplainer explainer_;
-};
-
-/// `fates` are of one service, and `worst` is set to the one that decides.
-Survival survival_of(std::span<const TaskFate> fates, size_t replicas, const TaskFate*& worst) {
-  size_t lost = 0;
-  worst = &fates.front();
-  const TaskFate* without_data = nullptr;
-  for (const TaskFate& fate : fates) {
-    if (fate.to.none()) ++lost;
-    if (fate.kind > worst->kind) worst = &fate;
-    if (fate.kind == TaskFate::Kind::kMovesWithoutData) without_data = &fate;
-  }
-  if (lost >= replicas) return Survival::kNo;
-  if (without_data == nullptr)
-    return worst->kind == TaskFate::Kind::kWaits ? Survival::kDegraded : Survival::kYes;
-  worst = without_data;
-  return Survival::kLosesData;
+/// A service is no better off than those that it needs while it runs.
+void add_dependents(const std::vector<const ServiceDoc*>& serving, Forecasts& after) {
+  for (bool changed = true; std::exchange(changed, false);)
+    for (const ServiceDoc* doc : serving)
+      for (const Dependency& dependency : doc->spec.dependencies) {
+        const auto needed = after.find(dependency.service);
+        if (needed == after.end() || dependency.until == Dependency::Until::kCompleted) continue;
+        const Survival survival = needed->second.survival;
+        if ((survival != Survival::kNo && survival != Survival::kUnsure) ||
+            after[doc->name].survival >= survival)
+          continue;
+        const SlotKey slot{doc->name, 1, {}};
+        const ReasonCode code = survival == Survival::kNo ? ReasonCode::kDependencyLost
+                                                          : ReasonCode::kDependencyInDoubt;
+        after[doc->name] = {
+            .survival = survival, .slot = slot, .reason = {code, slot, {}, {dependency.service}}};
+        changed = true;
+      }
 }
 
 }  // namespace
 
+std::string_view to_string(TaskFate::Kind kind) {
+  constexpr std::array<std::string_view, 5> kWords = {"moves", "ends", "unknown",
+                                                      "moves_without_data", "waits"};
+  return kWords.at(static_cast<size_t>(kind));
+}
+
 std::string_view to_string(Survival survival) {
-  constexpr std::array<std::string_view, 5> kWords = {"unknown", "yes", "degraded", "loses_data",
-                                                      "no"};
+  constexpr std::array<std::string_view, 6> kWords = {"unknown", "yes",        "degraded",
+                                                      "unknown", "loses_data", "no"};
   return kWords.at(static_cast<size_t>(survival));
 }
 
-std::string_view to_string(TaskFate::Kind kind) {
-  switch (kind) {
-    case Fate::kMoves:
-      return "moves";
-    case Fate::kMovesWithoutData:
-      return "moves_without_data";
-    case Fate::kEnds:
-      return "ends";
-    case Fate::kWaits:
-      break;
-  }
-  return "waits";
+HostLoss::HostLoss(const FailoverInput& input) : input_(input), view_(input.view) {
+  for (size_t i = 0; i < view_.services.size(); ++i) positions_[input.view.services[i].name] = i;
 }
 
-HostLoss::HostLoss(const FailoverInput& input) : input_(input), view_(input.view) {}
+Reason HostLoss::outvoted(const ServiceDoc& doc) const {
+  const auto voters = input_.voters.find(doc.voters);
+  const SlotKey slot{doc.name, 1, {}};
+  if (voters == input_.voters.end()) return {ReasonCode::kVotersDown, slot};
+  size_t up = 0;
+  std::vector<std::string> silent;
+  for (const NodeId& voter : voters->second) {
+    const auto node = find_node(view_, voter);
+    if (!node || !is_reachable(view_.nodes[*node])) continue;
+    ++up;
+    if (input_.silent_voters.contains(voter)) silent.push_back(view_.nodes[*node].name);
+  }
+  if (2 * up <= voters->second.size()) return {ReasonCode::kVotersDown, slot};
+  if (2 * (up - silent.size()) <= voters->second.size())
+    return {ReasonCode::kVoterRestarted, slot, silent.front()};
+  return {};
+}
+
+std::map<std::string, Reason> HostLoss::shut_out(const NodeId& lost) const {
+  std::map<std::string, Reason> out;
+  const auto up = [&](const NodeId& host) {
+    const auto node = find_node(view_, host);
+    return node && is_reachable(view_.nodes[*node]);
+  };
+  for (const FailoverInput::Entrance& entrance : input_.entrances)
+    if (entrance.hosts.contains(lost) && std::ranges::none_of(entrance.hosts, up))
+      out.emplace(entrance.lost.slot.service, entrance.lost);
+  for (const ServiceDoc& doc : view_.services)
+    if (doc.spec.failover == Failover::kMajority)
+      if (Reason why = outvoted(doc)) out.emplace(doc.name, std::move(why));
+  return out;
+}
 
 /// Groups are planned independently, so only those of the given services need planning again.
 std::set<std::string> HostLoss::with_storage_partners(std::set<std::string> services) const {
@@ -166,7 +116,8 @@ std::set<std::string> HostLoss::with_storage_partners(std::set<std::string> serv
 }
 
 StoragePlan HostLoss::replan(const std::set<std::string>& services) const {
-  StorageView storage{input_.storage.hosts, {}, false, input_.storage.transfers};
+  StorageView storage{input_.storage.hosts, {}, input_.storage.drafting, input_.storage.transfers};
+  storage.forecasting = true;
   for (StorageView::Host& host : storage.hosts)
     if (const auto node = find_node(view_, host.id)) host.node = &view_.nodes[*node];
   for (const StorageView::Service& service : input_.storage.services)
@@ -174,46 +125,24 @@ StoragePlan HostLoss::replan(const std::set<std::string>& services) const {
   return storage.services.empty() ? StoragePlan{} : plan_storage(storage);
 }
 
-std::string HostLoss::stranded_data(const SlotKey& slot, const NodeId& from) const {
-  for (const StorageView::Service& service : input_.storage.services) {
-    if (service.doc->name != slot.service) continue;
-    const auto report = service.reports.find(from);
-    for (const StorageNeed& need : service.needs->items) {
-      if (!need.data || (need.slot != 0 && need.slot != slot.index)) continue;
-      const auto* found =
-          report == service.reports.end() ? nullptr : report->second->find(need.item);
-      if (found != nullptr && found->presence == Presence::kShared) continue;
-      return (need.item.kind == StorageItem::Kind::kPath ? "folder " : "") + need.item.text();
-    }
-  }
-  return {};
-}
+std::vector<TaskFate> HostLoss::without(const NodeId& host) {
+  const auto node = find_node(view_, host);
+  if (!node) return {};
+  Liveness& liveness = view_.nodes[*node].liveness;
+  if (is_reachable(view_.nodes[*node])) liveness = Liveness::kDead;
+  const std::map<std::string, Reason> down = shut_out(host);
 
-std::vector<TaskFate> HostLoss::without(const std::set<NodeId>& hosts) {
-  for (NodeView& node : view_.nodes)
-    if (hosts.contains(node.id) && is_reachable(node)) node.liveness = Liveness::kDead;
-  const bool majority = voters_have_majority(view_.nodes);
-  const std::set<Ipv4> addresses = held_only_by(hosts, input_);
-  const auto lost_address = [&](const ServiceDoc& doc) {
-    const auto at = std::ranges::find_first_of(doc.spec.floating, addresses);
-    return at == doc.spec.floating.end() ? std::string() : at->text();
-  };
-
-  std::map<std::string_view, size_t> docs;  // positions in view_.services, by name
-  for (size_t i = 0; i < view_.services.size(); ++i) docs[input_.view.services[i].name] = i;
   std::vector<TaskFate> fates;
   std::set<std::string> affected;
   for (const Seat& seat : view_.seats) {
-    if (majority && addresses.empty() && !hosts.contains(seat.node)) continue;
-    const auto at = docs.find(seat.slot.service);
-    if (at == docs.end() || input_.assignment.find(seat.slot) == nullptr) continue;
-    const ServiceDoc& doc = view_.services[at->second];
-    if (doc.id != seat.service_id || is_job(doc.spec)) continue;
-    const bool outvoted = !majority && doc.spec.failover == Failover::kMajority;
-    if (!hosts.contains(seat.node) && !outvoted && lost_address(doc).empty()) continue;
-    if (!fates.empty() && fates.back().slot == seat.slot) continue;
-    fates.push_back({seat.slot, seat.node, {}, Fate::kMoves, {}});
-    affected.insert(doc.name);
+    if (seat.node != host && !down.contains(seat.slot.service)) continue;
+    const auto at = positions_.find(seat.slot.service);
+    if (at == positions_.end() || input_.assignment.find(seat.slot) == nullptr ||
+        view_.services[at->second].id != seat.service_id ||
+        (!fates.empty() && fates.back().slot == seat.slot))
+      continue;
+    fates.push_back({seat.slot, seat.node});
+    affected.insert(seat.slot.service);
   }
 
   if (!fates.empty()) {
@@ -221,66 +150,81 @@ std::vector<TaskFate> HostLoss::without(const std::set<NodeId>& hosts) {
     const StoragePlan plan = replan(affected);
     std::vector<size_t> replanned;
     for (const StorageView::Service& service : input_.storage.services) {
-      const auto at = docs.find(service.doc->name);
-      if (at == docs.end() || view_.services[at->second].id != service.doc->id ||
+      const auto at = positions_.find(service.doc->name);
+      if (at == positions_.end() || view_.services[at->second].id != service.doc->id ||
           !affected.contains(service.doc->name))
         continue;
       view_.services[at->second] = plan.limited(*service.doc);
       replanned.push_back(at->second);
     }
-    std::erase_if(view_.seats, [&](const Seat& seat) { return hosts.contains(seat.node); });
+    std::erase_if(view_.seats, [&](const Seat& seat) { return seat.node == host; });
     {
-      Aftermath aftermath(view_, input_.ring, plan);
+      Aftermath aftermath(input_, view_, plan);
       for (TaskFate& fate : fates) {
-        const ServiceDoc& doc = view_.services[docs.at(fate.slot.service)];
-        if (const std::string address = lost_address(doc); !address.empty()) {
+        if (fate.from == host)
+          aftermath.judge(view_.services[positions_.at(fate.slot.service)], fate);
+        if (const auto why = down.find(fate.slot.service); why != down.end()) {
           fate.kind = Fate::kWaits;
-          fate.reason =
-              "loses its floating address " + address + ", because no other host is in that subnet";
-        } else {
-          aftermath.judge(doc, stranded_data(fate.slot, fate.from), fate);
+          fate.reason = why->second;
         }
       }
     }
     view_.seats = input_.view.seats;
     for (const size_t i : replanned) view_.services[i] = input_.view.services[i];
   }
-  for (size_t i = 0; i < view_.nodes.size(); ++i)
-    view_.nodes[i].liveness = input_.view.nodes[i].liveness;
+  liveness = input_.view.nodes[*node].liveness;
   return fates;
 }
 
-std::map<std::string, ServiceForecast> forecast_services(const FailoverInput& input) {
+std::string ServiceForecast::sentence() const {
+  if (!reason) return {};
+  const std::string text = reason.text();
+  return "If " + host + " fails, " + (slot.node.none() ? slot.text() : "its task there") + " " +
+         text + (text.ends_with('.') ? "" : ".");
+}
+
+Forecasts forecast_services(const FailoverInput& input) {
   // Only replicas that serve now can keep a service up.
-  std::map<std::string_view, std::set<SlotKey>> serving;
+  std::map<std::string_view, std::set<SlotKey>> slots;
   for (const Seat& seat : input.view.seats)
     if (seat.healthy && input.assignment.find(seat.slot) != nullptr)
-      serving[seat.slot.service].insert(seat.slot);
+      slots[seat.slot.service].insert(seat.slot);
+  std::vector<const ServiceDoc*> serving;
+  for (const ServiceDoc& doc : input.view.services)
+    if (is_job(doc.spec) && !input.storage.drafting)
+      slots.erase(doc.name);
+    else if (slots.contains(doc.name))
+      serving.push_back(&doc);
   std::multimap<std::string_view, NodeId> hosts;
   for (const NodeView& node : input.view.nodes)
     if (is_reachable(node)) hosts.emplace(node.name, node.id);
 
-  std::map<std::string, ServiceForecast> out;
+  Forecasts out;
   HostLoss loss(input);
   for (const auto& [host, id] : hosts) {
-    std::map<std::string, std::vector<TaskFate>> by_service;
-    for (TaskFate& fate : loss.without({id}))
-      if (const auto at = serving.find(fate.slot.service);
-          at != serving.end() && at->second.contains(fate.slot))
-        by_service[fate.slot.service].push_back(std::move(fate));
-    for (const auto& [name, fates] : by_service) {
-      ServiceForecast& service = out[name];
-      const TaskFate* worst = nullptr;
-      const Survival survival = survival_of(fates, serving.at(name).size(), worst);
-      if (survival > service.survival) {
-        const std::string task = worst->slot.node.none() ? worst->slot.text() : "its task there";
-        service = {
-            survival, {}, "If " + std::string(host) + " fails, " + task + " " + worst->reason};
+    std::map<std::string, std::vector<TaskFate>> fates;
+    for (TaskFate& fate : loss.without(id))
+      if (const auto at = slots.find(fate.slot.service);
+          at != slots.end() && at->second.contains(fate.slot))
+        fates[fate.slot.service].push_back(std::move(fate));
+    Forecasts after;
+    for (const auto& [name, own] : fates) after[name] = sum_up(own, slots.at(name).size());
+    add_dependents(serving, after);
+    for (auto& [name, one] : after) {
+      ServiceForecast& worst = out[name];
+      const Survival survival = one.survival;
+      if (survival > worst.survival) {
+        worst = std::move(one);
+        worst.host = host;
       }
-      if (survival == service.survival && survival != Survival::kYes)
-        service.critical_hosts.emplace_back(host);
+      if (survival == worst.survival && survival != Survival::kYes)
+        worst.critical_hosts.emplace_back(host);
     }
   }
+  for (const CopySet& set : input.plan.copy_sets)
+    for (const SlotKey& member : set.members)
+      if (const auto at = out.find(member.service); at != out.end())
+        at->second.promised = !set.items.empty() && set.failover != Failover::kManual;
   return out;
 }
 

@@ -143,6 +143,46 @@ constexpr std::array kWordings = {
             "its copy on {host} lags{0}, and is too old for an automatic failover. See `kith "
             "volume ls`"},
     Wording{Code::kStandbyUnfit, "standby_unfit", "it could not start on its standby {host}: {0}"},
+    Wording{Code::kStarts, "starts", "starts on {host}"},
+    Wording{Code::kStartsOnStandby, "starts_on_standby", "starts on the standby copy on {host}{0}"},
+    Wording{Code::kAlreadyRuns, "already_runs", "already runs on {host}"},
+    Wording{Code::kNotReplaced, "not_replaced", "is not replaced"},
+    Wording{Code::kStartsWithoutData, "starts_without_data", "starts on {host} without its {0}"},
+    Wording{Code::kStandbyLacksData, "standby_lacks_data",
+            "starts on the standby copy on {host}, but without its {0}, which kith does not copy. "
+            "Keep data in named volumes or in the folders of io.kith.volume-binds, and mount "
+            "configuration files read-only"},
+    Wording{Code::kStandbyBehind, "standby_behind",
+            "starts on the standby copy on {host}, which lags. See `kith volume ls`"},
+    Wording{Code::kStandbyInDoubt, "standby_in_doubt",
+            "may not start on {host}, which reports: {0}"},
+    Wording{Code::kStorageUnchecked, "storage_unchecked",
+            "may not start on {host}, which has not reported on its storage yet"},
+    Wording{Code::kImageUnconfirmed, "image_unconfirmed",
+            "may not start on {host}, which has not confirmed that it has the image. `kith doctor` "
+            "there says if it cannot fetch it"},
+    Wording{Code::kDependencyInDoubt, "dependency_in_doubt", "may lose {0}, on which it depends"},
+    Wording{Code::kDependencyLost, "dependency_lost", "loses {0}, on which it depends"},
+    Wording{Code::kOnlyHost, "only_host", "waits, because there is no other host"},
+    Wording{Code::kPinned, "pinned", "waits for {host}, to which it is pinned"},
+    Wording{Code::kDataOnlyThere, "data_only_there", "waits for {host}, which has its {0}"},
+    Wording{Code::kManualFailover, "manual_failover",
+            "waits for `kith move {slot} {host}`, because its failover is manual. That starts it "
+            "without the data that is only on {0}"},
+    Wording{Code::kNoQuorum, "no_quorum",
+            "waits for `kith move {slot} {host}`, because more than half of the hosts would be "
+            "down. That starts it without the writes that were not copied"},
+    Wording{Code::kVotersDown, "voters_down",
+            "stops, because half of the voters or more would be down"},
+    Wording{Code::kVoterRestarted, "voter_restarted",
+            "stops, because the voter {host} has just started, and votes only after 20 s"},
+    Wording{Code::kUnplaceable, "unplaceable", "cannot start: {0}"},
+    Wording{Code::kCpusetTooWide, "cpuset_too_wide",
+            "cannot start on {host}, which lacks the CPUs {0} of its cpuset"},
+    Wording{Code::kFloatingAddressLost, "floating_address_lost",
+            "loses its floating address {0}, because no other host is in that subnet"},
+    Wording{Code::kPortInUse, "port_in_use",
+            "loses its port {0}, which a program uses on every other host"},
 };
 #undef KITH_UNRESTORED
 

@@ -45,6 +45,7 @@ struct StorageView {
   /// choices instead of a home.
   bool drafting = false;
   std::vector<const TransferDoc*> transfers = {};
+  bool forecasting = false;  ///< the delay of each failover counts as over
 };
 
 /// A slot of a pinned service.

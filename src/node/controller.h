@@ -12,6 +12,7 @@
 namespace kith {
 
 struct Drafting;
+struct FailoverInput;
 
 /// How long a task or a container waits for an overlay network to come up on its host.
 constexpr Duration kNetworkOnItsWay = std::chrono::seconds(15);
@@ -46,6 +47,8 @@ class Controller {
   [[nodiscard]] virtual bool hands_over() const { return false; }
   /// Adds to the record that this node is about to publish.
   virtual void describe(NodeInfo&) {}
+  /// Adds what it knows that a failover needs.
+  virtual void describe_failover(FailoverInput&) const {}
   /// Adds to what edits are checked against.
   virtual void describe_drafting(Drafting&) const {}
   /// Adds its warnings and counters.

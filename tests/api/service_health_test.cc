@@ -8,7 +8,6 @@
 #include "base/hash.h"
 #include "failover/forecast.h"
 #include "fake_cluster.h"
-#include "state/voters_doc.h"
 
 namespace kith {
 namespace {
@@ -24,7 +23,10 @@ struct World {
   std::map<std::string, StorageNeeds> needs;
   Presence presence = Presence::kData;  ///< of every volume on the first host
   std::map<NodeId, CopiesDoc> copies;
-  std::map<Ipv4, std::set<NodeId>> floating;
+  std::vector<FailoverInput::Entrance> entrances;
+  std::set<NodeId> silent_voters;
+  std::map<SlotKey, std::vector<std::string>> anonymous_paths;
+  FailoverInput::ImageHosts has_image;
 
   /// One running replica on each of `hosts`. Add services in the order of their names.
   ServiceDoc& add(const std::string& name, const std::vector<size_t>& hosts) {
@@ -45,6 +47,21 @@ struct World {
     needs[name].items = {{{StorageItem::Kind::kVolume, name}, 0, true, true, true}};
     return doc;
   }
+  /// Service db runs on ant, and bee has its current standby. Gives the primary's record.
+  PublishedCopy& add_with_standby() {
+    ServiceDoc& doc = add_with_volume("db", Failover::kEager);
+    doc.spec.labels["io.kith.failover"] = "eager";
+    needs["db"].copies.count = 2;
+    const StorageItem item = needs["db"].items[0].item;
+    PublishedCopy standby;
+    standby.copy.round = 7;
+    standby.since = {hash_combine(stable_hash(doc.id), doc.storage.copies_since) >> 16};
+    copies[id(1)].copies[item] = standby;
+    PublishedCopy& primary = copies[id(0)].copies[item] = standby;
+    primary.copy.role = CopyRole::kPrimary;
+    primary.standbys[id(1)] = StandbyState::kCurrent;
+    return primary;
+  }
   [[nodiscard]] NodeId id(size_t host) const { return nodes.at(host).view.id; }
 
   std::vector<ServiceHealth> all() {
@@ -61,9 +78,14 @@ struct World {
           storage.services.emplace_back(StorageView::Service{&entry.doc, &needs[entry.doc.name]});
       for (const NodeView& node : view.nodes) {
         const bool has = node.id == id(0) || presence == Presence::kShared;
-        service.reports[node.id] = &reports.emplace_back(StorageReport{
-            entry.doc.id,
-            {{service.needs->items[0].item.hash(), has ? presence : Presence::kMissing, -1, {}}}});
+        StorageReport& report = reports.emplace_back(StorageReport{entry.doc.id, {}});
+        for (const StorageNeed& need : service.needs->items) {
+          const bool everywhere = need.item.kind == StorageItem::Kind::kPath;
+          report.entries.push_back(
+              {need.item.hash(), has || everywhere ? presence : Presence::kMissing, -1, {}});
+        }
+        std::ranges::sort(report.entries, {}, &StorageReport::Entry::item);
+        service.reports[node.id] = &report;
       }
       service.tasks.push_back({1, id(0), true, 1});
     }
@@ -76,7 +98,16 @@ struct World {
     put_in_order(view);
     const Ring ring(view);
     const Assignment assignment = assign(view, ring);
-    const FailoverInput input{view, ring, assignment, storage, plan, floating};
+    const FailoverInput input{view,
+                              ring,
+                              assignment,
+                              storage,
+                              plan,
+                              entrances,
+                              {{0, {id(0), id(1), id(2)}}},
+                              silent_voters,
+                              anonymous_paths,
+                              has_image};
     auto out = service_health(std::vector(services.begin(), services.end()),
                               std::vector(tasks.begin(), tasks.end()), nodes, &input, kNow);
     add_survival(out, input);
@@ -179,14 +210,15 @@ TEST_CASE("health: a command that succeeds once a day is no crash loop") {
 
 TEST_CASE("survival: a floating address needs another host in its subnet") {
   World world;
-  const Ipv4 address = *Ipv4::parse("192.168.1.53");
-  world.add("dns", {0, 1}).spec.floating = {address};
-  world.floating[address] = {world.id(0), world.id(2)};
+  world.add("dns", {0, 1});
+  world.entrances = {{{world.id(0), world.id(2)},
+                      {ReasonCode::kFloatingAddressLost, {"dns", 1, {}}, {}, {"192.168.1.53"}}}};
   CHECK(world.first().forecast.survival == Survival::kYes);
-  world.floating[address] = {world.id(2)};
+  world.entrances[0].hosts = {world.id(2)};
   CHECK(world.first().forecast.survival == Survival::kNo);
   CHECK(world.first().forecast.critical_hosts == std::vector<std::string>{"cat"});
-  CHECK(world.first().forecast.reason.find("floating address 192.168.1.53") != std::string::npos);
+  CHECK(world.first().forecast.sentence().find("floating address 192.168.1.53") !=
+        std::string::npos);
 }
 
 TEST_CASE("health: a task that starts is no problem until its deadline, one that waits is") {
@@ -290,7 +322,7 @@ TEST_CASE("survival: a local volume ties a service to its host, or stays behind"
   world.add_with_volume("db", Failover::kPinned);
   world.add_with_volume("eager", Failover::kEager);
   CHECK(world.first().forecast.survival == Survival::kNo);
-  CHECK(world.first().forecast.reason ==
+  CHECK(world.first().forecast.sentence() ==
         "If ant fails, db.1 waits for ant, which has its volume db.");
   CHECK(world.all()[1].forecast.survival == Survival::kLosesData);
   world.presence = Presence::kShared;
@@ -299,32 +331,95 @@ TEST_CASE("survival: a local volume ties a service to its host, or stays behind"
 
 TEST_CASE("survival: a standby copy helps only while it is current") {
   World world;
-  ServiceDoc& doc = world.add_with_volume("db", Failover::kEager);
-  doc.spec.labels["io.kith.failover"] = "eager";
-  world.needs["db"].copies.count = 2;
-  const StorageItem item = world.needs["db"].items[0].item;
-  PublishedCopy standby;
-  standby.copy.round = 7;
-  standby.since = {hash_combine(stable_hash(doc.id), doc.storage.copies_since) >> 16};
-  world.copies[world.id(1)].copies[item] = standby;
-  PublishedCopy& primary = world.copies[world.id(0)].copies[item] = standby;
-  primary.copy.role = CopyRole::kPrimary;
-  primary.standbys[world.id(1)] = StandbyState::kCurrent;
+  PublishedCopy& primary = world.add_with_standby();
   CHECK(world.first().forecast.survival == Survival::kYes);
-  CHECK(world.first().forecast.reason ==
+  CHECK(world.first().forecast.sentence() ==
         "If ant fails, db.1 starts on the standby copy on bee after 3 min.");
+  CHECK(world.first().forecast.promised);
+  primary.standbys[world.id(1)] = StandbyState::kLagging;
+  CHECK(world.first().forecast.survival == Survival::kLosesData);
   primary.standbys[world.id(1)] = StandbyState::kStale;
   CHECK(world.first().forecast.survival == Survival::kNo);
 }
 
 TEST_CASE("survival: a majority service depends on every voter once one is down") {
   World world;
-  for (NodeEntry& node : world.nodes) node.view.labels[std::string(kVotesLabel)] = "yes";
   world.add("db", {0}).spec.failover = Failover::kMajority;
   CHECK(world.first().forecast.survival == Survival::kYes);
   world.nodes[2].view.liveness = Liveness::kDead;
   CHECK(world.first().forecast.survival == Survival::kNo);
   CHECK(world.first().forecast.critical_hosts == std::vector<std::string>{"ant", "bee"});
+}
+
+TEST_CASE("survival: whatever a standby's host lacks is named") {
+  using enum ReasonCode;
+  World world;
+  world.add_with_standby();
+  ServiceSpec& spec = world.services[0].doc.spec;
+  const auto is = [&](Survival survival, ReasonCode code, const std::string& named) {
+    const ServiceForecast forecast = world.first().forecast;
+    INFO(forecast.sentence());
+    CHECK(forecast.survival == survival);
+    CHECK(forecast.reason.code == code);
+    CHECK(forecast.sentence().find(named) != std::string::npos);
+  };
+  SUBCASE("an image's VOLUME") {
+    world.anonymous_paths[{"db", 1, {}}] = {"/data/pgdata"};
+    is(Survival::kLosesData, kStandbyLacksData, "anonymous volume at /data/pgdata");
+  }
+  SUBCASE("an anonymous volume on an older agent") {
+    world.anonymous_paths[{"db", 1, {}}] = {};
+    is(Survival::kLosesData, kStandbyLacksData, "anonymous volumes");
+  }
+  SUBCASE("a folder that both hosts have, and that is not copied") {
+    world.needs["db"].items.push_back({{StorageItem::Kind::kPath, "/srv/uploads"}, 0, true, true});
+    is(Survival::kLosesData, kStandbyLacksData, "folder /srv/uploads");
+  }
+  SUBCASE("the image") {
+    world.has_image = [&](const std::string&, const NodeId& host) { return host != world.id(1); };
+    is(Survival::kUnsure, kImageUnconfirmed, "bee");
+  }
+  SUBCASE("a working copier") {
+    world.copies[world.id(1)].troubles["db.1"] = "its copier does not answer";
+    is(Survival::kUnsure, kStandbyInDoubt, "its copier does not answer");
+  }
+  SUBCASE("free memory") {
+    spec.reservations.memory_bytes = 5'000'000'000;
+    world.add("zoo", {1}).spec.reservations.memory_bytes = 5'000'000'000;
+    is(Survival::kNo, kUnplaceable, "cannot start");
+  }
+  SUBCASE("a CPU of the cpuset") {
+    spec.labels["io.kith.cpuset"] = "0,2-3";
+    world.nodes[1].view.nano_cpus = 4'000'000'000;
+    is(Survival::kYes, kStartsOnStandby, "bee");
+    world.nodes[1].view.nano_cpus = 3'000'000'000;
+    is(Survival::kNo, kCpusetTooWide, "0,2-3");
+  }
+  SUBCASE("half of the hosts") {
+    world.nodes[2].view.liveness = Liveness::kDead;
+    is(Survival::kNo, kNoQuorum, "kith move db.1 bee");
+  }
+}
+
+TEST_CASE("survival: a service is lost with those that it depends on") {
+  World world;
+  world.add("app", {1}).spec.dependencies = {{"db"}};
+  world.add_with_volume("db", Failover::kPinned);
+  world.add("proxy", {1, 2}).spec.dependencies = {{"app"}};
+  world.add("report", {2}).spec.dependencies = {{"db", Dependency::Until::kCompleted}};
+  const std::vector<ServiceHealth> all = world.all();
+  CHECK(all[0].forecast.sentence() == "If ant fails, app.1 loses db, on which it depends.");
+  CHECK(all[2].forecast.survival == Survival::kNo);
+  CHECK(all[2].forecast.critical_hosts == std::vector<std::string>{"ant"});
+  CHECK(all[3].forecast.survival == Survival::kYes);
+}
+
+TEST_CASE("survival: a voter that has just started does not count") {
+  World world;
+  world.add("db", {0}).spec.failover = Failover::kMajority;
+  world.silent_voters = {world.id(1)};
+  CHECK(world.first().forecast.reason.code == ReasonCode::kVoterRestarted);
+  CHECK(world.first().forecast.critical_hosts == std::vector<std::string>{"ant", "cat"});
 }
 
 TEST_CASE("survival: of 1,000 tasks on 50 hosts, exactly those with volumes are at risk") {

@@ -77,7 +77,7 @@ void EffectsDigest::add_outlook(Node& node, const std::string& spec, Now now) {
   mix("warnings", hash_all(status.warnings, status.copies, status.copy_sets), now.mono);
   const FailoverInput input = node.failover_input();
   for (const auto& [name, one] : forecast_services(input))
-    mix("forecast", hash_all(name, one.survival, one.critical_hosts, one.reason), now.mono);
+    mix("forecast", hash_all(name, one.survival, one.critical_hosts, one.sentence()), now.mono);
   for (const auto& [name, service] : input.assignment.services)
     if (!service.slots.empty())
       mix("explanation", hash_of(node.explain(service.slots.front().slot)), now.mono);

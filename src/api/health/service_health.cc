@@ -329,11 +329,8 @@ std::vector<ServiceHealth> service_health(std::span<const ServiceEntry> services
 void add_survival(std::span<ServiceHealth> services, const FailoverInput& placement) {
   auto forecasts = forecast_services(placement);
   for (ServiceHealth& service : services)
-    if (const auto at = forecasts.find(service.name);
-        at != forecasts.end() && service.running != 0) {
+    if (const auto at = forecasts.find(service.name); at != forecasts.end() && service.running != 0)
       service.forecast = std::move(at->second);
-      service.forecast.reason = as_sentence(service.forecast.reason);
-    }
 }
 
 Json to_json(const ServiceHealth& health) {
@@ -348,7 +345,9 @@ Json to_json(const ServiceHealth& health) {
           {"hosts", health.hosts},
           {"survival", to_string(health.forecast.survival)},
           {"critical_hosts", health.forecast.critical_hosts},
-          {"survival_reason", health.forecast.reason}};
+          {"survival_reason", health.forecast.sentence()},
+          {"survival_code", health.forecast.reason.name()},
+          {"protected", health.forecast.promised}};
 }
 
 }  // namespace kith

@@ -50,6 +50,7 @@ export function taskStatus(task: Task, host?: Host): Status {
 
 export function fateStatus(fate: Fate): Status {
   if (fate.kind === "waits") return { tone: "bad", word: "stays down" };
+  if (fate.kind === "unknown") return { tone: "warn", word: "not certain" };
   if (fate.kind === "moves_without_data") return { tone: "warn", word: "without data" };
   return fate.kind === "moves" ? { tone: "good", word: "moves" } : { tone: "idle", word: "ends" };
 }

@@ -62,7 +62,7 @@ export type State = {
   tasks: Task[];
 };
 
-export type Risk = { survival: "degraded" | "loses_data" | "no"; hosts: string[]; reason: string };
+export type Risk = { survival: "degraded" | "unknown" | "loses_data" | "no"; hosts: string[]; reason: string };
 /** By service id. */
 export type Risks = Record<string, Risk>;
 
@@ -71,7 +71,7 @@ export type ServiceDetail = { spec: string; previous: { image: string; replicas:
 export type Fate = {
   service: string;
   slot: number | null;
-  kind: "moves" | "moves_without_data" | "ends" | "waits";
+  kind: "moves" | "unknown" | "moves_without_data" | "ends" | "waits";
   to: string;
   reason: string;
 };

@@ -82,7 +82,9 @@ LocalFacts CopyController::facts_of(const CopySet& set, const Part& part) const 
         std::ranges::binary_search(set.all_items(), one.item))
       out.lag = one.lag;
   out.claimed_for = part.claimed_for;
-  if (!ctx_.work.hidden(set.primary)) out.primary = ctx_.catalog.copies().at(set.primary).get();
+  if (const auto doc = ctx_.catalog.copies().find(set.primary);
+      doc != ctx_.catalog.copies().end() && !ctx_.work.hidden(set.primary))
+    out.primary = doc->second.get();
   if (set.transfer) {
     out.target = ctx_.catalog.name_of(set.transfer->to);
     out.target_removed = !ctx_.catalog.roster().contains(set.transfer->to);

@@ -10,6 +10,7 @@
 #include "node/edits/edit_queue.h"
 #include "node/engine_state.h"
 #include "node/self_record.h"
+#include "node/store/failover_input.h"
 #include "node/store/replica.h"
 #include "node/store/work.h"
 
@@ -236,6 +237,15 @@ std::vector<uint64_t> ImageController::present() const {
     if (attempt.present && out.size() < kMaxImagesListed) out.push_back(image_mark(key));
   std::ranges::sort(out);
   return out;
+}
+
+void ImageController::describe_failover(FailoverInput& input) const {
+  input.has_image = [this](const std::string& service, const NodeId& host) {
+    const auto pins = services_.find(service);
+    const NodeInfo* info = ctx_.catalog.info(host);
+    return pins != services_.end() && pins->second.current && info != nullptr &&
+           std::ranges::binary_search(info->images, image_mark(pins->second.current->pin.key));
+  };
 }
 
 void ImageController::describe(NodeInfo& info) {

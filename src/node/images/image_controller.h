@@ -33,6 +33,7 @@ class ImageController final : public Controller {
   void advance(Now now) override;
   [[nodiscard]] Instant next_deadline() const override;
   void describe(NodeInfo& info) override;
+  void describe_failover(FailoverInput& input) const override;
   void report(StatusReport& report) const override;
 
  private:

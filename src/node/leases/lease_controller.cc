@@ -5,6 +5,7 @@
 
 #include "base/advice.h"
 #include "engine/plan.h"
+#include "failover/input.h"
 #include "lease/wire.h"
 #include "node/leases/voters.h"
 #include "node/self_record.h"
@@ -59,6 +60,17 @@ void LeaseController::describe(NodeInfo& info) {
   votes_ = votes();
   info.silent_voter = silent_ = silent();
   if (votes_) info.labels[std::string(kVotesLabel)] = "yes";
+}
+
+void LeaseController::describe_failover(FailoverInput& input) const {
+  for (const auto& [group, leases] : leases_) input.voters[group] = leases.list().voters;
+  if (const uint64_t group = usable_voters(); group != 0)
+    input.voters[0] = input.voters[group];
+  else if (auto first = first_voters(ctx_))
+    input.voters[0] = std::move(*first);
+  for (const NodeView& node : input.view.nodes)
+    if (const NodeInfo* info = ctx_.catalog.info(node.id); info != nullptr && info->silent_voter)
+      input.silent_voters.insert(node.id);
 }
 
 void LeaseController::describe_drafting(Drafting& host) const {

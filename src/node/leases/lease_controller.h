@@ -29,6 +29,7 @@ class LeaseController final : public Controller, private EditGate {
   [[nodiscard]] Instant next_deadline() const override;
   [[nodiscard]] std::string explain(const ServiceDoc& service, bool waits) const override;
   void describe(NodeInfo& info) override;
+  void describe_failover(FailoverInput& input) const override;
   void describe_drafting(Drafting& host) const override;
 
  private:

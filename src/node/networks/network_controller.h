@@ -37,6 +37,7 @@ class NetworkController final : public Controller {
   [[nodiscard]] bool inventory_listed(Now now) const override;
   [[nodiscard]] bool hands_over() const override { return floating_.hands_over(); }
   void describe(NodeInfo& info) override;
+  void describe_failover(FailoverInput& input) const override { traffic_.describe_failover(input); }
   void describe_drafting(Drafting& host) const override;
   void report(StatusReport& report) const override;
 

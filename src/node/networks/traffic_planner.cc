@@ -146,23 +146,43 @@ void TrafficPlanner::describe(NodeInfo& info) const {
       info.ports_in_use.push_back({static_cast<uint8_t>(key.protocol), key.port, key.address});
 }
 
+TrafficPlanner::PortHolders TrafficPlanner::port_holders() const {
+  PortHolders hosts;
+  for (const auto& [node, entry] : ctx_.catalog.roster())
+    if (const NodeInfo* info = alive_info(node))
+      for (const PortInUse& used : info->ports_in_use)
+        for (const auto& [name, service] : ctx_.catalog.services())
+          for (const PortSpec& port : service->spec.ports)
+            if (is_port_in_use(port, used))
+              hosts[{name, port.protocol, used.port}].insert(info->name);
+  return hosts;
+}
+
+const NodeInfo* TrafficPlanner::alive_info(const NodeId& node) const {
+  const Member* member = ctx_.members.find(node);
+  return member != nullptr && member->state == MemberState::kAlive ? ctx_.catalog.info(node)
+                                                                   : nullptr;
+}
+
+void TrafficPlanner::describe_failover(FailoverInput& input) const {
+  for (const auto& [key, names] : port_holders()) {
+    const auto& [service, protocol, port] = key;
+    if (!ctx_.catalog.services().at(service)->spec.floating.empty()) continue;
+    FailoverInput::Entrance& entrance = input.entrances.emplace_back();
+    entrance.lost = {
+        ReasonCode::kPortInUse, {service, 1, {}}, {}, {std::to_string(port) + "/" + protocol}};
+    for (const NodeView& node : input.view.nodes)
+      if (node.engine.present && !names.contains(node.name)) entrance.hosts.insert(node.id);
+  }
+}
+
 void TrafficPlanner::report(StatusReport& report) const {
   report_default_routes(ctx_, host_, report);
-  std::map<std::tuple<std::string, std::string, uint16_t>, std::set<std::string>> hosts;
   size_t engines = 0;
+  for (const auto& [node, entry] : ctx_.catalog.roster())
+    if (const NodeInfo* info = alive_info(node); info != nullptr && info->engine.present) ++engines;
   std::set<std::string> shut_out;
-  for (const auto& [node, entry] : ctx_.catalog.roster()) {
-    const NodeInfo* info = ctx_.catalog.info(node);
-    const Member* member = ctx_.members.find(node);
-    if (info == nullptr || member == nullptr || member->state != MemberState::kAlive) continue;
-    if (info->engine.present) ++engines;
-    for (const PortInUse& used : info->ports_in_use)
-      for (const auto& [name, service] : ctx_.catalog.services())
-        for (const PortSpec& port : service->spec.ports)
-          if (is_port_in_use(port, used))
-            hosts[{name, port.protocol, used.port}].insert(info->name);
-  }
-  for (const auto& [key, names] : hosts) {
+  for (const auto& [key, names] : port_holders()) {
     const auto& [service, protocol, port] = key;
     report.warnings.push_back(port_in_use_text(service, protocol, port, names));
     report.ports_in_use[service].push_back(report.warnings.back());

@@ -4,6 +4,7 @@
 #include <chrono>
 #include <optional>
 
+#include "failover/input.h"
 #include "node/context.h"
 #include "node/networks/host_networks.h"
 #include "overlay/plan/lost_containers.h"
@@ -26,6 +27,7 @@ class TrafficPlanner {
   void look_at_traffic(const OverlayView& view, const std::set<Ipv4>& confining, Now now);
   void describe(NodeInfo& info) const;
   /// Warns of published ports that programs keep, on any live host.
+  void describe_failover(FailoverInput& input) const;
   void report(StatusReport& report) const;
   /// The driver has had rules since this start.
   [[nodiscard]] bool told() const { return traffic_told_.has_value(); }
@@ -34,6 +36,12 @@ class TrafficPlanner {
   [[nodiscard]] Instant next_deadline() const { return std::min(grown_at_, losses_due_); }
 
  private:
+  /// By service, protocol and port: the names of the hosts where a program keeps that port.
+  using PortHolders =
+      std::map<std::tuple<std::string, std::string, uint16_t>, std::set<std::string>>;
+  [[nodiscard]] PortHolders port_holders() const;
+  [[nodiscard]] const NodeInfo* alive_info(const NodeId& node) const;
+
   Context& ctx_;
   const HostNetworks& host_;
   const HostOverlay& overlay_told_;

@@ -7,7 +7,7 @@ import type { Fate, Host, State, Task, Usage } from "../types";
 import { Badge, Card, Empty, Facts, Icon, Meters, Note, Progress, Sentence, useFirst } from "../widgets";
 
 const USAGE_EVERY_MS = 3000;
-const WORST_FIRST: Fate["kind"][] = ["waits", "moves_without_data", "moves", "ends"];
+const WORST_FIRST: Fate["kind"][] = ["waits", "moves_without_data", "unknown", "moves", "ends"];
 
 function TaskChips({ tasks }: { tasks: Task[] }) {
   const [shown, more] = useFirst(tasks, 60);
@@ -67,13 +67,15 @@ export function Hosts({ state }: { state: State }) {
 function LossSummary({ fates }: { fates: Fate[] }) {
   const names = (kind: Fate["kind"]) => fates.filter((fate) => fate.kind === kind).map(taskName);
   const [waiting, emptied, moving] = [names("waits"), names("moves_without_data"), names("moves")];
+  const unsure = names("unknown");
   const sentences = [
     waiting.length > 0 && `${listed(waiting, 5)} would stay down.`,
     emptied.length > 0 && `${listed(emptied, 5)} would start without data.`,
+    unsure.length > 0 && `${listed(unsure, 5)} may not start.`,
     moving.length > 0 && `${count(moving.length, "task")} would move.`,
   ].filter(Boolean);
   return (
-    <Note tone={waiting.length ? "bad" : emptied.length ? "warn" : "good"}>
+    <Note tone={waiting.length ? "bad" : emptied.length || unsure.length ? "warn" : "good"}>
       {sentences.join(" ") || "No task would have to move."}
     </Note>
   );

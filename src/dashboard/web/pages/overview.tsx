@@ -21,17 +21,20 @@ import {
 
 const SEARCH_FROM = 12;
 const UNKNOWN: Status = { tone: "idle", word: "Status unknown" };
+const RISK_WORDS = { no: "no automatic failover", loses_data: "fails over without data", unknown: "may not fail over" };
 
 function Verdict({ state, risks, stale }: { state: State; risks: Risks; stale: boolean }) {
   const { tone, word } = stale ? UNKNOWN : verdict(state);
   const members = state.hosts.filter((host) => host.state !== "left");
   const failed = members.filter((host) => hostStatus(host).tone === "bad").map((host) => host.name);
-  const fragile = Object.values(risks).filter((risk) => risk.survival !== "degraded").length;
+  const unsure = Object.values(risks).filter((risk) => risk.survival === "unknown").length;
+  const fragile = Object.values(risks).filter((risk) => risk.survival !== "degraded").length - unsure;
   const stopped = state.services.filter((service) => service.state === "stopped").length;
   const details = [
     `${members.length - failed.length} of ${count(members.length, "host")} up${failed.length ? ` (down: ${listed(failed)})` : ""}`,
     stopped > 0 && `${count(stopped, "service")} stopped`,
     fragile > 0 && `${count(fragile, "service")} would not survive the loss of a host`,
+    unsure > 0 && `${count(unsure, "service")} may not survive the loss of a host`,
   ];
   return (
     <div class={`verdict ${tone}`} role="status">
@@ -84,7 +87,7 @@ function ServiceRow({ service, risk }: { service: Service; risk?: Risk }) {
         {listed(service.hosts)}
         {risk && risk.survival !== "degraded" && (
           <small class="risk" title={risk.reason}>
-            {risk.survival === "no" ? "no automatic failover" : "fails over without data"}
+            {RISK_WORDS[risk.survival]}
           </small>
         )}
       </div>
