@@ -279,13 +279,22 @@ struct FiveHosts {
     pins[name] = pin;
     put_in_order(view);
     const Assignment placed = assign(view);
-    for (const SlotTarget& slot : placed.services.at(name).slots)
+    ServiceDoc& placed_doc = *std::ranges::find(view.services, name, &ServiceDoc::name);
+    for (const SlotTarget& slot : placed.services.at(name).slots) {
       view.seats.push_back({slot.slot, slot.target, name, 1, 1, true, false, {}, 0});
+      if (placed_doc.spec.failover == Failover::kPinned)
+        placed_doc.homes[slot.slot.index] = slot.target;
+    }
     put_in_order(view);
   }
   [[nodiscard]] std::set<NodeId> hosts_of(const std::string& name) const {
-    StandbyPlan plan(view, assign(view), pins);
-    while (!plan.done()) plan.step();
+    const Ring ring(view);
+    const Assignment assignment = assign(view, ring);
+    const StoragePlan storage;
+    const FailoverInput input{view, ring, assignment, {}, storage};
+    HostLoss loss(input);
+    StandbyPlan plan(view.nodes, assignment, pins);
+    while (!plan.done()) plan.add_loss(loss);
     std::set<NodeId> out;
     for (const NodeView& node : view.nodes)
       if (plan.services_of(node.id).contains(name)) out.insert(node.id);

@@ -104,10 +104,12 @@ void ImageController::plan(Instant now) {
     std::map<std::string, ImagePin> pins;
     for (const auto& [name, service] : services_)
       if (service.current && !service.current->pin.pending()) pins[name] = service.current->pin;
-    plan_.emplace(ctx_.work.view(), ctx_.work.assignment(), std::move(pins));
+    plan_.emplace(ctx_.work.nodes(), ctx_.work.assignment(), std::move(pins));
     plan_outdated_ = false;
   } else {
-    plan_->step();
+    const FailoverInput input = failover_input(ctx_);
+    HostLoss loss(input);
+    plan_->add_loss(loss);
   }
   plan_at_ = now + kBetweenPlanSteps;
   if (!plan_->done()) return;

@@ -5,35 +5,34 @@
 #include <string>
 #include <vector>
 
-#include "placement/assign.h"
+#include "failover/forecast.h"
 #include "state/image_pin.h"
 
 namespace kith {
 
-/// Works out which hosts should have the image of each service: those that run it, and those that
-/// would if any one host failed. Each failure costs one placement, so the work is done in steps.
+/// Gathers which hosts should have the image of each service: those that run it, and those that the
+/// forecast names for the loss of any one host. Each forecast costs one placement, so the caller
+/// makes them one at a time.
 class StandbyPlan {
  public:
-  /// `pins`: by service name. `assignment` is that of `view`.
-  StandbyPlan(PlacementView view, const Assignment& assignment,
+  /// `pins`: by service name.
+  StandbyPlan(std::vector<NodeView> nodes, const Assignment& assignment,
               std::map<std::string, ImagePin> pins);
 
   [[nodiscard]] bool done() const { return failures_.empty(); }
-  /// Simulates the failure of one host.
-  void step();
+  /// Adds the forecast for one more host.
+  void add_loss(HostLoss& loss);
   /// Once it is done: the services whose image `node` should have.
   [[nodiscard]] std::set<std::string> services_of(const NodeId& node) const;
 
  private:
-  void add_targets(const Assignment& assignment);
   [[nodiscard]] std::set<NodeId> with_keepers(const ImagePin& pin,
                                               const std::set<NodeId>& hosts) const;
 
-  PlacementView view_;
-  Ring ring_;
+  std::vector<NodeView> nodes_;
   std::map<std::string, ImagePin> pins_;
   std::map<std::string, std::set<NodeId>> hosts_;  ///< by service name
-  std::set<uint32_t> failures_;                    ///< still to simulate; indexes of nodes
+  std::set<NodeId> failures_;                      ///< still to forecast
 };
 
 }  // namespace kith
