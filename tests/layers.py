@@ -43,6 +43,8 @@ WORLD = re.compile(r'#include <(uv\.h|thread|mutex|fstream|iostream|random|files
                    r'|#include "(io|engine/(docker|guard)|overlay/(?!plan|dns/dns_(feed|zone)))/?'
                    r"|_clock::now\(|\brand\(\)|\bgetenv\(")
 INCLUDE = re.compile(r'^\s*#include "([^"/]+)/')
+# These ask src/failover, and do not judge a policy themselves.
+WITHOUT_POLICY = ("api/health", "node/storage", "node/copies", "node/images")
 NODE_INCLUDE = re.compile(r'^\s*#include "node/(.+)"')
 NODE_FRIEND = re.compile(r"\bfriend\b.*\bNode\b|\b(class|struct) Node;")
 
@@ -96,6 +98,9 @@ def main():
                             wrong += 1
                         if folder == "node" and (fault := node_fault(os.path.relpath(path, top), line.split("//")[0])):
                             print(f"{at}: {fault}")
+                            wrong += 1
+                        if os.path.relpath(where, SRC) in WITHOUT_POLICY and "Failover::" in line:
+                            print(f"{at}: only src/failover decides by the failover policy: {line.strip()}")
                             wrong += 1
                         core = folder == "node" or os.path.relpath(where, SRC) in CORES
                         if core and os.path.relpath(path, SRC) not in DRIVERS and WORLD.search(line.split("//")[0]):

@@ -1,7 +1,6 @@
 #include "cli/stack_placement.h"
 
 #include <algorithm>
-#include <set>
 
 #include "base/listed.h"
 #include "cli/json_path.h"
@@ -26,27 +25,23 @@ std::string hosts_text(const Json& nodes) {
   return out.empty() ? "none" : out;
 }
 
-/// The paths in the container whose data stays on a host that the task leaves.
-std::vector<std::string> anonymous_paths(const Change& change) {
-  std::set<std::string> paths;
-  if (change.image_volumes)
-    paths.insert(change.image_volumes->begin(), change.image_volumes->end());
-  for (const Json& mount : field(change.body, {"TaskTemplate", "ContainerSpec", "Mounts"})) {
-    const std::string target = text_at(mount, "Target");
-    std::erase_if(paths, [&](const std::string& path) { return same_path(path, target); });
-    if (text_at(mount, "Type") == "volume" && text_at(mount, "Source").empty())
-      paths.insert(target);
-  }
-  return {paths.begin(), paths.end()};
+/// The agent does not know an image's VOLUME paths before a task has run.
+Json with_image_volumes(Json spec, const Change& change) {
+  Json& mounts = spec["TaskTemplate"]["ContainerSpec"]["Mounts"];
+  if (!mounts.is_array()) mounts = Json::array();
+  for (const std::string& path : change.image_volumes.value_or(std::vector<std::string>{}))
+    if (std::none_of(mounts.begin(), mounts.end(),
+                     [&](const Json& mount) { return same_path(path, text_at(mount, "Target")); }))
+      mounts.push_back({{"Type", "volume"}, {"Target", path}});
+  return spec;
 }
 
 std::string after_loss(const Change& change, const Json& service) {
   const Json& mode = field(change.body, {"Mode"});
   if (mode.contains("Global") || mode.contains("GlobalJob"))
     return "keeps running on the other hosts";
-  if (const std::string tied = text_at(service, "tied_by"); !tied.empty()) return "waits: " + tied;
-  const std::vector<std::string> left = anonymous_paths(change);
-  return left.empty() ? "fails over" : "fails over without the data in " + listed(left);
+  if (!service.contains("survival")) return "unknown: upgrade this host's agent";
+  return text_at(service, "survival") == "yes" ? "fails over" : text_at(service, "survival_reason");
 }
 
 /// Until it has an id, a network that the plan creates would be taken for one of a single host.
@@ -230,7 +225,8 @@ Result<StackPlacement> place_stack(const AgentClient& agent, const compose::Stac
                                    const std::map<std::string, std::string>& replaced) {
   Json specs = Json::array();
   for (const Change& change : plan.changes)
-    if (change.service != nullptr) specs.push_back(dump(without_new_networks(change.body, plan)));
+    if (change.service != nullptr)
+      specs.push_back(dump(with_image_volumes(without_new_networks(change.body, plan), change)));
   const auto body = agent.ask("POST", "/kith/v1/storage/plan", dump(specs));
   if (!body && unknown_route(body.error())) return StackPlacement{{}, {}, too_old(plan)};
   if (!body) return fail(body.error());

@@ -122,7 +122,7 @@ def a_compose_project_keeps_all_of_its_data(lab):
     assert "--adopt" in project.deploy(status=1)
     preview = project.deploy("--adopt", "--dry-run")
     row = next(line for line in preview.splitlines() if line.startswith("shop_db "))
-    assert row.split()[1] == "h2" and "volume shop_" in row and "waits: its data is on that host only" in row, preview
+    assert row.split()[1] == "h2" and "volume shop_" in row and "waits for h2, which has its volume shop_" in row, preview
     assert project.old_containers() == running and not first.kith.get("/services")
 
     assert "warning" not in (said := project.deploy("--adopt")), said
@@ -201,7 +201,7 @@ def what_would_lose_data_is_refused_before_anything_changes(lab):
     project.write({"services": {"vpn": service("b:/b", "/scratch") | {"container_name": "tunnel"},
                                 "app": service() | {"network_mode": "service:vpn"}, "web": service() | {"network_mode": "container:tunnel"},
                                 "cache": service("/scratch")}, "volumes": volumes})
-    assert "fails over without the data in /scratch" in project.deploy()
+    assert "without its anonymous volume at /scratch" in project.deploy()
     namespaces = {third.docker("exec", third.engine.containers(f"shop_{name}")[0]["Id"], "readlink", "/proc/self/ns/net")
                   for name in ("vpn", "app", "web")}
     assert len(namespaces) == 1

@@ -83,7 +83,8 @@ void EffectsDigest::add_outlook(Node& node, const std::string& spec, Now now) {
       mix("explanation", hash_of(node.explain(service.slots.front().slot)), now.mono);
   if (const auto previews = node.preview({&spec, 1}, {}))
     for (const ServicePreview& one : *previews)
-      mix("preview", hash_all(one.hosts, one.reason, one.tied_by, one.waits), now.mono);
+      mix("preview", hash_all(one.hosts, one.reason, one.survival, one.after_loss, one.waits),
+          now.mono);
 }
 
 }  // namespace kith::sim

@@ -251,13 +251,17 @@ std::string plan_json(const std::vector<ServicePreview>& services, Cluster& clus
       mounts.back().update({{"data", need.data},
                             {"nodes", hosts_with(need.item, names, *cluster.storage(), survey)}});
     }
-    out.push_back({{"name", service.name},
-                   {"nodes", std::move(hosts)},
-                   {"reason", service.reason},
-                   {"tied_by", service.tied_by},
-                   {"waits", service.waits},
-                   {"storage_fault", service.storage_fault},
-                   {"mounts", std::move(mounts)}});
+    out.push_back(
+        {{"name", service.name},
+         {"nodes", std::move(hosts)},
+         {"reason", service.reason},
+         {"tied_by",
+          service.survival == "no" || service.survival == "degraded" ? service.after_loss : ""},
+         {"survival", service.survival},
+         {"survival_reason", service.after_loss},
+         {"waits", service.waits},
+         {"storage_fault", service.storage_fault},
+         {"mounts", std::move(mounts)}});
   }
   return dump({{"services", std::move(out)},
                {"containers", other_writers(services, names, survey)},

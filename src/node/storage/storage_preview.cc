@@ -3,10 +3,11 @@
 #include <algorithm>
 #include <utility>
 
+#include "failover/draft_forecast.h"
 #include "failover/policy.h"
+#include "node/store/failover_input.h"
 #include "node/store/storage_draft.h"
 #include "node/store/storage_needs.h"
-#include "placement/eligibility.h"
 #include "placement/explain.h"
 
 namespace kith {
@@ -73,38 +74,6 @@ Reason dropped_options(const Context& ctx, const ServicePreview& preview,
   return {};
 }
 
-std::string tied_by(const ServiceDoc& doc, const ServicePreview& preview, const PlacementView& view,
-                    const StoragePlan& plan) {
-  if (is_global(doc.spec)) return {};
-  const std::vector<SlotKey> group = plan.group_of({doc.name, 1, {}});
-  const bool pinned_group =
-      std::ranges::any_of(group, [](const SlotKey& slot) { return slot.index != 0; });
-  const bool data = std::ranges::any_of(preview.needs, &StorageNeed::data);
-  const bool eager = chosen_failover(doc.spec) == Failover::kEager;
-  if (const CopySet* set = plan.copy_set_of({doc.name, 1, {}});
-      set != nullptr && !set->items.empty())
-    return view.nodes.size() < 2                ? "there is no other host"
-           : set->failover == Failover::kManual ? "its standby copy waits for `kith move`"
-                                                : "";
-  if (doc.spec.failover == Failover::kPinned)
-    return data ? "its data is on that host only" : "it is pinned";
-  if (doc.spec.failover == Failover::kManual) return "its failover is manual";
-  if (pinned_group && !eager) return "it follows a pinned service";
-  const ServiceStorage* storage = plan.find(doc.name);
-  ServiceSpec anywhere = doc.spec;
-  anywhere.storage = {};
-  Eligibility eligibility(view);
-  const Candidates& candidates = eligibility.of(anywhere);
-  if (candidates.count < 2)
-    return view.nodes.size() < 2 ? "there is no other host" : "no other host may run it";
-  if (storage == nullptr || !group.empty()) return {};
-  size_t fit = 0;
-  for (size_t i = 0; i < view.nodes.size(); ++i)
-    fit += candidates.bar[i] == Bar::kNone &&
-           !std::ranges::binary_search(storage->limits.unfit, view.nodes[i].id);
-  return fit < 2 ? "no other host has what it mounts" : "";
-}
-
 }  // namespace
 
 Result<std::vector<ServicePreview>> preview_services(const Context& ctx,
@@ -125,6 +94,11 @@ Result<std::vector<ServicePreview>> preview_services(const Context& ctx,
   const Ring ring(view);
   const Assignment assignment = assign(view, ring);
   SlotExplainer explainer(view, ring, assignment);
+
+  std::set<std::string> names;
+  for (const ServiceDoc& doc : draft.docs()) names.insert(doc.name);
+  Forecasts forecasts = forecast_draft(
+      failover_input(ctx, {view, ring, assignment, draft.storage(), draft.plan()}), names);
 
   std::vector<ServicePreview> out;
   for (size_t i = 0; i < draft.docs().size(); ++i) {
@@ -147,7 +121,9 @@ Result<std::vector<ServicePreview>> preview_services(const Context& ctx,
       if (slot.target.none() && preview.waits.empty())
         if (const auto why = explainer.explain(slot.slot)) preview.waits = why->error;
     }
-    preview.tied_by = tied_by(doc, preview, view, draft.plan());
+    const ServiceForecast& forecast = forecasts[doc.name];
+    preview.survival = to_string(forecast.survival);
+    if (forecast.survival > Survival::kYes) preview.after_loss = forecast.reason.text();
     if (storage == nullptr) continue;
     if (slots.empty() && is_global(doc.spec)) wait_for_storage(storage->waits);
     wait_for_storage(dropped_options(ctx, preview, survey));

@@ -46,6 +46,10 @@ StorageDraft::StorageDraft(const Catalog& catalog, const Work& work, std::vector
 }
 
 void StorageDraft::replan() {
+  plan_ = plan_storage(storage());
+}
+
+StorageView StorageDraft::storage() const {
   std::vector<StorageView::Service> drafts;
   for (size_t i = 0; i < docs_.size(); ++i) {
     StorageView::Service& draft = drafts.emplace_back(StorageView::Service{&docs_[i], &needs_[i]});
@@ -53,7 +57,7 @@ void StorageDraft::replan() {
   }
   StorageView view = storage_view(catalog_, work_.nodes(), drafts);
   view.drafting = true;
-  plan_ = plan_storage(view);
+  return view;
 }
 
 PlacementView StorageDraft::view() const {

@@ -28,6 +28,8 @@ class StorageDraft {
   [[nodiscard]] const std::vector<ServiceDoc>& docs() const { return docs_; }
   [[nodiscard]] const StorageNeeds& needs(size_t doc) const { return needs_[doc]; }
   [[nodiscard]] const StoragePlan& plan() const { return plan_; }
+  /// The input of that plan. It points into this draft.
+  [[nodiscard]] StorageView storage() const;
   /// The input of `assign`, with the limits of the plan.
   [[nodiscard]] PlacementView view() const;
 
