@@ -120,4 +120,24 @@ TEST_CASE("sim: the forecast follows a voter's restart") {
         14s);
 }
 
+TEST_CASE("sim: the forecast follows a file on the other host within 30 s") {
+  auto world = settled(952, 2);
+  const StorageItem file{StorageItem::Kind::kPath, "/srv/conf"};
+  world->host(0).engine().storage().put(file);
+  REQUIRE(world
+              ->ask(0, CreateService{ForecastRow{
+                           "web",
+                           "",
+                           R"({"Type":"bind","Source":"/srv/conf","Target":"/c","ReadOnly":true})",
+                           {}}.spec()})
+              .result);
+  const auto survival = [&] { return forecast_services(input_of(*world, 0))["web"].survival; };
+  world->run_for(30s);
+  CHECK(survival() == Survival::kNo);
+  world->host(1).engine().storage().put(file);
+  within(*world, 30s, "the copy is seen", [&] { return survival() == Survival::kYes; });
+  world->host(1).engine().storage().remove(file);
+  within(*world, 30s, "its removal is seen", [&] { return survival() == Survival::kNo; });
+}
+
 }  // namespace kith::sim

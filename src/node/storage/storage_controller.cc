@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "engine/plan.h"
+#include "failover/policy.h"
 #include "failover/storage_hosts.h"
 #include "node/engine_state.h"
 #include "node/storage/storage_preview.h"
@@ -115,6 +116,7 @@ void StorageController::reconcile(Now now) {
     ids.insert(task.id);
     if (task.state == TaskState::kRunning && present(task) && ctx_.life.synced) task_runs(task.id);
   });
+  if (watch_at_ == kNever && !failover_paths().empty()) watch_at_ = now.mono + kWatchPaths;
   std::erase_if(running_, [&](const std::string& id) { return !ids.contains(id); });
   std::erase_if(starts_, [&](const auto& start) { return !ids.contains(start.first); });
 
@@ -143,6 +145,21 @@ void StorageController::reconcile(Now now) {
   if (!waiting_.empty()) return;
   look_again_at_ = kNever;
   restores_.clear();
+}
+
+/// The files, folders and devices that services which can fail over only read.
+std::set<StorageItem> StorageController::failover_paths() const {
+  std::set<StorageItem> out;
+  if (!ctx_.setup.has_engine || ctx_.work.nodes().size() < 2) return out;
+  for (const auto& [name, needs] : ctx_.catalog.storage_needs()) {
+    const ServiceSpec& spec = ctx_.catalog.services().at(name)->spec;
+    if (is_global(spec) || is_job(spec) || (is_pinned(spec) && needs->copies.count < 2)) continue;
+    for (const StorageNeed& need : needs->items)
+      if (need.item.kind == StorageItem::Kind::kPath && !need.data &&
+          (!need.system || need.item.name.starts_with("/dev/")))
+        out.insert(need.item);
+  }
+  return out;
 }
 
 void StorageController::look_for_the_waiting() {
@@ -199,13 +216,18 @@ void StorageController::advance(Now now) {
     look_again_at_ = now.mono + kLookAgain;
     look_for_the_waiting();
   }
+  if (now.mono >= watch_at_) {
+    std::set<StorageItem> paths = failover_paths();
+    watch_at_ = paths.empty() ? kNever : now.mono + kWatchPaths;
+    next_.items.merge(paths);
+  }
   if (!next_.empty() && ctx_.engine.up() && now.mono >= probe_not_before_) send_probe();
   memory_.advance(now);
 }
 
 Instant StorageController::next_deadline() const {
   const Instant probe = !next_.empty() && ctx_.engine.up() ? probe_not_before_ : kNever;
-  return std::min({probe, look_again_at_, wake_at_, memory_.next_deadline()});
+  return std::min({probe, look_again_at_, watch_at_, wake_at_, memory_.next_deadline()});
 }
 
 bool StorageController::inventory_listed(Now now) const {

@@ -17,11 +17,14 @@ namespace kith {
 
 /// Tells the cluster which of the volumes, paths and networks that services name this host has. It
 /// looks when a service changes, before each start, when Docker creates or removes a volume, and
-/// while a service waits for storage. An idle host looks at nothing.
+/// while a service waits for storage. An idle host looks only at the paths that a failover to it
+/// would need.
 class StorageController final : public Controller {
  public:
   /// Between looks while a service waits.
   static constexpr Duration kLookAgain = std::chrono::seconds(5);
+  /// Between looks at the paths that a failover would need, which no event reports.
+  static constexpr Duration kWatchPaths = std::chrono::seconds(20);
   /// The stock client creates a stack's services one by one, and a later one may decide the host.
   static constexpr Duration kStackSettles = std::chrono::seconds(1);
   static constexpr size_t kMaxPlanned = 1'024;  ///< services whose previewed homes are kept
@@ -65,6 +68,7 @@ class StorageController final : public Controller {
   void task_runs(const std::string& task_id);
   void publish(const std::string& service, Now now);
   void look_for_the_waiting();
+  [[nodiscard]] std::set<StorageItem> failover_paths() const;
   [[nodiscard]] std::vector<const StorageNeed*> needs_of(const std::string& service) const;
 
   Context& ctx_;
@@ -83,6 +87,7 @@ class StorageController final : public Controller {
   std::set<std::string> running_;       ///< tasks that `memory_` knows of
   std::set<std::string> waiting_;       ///< services that wait for storage
   Instant look_again_at_ = kNever;
+  Instant watch_at_ = kNever;
   Instant wake_at_ = kNever;  ///< when a held start may go on
   PlannedHomes planned_;
 };
