@@ -131,8 +131,31 @@ void check_socket_mounts(const AgentClient& agent, std::vector<Check>& out) {
   }
 }
 
+/// A fault only where the labels ask for a failover with data, and it is known not to work.
+void check_failover(const Json& services, std::vector<Check>& out) {
+  size_t surviving = 0;
+  std::vector<std::string> others;
+  for (const Json& service : services) {
+    const std::string survival = text(service, "survival");
+    const std::string reason = text(service, "survival_reason");
+    if (survival == "yes" || survival == "degraded")
+      ++surviving;
+    else if (field(service, {"protected"}) == true)
+      out.push_back({"failover", survival == "unknown", reason, survival == "unknown"});
+    else if (!reason.empty())
+      others.push_back(text(service, "name"));
+  }
+  if (surviving > 0)
+    out.push_back(
+        {"failover", true, counted(surviving, "service") + " would survive the loss of a host"});
+  if (!others.empty())
+    out.push_back({"failover", true,
+                   listed(others) + " may not survive the loss of a host. `kith status` says why",
+                   true});
+}
+
 void check_services(const AgentClient& agent, std::vector<Check>& out) {
-  const auto services = ask_health(agent, false);
+  const auto services = ask_health(agent, true);
   if (!services) return out.push_back({"service", false, services.error().message});
   const size_t before = out.size();
   for (const Json& service : *services) {
@@ -148,6 +171,7 @@ void check_services(const AgentClient& agent, std::vector<Check>& out) {
   if (out.size() == before && !services->empty())
     out.push_back(
         {"service", true, "no task fails or waits in " + counted(services->size(), "service")});
+  check_failover(*services, out);
 }
 
 bool is_reachable(const Json& node) {

@@ -39,6 +39,10 @@ def status_doctor_and_explain_name_what_is_down_and_what_a_lost_host_would_stop(
     wait_for(lambda: first.cli("status").startswith("Services:   2 up\n"), 30, "both are up", every=0.3)
     assert "If h2 fails, db.1 waits for h2, which has its volume db." in first.cli("status"), first.cli("status")
     assert health(first)["web"]["survival"] == "yes"
+    survives = 'kith_service_survives_host_loss{service="%s",protected="false"} %d'
+    wait_for(lambda: all(survives % one in first.kith.raw("GET", "/metrics")[1].decode() for one in (("web", 1), ("db", 0))),
+             10, "the metric")
+    assert re.search(r"note +failover db may not survive", first.cli("doctor", check=False).stdout)
     wait_for(lambda: "the clocks of 2 hosts agree" in first.cli("doctor"), 10, "doctor passes", every=0.3)
     assert re.search(r"debug docker: starting task \w+ of db\.1", second.log()), second.log()
 

@@ -157,7 +157,7 @@ void write_counters(const StatusReport& status, Writer& out) {
 }  // namespace
 
 std::string metrics_text(const ClusterReader& cluster, const ClusterStorage* storage,
-                         WallTime now) {
+                         const Forecasts& forecasts, WallTime now) {
   const StatusReport status = cluster.status();
   const std::vector<NodeEntry> nodes = cluster.nodes();
   const std::vector<ServiceEntry> services = cluster.services();
@@ -197,6 +197,12 @@ std::string metrics_text(const ClusterReader& cluster, const ClusterStorage* sto
   std::optional<FailoverInput> placement;
   if (storage != nullptr) placement.emplace(storage->placement());
   write_health(service_health(services, tasks, nodes, placement ? &*placement : nullptr, now), out);
+  out.head("kith_service_survives_host_loss", "gauge",
+           "1 if a running service would stay up, with its data, after the loss of any one host.");
+  for (const auto& [name, one] : forecasts)
+    out.value("kith_service_survives_host_loss",
+              label("service", name) + "," + label("protected", one.promised ? "true" : "false"),
+              one.survival == Survival::kYes || one.survival == Survival::kDegraded ? 1 : 0);
   write_nodes(nodes, out);
   if (storage != nullptr) write_disks(storage->disks(), out);
   out.head("kith_time_seconds", "gauge", "This host's clock, in seconds since 1970.");

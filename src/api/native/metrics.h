@@ -3,11 +3,12 @@
 #include <string>
 
 #include "api/cluster.h"
+#include "failover/forecast.h"
 
 namespace kith {
 
 /// Prometheus text format, version 0.0.4. `storage` may be null.
 [[nodiscard]] std::string metrics_text(const ClusterReader& cluster, const ClusterStorage* storage,
-                                       WallTime now);
+                                       const Forecasts& forecasts, WallTime now);
 
 }  // namespace kith

@@ -157,8 +157,14 @@ void NativeApi::events(const Call& call) {
 }
 
 void NativeApi::metrics(const Call& call) {
+  // A forecast places everything once per host, and anybody may scrape.
+  constexpr Duration kForecastAge = std::chrono::seconds(5);
+  if (cluster_.storage() != nullptr && read_now().mono >= forecasts_until_) {
+    forecasts_ = forecast_services(cluster_.storage()->placement());
+    forecasts_until_ = read_now().mono + kForecastAge;
+  }
   call.exchange->send(200, {{"Content-Type", "text/plain; version=0.0.4; charset=utf-8"}},
-                      metrics_text(call.view, cluster_.storage(), read_now().wall));
+                      metrics_text(call.view, cluster_.storage(), forecasts_, read_now().wall));
 }
 
 void NativeApi::health(const Call& call) {

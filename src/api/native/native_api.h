@@ -11,6 +11,7 @@
 #include "api/route.h"
 #include "api/storage/copies_api.h"
 #include "api/storage/storage_api.h"
+#include "failover/forecast.h"
 #include "io/http_proxy.h"
 #include "io/http_server.h"
 
@@ -95,7 +96,9 @@ class NativeApi {
   ImageResolver images_;
   StorageApi storage_;
   CopiesApi copies_;
-  HttpProxy peers_;  ///< to other nodes only
+  HttpProxy peers_;      ///< to other nodes only
+  Forecasts forecasts_;  ///< for the metrics
+  Instant forecasts_until_ = Instant::min();
 };
 
 /// `web.2`, or `web.nas` and `web.<node id>` for a global service's slot.
