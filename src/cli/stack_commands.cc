@@ -146,7 +146,9 @@ class Deployment {
               {ready.error().code, ready.error().message + "; " + change.name +
                                        ", which depends on it, and later services are not deployed "
                                        "yet. Run the command again to continue"});
-      if (auto done = apply(change); !done) {
+      Status done = await_predecessors(plan, change);
+      if (done) done = apply(change);
+      if (!done) {
         print_err("%s: %s; the earlier changes are applied. Run the command again to continue\n",
                   change.at.empty() ? (change.what + " " + change.name).c_str() : change.at.c_str(),
                   done.error().message.c_str());
@@ -184,6 +186,14 @@ class Deployment {
       for (const auto& other : stack_.services)
         if (other.key == key)
           if (auto ready = wait_for(other, condition, false); !ready) return ready;
+    return {};
+  }
+
+  /// A renamed service must not start on its data while the old one still writes to it.
+  Status await_predecessors(const StackPlan& plan, const Change& change) const {
+    for (const Change& old : plan.changes)
+      if (old.kind == ChangeKind::kRemove && !taken_over(old, change).empty())
+        if (auto gone = await_containers_gone(agent_, old); !gone) return gone;
     return {};
   }
 

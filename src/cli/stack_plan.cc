@@ -53,6 +53,7 @@ class Planner {
       if (auto done = data_change("config", config); !done) return fail(done.error());
     strays();  // first, as Docker's client: what comes may want their ports
     for (const StackService& service : stack_.services) service_change(service);
+    warn_of_renames();
     if (auto done = check_whole(); !done) return fail(done.error());
     if (!wrong_.empty()) return fail(ErrorCode::kInvalid, wrong_);
     images_.finish(plan_);
@@ -362,8 +363,22 @@ class Planner {
       plan_.changes.push_back({.kind = options_.prune ? ChangeKind::kRemove : ChangeKind::kStray,
                                .what = "service",
                                .name = name,
-                               .id = text(one, "ID")});
+                               .id = text(one, "ID"),
+                               .body = inside(one, {"Spec"})});
     }
+  }
+
+  void warn_of_renames() {
+    for (const Change& old : plan_.changes)
+      for (const Change& change : plan_.changes)
+        if (const std::string source =
+                old.kind == ChangeKind::kStray ? taken_over(old, change) : "";
+            !source.empty())
+          plan_.warnings.push_back(change.at + ": service " + old.name +
+                                   " is not in the file, and keeps writing to " + source +
+                                   ". If you renamed it, add --prune, which removes it with its "
+                                   "anonymous volumes before " +
+                                   change.name + " starts");
   }
 
   const AgentClient& agent_;
@@ -381,6 +396,18 @@ class Planner {
 };
 
 }  // namespace
+
+std::string taken_over(const Change& old, const Change& change) {
+  if (change.service == nullptr || change.kind == ChangeKind::kKeep) return {};
+  for (const Json& written : inside(old.body, {"TaskTemplate", "ContainerSpec", "Mounts"}))
+    for (const Json& mount : inside(change.body, {"TaskTemplate", "ContainerSpec", "Mounts"}))
+      if (const std::string source = text(written, "Source");
+          !source.empty() && source == text(mount, "Source") &&
+          inside(written, {"ReadOnly"}) != true && inside(mount, {"ReadOnly"}) != true &&
+          !source.ends_with(".sock"))
+        return source;
+  return {};
+}
 
 bool StackPlan::anything() const {
   return !pulls.empty() || std::ranges::any_of(changes, [](const Change& one) {

@@ -20,15 +20,19 @@ struct Change {
   std::string name = {};  ///< in the cluster
   std::string id = {};    ///< of what is there already
   uint64_t version = 0;
-  Json body = {};                                  ///< of the request that makes it so
-  std::vector<std::string> lines = {};             ///< what differs
-  std::string registry_auth = {};                  ///< goes with the request
-  std::string at = {};                             ///< `compose.yaml:12: services.web`
+  Json body = {};                       ///< of the request that makes it so; of a stray, its spec
+  std::vector<std::string> lines = {};  ///< what differs
+  std::string registry_auth = {};       ///< goes with the request
+  std::string at = {};                  ///< `compose.yaml:12: services.web`
   const compose::StackService* service = nullptr;  ///< of the stack that the plan is of
   /// Of a service: the VOLUME paths of its image. Nothing if no host has the image yet.
   std::optional<std::vector<std::string>> image_volumes = {};
   bool only_login = false;  ///< an update that changes nothing but `registry_auth`
 };
+
+/// A volume or folder to which both `old`, a service that the file no longer has, and the service
+/// that `change` starts would write. Empty: none.
+[[nodiscard]] std::string taken_over(const Change& old, const Change& change);
 
 /// Everything that deploying a stack would do, in its order: networks, secrets, configs, services
 /// that others depend on, the others; then what the file has no more.

@@ -56,6 +56,13 @@ Status no_network_named(const AgentClient& agent, const std::string& name) {
 
 }  // namespace
 
+Status await_containers_gone(const AgentClient& agent, const Change& service) {
+  const Json& grace = field(service.body, {"TaskTemplate", "ContainerSpec", "StopGracePeriod"});
+  const Duration limit =
+      kPatience + std::chrono::nanoseconds(grace.is_number() ? grace.get<int64_t>() : 0);
+  return eventually(limit, [&] { return no_container_of(agent, service.name); });
+}
+
 Status remove_created(const AgentClient& agent, const StackPlan& plan) {
   std::vector<const Change*> services;
   std::vector<const Change*> rest;
@@ -64,13 +71,8 @@ Status remove_created(const AgentClient& agent, const StackPlan& plan) {
       (change->service != nullptr ? services : rest).push_back(&*change);
   for (const Change* service : services)
     if (auto done = remove(agent, *service); !done) return done;
-  for (const Change* service : services) {
-    const Json& grace = field(service->body, {"TaskTemplate", "ContainerSpec", "StopGracePeriod"});
-    const Duration limit =
-        kPatience + std::chrono::nanoseconds(grace.is_number() ? grace.get<int64_t>() : 0);
-    if (auto gone = eventually(limit, [&] { return no_container_of(agent, service->name); }); !gone)
-      return gone;
-  }
+  for (const Change* service : services)
+    if (auto gone = await_containers_gone(agent, *service); !gone) return gone;
   for (const Change* change : rest) {
     if (auto done = remove(agent, *change); !done) return done;
     if (change->what != "network") continue;

@@ -1,5 +1,7 @@
 """Anonymous volumes belong to the slot: a task that is replaced on the same host keeps its data."""
 
+import json
+import os
 import shutil
 
 import release
@@ -118,3 +120,24 @@ def volumes_created_by_the_first_release_are_reused(lab):
     host.docker("volume", "prune", "-f")
     db.restart_without_container()
     db.check_removal()
+
+
+@case(hosts=2, patient=True)
+def a_renamed_service_starts_after_the_old_one_has_stopped(lab):
+    first, second = lab
+    script = 'echo start $0 >> /data/log; trap "sleep 3; echo stop $0 >> /data/log; exit" TERM; sleep 600 & wait'
+
+    def deploy(name, *options):
+        service = {"image": lab.image, "restart": "always", "volumes": ["data:/data"], "command": ["sh", "-c", script.replace("$0", name)],
+                   "deploy": {"placement": {"constraints": ["node.hostname==h2"]}}}
+        path = os.path.join(lab.dir, "shop.yaml")
+        with open(path, "w") as file:
+            json.dump({"services": {name: service}, "volumes": {"data": {}}}, file)
+        return first.cli("deploy", "-f", path, *options, "shop", timeout=90, check=False)
+
+    assert deploy("old").returncode == 0
+    said = deploy("new", "--dry-run")
+    assert "service shop_old is not in the file, and keeps writing to shop_data" in said.stderr, said
+    said = deploy("new", "--prune")
+    assert said.returncode == 0, said
+    assert second.cli("exec", "shop_new.1", "cat", "/data/log").splitlines() == ["start old", "stop old", "start new"]
