@@ -49,17 +49,32 @@ Result<std::string> chosen(const AgentClient& agent, const std::string& slot) {
               "` shows. Name a host");
 }
 
+/// No move takes them along.
+void warn_of_anonymous_volumes(const Json& tasks, const std::string& slot, const std::string& to) {
+  for (const Json& task : tasks)
+    if (const std::string from = text_of(member(task, "node"));
+        text_of(member(task, "slot")) == slot && text_of(member(task, "state")) == "running" &&
+        from != to && task.value("anonymous_volumes", false))
+      print_err(
+          "%s: its anonymous volumes stay on %s, and are not copied. It starts on those that it "
+          "had on %s, or empty\n",
+          slot.c_str(), from.c_str(), to.c_str());
+}
+
 Status move(const AgentClient& agent, const std::string& slot, const std::string& node,
             bool no_copy = false, const std::vector<std::string>& binds = {}) {
   std::string target = "/kith/v1/move?slot=" + percent_encode(slot) +
                        "&to=" + percent_encode(node) + (no_copy ? "&no_copy=1" : "");
   for (const std::string& bind : binds) target += "&bind=" + percent_encode(bind);
+  const auto before = ask_list(agent, "/kith/v1/tasks");
+  if (!before) return fail(before.error());
   const auto asked = agent.ask("POST", target);
   if (!asked) return fail(asked.error());
   // It names what may have been asked for by an id.
   const Json moves = Json::parse(*asked, nullptr, false);
   const std::string moving = text_of(member(moves, "slot"));
   const std::string to = text_of(member(moves, "node"));
+  warn_of_anonymous_volumes(*before, moving, to);
   if (const Json* data = member(moves, "data")) {
     if (Status there = follow_transfer(agent, moving, to, *data); !there) return there;
   } else if (const std::string home = text_of(member(moves, "home")); !home.empty()) {

@@ -144,7 +144,10 @@ std::string TaskController::stays(const ServiceDoc& service, const SlotKey& slot
   const bool manual = spec.failover == Failover::kManual;
   if (spec.failover != Failover::kEager && !manual)
     return "its service's failover is neither eager nor manual";
-  if (spec.rebalanced && !manual)
+  const auto stays_put = [&](const Seat& seat) {
+    return seat.slot == slot && seat.exclusive_volumes;
+  };
+  if (spec.rebalanced && !manual && std::ranges::none_of(work_.view().seats, stays_put))
     return "its service is rebalanced automatically, which would move it back; give the service "
            "the label io.kith.rebalance=manual first";
   if (!rollout_over(service, ctx_.catalog.rollout_of(service), {}))
