@@ -5,10 +5,12 @@ Reach its files with `host.run` or `host.path`. A power cut drops the page cache
 or drop a drive's own write cache.
 """
 
+import contextlib
 import fcntl
 import os
 import struct
 import subprocess
+from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
@@ -27,18 +29,38 @@ class Drive:
             file.truncate(megabytes << 20)
         subprocess.run(["mkfs.ext4", "-q", "-m0", "-b4096", "-I256", "-i8192", self.image], check=True)
 
-    def mount(self) -> None:
+    def wait_released(self) -> None:
         wait_for(lambda: not loop_devices(f"{self.host.lab.id}/{self.host.name}/drive.ext4"), 60, "the last boot releases the disk")
+
+    def mount(self) -> None:
+        self.wait_released()
         self.host.run("sh", "-ec", 'mkdir -p "$1"; mount -o loop,noinit_itable "$0" "$1"', self.image, self.mount_point)
         for name in FOLDERS:
-            self.host.run("sh", "-ec", 'mkdir -p -m "$2" "$0" "$1"; mount --bind "$0" "$1"',
-                          f"{self.mount_point}/{name}", f"{self.host.dir}/{name}", "755" if name == "srv" else "700")
+            self.bind(name, f"{self.host.dir}/{name}")
+
+    def bind(self, name: str, place: str) -> None:
+        """Shows one of FOLDERS at that path of the host."""
+        self.host.run("sh", "-ec", 'mkdir -p -m "$2" "$0" "$1"; mount --bind "$0" "$1"',
+                      f"{self.mount_point}/{name}", place, "755" if name == "srv" else "700")
 
     def sync(self) -> None:
         self.host.run("sync", "-f", self.mount_point, timeout=120)
 
     def fail(self) -> None:
-        """Nothing more reaches the disk, and the host runs on. Refuses any file system but this host's own image."""
+        """Nothing more reaches the disk, and the host runs on."""
+        with self._own_file_system() as folder:
+            fcntl.ioctl(folder, EXT4_IOC_SHUTDOWN, struct.pack("I", NOLOGFLUSH))
+
+    def turn_read_only(self) -> None:
+        """As ext4 does after an error, even while files are open for writing. It lasts until the next boot."""
+        with self._own_file_system():
+            self.host.run("mount", "-o", "remount,abort", self.mount_point, check=False)  # some kernels report the abort as an error
+        if self.host.run("sh", "-c", 'touch "$0/writable" && echo yes', self.mount_point, check=False):
+            raise RuntimeError(f"{self.mount_point} is still writable after `mount -o remount,abort`")
+
+    @contextlib.contextmanager
+    def _own_file_system(self) -> Iterator[int]:
+        """A descriptor of the mount point. Refuses any file system but this host's own image."""
         folder = os.open(self.host.path(self.mount_point), os.O_RDONLY | os.O_DIRECTORY)
         try:
             device = os.fstat(folder).st_dev
@@ -47,6 +69,6 @@ class Drive:
             backing = Path(f"/sys/dev/block/{LOOP_MAJOR}:{os.minor(device)}/loop/backing_file").read_text().strip()
             if not os.path.samefile(backing, self.image):
                 raise RuntimeError(f"{self.mount_point} is on {backing}, not on {self.image}")
-            fcntl.ioctl(folder, EXT4_IOC_SHUTDOWN, struct.pack("I", NOLOGFLUSH))
+            yield folder
         finally:
             os.close(folder)

@@ -47,6 +47,7 @@ class Host:
         self.docker_socket = os.path.join(self.dir, "docker.sock")
         self.kith_socket = os.path.join(self.dir, "kith.sock")
         self.data_dir = os.path.join(self.dir, "kith")
+        self.docker_root = os.path.join(self.dir, "docker")  # as the host sees it
         self.config_path = os.path.join(self.dir, "kith.yaml")
         self.engine = Engine(self.docker_socket)
         self.kith = Engine(self.kith_socket)
@@ -189,7 +190,7 @@ class Host:
 
     def _docker_command(self):
         return [*self.daemon.command(), "--config-file", self.lab.daemon_config,
-                "--data-root", f"{self.dir}/docker", "--exec-root", "/run/docker", "--pidfile", "/run/docker.pid",
+                "--data-root", self.docker_root, "--exec-root", "/run/docker", "--pidfile", "/run/docker.pid",
                 "-H", f"unix://{self.docker_socket}", "-H", "unix:///run/docker.sock",
                 "--exec-opt", "native.cgroupdriver=cgroupfs", "--cgroup-parent", self.lab.cgroups.docker_parent(self.name),
                 "--log-level", "warn", *self.docker_options]

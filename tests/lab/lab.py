@@ -105,8 +105,6 @@ class Lab(Faults):
         `patient`: for tests that lose no host. Agents suspect nobody for a stall of a few seconds.
         `disk_mb`: each host has a disk of that size, which loses unsynced writes in a power cut (drives.py).
         """
-        if disk_mb and systemd:
-            raise ValueError("a systemd host cannot have its own disk; drop disk_mb or systemd")
         self.disk_mb = disk_mb
         self.patient = patient
         self.daemon = versions.engine(engine) if engine else versions.default_engine()

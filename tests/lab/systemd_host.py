@@ -1,6 +1,7 @@
 """A lab host that boots the machine's systemd, which runs dockerd and the unmodified config/kith.service.
 
 The agent has its default paths there: /usr/local/bin/kith, /etc/kith/kith.yaml, /var/lib/kith and /run/kith.
+With `Lab(disk_mb=...)`, the host's own disk holds /var/lib/kith, /var/lib/docker and DATA_FOLDER.
 """
 
 import os
@@ -18,6 +19,7 @@ from polling import wait_for
 
 SYSTEMD = "/lib/systemd/systemd"
 DEFAULT_SOCKET = "/run/kith/docker.sock"
+DATA_FOLDER = "/var/data"  # for bind mounts: the unit has a private /tmp, so the agent does not see the lab's folder
 TARGETS = ("sysinit", "basic", "sockets", "network-online", "multi-user", "shutdown")
 MODPROBE_UNIT = "[Unit]\nDefaultDependencies=no\n[Service]\nType=oneshot\nExecStart=-/usr/sbin/modprobe -abq %i\n"
 # Unlike host_init.py, systemd does not exit when the lab is killed. This program ends it when the lab's end of a pipe closes.
@@ -35,6 +37,8 @@ class SystemdHost(Host):
         self.procs = None
         self.cgroup = unified / lab.id / name
         self.boots = 0
+        if self.drive:
+            self.docker_root = "/var/lib/docker"
         self.watchdog: subprocess.Popen[bytes] | None = None
         self.api_socket = DEFAULT_SOCKET  # as the host sees it; `kith_socket` is a link to it for the lab
         self.units = Path(self.dir, "units")
@@ -64,12 +68,17 @@ class SystemdHost(Host):
         cgroup = self.cgroup / f"boot{self.boots}"
         cgroup.mkdir(parents=True)
         visible = [folder for folder in (REPO, str(cache_folder()), self.lab.dir) if os.path.isdir(folder)]
+        if self.drive:
+            self.drive.wait_released()
         self.init = self.lab._init(self.name, self.dir, str(cgroup), SYSTEMD, *visible, script="systemd_init.py")
         pidfd = os.pidfd_open(self.init.pid)
         self.watchdog = subprocess.Popen([sys.executable, "-I", "-S", "-c", WATCHDOG, str(pidfd)], stdin=subprocess.PIPE,
                                          pass_fds=[pidfd], start_new_session=True)
         os.close(pidfd)
         wait_for(lambda: self.systemctl("is-system-running"), 30, f"systemd boots on {self.name}")
+        if self.drive:
+            for name, place in (("docker", self.docker_root), ("kith", "/var/lib/kith"), ("srv", DATA_FOLDER)):
+                self.drive.bind(name, place)
 
     def halt(self) -> None:
         super().halt()

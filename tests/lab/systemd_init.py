@@ -14,7 +14,7 @@ from pathlib import Path
 from host_init import MS_BIND, MS_RDONLY, hide_br_netfilter, mount, replace_resolv_conf
 
 CLONE_NEWCGROUP = 0x02000000
-MS_REMOUNT = 32
+MS_REMOUNT, MS_REC = 32, 16384
 UNIT_FOLDERS = {"etc": "/etc/systemd/system", "usr": "/usr/lib/systemd/system"}
 DEVICES = {"null": (1, 3), "zero": (1, 5), "full": (1, 7), "random": (1, 8), "urandom": (1, 9), "tty": (5, 0)}
 
@@ -24,6 +24,13 @@ def enter_cgroup(cgroup: Path) -> None:
     (cgroup / "cgroup.procs").write_text("0")
     if ctypes.CDLL(None, use_errno=True).unshare(CLONE_NEWCGROUP) != 0:
         raise OSError(ctypes.get_errno(), "unshare the cgroup namespace")
+
+
+def mount_drive(folder: Path) -> None:
+    """The disk of drives.py, if the host has one. The host's own /dev has no loop devices, so this comes first."""
+    if (folder / "drive.ext4").exists():
+        (folder / "drive").mkdir(exist_ok=True)
+        subprocess.run(["mount", "--no-mtab", "-o", "loop,noinit_itable", folder / "drive.ext4", folder / "drive"], check=True)
 
 
 def mount_kernel_folders() -> None:
@@ -61,13 +68,14 @@ def mount_disk(folder: Path, visible: list[str]) -> None:
     mount(b"tmpfs", b"/tmp")
     for path, descriptor in binds.items():
         os.makedirs(path, exist_ok=True)
-        mount(f"/proc/self/fd/{descriptor}".encode(), path.encode(), flags=MS_BIND)
+        mount(f"/proc/self/fd/{descriptor}".encode(), path.encode(), flags=MS_BIND | MS_REC)
 
 
 def main(hostname: str, folder: str, cgroup: str, systemd: str, *visible: str) -> None:
     if os.getpid() != 1:
         raise SystemExit("systemd_init.py runs only as process 1 of a lab host")
     enter_cgroup(Path(cgroup))
+    mount_drive(Path(folder))
     mount_kernel_folders()
     mount_disk(Path(folder), list(visible))
     replace_resolv_conf()

@@ -13,12 +13,14 @@ import unittest
 
 import cleanup
 import versions
+from bare_host import shut_down
 from cases import case
 from copies import mount_small_disk
 from downloads import cached, output_of
 from host_init import NAME_SERVER
 from lab import HERE, wait_for
 from linux import loop_devices, start_time
+from systemd_host import DATA_FOLDER, SystemdHost
 
 
 RECEIVE = """
@@ -137,6 +139,20 @@ def a_power_cut_loses_unsynced_writes(lab):
     assert host.run("sh", "-c", 'cat "$0"/*', host.data_dir) == "old"
 
 
+@case(hosts=1, agents=False, disk_mb=64, systemd=True)
+def a_systemd_host_keeps_unsynced_writes_only_in_an_orderly_shutdown(lab):
+    host, = lab
+    folders = (host.docker_root, "/var/lib/kith", DATA_FOLDER)
+    for name, end in (("kept", shut_down), ("lost", SystemdHost.power_off)):
+        for folder in folders:
+            (host.path(folder) / f"{name}.txt").write_text(name)
+        end(host)
+        host.power_on()
+    host.drive.turn_read_only()
+    for folder in folders:
+        assert host.run("sh", "-c", 'cat "$0"/*.txt; ! touch "$0/new"', folder) == "kept"
+
+
 @case(hosts=1, agents=False, disk_mb=64)
 def only_the_disk_of_the_host_can_be_failed(lab):
     host, = lab
@@ -145,8 +161,9 @@ def only_the_disk_of_the_host_can_be_failed(lab):
     mount_small_disk(host, other, 8)
     for folder, refusal in ((memory, "is not on a loop device of the lab"), (other, "other.ext4, not on")):
         host.run("mount", "--bind", folder, host.drive.mount_point)
-        with unittest.TestCase().assertRaisesRegex(RuntimeError, refusal):
-            host.drive.fail()
+        for fault in (host.drive.fail, host.drive.turn_read_only):
+            with unittest.TestCase().assertRaisesRegex(RuntimeError, refusal):
+                fault()
         host.run("touch", f"{folder}/writable")
 
 
