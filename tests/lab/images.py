@@ -63,6 +63,11 @@ RECIPES = {
                 "ExposedPorts": {"53/udp": {}, "53/tcp": {}}},
         folders=("var/run",)),
     "webapp": Recipe(programs=("usr/bin/webapp",), config={"Cmd": ["webapp"], "ExposedPorts": {"8000/tcp": {}}}),
+    "ledger": Recipe(programs=("usr/bin/ledger",), config={"Cmd": ["ledger"], "ExposedPorts": {"8000/tcp": {}}}),
+    "notes": Recipe(
+        programs=("usr/bin/sqlite3",),
+        config={"Cmd": ["nc", "-ll", "-p", "8000", "-e", "/usr/bin/notes"], "ExposedPorts": {"8000/tcp": {}}},
+        files={"usr/bin/notes": "notes.sh"}),
 }
 # Programs from conda-forge that need only the machine's dynamic loader, each with the configuration of its image.
 CONDA_IMAGES: dict[str, dict[str, object]] = {
@@ -132,8 +137,9 @@ def _build_all(folder: Path) -> None:
     with tempfile.TemporaryDirectory(dir=folder) as scratch:
         root = Path(scratch, "root")
         unpack_debian(SUITE, PACKAGES, root, dependencies=True, omit=UNUSED_DEPENDENCIES)
-        subprocess.run(["cc", "-Os", "-s", "-Wall", f"-I{root}/usr/include/postgresql", "-o", root / "usr/bin/webapp", APPS / "webapp.c",
-                        next(root.glob("usr/lib/*/libpq.so")), "-Wl,--allow-shlib-undefined"], check=True)
+        for source in APPS.glob("*.c"):
+            subprocess.run(["cc", "-Os", "-s", "-Wall", f"-I{root}/usr/include/postgresql", "-o", root / "usr/bin" / source.stem, source,
+                            next(root.glob("usr/lib/*/libpq.so")), "-Wl,--allow-shlib-undefined"], check=True)
         for name, recipe in RECIPES.items():
             _assemble(recipe, root, Path(scratch, name))
             _save(name, recipe.config, Path(scratch, name), folder / f"{name}.tar")

@@ -5,10 +5,11 @@ import ctypes
 import glob
 import os
 import signal
+import socket
 import subprocess
 import time
 
-CLONE_NEWPID = 0x20000000
+CLONE_NEWPID, CLONE_NEWNET = 0x20000000, 0x40000000
 _libc = ctypes.CDLL(None, use_errno=True)
 
 
@@ -64,6 +65,16 @@ def spawn_in(init_pid, argv, cgroup_procs=None, **popen):
         enter += ["sh", "-c", 'echo 0 > "$0" && exec "$@"', cgroup_procs]
     with _ChildrenIn(init_pid):
         return subprocess.Popen(enter + argv, **popen)
+
+
+def socket_in(init_pid):
+    """A TCP socket in the network namespace of process `init_pid`."""
+    with open("/proc/thread-self/ns/net") as own, open(f"/proc/{init_pid}/ns/net") as there:
+        _check(_libc.setns(there.fileno(), CLONE_NEWNET), "setns")
+        try:
+            return socket.socket()
+        finally:
+            _check(_libc.setns(own.fileno(), CLONE_NEWNET), "setns back")
 
 
 def start_time(pid):
