@@ -1,0 +1,188 @@
+"""The six checks of a chaos run, as pure functions of its history. docs/design/chaos.md explains them."""
+
+import itertools
+import math
+from collections.abc import Callable, Iterator
+from typing import NamedTuple
+
+from chaos_history import PROTECTED, PROXY, ROUTES, Attempt, Event, History, Status, Write
+
+FENCE_S = 20  # a lease; docs/design/leases.md
+STATUS_LATE_S = 30
+CLIENT_NOTICES_S = 5  # after a service is up: a request's timeout, the proxy's DNS cache, and the next attempt
+MEMORY_MB = 64  # of the agent, and of the copier
+DISK_GROWTH_MB = 100
+
+# Faults that kith is known to have. A finding with one of these causes is printed, and fails nothing. Delete a row with its cause.
+EXEMPTIONS = {
+    "separate-instants": "services that share no volume are copied at different instants",
+    "switch-stops-leases": "a lease that cannot be renewed stops its service, even if no other host can take over",
+    "unverified-standby": "damage to a standby is found only when kith next touches that file",
+    "whole-copies-set-aside": "each failover leaves a whole extra copy",
+}
+
+
+class Finding(NamedTuple):
+    text: str
+    cause: str = ""
+
+    @property
+    def exempt(self) -> bool:
+        return self.cause in EXEMPTIONS
+
+
+class Verdict(NamedTuple):
+    judged: str  # how much the check had to look at
+    findings: list[Finding]
+
+    @property
+    def passed(self) -> bool:
+        return all(finding.exempt for finding in self.findings)
+
+
+class Outage(NamedTuple):
+    """From the first to the last of consecutive failed attempts."""
+
+    start: float
+    end: float
+    error: str
+
+
+def outages(attempts: list[Attempt], route: str) -> Iterator[Outage]:
+    for failed, group in itertools.groupby((one for one in attempts if one.route == route), key=lambda one: bool(one.error)):
+        if failed:
+            run = list(group)
+            yield Outage(run[0].begun, run[-1].begun, run[-1].error)
+
+
+def _name(event: Event) -> str:
+    return f"{event.kind} ({event.host}) at {event.start:.0f} s"
+
+
+def _copied_until(history: History, service: str, moment: float) -> float:
+    """By the lags that kith had shown until that moment, the standby had every write before this time."""
+    return max((one.at - one.lags[service] for one in history.statuses if one.at <= moment and service in one.lags), default=-math.inf)
+
+
+def _may_be_lost(history: History, write: Write) -> bool:
+    for event in history.events:
+        earliest_loss = max(event.start, write.begun - FENCE_S)
+        if write.host in event.lost and earliest_loss <= event.lost_until:
+            if write.ended > _copied_until(history, write.service, earliest_loss):
+                return True
+    return False
+
+
+def _missing_writes(history: History, service: str) -> Iterator[Finding]:
+    stored = history.stored[service]
+    present = {"file": set(stored.files), "row": set(stored.rows)}
+    wrong = [one for one in history.writes if one.service == service and one.key not in present[one.kind]
+             and not _may_be_lost(history, one)]
+    for host, container in dict.fromkeys((one.host, one.container) for one in wrong):
+        times = [one.ended for one in wrong if (one.host, one.container) == (host, container)]
+        yield Finding(f"{len(times)} writes are missing that {service} acknowledged on {host} from {min(times):.1f} to {max(times):.1f} s")
+
+
+def writes_are_kept(history: History) -> Verdict:
+    findings = []
+    for service, stored in history.stored.items():
+        if stored.unreadable:
+            findings.append(Finding(f"the data of {service} cannot be read: {stored.unreadable}"))
+        else:
+            findings += _missing_writes(history, service)
+        if stored.damage:
+            findings.append(Finding(f"{service} fails its integrity check: {stored.damage}"))
+    for route in ROUTES.values():
+        files, rows = history.stored[route.files], history.stored[route.rows]
+        if not files.unreadable and (orphans := sorted(set(rows.rows) - set(files.files))):
+            findings.append(Finding(f"{len(orphans)} rows of {route.rows} have no file in {route.files}, such as {orphans[0]}",
+                                    "separate-instants" if route.files != route.rows else ""))
+    return Verdict(f"{len(history.writes)} writes", findings)
+
+
+def one_writer(history: History) -> Verdict:
+    """Every start is a new container. So no write of another one may lie between two writes of a container."""
+    if not history.majority:
+        return Verdict("only under majority", [])
+    by_writer: dict[tuple[str, str, str], list[Write]] = {}
+    for write in history.writes:
+        by_writer.setdefault((write.service, write.host, write.container), []).append(write)
+    findings = {}
+    for (outer, around), (inner, writes) in itertools.permutations(by_writer.items(), 2):
+        if outer[0] == inner[0]:
+            first, last = min(one.ended for one in around), max(one.begun for one in around)
+            if between := [one.ended for one in writes if first < one.begun and one.ended < last]:
+                findings[frozenset((outer, inner))] = Finding(
+                    f"{outer[0]} acknowledged writes on both {outer[1]} and {inner[1]} from {min(between):.1f} to {max(between):.1f} s")
+    return Verdict(f"{len(by_writer)} containers", list(findings.values()))
+
+
+def forecast_is_true(history: History) -> Verdict:
+    findings, promises = [], 0
+    for event, until in zip(history.events, [*(one.start for one in history.events[1:]), math.inf]):
+        for name, route in ROUTES.items():
+            if not {PROXY, *route} <= set(event.survivors):
+                continue
+            promises += 1
+            needs_damaged_standby = any(host != event.host for service, host in event.damaged.items() if service in route)
+            for outage in outages(history.attempts, name):
+                start, end = max(outage.start, event.promised_from), min(outage.end, until)
+                if end - start > event.allowed_s:
+                    findings.append(Finding(f"{name} was forecast to survive {_name(event)}, but failed from {start:.0f} to {end:.0f} s, "
+                                            f"longer than {event.allowed_s:.0f} s: {outage.error}",
+                                            "unverified-standby" if needs_damaged_standby else ""))
+    return Verdict(f"{promises} forecasts", findings)
+
+
+def _failed_for(history: History, outage: Outage, status: Status) -> float:
+    """Time in which the LAN could not reach the host that answers does not count. Its services may well be up."""
+    plugged_in = [event.end for event in history.events if status.host in event.unplugged and event.start <= status.at]
+    return status.at - max([outage.start, *plugged_in])
+
+
+def status_is_true(history: History) -> Verdict:
+    findings, judged = [], 0
+    for route in ROUTES:
+        for outage in outages(history.attempts, route):
+            late = [one for one in history.statuses
+                    if one.at <= outage.end - CLIENT_NOTICES_S and _failed_for(history, outage, one) >= STATUS_LATE_S]
+            judged += len(late)
+            if wrong := [one for one in late if set(one.states.values()) == {"up"}]:
+                hosts = ", ".join(sorted({one.host for one in wrong}))
+                findings.append(Finding(f"{route} failed from {outage.start:.0f} to {outage.end:.0f} s, but from {wrong[0].at:.0f} to "
+                                        f"{wrong[-1].at:.0f} s status on {hosts} said that every service is up; "
+                                        f"it had {len(wrong[-1].warnings)} warnings"))
+    return Verdict(f"{judged} answers in long outages", findings)
+
+
+def no_harm(history: History) -> Verdict:
+    """An event in a cluster that is still recovering is not judged: a restart may have either cause, and a voter may be silent."""
+    findings, judged = [], 0
+    for event in history.events:
+        for place, container in event.before.items():
+            service, _, host = place.partition(" on ")
+            if not event.calm or host in event.hit or service in event.changed:
+                continue
+            judged += 1
+            if event.after.get(place) != container:
+                no_majority = history.majority and service in PROTECTED and set(event.unplugged) == set(history.hosts)
+                findings.append(Finding(f"{_name(event)} stopped {place}", "switch-stops-leases" if no_majority else ""))
+    return Verdict(f"{judged} containers", findings)
+
+
+def it_heals(history: History) -> Verdict:
+    findings = [Finding(f"not recovered: {problem}") for problem in history.unhealed]
+    for host, usage in history.last_usage.items():
+        findings += [Finding(f"{unit} on {host} uses {size:.0f} MB of memory, more than {MEMORY_MB} MB")
+                     for unit, size in usage.memory.items() if size > MEMORY_MB]
+        growth = usage.disk - history.first_usage[host].disk
+        if growth > DISK_GROWTH_MB:
+            findings.append(Finding(f"disk use on {host} grew by {growth:.0f} MB, more than {DISK_GROWTH_MB} MB; "
+                                    f"{usage.set_aside:.0f} MB are set aside",
+                                    "whole-copies-set-aside" if growth - usage.set_aside <= DISK_GROWTH_MB else ""))
+    return Verdict(f"{len(history.last_usage)} hosts", findings)
+
+
+CHECKS: dict[str, Callable[[History], Verdict]] = {
+    "writes": writes_are_kept, "one writer": one_writer, "the forecast is true": forecast_is_true,
+    "status is true": status_is_true, "no harm": no_harm, "it heals": it_heals}

@@ -1,0 +1,120 @@
+"""What a chaos run records. Times are seconds since the run began. Services have their names in the Compose file."""
+
+import time
+from dataclasses import dataclass, field
+from datetime import datetime
+from typing import NamedTuple
+
+
+class Route(NamedTuple):
+    """A path below the floating address, and the services that store its files and its rows."""
+
+    files: str
+    rows: str
+
+
+ROUTES = {"shop": Route(files="app", rows="db"), "notes": Route(files="notes", rows="notes")}
+PROXY = "proxy"
+PROTECTED = ("app", "db", "notes")
+SERVICES = (PROXY, *PROTECTED, "cache")
+
+
+@dataclass
+class Write:
+    """An acknowledged write. It became durable between `begun` and `ended`."""
+
+    service: str
+    kind: str  # "file" or "row"
+    key: str
+    begun: float
+    ended: float
+    host: str
+    container: str
+
+
+@dataclass
+class Attempt:
+    """The LAN client stores a file and then its row."""
+
+    route: str
+    begun: float
+    error: str = ""
+
+
+@dataclass
+class Status:
+    """What one host's agent said."""
+
+    at: float
+    host: str
+    states: dict[str, str] = field(default_factory=dict)  # by service
+    survival: dict[str, str] = field(default_factory=dict)
+    lags: dict[str, float] = field(default_factory=dict)  # seconds that the service's standby is behind
+    problems: list[str] = field(default_factory=list)  # why not everything is up and protected
+    warnings: list[str] = field(default_factory=list)
+
+
+@dataclass
+class Event:
+    """A fault from `start` until its repair at `end`. Its aftermath lasts until the next event starts."""
+
+    kind: str
+    host: str
+    start: float = 0
+    end: float = 0
+    calm: bool = True  # the cluster had recovered from the event before
+    survivors: list[str] = field(default_factory=list)  # services that some host forecast to survive
+    damaged: dict[str, str] = field(default_factory=dict)  # by service: the host whose standby still had an earlier event's damage
+
+    hit: list[str] = field(default_factory=list)  # hosts whose containers may restart
+    changed: list[str] = field(default_factory=list)  # services that the user asked to restart
+    unplugged: list[str] = field(default_factory=list)  # hosts that the LAN cannot reach
+    lost: list[str] = field(default_factory=list)  # hosts that were lost without warning
+    lost_until: float = 0  # they were lost at some moment from `start` to this
+    promised_from: float = 0  # from then on, at most one host was missing
+    allowed_s: float = 0  # the longest outage that keeps the forecast's promise
+
+    before: dict[str, str] = field(default_factory=dict)  # running containers, as "SERVICE on HOST": ID
+    after: dict[str, str] = field(default_factory=dict)  # the same, when the aftermath ends
+
+
+@dataclass
+class Stored:
+    """What a service holds after the last event."""
+
+    files: list[str] = field(default_factory=list)  # those with the right content
+    rows: list[str] = field(default_factory=list)
+    damage: str = ""  # what its integrity check found
+    unreadable: str = ""  # why there is no list of files and rows
+
+
+@dataclass
+class Usage:
+    """Of one host, in MB."""
+
+    disk: float
+    set_aside: float  # the part of `disk` in copies that were set aside
+    memory: dict[str, float]  # anonymous memory, by unit
+
+
+@dataclass
+class History:
+    hosts: list[str]
+    majority: bool  # otherwise the protected services are `eager`
+    origin: float = field(default_factory=time.monotonic)
+    began: str = field(default_factory=lambda: datetime.now().isoformat(" ", "milliseconds"))  # to find a time in the hosts' logs
+    events: list[Event] = field(default_factory=list)
+    writes: list[Write] = field(default_factory=list)
+    attempts: list[Attempt] = field(default_factory=list)
+    statuses: list[Status] = field(default_factory=list)
+    stored: dict[str, Stored] = field(default_factory=dict)
+    unhealed: list[str] = field(default_factory=list)  # what was still wrong when the run stopped waiting
+    first_usage: dict[str, Usage] = field(default_factory=dict)
+    last_usage: dict[str, Usage] = field(default_factory=dict)
+
+    def now(self) -> float:
+        return time.monotonic() - self.origin
+
+    def say(self, text: str) -> None:
+        """Prints a line of the timeline."""
+        print(f"{self.now():7.1f}  {text}\n", end="", flush=True)  # one write, since threads share the output
