@@ -1,0 +1,180 @@
+#!/usr/bin/env python3
+"""Ordinary trouble on real hosts, judged by what a user sees. docs/design/chaos.md describes it.
+
+    tests/lab/chaos.py [--seed N] [--events N] [--hosts 2] [--only KIND,...] [--skip KIND,...] [--plan]
+"""
+
+import argparse
+import contextlib
+import dataclasses
+import json
+import random
+import shutil
+import sys
+import traceback
+from pathlib import Path
+
+import images
+import release
+from chaos_checks import CHECKS, EXEMPTIONS
+from chaos_client import Users
+from chaos_events import KINDS, Damage, Scene, Step, perform, plan
+from chaos_history import PROTECTED, Event, History, Usage
+from chaos_workload import DISK_MB, IMAGES, NO_ANSWER, Cluster
+from downloads import Unavailable
+from host import REPO
+from lab import Lab
+from polling import wait_for
+from runner import positive
+
+LOGS = Path(REPO, "build", "logs", "chaos")
+RECOVERY_S = 150
+STEADY_S = 6  # longer than kith takes to notice a fault, and the users to see that
+
+
+def describe(step: Step) -> str:
+    return (f"{step.kind} ({step.host})" + (f" for {step.seconds} s" if step.seconds else "")
+            + ("" if step.hurried_s is None else f", {step.hurried_s} s after the event before"))
+
+
+def recovers(history: History, users: Users) -> bool:
+    last_trouble, problems = history.now(), list[str]()
+
+    def steady() -> bool:
+        nonlocal last_trouble, problems
+        if found := users.problems():
+            last_trouble, problems = history.now(), found
+        return history.now() - last_trouble >= STEADY_S
+
+    try:
+        wait_for(steady, RECOVERY_S + STEADY_S, every=0.5)
+    except AssertionError:
+        history.unhealed = problems
+    history.say(f"  not recovered after {RECOVERY_S} s" if history.unhealed else f"  recovered: {', '.join(users.cluster.containers())}")
+    return not history.unhealed
+
+
+def run_steps(cluster: Cluster, users: Users, steps: list[Step]) -> None:
+    """Ends early if the cluster does not recover, because further events would show nothing."""
+    history, damages = cluster.history, list[Damage]()
+    for number, (step, following) in enumerate(zip(steps, [*steps[1:], None]), 1):
+        event = Event(step.kind, step.host, calm=step.hurried_s is None, before=cluster.containers(),
+                      damaged={damage.service: damage.host.name for damage in damages if damage.remains()}, survivors=users.forecast())
+        history.events.append(event)
+        history.say(f"{number}. {describe(step)}; forecast to survive: {', '.join(event.survivors) or 'nothing'}")
+        pause = following.hurried_s if following else None
+        scene = Scene(cluster, users, step, event, damages, next_is_hurried=pause is not None)
+        try:
+            perform(scene)
+            if pause is not None:
+                scene.last(pause)
+            elif not recovers(history, users):
+                return
+        finally:
+            event.after = cluster.containers()
+
+
+def usage(cluster: Cluster) -> dict[str, Usage]:
+    found = {}
+    for host in cluster.hosts:
+        with contextlib.suppress(*NO_ANSWER):  # then the cluster has not recovered, which is reported
+            found[host.name] = cluster.usage(host)
+    return found
+
+
+def record(cluster: Cluster, steps: list[Step]) -> None:
+    history, users = cluster.history, Users(cluster)
+    if steps[0].kind == "upgrade":
+        for host in cluster.hosts:
+            host.binary = release.last_binary()
+    cluster.start()
+    history.say("deployed")
+    with users.at_work():
+        if not recovers(history, users):
+            raise RuntimeError(f"before the first event: {'; '.join(history.unhealed)}")
+        history.first_usage = {host.name: cluster.usage(host) for host in cluster.hosts}
+        run_steps(cluster, users, steps)
+    history.last_usage = usage(cluster)
+    history.stored = {service: cluster.stored(service) for service in PROTECTED}
+
+
+def judge(history: History) -> list[bool]:
+    verdicts = {name: check(history) for name, check in CHECKS.items()}
+    for name, verdict in verdicts.items():
+        print(f"{'ok' if verdict.passed else 'FAILED':7} {name} ({verdict.judged})")
+        for finding in verdict.findings:
+            print(f"        {finding.text}" + (f" [exempt as {finding.cause}: {EXEMPTIONS[finding.cause]}]" if finding.exempt else ""))
+    return [verdict.passed for verdict in verdicts.values()]
+
+
+def keep_logs(cluster: Cluster, folder: Path) -> None:
+    shutil.rmtree(folder, ignore_errors=True)
+    cluster.lab.save_logs(folder)
+    (folder / "history.json").write_text(json.dumps(dataclasses.asdict(cluster.history), indent=1))
+    if cluster.command_log.exists():
+        shutil.copy(cluster.command_log, folder)
+    for host in cluster.hosts:
+        if host.init and host.kith.answers():
+            answers = (host.cli(*command.split(), check=False) for command in ("status --verbose", "volume ls", "conflicts"))
+            (folder / f"{host.name}-status.txt").write_text("\n".join(one.stdout + one.stderr for one in answers))
+    print(f"the logs are in {folder}")
+
+
+def run(steps: list[Step], hosts: int, logs: Path) -> list[bool]:
+    """Whether each check passed. A run that breaks off counts as one failure."""
+    for name in IMAGES:
+        images.archive(name)
+    if steps[0].kind == "upgrade":
+        release.last_binary()  # built before the clock starts
+    with Lab(hosts, systemd=True, disk_mb=DISK_MB) as lab:
+        cluster = Cluster(lab, History(lab.names, majority=hosts > 2))
+        print(f"second 0 is {cluster.history.began}", flush=True)
+        try:
+            record(cluster, steps)
+            results = judge(cluster.history)
+        except Exception:
+            print(f"FAILED  the run broke off\n{traceback.format_exc()}")
+            results = [False]
+        if not all(results):
+            keep_logs(cluster, logs)
+    if left := lab.leaks():
+        print(f"FAILED  left behind: {'; '.join(left)}")
+        results.append(False)
+    return results
+
+
+def kinds(text: str) -> list[str]:
+    if unknown := [name for name in text.split(",") if name not in KINDS]:
+        raise argparse.ArgumentTypeError(f"'{unknown[0]}' is no kind of event; choose from {', '.join(KINDS)}")
+    return text.split(",")
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(prog="./run chaos", description="Ordinary trouble on real hosts, judged by what a user sees.",
+                                     epilog=f"Kinds: {', '.join(KINDS)}")
+    parser.add_argument("--seed", type=int, default=random.SystemRandom().randrange(10**6), metavar="N", help="default: a random one")
+    parser.add_argument("--events", type=positive, default=12, metavar="N", help="default: %(default)s")
+    parser.add_argument("--hosts", type=int, choices=(2, 3), default=3, help="with 2 there is no witness, and failover is eager")
+    parser.add_argument("--only", type=kinds, default=list(KINDS), metavar="KIND,...", help="draw only these kinds")
+    parser.add_argument("--skip", type=kinds, default=[], metavar="KIND,...", help="do not draw these kinds")
+    parser.add_argument("--plan", action="store_true", help="print the events and end")
+    asked = parser.parse_args()
+    chosen = [kind for kind in KINDS if kind in asked.only and kind not in asked.skip]
+    if not chosen:
+        parser.error("--skip leaves no kind of event")
+    steps = plan(asked.seed, asked.events, [f"h{number + 1}" for number in range(asked.hosts)], chosen)
+    print(f"seed {asked.seed}, {asked.hosts} hosts, {len(steps)} events", flush=True)
+    if asked.plan:
+        print("\n".join(f"{number}. {describe(step)}" for number, step in enumerate(steps, 1)))
+        return 0
+    try:
+        results = run(steps, asked.hosts, LOGS / f"seed-{asked.seed}-hosts-{asked.hosts}")
+    except Unavailable as reason:
+        print(f"FAILED  {reason}")
+        results = [False]
+    print(f"{results.count(True)} passed, {results.count(False)} failed")
+    return 0 if all(results) else 1
+
+
+if __name__ == "__main__":
+    sys.exit(main())

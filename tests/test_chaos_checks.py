@@ -1,0 +1,214 @@
+#!/usr/bin/env python3
+"""Each check of `./run chaos` passes a good history and fails a bad one. A seed fixes the plan."""
+
+import sys
+import unittest
+from pathlib import Path
+from unittest import mock
+
+sys.path.insert(0, str(Path(__file__).parent / "lab"))
+
+import chaos_checks as checks  # noqa: E402
+from chaos_events import KINDS, plan  # noqa: E402
+from chaos_history import PROTECTED, SERVICES, Attempt, Event, History, Status, Stored, Usage, Write  # noqa: E402
+
+HOSTS = ["h1", "h2", "h3"]
+ALL_UP = dict.fromkeys(SERVICES, "up")
+
+
+def history(*events, majority=True, **more):
+    return History(HOSTS, majority, events=list(events), **{"stored": {service: Stored() for service in PROTECTED}, **more})
+
+
+def event(start=100, **more):
+    """By default, h1 is lost at once."""
+    return Event("power-cut", "h1", **{"start": start, "end": start + 60, "hit": ["h1"], "lost": ["h1"], "lost_until": start,
+                                       "promised_from": start, "allowed_s": 45, "survivors": list(SERVICES), **more})
+
+
+def row(at, host="h1", container="a", service="db", seconds=0.1):
+    return Write(service, "row", f"key-{at}", at, at + seconds, host, container)
+
+
+def failing(start, end):
+    return [Attempt("shop", at, "refused" if start <= at <= end else "") for at in range(400)]
+
+
+class Check(unittest.TestCase):
+    def passes(self, recorded):
+        self.assertEqual(self.check(recorded).findings, [])
+
+    def fails(self, recorded, text=""):
+        verdict = self.check(recorded)
+        self.assertFalse(verdict.passed)
+        self.assertIn(text, verdict.findings[0].text)
+
+    def is_exempt(self, recorded, cause):
+        """It is reported, and fails as soon as the table lacks its cause."""
+        self.assertEqual([finding.cause for finding in self.check(recorded).findings], [cause])
+        with mock.patch.dict(checks.EXEMPTIONS, {cause: ""}):
+            self.assertTrue(self.check(recorded).passed)
+            del checks.EXEMPTIONS[cause]
+            self.fails(recorded)
+
+
+class Writes(Check):
+    check = staticmethod(checks.writes_are_kept)
+
+    def missing(self, write, *events):
+        """Before the loss, kith showed that the standby had everything until second 95."""
+        lags = [Status(at, "h2", lags={"db": lag, "app": 50}) for at, lag in ((80, 1), (99, 4), (140, 0))]
+        return history(*events, writes=[write], statuses=lags)
+
+    def test_a_write_that_is_there_passes(self):
+        recorded = self.missing(row(50))
+        recorded.stored |= {"db": Stored(rows=["key-50"]), "app": Stored(files=["key-50"])}
+        self.passes(recorded)
+
+    def test_a_sudden_loss_may_cost_the_lag_and_the_time_to_fence(self):
+        for at in (95, 100, 120):
+            self.passes(self.missing(row(at), event()))
+        for at in (94, 121):
+            self.fails(self.missing(row(at), event()), "1 writes are missing that db acknowledged on h1")
+
+    def test_no_other_event_may_cost_a_write(self):
+        self.fails(self.missing(row(99)))
+        self.fails(self.missing(row(99), event(lost=[])))
+        self.fails(self.missing(row(99, "h2"), event()))
+
+    def test_a_lasting_fault_may_lose_its_host_late(self):
+        self.passes(self.missing(row(170), event(lost_until=160)))
+        self.fails(self.missing(row(181), event(lost_until=160)))
+        self.fails(self.missing(row(94), event(lost_until=160)))
+
+    def test_damaged_or_unreadable_data_fails(self):
+        for stored, text in ((Stored(damage="page 3"), "integrity check: page 3"), (Stored(unreadable="down"), "cannot be read")):
+            recorded = history()
+            recorded.stored["notes"] = stored
+            self.fails(recorded, text)
+
+    def test_a_row_needs_its_file(self):
+        together, apart = history(), history()
+        together.stored["notes"].rows = apart.stored["db"].rows = ["key-1"]
+        self.fails(together, "have no file")
+        self.is_exempt(apart, "separate-instants")
+
+
+class OneWriter(Check):
+    check = staticmethod(checks.one_writer)
+
+    def test_writers_may_follow_each_other(self):
+        self.passes(history(writes=[row(1), row(2), row(3, "h2", "b"), row(4, "h1", "c"), row(1.5, "h2", "d", "notes")]))
+
+    def test_a_late_answer_is_no_second_writer(self):
+        self.passes(history(writes=[row(1), row(2, seconds=3), row(3, "h2", "b"), row(6, "h2", "b")]))
+
+    def test_two_writers_fail_under_majority(self):
+        writes = [row(1), row(2, "h2", "b"), row(3)]
+        self.fails(history(writes=writes), "on both h1 and h2")
+        self.passes(history(writes=writes, majority=False))
+
+
+class Forecast(Check):
+    check = staticmethod(checks.forecast_is_true)
+
+    def test_a_survivor_is_served_again_in_time(self):
+        self.passes(history(event(), attempts=failing(101, 146)))
+        self.fails(history(event(), attempts=failing(101, 147)), "shop was forecast to survive power-cut (h1)")
+
+    def test_an_outage_after_the_repair_or_without_an_end_counts(self):
+        self.fails(history(event(), attempts=failing(170, 999)))
+
+    def test_a_route_is_promised_only_if_all_its_services_are(self):
+        self.passes(history(event(survivors=["proxy", "app", "notes"]), attempts=failing(101, 300)))
+
+    def test_an_event_answers_only_for_its_own_time(self):
+        self.passes(history(event(), event(140, survivors=[]), attempts=failing(101, 300)))
+        self.passes(history(event(promised_from=160), attempts=failing(101, 200)))
+        self.fails(history(event(survivors=[]), event(140), attempts=failing(101, 300)), "at 140 s")
+
+    def test_a_standby_that_is_still_damaged_is_exempt(self):
+        self.is_exempt(history(event(damaged={"db": "h2"}), attempts=failing(101, 300)), "unverified-standby")
+        for elsewhere in ({"db": "h1"}, {"notes": "h2"}):
+            self.fails(history(event(damaged=elsewhere), attempts=failing(101, 300)))
+
+
+class StatusIsTrue(Check):
+    check = staticmethod(checks.status_is_true)
+
+    def said(self, at, states, *events):
+        return history(*events, attempts=failing(100, 200), statuses=[Status(at, "h2", states)])
+
+    def test_all_is_not_up_while_the_client_has_failed_for_30_s(self):
+        for at in (130, 195):
+            self.fails(self.said(at, ALL_UP), "status on h2 said that every service is up")
+        for at in (129, 196, 300):
+            self.passes(self.said(at, ALL_UP))
+        self.passes(self.said(150, ALL_UP | {"db": "down"}))
+
+    def test_a_host_answers_only_for_the_time_in_which_it_was_plugged_in(self):
+        for at in (150, 189):
+            self.passes(self.said(at, ALL_UP, event(unplugged=["h2"])))
+        self.fails(self.said(190, ALL_UP, event(unplugged=["h2"])))
+        self.fails(self.said(150, ALL_UP, event(unplugged=["h1"])))
+
+
+class NoHarm(Check):
+    check = staticmethod(checks.no_harm)
+
+    def test_a_container_on_another_host_stays(self):
+        before = {"app on h1": "a", "db on h2": "b"}
+        self.passes(history(event(before=before, after={"app on h2": "c", "db on h2": "b"})))
+        for after in ({"db on h2": "c"}, {"db on h1": "c"}, {}):
+            self.fails(history(event(before=before, after=after)), "stopped db on h2")
+
+    def test_a_change_or_an_earlier_event_may_restart_it(self):
+        self.passes(history(event(before={"db on h2": "b"}, changed=["db"])))
+        self.passes(history(event(before={"db on h2": "b"}, calm=False)))
+
+    def test_a_switch_reboot_is_exempt_only_for_leased_services(self):
+        self.is_exempt(history(event(hit=[], unplugged=HOSTS, before={"db on h2": "b"})), "switch-stops-leases")
+        self.fails(history(event(hit=[], unplugged=HOSTS, before={"cache on h2": "b"})))
+        self.fails(history(event(hit=[], unplugged=HOSTS, before={"db on h2": "b"}), majority=False))
+        self.fails(history(event(unplugged=["h1"], before={"db on h2": "b"})))
+
+
+class Heals(Check):
+    check = staticmethod(checks.it_heals)
+
+    def ends_with(self, disk=200, set_aside=0, memory=5):
+        return history(first_usage={"h1": Usage(200, 0, {"kith": 5})}, last_usage={"h1": Usage(disk, set_aside, {"kith": memory})})
+
+    def test_a_problem_that_stays_fails(self):
+        self.fails(history(unhealed=["db has no current standby"]), "db has no current standby")
+
+    def test_memory_and_disk_use_are_bounded(self):
+        self.passes(self.ends_with(disk=300, memory=64))
+        self.fails(self.ends_with(memory=65), "memory")
+        self.fails(self.ends_with(disk=500, set_aside=100), "disk use")
+        self.is_exempt(self.ends_with(disk=500, set_aside=250), "whole-copies-set-aside")
+
+
+class Plan(unittest.TestCase):
+    def test_a_seed_fixes_the_events(self):
+        self.assertEqual(plan(7, 12, HOSTS, list(KINDS)), plan(7, 12, HOSTS, list(KINDS)))
+        self.assertNotEqual(plan(7, 12, HOSTS, list(KINDS)), plan(8, 12, HOSTS, list(KINDS)))
+
+    def test_every_kind_comes_and_a_third_of_the_events_are_hurried(self):
+        plans = [plan(seed, 12, HOSTS, list(KINDS)) for seed in range(50)]
+        self.assertEqual({step.kind for steps in plans for step in steps}, set(KINDS))
+        for steps in plans:
+            self.assertEqual(sum(step.hurried_s is not None for step in steps[1:]), 4)
+            self.assertNotIn("upgrade", [step.kind for step in steps[1:]])
+            self.assertTrue(all(KINDS[step.kind].witness for step in steps if step.host == "h3"))
+
+    def test_kinds_repeat_but_an_upgrade_does_not(self):
+        self.assertEqual([step.kind for step in plan(1, 4, HOSTS, ["cable", "upgrade"])], ["upgrade", "cable", "cable", "cable"])
+        self.assertEqual(len(plan(1, 4, HOSTS, ["upgrade"])), 1)
+
+
+if __name__ == "__main__":
+    result = unittest.main(exit=False).result
+    failed = len(result.failures) + len(result.errors)
+    print(f"{result.testsRun - failed} passed, {failed} failed")
+    sys.exit(failed > 0)
