@@ -127,6 +127,8 @@ class Cluster:
         return str(wait_for(attempt, timeout, f"a command succeeds in {service}", every=1)[0])
 
     def stored(self, service: str) -> Stored:
+        if not self.running(service):
+            return Stored(unreadable="it runs on no host")
         found = Stored()
         try:
             if service in FILES:
