@@ -1,5 +1,6 @@
 """config/kith.service under real systemd."""
 
+from bare_host import shut_down
 from cases import case, containers, create
 from lab import wait_for
 from traffic import ask_once
@@ -37,5 +38,25 @@ def the_unit_serves_a_task_through_a_restart_a_crash_and_a_reboot(lab):
     host.power_on()
     host.start_agent()
     wait_for(serves, 60, "the task is back after a reboot", every=0.3)
+    shut_down(host)
+    host.power_on()
+    host.start_agent()
+    wait_for(serves, 60, "the task is back after an orderly reboot", every=0.3)
     assert host.stop_agent() == 0
     assert host.engine.running("web") == 1, "stopping the unit leaves containers running"
+
+
+@case(hosts=1)
+def a_bridge_that_an_interrupted_removal_left_is_used_again(lab):
+    """A shutdown can stop Docker while it deletes a network. It then boots with the bridge, and without the network."""
+    host, = lab
+    host.kith_docker("network", "create", "-d", "overlay", "--subnet", "10.99.0.0/16", "app")
+    create(host, "web", 1, options=("--network", "app"))
+    wait_for(lambda: host.engine.running("web"), 30, "it runs")
+    network = host.engine.get("/networks/app")
+    bridge, gateway = network["Options"]["com.docker.network.bridge.name"], network["IPAM"]["Config"][0]["Gateway"]
+    host.kith_docker("service", "scale", "-d", "web=0")
+    wait_for(lambda: bridge not in host.run("ip", "link"), 60, "the unused network is gone")
+    host.run("sh", "-ec", f"ip link add {bridge} up type bridge; ip addr add {gateway}/16 dev {bridge}")
+    host.kith_docker("service", "scale", "-d", "web=1")
+    wait_for(lambda: host.engine.running("web"), 30, "it runs on that bridge")

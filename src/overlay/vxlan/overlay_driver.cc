@@ -146,8 +146,10 @@ std::string OverlayDriver::overlap(const HostNetwork& network) const {
   if (!routes_) return {};
   const bool up = settled_.contains(network.id);
   for (const HostRoute& route : routes_->routes)
-    // Of one that is up, its own route goes before wider ones.
-    if (route.prefix.overlaps(network.subnet) && (!up || route.prefix.bits >= network.subnet.bits))
+    // Of one that is up, its own route goes before wider ones. Docker brings the bridge of a
+    // half-deleted network back at boot, without our alias.
+    if (route.device != network.bridge && route.prefix.overlaps(network.subnet) &&
+        (!up || route.prefix.bits >= network.subnet.bits))
       return "network " + network.name + ": its subnet " + network.subnet.text() +
              " overlaps this host's " + route.prefix.text() + " (" + route.device +
              "): remove that route, or recreate the network with another --subnet";
