@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <array>
+#include <tuple>
 #include <utility>
 
 #include "failover/aftermath.h"
@@ -148,30 +149,51 @@ std::vector<TaskFate> HostLoss::without(const NodeId& host) {
   if (!fates.empty()) {
     affected = with_storage_partners(std::move(affected));
     const StoragePlan plan = replan(affected);
+    const auto delayed = [&](const std::string& service) {
+      return std::ranges::any_of(plan.copy_sets, [&](const CopySet& set) {
+        return set.phase == CopySet::Phase::kAwaitingDelay &&
+               std::ranges::count(set.members, service, &SlotKey::service) != 0;
+      });
+    };
     std::vector<size_t> replanned;
-    for (const StorageView::Service& service : input_.storage.services) {
-      const auto at = positions_.find(service.doc->name);
-      if (at == positions_.end() || view_.services[at->second].id != service.doc->id ||
-          !affected.contains(service.doc->name))
-        continue;
-      view_.services[at->second] = plan.limited(*service.doc);
-      replanned.push_back(at->second);
-    }
     std::erase_if(view_.seats, [&](const Seat& seat) { return seat.node == host; });
-    {
-      Aftermath aftermath(input_, view_, plan);
-      for (TaskFate& fate : fates) {
-        if (fate.from == host)
-          aftermath.judge(view_.services[positions_.at(fate.slot.service)], fate);
-        if (const auto why = down.find(fate.slot.service); why != down.end()) {
-          fate.kind = Fate::kWaits;
-          fate.reason = why->second;
+    // A delayed failover finds the other tasks already placed.
+    for (const bool late : {false, true}) {
+      const auto in_turn = [&](const TaskFate& fate) {
+        return fate.from == host && delayed(fate.slot.service) == late;
+      };
+      if (std::ranges::none_of(fates, in_turn)) continue;
+      for (const StorageView::Service& service : input_.storage.services) {
+        const auto at = positions_.find(service.doc->name);
+        if (at == positions_.end() || view_.services[at->second].id != service.doc->id ||
+            !affected.contains(service.doc->name) || (!late && delayed(service.doc->name)))
+          continue;
+        view_.services[at->second] = plan.limited(*service.doc);
+        replanned.push_back(at->second);
+      }
+      std::vector<Seat> started;
+      {
+        Aftermath aftermath(input_, view_, plan);
+        for (TaskFate& fate : fates) {
+          if (!in_turn(fate)) continue;
+          const ServiceDoc& doc = view_.services[positions_.at(fate.slot.service)];
+          aftermath.judge(doc, fate);
+          if (fate.replaced() && fate.reason.code != ReasonCode::kAlreadyRuns)
+            started.push_back({fate.slot, fate.to, doc.id, doc.generation, 1, true, false, {}});
         }
       }
+      view_.seats.insert(view_.seats.end(), started.begin(), started.end());
+      std::ranges::sort(view_.seats, {},
+                        [](const Seat& seat) { return std::tie(seat.slot, seat.node, seat.task); });
     }
     view_.seats = input_.view.seats;
     for (const size_t i : replanned) view_.services[i] = input_.view.services[i];
   }
+  for (TaskFate& fate : fates)
+    if (const auto why = down.find(fate.slot.service); why != down.end()) {
+      fate.kind = Fate::kWaits;
+      fate.reason = why->second;
+    }
   liveness = input_.view.nodes[*node].liveness;
   return fates;
 }
