@@ -86,10 +86,16 @@ TEST_CASE("sim: deploy, status and the crash of each host agree on what survives
 
     const auto before = copiers.disk(lost).volumes;
     world.host(lost).crash();
-    world.run_for(30s);
+    // Where each starts first: rebalancing may move a task without data on.
+    std::map<SlotKey, std::vector<size_t>> first;
+    for (Duration waited{}; waited < 30s; waited += 100ms) {
+      world.run_for(100ms);
+      first.merge(world.running());
+    }
     for (const TaskFate& fate : fates) {
       INFO((fate.slot.text() + " " + fate.reason.text()));
-      const std::vector<size_t> hosts = world.running()[fate.slot];
+      const std::vector<size_t> hosts = first[fate.slot];
+      CHECK(world.running()[fate.slot].size() == hosts.size());
       REQUIRE(hosts ==
               (fate.replaced() ? std::vector{*world.index_of(fate.to)} : std::vector<size_t>{}));
       const StorageItem item{StorageItem::Kind::kVolume, fate.slot.service};
