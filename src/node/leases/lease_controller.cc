@@ -68,9 +68,14 @@ void LeaseController::describe_failover(FailoverInput& input) const {
     input.voters[0] = input.voters[group];
   else if (auto first = first_voters(ctx_))
     input.voters[0] = std::move(*first);
-  for (const NodeView& node : input.view.nodes)
-    if (const NodeInfo* info = ctx_.catalog.info(node.id); info != nullptr && info->silent_voter)
+  for (const NodeView& node : input.view.nodes) {
+    const NodeInfo* info = ctx_.catalog.info(node.id);
+    const Member* member = ctx_.members.find(node.id);
+    // A host that has just booted is a member before it replaces its last record.
+    if (info == nullptr || info->silent_voter ||
+        (member != nullptr && member->epoch > info->inventory_epoch))
       input.silent_voters.insert(node.id);
+  }
 }
 
 void LeaseController::describe_drafting(Drafting& host) const {
