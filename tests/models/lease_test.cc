@@ -111,7 +111,7 @@ TEST_CASE("lease: what was given back before is not taken from who has it again"
 }
 
 TEST_CASE("lease: who was paused, and its clock with it, hears that another has it") {
-  constexpr LeaseKey kSlot = 7;
+  constexpr LeaseKey kKey = 7;
   constexpr size_t kPaused = 0;
   std::vector<NodeId> ids(3);
   for (size_t i = 0; i < ids.size(); ++i) ids[i].key[0] = static_cast<uint8_t>(i + 1);
@@ -151,23 +151,23 @@ TEST_CASE("lease: who was paused, and its clock with it, hears that another has 
   };
   const auto want = [&](size_t i) {
     LeaseEffects effects;
-    hosts[i].want({{kSlot, Instant::min()}}, effects);
+    hosts[i].want({{kKey, Instant::min()}}, effects);
   };
   want(kPaused);
   pass(std::chrono::seconds(5));
-  REQUIRE(hosts[kPaused].contact(kSlot) != Instant::min());
+  REQUIRE(hosts[kPaused].contact(kKey) != Instant::min());
   want(1);
   pass(std::chrono::seconds(30));
-  CHECK(hosts[1].contact(kSlot) == Instant::min());
-  CHECK_FALSE(hosts[kPaused].taken(kSlot));
+  CHECK(hosts[1].contact(kKey) == Instant::min());
+  CHECK_FALSE(hosts[kPaused].taken(kKey));
   paused = true;
   pass(std::chrono::seconds(40));
-  REQUIRE(hosts[1].contact(kSlot) != Instant::min());
-  CHECK(clock(kPaused) < hosts[kPaused].contact(kSlot) + kLeaseHold);
+  REQUIRE(hosts[1].contact(kKey) != Instant::min());
+  CHECK(clock(kPaused) < hosts[kPaused].contact(kKey) + kLeaseHold);
   paused = false;
   pass(kLeaseRenew + std::chrono::milliseconds(500));
-  CHECK(hosts[kPaused].taken(kSlot));
-  CHECK(hosts[kPaused].contact(kSlot) == Instant::min());
+  CHECK(hosts[kPaused].taken(kKey));
+  CHECK(hosts[kPaused].contact(kKey) == Instant::min());
 }
 
 TEST_CASE("lease: each seeded defect is found") {
