@@ -6,6 +6,9 @@ foreach unit : unit_files
     command: ['sed', 's|/usr/local/bin/|@0@/|'.format(prefix / get_option('bindir')), '@INPUT@'],
     install: true, install_dir: 'lib/systemd/system')
 endforeach
+foreach folder : ['mount.d', 'wg-quick@.service.d', 'openvpn@.service.d', 'openvpn-client@.service.d']
+  install_data(handover_drop_in, install_dir: 'lib/systemd/system' / folder)
+endforeach
 install_man('../docs/kith.1')
 install_data('../config/kith.yaml', '../config/kith-wireguard.service', install_dir: share / 'doc/kith')
 

@@ -9,7 +9,9 @@ from pathlib import Path
 
 from builds import ROOT, Target, cross_sources
 
-UNITS = ("kith.service", "kith-copier.service")
+UNITS = ("kith.service", "kith-copier.service", "kith-handover.service")
+DROP_IN = "kith-handover.conf"
+DROP_IN_FOLDERS = ("mount.d", "wg-quick@.service.d", "openvpn@.service.d", "openvpn-client@.service.d")
 EXAMPLES = ("kith.yaml", "kith-wireguard.service")
 COMPLETIONS = {"bash": "bash-completion/completions/kith", "zsh": "zsh/vendor-completions/_kith",
                "fish": "fish/vendor_completions.d/kith.fish"}
@@ -97,7 +99,7 @@ def tarball(program: Program, into: Path) -> Path:
         put(root / "NOTICES", notices(program))
         for shell in COMPLETIONS:
             put(root / "completions" / f"kith.{shell}", program.says("completions", shell))
-        for example in (*UNITS, *EXAMPLES):
+        for example in (*UNITS, DROP_IN, *EXAMPLES):
             put(root / "config" / example, (ROOT / "config" / example).read_text())
         open_folders(root)
         output("tar", "-C", scratch, "--sort=name", "--owner=0", "--group=0", "--numeric-owner", f"--mtime=@{commit_time()}",
@@ -113,6 +115,8 @@ def deb(program: Program, into: Path) -> Path:
         put(root / "usr/bin/kith", program.path.read_bytes(), 0o755)
         for unit in UNITS:
             put(root / "usr/lib/systemd/system" / unit, (ROOT / "config" / unit).read_text().replace("/usr/local/bin/", "/usr/bin/"))
+        for folder in DROP_IN_FOLDERS:
+            put(root / "usr/lib/systemd/system" / folder / DROP_IN, (ROOT / "config" / DROP_IN).read_text())
         put(share / "man/man1/kith.1", program.says("man"))
         output("gzip", "-9n", share / "man/man1/kith.1")
         for shell, place in COMPLETIONS.items():

@@ -6,15 +6,16 @@ import sys
 from pathlib import Path
 
 from host import REPO, CommandFailed
-from systemd_host import SystemdHost
+from systemd_host import UNITS, SystemdHost
 
 HOME = "/var/tmp/home"  # on the host's own disk, so that it survives a reboot
 
 
 def strip(host: SystemdHost) -> None:
     """Removes the lab's units, and leaves the host's binary in HOME as if it had been downloaded."""
-    for unit in ("kith.service", "kith-copier.service"):
+    for unit in UNITS:
         (host.units / unit).unlink()
+    shutil.rmtree(host.vendor_units)
     host.systemctl("daemon-reload")
     host.path(HOME).mkdir(parents=True)
     download(host, host.binary, "kith")

@@ -21,6 +21,8 @@ SYSTEMD = "/lib/systemd/systemd"
 DEFAULT_SOCKET = "/run/kith/docker.sock"
 DATA_FOLDER = "/var/data"  # for bind mounts: the unit has a private /tmp, so the agent does not see the lab's folder
 TARGETS = ("sysinit", "basic", "sockets", "network-online", "multi-user", "shutdown")
+UNITS = ("kith.service", "kith-copier.service", "kith-handover.service")
+DROP_IN_FOLDERS = ("mount.d", "wg-quick@.service.d", "openvpn@.service.d", "openvpn-client@.service.d")
 MODPROBE_UNIT = "[Unit]\nDefaultDependencies=no\n[Service]\nType=oneshot\nExecStart=-/usr/sbin/modprobe -abq %i\n"
 # Unlike host_init.py, systemd does not exit when the lab is killed. This program ends it when the lab's end of a pipe closes.
 WATCHDOG = "import signal, sys; sys.stdin.read(); signal.pidfd_send_signal(int(sys.argv[1]), signal.SIGKILL)"
@@ -49,8 +51,12 @@ class SystemdHost(Host):
         (self.units / "default.target").write_text("[Unit]\nDefaultDependencies=no\nWants=multi-user.target\n")
         (self.units / "modprobe@.service").write_text(MODPROBE_UNIT)
         (self.units / "kith.service.d" / "log.conf").write_text(f"[Service]\nStandardOutput=append:{self.dir}/kith.log\n")
-        for unit in ("kith.service", "kith-copier.service"):
+        for unit in UNITS:
             shutil.copy(Path(REPO, "config", unit), self.units)
+        self.vendor_units = Path(self.dir, "vendor-units")  # kith's drop-ins for other units, apart from those of a test
+        for folder in DROP_IN_FOLDERS:
+            (self.vendor_units / folder).mkdir(parents=True)
+            shutil.copy(Path(REPO, "config", "kith-handover.conf"), self.vendor_units / folder)
 
     def systemctl(self, *args: str, timeout: float = 60.0, check: bool = True) -> str:
         return str(self.run("systemctl", "--no-pager", *args, timeout=timeout, check=check))

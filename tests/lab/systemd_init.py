@@ -87,8 +87,9 @@ def main(hostname: str, folder: str, cgroup: str, systemd: str, *visible: str) -
     subprocess.run(["mount", "--make-rshared", "/"], check=True)
     os.chdir("/")
     os.write(1, b"ready\n")
+    unit_path = [f"{folder}/units", f"{folder}/vendor-units", *UNIT_FOLDERS.values()]
     os.execve(systemd, [systemd, "--system", "--log-target=null"],
-              {"container": "other", "SYSTEMD_UNIT_PATH": ":".join([f"{folder}/units", *UNIT_FOLDERS.values()]),
+              {"container": "other", "SYSTEMD_UNIT_PATH": ":".join(unit_path),
                "SYSTEMD_GENERATOR_PATH": "/run/no-generators", "SYSTEMD_ENVIRONMENT_GENERATOR_PATH": "/run/no-generators"})
 
 

@@ -307,6 +307,7 @@ Status undo(const Plan& plan, FileChanges& files, bool started) {
   if (discard)  // removes the agent's networks and rules
     (void)AgentClient(plan.config.api.socket).ask("POST", "/kith/v1/leave?clean=1&force=1");
   const bool stopped = systemctl({"stop", "kith.service"}).has_value();
+  (void)systemctl({"stop", "kith-handover.service"});
   (void)systemctl({"disable", "kith.service"});
   (void)systemctl({"reset-failed", "kith.service"});
   if (discard && stopped) (void)volumes::remove_tree(plan.config.data_dir);
@@ -325,6 +326,7 @@ Result<Members> carry_out(const Plan& plan) {
       written ? start_agent(plan, interruptions) : Result<Members>(fail(written.error()));
   if (members) {
     files.keep();
+    remove_empty_drop_in_folders();  // after a package has taken over
     return members;
   }
   const Status undone = undo(plan, files, written.has_value());

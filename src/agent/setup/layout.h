@@ -16,7 +16,8 @@ struct Unit {
   std::string path;
   std::string text;
 };
-/// Those of config/, as `kith install` writes them: with a last line that reveals later edits.
+/// The units and drop-ins of config/, as `kith install` writes them: with a last line that reveals
+/// later edits.
 [[nodiscard]] std::vector<Unit> own_units();
 /// Whether a version of kith provided exactly this text.
 [[nodiscard]] bool is_unedited_unit(std::string_view text);
@@ -30,6 +31,8 @@ struct HelpFile {
 
 /// All that `kith install` puts on a host, but for the configuration.
 [[nodiscard]] std::vector<std::string> own_files();
+/// Removes the folders of kith's drop-ins, except those that hold a file.
+void remove_empty_drop_in_folders();
 
 /// The program named by the unit of a package or of `meson install`, if there is one.
 [[nodiscard]] std::optional<std::string> packaged_program();

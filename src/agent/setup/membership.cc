@@ -97,7 +97,7 @@ Status remove_installation() {
     if (Status left = leave(config.api.socket); !left) return left;
   if (has_unit)
     if (Status stopped = systemctl({"disable", "--now", "kith.service"}); !stopped) return stopped;
-  (void)systemctl({"stop", "kith-copier.service"});
+  (void)systemctl({"stop", "kith-copier.service", "kith-handover.service"});
   FileChanges files;
   for (const Unit& unit : own_units())
     if (const auto text = volumes::read_file(unit.path); text && !is_unedited_unit(*text)) {
@@ -108,6 +108,7 @@ Status remove_installation() {
     if (package != kProgramPath || path.starts_with("/etc/"))
       if (Status removed = files.remove(path); !removed) return removed;
   files.keep();
+  remove_empty_drop_in_folders();
   if (Status reloaded = systemctl({"daemon-reload"}); !reloaded) return reloaded;
   remove_context(config.api.socket);
   print(package ? "kith is stopped and disabled. " + *package + " goes with its package.\n"

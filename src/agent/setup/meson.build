@@ -1,5 +1,6 @@
-unit_files = files('../../../config/kith.service', '../../../config/kith-copier.service')
-embedded_units = custom_target('embedded_units', input: unit_files, output: 'units.cc',
+unit_files = files('../../../config/kith.service', '../../../config/kith-copier.service', '../../../config/kith-handover.service')
+handover_drop_in = files('../../../config/kith-handover.conf')
+embedded_units = custom_target('embedded_units', input: unit_files + handover_drop_in, output: 'units.cc',
   command: [import('python').find_installation(), files('embed_units.py'), '@INPUT@', '@OUTPUT@'])
 
 setup_lib = static_library('setup',
