@@ -6,6 +6,7 @@ from concurrent.futures import ThreadPoolExecutor
 import release
 from bare_host import attempt, download, installed, link_socket, make_deb, shell, shut_down, strip
 from cases import case, containers, create, down, slots, wait_each_once, wait_known
+from copies import wait_standby
 from host import REPO
 from lab import wait_for
 from test_ports import web
@@ -31,6 +32,34 @@ configs:
     content: "server { listen 80; location / { resolver 127.0.0.11 valid=1s; set $$to web; proxy_pass http://$$to; } }"
 """
 
+# The order of Debian's wg-quick@.service. eth0 stands in for the tunnel.
+WG_QUICK = """
+[Unit]
+After=network-online.target
+[Service]
+Type=oneshot
+RemainAfterExit=yes
+ExecStop=/bin/ip link set eth0 down
+"""
+# As a line with `nofail` in fstab: nothing waits for it at boot. plug.service stands in for the device.
+USB_MOUNT = """
+[Unit]
+Requires=plug.service
+After=plug.service
+Conflicts=shutdown.target
+Before=shutdown.target
+[Mount]
+What={folder}/usb
+Where=/var/data
+Options=bind,nofail
+"""
+PLUG = """
+[Service]
+Type=oneshot
+RemainAfterExit=yes
+ExecStart=/bin/sh -c 'until test -e {folder}/usb; do sleep 0.1; done'
+"""
+
 
 def form_cluster(first, *others, program="./kith"):
     shell(first, f"{program} install")
@@ -51,9 +80,16 @@ def fail_a_stack_over(lab):
     wait_for(lambda: all(len(host.workers()) == 2 for host in lab), 60, "the agent starts at boot")
 
 
+def unit_files(host, folder):
+    """Those of kith and its drop-ins, with their folders."""
+    top = host.path(folder)
+    return {str(path.relative_to(top)) for path in top.rglob("*") if ".wants" not in str(path)}
+
+
 def refused(host, script, words, text=""):
     def state():
-        return {*installed(host).items(), ("has data", bool(os.listdir(host.data_dir))), ("unit", host.unit_property("ActiveState"))}
+        return {*installed(host).items(), ("has data", bool(os.listdir(host.data_dir))), ("unit", host.unit_property("ActiveState")),
+                ("handover", host.unit_property("ActiveState", "kith-handover"))}
 
     before = state()
     done = attempt(host, script, text)
@@ -71,6 +107,7 @@ def a_deb_and_a_bare_binary_form_a_cluster_and_fail_a_stack_over(lab):
     refused(first, "./kith install", "a package provides /usr/bin/kith")
     form_cluster(first, second, program="kith")
     assert not first.path("/usr/local/bin/kith").exists()
+    assert unit_files(first, "/usr/lib/systemd/system") == unit_files(second, "/etc/systemd/system")
     assert second.path("/etc/kith/kith.yaml").stat().st_mode & 0o777 == 0o600
     fail_a_stack_over(lab)
 
@@ -90,6 +127,7 @@ def a_deb_and_a_bare_binary_form_a_cluster_and_fail_a_stack_over(lab):
     shell(second, f"dpkg --no-triggers -i {make_deb(second)}; /usr/bin/kith install")
     assert os.readlink(second.path(f"/proc/{second.unit_property('MainPID')}/exe")) == "/usr/bin/kith"
     assert not second.path("/usr/local/bin/kith").exists() and "shop_web" in second.services()
+    assert not unit_files(second, "/etc/systemd/system")
 
 
 @case(hosts=2, agents=False, systemd=True, seconds=300)
@@ -174,6 +212,7 @@ def it_upgrades_the_first_release_and_uninstalling_keeps_the_data(lab):
     node = host.kith.get("/info")["Swarm"]["NodeID"]
     assert "notes.1 is stopped" in shell(host, "kith uninstall")
     assert sorted(installed(host)) == ["etc/kith", "etc/kith/kith.yaml"]
+    assert not unit_files(host, "/etc/systemd/system") and host.unit_property("ActiveState", "kith-handover") == "inactive"
     assert shell(host, "docker context show; docker ps -q") == "default\n"
     shell(host, "./kith install")
     lab.wait_running("notes", 1, 30)
@@ -211,6 +250,35 @@ def a_shutdown_fails_no_request_and_a_restart_moves_nothing(lab):
     wait_each_once(lab, "notes", 1, 60)
     assert host.docker("exec", *containers(lab, "notes"), "cat", "/data/f") == "kept\n"
     assert {node["availability"] for node in other.kith.get("/kith/v1/nodes")} == {"active"}
+
+
+@case(hosts=2, agents=False, systemd=True, patient=True, seconds=300)
+def a_shutdown_hands_over_before_a_nofail_disk_and_a_vpn_stop(lab):
+    host, other = lab
+    lab.each(strip)
+    for name, text in (("wg-quick@.service", WG_QUICK), ("var-data.mount", USB_MOUNT), ("plug.service", PLUG)):
+        (host.units / name).write_text(text.format(folder=host.dir))
+    shell(host, "systemctl daemon-reload; systemctl start wg-quick@wg0; systemctl start --no-block var-data.mount")
+    shell(other, f"mkdir {other.dir}/usb /var/data; mount --bind {other.dir}/usb /var/data")
+
+    form_cluster(host, other)
+    shell(host, "kith uninstall; ./kith install; systemctl stop kith; systemctl start kith")
+    wait_for(lambda: all(len(one.workers()) == 2 for one in lab), 30, "the agent is back")
+    assert "var-data.mount" in host.systemctl("list-jobs"), "none of these commands has waited for the missing disk"
+    shell(host, f"mkdir {host.dir}/usb; systemctl start var-data.mount; mkdir /var/data/db; echo first > /var/data/db/f")
+    wait_for(lambda: host.unit_property("ActiveState", "kith-handover") == "active", 10, "the handover unit starts")
+
+    create(host, "db", 1, options=("--mount", "type=bind,src=/var/data/db,dst=/data",
+                                   "--label", "io.kith.volume-copies=2", "--label", "io.kith.volume-binds=/data"))
+    assert wait_standby(host, "/var/data/db") is other
+    before = containers(lab, "db")
+    host.systemctl("restart", "kith-handover")
+    host.systemctl("restart", "kith")
+    assert wait_standby(host, "/var/data/db") is other and containers(lab, "db") == before, "a restart moves nothing"
+
+    host.docker("exec", *before, "sh", "-c", "echo last >> /data/f")
+    shut_down(host)
+    assert wait_for(lambda: other.cli("exec", "db.1", "cat", "/data/f"), 30, "the standby has taken over") == "first\nlast\n"
 
 
 @case(hosts=2, systemd=True, patient=True, seconds=300)
