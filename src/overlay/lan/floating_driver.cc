@@ -164,7 +164,7 @@ void FloatingDriver::heard(Ipv4 address, Mac from, int link) {
 }
 
 void FloatingDriver::report() {
-  LanFacts facts{links_.addresses(), {}};
+  LanFacts facts{links_.addresses(), {}, links_.unplugged()};
   // Without ARP this host is no candidate, and another one takes over.
   if (arp_ && !arp_->fault().empty())
     for (LanAddress& own : facts.addresses) own.mac = {};

@@ -45,8 +45,9 @@ std::map<std::string, LanLink> links_by_name(const ifaddrs* list) {
     if (at->ifa_addr == nullptr || at->ifa_addr->sa_family != AF_PACKET) continue;
     const auto* hardware = reinterpret_cast<const sockaddr_ll*>(at->ifa_addr);
     LanLink& link = out[at->ifa_name] = {{}, hardware->sll_ifindex, at->ifa_name};
-    if (hardware->sll_hatype == ARPHRD_ETHER &&
-        (at->ifa_flags & (IFF_RUNNING | IFF_NOARP)) == IFF_RUNNING)
+    link.tunnel = hardware->sll_hatype != ARPHRD_ETHER || (at->ifa_flags & IFF_NOARP) != 0;
+    link.carrier = (at->ifa_flags & IFF_RUNNING) != 0;
+    if (!link.tunnel && link.carrier)
       std::memcpy(link.own.mac.bytes.data(), hardware->sll_addr, ETH_ALEN);
   }
   return out;
@@ -95,6 +96,12 @@ std::vector<LanAddress> LanLinks::addresses() const {
   std::vector<LanAddress> out;
   for (const LanLink& link : links) out.push_back(link.own);
   return out;
+}
+
+bool LanLinks::unplugged() const {
+  const bool only_tunnels = std::ranges::all_of(links, &LanLink::tunnel);
+  return std::ranges::none_of(
+      links, [&](const LanLink& link) { return link.carrier && (only_tunnels || !link.tunnel); });
 }
 
 const LanLink* LanLinks::carrying(Ipv4 address) const {

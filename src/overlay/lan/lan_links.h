@@ -23,6 +23,8 @@ struct LanLink {
   LanAddress own;
   int index = 0;
   std::string device;
+  bool carrier = false;
+  bool tunnel = false;  ///< it has no ARP, and its carrier says nothing about a cable
 };
 
 struct LanLinks {
@@ -30,6 +32,7 @@ struct LanLinks {
   std::set<Ipv4> floating;     ///< that are assigned
 
   [[nodiscard]] std::vector<LanAddress> addresses() const;
+  [[nodiscard]] bool unplugged() const;
   /// Null if no link can carry it.
   [[nodiscard]] const LanLink* carrying(Ipv4 address) const;
 };

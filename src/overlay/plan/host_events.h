@@ -95,6 +95,7 @@ using LostAddresses = std::map<Ipv4, Loss>;
 struct LanFacts {
   std::vector<LanAddress> addresses;
   std::vector<FloatingState> floating;
+  bool unplugged = false;  ///< none of its links has a carrier
 
   bool operator==(const LanFacts&) const = default;
 };
