@@ -23,12 +23,16 @@ struct SendOrder {
   /// yet.
   uint64_t hand_over = 0;
   uint64_t verify = 0;  ///< compare both copies whenever this changes
+  /// No container of the services runs: send what they wrote at once, also without Docker.
+  bool idle = false;
   bool operator==(const SendOrder&) const = default;
 };
 
 struct ReceiveOrder {
   std::vector<StorageItem> items;
   NodeId from;
+  /// How often to store that an unchanged copy is current. Zero: only when the connection ends.
+  Duration note_every{};
   bool operator==(const ReceiveOrder&) const = default;
 };
 
@@ -49,13 +53,15 @@ struct CopyJob {
     kRetire,   ///< another primary has won: close these, or set them aside
     kForget,   ///< drop the records of copies that a user has deleted
     kDiscard,  ///< delete standby copies, or the kept copy
+    kProbe,    ///< fail unless the copies are there, on disks that take writes
+    kCompare,  ///< say whether kRetire would set one aside; changes nothing
   };
   uint64_t id = 0;
   Kind kind = Kind::kResume;
   std::vector<StorageItem> items;
   CopyRank rank = {};                ///< that the copies get, unless theirs is higher
   uint64_t round = 0;                ///< of kPromote: the image that they must be; 0: any
-  std::vector<Lineage> winner = {};  ///< of kRetire, by item
+  std::vector<Lineage> winner = {};  ///< of kRetire and kCompare, by item
   std::string kept = {};             ///< of kDiscard: a KeptCopy's id
 };
 
@@ -87,6 +93,7 @@ struct CopyJobEnd {
   uint64_t id = 0;
   std::string error;  ///< empty: it worked
   bool lasting = false;
+  bool differs = false;  ///< of kCompare
 };
 
 /// All that the copier knows, sent whenever some of it changes.

@@ -15,6 +15,8 @@
 namespace kith {
 
 constexpr std::string_view kCopiesFeature = "volume-copies";
+/// Two primaries compare their writes before one yields.
+constexpr std::string_view kRivalWritesFeature = "rival-writes";
 constexpr std::string_view kCopiesLabel = "io.kith.volume-copies";
 /// Of one host. Their records must fit one document.
 constexpr size_t kMaxCopiedItems = 64;
@@ -28,6 +30,9 @@ enum class StandbyState : uint8_t {
   kStale,    ///< too old to be promoted automatically
 };
 
+/// What one of two primaries has written since their histories parted.
+enum class OwnWrites : uint8_t { kUnchecked, kNone, kSome, kUnreadable };
+
 struct PublishedCopy {
   /// Without what changes in every round.
   Copy copy;
@@ -38,6 +43,11 @@ struct PublishedCopy {
   bool stopping = false;                         ///< of a primary: its tasks stop for a handover
   bool unheard = false;  ///< of a primary: since its boot, it cannot rule out a promotion elsewhere
   bool stale = false;    ///< of a standby: it fell too far behind while the primary was up
+  /// Of a primary whose host shuts down: the standbys need not wait for more.
+  bool sent_all = false;
+  /// Of a primary: it was unplugged or stalled for so long that a standby may have served instead.
+  bool absent = false;
+  OwnWrites writes = OwnWrites::kUnchecked;  ///< of a primary with a rival
   bool operator==(const PublishedCopy&) const = default;
 };
 

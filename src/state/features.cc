@@ -89,6 +89,7 @@ constexpr std::array kFeatures = {
     Feature{kCopiesFeature, "service/", asks_for_copies},
     Feature{kCopiesFeature, kCopiesPrefix, [](const Value&) { return true; }},
     Feature{kCopiesFeature, kTransferPrefix, [](const Value&) { return true; }},
+    Feature{kRivalWritesFeature, kCopiesPrefix, [](const Value&) { return false; }},
     Feature{kNetworkFeature, "service/", sets_network_options},
     Feature{kNetworkFeature, kNetworkPrefix, [](const Value& doc) { return doc["lan"].present(); }},
     Feature{"small-subnets", kNetworkPrefix,

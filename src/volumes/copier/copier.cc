@@ -135,7 +135,7 @@ class Copier {
 
   void stop_unordered() {
     for (const auto& receiver : receivers_)
-      if (receiver->order && std::ranges::count(orders_.receives, *receiver->order) == 0)
+      if (receiver->order && !host_->links.expects(receiver->order->from, receiver->order->items))
         receiver->session.stop();
   }
 
@@ -161,9 +161,7 @@ class Copier {
 
   void start(const CopyJob& job) {
     std::thread([this, job] {
-      const Status done = run_job(*host_, job);
-      loop_.post([this, end = CopyJobEnd{job.id, done ? "" : done.error().message,
-                                         !done && is_lasting(done.error())}] {
+      loop_.post([this, end = answer_job(*host_, job)] {
         done_.push_back(end);
         report(true);
       });

@@ -34,6 +34,13 @@ std::optional<SendOrder> Links::send_order(const Items& items, const NodeId& to)
   return std::nullopt;
 }
 
+std::optional<ReceiveOrder> Links::receive_order(const Items& items, const NodeId& from) const {
+  const std::lock_guard lock(mutex_);
+  for (const ReceiveOrder& order : orders_.receives)
+    if (order.items == items && order.from == from) return order;
+  return std::nullopt;
+}
+
 bool Links::expects(const NodeId& from, const Items& items) const {
   const std::lock_guard lock(mutex_);
   return std::ranges::any_of(orders_.receives, [&](const ReceiveOrder& order) {

@@ -27,6 +27,8 @@ class Links {
   void set_orders(CopyOrders orders, Credentials credentials);
   [[nodiscard]] Credentials credentials() const;
   [[nodiscard]] std::optional<SendOrder> send_order(const Items& items, const NodeId& to) const;
+  [[nodiscard]] std::optional<ReceiveOrder> receive_order(const Items& items,
+                                                          const NodeId& from) const;
   /// With no items: for any.
   [[nodiscard]] bool expects(const NodeId& from, const Items& items = {}) const;
 

@@ -1,9 +1,12 @@
 #include "volumes/copier/jobs.h"
 
 #include <sys/stat.h>
+#include <sys/statvfs.h>
+#include <unistd.h>
 
 #include <algorithm>
 #include <cerrno>
+#include <cstring>
 
 #include "volumes/copier/standby.h"
 #include "volumes/tree/journal.h"
@@ -180,7 +183,48 @@ Status discard(CopyHost& host, const CopyJob& job) {
   return {};
 }
 
-}  // namespace
+/// Writes nothing, so that an idle disk can sleep and an SD card does not wear.
+Status probe_folder(const std::string& path, const std::string& name) {
+  constexpr uint64_t kLeastFree = 1 << 20;
+  const auto root = open_root(path);
+  struct statvfs disk {};
+  // ext4 that has stopped after an error shows that only in the result of fsync.
+  if (!root || fstatvfs(root->get(), &disk) != 0 || fsync(root->get()) != 0)
+    return fail("the disk for " + name +
+                " has failed: " + (root ? std::strerror(errno) : root.error().message));
+  if ((disk.f_flag & ST_RDONLY) != 0) return fail("the disk for " + name + " is read-only");
+  if (uint64_t{disk.f_bavail} * disk.f_frsize < kLeastFree)
+    return fail("the disk for " + name + " is full");
+  return {};
+}
+
+Status probe(const CopyHost& host, const Items& items) {
+  if (Status usable = probe_folder(host.places.folder(), "Docker's data"); !usable) return usable;
+  for (const StorageItem& item : items) {
+    const auto copy = host.ledger.find(item);
+    if (!copy) continue;
+    const std::string path = host.places.locate(item, *copy);
+    // It may have been renamed just now, and a missing standby is made again.
+    if (path.empty() && (copy->role != CopyRole::kPrimary || host.ledger.find(item) != copy))
+      continue;
+    if (Status usable = path.empty() ? gone(item) : probe_folder(path, item.text()); !usable)
+      return usable;
+  }
+  return {};
+}
+
+Result<bool> has_own_writes(const CopyHost& host, const CopyJob& job) {
+  for (size_t i = 0; i < std::min(job.items.size(), job.winner.size()); ++i) {
+    std::optional<Copy> copy = host.ledger.find(job.items[i]);
+    const std::string path = copy ? host.places.locate(job.items[i], *copy) : "";
+    if (!copy || path.empty()) return gone(job.items[i]);
+    Unheard unheard;
+    const auto digest = digest_of(path, copy->lineage.seed, unheard);
+    if (!digest) return fail(digest.error());
+    if (!rewind_to(*copy, *digest, job.winner[i])) return true;
+  }
+  return false;
+}
 
 Status run_job(CopyHost& host, const CopyJob& job) {
   using enum CopyJob::Kind;
@@ -214,8 +258,30 @@ Status run_job(CopyHost& host, const CopyJob& job) {
       return {};
     case kDiscard:
       return discard(host, job);
+    case kProbe:
+    case kCompare:
+      break;
   }
   return {};
+}
+
+}  // namespace
+
+CopyJobEnd answer_job(CopyHost& host, const CopyJob& job) {
+  CopyJobEnd end{job.id, {}};
+  Status done;
+  // These two take no lock, because that would end a link.
+  if (job.kind == CopyJob::Kind::kProbe) {
+    done = probe(host, job.items);
+  } else if (job.kind == CopyJob::Kind::kCompare) {
+    const auto differs = has_own_writes(host, job);
+    end.differs = differs.value_or(false);
+    if (!differs) done = fail(differs.error());
+  } else {
+    done = run_job(host, job);
+  }
+  if (!done) end.error = done.error().message, end.lasting = is_lasting(done.error());
+  return end;
 }
 
 }  // namespace kith::volumes

@@ -5,6 +5,6 @@
 namespace kith::volumes {
 
 /// Blocks until it is done. Any job can be repeated after a failure or a crash.
-[[nodiscard]] Status run_job(CopyHost& host, const CopyJob& job);
+[[nodiscard]] CopyJobEnd answer_job(CopyHost& host, const CopyJob& job);
 
 }  // namespace kith::volumes

@@ -34,7 +34,7 @@ std::optional<Copy> Ledger::find(const StorageItem& item) const {
   return at == state_.copies.end() ? std::nullopt : std::optional(at->second);
 }
 
-Status Ledger::change(const std::function<Status(LedgerState&)>& edit) {
+Status Ledger::change(const std::function<Status(LedgerState&)>& edit, Write write) {
   const std::lock_guard writing(writing_);
   const LedgerState before = state();
   LedgerState next = before;
@@ -43,7 +43,9 @@ Status Ledger::change(const std::function<Status(LedgerState&)>& edit) {
     return fail(ErrorCode::kInvalid,
                 "a host can have " + std::to_string(kMaxCopiedItems) +
                     " copied volumes and folders. Remove unused ones with `kith volume rm`");
-  if (Status written = replace_file(folder_ + kFile, json_text(next)); !written) return written;
+  if (Status written = replace_file(folder_ + kFile, json_text(next));
+      !written && write == Write::kRequired)
+    return written;
   {
     const std::lock_guard lock(mutex_);
     state_ = std::move(next);

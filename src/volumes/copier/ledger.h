@@ -27,8 +27,10 @@ class Ledger {
 
   [[nodiscard]] LedgerState state() const;
   [[nodiscard]] std::optional<Copy> find(const StorageItem& item) const;
-  /// Durable when it returns. If `edit` or the write fails, nothing has changed.
-  [[nodiscard]] Status change(const std::function<Status(LedgerState&)>& edit);
+  enum class Write : uint8_t { kRequired, kIfPossible };
+  /// Durable when it returns. If `edit` or a required write fails, nothing has changed.
+  [[nodiscard]] Status change(const std::function<Status(LedgerState&)>& edit,
+                              Write write = Write::kRequired);
   [[nodiscard]] Status put(const StorageItem& item, const Copy& copy);
   [[nodiscard]] Status forget(const StorageItem& item);
 

@@ -183,7 +183,7 @@ class Receiver {
       if (!message) return fail(message.error());
       if (message->kind == kCommit) return commit(round, *message);
       if (message->kind == kVerify && round.empty()) return verify();
-      if (message->kind == kCurrent && round.empty()) return is_current(), Status{};
+      if (message->kind == kCurrent && round.empty()) return stays_current(), Status{};
       if (message->kind != kMark) return fail("the primary has sent something unexpected");
       // A move must not leave the write-back of all that it has copied to the time when the service
       // is down.
@@ -196,6 +196,7 @@ class Receiver {
   Status commit(Round& round, const Message& message) {
     if (Status durable = round.commit(message, marked_.wall); !durable) return durable;
     is_current();
+    noted_at_ = marked_.mono;
     const Status sent = wire_.send({kDone});
     if (Status applied = finish_journals(host_, items_); !applied) return applied;
     set_verified(message.round);
@@ -211,6 +212,15 @@ class Receiver {
       link.current_at = marked_.mono;
       link.error.clear();
     });
+  }
+
+  void stays_current() {
+    is_current();
+    const auto order = host_.links.receive_order(items_, wire_.peer());
+    if (!order || order->note_every == Duration{} || marked_.mono < noted_at_ + order->note_every)
+      return;
+    noted_at_ = marked_.mono;
+    note_age();
   }
 
   /// An idle set writes nothing, so the ledger's time falls behind. It is all that a reboot leaves.
@@ -247,6 +257,7 @@ class Receiver {
   const Items& items_;
   Now marked_{Instant::min(), {}};
   WallTime current_;
+  Instant noted_at_ = Instant::min();
 };
 
 }  // namespace

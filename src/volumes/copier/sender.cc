@@ -82,7 +82,7 @@ class Sender final : public OpSink, public InstantImager::Owner {
   }
   Result<bool> taken(Instant at) override {
     bool latest = true;
-    const Status noted = host_.ledger.change([&](LedgerState& state) -> Status {
+    const auto note = [&](LedgerState& state) -> Status {
       if (Status same = check_primary(state); !same) return same;
       latest = std::ranges::all_of(
           items_, [&](const StorageItem& item) { return host_.imaged_at[item] <= at; });
@@ -93,7 +93,11 @@ class Sender final : public OpSink, public InstantImager::Owner {
         image_[i] = copy;
       }
       return {};
-    });
+    };
+    // The last writes must leave a read-only or full disk too. If this host then forgets the image
+    // and stays the primary, the standby is ahead of it, and is set aside rather than overwritten.
+    const Status noted = host_.ledger.change(
+        note, order_.idle ? Ledger::Write::kIfPossible : Ledger::Write::kRequired);
     return noted ? Result<bool>(latest) : fail(noted.error());
   }
   Status sleep(Duration time) override { return session_.sleep(time); }
@@ -130,6 +134,7 @@ class Sender final : public OpSink, public InstantImager::Owner {
   /// All running containers. Fails if one writes to the set that may not.
   Result<std::vector<Engine::Container>> checked_containers(bool stopped) const {
     auto running = host_.engine.running();
+    if (!running && order_.idle && !stopped) return std::vector<Engine::Container>{};
     for (size_t i = 0; running && i < items_.size(); ++i)
       for (const Engine::Container& container : *running)
         if (container.mounts(items_[i], image_[i].path, true) &&
@@ -162,6 +167,8 @@ class Sender final : public OpSink, public InstantImager::Owner {
       if (order_.hand_over != 0) return hand_over();
       const auto wait = exact_ ? round() : loose_pass();
       if (!wait) return fail(wait.error());
+      // A sleep within the round may have taken the wake-up of a new order.
+      if (host_.links.send_order(items_, to_) != order_) continue;
       if (Status slept = session_.sleep(*wait); !slept) return slept;
     }
   }
@@ -254,9 +261,10 @@ class Sender final : public OpSink, public InstantImager::Owner {
     const auto roots = open_copies(host_, items_);
     if (!roots) return fail(roots.error());
     Imager imager(*manifest_, borrowed(*roots));
+    const bool stopped = last || (order_.idle && !sent_idle_ && !recheck_all);
     if (Status imaged = images_.take(imager, *this, *this, overdue,
-                                     last ? rechecks_.for_handover(read_now())
-                                          : rechecks_.for_round(read_now(), recheck_all));
+                                     stopped ? rechecks_.for_handover(read_now())
+                                             : rechecks_.for_round(read_now(), recheck_all));
         !imaged)
       return fail(imaged.error());
     if (Status sent = manifest_->send_pending(*this); !sent) return fail(sent.error());
@@ -272,7 +280,8 @@ class Sender final : public OpSink, public InstantImager::Owner {
       return fail(sent.error());
     }
     manifest_->commit();
-    if (!last) rechecks_.commit();
+    if (!stopped) rechecks_.commit();
+    sent_idle_ = order_.idle;
     worked_ = true;
     update([&](CopyLink& link) { link.current_at = marked_, link.error.clear(); });
     return imager.silent_changes();
@@ -338,6 +347,7 @@ class Sender final : public OpSink, public InstantImager::Owner {
   bool exact_ = true;
   bool first_round_ = true;
   bool changed_ = false;  ///< ops were sent since the last commit
+  bool sent_idle_ = false;
   bool worked_ = false;
   bool handed_over_ = false;
   Instant marked_;
