@@ -43,6 +43,7 @@ enum class Defect : uint8_t {
                            ///< since
   kAnyCopyOverwritten,     ///< a copy follows a primary without being its ancestor
   kPartialCopyPromoted,    ///< a copy that is still being made can become the primary
+  kForecastIgnoresVoters,  ///< the forecast takes a majority of the voters for granted
 
   // Of leases: tests/models finds these.
   kLeaseTimedFromReply,        ///< it begins when the majority has answered

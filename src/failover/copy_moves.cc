@@ -27,7 +27,7 @@ class MovePlanner {
     from_ = source();
     // Asking again follows the move that is under way, unless that cannot go on.
     if (again && !wish_.no_copy && items_ == set_->transfer->items &&
-        hosts_.present(*hosts_.find(set_->host)))
+        can_send(*hosts_.find(set_->host)))
       return set_->transfer;
     if (handover_failed() && wish_.to == set_->primary)
       return transfer(TransferDoc::Mode::kPromote);
@@ -51,7 +51,9 @@ class MovePlanner {
     if (items_.empty()) return std::nullopt;
     if (const std::string why = obstacle(hosts_, group_, items_, *from_, to_); !why.empty())
       return refuse(why);
-    return hosts_.present(*from_) ? carry() : promote();
+    if (set_ != nullptr && set_->unfit.contains(wish_.to))
+      return refuse(set_->unfit.at(wish_.to).cause);
+    return can_send(*from_) ? carry() : promote();
   }
 
  private:
@@ -65,6 +67,11 @@ class MovePlanner {
           return true;
         }
     return false;
+  }
+
+  bool can_send(uint32_t host) const {
+    return hosts_.present(host) &&
+           (set_ == nullptr || !set_->reached(hosts_[host].id, Unfit::Stage::kGivenUp));
   }
 
   bool replicated() const {

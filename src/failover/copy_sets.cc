@@ -40,6 +40,7 @@ class CopyPlanner {
     find_transfer();
     if (set_.since.empty() && !set_.transfer && !set_.overtaken) return std::nullopt;
     for (const StorageUnit& unit : group_) set_.members.push_back({unit.doc().name, unit.slot, {}});
+    find_unfit();
     find_primary();
     judge_transfer();
     set_.highest = highest_rank(view_, set_.all_items());
@@ -105,6 +106,13 @@ class CopyPlanner {
     set_.overtaken->refused = why;
   }
 
+  void find_unfit() {
+    for (uint32_t host = 0; host < hosts_.size(); ++host)
+      if (hosts_.present(host) && hosts_[host].info != nullptr)
+        for (const Unfit& unfit : hosts_[host].info->unfit)
+          if (unfit.set == set_.name()) set_.unfit[hosts_[host].id] = unfit;
+  }
+
   /// The host's record of the item, if it claims to be the primary or to have named the next.
   const PublishedCopy* claim_of(uint32_t host, const StorageItem& item) const {
     const PublishedCopy* record = record_on(hosts_[host], item);
@@ -164,12 +172,37 @@ class CopyPlanner {
       if (own.role != CopyRole::kPrimary || rival->copy.role != CopyRole::kPrimary) continue;
       if (!rival->copy.rank.below(own.rank))
         set_.contender = set_.primary;
-      else if (own.rank.automatic && own.rank.decisions == rival->copy.rank.decisions &&
-               runs_on(host))
-        set_.contender = hosts_[host].id;  // it was only cut off
+      else if (own.rank.automatic && own.rank.decisions == rival->copy.rank.decisions)
+        judge_rival(host, *rival);
     }
     set_.outranks = own.rank.decisions;
     if (own.role == CopyRole::kPrimary && set_.contender.none()) outrank_strangers();
+  }
+
+  /// Half of the hosts have promoted a standby, and the old primary is back. It wins if it has
+  /// served on. But a history without writes loses to one with writes.
+  void judge_rival(uint32_t host, const PublishedCopy& rival) {
+    const bool served = runs_on(host) && !rival.absent;
+    bool wins = served;
+    const auto compares = [&](uint32_t one) {
+      return hosts_.present(one) && hosts_[one].info != nullptr &&
+             std::ranges::count(hosts_[one].info->capabilities.features, kRivalWritesFeature) != 0;
+    };
+    // After a second promotion, the primary's history has the writes of the first.
+    const std::vector<Branch>& branches = set_.record.copy.lineage.branches;
+    if (compares(host) && compares(*primary_) && branches.size() > 1 &&
+        branches[1].id == rival.copy.lineage.branch()) {
+      set_.rival = hosts_[host].id;
+      const OwnWrites favourite = (served ? rival : set_.record).writes;
+      const OwnWrites other = (served ? set_.record : rival).writes;
+      if (favourite == OwnWrites::kUnchecked)
+        set_.comparer = served ? set_.rival : set_.primary;
+      else if (favourite == OwnWrites::kNone && other == OwnWrites::kUnchecked)
+        set_.comparer = served ? set_.primary : set_.rival;
+      else if (favourite == OwnWrites::kNone && other == OwnWrites::kSome)
+        wins = !served;
+    }
+    if (wins) set_.contender = hosts_[host].id;
   }
 
   /// The primary of an earlier service has no claim, but follows only a higher rank than its own.
@@ -211,7 +244,9 @@ class CopyPlanner {
     std::vector<std::tuple<bool, bool, int, uint64_t, NodeId>> ranked;
     for (const uint32_t host : hosts) {
       const NodeId& id = hosts_[host].id;
-      const std::string why = obstacle(hosts_, group_, set_.items, *primary_, host);
+      const std::string why = set_.unfit.contains(id)
+                                  ? set_.unfit.at(id).cause
+                                  : obstacle(hosts_, group_, set_.items, *primary_, host);
       if (!why.empty()) set_.obstacles[id] = why;
       const PublishedCopy* record = record_on(hosts_[host], set_.items.front());
       const int head_start = record == nullptr ? 0 : record->copy.successor == set_.primary ? 2 : 1;
@@ -243,15 +278,19 @@ class CopyPlanner {
           sent.push_back(item);
       inherit(copy.successor, Succession::kHandover, std::move(sent));
     }
-    const uint32_t owner = *hosts_.find(set_.heir.none() ? set_.primary : set_.heir);
-    if (hosts_.present(owner) || set_.items.empty()) return;
+    const uint32_t owner = *hosts_.find(set_.owner());
+    const bool gave_up = set_.reached(set_.owner(), Unfit::Stage::kGivenUp);
+    if ((hosts_.present(owner) && !gave_up) || set_.items.empty()) return;
     if (const auto next = hosts_.successor(owner);
-        next && hosts_.present(*next) && copy.role == CopyRole::kPrimary &&
+        !gave_up && next && hosts_.present(*next) && copy.role == CopyRole::kPrimary &&
         std::ranges::any_of(group_, [&](const StorageUnit& unit) {
           return StorageRules(hosts_, group_).has_data(unit, *next);
         }))
       return inherit(hosts_[*next].id, Succession::kReinstall, set_.items);
-    if (const auto standby = newest_standby(true); standby && set_.failover != Failover::kManual)
+    const auto standby = set_.fails_over() ? newest_standby(true) : std::nullopt;
+    if (!standby) return;
+    set_.relieved = gave_up;
+    if (!gave_up || set_.reached(set_.owner(), Unfit::Stage::kFenced))
       inherit(hosts_[*standby].id, Succession::kFailover, set_.items);
   }
 
@@ -259,8 +298,10 @@ class CopyPlanner {
   std::optional<uint32_t> newest_standby(bool fresh) const {
     std::optional<std::tuple<uint64_t, uint64_t, uint64_t, uint32_t>> best;
     for (uint32_t host = 0; host < hosts_.size(); ++host) {
-      if (!hosts_.usable(host) || !has_whole_copy(hosts_[host], set_.items)) continue;
       const NodeId& id = hosts_[host].id;
+      if (!hosts_.usable(host) || set_.unfit.contains(id) ||
+          !has_whole_copy(hosts_[host], set_.items))
+        continue;
       const PublishedCopy& record = *record_on(hosts_[host], set_.items.front());
       const auto state = set_.record.standbys.find(id);
       const bool followed =
@@ -292,6 +333,10 @@ class CopyPlanner {
       return reason(Code::kPrimaryDown, host, {down, hosts_.name(*standby)});
     if (primary_ && host != primary_ && hosts_.present(*primary_))
       return reason(Code::kSuccessorDown, host, {down, hosts_.name(*primary_)});
+    for (const auto& [node, unfit] : set_.unfit)
+      if (set_.record.standbys.contains(node))
+        return reason(Code::kPrimaryDownStandbyUnfit, host,
+                      {down, hosts_.name(*hosts_.find(node)), unfit.cause});
     for (const auto& [node, state] : set_.record.standbys)
       if (const auto other = hosts_.find(node);
           other && hosts_.usable(*other) && !whole_standbys(hosts_[*other], set_.items).empty())
@@ -308,6 +353,7 @@ class CopyPlanner {
     if (!hosts_.present(*hosts_.find(set_.host))) return Phase::kHostDown;
     if (!set_.heir.none()) return Phase::kPromoting;
     if (split_) return Phase::kSplit;
+    if (set_.relieved) return Phase::kFencing;
     if (set_.record.stopping) return Phase::kHandingOver;
     if (set_.record.unheard) return Phase::kUnheard;
     if (!set_.contender.none()) return Phase::kContested;
@@ -317,7 +363,8 @@ class CopyPlanner {
 
   void decide() {
     // Until an unleased failover is due, the members stay where they were.
-    const bool delayed = set_.how == Succession::kFailover && !set_.leased() && !view_.forecasting;
+    const bool delayed =
+        set_.how == Succession::kFailover && !set_.leased() && !set_.relieved && !view_.forecasting;
     if (!set_.heir.none() && !delayed)
       set_.host = set_.heir;
     else if (primary_ || set_.transfer)
@@ -333,6 +380,8 @@ class CopyPlanner {
     if (set_.phase == Phase::kHostDown) set_.waits = waits_for_host(*host);
     if (set_.phase == Phase::kPromoting) set_.waits = reason(Code::kSwitching, host);
     if (set_.phase == Phase::kHandingOver) set_.waits = reason(Code::kHandingOver, host);
+    if (set_.phase == Phase::kFencing)
+      set_.waits = reason(Code::kFencing, host, {set_.unfit.at(set_.host).cause});
     if (set_.phase == Phase::kUnheard)
       set_.waits = reason(Code::kStandbyUnheard, host, {hosts_.names(hosts_.where(standby))});
   }
@@ -351,8 +400,7 @@ bool CopySet::consistent() const {
   if (heir.none() != (how == Succession::kNone) || (arrived && !transfer)) return false;
   const bool at_primary =
       !primary.none() && host == primary && heir.none() && record.copy.role == CopyRole::kPrimary;
-  const bool fails_over =
-      how == Succession::kFailover && !primary.none() && failover != Failover::kManual;
+  const bool takes_over = how == Succession::kFailover && !primary.none() && fails_over();
   switch (phase) {
     case Phase::kUnclaimed:
       return primary.none() && host.none() && !transfer;
@@ -368,14 +416,16 @@ bool CopySet::consistent() const {
       return transfer && transfer->mode == TransferDoc::Mode::kCarry && heir.none() && !waits;
     case Phase::kHandingOver:
       return at_primary && waits.passing();
+    case Phase::kFencing:
+      return at_primary && relieved && waits.passing();
     case Phase::kPromoting:
       return host == heir && waits.passing();
     case Phase::kArrived:
       return at_primary && arrived && !waits;
     case Phase::kAwaitingLease:
-      return fails_over && host == heir && !waits;
+      return takes_over && host == heir && !waits;
     case Phase::kAwaitingDelay:
-      return fails_over && host == (waits ? primary : heir);
+      return takes_over && host == (waits ? primary : heir);
     case Phase::kHostDown:
       return !host.none() && waits.lasting();
   }

@@ -5,6 +5,7 @@
 #include <tuple>
 #include <utility>
 
+#include "base/defects.h"
 #include "failover/aftermath.h"
 #include "failover/policy.h"
 
@@ -74,6 +75,7 @@ HostLoss::HostLoss(const FailoverInput& input) : input_(input), view_(input.view
 }
 
 Reason HostLoss::outvoted(const ServiceDoc& doc) const {
+  if (defective(Defect::kForecastIgnoresVoters)) return {};
   const auto voters = input_.voters.find(doc.voters);
   const SlotKey slot{doc.name, 1, {}};
   if (voters == input_.voters.end()) return {ReasonCode::kVotersDown, slot};
@@ -246,7 +248,7 @@ Forecasts forecast_services(const FailoverInput& input) {
   for (const CopySet& set : input.plan.copy_sets)
     for (const SlotKey& member : set.members)
       if (const auto at = out.find(member.service); at != out.end())
-        at->second.promised = !set.items.empty() && set.failover != Failover::kManual;
+        at->second.promised = !set.items.empty() && set.fails_over();
   return out;
 }
 

@@ -25,6 +25,7 @@ constexpr std::array kWordings = {
     Wording{Code::kChoosingHost, "choosing_host", "choosing another host than {host}"},
     Wording{Code::kGroupChoosingHost, "group_choosing_host", "waits for {0} to get a host"},
     Wording{Code::kHandingOver, "handing_over", "sending the last changes from {host}"},
+    Wording{Code::kFencing, "fencing", "stopping on {host}, which cannot run it: {0}"},
     Wording{Code::kSwitching, "switching", "switching to the copy on {host}"},
     Wording{Code::kFileSystemHangs, "file_system_hangs",
             "waits for {item}: its file system on {host} does not answer"},
@@ -109,6 +110,8 @@ constexpr std::array kWordings = {
             "{1} has, without the writes since that was made"},
     Wording{Code::kPrimaryDownPartlyCopied, "primary_down_partly_copied",
             "waits for {0}, which has its data. `kith move --no-copy {slot} {1}` starts it {2}"},
+    Wording{Code::kPrimaryDownStandbyUnfit, "primary_down_standby_unfit",
+            "waits for {0}, which has its data. Its standby {1} cannot take over: {2}"},
     Wording{Code::kPrimaryDownUncopied, "primary_down_uncopied",
             "waits for {0}, which has its data. No host that is up has a whole copy"},
     Wording{Code::kSuccessorDown, "successor_down",
@@ -131,6 +134,7 @@ constexpr std::array kWordings = {
             "its volumes have their primary copies on different hosts. Bring them together, and "
             "run `kith move --no-copy {slot} HOST`; what that host lacks starts empty"},
     Wording{Code::kCopierTrouble, "copier_trouble", "{host} reports: {0}"},
+    Wording{Code::kPrimaryUnfit, "primary_unfit", "{host} cannot run it: {0}. {1}"},
     Wording{Code::kNoStandby, "no_standby", "it has no standby copy yet"},
     Wording{Code::kTooFewCopies, "too_few_copies",
             "it has {0} of {1} copies. A standby needs another host that is up, meets the "

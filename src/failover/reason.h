@@ -20,6 +20,7 @@ enum class ReasonCode : uint8_t {
   kChoosingHost,
   kGroupChoosingHost,
   kHandingOver,
+  kFencing,
   kSwitching,
   // A host lacks what the service mounts.
   kFileSystemHangs,
@@ -59,6 +60,7 @@ enum class ReasonCode : uint8_t {
   // A service with standby copies does not run.
   kPrimaryDown,
   kPrimaryDownPartlyCopied,
+  kPrimaryDownStandbyUnfit,
   kPrimaryDownUncopied,
   kSuccessorDown,
   kFailoverDelayed,
@@ -68,6 +70,7 @@ enum class ReasonCode : uint8_t {
   kMixedPolicy,
   kPrimariesSplit,
   kCopierTrouble,
+  kPrimaryUnfit,
   kNoStandby,
   kTooFewCopies,
   kStandbyDown,

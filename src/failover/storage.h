@@ -11,6 +11,7 @@
 #include "failover/reason.h"
 #include "placement/view.h"
 #include "state/copies.h"
+#include "state/records.h"
 #include "state/storage.h"
 
 namespace kith {
@@ -23,6 +24,7 @@ struct StorageView {
     const StorageDoc* doc = nullptr;  ///< null: nothing is remembered
     bool reports = true;              ///< false: its agent is too old to report storage
     const CopiesDoc* copies = nullptr;
+    const NodeInfo* info = nullptr;
   };
   /// A task that is present, also on a host that is down.
   struct Task {
@@ -83,7 +85,7 @@ struct CopySet {
     kChoice,     ///< a user promotes its copy
     kTake,       ///< a user starts on whatever it has
     kReinstall,  ///< it is the primary's host under a new identity
-    kFailover,   ///< the primary is down
+    kFailover,   ///< the primary is down, or fenced
   };
   /// Derived from the hosts' records, and stored nowhere. CopySet::consistent has what holds in
   /// each.
@@ -100,6 +102,7 @@ struct CopySet {
     kAwaitingLease,  ///< the heir takes over once it has the lease
     kAwaitingDelay,  ///< the heir takes over after the policy's delay
     kHostDown,       ///< only the return of `host`, or a user, can start it
+    kFencing,        ///< the primary cannot run the members, and stops them for a standby
   };
   Phase phase = Phase::kUnclaimed;
   std::vector<SlotKey> members;         ///< as in StoragePlan::groups
@@ -122,6 +125,11 @@ struct CopySet {
   NodeId host = {};       ///< where the members belong; none: the other rules decide
   Reason waits = {};
 
+  std::map<NodeId, Unfit> unfit = {};  ///< of the hosts that are up
+  bool relieved = false;               ///< the owner has given up, and a standby can take over
+  NodeId rival = {};     ///< the primary before an automatic promotion, which has not yielded yet
+  NodeId comparer = {};  ///< the primary or its rival, which has yet to look for its own writes
+
   std::vector<NodeId> candidates = {};           ///< for standbys, the best first; some may be down
   std::map<NodeId, std::string> obstacles = {};  ///< why the members could not start on a standby
   Reason fault = {};                             ///< why it is not protected as its labels ask
@@ -130,6 +138,16 @@ struct CopySet {
   [[nodiscard]] bool has(const SlotKey& slot) const;
   /// A lease keeps its writers from running on two hosts.
   [[nodiscard]] bool leased() const { return failover == Failover::kMajority; }
+  /// A standby takes over without a user.
+  [[nodiscard]] bool fails_over() const { return failover != Failover::kManual; }
+  /// The primary, or the host that it has handed over to.
+  [[nodiscard]] const NodeId& owner() const {
+    return record.copy.successor.none() ? primary : record.copy.successor;
+  }
+  /// Whether the host says that it is unfit, and has come to that stage.
+  [[nodiscard]] bool reached(const NodeId& node, Unfit::Stage stage) const {
+    return unfit.contains(node) && unfit.at(node).stage >= stage;
+  }
   /// The slot that stands for the set in commands.
   [[nodiscard]] SlotKey slot() const;
   [[nodiscard]] std::string name() const { return slot().text(); }
@@ -138,7 +156,8 @@ struct CopySet {
     return transfer ? transfer->items : items;
   }
   [[nodiscard]] bool evicts(const NodeId& node) const {
-    return !host.none() && node != contender && (phase == Phase::kHandingOver || node != host);
+    const bool stops = phase == Phase::kHandingOver || phase == Phase::kFencing;
+    return !host.none() && node != contender && (stops || node != host);
   }
 };
 

@@ -186,6 +186,12 @@ constexpr auto kPortInUseFields = [](auto& field, auto& port) {
   field("at", port.published_at);
 };
 
+constexpr auto kUnfitFields = [](auto& field, auto& unfit) {
+  field("set", unfit.set);
+  field("cause", unfit.cause);
+  field.choice("stage", unfit.stage, Unfit::Stage::kFenced);
+};
+
 constexpr auto kCapabilityFields = [](auto& field, auto& capabilities) {
   field("min_protocol", capabilities.min_protocol);
   field("max_protocol", capabilities.max_protocol);
@@ -226,6 +232,7 @@ constexpr auto kInfoFields = [](auto& field, auto& info) {
   field.choice("ingress", info.ingress_rules, IngressRules::kWritten);
   field("silent_voter", info.silent_voter);
   field("images", info.images);
+  field.list("unfit", info.unfit, kUnfitFields);
 };
 
 constexpr auto kSlotFields = [](auto& field, auto& slot) {
@@ -428,6 +435,8 @@ Result<NodeInfo> decode_node_info(ByteView bytes) {
     return fail(ErrorCode::kInvalid, "not a node's info: too many ports in use");
   if (info && info->images.size() > kMaxImagesListed)
     return fail(ErrorCode::kInvalid, "not a node's info: too many images");
+  if (info && info->unfit.size() > kMaxUnfit)
+    return fail(ErrorCode::kInvalid, "not a node's info: too many services that it cannot run");
   if (info && info->generic.size() > kMaxGenericResources)
     return fail(ErrorCode::kInvalid, "not a node's info: too many generic resources");
   if (info && !within_limits(info->capabilities.features))

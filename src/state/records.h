@@ -164,6 +164,22 @@ enum class IngressRules : uint8_t {
 
 constexpr size_t kMaxImagesListed = 1'024;  ///< of one node
 
+/// A host cannot run, or take over, one group of services with standby copies:
+/// docs/design/failover.md. It is no part of a document, because the host's disk may be dead.
+struct Unfit {
+  enum class Stage : uint8_t {
+    kWatching,  ///< it may recover
+    kGivenUp,   ///< its tasks stop if a standby can take over
+    kFenced,    ///< they have stopped, and it has sent what it could
+  };
+  std::string set;  ///< CopySet::name
+  std::string cause;
+  Stage stage = Stage::kWatching;
+  bool operator==(const Unfit&) const = default;
+};
+constexpr size_t kMaxUnfit = 64;
+constexpr size_t kMaxUnfitCause = 200;
+
 /// `node/<node>/info`
 struct NodeInfo {
   NodeId node;
@@ -195,6 +211,7 @@ struct NodeInfo {
   bool silent_voter = false;  ///< it is a voter, and grants no lease yet
   /// Of the images that it runs or keeps for a failover, those that it has: image_mark, ordered.
   std::vector<uint64_t> images = {};
+  std::vector<Unfit> unfit = {};
 };
 
 /// Swarm's, in Swarm's order.

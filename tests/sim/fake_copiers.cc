@@ -101,6 +101,7 @@ void FakeCopiers::follow_docker(size_t host) {
   for (const auto& [item, presence] : engine.storage().items())
     if (item.kind == StorageItem::Kind::kVolume && !disk.volumes.contains(item))
       disk.volumes[item] = {std::to_string(rng_.next())};
+  if (disk.read_only || idle.contains(host)) return;
   const bool burst = world_.now().time_since_epoch() / std::chrono::seconds(7) % 3 != 0;
   for (const auto& [id, container] : engine.containers()) {
     if (container.info.status != ContainerStatus::kRunning || !burst || !rng_.chance(1, 4))
@@ -120,12 +121,14 @@ void FakeCopiers::step(size_t host) {
   for (const CopyJob& job : std::exchange(process.jobs, {})) {
     const Status done = run(host, job);
     process.done.push_back({job.id, done ? "" : done.error().message,
-                            !done && done.error().code == ErrorCode::kInvalid});
+                            !done && done.error().code == ErrorCode::kInvalid,
+                            job.kind == CopyJob::Kind::kCompare && has_own_writes(host, job)});
   }
   for (const SendOrder& order : process.orders.sends) {
     Stream& stream = process.streams[{order.items, order.to}];
     CopyLink& link = process.links.at({order.items, order.to});
-    const bool woken = order.hand_over != 0 && stream.step == Stream::Step::kRounds;
+    const bool woken =
+        (order.hand_over != 0 || order.idle != stream.idle) && stream.step == Stream::Step::kRounds;
     const auto peer = world_.index_of(order.to);
     const bool broken =
         stream.step == Stream::Step::kCopy && (!peer || processes_[*peer].life != stream.peer_life);
@@ -250,13 +253,17 @@ Status FakeCopiers::send(size_t host, const SendOrder& order, Stream& stream, Co
       return disks_[*peer].ledger.at(item).whole();
     });
     stream = {Step::kCopy,
-              world_.now() + kCopierStep * static_cast<int64_t>(rng_.below(whole ? 3 : copy_steps)),
+              world_.now() + scan_time +
+                  kCopierStep * static_cast<int64_t>(rng_.below(whole ? 3 : copy_steps)),
               processes_[*peer].life, 0, exact};
     link.greeted = theirs->second.greeted = true;
     link.error.clear();
     return {};
   }
+  if (disks_[*peer].read_only || (disks_[host].read_only && !order.idle))
+    return fail("a disk is read-only");
   stream.step = Step::kRounds;
+  stream.idle = order.idle;
   stream.not_before = world_.now() + order.interval;
   link.caught_up = true;
   if (!exact && order.hand_over == 0) return {};
@@ -379,8 +386,28 @@ Status FakeCopiers::claim(size_t host, const CopyJob& job) {
   return {};
 }
 
+Status FakeCopiers::probe(size_t host, const Items& items) {
+  const Copies& ledger = disks_[host].ledger;
+  for (const StorageItem& item : items)
+    if (ledger.contains(item) && ledger.at(item).role == CopyRole::kPrimary &&
+        locate(host, item) == nullptr)
+      return folder_gone(item);
+  return {};
+}
+
+bool FakeCopiers::has_own_writes(size_t host, const CopyJob& job) {
+  for (size_t i = 0; i < job.items.size(); ++i)
+    if (const Folder* folder = locate(host, job.items[i]))
+      if (Copy copy = disks_[host].ledger.at(job.items[i]);
+          !rewind_to(copy, folder->digest(copy.lineage.seed), job.winner[i]))
+        return true;
+  return false;
+}
+
 Status FakeCopiers::run(size_t host, const CopyJob& job) {
   using enum CopyJob::Kind;
+  if (disks_[host].read_only) return fail("its disk is read-only");
+  if (job.kind == kProbe || job.kind == kCompare) return probe(host, job.items);
   if (job.kind == kClaim) return claim(host, job);
   if (job.kind == kResume || job.kind == kPromote) return promote(host, job);
   if (job.kind == kTake) {

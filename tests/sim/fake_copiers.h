@@ -4,6 +4,7 @@
 #include <cstdint>
 #include <map>
 #include <optional>
+#include <set>
 #include <vector>
 
 #include "state/copier_io.h"
@@ -32,6 +33,7 @@ class FakeCopiers final : public Checker {
     std::map<StorageItem, Folder> volumes;
     std::map<StorageItem, Folder> standbys;
     std::map<std::string, Folder> aside;  ///< by KeptCopy::id
+    bool read_only = false;
   };
   /// What a checker is told.
   struct Events {
@@ -48,8 +50,13 @@ class FakeCopiers final : public Checker {
   void now_and_then(World& world) override;
   void kill(size_t host);
   [[nodiscard]] const Disk& disk(size_t host) const { return disks_[host]; }
+  void set_read_only(size_t host, bool read_only) { disks_[host].read_only = read_only; }
+  /// Hosts whose containers write nothing.
+  std::set<size_t> idle;
   /// Of a first copy, in steps of 100 ms.
   uint64_t copy_steps = 30;
+  /// Added to the start of each connection.
+  Duration scan_time{};
 
  private:
   using Items = std::vector<StorageItem>;
@@ -59,6 +66,7 @@ class FakeCopiers final : public Checker {
     uint64_t peer_life = 0;
     uint64_t round = 0;
     bool exact = false;
+    bool idle = false;
   };
   struct Process {
     uint64_t agent_life = 0;
@@ -89,6 +97,8 @@ class FakeCopiers final : public Checker {
   [[nodiscard]] Status send_image(size_t host, size_t peer, const Items& items, Stream& stream);
 
   [[nodiscard]] Status run(size_t host, const CopyJob& job);
+  [[nodiscard]] Status probe(size_t host, const Items& items);
+  [[nodiscard]] bool has_own_writes(size_t host, const CopyJob& job);
   [[nodiscard]] Status promote(size_t host, const CopyJob& job);
   [[nodiscard]] Status claim(size_t host, const CopyJob& job);
 
@@ -101,10 +111,11 @@ class FakeCopiers final : public Checker {
 };
 
 /// By CopySet::Phase: what the checker `lineage` counts.
-inline constexpr std::array<std::string_view, 12> kPhaseNames = {
+inline constexpr std::array<std::string_view, 13> kPhaseNames = {
     "phase unclaimed", "phase split",          "phase serving",        "phase contested",
     "phase unheard",   "phase copying",        "phase handing over",   "phase promoting",
-    "phase arrived",   "phase awaiting lease", "phase awaiting delay", "phase host down"};
+    "phase arrived",   "phase awaiting lease", "phase awaiting delay", "phase host down",
+    "phase fencing"};
 
 /// Gives every host a copier, and puts the checker `lineage` in the place of those that know only
 /// services which stay with their data.

@@ -11,6 +11,7 @@
 #include "node/self_record.h"
 #include "node/store/disk_queue.h"
 #include "node/store/replica.h"
+#include "node/store/work.h"
 
 namespace kith {
 namespace {
@@ -219,6 +220,10 @@ void LeaseController::renew_leases(Now now) {
   }
   std::vector<LocalTasks::Lease> renewed;
   for (const auto& [slot, group] : leased_) {
+    // The watchdog then ends what Docker cannot stop. The lease is kept until that has happened.
+    if (const CopySet* set = ctx_.work.storage().copy_set_of(slot);
+        set != nullptr && set->phase == CopySet::Phase::kFencing)
+      continue;
     const Leases& leases = leases_.at(group);
     renewed.push_back({slot, leases.contact(slot.hash()), leases.taken(slot.hash())});
   }

@@ -11,7 +11,8 @@ namespace {
 void add_hosts(const Catalog& catalog, std::span<const NodeView> nodes, StorageView& view) {
   std::map<NodeId, StorageView::Host> hosts;
   for (const NodeView& node : nodes)
-    hosts[node.id] = {node.id, &node, nullptr, reports_storage(catalog, node.id)};
+    hosts[node.id] = {
+        node.id, &node, nullptr, reports_storage(catalog, node.id), nullptr, catalog.info(node.id)};
   for (const auto& [id, doc] : catalog.storage()) {
     hosts[id].id = id;
     hosts[id].doc = doc.get();
