@@ -37,14 +37,16 @@ Step promotion(const CopySet& set, const LocalFacts& facts) {
   if (set.how == Succession::kHandover) job.round = last.round;
   // The host that it was handed over to may have promoted its copy before it went down.
   if (set.how != Succession::kHandover && last.role == CopyRole::kClosed) ++job.rank.generation;
-  job.rank.automatic = set.phase == Phase::kAwaitingDelay && facts.quorum == Quorum::kHalf;
+  job.rank.automatic =
+      set.phase == Phase::kAwaitingDelay && facts.quorum == Quorum::kHalf && !set.relieved;
   return {Step::Kind::kPromote, std::move(job)};
 }
 
 Step step_of_heir(const CopySet& set, const LocalFacts& facts) {
   if (set.phase == Phase::kAwaitingLease) return {};
+  const bool due = set.relieved || (facts.owner_down >= set.policy.delay && !facts.awaits_owner);
   if (set.phase == Phase::kAwaitingDelay &&
-      (facts.owner_down < set.policy.delay || !may_fail_over(facts.quorum) || facts.too_old(set)))
+      (!due || !may_fail_over(facts.quorum) || facts.too_old(set)))
     return {};
   return promotion(set, facts);
 }
@@ -65,6 +67,21 @@ Step claim_data(const CopySet& set, const LocalFacts& facts) {
              facts.own(item)->role != CopyRole::kStandby;
     });
   return {Step::Kind::kClaim, std::move(job)};
+}
+
+/// Against the primary's history up to its promotion.
+Step compare_writes(const CopySet& set, const LocalFacts& facts) {
+  const bool may_have_changed = facts.writes == OwnWrites::kNone && facts.task_runs;
+  if ((set.comparer != facts.self && !may_have_changed) || facts.primary == nullptr) return {};
+  CopyJob job{.kind = CopyJob::Kind::kCompare, .items = {}};
+  for (const StorageItem& item : set.items) {
+    const PublishedCopy* promoted = facts.primary->find(item);
+    if (promoted == nullptr || promoted->copy.lineage.branches.empty()) continue;
+    job.items.push_back(item);
+    Lineage& shared = job.winner.emplace_back(promoted->copy.lineage);
+    shared.sequence = shared.branches.front().fork;
+  }
+  return {Step::Kind::kCompare, std::move(job)};
 }
 
 /// Another host is the primary. While that one is down, every other copy stays as it is.
@@ -107,8 +124,11 @@ Step next_step(const CopySet& set, const LocalFacts& facts) {
   if (set.arrived && set.primary == facts.self) return {Step::Kind::kRecordMove};
   if (!facts.copier.up || !facts.engine_up) return {};
   if (set.heir == facts.self) return step_of_heir(set, facts);
+  if (!set.comparer.none() && (set.primary == facts.self || set.rival == facts.self))
+    return compare_writes(set, facts);
   if (set.contender == facts.self) {
-    if (set.primary != facts.self && !facts.task_runs) return {};
+    if (set.primary != facts.self && !facts.task_runs && facts.writes != OwnWrites::kSome)
+      return {};
     return {Step::Kind::kRunJob,
             {.kind = CopyJob::Kind::kResume,
              .items = set.items,
@@ -119,7 +139,7 @@ Step next_step(const CopySet& set, const LocalFacts& facts) {
 }
 
 Step step_with_lease(const CopySet& set, const LocalFacts& facts) {
-  return facts.too_old(set) ? Step{} : promotion(set, facts);
+  return facts.too_old(set) || facts.awaits_owner ? Step{} : promotion(set, facts);
 }
 
 bool moves_from(const CopySet& set, const NodeId& node) {

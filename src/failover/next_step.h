@@ -23,6 +23,12 @@ struct LocalFacts {
   std::optional<Duration> owner_down = {};
   /// Of this host's copy when the owner was lost, or else now.
   std::optional<Duration> lag = {};
+  /// The lag is only the age of the copy. The primary called it current, and a majority of the
+  /// hosts has heard nothing else since.
+  bool vouched_for = false;
+  /// This host has no link, or it has just rejoined the others and the owner may be about to.
+  bool awaits_owner = false;
+  OwnWrites writes = OwnWrites::kUnchecked;
   uint64_t claimed_for = 0;  ///< the decisions of the move for which it has claimed the data
   const CopiesDoc* primary = nullptr;  ///< null while that host is down
   std::string target = {};             ///< the name of the target of the set's move
@@ -30,7 +36,7 @@ struct LocalFacts {
 
   [[nodiscard]] const Copy* own(const StorageItem& item) const;
   [[nodiscard]] bool too_old(const CopySet& set) const {
-    return lag.value_or(Duration{}) > set.policy.max_lag;
+    return !vouched_for && lag.value_or(Duration{}) > set.policy.max_lag;
   }
 };
 
@@ -41,6 +47,7 @@ struct Step {
     kRecordMove,  ///< the data has arrived, so the slot's home changes
     kPromote,     ///< `job` makes this host the primary
     kClaim,       ///< `job` puts what tasks use under the copier's care; it may have no items
+    kCompare,     ///< `job` looks for writes that a rival primary lacks
     kRunJob,
   };
   Kind kind = Kind::kWait;

@@ -29,6 +29,7 @@ struct Lifecycle {
   std::optional<Leave> leaving = {};
   Instant leave_at = kNever;
 
+  [[nodiscard]] bool ends_by(Leave how) const { return handover && handover->then == how; }
   /// It has said goodbye, and nothing of this host's is to stay.
   [[nodiscard]] bool left_clean() const { return leaving == Leave::kClean && leave_at != kNever; }
 };

@@ -143,6 +143,7 @@ void Node::host(const HostEvent& told, Now now, NodeEffects& out) {
 void Node::overlay(const OverlayEvent& event, Now now, NodeEffects& out) {
   core_.now = now;
   networks_->handle(event, now);
+  if (const auto* lan = std::get_if<LanFacts>(&event)) copies_->set_unplugged(lan->unplugged);
   drain(out);
 }
 
@@ -291,11 +292,12 @@ void Node::go_on_leaving(Now now) {
     const auto stays = [](const TaskRecord& task) {
       return present(task) || task.state == TaskState::kRunning;  // what stops still answers
     };
+    const bool agent_only = core_.life.ends_by(Leave::kAgentStop);
     if (now.mono < core_.life.handover->until && !core_.swim.peers().empty() &&
-        (std::ranges::any_of(reconciler().tasks(), stays) ||
+        ((!agent_only && std::ranges::any_of(reconciler().tasks(), stays)) ||
          std::ranges::any_of(core_.controllers, &Controller::hands_over)))
       return;
-    if (core_.life.handover->then == Leave::kShutdown) {
+    if (agent_only || core_.life.ends_by(Leave::kShutdown)) {
       core_.out.stop = "";  // no goodbye: it is expected back, and keeps its standby copies
       return;
     }

@@ -70,7 +70,7 @@ void SelfRecord::publish(Now now) {
   was_ready_ = up && ctx_.members.ready_allowed(now.mono);
   info.ready = was_ready_;
   info.held_down = up && !was_ready_;
-  info.hands_over = ctx_.life.handover.has_value();
+  info.hands_over = ctx_.life.handover && !ctx_.life.ends_by(Leave::kAgentStop);
   ctx_.store.publish(node_info_key(ctx_.self()), encode(info), now);
 }
 

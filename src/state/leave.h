@@ -11,6 +11,7 @@ enum class Leave : uint8_t {
   kKeepRunning,  ///< containers go on
   kClean,        ///< as kStop, and nothing that kith made stays on it
   kShutdown,     ///< its work is handed over, and it stays a member that is down
+  kAgentStop,    ///< the same, but only for services whose standby would take over anyway
 };
 
 /// How long a host that leaves waits for its work to be healthy elsewhere.

@@ -68,7 +68,9 @@ CopiesDoc CopiesRecord::draft(const CopierFacts& facts) const {
   }
   for (auto& [item, record] : doc.copies) {
     if (const auto mark = marks_.find(item); mark != marks_.end()) record.since = mark->second;
-    record.stopping = record.unheard = false;
+    record.stopping = record.unheard = record.sent_all = false;
+    record.absent = record.absent && record.copy.role == CopyRole::kPrimary;
+    record.writes = OwnWrites::kUnchecked;
   }
   return doc;
 }

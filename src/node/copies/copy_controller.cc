@@ -7,6 +7,7 @@
 #include "node/copies/copy_report.h"
 #include "node/edits/edit_queue.h"
 #include "node/engine_state.h"
+#include "node/self_record.h"
 
 namespace kith {
 namespace {
@@ -15,6 +16,12 @@ namespace {
 constexpr Duration kStaleSettles = std::chrono::seconds(20);
 /// A move may be heard of before its service.
 constexpr Duration kOrphanStays = std::chrono::minutes(1);
+/// When all hosts shut down, a standby hears within this that its primary does too.
+constexpr Duration kShutdownSpread = std::chrono::seconds(3);
+/// The other hosts fetch a primary's last record from it within this.
+constexpr Duration kToSpread = std::chrono::seconds(2);
+/// A longer gap between two passes is a stall, however short the policy's delay.
+constexpr Duration kShortestAbsence = std::chrono::seconds(5);
 
 }  // namespace
 
@@ -46,6 +53,8 @@ PrimaryRole::Tasks CopyController::tasks_of(const CopySet& set) const {
     if (!set.has(task.slot)) return;
     out.any = true;
     out.running = out.running || (task.state == TaskState::kRunning && present(task));
+    out.writes =
+        out.writes || (task.state >= TaskState::kStarting && task.state <= TaskState::kRunning);
   });
   return out;
 }
@@ -81,6 +90,16 @@ LocalFacts CopyController::facts_of(const CopySet& set, const Part& part) const 
     if (!out.lag && one.node == ctx_.self() &&
         std::ranges::binary_search(set.all_items(), one.item))
       out.lag = one.lag;
+  const CopyLink* link = link_to(facts_, set, set.primary);
+  const auto state = set.record.standbys.find(ctx_.self());
+  out.vouched_for = (link == nullptr || link->current_at == Instant::min()) &&
+                    out.quorum == Quorum::kMajority && state != set.record.standbys.end() &&
+                    state->second == StandbyState::kCurrent;
+  const Duration grace =
+      set.leased() ? Attendance::kGrace : std::min(Attendance::kGrace, set.policy.delay);
+  out.awaits_owner = attendance_.unplugged() || (part.owner_seen < attendance_.rejoined_at() &&
+                                                 ctx_.now.mono < attendance_.rejoined_at() + grace);
+  out.writes = part.writes;
   out.claimed_for = part.claimed_for;
   if (const auto doc = ctx_.catalog.copies().find(set.primary);
       doc != ctx_.catalog.copies().end() && !ctx_.work.hidden(set.primary))
@@ -98,8 +117,9 @@ void CopyController::reconcile(Now now) {
   const std::vector<CopySet>& sets = ctx_.work.storage().copy_sets;
   if (sets.empty() && record_.written() == nullptr && !orders_ && ctx_.catalog.transfers().empty())
     return;
-  if (!ctx_.setup.has_engine || !ctx_.life.synced || !ctx_.life.booted || !tasks_.listed() ||
-      ctx_.life.leaving)
+  const bool engine_lost = !ctx_.engine.up() && now.mono >= ctx_.engine.grace_until();
+  if (!ctx_.setup.has_engine || !ctx_.life.synced || !ctx_.life.booted ||
+      (!tasks_.listed() && !engine_lost) || ctx_.life.leaving)
     return;
   std::vector<const CopySet*> mine;
   for (const CopySet& set : sets)
@@ -108,21 +128,25 @@ void CopyController::reconcile(Now now) {
     return std::ranges::count(mine, part.first, &CopySet::name) == 0;
   });
 
+  mine.empty() ? attendance_.pause() : attendance_.update(ctx_.work.nodes(), now.mono);
+
   CopyOrders orders;
   for (const CopySet* set : mine) mark(*set);
   CopiesDoc doc = record_.draft(facts_);
   for (const CopySet* set : mine) {
     Part& part = parts_[set->name()];
+    watch_others(*set, part);
     follow(*set, part, orders);
     add_to_record(*set, part, doc);
   }
   record_.want(std::move(doc));
   if (orders_ ? *orders_ != orders : !mine.empty())
     ctx_.out.copier.emplace_back(*(orders_ = std::move(orders)));
+  for (const CopySet* set : mine) watch_fitness(*set, parts_[set->name()]);
   // The plan is made from the published record, so a job waits until that is up to date.
   if (record_.settled()) {
     for (const CopySet* set : mine) act(*set, parts_[set->name()]);
-    forget_deleted();
+    if (!engine_lost) forget_deleted();
   }
   remove_old_transfers();
   std::set<std::string> ids;
@@ -137,6 +161,67 @@ void CopyController::advance(Now now) {
     ctx_.pass.request();
   }
   record_.advance(now);
+  if (std::vector<Unfit> current = unfit(); current != unfit_) {
+    unfit_ = std::move(current);
+    ctx_.self_record.publish(now);
+  }
+}
+
+void CopyController::describe(NodeInfo& info) {
+  info.unfit = unfit_;
+}
+
+std::vector<Unfit> CopyController::unfit() const {
+  std::vector<Unfit> out;
+  for (const auto& [name, part] : parts_)
+    if (part.fitness.unfit() && out.size() < kMaxUnfit) out.push_back(*part.fitness.unfit());
+  return out;
+}
+
+void CopyController::watch_fitness(const CopySet& set, Part& part) {
+  if (set.items.empty()) return;
+  if (facts_.up && part.fitness.probe_due(ctx_.now.mono)) {
+    part.fitness.probe_sent(ctx_.now.mono);
+    send({.kind = CopyJob::Kind::kProbe, .items = set.items},
+         [this, name = set.name()](const CopyJobEnd& end) {
+           parts_[name].fitness.probe_ended(facts_.up ? std::optional(end.error) : std::nullopt,
+                                            ctx_.now.mono);
+         });
+  }
+  Fitness::Facts facts{ctx_.self(), facts_.up ? "" : facts_.fault, tasks_of(set).writes,
+                       !part.role || part.role->sent_all()};
+  if (!ctx_.engine.up()) facts.cannot_start = "its Docker does not answer";
+  tasks_.each_task([&](const TaskRecord& task) {
+    facts.stopped = facts.stopped && (!set.has(task.slot) || task.state > TaskState::kRunning);
+  });
+  part.fitness.update(set, facts, ctx_.now.mono);
+}
+
+void CopyController::watch_others(const CopySet& set, Part& part) {
+  const Instant now = ctx_.now.mono;
+  const bool hidden = !set.owner().none() && ctx_.work.hidden(set.owner());
+  if (!hidden) part.owner_seen = now;
+  if (!hidden && !set.reached(set.owner(), Unfit::Stage::kFenced))
+    part.owner_lost.reset();
+  else if (!part.owner_lost)
+    part.owner_lost = ctx_.now;
+
+  if (set.heir != ctx_.self()) part.leased_since = kNever;
+  part.sent_all_since = set.record.sent_all ? std::min(part.sent_all_since, now) : kNever;
+  part.rival_since = set.rival.none() ? kNever : std::min(part.rival_since, now);
+  if (set.rival.none()) part.writes = OwnWrites::kUnchecked;
+
+  const auto follows = [&](const auto& standby) {
+    const CopyLink* link = link_to(facts_, set, standby.first);
+    return link != nullptr && link->current_at > part.absent_at;
+  };
+  if (set.fails_over() && !set.leased() &&
+      attendance_.away() >= std::max(set.policy.delay / 2, kShortestAbsence)) {
+    part.absent = true;
+    part.absent_at = now;
+  } else if (set.primary == ctx_.self() && std::ranges::any_of(set.record.standbys, follows)) {
+    part.absent = false;
+  }
 }
 
 /// A standby is marked before it is promoted, so that a crash in between loses nothing.
@@ -153,16 +238,12 @@ void CopyController::mark(const CopySet& set) {
 
 void CopyController::follow(const CopySet& set, Part& part, CopyOrders& orders) {
   const NodeId& self = ctx_.self();
-  const NodeId& owner = set.record.copy.successor.none() ? set.primary : set.record.copy.successor;
-  if (owner.none() || !ctx_.work.hidden(owner))
-    part.owner_lost.reset();
-  else if (!part.owner_lost)
-    part.owner_lost = ctx_.now;
-
   if (set.primary == self && set.record.copy.role == CopyRole::kPrimary) {
-    if (!part.role) part.role.emplace(ctx_, set, part.promoted);
+    if (!part.role) part.role.emplace(ctx_, set, part.promoted, std::exchange(part.source, {}));
     part.role->update(set, facts_, tasks_of(set));
-    const bool claimed = !moves_from(set, self) || part.claimed_for == set.transfer->decisions;
+    // A link without an order ends, and the next one reads both copies in full.
+    const bool claimed = !moves_from(set, self) || set.all_items() == set.items ||
+                         part.claimed_for == set.transfer->decisions;
     if (set.heir.none() && claimed && all_primary(set.all_items()))
       part.role->add_orders(set, orders);
     return;
@@ -178,7 +259,10 @@ void CopyController::follow(const CopySet& set, Part& part, CopyOrders& orders) 
     if (set.transfer->mode == TransferDoc::Mode::kCarry)
       orders.receives.push_back({set.transfer->items, set.primary});
   } else if (set.record.standbys.contains(self)) {
-    orders.receives.push_back({set.items, set.primary});
+    // Without a majority to vouch for it, only that time shows after a boot that it was current.
+    const bool notes = set.fails_over() && !set.leased();
+    orders.receives.push_back(
+        {set.items, set.primary, notes ? set.policy.max_lag / 4 : Duration{}});
   }
 }
 
@@ -189,7 +273,11 @@ void CopyController::add_to_record(const CopySet& set, Part& part, CopiesDoc& do
     const auto at = doc.copies.find(item);
     if (at == doc.copies.end()) continue;
     PublishedCopy& record = at->second;
-    if (record.copy.role == CopyRole::kPrimary && part.role) part.role->describe(record);
+    if (record.copy.role == CopyRole::kPrimary) {
+      if (part.role) part.role->describe(record);
+      record.absent = part.absent.value_or(record.absent);
+      record.writes = part.writes;
+    }
     if (record.copy.role != CopyRole::kStandby || !facts_.up) continue;
     record.stale = stale && (part.owner_lost || ctx_.now.mono - part.stale_since >= kStaleSettles);
     if (part.owner_lost)
@@ -257,6 +345,8 @@ void CopyController::act(const CopySet& set, Part& part) {
       return submit(set, part, MoveHome{set.transfer->slot, ctx_.self()});
     case Step::Kind::kPromote:
       return promote(set, part, std::move(step.job));
+    case Step::Kind::kCompare:
+      return compare(set, part, std::move(step.job));
     case Step::Kind::kRunJob:
       return run(set, part, std::move(step.job));
     case Step::Kind::kClaim:
@@ -269,15 +359,17 @@ void CopyController::act(const CopySet& set, Part& part) {
 }
 
 void CopyController::promote(const CopySet& set, Part& part, CopyJob job) {
-  const auto lag =
-      set.how == CopySet::Succession::kHandover ? std::nullopt : facts_of(set, part).lag;
+  const NodeId source = set.how == CopySet::Succession::kHandover ? set.primary : NodeId{};
+  const auto lag = source.none() ? facts_of(set, part).lag : std::nullopt;
   const std::string text =
       ctx_.setup.name + " has the primary copy of " + set.name() + " now" +
       (lag ? "; changes of the last " + span_text(*lag) + " on the old primary may be missing"
            : "");
   run(set, part, std::move(job),
-      [this, text, name = set.name(), items = set.items, since = set.since](Part& done) {
+      [this, text, source, name = set.name(), items = set.items, since = set.since](Part& done) {
         done.promoted = true;
+        done.source = source;
+        done.absent = false;
         done.role.reset();
         for (const StorageItem& item : items) record_.mark(item, since);
         ctx_.events.note("cluster", "promoted", {}, name, text, ctx_.now);
@@ -295,6 +387,19 @@ void CopyController::claim(const CopySet& set, Part& part, CopyJob job) {
         done.claimed_for = decisions;
         for (const StorageItem& item : items) record_.mark(item, since);
       });
+}
+
+void CopyController::compare(const CopySet& set, Part& part, CopyJob job) {
+  part.busy = true;
+  send(std::move(job), [this, name = set.name()](const CopyJobEnd& end) {
+    Part& ended = parts_[name];
+    ended.busy = false;
+    if (!facts_.up) return;
+    ended.writes = !end.error.empty() ? OwnWrites::kUnreadable
+                   : end.differs      ? OwnWrites::kSome
+                                      : OwnWrites::kNone;
+    if (ended.writes == OwnWrites::kNone) ended.retry_at = ctx_.now.mono + kRetry;
+  });
 }
 
 void CopyController::forget_deleted() {
@@ -353,12 +458,21 @@ Result<bool> CopyController::prepare_start(StartTask& start) {
       return false;
     if (ctx_.now.mono < part.retry_at && !part.error.empty())
       return fail("its standby copy cannot be promoted: " + part.error);
+    // Voters can answer again before membership has noticed that this host is back.
+    part.leased_since = std::min(part.leased_since, ctx_.now.mono);
+    if (quorum_of(ctx_.work.nodes()) == Quorum::kMinority &&
+        ctx_.now.mono - part.leased_since < Attendance::kGrace)
+      return false;
     if (Step step = step_with_lease(*set, facts_of(*set, part)); step.kind == Step::Kind::kPromote)
       promote(*set, part, std::move(step.job));
     return false;
   }
   if (!part.role || !part.role->may_start() || !set->heir.none() || set->arrived || part.busy ||
-      ctx_.pass.requested())
+      ctx_.pass.requested() || !part.fitness.may_start(ctx_.now.mono))
+    return false;
+  // A start may write, which would decide against the rival.
+  if (!set->rival.none() && (!set->comparer.none() || set->contender == set->rival) &&
+      ctx_.now.mono - part.rival_since < Attendance::kGrace)
     return false;
   const auto [check, fresh] = checks_.try_emplace(start.task_id);
   if (fresh) {
@@ -378,21 +492,39 @@ Result<bool> CopyController::prepare_start(StartTask& start) {
 bool CopyController::hands_over() const {
   return std::ranges::any_of(ctx_.work.storage().copy_sets, [&](const CopySet& set) {
     const auto part = parts_.find(set.name());
-    if (part == parts_.end() || set.host.none() || ctx_.work.hidden(set.host)) return false;
-    if (set.host == ctx_.self())
-      return part->second.role && (set.transfer || !part->second.role->fit_standby(set).none());
-    return set.primary == ctx_.self() ||
-           std::ranges::any_of(set.members, [&](const SlotKey& member) {
-             const auto service = ctx_.catalog.services().find(member.service);
-             return service != ctx_.catalog.services().end() &&
-                    service->second->homes.contains(member.index) &&
-                    service->second->homes.at(member.index) == ctx_.self();
-           });
+    return part != parts_.end() && !set.host.none() && !ctx_.work.hidden(set.host) &&
+           holds_leave(set, part->second);
+  });
+}
+
+bool CopyController::holds_leave(const CopySet& set, const Part& part) const {
+  const NodeId& self = ctx_.self();
+  const bool agent_only = ctx_.life.ends_by(Leave::kAgentStop);
+  if (set.host == self) {
+    const bool told = set.items.empty() || part.sent_all_since <= ctx_.now.mono - kToSpread;
+    return part.role && (part.role->hands_over(set) || (!agent_only && !told));
+  }
+  if (set.primary == self) return true;
+  if (ctx_.life.ends_by(Leave::kShutdown) && set.record.standbys.contains(self)) {
+    const NodeInfo* primary = ctx_.catalog.info(set.primary);
+    if (primary != nullptr && primary->hands_over
+            ? !set.record.sent_all
+            : ctx_.now.mono < ctx_.life.handover->until - kMaxHandover + kShutdownSpread)
+      return true;
+  }
+  return !agent_only && std::ranges::any_of(set.members, [&](const SlotKey& member) {
+    const auto service = ctx_.catalog.services().find(member.service);
+    return service != ctx_.catalog.services().end() &&
+           service->second->homes.contains(member.index) &&
+           service->second->homes.at(member.index) == self;
   });
 }
 
 void CopyController::report(StatusReport& report) const {
   report_copies(ctx_, facts_, report);
+  if (attendance_.unplugged() && !parts_.empty())
+    report.warnings.emplace_back(
+        "this host has no network link, so none of its standby copies takes over. Check its cable");
 }
 
 }  // namespace kith

@@ -8,7 +8,9 @@
 #include <string>
 
 #include "node/controller.h"
+#include "node/copies/attendance.h"
 #include "node/copies/copies_record.h"
+#include "node/copies/fitness.h"
 #include "node/copies/primary_role.h"
 #include "node/edits/edit.h"
 
@@ -25,6 +27,7 @@ class CopyController final : public Controller {
   CopyController(Context& ctx, const LocalTasks& tasks) : ctx_(ctx), tasks_(tasks), record_(ctx) {}
 
   void handle(const CopierFacts& facts);
+  void set_unplugged(bool unplugged) { attendance_.set_unplugged(unplugged); }
 
   void document_changed(const std::string& key, const ServiceDoc* before, Now now) override;
   void reconcile(Now now) override;
@@ -34,6 +37,7 @@ class CopyController final : public Controller {
   }
   [[nodiscard]] Result<bool> prepare_start(StartTask& start) override;
   [[nodiscard]] bool hands_over() const override;
+  void describe(NodeInfo& info) override;
   void report(StatusReport& report) const override;
 
  private:
@@ -41,7 +45,16 @@ class CopyController final : public Controller {
   struct Part {
     std::optional<PrimaryRole> role;
     std::optional<Now> owner_lost;  ///< since when the host that should run it is down
+    Instant owner_seen = Instant::min();
+    Instant leased_since = kNever;    ///< as the heir
+    Instant sent_all_since = kNever;  ///< as its record says
     Instant stale_since = kNever;
+    Fitness fitness;
+    std::optional<bool> absent;  ///< see PublishedCopy; none: as its record says
+    Instant absent_at = Instant::min();
+    Instant rival_since = kNever;
+    OwnWrites writes = OwnWrites::kUnchecked;
+    NodeId source;             ///< that has just handed the set over to this host
     bool promoted = false;     ///< by this agent
     uint64_t claimed_for = 0;  ///< the decisions of a move
     bool busy = false;         ///< with a job or an edit
@@ -57,6 +70,10 @@ class CopyController final : public Controller {
   [[nodiscard]] LocalFacts facts_of(const CopySet& set, const Part& part) const;
 
   void mark(const CopySet& set);
+  void watch_others(const CopySet& set, Part& part);
+  void watch_fitness(const CopySet& set, Part& part);
+  [[nodiscard]] std::vector<Unfit> unfit() const;
+  [[nodiscard]] bool holds_leave(const CopySet& set, const Part& part) const;
   void follow(const CopySet& set, Part& part, CopyOrders& orders);
   void add_to_record(const CopySet& set, Part& part, CopiesDoc& doc) const;
   [[nodiscard]] std::string trouble(const CopySet& set, const Part& part) const;
@@ -64,6 +81,7 @@ class CopyController final : public Controller {
   void act(const CopySet& set, Part& part);
   void promote(const CopySet& set, Part& part, CopyJob job);
   void claim(const CopySet& set, Part& part, CopyJob job);
+  void compare(const CopySet& set, Part& part, CopyJob job);
   void forget_deleted();
   void remove_old_transfers();
 
@@ -75,6 +93,8 @@ class CopyController final : public Controller {
   const LocalTasks& tasks_;
   CopiesRecord record_;
   CopierFacts facts_;
+  Attendance attendance_;
+  std::vector<Unfit> unfit_;           ///< as its info says
   std::optional<CopyOrders> orders_;   ///< that the copier has
   std::map<std::string, Part> parts_;  ///< by CopySet::name
   std::map<uint64_t, JobDone> jobs_;

@@ -5,6 +5,7 @@
 #include "base/escape.h"
 #include "base/size_text.h"
 #include "failover/copy_sets.h"
+#include "node/copies/fitness.h"
 #include "node/copies/primary_role.h"
 #include "node/store/work.h"
 #include "state/damaged_copy.h"
@@ -34,6 +35,21 @@ Reason standby_fault(const Context& ctx, const CopySet& set, const NodeId& node,
           {lag == lags.end() ? "" : " by " + span_text(lag->lag)}};
 }
 
+/// What happens, or what a user can do, while the primary is unfit.
+std::string way_out(const Context& ctx, const CopySet& set) {
+  for (const auto& [node, state] : set.record.standbys) {
+    if (standby_fault(ctx, set, node, {}).code == ReasonCode::kStandbyIncomplete ||
+        ctx.work.hidden(node) || set.obstacles.contains(node))
+      continue;
+    const std::string name = ctx.catalog.name_of(node);
+    if (set.fails_over() && state != StandbyState::kStale)
+      return name + " takes over after " + span_text(Fitness::kPatience);
+    return "After " + span_text(Fitness::kPatience) + ", `kith move " + set.name() + " " + name +
+           "` starts it on the copy there, without the writes since that was made";
+  }
+  return "No standby can take over";
+}
+
 void report_set(const Context& ctx, const CopySet& set, const CopierFacts& facts,
                 const std::vector<CopyLag>& lags, StatusReport& report) {
   const auto warn = [&](const Reason& reason) {
@@ -45,6 +61,11 @@ void report_set(const Context& ctx, const CopySet& set, const CopierFacts& facts
         trouble != doc->troubles.end() && !ctx.work.hidden(node))
       warn({ReasonCode::kCopierTrouble, set.slot(), doc->name, {trouble->second}});
   if (set.items.empty()) return;
+  if (const auto unfit = set.unfit.find(set.owner()); unfit != set.unfit.end())
+    warn({ReasonCode::kPrimaryUnfit,
+          set.slot(),
+          ctx.catalog.name_of(unfit->first),
+          {unfit->second.cause, way_out(ctx, set)}});
   CopySetEntry entry{set.name(), set.policy.count,
                      set.primary.none() || ctx.work.hidden(set.primary) ? 0U : 1U};
   for (const auto& [node, state] : set.record.standbys) {

@@ -13,6 +13,9 @@ using namespace std::chrono_literals;
 constexpr Duration kQuietWait = 5s;  ///< for the standbys' greetings, before users are told
 constexpr Duration kNotChosenAgain = 30min;
 constexpr Duration kLongestRetry = 5min;
+/// How long the last writes may take over a link that reports errors, and over any.
+constexpr Duration kLastWritesRetried = 10s;
+constexpr Duration kLastWritesLimit = 45s;
 
 bool carries(const CopySet& set) {
   return set.transfer && set.transfer->mode == TransferDoc::Mode::kCarry && !set.arrived;
@@ -25,9 +28,12 @@ const NodeView* view_of(const Context& ctx, const NodeId& node) {
 
 }  // namespace
 
-PrimaryRole::PrimaryRole(const Context& ctx, const CopySet& set, bool promoted)
-    : ctx_(ctx), since_(ctx.now.mono), heard_(promoted) {
-  for (const auto& [node, state] : set.record.standbys) standbys_[node] = {state, since_};
+PrimaryRole::PrimaryRole(const Context& ctx, const CopySet& set, bool promoted,
+                         const NodeId& source)
+    : ctx_(ctx), since_(ctx.now.mono), heard_(promoted), source_(source) {
+  // The record can be from while the promotion was ending.
+  for (const auto& [node, state] : set.record.standbys)
+    standbys_[node] = {node == source ? StandbyState::kCurrent : state, since_};
 }
 
 bool PrimaryRole::runs_tasks(const NodeId& node, bool active) const {
@@ -40,6 +46,8 @@ void PrimaryRole::update(const CopySet& set, const CopierFacts& facts, const Tas
   std::erase_if(standbys_, [&](const auto& one) {
     return std::ranges::count(set.candidates, one.first) == 0;
   });
+  has_run_ = has_run_ || tasks.writes;
+  idle_since_ = tasks.writes ? kNever : std::min(idle_since_, ctx_.now.mono);
   for (auto& [node, standby] : standbys_) follow_link(set, link_to(facts, set, node), standby);
   listen_for_rivals(set, tasks);
   if (heard_ && successor_.none()) choose_standbys(set, facts);
@@ -51,6 +59,8 @@ void PrimaryRole::follow_link(const CopySet& set, const CopyLink* link, Standby&
   if (measured) standby.current_at = link->current_at;
   standby.greeted = standby.greeted || (link != nullptr && link->greeted);
   standby.ready = measured && link->caught_up && link->error.empty();
+  standby.has_all = measured && link->current_at >= idle_since_;
+  standby.failing = link == nullptr || !link->error.empty();
   const Duration lag = ctx_.now.mono - standby.current_at;
   const StandbyState state = lag > set.policy.max_lag ? StandbyState::kStale
                              : lag > std::max<Duration>(3 * set.policy.interval, 30s)
@@ -109,7 +119,8 @@ void PrimaryRole::choose_standbys(const CopySet& set, const CopierFacts& facts) 
   }
   const size_t wanted = set.items.empty() ? 0 : set.policy.count - 1;
   for (NodeId next; standbys_.size() < wanted && !(next = spare(set)).none();)
-    standbys_[next] = {StandbyState::kCopying, now};
+    standbys_[next] = {next == source_ ? StandbyState::kCurrent : StandbyState::kCopying, now};
+  source_ = {};
   while (standbys_.size() > wanted)
     standbys_.erase(std::ranges::min_element(
         standbys_, {}, [](const auto& one) { return one.second.state == StandbyState::kCurrent; }));
@@ -124,15 +135,33 @@ NodeId PrimaryRole::fit_standby(const CopySet& set) const {
   return best;
 }
 
+bool PrimaryRole::hands_over(const CopySet& set) const {
+  const NodeId to = fit_standby(set);
+  if (!ctx_.life.ends_by(Leave::kAgentStop)) return set.transfer || !to.none();
+  return !successor_.none() || (set.fails_over() && !to.none() && standbys_.at(to).ready);
+}
+
+bool PrimaryRole::sent_all() const {
+  if (idle_since_ == kNever) return false;
+  const Duration idle = ctx_.now.mono - idle_since_;
+  return std::ranges::all_of(standbys_, [&](const auto& one) {
+    const auto& [node, standby] = one;
+    return standby.has_all || standby.state == StandbyState::kCopying || ctx_.work.hidden(node) ||
+           idle >= (standby.failing ? kLastWritesRetried : kLastWritesLimit);
+  });
+}
+
 void PrimaryRole::plan_handover(const CopySet& set, const CopierFacts& facts, const Tasks& tasks) {
   const NodeView* self = view_of(ctx_, ctx_.self());
   // In a minority it would outrank a promotion that the others have made.
-  const bool drains = self != nullptr && self->availability == Availability::kDrain &&
-                      quorum_of(ctx_.work.nodes()) != Quorum::kMinority;
+  const bool goes = (self != nullptr && self->availability == Availability::kDrain) ||
+                    (ctx_.life.ends_by(Leave::kAgentStop) && hands_over(set));
+  const bool drains = goes && quorum_of(ctx_.work.nodes()) != Quorum::kMinority;
   const NodeId to = carries(set) ? set.transfer->to : drains ? fit_standby(set) : NodeId{};
   const CopyLink* link = link_to(facts, set, to);
-  const bool works =
-      heard_ && facts.up && link != nullptr && link->error.empty() && runs_tasks(to, true);
+  // A standby's link is about to end if the move takes more than the set's items.
+  const bool works = heard_ && facts.up && link != nullptr && link->error.empty() &&
+                     (!carries(set) || link->items == set.all_items()) && runs_tasks(to, true);
   if (!successor_.none() && (to != successor_ || !works)) {
     if (to == successor_) {
       handover_not_before_ = ctx_.now.mono + handover_retry_;
@@ -166,13 +195,21 @@ void PrimaryRole::add_orders(const CopySet& set, CopyOrders& orders) const {
           doc->second->port},
          {services.begin(), services.end()},
          standbys_.contains(peer) ? set.policy.interval : Duration{},
-         peer == successor_ ? hand_over_ : 0});
+         peer == successor_ ? hand_over_ : 0,
+         0,
+         idle_since_ != kNever});
   }
 }
 
 void PrimaryRole::describe(PublishedCopy& record) const {
+  record.sent_all = ctx_.life.handover && sent_all();
   record.standbys.clear();
-  for (const auto& [node, standby] : standbys_) record.standbys[node] = standby.state;
+  for (const auto& [node, standby] : standbys_) {
+    // The host is expected back, with writes that this standby lacks.
+    const bool missed =
+        record.sent_all && !standby.has_all && standby.state != StandbyState::kCopying && has_run_;
+    record.standbys[node] = missed ? StandbyState::kStale : standby.state;
+  }
   record.stopping = !successor_.none();
   record.unheard = !heard_ && ctx_.now.mono - since_ >= kQuietWait;
 }

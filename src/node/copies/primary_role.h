@@ -18,11 +18,13 @@ class PrimaryRole {
   /// The set's tasks on this host.
   struct Tasks {
     bool running = false;
-    bool any = false;  ///< that have not ended
+    bool any = false;     ///< that have not ended
+    bool writes = false;  ///< a container may be running, even if it was told to stop
   };
 
-  /// `promoted`: by this agent, so nobody else can have been.
-  PrimaryRole(const Context& ctx, const CopySet& set, bool promoted);
+  /// `promoted`: by this agent, so nobody else can have been. `source`: the host that has just
+  /// handed the set over, and so has a current copy.
+  PrimaryRole(const Context& ctx, const CopySet& set, bool promoted, const NodeId& source);
 
   void update(const CopySet& set, const CopierFacts& facts, const Tasks& tasks);
   void add_orders(const CopySet& set, CopyOrders& orders) const;
@@ -31,6 +33,10 @@ class PrimaryRole {
   [[nodiscard]] bool may_start() const { return heard_ && successor_.none(); }
   /// The standby that it would hand over to; none if no standby could run the set now.
   [[nodiscard]] NodeId fit_standby(const CopySet& set) const;
+  /// Whether it hands the set over before its agent ends.
+  [[nodiscard]] bool hands_over(const CopySet& set) const;
+  /// No task runs, and each standby has the last writes or cannot get them.
+  [[nodiscard]] bool sent_all() const;
 
  private:
   struct Standby {
@@ -39,6 +45,8 @@ class PrimaryRole {
     bool greeted = false;
     bool ready = false;  ///< a handover would be short
     Instant unfit_since = kNever;
+    bool has_all = false;  ///< that the tasks wrote before they stopped
+    bool failing = false;
   };
 
   [[nodiscard]] bool runs_tasks(const NodeId& node, bool active) const;
@@ -53,6 +61,9 @@ class PrimaryRole {
   std::map<NodeId, Standby> standbys_;
   std::map<NodeId, Instant> replaced_;  ///< when: they are not chosen again soon
   bool heard_;
+  NodeId source_;
+  Instant idle_since_ = kNever;
+  bool has_run_ = false;
   Instant in_company_since_ = kNever;
   NodeId successor_;        ///< its tasks stop for a handover to this host
   uint64_t hand_over_ = 0;  ///< see SendOrder

@@ -396,7 +396,11 @@ Situation Work::situation(const Catalog& catalog, Epoch epoch,
   if (!storage_.services.empty())
     for (auto& [slot, facts] : out.slots) {
       facts.unstartable = !may_start(slot, catalog);
-      if (const CopySet* set = storage_.copy_set_of(slot); set != nullptr && set->evicts(self_))
+      const CopySet* set = storage_.copy_set_of(slot);
+      // On a host that shuts down it waits for no other host, since its last writes come next.
+      const NodeInfo* info = catalog.info(self_);
+      const bool ends = info != nullptr && info->hands_over && facts.elsewhere;
+      if (set != nullptr && (set->evicts(self_) || (ends && facts.target.none())))
         facts.evicted = true;
     }
   return out;

@@ -1,0 +1,38 @@
+#include "node/copies/fitness.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "node/copies/primary_role.h"
+
+namespace kith {
+
+void Fitness::probe_ended(std::optional<std::string> error, Instant now) {
+  asked_at_.reset();
+  next_probe_ = now + kProbeEvery;
+  if (error) disk_error_ = std::move(*error);
+}
+
+void Fitness::update(const CopySet& set, const Facts& facts, Instant now) {
+  std::string cause = disk_error_;
+  // A container outlives Docker and the copier, and a slow disk is no reason to stop it.
+  if (cause.empty() && !facts.runs) cause = facts.cannot_start;
+  const bool hangs = asked_at_ && now - *asked_at_ >= kPatience / 2;
+  if (cause.empty() && !facts.runs && hangs) cause = "its disk or its copier does not answer";
+  if (cause.empty()) {
+    unfit_.reset();
+    since_ = kNever;
+    return;
+  }
+  since_ = std::min(since_, now);
+  Unfit::Stage stage = Unfit::Stage::kWatching;
+  if (set.owner() == facts.self && now - since_ >= kPatience) {
+    const bool fenced = facts.stopped || (unfit_ && unfit_->stage == Unfit::Stage::kFenced);
+    stage = set.relieved && fenced ? Unfit::Stage::kFenced : Unfit::Stage::kGivenUp;
+  }
+  if (stage == Unfit::Stage::kFenced) held_until_ = now + PrimaryRole::kToHear;
+  cause.resize(std::min(cause.size(), kMaxUnfitCause));
+  unfit_ = {set.name(), std::move(cause), stage};
+}
+
+}  // namespace kith

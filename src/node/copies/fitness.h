@@ -1,0 +1,44 @@
+#pragma once
+
+#include <optional>
+#include <string>
+
+#include "failover/storage.h"
+
+namespace kith {
+
+/// Whether this host can run one set or take it over, and how far it is in giving the set up:
+/// docs/design/failover.md. A failing application does not make its host unfit.
+class Fitness {
+ public:
+  static constexpr Duration kPatience = std::chrono::seconds(30);
+  static constexpr Duration kProbeEvery = std::chrono::seconds(5);
+
+  struct Facts {
+    NodeId self;
+    std::string cannot_start;  ///< why no container could start, apart from the disk
+    bool runs = false;         ///< a container of the set
+    bool stopped = false;      ///< it has no task left, and has sent what it can
+  };
+
+  [[nodiscard]] bool probe_due(Instant now) const { return !asked_at_ && now >= next_probe_; }
+  void probe_sent(Instant now) { asked_at_ = now; }
+  /// `error`: none if the copier has stopped, which says nothing about the disk.
+  void probe_ended(std::optional<std::string> error, Instant now);
+
+  void update(const CopySet& set, const Facts& facts, Instant now);
+
+  [[nodiscard]] const std::optional<Unfit>& unfit() const { return unfit_; }
+  /// False while a standby may be taking over without this host having heard of it.
+  [[nodiscard]] bool may_start(Instant now) const { return now >= held_until_; }
+
+ private:
+  std::optional<Instant> asked_at_;
+  Instant next_probe_ = Instant::min();
+  std::string disk_error_;
+  std::optional<Unfit> unfit_;
+  Instant since_ = kNever;
+  Instant held_until_ = Instant::min();
+};
+
+}  // namespace kith
