@@ -202,6 +202,18 @@ class ReplicaJudge {
   ReplicaHealth out_;
 };
 
+/// A container can run, and pass its health check, on a disk that takes no writes.
+void judge_host(const StoragePlan& plan, const SlotKey& slot, const NodesById& nodes,
+                ReplicaHealth& replica) {
+  const CopySet* set = plan.copy_set_of(slot);
+  if (set == nullptr || replica.serving == nullptr) return;
+  const auto unfit = set->unfit.find(replica.serving->node);
+  if (unfit == set->unfit.end() || !nodes.contains(unfit->first)) return;
+  replica.problem = std::max(replica.problem, ServiceProblem::kWaiting);
+  replica.reason = as_sentence(slot.text() + " runs on " + nodes.at(unfit->first)->name + ", but " +
+                               unfit->second.cause);
+}
+
 /// The tasks of each slot that the service still asks for.
 std::map<SlotKey, std::vector<const TaskRecord*>> wanted_slots(const ServiceDoc& doc,
                                                                std::span<const TaskRecord> tasks,
@@ -261,6 +273,7 @@ ServiceHealth judge_service(const ServiceEntry& service, std::span<const TaskRec
   uint64_t completed = 0;
   for (const auto& [slot, records] : slots) {
     ReplicaHealth replica = ReplicaJudge(doc, records, nodes, now).run();
+    if (placement != nullptr) judge_host(placement->plan, slot, nodes, replica);
     if (replica.completed) ++completed;
     if (replica.serving != nullptr) {
       ++out.running;
