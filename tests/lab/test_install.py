@@ -1,6 +1,7 @@
 """kith install, invite and uninstall, shutdowns and changed addresses, on hosts with real systemd."""
 
 import os
+import time
 from concurrent.futures import ThreadPoolExecutor
 
 import release
@@ -277,7 +278,9 @@ def a_shutdown_hands_over_before_a_nofail_disk_and_a_vpn_stop(lab):
     assert wait_standby(host, "/var/data/db") is other and containers(lab, "db") == before, "a restart moves nothing"
 
     host.docker("exec", *before, "sh", "-c", "echo last >> /data/f")
+    begun = time.monotonic()
     shut_down(host)
+    assert time.monotonic() - begun < 55, "the second ExecStop does not wait its minute for an agent that has exited"
     assert wait_for(lambda: other.cli("exec", "db.1", "cat", "/data/f"), 30, "the standby has taken over") == "first\nlast\n"
 
 

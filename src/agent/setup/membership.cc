@@ -122,14 +122,31 @@ Status remove_installation() {
   return {};
 }
 
+/// False too if the agent does not answer at once: it may be stopped because it hangs.
+bool has_copy_sets(const AgentClient& agent) {
+  const auto answer = agent.ask("GET", "/kith/v1/status", {}, std::chrono::seconds(3));
+  const auto status = answer ? parse_json(*answer) : fail(answer.error());
+  return status && status->value("copy_sets", 0) != 0;
+}
+
 Status hand_over_at_shutdown(const std::string& socket) {
+  // systemd also runs this after the agent has exited, and keeps its socket open meanwhile.
+  if (std::getenv("INVOCATION_ID") != nullptr && unit_property("MainPID") == "0" &&
+      unit_property("LoadState") == "loaded")
+    return {};
+  const auto config = load_config(kConfigPath);
+  const AgentClient agent(socket.empty() && config ? config->api.socket : socket_path(socket));
   // kith.service also runs this for a restart. Other init systems decide for themselves.
   if (runs_systemd() && !host_is_shutting_down()) {
+    if (unit_is_stopping() && has_copy_sets(agent)) {
+      print("Services that fail over to a standby are handed over. The other tasks stay.\n");
+      const auto answer =
+          agent.ask("POST", "/kith/v1/leave?shutdown=1&agent_only=1", {}, AgentClient::kForEver);
+      return answer ? Status{} : fail(answer.error());
+    }
     print("systemd is not shutting this host down, so its tasks stay.\n");
     return {};
   }
-  const auto config = load_config(kConfigPath);
-  const AgentClient agent(socket.empty() && config ? config->api.socket : socket_path(socket));
   const auto nodes = ask_list(agent, "/kith/v1/nodes");
   if (!nodes) return fail(nodes.error());
   const auto takes_tasks = [](const Json& node) {
@@ -138,13 +155,14 @@ Status hand_over_at_shutdown(const std::string& socket) {
            (state == "ready" || state == "suspect" || state == "held down") &&
            text_of(member(node, "availability")) == "active";
   };
-  if (std::none_of(nodes->begin(), nodes->end(), takes_tasks)) {
+  if (std::none_of(nodes->begin(), nodes->end(), takes_tasks) && !has_copy_sets(agent)) {
     print("No other host can take tasks, so they stay.\n");
     return {};
   }
   const auto answer = agent.ask("POST", "/kith/v1/leave?shutdown=1", {}, AgentClient::kForEver);
   if (!answer) return fail(answer.error());
   print_warning(parse_json(*answer));
+  if (runs_systemd()) await_unit_exit();
   return {};
 }
 

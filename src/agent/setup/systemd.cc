@@ -2,6 +2,9 @@
 
 #include <unistd.h>
 
+#include <chrono>
+#include <thread>
+
 #include "io/command.h"
 
 namespace kith::setup {
@@ -42,6 +45,16 @@ std::string unit_property(const std::string& name) {
 bool host_is_shutting_down() {
   const auto end = run_command({"systemctl", "is-system-running"});
   return end && end->output == "stopping";
+}
+
+void await_unit_exit() {
+  for (int looks = 0; looks < 50 && unit_property("MainPID") != "0"; ++looks)
+    std::this_thread::sleep_for(std::chrono::milliseconds(100));
+}
+
+bool unit_is_stopping() {
+  const auto jobs = output_of({"systemctl", "list-jobs", "--no-legend", "kith.service"});
+  return jobs && jobs->find(" stop ") != std::string::npos;
 }
 
 }  // namespace kith::setup

@@ -18,5 +18,9 @@ namespace kith::setup {
 [[nodiscard]] std::string unit_property(const std::string& name);
 [[nodiscard]] bool runs_systemd();
 [[nodiscard]] bool host_is_shutting_down();
+/// kith.service is being stopped, and not restarted.
+[[nodiscard]] bool unit_is_stopping();
+/// Until systemd has noticed that the agent of kith.service has exited, for 5 s at most.
+void await_unit_exit();
 
 }  // namespace kith::setup

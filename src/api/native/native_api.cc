@@ -362,7 +362,9 @@ void NativeApi::leave(const Call& call) {
   const bool shutdown = docker_bool(query_of(exchange, "shutdown"));
   if (shutdown && (keep || clean))
     return refuse_with(exchange, {400, "shutdown cannot be combined with keep_running or clean"});
-  const Leave plain = shutdown ? Leave::kShutdown : Leave::kStop;
+  const Leave down =
+      docker_bool(query_of(exchange, "agent_only")) ? Leave::kAgentStop : Leave::kShutdown;
+  const Leave plain = shutdown ? down : Leave::kStop;
   const Leave how = keep ? Leave::kKeepRunning : clean ? Leave::kClean : plain;
   const bool force = docker_bool(query_of(exchange, "force"));
   cluster_.leave(how, force, [this, exchange](const Status& status) {

@@ -145,6 +145,7 @@ std::string status_json(const StatusReport& status, std::span<const NodeEntry> n
                    {"ports_in_use_everywhere", status.shut_out},
                    {"notes", status.notes},
                    {"problems", std::move(problems)},
+                   {"copy_sets", status.copy_sets.size()},
                    {"warnings", status.warnings}});
 }
 
