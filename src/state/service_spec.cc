@@ -384,6 +384,8 @@ Result<ServiceSpec> parse_service_spec(std::string_view json) {
   for (const NetworkRef& network : spec.networks)
     if (is_docker_id(network.target)) spec.overlay = OverlayUse::kPlain;
   read_failover(labels, spec);
+  // The only replica would lose its connections and its memory for the sake of balance.
+  spec.rebalanced = spec.replicas != 1;
   read_own_labels(labels, spec);
   read_dependencies(spec);
   read_network_options(root, spec);
