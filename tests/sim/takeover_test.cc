@@ -1,0 +1,236 @@
+// When a standby takes over, and with which writes: docs/design/failover.md.
+
+#include "copied.h"
+
+namespace kith::sim {
+namespace {
+
+constexpr std::array kAutomatic = {"quorum", "hasty"};
+
+size_t third_host(const Copied& at) {
+  return 3 - at.first - at.second;
+}
+
+void set_cable(Copied& at, size_t host, bool plugged) {
+  plugged ? at.world.net().heal_all() : (void)at.world.net().isolate(host, at.world.size());
+  at.world.host(host).take([plugged](Node& node, Now now, NodeEffects& out) {
+    node.overlay(LanFacts{{}, {}, !plugged}, now, out);
+  });
+}
+
+void crash_all(Copied& at) {
+  for (size_t host = 0; host < at.world.size(); ++host) at.world.host(host).crash();
+}
+
+/// Runs until the primary has a write that its standby lacks.
+void await_unsent_write(Copied& at) {
+  within(at.world, 30s, "the standby lacks a write", [&] {
+    return !at.data(at.first).within(at.copiers.disk(at.second).standbys.at(at.item));
+  });
+}
+
+}  // namespace
+
+TEST_CASE("sim: a host without Docker or a writable disk hands over, with its last writes") {
+  for (const std::string service : kAutomatic)
+    for (const bool docker : {true, false}) {
+      CAPTURE(service);
+      CAPTURE(docker);
+      Copied at(920, 3, service);
+      await_unsent_write(at);
+      docker ? at.world.host(at.first).engine().stop_engine()
+             : at.copiers.set_read_only(at.first, true);
+      const Folder last = at.data(at.first);
+      at.world.run_for(20s);
+      CHECK(status_says(at.world, at.second, docker ? "Docker does not answer" : "read-only"));
+      CHECK(at.world.host(at.second).engine().running().empty());
+      at.comes_to(at.second, 25s);
+      CHECK(last.within(at.data(at.second)));
+
+      docker ? at.world.host(at.first).engine().start_engine()
+             : at.copiers.set_read_only(at.first, false);
+      at.world.run_for(60s);
+      CHECK(at.where() == std::vector{at.second});
+      CHECK_FALSE(at.lists_a_conflict(0));
+    }
+}
+
+TEST_CASE("sim: a service stays while it serves, and when only the application fails") {
+  Copied at(921, 3, "quorum");
+  FakeEngine& engine = at.world.host(at.first).engine();
+  SUBCASE("Docker hangs") {
+    engine.freeze();
+    at.world.run_for(2min);
+    CHECK(at.where() == std::vector{at.first});
+    engine.thaw();
+  }
+  SUBCASE("the application keeps exiting") {
+    for (int second = 0; second < 120; ++second) {
+      for (const ContainerInfo* container : engine.running()) engine.exit(container->task_id, 1);
+      at.world.run_for(1s);
+    }
+  }
+  CHECK(at.world.host(at.second).engine().starts() == 0);
+  CHECK(at.standbys() == std::vector{at.second});
+}
+
+TEST_CASE("sim: when both hosts are unfit no copy changes, and status names both causes") {
+  Copied at(922, 2, "hasty");
+  at.copiers.set_read_only(at.first, true);
+  at.world.host(at.second).engine().stop_engine();
+  const Copies before = at.copiers.disk(at.second).ledger;
+  at.world.run_for(2min);
+  CHECK(at.where() == std::vector{at.first});
+  CHECK(at.copiers.disk(at.second).ledger == before);
+  for (const size_t host : {at.first, at.second}) {
+    CHECK(status_says(at.world, host, "cannot run it: its disk is read-only"));
+    CHECK(status_says(at.world, host, ": its Docker does not answer"));
+  }
+  at.world.host(at.second).engine().start_engine();
+  at.comes_to(at.second);
+}
+
+TEST_CASE("sim: without a failover policy, a user moves a service off an unfit host") {
+  Copied at(923, 2, "kept");
+  at.world.host(at.first).engine().stop_engine();
+  at.world.run_for(60s);
+  CHECK(at.where().empty());
+  CHECK(status_says(at.world, at.second, "kith move kept.1 " + at.world.host(at.second).name()));
+  REQUIRE(at.move(at.second).result);
+  at.comes_to(at.second);
+  CHECK(at.data(at.first).within(at.data(at.second)));
+}
+
+TEST_CASE("sim: a shutdown of all hosts sends the last writes") {
+  for (const std::string service : {"quorum", "hasty", "kept"})
+    for (const Duration lead : {Duration{}, Duration{1s}}) {
+      CAPTURE(service);
+      Copied at(924, 3, service);
+      at.world.host(at.second).leave(Leave::kShutdown);
+      at.world.host(third_host(at)).leave(Leave::kShutdown);
+      at.world.run_for(lead);
+      at.world.host(at.first).leave(Leave::kShutdown);
+      within(at.world, 15s, "all agents have ended", [&] { return at.world.live().empty(); });
+      CHECK(at.where().empty());
+      CHECK(at.data(at.first).within(at.copiers.disk(at.second).standbys.at(at.item)));
+    }
+}
+
+TEST_CASE("sim: a standby that was down during the primary's shutdown does not take over") {
+  Copied at(925, 3, "quorum");
+  at.world.host(third_host(at)).engine().stop_engine();
+  at.world.host(at.second).crash();
+  at.world.run_for(6s);
+  at.world.host(at.first).leave(Leave::kShutdown);
+  within(at.world, 20s, "its agent has ended", [&] { return !at.world.host(at.first).agent_up(); });
+  at.reboot(at.second);
+  at.world.run_for(90s);
+  CHECK(at.where().empty());
+  at.world.start(at.first);
+  at.comes_to(at.first, 40s);
+}
+
+TEST_CASE("sim: a stopped agent hands over only what would fail over") {
+  for (const std::string service : {"quorum", "hasty", "kept"}) {
+    CAPTURE(service);
+    Copied at(926, 3, service);
+    at.world.host(at.first).leave(Leave::kAgentStop);
+    within(at.world, 10s, "its agent has ended",
+           [&] { return !at.world.host(at.first).agent_up(); });
+    at.comes_to(service == "kept" ? at.first : at.second, 5s);
+    if (service != "kept") CHECK(at.data(at.first).within(at.data(at.second)));
+  }
+}
+
+TEST_CASE("sim: after a long power cut of all hosts, the old holder gets time to return") {
+  Copied at(927, 3, "quorum");
+  crash_all(at);
+  at.world.run_for(2h);
+  at.reboot(at.second);
+  at.reboot(third_host(at));
+  at.world.run_for(27s);
+  CHECK(at.where().empty());
+  SUBCASE("it returns") {
+    at.reboot(at.first);
+    at.comes_to(at.first, 30s);
+    CHECK_FALSE(at.lists_a_conflict(0));
+  }
+  SUBCASE("it stays down") {
+    at.comes_to(at.second, 15s);
+  }
+}
+
+TEST_CASE("sim: after a reboot of the switch, the old holder gets time to return") {
+  Copied at(928, 3, "quorum");
+  for (size_t host = 0; host < 3; ++host) at.world.net().isolate(host, 3);
+  at.world.run_for(60s);
+  at.world.net().heal_all();
+  at.world.net().isolate(at.first, 3);
+  at.world.run_for(20s);
+  CHECK(at.where().empty());
+  at.world.net().heal_all();
+  at.comes_to(at.first, 30s);
+  CHECK_FALSE(at.lists_a_conflict(0));
+}
+
+TEST_CASE("sim: a host that has lost its link does not win over one that served") {
+  Copied at(929, 2, "hasty");
+  SUBCASE("the standby") {
+    set_cable(at, at.second, false);
+    at.world.run_for(60s);
+    CHECK(at.where() == std::vector{at.first});
+    set_cable(at, at.second, true);
+    at.world.run_for(60s);
+    CHECK(at.world.host(at.second).engine().starts() == 0);
+  }
+  SUBCASE("the primary") {
+    set_cable(at, at.first, false);
+    at.world.run_for(60s);
+    CHECK(at.where().size() == 2);
+    set_cable(at, at.first, true);
+    at.world.run_for(60s);
+    CHECK(at.where() == std::vector{at.second});
+  }
+}
+
+TEST_CASE("sim: of two histories, one without writes loses") {
+  Copied at(930, 2, "hasty");
+  size_t writer = at.first;
+  bool power_cut = true;
+  SUBCASE("the promoted standby has none") {}
+  SUBCASE("the primary that was cut off has none") {
+    writer = at.second;
+    power_cut = false;
+  }
+  at.copiers.idle = {at.first + at.second - writer};
+  at.world.run_for(3s);
+  at.world.net().isolate(at.first, 2);
+  at.world.run_for(60s);
+  REQUIRE(at.where().size() == 2);
+  if (power_cut) crash_all(at);
+  const Folder written = at.data(writer);
+  at.world.net().heal_all();
+  if (power_cut)
+    for (const size_t host : {at.second, at.first}) at.reboot(host);
+  at.world.run_for(60s);
+  CHECK(at.where() == std::vector{writer});
+  CHECK(written.within(at.data(writer)));
+}
+
+TEST_CASE("sim: a move restarts a service once, and its source is a standby at once") {
+  for (const std::string service : kAutomatic) {
+    CAPTURE(service);
+    Copied at(931, 3, service);
+    REQUIRE(at.move(at.second).result);
+    at.comes_to(at.second);
+    at.world.run_for(30s);
+    CHECK(at.world.host(at.second).engine().starts() == 1);
+    at.copiers.scan_time = 5min;
+    REQUIRE(at.move(at.first).result);
+    at.comes_to(at.first);
+    at.world.host(at.first).crash();
+    at.comes_to(at.second, 30s);
+  }
+}
+
+}  // namespace kith::sim
