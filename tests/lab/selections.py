@@ -77,6 +77,7 @@ QUICK = (
     "starting: ",
     "storage: services start where",
     "systemd: the unit serves a task",
+    "takeover: a power cut of the primary",
     "third_parties: compose runs a project",
     "update: a bad update goes back by itself",
     "update: work moves when somebody asks",

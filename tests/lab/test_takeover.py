@@ -1,0 +1,123 @@
+"""A standby takes over from a host that is lost, half dead or shut down. tests/sim/takeover_test.cc has the rules one by one."""
+
+import time
+
+from bare_host import shut_down
+from cases import case
+from copies import kept, metric, wait_commits_copied, wait_standby, warnings
+from databases import Sqlite
+from lab import wait_for
+from test_moves import IMAGES
+
+MAJORITY = ("volume-copies=2", "failover=majority")
+RARE_ROUNDS = "volume-interval=2m"  # so that only a last round can bring a late write
+EAGER = ("volume-copies=2", "failover=eager", "volume-delay=8s", "volume-interval=1s")
+
+
+def start_with_witness(lab):
+    lab["h3"].write_config(engine={"docker": "none"})
+    lab.start_agents(ready=False)
+    wait_for(lambda: all(len(host.ready_nodes()) == 3 and len(host.workers()) == 2 for host in lab), 60, "all are one cluster")
+
+
+def protect(host, *labels):
+    """The service `db`, whose data starts on that host. Returns its standby."""
+    host.docker("run", "--rm", "--network", "none", "-v", "db:/data", host.lab.image, "sh", "-c", "echo years > /data/rows")
+    host.kith_docker("service", "create", "-d", "--no-resolve-image", "--name", "db", "--mount", "src=db,dst=/data",
+                     *(f"--label=io.kith.{label}" for label in labels), host.lab.image)
+    return wait_standby(host, lag=60, timeout=90)
+
+
+def inside(host, script):
+    return host.docker("exec", host.engine.containers("db")[0]["Id"], "sh", "-ec", script).split()
+
+
+def write(host, word):
+    inside(host, f"echo {word} >> /data/rows; sync /data/rows")
+
+
+def rows_after_takeover(host, seconds):
+    wait_for(lambda: host.engine.running("db"), seconds, f"db runs on {host.name}", every=0.3)
+    return inside(host, "cat /data/rows")
+
+
+def state(viewer):
+    return viewer.kith.get("/kith/v1/health")[0]["state"]
+
+
+@case(hosts=3, agents=False, seconds=300, needs=IMAGES, disk_mb=600)
+def a_power_cut_of_the_primary_keeps_what_the_standby_had(lab):
+    start_with_witness(lab)
+    db = Sqlite(lab, *MAJORITY, "volume-interval=1s", hosts=lab.others("h3"), megabytes=2)
+    with db.load():
+        standby, primary = wait_standby(lab["h3"], timeout=90), db.host()
+        wait_commits_copied(db, standby)
+        safe = time.monotonic() - metric(standby, "kith_volume_copy_lag_seconds")
+        lab.cut_power(primary)
+        wait_for(lambda: standby.engine.running("db"), 90, "the standby takes over", every=0.2)
+    assert db.check() >= db.acknowledged(safe) > 0
+
+
+@case(hosts=3, agents=False, seconds=300, disk_mb=400)
+def a_dead_disk_is_reported_and_its_service_fails_over(lab):
+    first, second, witness = lab
+    start_with_witness(lab)
+    assert protect(first, *MAJORITY) is second
+    first.drive.fail()
+    wait_for(lambda: "h1 cannot run it: the disk for" in warnings(witness) and state(witness) != "up", 20, "status names the cause")
+    assert rows_after_takeover(second, 75) == ["years"]
+
+
+@case(hosts=3, agents=False, seconds=300)
+def a_host_without_docker_sends_its_last_writes(lab):
+    first, second, witness = lab
+    start_with_witness(lab)
+    assert protect(first, *MAJORITY, RARE_ROUNDS) is second
+    write(first, "late")
+    first.stop_docker()
+    assert rows_after_takeover(second, 60) == ["years", "late"]
+    first.start_docker()
+    assert wait_standby(witness, lag=60) is first and kept(witness) == []
+
+
+@case(hosts=3, agents=False, systemd=True, seconds=400, disk_mb=400)
+def a_stopped_agent_and_a_shutdown_of_all_hosts_lose_nothing(lab):
+    first, second, witness = lab
+    start_with_witness(lab)
+    assert protect(first, *MAJORITY, RARE_ROUNDS) is second
+    container = first.engine.containers("db")[0]["Id"]
+    first.systemctl("restart", "kith")
+    wait_standby(witness, lag=15)
+    assert first.engine.containers("db")[0]["Id"] == container
+
+    write(first, "stop")
+    wait_for(lambda: metric(first, "kith_volume_copy_lag_seconds") < 60, 30, "the new copier has sent a round")
+    first.systemctl("stop", "kith")
+    assert rows_after_takeover(second, 15) == ["years", "stop"]
+    first.systemctl("start", "kith")
+    wait_for(lambda: metric(second, "kith_volume_copy_lag_seconds") < 15, 60, "the old primary is a standby")
+
+    write(second, "shutdown")
+    lab.each(shut_down)
+    for host in (first, witness):
+        host.power_on()
+        host.start_agent(timeout=60)
+    assert rows_after_takeover(first, 75) == ["years", "stop", "shutdown"]
+
+
+@case(hosts=2, seconds=240)
+def an_unplugged_host_does_not_win(lab):
+    first, second = lab
+    assert protect(first, *EAGER) is second
+    lab.cut("h2")
+    wait_for(lambda: "this host has no network link" in warnings(second), 30, "status says why the standby waits")
+    lab.heal("h2")
+    wait_standby(first)
+
+    lab.cut("h1")
+    rows_after_takeover(second, 40)
+    write(first, "unplugged")
+    write(second, "served")
+    lab.heal("h1")
+    wait_for(lambda: kept(second) and not first.engine.running("db"), 60, "the unplugged primary yields")
+    assert inside(second, "cat /data/rows") == ["years", "served"]
