@@ -8,6 +8,7 @@
 #include "api/cluster_storage.h"
 #include "api/error.h"
 #include "api/json.h"
+#include "base/listed.h"
 
 namespace kith {
 namespace {
@@ -45,6 +46,30 @@ void add_age(const TransferDoc& move, const std::vector<CopyLag>& lags, Json& da
   if (!age) return;
   data["age_ms"] = std::chrono::ceil<std::chrono::milliseconds>(*age).count();
   if (!uncopied.empty()) data["uncopied"] = uncopied;
+}
+
+/// What is wrong with a host that the set's move still needs; empty if nothing is.
+std::string hindrance(const CopySet& set, const std::vector<NodeEntry>& nodes,
+                      const ClusterCopies& copies) {
+  const TransferDoc& move = *set.transfer;
+  // The source has done its part once it has handed over.
+  const bool needs_source = move.mode == TransferDoc::Mode::kCarry && !set.arrived &&
+                            set.how != CopySet::Succession::kHandover;
+  std::vector<std::string> down;
+  std::string trouble;
+  for (const NodeEntry& entry : nodes) {
+    const NodeView& node = entry.view;
+    if (node.id != move.to && (node.id != move.from || !needs_source)) continue;
+    const auto record = copies.records().find(node.id);
+    if (node.liveness != Liveness::kAlive) down.push_back(node.name);
+    // The source's trouble is often an echo of the target's.
+    if (!trouble.empty() && node.id != move.to) continue;
+    if (!node.engine.up)
+      trouble = "Docker is down on " + node.name;
+    else if (record != copies.records().end() && record->second->troubles.contains(set.name()))
+      trouble = node.name + ": " + record->second->troubles.at(set.name());
+  }
+  return down.empty() ? trouble : listed(down) + (down.size() == 1 ? " is down" : " are down");
 }
 
 }  // namespace
@@ -122,14 +147,9 @@ void CopiesApi::progress(const ExchangePtr& exchange, const SlotKey& slot) {
     answer.update({{"total_bytes", link->total_bytes},
                    {"read_bytes", link->read_bytes},
                    {"sent_bytes", link->sent_bytes}});
-  for (const NodeId& node : {move->to, move->from}) {
-    const auto record = copies.records().find(node);
-    if (!is_up(node) && (sends || node == move->to))
-      answer["error"] = name_of(node) + " is down";
-    else if (record != copies.records().end() && record->second->troubles.contains(set->name()) &&
-             answer["error"] == "" && (sends || node == move->to))
-      answer["error"] = name_of(node) + ": " + record->second->troubles.at(set->name());
-  }
+  answer["error"] = hindrance(*set, cluster_.nodes(), copies);
+  if (set->waits.lasting())
+    answer.update({{"reason", set->waits.text()}, {"reason_code", set->waits.name()}});
   exchange->send_json(200, dump(answer));
 }
 
