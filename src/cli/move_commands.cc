@@ -1,9 +1,7 @@
 // `kith move`, `kith rebalance`
 
 #include <algorithm>
-#include <chrono>
 #include <cstdio>
-#include <thread>
 
 #include "api/json.h"
 #include "cli/commands.h"
@@ -15,29 +13,6 @@
 
 namespace kith {
 namespace {
-
-constexpr auto kMovePoll = std::chrono::milliseconds(200);
-constexpr int kLooks = 3000;  ///< 10 min
-
-/// It runs on that node, and has ended everywhere else. `trouble`: what ails it there.
-Result<bool> arrived(const AgentClient& agent, const std::string& slot, const std::string& node,
-                     std::string& trouble) {
-  const auto tasks = ask_list(agent, "/kith/v1/tasks");
-  if (!tasks) return fail(tasks.error());
-  bool there = false;
-  bool elsewhere = false;
-  for (const Json& task : *tasks) {
-    if (text_of(member(task, "slot")) != slot) continue;
-    const bool here = text_of(member(task, "node")) == node;
-    const bool wanted = text_of(member(task, "desired")) == "running";
-    const bool runs = text_of(member(task, "state")) == "running";
-    there = there || (here && wanted && runs);
-    if ((here || text_of(member(task, "node")).empty()) && wanted)
-      trouble = text_of(member(task, "error"));
-    elsewhere = elsewhere || (!here && runs);
-  }
-  return there && !elsewhere;
-}
 
 /// The first host that can run it.
 Result<std::string> chosen(const AgentClient& agent, const std::string& slot) {
@@ -68,7 +43,7 @@ Status move(const AgentClient& agent, const std::string& slot, const std::string
   for (const std::string& bind : binds) target += "&bind=" + percent_encode(bind);
   const auto before = ask_list(agent, "/kith/v1/tasks");
   if (!before) return fail(before.error());
-  const auto asked = agent.ask("POST", target);
+  const auto asked = request_move(agent, target, node);
   if (!asked) return fail(asked.error());
   // It names what may have been asked for by an id.
   const Json moves = Json::parse(*asked, nullptr, false);
@@ -81,19 +56,7 @@ Status move(const AgentClient& agent, const std::string& slot, const std::string
     print_err("%s: its volumes and folders stay on %s, and are not copied\n", moving.c_str(),
               home.c_str());
   }
-  std::string said;
-  for (int look = 0; look < kLooks; ++look) {
-    std::string trouble;
-    const auto there =
-        arrived(agent, moving.empty() ? slot : moving, to.empty() ? node : to, trouble);
-    if (!there) return fail(there.error());
-    if (*there) return {};
-    if (!trouble.empty() && trouble != said)
-      print_err("%s on %s: %s\n", slot.c_str(), node.c_str(), trouble.c_str());
-    if (!trouble.empty()) said = trouble;
-    std::this_thread::sleep_for(kMovePoll);
-  }
-  return fail(slot + " did not start on " + node + "; `kith explain " + slot + "` shows why");
+  return follow_start(agent, moving.empty() ? slot : moving, to.empty() ? node : to);
 }
 
 /// No moves are planned for a service while a slot of it is unsettled. Names each; true: none is.

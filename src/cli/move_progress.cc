@@ -3,12 +3,15 @@
 #include <unistd.h>
 
 #include <deque>
+#include <future>
+#include <map>
 #include <thread>
 #include <utility>
 
 #include "api/json.h"
 #include "base/listed.h"
 #include "base/size_text.h"
+#include "cli/json_path.h"
 #include "cli/terminal.h"
 #include "io/http.h"
 
@@ -22,6 +25,12 @@ constexpr Duration kRateWindow = 5s;
 /// Hosts hear of a move, and of its end, one after the other.
 constexpr Duration kToAgree = 10s;
 constexpr Duration kAgentPatience = 1min;
+/// A poll that was forwarded to a host without power gets no answer.
+constexpr Duration kPollPatience = 5s;
+constexpr Duration kStartPatience = 10min;
+constexpr Duration kLongestSilence = 5s;
+constexpr Duration kReminder = 1min;
+constexpr const char* kMayGoOn = ". The move may go on; run the command again to follow it";
 
 /// One line that a terminal overwrites, and that a file gets now and then.
 class ProgressLine {
@@ -65,6 +74,144 @@ class ProgressLine {
   std::deque<std::pair<Instant, int64_t>> samples_;
 };
 
+/// Keeps the command from waiting in silence, without repeating itself at each poll.
+class WaitReport {
+ public:
+  /// A normal step is printed only if nothing else was for a while.
+  void step(const std::string& awaited) { remind("waiting for " + awaited); }
+
+  /// A fault is printed at once. `outlook`: a sentence that says what can happen next, or empty.
+  void fault(const std::string& what, const std::string& outlook = {}) {
+    const std::string text = what + "; waiting" + (outlook.empty() ? "" : "\n" + outlook);
+    text == said_ ? remind(text) : say(text);
+  }
+
+  void copied(const Json& progress) {
+    line_.show(progress);
+    const auto read = progress.value("read_bytes", int64_t{0});
+    if (std::exchange(read_, read) == read) return;
+    quiet_since_ = read_now().mono;
+    said_.clear();
+  }
+
+  void end_line() { line_.end(); }
+
+ private:
+  void remind(const std::string& text) {
+    if (read_now().mono - quiet_since_ >= (text == said_ ? kReminder : kLongestSilence)) say(text);
+  }
+
+  void say(const std::string& text) {
+    line_.end();
+    print_err("%s\n", text.c_str());
+    said_ = text;
+    quiet_since_ = read_now().mono;
+  }
+
+  ProgressLine line_;
+  int64_t read_ = 0;
+  std::string said_;
+  Instant quiet_since_ = read_now().mono;
+};
+
+Result<Json> poll_agent(const AgentClient& agent, const std::string& route) {
+  const auto body = agent.ask("GET", route, {}, kPollPatience);
+  if (!body) return fail(body.error());
+  Json answer = Json::parse(*body, nullptr, false);
+  if (answer.is_discarded()) return fail("the agent's answer is not JSON");
+  return answer;
+}
+
+/// The agent forwards the question to the source, so either of them may be the one that is silent.
+Result<Json> ask_progress(const AgentClient& agent, const std::string& slot,
+                          const std::string& from) {
+  auto progress = poll_agent(agent, "/kith/v1/move/progress?slot=" + percent_encode(slot));
+  if (!progress && progress.error().code == ErrorCode::kUnavailable &&
+      poll_agent(agent, "/kith/v1/nodes"))
+    return fail(from + " does not answer");
+  return progress;
+}
+
+void report_transfer(const Json& progress, const std::string& slot, WaitReport& report) {
+  const std::string state = text_at(progress, "state");
+  const std::string error = text_at(progress, "error");
+  const std::string reason = text_at(progress, "reason");
+  const std::string from = text_at(progress, "from");
+  const std::string to = text_at(progress, "node");
+  const std::string outlook = reason.empty() ? "" : slot + " " + reason;
+  if (!error.empty()) return report.fault(error, outlook);
+  if (!outlook.empty()) return report.fault(slot + " cannot move yet", outlook);
+  if (state == "copying") {
+    report.copied(progress);
+    return report.step(from + " to copy the data to " + to);
+  }
+  report.end_line();
+  if (state == "stopping")
+    report.step(from + " to stop " + slot + " and send the last changes");
+  else if (state == "switching")
+    report.step(to + " to switch to its copy");
+  else
+    report.step("the hosts to agree on the end of the move");
+}
+
+/// Where a slot's tasks are, seen from the host that it moves to.
+struct Arrival {
+  bool runs = false;
+  bool target_down = false;
+  std::string other_host;    ///< one that still runs a task of the slot
+  bool other_stays = false;  ///< that task is not told to stop
+  std::string host_fault;    ///< of the target or the other host
+  std::string task_error;    ///< of the task that is to run on the target
+};
+
+Result<Arrival> ask_arrival(const AgentClient& agent, const std::string& slot,
+                            const std::string& node) {
+  const auto nodes = poll_agent(agent, "/kith/v1/nodes");
+  if (!nodes) return fail(nodes.error());
+  const auto tasks = poll_agent(agent, "/kith/v1/tasks");
+  if (!tasks) return fail(tasks.error());
+  std::map<std::string, std::string> up;  // the state of each host that is up
+  for (const Json& one : *nodes)
+    if (const std::string state = text_at(one, "state"); state != "dead" && state != "left")
+      up[text_at(one, "name")] = state;
+  Arrival out;
+  for (const Json& task : *tasks) {
+    if (text_at(task, "slot") != slot) continue;
+    const std::string host = text_at(task, "node");
+    const bool wanted = text_at(task, "desired") == "running";
+    // A task that was stopping when its host died stays listed as running.
+    const bool runs = text_at(task, "state") == "running" && up.contains(host);
+    if (wanted && (host == node || host.empty())) out.task_error = text_at(task, "error");
+    if (host == node) {
+      out.runs = out.runs || (wanted && runs);
+    } else if (runs && !out.other_stays) {
+      out.other_host = host;
+      out.other_stays = wanted;
+    }
+  }
+  for (const std::string& host : {out.other_host, node})
+    if (up.contains(host) && up.at(host) == "engine down")
+      out.host_fault = "Docker is down on " + host;
+  out.target_down = !up.contains(node);
+  if (out.target_down) out.host_fault = node + " is down";
+  return out;
+}
+
+void report_start(const Arrival& now, const std::string& slot, const std::string& node,
+                  WaitReport& report) {
+  const std::string error =
+      now.task_error.empty() ? "" : slot + " on " + node + ": " + now.task_error;
+  if (!now.host_fault.empty())
+    report.fault(now.host_fault, error);
+  else if (!error.empty())
+    report.fault(error);
+  else if (now.runs)
+    report.step(slot + " to stop on " + now.other_host);
+  else
+    report.step(slot + " to start on " + node +
+                (now.other_host.empty() ? "" : "; it still runs on " + now.other_host));
+}
+
 void announce(const std::string& slot, const std::string& node, const Json& data) {
   const std::string from = text_of(member(data, "from"));
   const auto uncopied = data.value("uncopied", std::vector<std::string>{});
@@ -94,34 +241,73 @@ void announce(const std::string& slot, const std::string& node, const Json& data
 
 }  // namespace
 
+Result<std::string> request_move(const AgentClient& agent, const std::string& route,
+                                 const std::string& node) {
+  WaitReport report;
+  auto pending = std::async(std::launch::async, [&] { return agent.ask("POST", route); });
+  while (pending.wait_for(kProgressPoll) != std::future_status::ready)
+    report.step("this host's agent and " + node + " to accept the move");
+  auto answer = pending.get();
+  if (!answer && answer.error().code == ErrorCode::kUnavailable)
+    return fail(answer.error().message + kMayGoOn);
+  return answer;
+}
+
 Status follow_transfer(const AgentClient& agent, const std::string& slot, const std::string& node,
                        const Json& data) {
   announce(slot, node, data);
   const auto move = data.value("move", uint64_t{0});
-  ProgressLine line;
-  std::string said;
+  WaitReport report;
+  const auto give_up = [&](const std::string& why) {
+    report.end_line();
+    return fail(why);
+  };
   for (Instant going = read_now().mono;; std::this_thread::sleep_for(kProgressPoll)) {
-    const auto progress = ask_json(agent, "/kith/v1/move/progress?slot=" + percent_encode(slot));
+    const auto progress = ask_progress(agent, slot, text_at(data, "from"));
     const Duration silent = read_now().mono - going;
     const uint64_t latest = progress ? progress->value("move", uint64_t{0}) : 0;
     if (latest < move) {
-      if (silent < kAgentPatience) continue;
-      line.end();
-      return fail((progress ? "this host has not heard of the move" : progress.error().message) +
-                  ". The move may go on; run the command again to follow it");
+      if (silent >= kAgentPatience)
+        return give_up(
+            (progress ? "this host has not heard of the move" : progress.error().message) +
+            kMayGoOn);
+      progress ? report.step("this host to receive the move")
+               : report.fault(progress.error().message);
+      continue;
     }
-    const std::string state = text_of(member(*progress, "state"));
-    const std::string error = text_of(member(*progress, "error"));
-    if (state == "copying") line.show(*progress);
-    if (state != "copying" || (!error.empty() && error != said)) line.end();
-    if (latest > move) return fail("another `kith move` of " + slot + " has replaced this one");
-    if (state == "done") return {};
+    const std::string state = text_at(*progress, "state");
+    const std::string error = text_at(*progress, "error");
+    if (latest > move) return give_up("another `kith move` of " + slot + " has replaced this one");
+    if (state == "done") break;
     if (state == "ended" && (!error.empty() || silent > kToAgree))
-      return fail(slot + " was not moved: " + (error.empty() ? "the move was cancelled" : error));
+      return give_up(slot +
+                     " was not moved: " + (error.empty() ? "the move was cancelled" : error));
     if (state != "ended") going = read_now().mono;
-    if (std::exchange(said, error) != error && !error.empty())
-      print_err("%s; waiting\n", error.c_str());
+    report_transfer(*progress, slot, report);
   }
+  report.end_line();
+  return {};
+}
+
+Status follow_start(const AgentClient& agent, const std::string& slot, const std::string& node) {
+  WaitReport report;
+  const Instant begun = read_now().mono;
+  for (Instant answered = begun; read_now().mono - begun < kStartPatience;
+       std::this_thread::sleep_for(kProgressPoll)) {
+    const auto now = ask_arrival(agent, slot, node);
+    if (!now) {
+      if (read_now().mono - answered >= kAgentPatience) return fail(now.error().message + kMayGoOn);
+      report.fault(now.error().message);
+      continue;
+    }
+    answered = read_now().mono;
+    if (now->runs && now->other_host.empty()) return {};
+    if (now->target_down && now->other_stays)
+      return fail(node + " is down, and " + slot + " runs on " + now->other_host +
+                  ". Run the command again when " + node + " is back");
+    report_start(*now, slot, node, report);
+  }
+  return fail(slot + " did not start on " + node + "; `kith explain " + slot + "` shows why");
 }
 
 }  // namespace kith
