@@ -160,10 +160,27 @@ class Deployment {
     for (const auto& service : stack_.services)
       if (auto runs = wait_for(service, Condition::kStarted, true); !runs)
         return fail_with(runs.error());
+    if (const Status well = wait_until_all_well(); !well) return fail_with(well.error());
     return 0;
   }
 
  private:
+  /// A service may have failed while deploy waited for a later one.
+  Status wait_until_all_well() const {
+    for (;;) {
+      const auto troubled = troubled_services(agent_);
+      if (!troubled) return fail(troubled.error());
+      const auto service = std::ranges::find_if(
+          stack_.services, [&](const auto& one) { return troubled->contains(one.name); });
+      if (service == stack_.services.end()) return {};
+      const auto reached =
+          wait_for_service(agent_, service->name,
+                           {Condition::kStarted, true, updated_.contains(&*service), deadline_});
+      if (!reached) return fail(reached.error());
+      print_out("%s\n", reached->c_str());
+    }
+  }
+
   /// `lasts`: at the end.
   Status wait_for(const compose::StackService& service, Condition condition, bool lasts) {
     if (condition == Condition::kHealthy)

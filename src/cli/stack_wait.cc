@@ -22,24 +22,53 @@ constexpr int64_t kLastsMs = 2000;
 /// The same if the task before it failed, and for any task that an update still monitors.
 constexpr int64_t kWatchedMs = 10'000;
 
-/// How far a service has come.
+/// A reason that quotes a time changes every second.
+constexpr auto kReasonInterval = std::chrono::seconds(5);
+
+/// What `kith status` says of a service.
+struct Verdict {
+  std::string state;
+  std::string problem;  ///< a code
+  std::string reason;
+  bool troubled = false;  ///< down or degraded
+};
+
+/// By the name of the service. Empty with an agent of 0.1.0, which has no judge: its replica
+/// counts call a completed service down.
+Result<std::map<std::string, Verdict>> ask_verdicts(const AgentClient& agent) {
+  const auto services = ask_health(agent, false);
+  if (!services) return fail(services.error());
+  std::map<std::string, Verdict> out;
+  for (const Json& one : *services)
+    if (one.contains("problem"))
+      out[text(one, "name")] = {text(one, "state"), text(one, "problem"), text(one, "reason"),
+                                has_problem(one)};
+  return out;
+}
+
+/// How far a service's present generation has come.
 struct Progress {
   uint64_t wanted = 0;
   std::set<std::string> there;  ///< slots, as far as is asked for
   std::set<std::string> ended;  ///< slots that completed
   std::set<std::string> tried;  ///< slots that are to run yet
-  std::string trouble;          ///< of the last task that is not
-  bool failing = false;         ///< that is an error, not a step on the way
+  bool begun = false;           ///< it has a task
   std::string paused;           ///< why its update goes no further
   bool rolled_back = false;
   std::set<std::string> warnings;  ///< Docker's, each after its host
-  std::string lacking;  ///< why it does not run everywhere it should, although its tasks do
+  Verdict verdict;
 
-  [[nodiscard]] bool done(compose::Condition condition) const {
+  [[nodiscard]] bool meets(compose::Condition condition) const {
     if (condition == compose::Condition::kCompleted) return ended.size() >= wanted && wanted > 0;
     std::set<std::string> all = there;
     all.insert(ended.begin(), ended.end());
-    return all.size() >= wanted && lacking.empty();
+    return all.size() >= wanted;
+  }
+  [[nodiscard]] bool done(compose::Condition condition) const {
+    return meets(condition) && !verdict.troubled && verdict.state != "starting";
+  }
+  [[nodiscard]] bool failed_for_good() const {
+    return verdict.problem == "failed" && begun && tried.empty();
   }
 };
 
@@ -57,7 +86,9 @@ class Probation {
   }
 
   [[nodiscard]] bool passed(const Json& task) const {
-    if (!wanted_ || (!text(task, "health").empty() && !monitored_)) return true;
+    const std::string health = text(task, "health");
+    if (!health.empty() && health != "healthy") return false;
+    if (!wanted_ || (!health.empty() && !monitored_)) return true;
     const WallTime now = read_now().wall;
     const auto since = parse_time(text(task, "since"), now);
     return since && now.ms - since->ms >= (monitored_ || doubted(task) ? kWatchedMs : kLastsMs);
@@ -81,39 +112,17 @@ void count(const Json& task, const std::string& generation, const Probation& pro
            Progress& out) {
   const std::string slot = text(task, "slot");
   const std::string state = text(task, "state");
-  const std::string health = text(task, "health");
-  const bool present = text(task, "generation") == generation;
-  if (text(task, "desired") == "running") out.tried.insert(slot);
-  if (present && state == "running" && !text(task, "warning").empty())
+  const std::string desired = text(task, "desired");
+  // The desired state of a job's task is `complete` from its start.
+  if (desired == "running" || (desired == "complete" && state != "complete"))
+    out.tried.insert(slot);
+  if (text(task, "generation") != generation) return;
+  out.begun = true;
+  if (state == "complete") out.ended.insert(slot);
+  if (state != "running") return;
+  if (!text(task, "warning").empty())
     out.warnings.insert(text(task, "node") + ": " + text(task, "warning"));
-  if (present && state == "complete") {
-    out.ended.insert(slot);
-  } else if (present && state == "running" && text(task, "desired") == "running" &&
-             (health == "healthy" || health.empty()) && probation.passed(task)) {
-    out.there.insert(slot);
-  } else if (text(task, "desired") == "ready") {
-    out.trouble = slot + " runs its old version until the image is there: " + text(task, "message");
-  } else if (text(task, "desired") == "running" ||
-             (present && (state == "failed" || state == "rejected"))) {
-    const std::string why = text(task, "error");
-    if (!why.empty() || out.trouble.empty())
-      out.trouble = slot + " is " + state + (health.empty() ? "" : " (" + health + ")") +
-                    (why.empty() ? "" : ": " + why);
-    out.failing |= !why.empty();
-  }
-}
-
-/// The replicas of a global service do not count hosts where it cannot run or has failed for good.
-/// The tasks of any service still read as running on a host whose Docker is down.
-Result<std::string> hidden_problem(const AgentClient& agent, const std::string& name, bool global) {
-  const auto services = ask_health(agent, false);
-  if (!services) return fail(services.error());
-  for (const Json& one : *services)
-    if (const std::string problem = text(one, "problem");
-        text(one, "name") == name &&
-        ((global && problem == "failed") || (problem == "waiting" && text(one, "state") == "down")))
-      return text(one, "reason");
-  return std::string();
+  if (desired == "running" && probation.passed(task)) out.there.insert(slot);
 }
 
 Result<Progress> look(const AgentClient& agent, const std::string& name, const ServiceWait& wait) {
@@ -137,14 +146,9 @@ Result<Progress> look(const AgentClient& agent, const std::string& name, const S
   std::erase_if(out.ended, [&](const std::string& slot) { return out.tried.contains(slot); });
   if (update.ends_with("paused")) out.paused = text(*service, "update_message");
   out.rolled_back = update.starts_with("rollback");
-  const bool global = text(*service, "mode") == "global";
-  if ((global || (wait.lasts && !out.there.empty())) && out.done(wait.condition)) {
-    auto problem = hidden_problem(agent, name, global);
-    if (!problem) return fail(problem.error());
-    out.lacking = std::move(*problem);
-    if (!out.lacking.empty()) out.trouble = out.lacking;
-    out.failing |= !out.lacking.empty();
-  }
+  auto verdicts = ask_verdicts(agent);
+  if (!verdicts) return fail(verdicts.error());
+  out.verdict = std::move((*verdicts)[name]);
   return out;
 }
 
@@ -157,11 +161,14 @@ std::string reached(const std::string& name, const Progress& now, compose::Condi
 }
 
 std::string late(const std::string& name, const Progress& now, compose::Condition condition) {
-  if (!now.lacking.empty()) return name + ": still not running at the timeout. " + now.lacking;
   const bool end = condition == compose::Condition::kCompleted;
-  return name + ": only " + std::to_string(end ? now.ended.size() : now.there.size()) + " of " +
-         std::to_string(now.wanted) + (end ? " have completed" : " run") + " at the timeout" +
-         (now.trouble.empty() ? "" : "; " + now.trouble) + "; `kith service ps " + name +
+  const std::string lack =
+      now.meets(condition)
+          ? "still " + now.verdict.state
+          : "only " + std::to_string(end ? now.ended.size() : now.there.size()) + " of " +
+                std::to_string(now.wanted) + (end ? " have completed" : " run");
+  return name + ": " + lack + " at the timeout. " +
+         (now.verdict.reason.empty() ? "" : now.verdict.reason + " ") + "`kith service ps " + name +
          "` shows more";
 }
 
@@ -171,12 +178,13 @@ Result<std::string> wait_for_service(const AgentClient& agent, const std::string
                                      const ServiceWait& wait) {
   const compose::Condition condition = wait.condition;
   constexpr int kLooksForNone = 5;  // a service that is only just there may have no tasks yet
-  std::string said;
+  Verdict said;
+  Deadline said_at;
   for (int looks = 1;; ++looks) {
     const bool last = std::chrono::steady_clock::now() >= wait.deadline;
     const auto now = look(agent, name, wait);
     if (!now) return fail(now.error());
-    if (wait.updated && !now->paused.empty()) return fail(name + ": " + now->paused);
+    if (!now->paused.empty()) return fail(name + ": " + now->paused);
     if (wait.updated && now->rolled_back)
       return fail(name + ": the update failed and is rolled back; `kith service ps " + name +
                   "` shows why");
@@ -186,17 +194,29 @@ Result<std::string> wait_for_service(const AgentClient& agent, const std::string
           print_err("warning: %s: Docker on %s\n", name.c_str(), warning.c_str());
       return reached(name, *now, condition);
     }
-    if (!now->paused.empty()) return fail(name + ": " + now->paused);
-    if (condition == compose::Condition::kCompleted && now->failing && now->tried.empty())
-      return fail(name + ": " + now->trouble +
-                  ", and is not tried again; `docker service update --force " + name + "` does");
+    const Verdict& verdict = now->verdict;
+    if (condition == compose::Condition::kCompleted && now->failed_for_good())
+      return fail(name + ": " + verdict.reason + " `docker service update --force " + name +
+                  "` runs it again");
     if (last) return fail(late(name, *now, condition));
-    if (now->failing && now->trouble != said) {
-      said = now->trouble;
-      print_out("%s: %s\n", name.c_str(), said.c_str());
+    if (const Deadline time = std::chrono::steady_clock::now();
+        verdict.troubled && verdict.reason != said.reason &&
+        (verdict.problem != said.problem || time - said_at >= kReasonInterval)) {
+      said = verdict;
+      said_at = time;
+      print_out("%s: %s\n", name.c_str(), said.reason.c_str());
     }
     std::this_thread::sleep_for(kLook);
   }
+}
+
+Result<std::set<std::string>> troubled_services(const AgentClient& agent) {
+  const auto verdicts = ask_verdicts(agent);
+  if (!verdicts) return fail(verdicts.error());
+  std::set<std::string> out;
+  for (const auto& [name, verdict] : *verdicts)
+    if (verdict.troubled) out.insert(name);
+  return out;
 }
 
 }  // namespace kith

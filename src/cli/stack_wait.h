@@ -1,6 +1,7 @@
 #pragma once
 
 #include <chrono>
+#include <set>
 #include <string>
 
 #include "cli/client.h"
@@ -19,10 +20,14 @@ struct ServiceWait {
   Deadline deadline;
 };
 
-/// Polls until the service's present generation meets the condition, and returns a line that says
-/// so. Fails if its update is paused or rolled back, or at the deadline.
+/// Polls until the service's present generation meets the condition and `kith status` finds nothing
+/// wrong with it, and returns a line that says so. Fails if its update is paused or rolled back, or
+/// at the deadline.
 [[nodiscard]] Result<std::string> wait_for_service(const AgentClient& agent,
                                                    const std::string& name,
                                                    const ServiceWait& wait);
+
+/// The names of the cluster's services that `kith status` calls down or degraded.
+[[nodiscard]] Result<std::set<std::string>> troubled_services(const AgentClient& agent);
 
 }  // namespace kith

@@ -117,7 +117,7 @@ def deploying_again_retries_a_failed_migration(lab):
             "app": {"image": lab.image, "depends_on": {"migrate": {"condition": "service_completed_successfully"}}}}}})
         assert "Run the command again" in deploy(host, check=False).stderr
         write(lab, {f"out/{version}": version})
-        assert "is failed" not in deploy(host).stdout
+        assert "failed" not in deploy(host).stdout.replace("it has failed, and is started again", "")
     assert "Updating" not in deploy(host).stdout
     with open(os.path.join(folder, "out", "runs")) as runs:
         assert runs.read() == "12"

@@ -327,3 +327,32 @@ def deploy_fails_when_what_it_deployed_does_not_stay_up(lab):
     assert deploy("p", **periodic).returncode == 0
     wait_for(lambda: any(task["failures"] > 1 for task in lab["h1"].kith.get("/kith/v1/tasks") if task["service"] == "p_a"), 30)
     assert deploy("p", "--timeout", "20", **periodic).returncode == 0
+
+
+@case(hosts=1, seconds=180)
+def deploy_does_not_succeed_while_status_calls_a_service_degraded_or_down(lab):
+    host, = lab
+
+    def deploy(name, timeout, **services):
+        text = json.dumps({"services": {key: {"image": lab.image, "stop_grace_period": "1s", **one} for key, one in services.items()}})
+        return kith(lab, host, "deploy", "-f", "-", "--timeout", str(timeout), name, text=text, check=False)
+
+    def health(name):
+        return next(one for one in host.kith.get("/kith/v1/health") if one["name"] == name)
+
+    # Its fourth run lasts and passes its check, but status speaks of a crash loop for a minute.
+    shaky = {"restart": "always", "volumes": ["/runs"], "healthcheck": {"test": "test $$(wc -l < /runs/n) -gt 3", "interval": "1s"},
+             "command": ["sh", "-c", "echo >> /runs/n; test $$(wc -l < /runs/n) -gt 3 && exec /lab/term"]}
+    deploy("s", 1, a=shaky)
+    wait_for(lambda: health("s_a")["state"] == "degraded", 60, "it runs after three failures")
+    done = deploy("s", 3, a=shaky)
+    assert done.returncode == 1 and f"s_a: still degraded at the timeout. {health('s_a')['reason']}" in done.stderr, done
+    fixed = deploy("s", 30, a={"restart": "always"})
+    assert fixed.returncode == 0, fixed
+
+    # The first service fails while deploy waits for the second.
+    done = deploy("t", 20, a={"restart": "no", "command": ["/lab/exit", "3", "7"]},
+                  b={"restart": "always", "command": ["sh", "-c", "sleep 11; touch /tmp/up; exec /lab/term"],
+                     "healthcheck": {"test": "test -e /tmp/up", "interval": "1s", "retries": 60}})
+    assert "t_a: 1/1 running" in done.stdout and "t_b: 1/1 running" in done.stdout, done
+    assert done.returncode == 1 and health("t_a")["reason"] in done.stderr, done
