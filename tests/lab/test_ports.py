@@ -227,6 +227,32 @@ def networks_that_come_and_go_fail_no_connection(lab):
     assert ask_once(h1, h2.address, 8080), h2.run("iptables", "-S", "FORWARD")
 
 
+@case(hosts=2)
+def a_client_that_reuses_its_ports_loses_no_syn(lab):
+    h1, h2 = lab
+    web(h1, "web", 1, "-p", "8080:80", "--constraint", "node.hostname==h1")
+    wait_each_once(lab, "web", 1, 30)
+    wait_for(lambda: answers_everywhere(lab, 8080), 15, "every host's port answers", every=0.2)
+    script = """if True:
+        import socket, sys
+        for number in range(2000):
+            with socket.socket() as client:
+                client.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+                client.bind(("", 20000 + number % 100))
+                client.connect((sys.argv[1], 8080))
+                client.sendall(b"GET / HTTP/1.0\\r\\n\\r\\n")
+                while client.recv(4096):
+                    pass
+        """
+
+    def resent():
+        return int(h1.run("nstat", "-saz", "TcpExtTCPSynRetrans").split()[-2])
+
+    before = resent()
+    h1.run(sys.executable, "-c", script, h2.address, timeout=100)
+    assert resent() == before
+
+
 def missed(clients, since):
     """When the last connect was begun that failed, or had to be sent again, in seconds after `since`; 0: none."""
     return max([one.begun - since for client in clients for one in client.attempts if one.fault or one.seconds > 0.9], default=0.0)

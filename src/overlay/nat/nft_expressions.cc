@@ -251,8 +251,8 @@ void NftBatch::drop() {
 
 void NftBatch::masquerade() {
   const auto nests = open_expression("masq");
-  // Two connections that draw one source port at once cost a lost packet.
-  number(NFTA_MASQ_FLAGS, NF_NAT_RANGE_PROTO_RANDOM_FULLY);
+  // It keeps the client's port. A random one may be in TIME_WAIT at the server from another client
+  // port, whose timestamps were higher, and the server then drops the SYN.
   close_expression(nests);
 }
 
