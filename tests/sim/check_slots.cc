@@ -100,10 +100,21 @@ class SlotChecker final : public Checker {
           [&] { return copy() + " runs " + container.image + ", asked for is " + spec.image; });
   }
 
+  /// Data with standbys excuses a slot only if its primary is down or takes no tasks, or a volume
+  /// was wiped. check_forecast.cc bounds the time of a failover.
+  static bool lacks_primary(const World& world, const Node& node, const CopySet& set) {
+    for (size_t i = 0; i < world.size(); ++i)
+      if (world.host(i).engine().storage().lost_data()) return true;
+    return !lives(world, set.primary) || takes_nothing(node, set.primary);
+  }
+
   /// Its home is away, or it waits for storage and something has happened that can explain that.
   static bool lacks_storage(const World& world, const Node& node, const SlotKey& slot) {
     const ServiceStorage* storage = node.work().storage().find(slot.service);
     if (storage == nullptr) return false;
+    if (const CopySet* set = node.work().storage().copy_set_of(slot);
+        set != nullptr && !set->primary.none() && !set->items.empty())
+      return lacks_primary(world, node, *set);
     const auto away = [&](const NodeId& host) {
       return !lives(world, host) || takes_nothing(node, host);
     };

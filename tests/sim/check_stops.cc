@@ -172,6 +172,10 @@ class StopChecker final : public Checker {
     const Node& node = at.node();
     if (node.leaving() || lost_addresses(node, container.attachments)) return true;
     if (lost_partner(at, container)) return true;
+    // Its data is being handed over, or has its primary elsewhere: check_lineage.cc.
+    if (const CopySet* set = node.work().storage().copy_set_of(container.slot);
+        set != nullptr && set->evicts(at.id()))
+      return true;
     const auto service = node.catalog().services().find(container.slot.service);
     // What is not known is removed only if it would be known; a lease runs out all the same.
     if (service == node.catalog().services().end()) return node.synced() || lapsed(at, container);

@@ -26,8 +26,7 @@ bool Folder::within(const Folder& other) const {
 }
 
 FakeCopiers& add_copiers(World& world) {
-  for (const char* name : {"slots", "starts", "stops", "storage", "takeovers", "rollouts"})
-    world.stop_watching(name);
+  for (const char* name : {"storage", "takeovers", "rollouts"}) world.stop_watching(name);
   auto made = std::make_unique<FakeCopiers>(world);
   FakeCopiers& copiers = *made;
   world.watch(std::move(made));
