@@ -4,6 +4,7 @@
 #include <cstdio>
 #include <set>
 
+#include "check_forecast.h"
 #include "defects.h"
 #include "fake_copiers.h"
 #include "people.h"
@@ -292,8 +293,14 @@ std::string command_line(const RunShape& shape) {
 Duration play(World& world, const RunShape& shape, bool stop_at_violation) {
   const auto over = [&] { return stop_at_violation && !world.violations().empty(); };
   if (world.size() <= OutlookSampler::kMostHosts) world.watch(std::make_unique<OutlookSampler>());
-  FakeCopiers* copiers =
-      std::ranges::count(shape.kinds, FaultKind::kCopier) != 0 ? &add_copiers(world) : nullptr;
+  FakeCopiers* copiers = nullptr;
+  ForecastChecker* forecast = nullptr;
+  if (std::ranges::count(shape.kinds, FaultKind::kCopier) != 0) {
+    auto checker = std::make_unique<ForecastChecker>();
+    forecast = checker.get();
+    world.watch(std::move(checker));
+    copiers = &add_copiers(world);
+  }
   world.start_all();
   if (!world.run_until([&] { return world.converged(); }, kMeet))
     world.violated("start", "the hosts do not find each other within 30 s");
@@ -309,6 +316,7 @@ Duration play(World& world, const RunShape& shape, bool stop_at_violation) {
   world.calm();
   for (Duration left = shape.calm; left > Duration{} && !over(); left -= 1s)
     world.run_for(std::min<Duration>(left, 1s));
+  if (forecast != nullptr && !over()) forecast->lose_hosts(world, *copiers);
   return begun.time_since_epoch();
 }
 
