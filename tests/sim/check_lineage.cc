@@ -23,11 +23,17 @@ class LineageChecker final : public Checker {
                       }};
   }
 
-  void asked(World&, size_t, const Edit& edit) override {
+  void asked(World& world, size_t host, const Edit& edit) override {
     if (const auto* move = std::get_if<MoveSlot>(&edit); move != nullptr && move->no_copy)
-      abandoned_.insert(move->slot.service == "mate"   ? "kept"
-                        : move->slot.service == "peer" ? "quorum"
-                                                       : move->slot.service);
+      abandon(move->slot.service);
+    const auto* create = std::get_if<CreateService>(&edit);
+    if (create == nullptr) return;
+    // Both of two concurrent creates may start, and the loser's copy is set aside.
+    if (const auto spec = parse_service_spec(create->spec_json)) {
+      for (const auto& [other, at] : created_[spec->name])
+        if (other != host && world.now() - at <= kConcurrent) abandon(spec->name);
+      created_[spec->name][host] = world.now();
+    }
   }
 
   void stepped(World& world, size_t host) override {
@@ -51,6 +57,11 @@ class LineageChecker final : public Checker {
 
  private:
   static constexpr Duration kToActivate = std::chrono::seconds(2);
+  static constexpr Duration kConcurrent = std::chrono::milliseconds(200);
+
+  void abandon(const std::string& service) {
+    abandoned_.insert(service == "mate" ? "kept" : service == "peer" ? "quorum" : service);
+  }
 
   /// A fault may have swallowed the edit that ends a drain, and data waits for its host.
   void activate_hosts() {
@@ -181,6 +192,7 @@ class LineageChecker final : public Checker {
   std::map<StorageItem, std::set<uint64_t>> writes_;
   std::map<StorageItem, std::vector<Folder>> handed_over_;
   std::set<std::string> abandoned_;
+  std::map<std::string, std::map<size_t, Instant>> created_;  ///< by service and host
   bool judged_ = false;
 };
 
