@@ -49,6 +49,9 @@ class MovePlanner {
                     ", and folders are copied only when named. Add `--bind " + folder->name + "`" +
                     or_no_copy());
     if (items_.empty()) return std::nullopt;
+    if (set_ != nullptr && set_->phase == CopySet::Phase::kSplit)
+      return refuse(set_->fault.text());
+    if (const std::string why = stopped_partner(); !why.empty()) return refuse(why + or_no_copy());
     if (const std::string why = obstacle(hosts_, group_, items_, *from_, to_); !why.empty())
       return refuse(why);
     if (set_ != nullptr && set_->unfit.contains(wish_.to))
@@ -67,6 +70,23 @@ class MovePlanner {
           return true;
         }
     return false;
+  }
+
+  /// A service without replicas is in no group, so it would come back without its other volumes.
+  std::string stopped_partner() const {
+    const auto moves = [&](const StorageNeed& need) { return covers(items_, need.item); };
+    for (const StorageView::Service& service : view_.services) {
+      if (service.doc->spec.replicas != 0 || is_global(service.doc->spec) ||
+          std::ranges::none_of(service.needs->items, moves))
+        continue;
+      for (const StorageNeed& need : service.needs->items)
+        if (need.data && need.item.kind == StorageItem::Kind::kVolume && !moves(need) &&
+            !hosts_.shared(service, need.item) &&
+            contains(hosts_.holders(service, need.item), from_))
+          return service.doc->name + " shares its storage and has no replicas, so " +
+                 need.item.text() + " would stay behind. Scale it up first";
+    }
+    return {};
   }
 
   bool can_send(uint32_t host) const {

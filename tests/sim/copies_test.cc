@@ -32,6 +32,22 @@ TEST_CASE("sim: a move whose target fails leaves the service running, and resume
   CHECK(at.data(at.first).within(at.data(at.second)));
 }
 
+TEST_CASE("sim: a move does not leave the volume of a scaled-down partner behind") {
+  Copied at(913, 3, "kept");
+  REQUIRE(at.world.ask(0, CreateService{people::copied_spec("mate", 1)}).result);
+  at.world.run_for(10s);
+  const Node& node = at.world.host(0).node();
+  REQUIRE(at.world
+              .ask(0, UpdateService{node.catalog().services().at("kept")->id,
+                                    index_of(node.documents(), service_key("kept")),
+                                    people::copied_spec("kept", 2, 0)})
+              .result);
+  at.world.run_for(10s);
+  const Answer refused = at.world.ask(0, MoveSlot{{"mate", 1, {}}, at.world.host(at.second).id()});
+  REQUIRE(refused.error);
+  CHECK(refused.error->message.find("volume kept-log would stay behind") != std::string::npos);
+}
+
 TEST_CASE("sim: without a standby, a move away from a host that is down needs --no-copy") {
   Copied at(902, 3, "moved", 1);
   at.world.host(at.first).crash();
