@@ -22,6 +22,12 @@ RunShape patient(RunShape shape) {
   return shape;
 }
 
+/// Only the creation of the services, before the crashes at the end.
+RunShape brief(RunShape shape) {
+  shape.length = 600ms;
+  return shape;
+}
+
 const std::vector<FaultKind> kGoing = {kKill, kCrash, kFreeze, kPartition};
 const std::vector<FaultKind> kApart = {kPartition, kOneWay, kLoss};
 
@@ -64,6 +70,8 @@ std::vector<DefectCase> all() {
        chaos({kCopier, kCrash, kPartition}, 3)},
       {Defect::kPartialCopyPromoted, "partial-copy-promoted", "lineage",
        chaos({kCopier, kCrash, kPartition}, 3), 60},
+      {Defect::kForecastIgnoresVoters, "forecast-ignores-voters", "forecast",
+       brief(chaos({kCopier}, 3))},
   };
 }
 
