@@ -5,7 +5,7 @@ import time
 from bare_host import shut_down
 from cases import case
 from copies import kept, metric, wait_commits_copied, wait_standby, warnings
-from databases import Sqlite
+from databases import Postgres, Sqlite
 from lab import wait_for
 from test_moves import IMAGES
 
@@ -121,3 +121,18 @@ def an_unplugged_host_does_not_win(lab):
     lab.heal("h1")
     wait_for(lambda: kept(second) and not first.engine.running("db"), 60, "the unplugged primary yields")
     assert inside(second, "cat /data/rows") == ["years", "served"]
+
+
+@case(hosts=3, agents=False, seconds=300, needs=IMAGES, disk_mb=1000)
+def a_disk_that_turns_read_only_loses_no_commit(lab):
+    start_with_witness(lab)
+    db = Postgres(lab, *MAJORITY, hosts=lab.others("h3"))
+    with db.load():
+        standby, primary = wait_standby(lab["h3"], lag=15, timeout=90), db.host()
+        wait_commits_copied(db, standby)
+        primary.drive.turn_read_only()
+        wait_for(lambda: "cannot run it" in warnings(standby), 20, "status names the cause")
+    committed = db.acks[-1][1]
+    wait_for(lambda: standby.engine.running("db"), 75, "the standby takes over", every=0.2)
+    db.hosts = [standby]  # the other Docker cannot record that its container has stopped
+    assert db.check() >= committed

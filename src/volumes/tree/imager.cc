@@ -62,10 +62,12 @@ Status settle(int fd, const struct stat& info) {
   wait_for_next_tick(info);
   // This waits for a write that has moved the stamp and is still copying its data.
   (void)lseek(fd, 0, SEEK_DATA);
-  // A store to a mapped page that is dirty already moves no stamp.
+  // A store to a mapped page that is dirty already moves no stamp. A disk that has turned read-only
+  // flushes nothing, and its last writes must still be read.
   if (sync_file_range(
           fd, 0, 0,
-          SYNC_FILE_RANGE_WAIT_BEFORE | SYNC_FILE_RANGE_WRITE | SYNC_FILE_RANGE_WAIT_AFTER) != 0)
+          SYNC_FILE_RANGE_WAIT_BEFORE | SYNC_FILE_RANGE_WRITE | SYNC_FILE_RANGE_WAIT_AFTER) != 0 &&
+      errno != EROFS)
     return errno_fault("flush", "it");
   return {};
 }
