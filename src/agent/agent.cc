@@ -92,6 +92,10 @@ Agent::Agent(Loop& loop, const Config& config, std::string name, std::string add
                       look_at_address();
                       look_for_better_address();
                       copies_->link().refresh();
+                      if (auto fault = host_checks_.news_of_starts(config_)) {
+                        node_->overlay(NetworkTrouble{{}, std::move(*fault)}, wake(), effects_);
+                        soon();
+                      }
                       heap_.trim_if_wasteful();
                     }),
       evidence_(address_evidence(address_, config.join)),

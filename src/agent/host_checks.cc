@@ -2,6 +2,8 @@
 
 #include <net/if.h>
 
+#include <utility>
+
 #include "agent/engine_dns.h"
 #include "engine/api_version.h"
 #include "overlay/nat/docker_rules.h"
@@ -16,6 +18,18 @@ namespace kith {
 void HostChecks::report(const Config& config, Instant now, StatusReport& out) const {
   if (engine_.info.up) report_engine(out);
   report_firewall(config, now, out);
+}
+
+bool HostChecks::docker_rules_flushed(const Config& config) const {
+  return engine_.info.up && !engine_.apart && docker_rules_missing() &&
+         engine_writes_firewall(config.engine.docker_socket);
+}
+
+std::optional<std::string> HostChecks::news_of_starts(const Config& config) {
+  const bool flushed = docker_rules_flushed(config);
+  if (std::exchange(flush_told_, flushed) == flushed) return std::nullopt;
+  return flushed ? "Docker's firewall rules were flushed there; run `systemctl restart docker`"
+                 : "";
 }
 
 void HostChecks::report_engine(StatusReport& out) const {
@@ -47,8 +61,7 @@ void HostChecks::report_firewall(const Config& config, Instant now, StatusReport
     chains_expire_ = now + kCacheTime;
     // TrafficDriver reports a kernel without nftables, and missing privileges.
     if (auto chains = dropping_chains(ingress)) chains_ = std::move(*chains);
-    docker_rules_missing_ = engine_.info.up && !engine_.apart && docker_rules_missing() &&
-                            engine_writes_firewall(config.engine.docker_socket);
+    docker_rules_missing_ = docker_rules_flushed(config);
   }
   if (docker_rules_missing_)
     out.warnings.push_back(

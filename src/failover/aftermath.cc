@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "base/size_text.h"
+#include "failover/copy_sets.h"
 #include "failover/next_step.h"
 #include "state/run_options.h"
 
@@ -108,8 +109,10 @@ Reason Aftermath::data_lost(const ServiceDoc& doc, const TaskFate& fate) const {
 }
 
 Reason Aftermath::doubt(const ServiceDoc& doc, const TaskFate& fate) const {
+  const auto heir = std::ranges::find(before_.storage.hosts, fate.to, &StorageView::Host::id);
+  if (const Unfit* doubt = heir == before_.storage.hosts.end() ? nullptr : start_doubt(heir->info))
+    return reason(Code::kStandbyInDoubt, fate, fate.to, {doubt->cause});
   if (const CopySet* copies = copies_of(fate.slot)) {
-    const auto heir = std::ranges::find(before_.storage.hosts, fate.to, &StorageView::Host::id);
     if (heir->copies != nullptr && heir->copies->troubles.contains(copies->name()))
       return reason(Code::kStandbyInDoubt, fate, fate.to,
                     {heir->copies->troubles.at(copies->name())});

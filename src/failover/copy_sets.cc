@@ -289,9 +289,10 @@ class CopyPlanner {
       return inherit(hosts_[*next].id, Succession::kReinstall, set_.items);
     const auto standby = set_.fails_over() ? newest_standby(true) : std::nullopt;
     if (!standby) return;
+    const bool fenced = set_.reached(set_.owner(), Unfit::Stage::kFenced);
+    if (gave_up && start_doubt(hosts_[*standby].info) != nullptr) return;
     set_.relieved = gave_up;
-    if (!gave_up || set_.reached(set_.owner(), Unfit::Stage::kFenced))
-      inherit(hosts_[*standby].id, Succession::kFailover, set_.items);
+    if (!gave_up || fenced) inherit(hosts_[*standby].id, Succession::kFailover, set_.items);
   }
 
   /// `fresh`: one that may be promoted without a user.
@@ -463,6 +464,12 @@ std::vector<StorageItem> copied_items(const StorageHosts& hosts, const StorageGr
   for (const StorageItem& item : all)
     if (!covers(out, item)) out.push_back(item);
   return out;
+}
+
+const Unfit* start_doubt(const NodeInfo* info) {
+  if (info == nullptr) return nullptr;
+  const auto at = std::ranges::find(info->unfit, std::string(), &Unfit::set);
+  return at == info->unfit.end() ? nullptr : &*at;
 }
 
 bool has_whole_copy(const StorageView::Host& host, const std::vector<StorageItem>& items) {

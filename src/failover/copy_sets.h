@@ -19,6 +19,9 @@ namespace kith {
                                                     const std::vector<StorageItem>& binds,
                                                     bool own_copies);
 
+/// Why any task may fail to start on that host; null if it knows no reason.
+[[nodiscard]] const Unfit* start_doubt(const NodeInfo* info);
+
 /// Whether the host's record says that it can be promoted with all of these.
 [[nodiscard]] bool has_whole_copy(const StorageView::Host& host,
                                   const std::vector<StorageItem>& items);

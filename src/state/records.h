@@ -172,7 +172,7 @@ struct Unfit {
     kGivenUp,   ///< its tasks stop if a standby can take over
     kFenced,    ///< they have stopped, and it has sent what it could
   };
-  std::string set;  ///< CopySet::name
+  std::string set;  ///< CopySet::name; empty: any task may fail to start here
   std::string cause;
   Stage stage = Stage::kWatching;
   bool operator==(const Unfit&) const = default;

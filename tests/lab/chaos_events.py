@@ -177,9 +177,12 @@ def drop_frames(scene: Scene, one_way: bool) -> None:
 
 
 def reload_firewall(scene: Scene) -> None:
-    """As `systemctl reload nftables` does with Debian's default file."""
+    """As `systemctl reload nftables` does with Debian's default file. Only a restart of Docker brings its own rules back."""
     scene.host.run("nft", "flush", "ruleset")
     scene.last()
+    if scene.host in scene.cluster.data_hosts:
+        scene.say("restarts Docker")
+        restart(scene, "docker")
 
 
 # Disk

@@ -41,8 +41,8 @@ def rows_after_takeover(host, seconds):
     return inside(host, "cat /data/rows")
 
 
-def state(viewer):
-    return viewer.kith.get("/kith/v1/health")[0]["state"]
+def health(viewer):
+    return viewer.kith.get("/kith/v1/health")[0]
 
 
 @case(hosts=3, agents=False, seconds=300, needs=IMAGES, disk_mb=600)
@@ -64,7 +64,7 @@ def a_dead_disk_is_reported_and_its_service_fails_over(lab):
     start_with_witness(lab)
     assert protect(first, *MAJORITY) is second
     first.drive.fail()
-    wait_for(lambda: "h1 cannot run it: the disk for" in warnings(witness) and state(witness) != "up", 20, "status names the cause")
+    wait_for(lambda: "h1 cannot run it: the disk for" in warnings(witness) and health(witness)["state"] != "up", 20, "status names the cause")
     assert rows_after_takeover(second, 75) == ["years"]
 
 
@@ -103,6 +103,18 @@ def a_stopped_agent_and_a_shutdown_of_all_hosts_lose_nothing(lab):
         host.power_on()
         host.start_agent(timeout=60)
     assert rows_after_takeover(first, 75) == ["years", "stop", "shutdown"]
+
+
+@case(hosts=2, seconds=240)
+def the_forecast_does_not_count_on_a_docker_without_firewall_rules(lab):
+    first, second = lab
+    assert protect(first, *EAGER) is second
+    wait_for(lambda: health(first)["survival"] == "yes", 40, "db is protected")
+    second.run("nft", "flush", "ruleset")
+    wait_for(lambda: health(first)["survival"] == "unknown", 30, "the forecast doubts the standby")
+    second.stop_docker()
+    second.start_docker()
+    wait_for(lambda: health(first)["survival"] == "yes", 60, "db is protected again")
 
 
 @case(hosts=2, seconds=240)

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "base/size_text.h"
+#include "failover/copy_sets.h"
 #include "node/copies/copy_report.h"
 #include "node/edits/edit_queue.h"
 #include "node/engine_state.h"
@@ -174,7 +175,7 @@ void CopyController::describe(NodeInfo& info) {
 std::vector<Unfit> CopyController::unfit() const {
   std::vector<Unfit> out;
   for (const auto& [name, part] : parts_)
-    if (part.fitness.unfit() && out.size() < kMaxUnfit) out.push_back(*part.fitness.unfit());
+    if (part.fitness.unfit() && out.size() + 1 < kMaxUnfit) out.push_back(*part.fitness.unfit());
   return out;
 }
 
@@ -190,6 +191,10 @@ void CopyController::watch_fitness(const CopySet& set, Part& part) {
   }
   Fitness::Facts facts{ctx_.self(), facts_.up ? "" : facts_.fault, tasks_of(set).writes,
                        !part.role || part.role->sent_all()};
+  // A standby is still worth a try.
+  if (const Unfit* doubt = start_doubt(ctx_.catalog.info(ctx_.self()));
+      doubt != nullptr && set.owner() == ctx_.self())
+    facts.cannot_start = doubt->cause;
   if (!ctx_.engine.up()) facts.cannot_start = "its Docker does not answer";
   tasks_.each_task([&](const TaskRecord& task) {
     facts.stopped = facts.stopped && (!set.has(task.slot) || task.state > TaskState::kRunning);

@@ -39,7 +39,8 @@ Reason standby_fault(const Context& ctx, const CopySet& set, const NodeId& node,
 std::string way_out(const Context& ctx, const CopySet& set) {
   for (const auto& [node, state] : set.record.standbys) {
     if (standby_fault(ctx, set, node, {}).code == ReasonCode::kStandbyIncomplete ||
-        ctx.work.hidden(node) || set.obstacles.contains(node))
+        ctx.work.hidden(node) || set.obstacles.contains(node) ||
+        start_doubt(ctx.catalog.info(node)) != nullptr)
       continue;
     const std::string name = ctx.catalog.name_of(node);
     if (set.fails_over() && state != StandbyState::kStale)

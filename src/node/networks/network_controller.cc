@@ -129,6 +129,8 @@ void NetworkController::describe(NodeInfo& info) {
   info.mtu = host_.routes.mtu;
   floating_.describe(info);
   traffic_.describe(info);
+  if (const auto fault = host_.faults.find(""); fault != host_.faults.end())
+    info.unfit.push_back({{}, fault->second});
 }
 
 void NetworkController::describe_drafting(Drafting& host) const {
@@ -137,7 +139,8 @@ void NetworkController::describe_drafting(Drafting& host) const {
 }
 
 void NetworkController::report(StatusReport& report) const {
-  for (const auto& [id, fault] : host_.faults) report.warnings.push_back(fault);
+  for (const auto& [id, fault] : host_.faults)
+    if (!id.empty()) report.warnings.push_back(fault);
   floating_.report(report);
   traffic_.report(report);
   std::ranges::move(address_warnings(ctx_.catalog), std::back_inserter(report.warnings));
@@ -229,6 +232,8 @@ void NetworkController::handle(const OverlayEvent& event, Now now) {
       host_.faults[down->id] = down->error;
   } else if (const auto* trouble = std::get_if<NetworkTrouble>(&event)) {
     host_.faults[trouble->id] = trouble->error;
+    if (trouble->id.empty() && trouble->error.empty()) host_.faults.erase(trouble->id);
+    if (trouble->id.empty()) ctx_.self_record.publish(now);
   } else if (const auto* listed = std::get_if<HostContainers>(&event)) {
     host_.containers = listed->containers;
     host_.containers_listed = true;

@@ -27,6 +27,7 @@ struct NetworkDown {
 };
 
 /// It is there, but for one thing that the driver goes on trying. NetworkUp ends it.
+/// Without an id: Docker may fail to create any network. That ends with an empty error.
 struct NetworkTrouble {
   std::string id;
   std::string error;
