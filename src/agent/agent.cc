@@ -509,16 +509,16 @@ void Agent::carry_out() {
   if (!effects.stop || stopping_) return;
   stopping_ = true;
   stop_reason_ = *effects.stop;
-  if (traffic_ && stop_reason_.empty()) traffic_->want({});  // it left: nobody keeps it right
-  if (cluster_socket_ && stop_reason_.empty()) cluster_socket_->abandon();
-  tidy_until_ = read_now().mono + (stop_reason_.empty() ? kTidy : Duration{});
+  if (traffic_ && tidies()) traffic_->want({});  // it left: nobody keeps it right
+  if (cluster_socket_ && tidies()) cluster_socket_->abandon();
+  tidy_until_ = read_now().mono + (tidies() ? kTidy : Duration{});
   finish();
 }
 
 void Agent::finish() {
   const std::string left_over = leftovers();
   if (!left_over.empty() && read_now().mono < tidy_until_) return tidying_.start(kTidyLook);
-  if (stop_reason_.empty()) mesh_->driver().leave();
+  if (tidies()) mesh_->driver().leave();
   Status left;
   if (node_->left_clean()) {
     if (docker_) docker_->keep_no_files();

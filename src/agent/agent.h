@@ -145,6 +145,7 @@ class Agent final : public Cluster {
   void turn();
   void carry_out();
   void finish();
+  [[nodiscard]] bool tidies() const { return stop_reason_.empty() && !tasks_stay_; }
   void look_at_address();
   void look_for_better_address();
   void restart_at(const std::string& address);
@@ -227,7 +228,8 @@ class Agent final : public Cluster {
   bool others_known_ = false;  ///< what the other hosts run has arrived since this start
   std::string stop_reason_;
   bool stopping_ = false;
-  bool tidied_ = false;  ///< it left, and what could be removed is
+  bool tasks_stay_ = false;  ///< only the agent stops, and they need its rules and tunnels
+  bool tidied_ = false;      ///< it left, and what could be removed is
   Instant tidy_until_ = kNever;
   std::unique_ptr<Worker> disk_;  ///< last: joined before what its results touch is gone
 };

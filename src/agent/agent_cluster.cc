@@ -296,6 +296,7 @@ void Agent::leave(Leave how, bool force, Done done) {
     return;
   }
   farewells_.push_back(std::move(done));
+  tasks_stay_ = how == Leave::kAgentStop;
   node_->leave(how, wake(), effects_);
   soon();
 }

@@ -293,10 +293,11 @@ void Node::go_on_leaving(Now now) {
       return present(task) || task.state == TaskState::kRunning;  // what stops still answers
     };
     const bool agent_only = core_.life.ends_by(Leave::kAgentStop);
-    if (now.mono < core_.life.handover->until && !core_.swim.peers().empty() &&
-        ((!agent_only && std::ranges::any_of(reconciler().tasks(), stays)) ||
-         std::ranges::any_of(core_.controllers, &Controller::hands_over)))
-      return;
+    const bool busy = agent_only
+                          ? copies_->hands_over()
+                          : std::ranges::any_of(reconciler().tasks(), stays) ||
+                                std::ranges::any_of(core_.controllers, &Controller::hands_over);
+    if (now.mono < core_.life.handover->until && !core_.swim.peers().empty() && busy) return;
     if (agent_only || core_.life.ends_by(Leave::kShutdown)) {
       core_.out.stop = "";  // no goodbye: it is expected back, and keeps its standby copies
       return;

@@ -8,6 +8,8 @@ from copies import kept, metric, wait_commits_copied, wait_standby, warnings
 from databases import Postgres, Sqlite
 from lab import wait_for
 from test_moves import IMAGES
+from test_ports import web
+from traffic import ask_once
 
 MAJORITY = ("volume-copies=2", "failover=majority")
 RARE_ROUNDS = "volume-interval=2m"  # so that only a last round can bring a late write
@@ -85,6 +87,9 @@ def a_stopped_agent_and_a_shutdown_of_all_hosts_lose_nothing(lab):
     first, second, witness = lab
     start_with_witness(lab)
     assert protect(first, *MAJORITY, RARE_ROUNDS) is second
+    web(first, "web", 1, "-p", "8080:80", "--no-resolve-image", "--constraint", "node.hostname==h1",
+        "--label", "io.kith.floating-ip=10.77.0.80")
+    wait_for(lambda: ask_once(witness, "10.77.0.80", 8080), 40, "web answers at its floating address")
     container = first.engine.containers("db")[0]["Id"]
     first.systemctl("restart", "kith")
     wait_standby(witness, lag=15)
@@ -92,7 +97,8 @@ def a_stopped_agent_and_a_shutdown_of_all_hosts_lose_nothing(lab):
 
     write(first, "stop")
     wait_for(lambda: metric(first, "kith_volume_copy_lag_seconds") < 60, 30, "the new copier has sent a round")
-    first.systemctl("stop", "kith")
+    first.systemctl("stop", "kith", timeout=30)
+    assert ask_once(witness, first.address, 8080), "what stays keeps its published port"
     assert rows_after_takeover(second, 15) == ["years", "stop"]
     first.systemctl("start", "kith")
     wait_for(lambda: metric(second, "kith_volume_copy_lag_seconds") < 15, 60, "the old primary is a standby")
