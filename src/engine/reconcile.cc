@@ -466,7 +466,10 @@ void Reconciler::drop_stale_refusal(const SlotKey& slot, LocalSlot& local, Now n
     // have passed, while the first in the walk may never get well. Nor does anybody else take it
     // while a copy of it runs here.
     const bool only_here = facts_of(slot).all_refused || !local.tasks.empty();
-    if (now.mono < local.retry_at + (only_here ? Duration{} : kRefusalLasts)) return;
+    // An evicted slot does not come back by itself, and the refusal would only keep a failover
+    // away.
+    const bool steers = !only_here && !facts_of(slot).evicted;
+    if (now.mono < local.retry_at + (steers ? kRefusalLasts : Duration{})) return;
     out.unrefuse.push_back(slot);
     local.refused.reset();
     local.retry_at = kNever;

@@ -55,6 +55,18 @@ TEST_CASE("sim: a host without Docker or a writable disk hands over, with its la
     }
 }
 
+TEST_CASE("sim: a host that has recovered does not go on refusing the service") {
+  Copied at(932, 2, "hasty");
+  FakeEngine& engine = at.world.host(at.first).engine();
+  at.copiers.set_read_only(at.first, true);
+  engine.exit(engine.running().front()->task_id, 1);
+  at.comes_to(at.second, 45s);
+  at.copiers.set_read_only(at.first, false);
+  at.world.run_for(60s);
+  const auto& refusals = at.world.host(at.second).node().catalog().refusals();
+  CHECK(refusals.at(at.world.host(at.first).id()).empty());
+}
+
 TEST_CASE("sim: a service stays while it serves, and when only the application fails") {
   Copied at(921, 3, "quorum");
   FakeEngine& engine = at.world.host(at.first).engine();
