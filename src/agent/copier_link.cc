@@ -10,6 +10,8 @@
 #include <cstdlib>
 #include <utility>
 
+#include "agent/log.h"
+
 namespace kith {
 namespace {
 
@@ -142,6 +144,14 @@ void CopierLink::send(std::vector<CopyJob> jobs) {
 }
 
 void CopierLink::tell(CopierFacts facts) {
+  // Status shows these too, but only if this host can still store a document.
+  for (const CopyLink& link : facts.links) {
+    const auto known = [&](const CopyLink& old) {
+      return old.items == link.items && old.peer == link.peer && old.error == link.error;
+    };
+    if (link.sends && !link.error.empty() && std::ranges::none_of(facts_.links, known))
+      log_line(LogLevel::kInfo, "copying " + link.items.front().text() + ": " + link.error);
+  }
   facts_ = std::move(facts);
   told_(facts_);
   for (const CopyJobEnd& end : facts_.done)
