@@ -184,6 +184,12 @@ TEST_CASE("health: a crash every few minutes is a loop too, but a bad start is n
   SUBCASE("long ago") {
     world.tasks[3].since = {kNow.ms - 3'600'000};
   }
+  SUBCASE("one was a restart of Docker") {
+    world.tasks[3].exit_code = 143;
+  }
+  SUBCASE("one was a power cut") {
+    world.tasks[3].exit_code = 255;
+  }
   SUBCASE("in a row") {
     world.tasks[1].failures = 3;
     world.tasks[2].failures = 2;

@@ -29,6 +29,15 @@ std::string as_sentence(std::string text) {
   return text.ends_with('.') ? text : text + ".";
 }
 
+/// By a restart of Docker, or by a power cut: an agent that finds it stopped has never held it.
+bool ended_from_outside(const TaskRecord& task) {
+  constexpr int32_t kTerminated = 128 + 15;
+  constexpr int32_t kLostWithHost = 255;
+  if (task.health == Health::kUnhealthy || task.failing_check) return false;
+  return task.exit_code == kTerminated ||
+         (task.exit_code == kLostWithHost && task.held_since == WallTime{});
+}
+
 struct ReplicaHealth {
   const TaskRecord* serving = nullptr;
   bool completed = false;
@@ -75,7 +84,7 @@ class ReplicaJudge {
     uint32_t series = 0;
     for (const TaskRecord* other : tasks_) {
       if (other->state != TaskState::kFailed || other->generation != task.generation ||
-          age(*other) >= kSlowCrashWindow)
+          age(*other) >= kSlowCrashWindow || ended_from_outside(*other))
         continue;
       ++recent;
       if (other->failures == 1) ++series;
