@@ -1,8 +1,10 @@
 #include "volumes/tree/manifest.h"
 
 #include <endian.h>
+#include <fcntl.h>
 #include <sqlite3.h>
 
+#include <cerrno>
 #include <cstring>
 
 #include "volumes/tree/files.h"
@@ -19,6 +21,15 @@ constexpr const char* kSchema = R"(
   CREATE TABLE names(inode, path, PRIMARY KEY(inode, path)) WITHOUT ROWID;
   BEGIN)";
 constexpr int64_t kHeapLimit = 16 << 20;  ///< for the caches of all manifests together
+
+/// False on a failed or full disk, whose last writes must still be sent.
+bool can_spill() {
+  constexpr off_t kSome = 1 << 20;
+  if (sqlite3_temp_directory == nullptr) return true;
+  const Fd file(open(sqlite3_temp_directory, O_TMPFILE | O_RDWR | O_CLOEXEC, 0600));
+  const bool works = file && fallocate(file.get(), 0, 0, kSome) == 0;
+  return works || errno == EOPNOTSUPP;
+}
 
 template <class T>
 ByteView bytes_of(const T& value) {
@@ -107,7 +118,8 @@ void Manifest::spill_to(const std::string& folder) {
 
 Manifest::Manifest(std::vector<uint64_t> seeds)
     : seeds_(std::move(seeds)), digests_(seeds_.size()), committed_(digests_) {
-  if (sqlite3_open_v2("", &db_, SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE | SQLITE_OPEN_NOMUTEX,
+  if (sqlite3_open_v2(can_spill() ? "" : ":memory:", &db_,
+                      SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE | SQLITE_OPEN_NOMUTEX,
                       nullptr) != SQLITE_OK ||
       sqlite3_exec(db_, kSchema, nullptr, nullptr, nullptr) != SQLITE_OK)
     fault_ = sqlite3_errmsg(db_);
