@@ -50,10 +50,13 @@ struct CopyBench : Bench {
     run(2s);
   }
 
+  /// Without the probes, which come every few seconds and change nothing.
   std::vector<CopyJob> jobs() {
     std::vector<CopyJob> out;
     for (const CopierCommand& command : std::exchange(core.out.copier, {}))
-      if (const auto* job = std::get_if<CopyJob>(&command)) out.push_back(*job);
+      if (const auto* job = std::get_if<CopyJob>(&command);
+          job != nullptr && job->kind != CopyJob::Kind::kProbe)
+        out.push_back(*job);
     return out;
   }
 
