@@ -63,6 +63,7 @@ void FakeCopiers::command(size_t host, const CopierCommand& command) {
   process.wanted = true;
   if (const auto* job = std::get_if<CopyJob>(&command)) {
     if (process.up) process.jobs.push_back(*job);
+    if (job->kind == CopyJob::Kind::kPromote) process.promotes_at = world_.now() + promotion_time;
     return;
   }
   process.orders = std::get<CopyOrders>(command);
@@ -118,6 +119,10 @@ void FakeCopiers::step(size_t host) {
   if (!process.wanted || !world_.host(host).agent_up() || world_.now() < process.starts_at) return;
   process.up = true;
   for (const CopyJob& job : std::exchange(process.jobs, {})) {
+    if (job.kind == CopyJob::Kind::kPromote && world_.now() < process.promotes_at) {
+      process.jobs.push_back(job);
+      continue;
+    }
     const Status done = run(host, job);
     process.done.push_back({job.id, done ? "" : done.error().message,
                             !done && done.error().code == ErrorCode::kInvalid,

@@ -57,6 +57,7 @@ class FakeCopiers final : public Checker {
   uint64_t copy_steps = 30;
   /// Added to the start of each connection.
   Duration scan_time{};
+  Duration promotion_time{};
 
  private:
   using Items = std::vector<StorageItem>;
@@ -76,6 +77,7 @@ class FakeCopiers final : public Checker {
     Instant starts_at = Instant::min();
     CopyOrders orders;
     std::vector<CopyJob> jobs;
+    Instant promotes_at = Instant::min();
     std::vector<CopyJobEnd> done;
     std::map<std::pair<Items, NodeId>, CopyLink> links;
     std::map<std::pair<Items, NodeId>, Stream> streams;

@@ -55,6 +55,19 @@ TEST_CASE("sim: a host without Docker or a writable disk hands over, with its la
     }
 }
 
+TEST_CASE("sim: a fenced host that recovers leaves the promotion alone") {
+  Copied at(933, 3, "hasty");
+  at.copiers.promotion_time = 60s;
+  at.world.host(at.first).engine().stop_engine();
+  at.world.run_for(40s);
+  at.world.host(at.first).engine().start_engine();
+  at.world.run_for(40s);
+  CHECK(at.where().empty());
+  at.comes_to(at.second, 30s);
+  at.world.run_for(20s);
+  CHECK_FALSE(at.lists_a_conflict(0));
+}
+
 TEST_CASE("sim: a host that has recovered does not go on refusing the service") {
   Copied at(932, 2, "hasty");
   FakeEngine& engine = at.world.host(at.first).engine();

@@ -191,6 +191,9 @@ void CopyController::watch_fitness(const CopySet& set, Part& part) {
   }
   Fitness::Facts facts{ctx_.self(), facts_.up ? "" : facts_.fault, tasks_of(set).writes,
                        !part.role || part.role->sent_all()};
+  const auto heir = ctx_.catalog.copies().find(set.heir);
+  facts.heir_at_work = set.relieved && heir != ctx_.catalog.copies().end() &&
+                       !heir->second->troubles.contains(set.name());
   // A standby is still worth a try.
   if (const Unfit* doubt = start_doubt(ctx_.catalog.info(ctx_.self()));
       doubt != nullptr && set.owner() == ctx_.self())

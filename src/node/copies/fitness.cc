@@ -19,6 +19,9 @@ void Fitness::update(const CopySet& set, const Facts& facts, Instant now) {
   if (cause.empty() && !facts.runs) cause = facts.cannot_start;
   const bool hangs = asked_at_ && now - *asked_at_ >= kPatience / 2;
   if (cause.empty() && !facts.runs && hangs) cause = "its disk or its copier does not answer";
+  // A promotion can take long, and would set aside what this host wrote meanwhile.
+  if (cause.empty() && unfit_ && unfit_->stage == Unfit::Stage::kFenced && facts.heir_at_work)
+    cause = unfit_->cause;
   if (cause.empty()) {
     unfit_.reset();
     since_ = kNever;

@@ -16,9 +16,10 @@ class Fitness {
 
   struct Facts {
     NodeId self;
-    std::string cannot_start;  ///< why no container could start, apart from the disk
-    bool runs = false;         ///< a container of the set
-    bool stopped = false;      ///< it has no task left, and has sent what it can
+    std::string cannot_start;   ///< why no container could start, apart from the disk
+    bool runs = false;          ///< a container of the set
+    bool stopped = false;       ///< it has no task left, and has sent what it can
+    bool heir_at_work = false;  ///< a standby is taking over, and reports no trouble
   };
 
   [[nodiscard]] bool probe_due(Instant now) const { return !asked_at_ && now >= next_probe_; }
