@@ -185,6 +185,16 @@ TEST_CASE("sim: after a long power cut of all hosts, the old holder gets time to
   }
 }
 
+TEST_CASE("sim: an eager primary may have served alone, so its last word does not count") {
+  Copied at(934, 3, "hasty");
+  for (const size_t host : {at.second, third_host(at)}) at.world.host(host).crash();
+  at.world.run_for(11min);
+  at.world.host(at.first).crash();
+  for (const size_t host : {at.second, third_host(at)}) at.reboot(host);
+  at.world.run_for(60s);
+  CHECK(at.where().empty());
+}
+
 TEST_CASE("sim: after a reboot of the switch, the old holder gets time to return") {
   Copied at(928, 3, "quorum");
   for (size_t host = 0; host < 3; ++host) at.world.net().isolate(host, 3);

@@ -93,7 +93,7 @@ LocalFacts CopyController::facts_of(const CopySet& set, const Part& part) const 
       out.lag = one.lag;
   const CopyLink* link = link_to(facts_, set, set.primary);
   const auto state = set.record.standbys.find(ctx_.self());
-  out.vouched_for = (link == nullptr || link->current_at == Instant::min()) &&
+  out.vouched_for = set.leased() && (link == nullptr || link->current_at == Instant::min()) &&
                     out.quorum == Quorum::kMajority && state != set.record.standbys.end() &&
                     state->second == StandbyState::kCurrent;
   const Duration grace =
@@ -267,7 +267,7 @@ void CopyController::follow(const CopySet& set, Part& part, CopyOrders& orders) 
     if (set.transfer->mode == TransferDoc::Mode::kCarry)
       orders.receives.push_back({set.transfer->items, set.primary});
   } else if (set.record.standbys.contains(self)) {
-    // Without a majority to vouch for it, only that time shows after a boot that it was current.
+    // Without a lease, only that time shows after a boot that it was current.
     const bool notes = set.fails_over() && !set.leased();
     orders.receives.push_back(
         {set.items, set.primary, notes ? set.policy.max_lag / 4 : Duration{}});
