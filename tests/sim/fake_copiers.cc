@@ -410,7 +410,9 @@ bool FakeCopiers::has_own_writes(size_t host, const CopyJob& job) {
 
 Status FakeCopiers::run(size_t host, const CopyJob& job) {
   using enum CopyJob::Kind;
-  if (disks_[host].read_only) return fail("its disk is read-only");
+  if (disks_[host].read_only)
+    return fail(job.kind == kProbe ? ErrorCode::kInvalid : ErrorCode::kFailed,
+                "its disk is read-only");
   if (job.kind == kProbe || job.kind == kCompare) return probe(host, job.items);
   if (job.kind == kClaim) return claim(host, job);
   if (job.kind == kResume || job.kind == kPromote) return promote(host, job);

@@ -185,8 +185,7 @@ void CopyController::watch_fitness(const CopySet& set, Part& part) {
     part.fitness.probe_sent(ctx_.now.mono);
     send({.kind = CopyJob::Kind::kProbe, .items = set.items},
          [this, name = set.name()](const CopyJobEnd& end) {
-           parts_[name].fitness.probe_ended(facts_.up ? std::optional(end.error) : std::nullopt,
-                                            ctx_.now.mono);
+           parts_[name].fitness.probe_ended(facts_.up ? &end : nullptr, ctx_.now.mono);
          });
   }
   Fitness::Facts facts{ctx_.self(), facts_.up ? "" : facts_.fault, tasks_of(set).writes,

@@ -7,14 +7,14 @@
 
 namespace kith {
 
-void Fitness::probe_ended(std::optional<std::string> error, Instant now) {
+void Fitness::probe_ended(const CopyJobEnd* end, Instant now) {
   asked_at_.reset();
   next_probe_ = now + kProbeEvery;
-  if (error) disk_error_ = std::move(*error);
+  if (end != nullptr) probed_ = *end;
 }
 
 void Fitness::update(const CopySet& set, const Facts& facts, Instant now) {
-  std::string cause = disk_error_;
+  std::string cause = probed_.lasting || !facts.runs ? probed_.error : "";
   // A container outlives Docker and the copier, and a slow disk is no reason to stop it.
   if (cause.empty() && !facts.runs) cause = facts.cannot_start;
   const bool hangs = asked_at_ && now - *asked_at_ >= kPatience / 2;

@@ -4,6 +4,7 @@
 #include <string>
 
 #include "failover/storage.h"
+#include "state/copier_io.h"
 
 namespace kith {
 
@@ -24,8 +25,8 @@ class Fitness {
 
   [[nodiscard]] bool probe_due(Instant now) const { return !asked_at_ && now >= next_probe_; }
   void probe_sent(Instant now) { asked_at_ = now; }
-  /// `error`: none if the copier has stopped, which says nothing about the disk.
-  void probe_ended(std::optional<std::string> error, Instant now);
+  /// `end`: null if the copier has stopped, which says nothing about the disk.
+  void probe_ended(const CopyJobEnd* end, Instant now);
 
   void update(const CopySet& set, const Facts& facts, Instant now);
 
@@ -36,7 +37,7 @@ class Fitness {
  private:
   std::optional<Instant> asked_at_;
   Instant next_probe_ = Instant::min();
-  std::string disk_error_;
+  CopyJobEnd probed_;
   std::optional<Unfit> unfit_;
   Instant since_ = kNever;
   Instant held_until_ = Instant::min();

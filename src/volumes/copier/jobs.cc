@@ -190,16 +190,17 @@ Status probe_folder(const std::string& path, const std::string& name) {
   struct statvfs disk {};
   // ext4 that has stopped after an error shows that only in the result of fsync.
   if (!root || fstatvfs(root->get(), &disk) != 0 || fsync(root->get()) != 0)
-    return fail("the disk for " + name +
-                " has failed: " + (root ? std::strerror(errno) : root.error().message));
-  if ((disk.f_flag & ST_RDONLY) != 0) return fail("the disk for " + name + " is read-only");
+    return fail(ErrorCode::kInvalid, "the disk for " + name + " has failed: " +
+                                         (root ? std::strerror(errno) : root.error().message));
+  if ((disk.f_flag & ST_RDONLY) != 0)
+    return fail(ErrorCode::kInvalid, "the disk for " + name + " is read-only");
   if (uint64_t{disk.f_bavail} * disk.f_frsize < kLeastFree)
-    return fail("the disk for " + name + " is full");
+    return fail(ErrorCode::kInvalid, "the disk for " + name + " is full");
   return {};
 }
 
+/// The error is lasting if it concerns the data itself, which a running container cannot bear.
 Status probe(const CopyHost& host, const Items& items) {
-  if (Status usable = probe_folder(host.places.folder(), "Docker's data"); !usable) return usable;
   for (const StorageItem& item : items) {
     const auto copy = host.ledger.find(item);
     if (!copy) continue;
@@ -210,7 +211,8 @@ Status probe(const CopyHost& host, const Items& items) {
     if (Status usable = path.empty() ? gone(item) : probe_folder(path, item.text()); !usable)
       return usable;
   }
-  return {};
+  const Status docker = probe_folder(host.places.folder(), "Docker's data");
+  return docker ? docker : fail(docker.error().message);
 }
 
 Result<bool> has_own_writes(const CopyHost& host, const CopyJob& job) {

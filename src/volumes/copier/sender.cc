@@ -178,7 +178,10 @@ class Sender final : public OpSink, public InstantImager::Owner {
     const auto greeting =
         wire_->ask({kOffer, host_.user_mapping(), items_, image_, {}, round_, exact_}, kGreeting);
     if (!greeting) return fail(greeting.error());
-    update([](CopyLink& link) { link.greeted = true; });
+    update([&](CopyLink& link) {
+      link.greeted = true;
+      if (order_.idle) link.error.clear();  // the agent waits longer for a link that works
+    });
     if (const auto running = checked_containers(false); !running) return fail(running.error());
     acknowledged_.clear();
     if (round_ != 0 && greeting->round == round_) return {};
