@@ -49,8 +49,7 @@ class MovePlanner {
                     ", and folders are copied only when named. Add `--bind " + folder->name + "`" +
                     or_no_copy());
     if (items_.empty()) return std::nullopt;
-    if (set_ != nullptr && set_->phase == CopySet::Phase::kSplit)
-      return refuse(set_->fault.text());
+    if (set_ != nullptr && set_->phase == CopySet::Phase::kSplit) return refuse(set_->fault.text());
     if (const std::string why = stopped_partner(); !why.empty()) return refuse(why + or_no_copy());
     if (const std::string why = obstacle(hosts_, group_, items_, *from_, to_); !why.empty())
       return refuse(why);
@@ -101,7 +100,7 @@ class MovePlanner {
   bool handover_failed() const {
     if (set_ == nullptr || set_->how != CopySet::Succession::kHandover) return false;
     const uint32_t heir = *hosts_.find(set_->heir);
-    return !hosts_.present(heir) ||
+    return !can_send(heir) ||
            (hosts_[heir].copies != nullptr && hosts_[heir].copies->troubles.contains(set_->name()));
   }
 

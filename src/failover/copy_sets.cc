@@ -119,7 +119,8 @@ class CopyPlanner {
     if (record == nullptr) return nullptr;
     const Copy& copy = record->copy;
     const bool primary = copy.role == CopyRole::kPrimary;
-    if (!primary && (copy.role != CopyRole::kClosed || !hosts_.find(copy.successor)))
+    if (primary ? !copy.successor.none()
+                : copy.role != CopyRole::kClosed || !hosts_.find(copy.successor))
       return nullptr;
     if (std::ranges::binary_search(set_.items, item) &&
         std::ranges::find_first_of(record->since, set_.since) != record->since.end())
@@ -179,18 +180,20 @@ class CopyPlanner {
     if (own.role == CopyRole::kPrimary && set_.contender.none()) outrank_strangers();
   }
 
+  /// It is up, and its agent compares writes and takes over from an unfit host.
+  bool knows_fencing(uint32_t host) const {
+    return hosts_.present(host) && hosts_[host].info != nullptr &&
+           std::ranges::count(hosts_[host].info->capabilities.features, kRivalWritesFeature) != 0;
+  }
+
   /// Half of the hosts have promoted a standby, and the old primary is back. It wins if it has
   /// served on. But a history without writes loses to one with writes.
   void judge_rival(uint32_t host, const PublishedCopy& rival) {
     const bool served = runs_on(host) && !rival.absent;
     bool wins = served;
-    const auto compares = [&](uint32_t one) {
-      return hosts_.present(one) && hosts_[one].info != nullptr &&
-             std::ranges::count(hosts_[one].info->capabilities.features, kRivalWritesFeature) != 0;
-    };
     // After a second promotion, the primary's history has the writes of the first.
     const std::vector<Branch>& branches = set_.record.copy.lineage.branches;
-    if (compares(host) && compares(*primary_) && branches.size() > 1 &&
+    if (knows_fencing(host) && knows_fencing(*primary_) && branches.size() > 1 &&
         branches[1].id == rival.copy.lineage.branch()) {
       set_.rival = hosts_[host].id;
       const OwnWrites favourite = (served ? rival : set_.record).writes;
@@ -263,12 +266,27 @@ class CopyPlanner {
     set_.inherits = std::move(items);
   }
 
+  /// A primary stops only for a standby that will take over.
+  bool could_relieve(uint32_t standby) const {
+    std::vector<NodeView> nodes;
+    for (const StorageView::Host& host : view_.hosts)
+      if (host.node != nullptr) nodes.push_back(*host.node);
+    return knows_fencing(standby) && start_doubt(hosts_[standby].info) == nullptr &&
+           quorum_of(nodes) != Quorum::kMinority;
+  }
+
   void find_heir() {
     using enum TransferDoc::Mode;
-    if (set_.transfer && set_.transfer->mode != kCarry && !set_.arrived)
-      return inherit(set_.transfer->to,
-                     set_.transfer->mode == kTake ? Succession::kTake : Succession::kChoice,
-                     set_.transfer->items);
+    const bool gave_up = primary_ && set_.reached(set_.owner(), Unfit::Stage::kGivenUp);
+    const bool fenced = gave_up && set_.reached(set_.owner(), Unfit::Stage::kFenced);
+    if (set_.transfer && set_.transfer->mode != kCarry && !set_.arrived) {
+      const TransferDoc& move = *set_.transfer;
+      set_.relieved = gave_up && move.mode == kPromote && set_.owner() == set_.primary &&
+                      move.to != set_.primary && knows_fencing(*hosts_.find(move.to));
+      if (set_.relieved && !fenced) return;
+      return inherit(move.to, move.mode == kTake ? Succession::kTake : Succession::kChoice,
+                     move.items);
+    }
     if (!primary_) return;
     const Copy& copy = set_.record.copy;
     if (copy.role == CopyRole::kClosed) {
@@ -279,7 +297,6 @@ class CopyPlanner {
       inherit(copy.successor, Succession::kHandover, std::move(sent));
     }
     const uint32_t owner = *hosts_.find(set_.owner());
-    const bool gave_up = set_.reached(set_.owner(), Unfit::Stage::kGivenUp);
     if ((hosts_.present(owner) && !gave_up) || set_.items.empty()) return;
     if (const auto next = hosts_.successor(owner);
         !gave_up && next && hosts_.present(*next) && copy.role == CopyRole::kPrimary &&
@@ -289,8 +306,7 @@ class CopyPlanner {
       return inherit(hosts_[*next].id, Succession::kReinstall, set_.items);
     const auto standby = set_.fails_over() ? newest_standby(true) : std::nullopt;
     if (!standby) return;
-    const bool fenced = set_.reached(set_.owner(), Unfit::Stage::kFenced);
-    if (gave_up && start_doubt(hosts_[*standby].info) != nullptr) return;
+    if (gave_up && !could_relieve(*standby)) return;
     set_.relieved = gave_up;
     if (!gave_up || fenced) inherit(hosts_[*standby].id, Succession::kFailover, set_.items);
   }

@@ -115,11 +115,37 @@ TEST_CASE("sim: when both hosts are unfit no copy changes, and status names both
   at.comes_to(at.second);
 }
 
+TEST_CASE("sim: an unfit host does not stop for a standby that would not take over") {
+  Copied at(935, 5, "hasty");
+  SUBCASE("they are a minority") {
+    for (size_t host = 0; host < 5; ++host)
+      if (host != at.first && host != at.second) at.world.host(host).crash();
+  }
+  SUBCASE("its agent is older") {
+    for (size_t host = 0; host < 5; ++host) {
+      if (host == at.first) continue;
+      at.world.host(host).kill_agent();
+      std::erase(at.world.host(host).capabilities.features, kRivalWritesFeature);
+      at.world.start(host);
+    }
+  }
+  at.world.run_for(20s);
+  at.copiers.set_read_only(at.first, true);
+  at.world.run_for(90s);
+  CHECK(at.where() == std::vector{at.first});
+}
+
 TEST_CASE("sim: without a failover policy, a user moves a service off an unfit host") {
   Copied at(923, 2, "kept");
-  at.world.host(at.first).engine().stop_engine();
+  await_unsent_write(at);
+  SUBCASE("Docker is down") {
+    at.world.host(at.first).engine().stop_engine();
+  }
+  SUBCASE("it runs on a read-only disk") {
+    at.copiers.set_read_only(at.first, true);
+  }
   at.world.run_for(60s);
-  CHECK(at.where().empty());
+  CHECK(at.world.host(at.second).engine().starts() == 0);
   CHECK(status_says(at.world, at.second, "kith move kept.1 " + at.world.host(at.second).name()));
   REQUIRE(at.move(at.second).result);
   at.comes_to(at.second);

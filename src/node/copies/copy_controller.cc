@@ -262,7 +262,7 @@ void CopyController::follow(const CopySet& set, Part& part, CopyOrders& orders) 
   if (std::ranges::any_of(set.items, unretired) &&
       (set.record.standbys.contains(self) || set.contender == self))
     return;
-  if (set.transfer && set.transfer->to == self) {
+  if (set.transfer && set.transfer->to == self && set.phase != CopySet::Phase::kFencing) {
     if (set.transfer->mode == TransferDoc::Mode::kCarry)
       orders.receives.push_back({set.transfer->items, set.primary});
   } else if (set.record.standbys.contains(self)) {
