@@ -193,6 +193,18 @@ TEST_CASE("sim: a stopped agent hands over only what would fail over") {
   }
 }
 
+TEST_CASE("sim: a service runs on when both its agents are stopped at once") {
+  for (Duration lead{}; lead < 2s; lead += 200ms) {
+    CAPTURE(in_seconds(lead));
+    Copied at(936, 2, "hasty");
+    at.world.host(at.first).leave(Leave::kAgentStop);
+    at.world.run_for(lead);
+    at.world.host(at.second).leave(Leave::kAgentStop);
+    within(at.world, 25s, "both agents have ended", [&] { return at.world.live().empty(); });
+    CHECK(at.where().size() == 1);
+  }
+}
+
 TEST_CASE("sim: after a long power cut of all hosts, the old holder gets time to return") {
   Copied at(927, 3, "quorum");
   crash_all(at);

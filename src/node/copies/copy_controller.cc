@@ -21,6 +21,8 @@ constexpr Duration kOrphanStays = std::chrono::minutes(1);
 constexpr Duration kShutdownSpread = std::chrono::seconds(3);
 /// The other hosts fetch a primary's last record from it within this.
 constexpr Duration kToSpread = std::chrono::seconds(2);
+/// A service that has stopped for a handover runs again within this.
+constexpr Duration kToRestart = std::chrono::seconds(20);
 /// A longer gap between two passes is a stall, however short the policy's delay.
 constexpr Duration kShortestAbsence = std::chrono::seconds(5);
 
@@ -214,7 +216,8 @@ void CopyController::watch_others(const CopySet& set, Part& part) {
     part.owner_lost = ctx_.now;
 
   if (set.heir != ctx_.self()) part.leased_since = kNever;
-  part.sent_all_since = set.record.sent_all ? std::min(part.sent_all_since, now) : kNever;
+  const bool sent_all = ctx_.life.handover && part.role && part.role->sent_all();
+  part.sent_all_since = sent_all ? std::min(part.sent_all_since, now) : kNever;
   part.rival_since = set.rival.none() ? kNever : std::min(part.rival_since, now);
   if (set.rival.none()) part.writes = OwnWrites::kUnchecked;
 
@@ -506,17 +509,21 @@ bool CopyController::hands_over() const {
 
 bool CopyController::holds_leave(const CopySet& set, const Part& part) const {
   const NodeId& self = ctx_.self();
+  const Instant began = ctx_.life.handover->until - kMaxHandover;
   const bool agent_only = ctx_.life.ends_by(Leave::kAgentStop);
   if (set.host == self) {
-    const bool told = set.items.empty() || part.sent_all_since <= ctx_.now.mono - kToSpread;
-    return part.role && (part.role->hands_over(set) || (!agent_only && !told));
+    if (part.role && part.role->hands_over(set)) return true;
+    // The other agent may have stopped too, in the middle of a handover.
+    if (agent_only)
+      return set.fails_over() && !tasks_of(set).running && ctx_.now.mono < began + kToRestart;
+    const Duration spread = record_.settled() ? kToSpread : 3 * kToSpread;
+    return part.role && !set.items.empty() && part.sent_all_since > ctx_.now.mono - spread;
   }
   if (set.primary == self) return true;
   if (ctx_.life.ends_by(Leave::kShutdown) && set.record.standbys.contains(self)) {
     const NodeInfo* primary = ctx_.catalog.info(set.primary);
-    if (primary != nullptr && primary->hands_over
-            ? !set.record.sent_all
-            : ctx_.now.mono < ctx_.life.handover->until - kMaxHandover + kShutdownSpread)
+    if (primary != nullptr && primary->hands_over ? !set.record.sent_all
+                                                  : ctx_.now.mono < began + kShutdownSpread)
       return true;
   }
   return !agent_only && std::ranges::any_of(set.members, [&](const SlotKey& member) {

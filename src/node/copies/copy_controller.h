@@ -47,7 +47,7 @@ class CopyController final : public Controller {
     std::optional<Now> owner_lost;  ///< since when the host that should run it is down
     Instant owner_seen = Instant::min();
     Instant leased_since = kNever;    ///< as the heir
-    Instant sent_all_since = kNever;  ///< as its record says
+    Instant sent_all_since = kNever;  ///< while it leaves
     Instant stale_since = kNever;
     Fitness fitness;
     std::optional<bool> absent;  ///< see PublishedCopy; none: as its record says
