@@ -66,7 +66,8 @@ def a_dead_disk_is_reported_and_its_service_fails_over(lab):
     start_with_witness(lab)
     assert protect(first, *MAJORITY) is second
     first.drive.fail()
-    wait_for(lambda: "h1 cannot run it: the disk for" in warnings(witness) and health(witness)["state"] != "up", 20, "status names the cause")
+    wait_for(lambda: "h1 cannot run it: the disk for" in warnings(witness) and health(witness)["state"] != "up",
+             20, "status names the cause")
     assert rows_after_takeover(second, 75) == ["years"]
 
 

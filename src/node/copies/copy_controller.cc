@@ -520,6 +520,7 @@ bool CopyController::holds_leave(const CopySet& set, const Part& part) const {
     return part.role && !set.items.empty() && part.sent_all_since > ctx_.now.mono - spread;
   }
   if (set.primary == self) return true;
+  if (agent_only && set.phase == CopySet::Phase::kHandingOver) return true;
   if (ctx_.life.ends_by(Leave::kShutdown) && set.record.standbys.contains(self)) {
     const NodeInfo* primary = ctx_.catalog.info(set.primary);
     if (primary != nullptr && primary->hands_over ? !set.record.sent_all

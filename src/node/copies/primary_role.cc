@@ -48,9 +48,12 @@ void PrimaryRole::update(const CopySet& set, const CopierFacts& facts, const Tas
   });
   has_run_ = has_run_ || tasks.writes;
   idle_since_ = tasks.writes ? kNever : std::min(idle_since_, ctx_.now.mono);
-  for (auto& [node, standby] : standbys_) follow_link(set, link_to(facts, set, node), standby);
+  // Once it is fenced it sends and writes nothing, so its standbys stay as they are.
+  const bool fenced = set.relieved && !set.heir.none();
+  if (!fenced)
+    for (auto& [node, standby] : standbys_) follow_link(set, link_to(facts, set, node), standby);
   listen_for_rivals(set, tasks);
-  if (heard_ && successor_.none()) choose_standbys(set, facts);
+  if (heard_ && successor_.none() && !fenced) choose_standbys(set, facts);
   plan_handover(set, facts, tasks);
 }
 
