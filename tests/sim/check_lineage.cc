@@ -145,7 +145,13 @@ class LineageChecker final : public Checker {
       warnings += "; " + warning;
     // Services that began on both sides of a partition, or were told to leave their data, can need
     // a user.
-    const bool copied = set != nullptr && !set->primary.none() && !set->items.empty();
+    // So can one that was created again after its partner had moved: check_slots.cc.
+    const auto primary = set == nullptr ? std::nullopt : world_.index_of(set->primary);
+    const auto apart = [&](const StorageItem& item) {
+      return primary && !copiers_.disk(*primary).volumes.contains(item);
+    };
+    const bool copied = set != nullptr && !set->primary.none() && !set->items.empty() &&
+                        (set->members.size() < 2 || std::ranges::none_of(set->items, apart));
     const auto waits = [&](const std::string& service) {
       const ServiceStorage* storage = viewer.node().work().storage().find(service);
       return storage != nullptr && storage->wait_of(1).lasting();

@@ -108,13 +108,27 @@ class SlotChecker final : public Checker {
     return !lives(world, set.primary) || takes_nothing(node, set.primary);
   }
 
+  /// The service was removed, its partner took their shared volume away, and it was created again.
+  /// It must not start without its other volume.
+  static bool left_behind(const World& world, const CopySet& set, const SlotKey& slot) {
+    const StorageItem own{StorageItem::Kind::kVolume, slot.service + "-log"};
+    const auto has = [&](size_t host) {
+      return world.host(host).engine().storage().items().contains(own);
+    };
+    const auto primary = world.index_of(set.primary);
+    if (!primary || has(*primary) || set.members.size() < 2) return false;
+    for (size_t host = 0; host < world.size(); ++host)
+      if (has(host)) return true;
+    return false;
+  }
+
   /// Its home is away, or it waits for storage and something has happened that can explain that.
   static bool lacks_storage(const World& world, const Node& node, const SlotKey& slot) {
     const ServiceStorage* storage = node.work().storage().find(slot.service);
     if (storage == nullptr) return false;
     if (const CopySet* set = node.work().storage().copy_set_of(slot);
         set != nullptr && !set->primary.none() && !set->items.empty())
-      return lacks_primary(world, node, *set);
+      return lacks_primary(world, node, *set) || left_behind(world, *set, slot);
     const auto away = [&](const NodeId& host) {
       return !lives(world, host) || takes_nothing(node, host);
     };
