@@ -99,11 +99,11 @@ def both_histories_of_a_partition_are_kept(lab):
     fill(first, "db")
     with_mount(first, "db", "source=db", *LABELS, "--label=io.kith.failover=eager", "--label=io.kith.volume-delay=5s")
     assert wait_standby(first) is second and wait_standby(second) is second
-    lab.cut("h2")
+    lab.cut_between(["h1"], ["h2"])
     assert reads(lab, "db", hosts=[second]) == ("h2", "years")
     for host in lab:
         host.docker("exec", host.engine.containers("db")[0]["Id"], "sh", "-c", f"echo {host.name} >> /data/rows")
-    lab.heal("h2")
+    lab.heal_all()
     (name, loser), = wait_for(lambda: kept(first) == kept(second) and kept(first), 60, "both hosts list the conflict", every=0.5)
     assert loser == "h2" and wait_standby(first) is second
     assert reads(lab, "db") == ("h1", "years\nh1")
