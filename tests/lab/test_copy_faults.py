@@ -125,7 +125,8 @@ def full_and_missing_disks_change_no_copy(lab):
             wait_for(lambda: re.search("is full there|No space left", warnings(first)), 30, f"status warns of {path}", every=0.3)
             assert copy() == str(number - 1)
             refused = first.cli("move", "db.1", "h2", check=False, timeout=60)
-            assert refused.returncode == 1 and "was not moved" in refused.stderr, refused
+            # Once the target has probed its disk, the move does not even begin.
+            assert refused.returncode == 1 and re.search("was not moved|cannot move to h2: the disk .* is full", refused.stderr), refused
             assert first.engine.running("db") == 1
         wait_for(lambda: copy() == str(number) and "data of" not in warnings(first), 30, "copying goes on", every=0.3)
 
