@@ -20,7 +20,7 @@ from systemd_host import DATA_FOLDER, SystemdHost
 STACK = "chaos"
 COMPOSE_FILE = Path(__file__).parent / "chaos_stack" / "compose.yaml"
 IMAGES = ("nginx", "ledger", "postgres", "notes", "redis")
-DISK_MB = 1500
+DISK_MB = 4000  # background fetches of images leave a reserve free
 FLOATING, CLIENT = "10.77.0.80", "10.77.0.250"
 UPLOADS = f"{DATA_FOLDER}/{STACK}/uploads"
 EAGER_DELAY_S = 20  # instead of 3 minutes, so that a takeover has the same time limit under both policies
