@@ -206,9 +206,8 @@ class CommandLine {
         ->excludes(keep);
     leave->add_flag("-f,--force", o.leave.force, "Clean even if no other host is reachable");
     leave
-        ->add_flag(
-            "--shutdown", o.shutdown,
-            "Move this host's tasks but stay a member; under systemd, only during a shutdown")
+        ->add_flag("--shutdown", o.shutdown,
+                   "Move this host's tasks but stay a member; a restart of the unit moves none")
         ->excludes("--keep-running", "--clean");
   }
 
