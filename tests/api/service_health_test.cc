@@ -214,6 +214,24 @@ TEST_CASE("health: a command that succeeds once a day is no crash loop") {
   CHECK(world.first().state == ServiceState::kDown);
 }
 
+TEST_CASE("health: a service is up only while a reachable host holds its floating address") {
+  constexpr Ipv4 kAddress{0xc0a80135};
+  constexpr Ipv4 kOwn{0xc0a80102};
+  World world;
+  world.add("dns", {1}).spec.floating = {kAddress};
+  world.nodes[0].info->floating = {{kAddress, 1}};
+  CHECK(world.first().state == ServiceState::kUp);
+  world.nodes[0].view.liveness = Liveness::kSuspect;
+  CHECK(world.first().state == ServiceState::kUp);
+  world.nodes[0].view.liveness = Liveness::kDead;
+  CHECK(world.first().state == ServiceState::kDegraded);
+  world.nodes[1].info->addresses = {{kOwn, 24, Mac::of(kOwn)}};
+  CHECK(world.first().state == ServiceState::kStarting);
+  world.nodes[1].info->floating = {{kAddress, 0, Mac::of(kAddress)}};
+  CHECK(world.first().state == ServiceState::kDegraded);
+  CHECK(world.first().reason.find("192.168.1.53 leads to an unreachable") != std::string::npos);
+}
+
 TEST_CASE("survival: a floating address needs another host in its subnet") {
   World world;
   world.add("dns", {0, 1});

@@ -12,6 +12,8 @@
 #include "base/size_text.h"
 #include "engine/plan.h"
 #include "engine/task.h"
+#include "failover/policy.h"
+#include "overlay/plan/floating.h"
 
 namespace kith {
 namespace {
@@ -321,6 +323,30 @@ ServiceHealth judge_service(const ServiceEntry& service, std::span<const TaskRec
   return out;
 }
 
+/// Healthy tasks serve no client at an address that no reachable host holds.
+void judge_address(Ipv4 address, std::span<const NodeEntry> nodes, ServiceHealth& out) {
+  bool has_link = false;
+  Mac other;
+  for (const NodeEntry& node : nodes) {
+    if (!node.info || !is_reachable(node.view)) continue;
+    has_link = has_link || link_for(node.info->addresses, address) != nullptr;
+    const auto state = std::ranges::find(node.info->floating, address, &FloatingState::address);
+    if (state == node.info->floating.end()) continue;
+    if (state->term != 0) return;
+    if (!state->other.none()) other = state->other;
+  }
+  out.reason = "Its floating address " + address.text();
+  if (has_link && other.none()) {
+    out.state = ServiceState::kStarting;
+    out.reason += " is held by no host yet.";
+    return;
+  }
+  out.state = ServiceState::kDegraded;
+  out.problem = ServiceProblem::kWaiting;
+  out.reason += has_link ? " leads to an unreachable host or another device (" + other.text() + ")."
+                         : " is held by no host, because none has a working link in its subnet.";
+}
+
 }  // namespace
 
 std::string_view to_string(ServiceState state) {
@@ -343,8 +369,11 @@ std::vector<ServiceHealth> service_health(std::span<const ServiceEntry> services
   for (const NodeEntry& node : nodes) by_id[node.view.id] = &node.view;
   std::vector<ServiceHealth> out;
   out.reserve(services.size());
-  for (const ServiceEntry& service : services)
-    out.push_back(judge_service(service, tasks, by_id, placement, now));
+  for (const ServiceEntry& service : services) {
+    ServiceHealth& health = out.emplace_back(judge_service(service, tasks, by_id, placement, now));
+    for (const Ipv4 address : service.doc.spec.floating)
+      if (health.state == ServiceState::kUp) judge_address(address, nodes, health);
+  }
   return out;
 }
 
