@@ -7,7 +7,7 @@ import sys
 import time
 
 from cases import case, down, views_agree
-from lan import deploy, holders, refusal
+from lan import deploy, holders, on, refusal
 from polling import wait_for
 from probes import polling_dns
 from traffic import Client, ask_once
@@ -20,6 +20,7 @@ SITE = {
             "deploy": {"mode": "global", "labels": LABEL}},
     "web": {"image": "lab/nginx:1", "ports": ["80:80"], "deploy": {"labels": LABEL}},
 }
+PROXY = {"command": ["/lab/web"], "ports": ["80:80"], "deploy": {"mode": "global", "labels": LABEL}}
 LAN = dict(hosts=3, agents=False, images=("nginx", "dnsmasq"))
 SLOW_DEVICE = f"""
 import socket, time
@@ -55,8 +56,7 @@ class Site:
             for host in self.hosts:
                 assert host.kith.get("/kith/v1/status")["floating"][0]["holders"] == [found.name]
             assert self.answers()
-            mac = json.loads(found.run("ip", "-j", "link", "show", "eth0"))[0]["address"]
-            assert mac in self.client.run("ip", "neigh", "show", ADDRESS)
+            assert mac_of(found) in self.client.run("ip", "neigh", "show", ADDRESS)
             return found
 
         found = wait_for(holder, 60, "one host holds the address", every=0.3)
@@ -137,6 +137,56 @@ def all_of_that_works_under_the_unit(lab):
     site = Site(lab)
     planned_changes(site)
     faults(lab, site)
+
+
+def mac_of(host):
+    return json.loads(host.run("ip", "-j", "link", "show", "eth0"))[0]["address"]
+
+
+def wins_client(winner, loser, client):
+    """Also a client that believed the loser's answer to its ARP request."""
+    wait_for(lambda: holders([winner], ADDRESS), 20, f"{winner.name} holds the address")
+    for _ in range(10):  # more than the announcements of a takeover
+        client.run("ip", "neigh", "replace", ADDRESS, "dev", "eth0", "lladdr", mac_of(loser), "nud", "stale")
+        wait_for(lambda: mac_of(winner) in client.run("ip", "neigh", "show", ADDRESS), 15, f"the client sends to {winner.name}")
+    assert ask_once(client, ADDRESS, 80)
+
+
+@case(hosts=4, agents=False, seconds=300)
+def a_holder_that_is_cut_off_from_its_peers_loses_its_clients_to_the_majority(lab):
+    *hosts, witness, client = lab
+    witness.write_config(engine={"docker": "none"})
+    lab.start_agents([*hosts, witness], ready=False)
+    wait_for(lambda: all(len(host.ready_nodes()) == 3 and len(host.workers()) == 2 for host in hosts), 60, "all are one cluster")
+    deploy(hosts[0], "site", {"proxy": PROXY, "db": {"deploy": {"labels": {"io.kith.failover": "majority"}}}})
+    holder, = wait_for(lambda: len(found := holders(hosts, ADDRESS)) == 1 and found, 20, "one host holds the address")
+    other, = (host for host in hosts if host is not holder)
+    peers = [other.name, witness.name]
+
+    for peer in (other, witness):  # ARP still passes
+        holder.run("ip", "route", "add", "blackhole", peer.address)
+    wait_for(lambda: holders(hosts, ADDRESS) == [other], 60, "the holder gives the address up")
+
+    lab.lose(100, [holder.name], peers, both_ways=False)
+    wins_client(other, holder, client)
+    assert holders(hosts, ADDRESS) == [other]
+
+    lab.cut_between([holder.name], peers)
+    wait_for(lambda: holders([holder], ADDRESS), 20, "a host that may be the only survivor holds the address")
+    wins_client(other, holder, client)
+
+
+@case(hosts=3, agents=False, seconds=180)
+def of_two_parted_hosts_the_one_with_the_data_gets_the_clients(lab):
+    first, second, client = lab
+    lab.start_agents([first, second])
+    deploy(first, "site", {"proxy": PROXY, "db": {"volumes": ["db:/data"], "deploy": on(first)}}, volumes={"db": {}})
+    lab.lose(100, [second.name], [first.name], both_ways=False)
+    wins_client(first, second, client)
+    wait_for(lambda: not holders([second], ADDRESS), 20, "the other host yields")
+    wait_for(lambda: "up" not in [one["state"] for one in second.kith.get("/kith/v1/health")], 10, "its status calls nothing up")
+    first.power_off()
+    wait_for(lambda: ask_once(client, ADDRESS, 80, patience=1), 20, "the survivor answers")
 
 
 @case(patient=True, **LAN)

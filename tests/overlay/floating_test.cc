@@ -97,6 +97,58 @@ TEST_CASE("floating: a handover needs no probe, but a holder that was stalled pr
   CHECK(taking.run(milliseconds(10)) == std::vector{Step::kProbe});
 }
 
+TEST_CASE("floating: the side with the data insists, and the other one yields") {
+  using enum FloatingStance;
+  using Backends = std::vector<FloatingSide::Backend>;
+  const auto stances = [](const Backends& backends) {  // of a majority, a half and a minority
+    return std::vector{stance_of({true, false, true, backends}),
+                       stance_of({false, false, true, backends}),
+                       stance_of({false, true, true, backends})};
+  };
+  constexpr FloatingSide::Backend kPinnedHere{false, true, false};
+  constexpr FloatingSide::Backend kPinnedThere{false, false, true};
+  constexpr FloatingSide::Backend kPrimary{true, true, false};
+  constexpr FloatingSide::Backend kStandby{true, false, true};
+  constexpr FloatingSide::Backend kPromoted{true, true, true};
+  CHECK(stances({}) == std::vector{kInsist, kNeutral, kYield});
+  CHECK(stances({kPinnedHere}) == std::vector{kInsist, kInsist, kInsist});
+  CHECK(stances({kPinnedThere}) == std::vector{kYield, kYield, kYield});
+  CHECK(stances({kPinnedHere, kPinnedThere}) == std::vector{kInsist, kInsist, kYield});
+  CHECK(stances({kPinnedThere, kPrimary}) == std::vector{kInsist, kInsist, kYield});
+  CHECK(stances({kPinnedHere, kStandby}) == std::vector{kYield, kYield, kYield});
+  CHECK(stances({kPromoted, kPrimary}) == std::vector{kInsist, kYield, kYield});
+  CHECK(stance_of({.majority = true, .serves = false, .backends = {kPrimary}}) == kYield);
+}
+
+TEST_CASE(
+    "floating: a host that insists takes the address from a rival, but from no other device") {
+  const Mac rival = Mac::of(kOldHolder);
+  for (const Mac from : {rival, Mac::of(kFloating)}) {
+    Claiming taking;
+    taking.claim.wish({.address = kFloating, .stance = FloatingStance::kInsist, .rivals = {rival}},
+                      taking.now);
+    const auto answer = [&] { taking.claim.heard(from, from == rival, taking.now); };
+    (void)taking.run(seconds(10), answer);
+    CHECK(std::ranges::count(taking.run(seconds(10), answer), Step::kAnnounce) ==
+          (from == rival ? 10 : 0));
+  }
+}
+
+TEST_CASE("floating: a host that yields holds the address in silence, unless it hears a rival") {
+  const Mac rival = Mac::of(kOldHolder);
+  Claiming taking;
+  (void)taking.run(seconds(10));
+  taking.claim.wish({.address = kFloating, .stance = FloatingStance::kYield, .rivals = {rival}},
+                    taking.now);
+  CHECK(taking.run(seconds(200)) == std::vector(200, Step::kAssign));
+  for (int heard = 0; heard < 10; ++heard) {
+    taking.claim.heard(rival, true, taking.now);
+    CHECK(std::ranges::count(taking.run(seconds(2)), Step::kRemove) == (heard == 0 ? 1 : 0));
+    CHECK_FALSE(taking.claim.held());
+  }
+  CHECK(std::ranges::count(taking.run(FloatingClaim::kRivalSilent), Step::kAnnounce) > 0);
+}
+
 TEST_CASE("echo: an address is silent within 3.5 s of its last answer, and not for a few losses") {
   EchoProbe probe;
   Instant now{};

@@ -4,6 +4,8 @@
 
 #include "base/hash.h"
 #include "engine/plan.h"
+#include "failover/policy.h"
+#include "node/store/work.h"
 
 namespace kith {
 namespace {
@@ -11,6 +13,24 @@ namespace {
 FloatingState state_of_floating(const std::vector<FloatingState>& states, Ipv4 address) {
   const auto at = std::ranges::find(states, address, &FloatingState::address);
   return at == states.end() ? FloatingState{address} : *at;
+}
+
+/// These services and those that they can reach, also through others, by name.
+std::map<std::string, const ServiceDoc*> services_behind(std::vector<const ServiceDoc*> open,
+                                                         const Catalog& catalog) {
+  std::map<std::string, std::vector<const ServiceDoc*>> by_network;
+  for (const auto& [name, service] : catalog.services())
+    for (const NetworkRef& network : service->spec.networks)
+      by_network[network.target].push_back(service.get());
+  std::map<std::string, const ServiceDoc*> found;
+  while (!open.empty()) {
+    const ServiceDoc* service = open.back();
+    open.pop_back();
+    if (!found.emplace(service->name, service).second) continue;
+    for (const NetworkRef& network : service->spec.networks)
+      std::ranges::copy(std::exchange(by_network[network.target], {}), std::back_inserter(open));
+  }
+  return found;
 }
 
 }  // namespace
@@ -91,12 +111,52 @@ uint64_t FloatingAddresses::round_of(const std::vector<FloatingCandidate>& all) 
   return round | 1;
 }
 
-bool FloatingAddresses::has_waited(Ipv4 address, bool to_leave, Now now) {
-  const std::pair key(address, to_leave);
+bool FloatingAddresses::has_waited(Ipv4 address, Wait wait, Now now) {
+  const std::pair key(address, wait);
   const Instant since = waits_[key] = earlier_waits_.try_emplace(key, now.mono).first->second;
-  const Instant until = since + (to_leave ? kLinger : kHandoverAfter);
+  const Instant until = since + (wait == Wait::kToTake    ? kHandoverAfter
+                                 : wait == Wait::kToLeave ? kLinger
+                                                          : kPartedAfter);
   if (now.mono < until) due_ = std::min(due_, until);
   return now.mono >= until;
+}
+
+std::vector<Mac> FloatingAddresses::rivals(Ipv4 address) const {
+  std::vector<Mac> out;
+  for (const NodeView& node : ctx_.work.nodes())
+    if (const NodeInfo* info = ctx_.catalog.info(node.id); info && node.liveness == Liveness::kDead)
+      for (const LanAddress& own : info->addresses)
+        if (link_for({&own, 1}, address) != nullptr) out.push_back(own.mac);
+  return out;
+}
+
+FloatingSide FloatingAddresses::side(const Users::value_type& floating) const {
+  std::set<std::string_view> here;  // ids of services
+  std::set<std::string_view> there;
+  for (const auto& [node, tasks] : ctx_.catalog.tasks()) {
+    const bool lost = ctx_.work.hidden(node);
+    for (const auto& [id, task] : tasks)
+      if (lost ? present(*task.record) : healthy(*task.record))
+        (lost ? there : here).insert(task.record->service_id);
+  }
+  std::set<std::string_view> with_standby;  // names of services
+  for (const CopySet& set : ctx_.work.storage().copy_sets)
+    for (const SlotKey& slot : set.members)
+      if (set.fails_over()) with_standby.insert(slot.service);
+
+  const Quorum quorum = quorum_of(ctx_.work.nodes());
+  FloatingSide out{quorum == Quorum::kMajority, quorum == Quorum::kMinority,
+                   std::ranges::any_of(floating.second, [&](const ServiceDoc* service) {
+                     return here.contains(service->id);
+                   })};
+  for (const auto& [name, service] : services_behind(floating.second, ctx_.catalog)) {
+    const ServiceSpec& spec = service->spec;
+    if (spec.mode != ServiceMode::kReplicated || spec.replicas == 0) continue;
+    const bool fails_over = spec.failover == Failover::kMajority || with_standby.contains(name);
+    if (fails_over || spec.failover != Failover::kEager)
+      out.backends.push_back({fails_over, here.contains(service->id), there.contains(service->id)});
+  }
+  return out;
 }
 
 /// A holder keeps its address until a better one has it too, so that there is no gap.
@@ -108,17 +168,20 @@ std::optional<FloatingWish> FloatingAddresses::wish_for(const Users::value_type&
   std::ranges::copy_if(all, std::back_inserter(holders), &FloatingCandidate::term);
   const FloatingCandidate* holder = best_holder(holders, address);
   FloatingWish wish{address, {}, round_of(all), all.size() == 1, !once_held_.contains(address)};
+  wish.rivals = rivals(address);
+  if (!wish.rivals.empty() && has_waited(address, Wait::kToPart, now))
+    wish.stance = stance_of(side(floating));
 
   if (state_of_floating(facts_.floating, address).term != 0) {
     if (holder == nullptr || holder->node == ctx_.self()) return wish;
     wish.round = 0;
-    return has_waited(address, true, now) ? std::optional<FloatingWish>() : wish;
+    return has_waited(address, Wait::kToLeave, now) ? std::optional<FloatingWish>() : wish;
   }
   const FloatingCandidate* best = best_holder(all, address);
   if (best == nullptr || best->node != ctx_.self()) return std::nullopt;
   if (holder == nullptr || holder->node == ctx_.self()) return wish;
   wish.from = holder->own_address;
-  return has_waited(address, false, now) ? wish : std::optional<FloatingWish>();
+  return has_waited(address, Wait::kToTake, now) ? wish : std::optional<FloatingWish>();
 }
 
 void FloatingAddresses::note_held(const Users& all) {

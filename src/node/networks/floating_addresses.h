@@ -21,6 +21,9 @@ class FloatingAddresses {
   static constexpr Duration kHandoverAfter = std::chrono::milliseconds(500);
   /// The old holder keeps the address this long, for connections that began before the handover.
   static constexpr Duration kLinger = std::chrono::seconds(2);
+  /// Hosts have counted as dead for this long before a side insists or yields. A host that only
+  /// stalled is back by then.
+  static constexpr Duration kPartedAfter = std::chrono::seconds(5);
 
   explicit FloatingAddresses(Context& ctx) : ctx_(ctx) {}
 
@@ -37,6 +40,7 @@ class FloatingAddresses {
 
  private:
   using Users = std::map<Ipv4, std::vector<const ServiceDoc*>>;
+  enum class Wait : uint8_t { kToTake, kToLeave, kToPart };
 
   [[nodiscard]] Users users() const;
   [[nodiscard]] const NodeInfo* live_info(const NodeId& node) const;
@@ -44,7 +48,9 @@ class FloatingAddresses {
   [[nodiscard]] std::vector<FloatingCandidate> candidates(const Users::value_type& floating) const;
   [[nodiscard]] std::optional<FloatingWish> wish_for(const Users::value_type& floating, Now now);
   [[nodiscard]] uint64_t round_of(const std::vector<FloatingCandidate>& all) const;
-  [[nodiscard]] bool has_waited(Ipv4 address, bool to_leave, Now now);
+  [[nodiscard]] bool has_waited(Ipv4 address, Wait wait, Now now);
+  [[nodiscard]] std::vector<Mac> rivals(Ipv4 address) const;
+  [[nodiscard]] FloatingSide side(const Users::value_type& floating) const;
   void note_held(const Users& all);
   void report_one(const Users::value_type& floating, StatusReport& report) const;
 
@@ -52,7 +58,7 @@ class FloatingAddresses {
   LanFacts facts_;  ///< with the terms that this host publishes
   std::optional<FloatingPlan> told_;
   std::set<Ipv4> once_held_;  ///< of those in use: a member has been seen to hold them
-  using Waits = std::map<std::pair<Ipv4, bool>, Instant>;  ///< since when; true: to give it up
+  using Waits = std::map<std::pair<Ipv4, Wait>, Instant>;  ///< since when
   Waits waits_;
   Waits earlier_waits_;
   Instant due_ = kNever;

@@ -119,6 +119,7 @@ void FloatingDriver::carry_out(Ipv4 address, Claim& claim, Instant now) {
   for (const FloatingClaim::Step step : claim.state.advance(now)) {
     if (step == kProbe) arp_->probe(claim.link, address);
     if (step == kAnnounce && refused_.empty()) arp_->announce(claim.link, address);
+    if (step == kRemove) remove_floating(claim.link, address);
     if (step == kForwardToOldHolder) {
       claim.forward_until = now + kForwardFor;
       forwarded_.emplace_back(address, claim.state.wished().from);

@@ -30,6 +30,30 @@ struct FloatingCandidate {
 [[nodiscard]] const FloatingCandidate* best_holder(std::span<const FloatingCandidate> candidates,
                                                    Ipv4 floating);
 
+/// How a host treats the holders on the other side of a partition, which clients may reach too.
+enum class FloatingStance : uint8_t {
+  kNeutral,  ///< no host is lost, or neither side is better
+  kInsist,   ///< it takes the address although they answer for it, and keeps announcing it
+  kYield,    ///< it holds the address only while it hears none of them
+};
+
+/// What one side of a partition knows about an address. A lost host may also be off.
+struct FloatingSide {
+  /// A service with data that requests to the address can reach.
+  struct Backend {
+    bool fails_over = false;  ///< without a user
+    bool here = false;        ///< it has a healthy task on this side
+    bool there = false;       ///< a lost host had a task of it
+  };
+  bool majority = false;
+  bool minority = false;               ///< neither: exactly half of the hosts
+  bool serves = false;                 ///< one of the address's services has a healthy task here
+  std::vector<Backend> backends = {};  ///< in the same order on every host
+};
+
+/// At most one side insists, if both knew where the backends ran when they parted.
+[[nodiscard]] FloatingStance stance_of(FloatingSide side);
+
 /// A floating address that this host is to take or keep.
 struct FloatingWish {
   Ipv4 address;
@@ -39,6 +63,8 @@ struct FloatingWish {
   uint64_t round = 1;
   bool alone = false;  ///< no other host could take it
   bool first = false;  ///< no member is known to have held it, so it may be another device's
+  FloatingStance stance = FloatingStance::kNeutral;
+  std::vector<Mac> rivals = {};  ///< of the lost hosts with a link in its subnet
 
   bool operator==(const FloatingWish&) const = default;
 };

@@ -10,7 +10,7 @@
 namespace kith {
 
 /// Takes one floating address and keeps it. ARP decides whether it is free, so a holder that the
-/// other agents cannot hear keeps it for as long as it answers on the LAN.
+/// other agents cannot hear keeps it while it answers on the LAN, unless their side insists.
 class FloatingClaim {
  public:
   /// The kernel removes the address this long after its last renewal. An agent that is killed and
@@ -25,9 +25,13 @@ class FloatingClaim {
   /// Once another device has answered: it may only be asleep.
   static constexpr Duration kProbeStrangerEvery = std::chrono::seconds(3);
   static constexpr Duration kAnnounceEvery = std::chrono::seconds(60);
+  /// A rival that cannot hear this host answers clients too, and may be the one that they believe.
+  static constexpr Duration kInsistEvery = std::chrono::seconds(1);
+  /// After giving the address up to a rival, which may not hear this host's probes.
+  static constexpr Duration kRivalSilent = 4 * kInsistEvery;
   static constexpr Duration kStrangerForgotten = std::chrono::seconds(150);
 
-  enum class Step : uint8_t { kProbe, kForwardToOldHolder, kAssign, kAnnounce };
+  enum class Step : uint8_t { kProbe, kForwardToOldHolder, kAssign, kAnnounce, kRemove };
 
   /// `held`: an earlier agent left it on this host.
   FloatingClaim(const FloatingWish& wish, bool held, Instant now);
@@ -47,10 +51,12 @@ class FloatingClaim {
  private:
   void probe(Instant now, std::vector<Step>& steps);
   void begin_announcing(Instant now);
+  [[nodiscard]] Instant next_reminder(Instant now) const;
 
   FloatingWish wish_;
   bool held_;
-  Instant due_;  ///< the next probe or renewal
+  bool yielded_ = false;  ///< to a rival; while `held_`, the address has yet to be removed
+  Instant due_;           ///< the next probe or renewal
   int unanswered_ = 0;
   Mac other_;
   Instant stranger_heard_ = kNever;
