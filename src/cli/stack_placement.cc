@@ -82,9 +82,8 @@ class PlacementReader {
                                   : reason,
                  placed ? after_loss(change, service) : ""});
       if (!check_external(change, service) || field(service, {"storage_fault"}) != true) continue;
-      const std::string line =
-          change.at + ": " +
-          (waits.starts_with("waits ") ? "would wait " + waits.substr(6) : waits);
+      const std::string fault = text_at(service, "storage_fault_text");  // since 0.3.0
+      const std::string line = change.at + ": " + (fault.empty() ? waits : fault);
       (change.kind == ChangeKind::kKeep ? out_.warnings : out_.faults).push_back(line);
     }
     for (const Json& container : answer_["containers"]) {

@@ -7,77 +7,102 @@ namespace kith {
 namespace {
 
 /// `{slot}`, `{host}` and `{item}` stand for a Reason's fields, `{name}` for the item's bare name,
-/// and `{0}` to `{2}` for its details.
+/// and `{0}` to `{2}` for its details. `{waits}` is that verb, in the mood that the caller needs.
 struct Wording {
   ReasonCode code;
   std::string_view name;
   std::string_view sentence;
 };
 
-#define KITH_UNRESTORED                                                                          \
-  "waits for {item}: it is not part of the restored backup. Bring its data to {0}, for example " \
+#define KITH_UNRESTORED                                                                            \
+  "{waits} for {item}: it is not part of the restored backup. Bring its data to {0}, for example " \
   "with `kith volume import {name}`"
 
 using Code = ReasonCode;
 constexpr std::array kWordings = {
     Wording{Code::kNone, "", ""},
+    Wording{Code::kStartLacks, "start_lacks", "waiting for a secret, config or network: {0}"},
+    Wording{Code::kRecordingHome, "recording_home", "recording its host"},
+    Wording{Code::kStackArriving, "stack_arriving", "waiting for the rest of its stack"},
+    Wording{Code::kAnnouncingStart, "announcing_start",
+            "announcing its first start to the other hosts"},
+    Wording{Code::kStartingElsewhere, "starting_elsewhere",
+            "waiting for {host}, which is starting it too"},
+    Wording{Code::kCopierSilent, "copier_silent", "waiting for the copier on {host}"},
+    Wording{Code::kCheckingCopy, "checking_copy", "checking the copy on {host}"},
+    Wording{Code::kAwaitingLease, "awaiting_lease", "waiting for its lease"},
+    Wording{Code::kAwaitingHosts, "awaiting_hosts", "waiting to hear from the other hosts"},
+    Wording{Code::kAwaitingPrimary, "awaiting_primary", "giving {host} time to return"},
+    Wording{Code::kCopyTooOld, "copy_too_old",
+            "the copy on {host} is too old for an automatic failover"},
+    Wording{Code::kRecentlyFenced, "recently_fenced",
+            "waiting in case a standby has taken over from {host}"},
+    Wording{Code::kComparingWrites, "comparing_writes",
+            "comparing its writes with those on {host}"},
     Wording{Code::kChecking, "checking", "checking storage on {host}"},
     Wording{Code::kChoosingHost, "choosing_host", "choosing another host than {host}"},
-    Wording{Code::kGroupChoosingHost, "group_choosing_host", "waits for {0} to get a host"},
+    Wording{Code::kGroupChoosingHost, "group_choosing_host", "{waits} for {0} to get a host"},
     Wording{Code::kHandingOver, "handing_over", "sending the last changes from {host}"},
     Wording{Code::kFencing, "fencing", "stopping on {host}, which cannot run it: {0}"},
     Wording{Code::kSwitching, "switching", "switching to the copy on {host}"},
     Wording{Code::kFileSystemHangs, "file_system_hangs",
-            "waits for {item}: its file system on {host} does not answer"},
-    Wording{Code::kOtherVolumeOptions, "other_volume_options",
-            "waits for {item}: on {host} it was created with another driver or other driver_opts, "
-            "which Docker cannot change. Give it a new name, which starts without the old data. Or "
-            "remove the service and run `kith volume rm {name}`, which deletes that data and its "
-            "anonymous volumes"},
+            "{waits} for {item}: its file system on {host} does not answer"},
+    Wording{
+        Code::kOtherVolumeOptions, "other_volume_options",
+        "{waits} for {item}: on {host} it was created with another driver or other driver_opts, "
+        "which Docker cannot change. Give it a new name, which starts without the old data. Or "
+        "remove the service and run `kith volume rm {name}`, which deletes that data and its "
+        "anonymous volumes"},
     Wording{Code::kDiskNotMounted, "disk_not_mounted",
-            "waits for {item}: its disk is not mounted on {host}. Mount it, or start without its "
+            "{waits} for {item}: its disk is not mounted on {host}. Mount it, or start without its "
             "data with `kith move --no-copy {slot} {host}`"},
     Wording{Code::kSourceMissing, "source_missing",
-            "waits for {item}: it does not exist on {host}"},
+            "{waits} for {item}: it does not exist on {host}"},
     Wording{Code::kSourceElsewhere, "source_elsewhere",
-            "waits for {item}: it is on {0}, but {1} on {host}{2}"},
-    Wording{Code::kDataGone, "data_gone",
-            "waits for {item}: it was on {host} and is gone. Restore it, or start on empty storage "
-            "with `kith move --no-copy {slot} {host}`"},
+            "{waits} for {item}: it is on {0}, but {1} on {host}{2}"},
+    Wording{
+        Code::kDataGone, "data_gone",
+        "{waits} for {item}: it was on {host} and is gone. Restore it, or start on empty storage "
+        "with `kith move --no-copy {slot} {host}`"},
     Wording{Code::kOnlyStandbyLeft, "only_standby_left",
-            "waits for {item}: only a standby copy is left, on {0}. Restore it there with `kith "
+            "{waits} for {item}: only a standby copy is left, on {0}. Restore it there with `kith "
             "volume export {name} | kith volume import {name}`, or delete it and start empty with "
             "`kith volume rm --force --node {host} {name}`"},
-    Wording{Code::kDataElsewhere, "data_elsewhere",
-            "waits for {item}: it is on {0}, and the service must run on {host}. Copy it there, or "
-            "start on empty storage with `kith move --no-copy {slot} {host}`"},
+    Wording{
+        Code::kDataElsewhere, "data_elsewhere",
+        "{waits} for {item}: it is on {0}, and the service must run on {host}. Copy it there, or "
+        "start on empty storage with `kith move --no-copy {slot} {host}`"},
     Wording{Code::kDataMayBeElsewhere, "data_may_be_elsewhere",
-            "waits for {item}: it may be on {0}, whose file system does not answer"},
+            "{waits} for {item}: it may be on {0}, whose file system does not answer"},
     Wording{Code::kDataRuledOut, "data_ruled_out",
-            "waits for {item}: it is on {0}, which the constraints rule out. Change the "
+            "{waits} for {item}: it is on {0}, which the constraints rule out. Change the "
             "constraints, or copy the data to a host that they allow"},
-    Wording{Code::kDataHostUnable, "data_host_unable", "waits for {item}: it is on {0}, and {1}"},
-    Wording{Code::kDataHostUnusable, "data_host_unusable", "waits for its data, which is on {0}"},
+    Wording{Code::kDataHostUnable, "data_host_unable", "{waits} for {item}: it is on {0}, and {1}"},
+    Wording{Code::kDataHostUnusable, "data_host_unusable", "{waits} for its data, which is on {0}"},
     Wording{Code::kDataHostDown, "data_host_down",
-            "waits for {0}. If that data is gone for good, run `kith volume rm --force --node "
+            "{waits} for {0}. If that data is gone for good, run `kith volume rm --force --node "
             "{host}` on it, and the service starts without it"},
-    Wording{Code::kDataScattered, "data_scattered",
-            "waits for its data to be on one host: {0}. Copy it to one host, and only then delete "
-            "the other copies, or constrain the service to a host that has all of it"},
+    Wording{
+        Code::kDataScattered, "data_scattered",
+        "{waits} for its data to be on one host: {0}. Copy it to one host, and only then delete "
+        "the other copies, or constrain the service to a host that has all of it"},
     Wording{Code::kLatestDataScattered, "latest_data_scattered",
-            "waits for the latest copies of its data to be on one host; see `kith volume ls`"},
-    Wording{Code::kSeveralCopies, "several_copies",
-            "waits for {item}: there are copies on {0}. Constrain the service to the host with the "
-            "right one, or delete the others with `kith volume rm --node HOST {name}`"},
+            "{waits} for the latest copies of its data to be on one host; see `kith volume ls`"},
+    Wording{
+        Code::kSeveralCopies, "several_copies",
+        "{waits} for {item}: there are copies on {0}. Constrain the service to the host with the "
+        "right one, or delete the others with `kith volume rm --node HOST {name}`"},
     Wording{Code::kHomeDown, "home_down",
-            "waits for its home{0}; `kith move {slot} HOST` starts it elsewhere, without what it "
+            "{waits} for its home{0}; `kith move {slot} HOST` starts it elsewhere, without what it "
             "may have written there"},
-    Wording{Code::kHomeRemoved, "home_removed",
-            "waits for its home {0}. Bring its data to a host and run `kith move --no-copy {slot} "
-            "HOST`; what that host lacks starts empty"},
-    Wording{Code::kHomeReinstalled, "home_reinstalled",
-            "waits for its data: {host} was reinstalled and does not have it. Restore it there, or "
-            "start without that data with `kith move --no-copy {slot} {host}`"},
+    Wording{
+        Code::kHomeRemoved, "home_removed",
+        "{waits} for its home {0}. Bring its data to a host and run `kith move --no-copy {slot} "
+        "HOST`; what that host lacks starts empty"},
+    Wording{
+        Code::kHomeReinstalled, "home_reinstalled",
+        "{waits} for its data: {host} was reinstalled and does not have it. Restore it there, or "
+        "start without that data with `kith move --no-copy {slot} {host}`"},
     Wording{Code::kRestoredMissing, "restored_missing",
             KITH_UNRESTORED ", or start with it empty: `kith move --no-copy {slot} {host}`"},
     Wording{Code::kRestoredEmpty, "restored_empty",
@@ -90,38 +115,40 @@ constexpr std::array kWordings = {
     Wording{Code::kRestoredUnmovable, "restored_unmovable",
             KITH_UNRESTORED ", or put any file into it to start without that data"},
     Wording{Code::kRestoredReplica, "restored_replica",
-            "waits for {item}: it is not part of the restored backup. Bring the data of {0} to a "
+            "{waits} for {item}: it is not part of the restored backup. Bring the data of {0} to a "
             "host that no other replica uses, for example with `kith volume import {name}`. `kith "
             "move --no-copy {slot} HOST` starts it on what that host has, or empty"},
     Wording{Code::kGroupContradicts, "group_contradicts",
-            "waits for its group: {0} share storage or a namespace and must run on one host, but "
+            "{waits} for its group: {0} share storage or a namespace and must run on one host, but "
             "constraints allow {1}. Change the constraints"},
-    Wording{Code::kGroupRuledOut, "group_ruled_out",
-            "waits for its group: it shares storage or a namespace with services on {host}, which "
-            "its constraints rule out. Change the constraints"},
-    Wording{Code::kGroupWithoutHost, "group_without_host", "waits for {0} to get a host"},
+    Wording{
+        Code::kGroupRuledOut, "group_ruled_out",
+        "{waits} for its group: it shares storage or a namespace with services on {host}, which "
+        "its constraints rule out. Change the constraints"},
+    Wording{Code::kGroupWithoutHost, "group_without_host", "{waits} for {0} to get a host"},
     Wording{Code::kGroupFitsNowhere, "group_fits_nowhere",
-            "waits for a host that can run its whole group"},
-    Wording{Code::kGroupHostUnable, "group_host_unable", "waits for its group's host: {0}"},
-    Wording{Code::kGroupHostUnusable, "group_host_unusable", "waits for {0}: {1}"},
-    Wording{Code::kGroupHostGone, "group_host_gone", "waits for its group, whose host is gone"},
-    Wording{Code::kPrimaryDown, "primary_down",
-            "waits for {0}, which has its data. `kith move {slot} {1}` starts it on the copy that "
-            "{1} has, without the writes since that was made"},
+            "{waits} for a host that can run its whole group"},
+    Wording{Code::kGroupHostUnable, "group_host_unable", "{waits} for its group's host: {0}"},
+    Wording{Code::kGroupHostUnusable, "group_host_unusable", "{waits} for {0}: {1}"},
+    Wording{Code::kGroupHostGone, "group_host_gone", "{waits} for its group, whose host is gone"},
+    Wording{
+        Code::kPrimaryDown, "primary_down",
+        "{waits} for {0}, which has its data. `kith move {slot} {1}` starts it on the copy that "
+        "{1} has, without the writes since that was made"},
     Wording{Code::kPrimaryDownPartlyCopied, "primary_down_partly_copied",
-            "waits for {0}, which has its data. `kith move --no-copy {slot} {1}` starts it {2}"},
+            "{waits} for {0}, which has its data. `kith move --no-copy {slot} {1}` starts it {2}"},
     Wording{Code::kPrimaryDownStandbyUnfit, "primary_down_standby_unfit",
-            "waits for {0}, which has its data. Its standby {1} cannot take over: {2}"},
+            "{waits} for {0}, which has its data. Its standby {1} cannot take over: {2}"},
     Wording{Code::kPrimaryDownUncopied, "primary_down_uncopied",
-            "waits for {0}, which has its data. No host that is up has a whole copy"},
+            "{waits} for {0}, which has its data. No host that is up has a whole copy"},
     Wording{Code::kSuccessorDown, "successor_down",
-            "waits for {0}, which has its data. `kith move {slot} {1}` starts it where it ran "
+            "{waits} for {0}, which has its data. `kith move {slot} {1}` starts it where it ran "
             "before, without any writes on {host}"},
     Wording{Code::kFailoverDelayed, "failover_delayed",
             "fails over to {host} once its host has been down for {0}, if half of the hosts are "
             "up. `kith move {slot} {host}` does that now, without the writes that were not copied"},
     Wording{Code::kStandbyUnheard, "standby_unheard",
-            "waits to hear from {0}, whose copy may have been promoted while {host} was down. If "
+            "{waits} to hear from {0}, whose copy may have been promoted while {host} was down. If "
             "it was not, run `kith move {slot} {host}`"},
     Wording{
         Code::kNothingToCopy, "nothing_to_copy",
@@ -197,13 +224,27 @@ constexpr bool wordings_follow_codes() {
 }
 static_assert(wordings_follow_codes());
 
-std::optional<std::string> placeholder(const Reason& reason, std::string_view key) {
+std::optional<std::string> placeholder(const Reason& reason, std::string_view key,
+                                       std::string_view waits) {
+  if (key == "waits") return std::string(waits);
   if (key == "slot") return reason.slot.text();
   if (key == "host") return reason.host;
   if (key == "item") return reason.item.text();
   if (key == "name") return reason.item.name;
   if (key.size() == 1) return reason.details.at(static_cast<size_t>(key[0] - '0'));
   return std::nullopt;
+}
+
+std::string worded(const Reason& reason, std::string_view waits) {
+  std::string out;
+  for (auto rest = kWordings.at(static_cast<size_t>(reason.code)).sentence; !rest.empty();) {
+    const size_t end = rest[0] == '{' ? rest.find('}') : 0;
+    const auto value =
+        end == 0 ? std::nullopt : placeholder(reason, rest.substr(1, end - 1), waits);
+    out += value.value_or(std::string(1, rest[0]));
+    rest.remove_prefix(value ? end + 1 : 1);
+  }
+  return out;
 }
 
 }  // namespace
@@ -213,14 +254,11 @@ std::string_view Reason::name() const {
 }
 
 std::string Reason::text() const {
-  std::string out;
-  for (std::string_view rest = kWordings.at(static_cast<size_t>(code)).sentence; !rest.empty();) {
-    const size_t end = rest[0] == '{' ? rest.find('}') : 0;
-    const auto value = end == 0 ? std::nullopt : placeholder(*this, rest.substr(1, end - 1));
-    value ? out += * value : out += rest[0];
-    rest.remove_prefix(value ? end + 1 : 1);
-  }
-  return out;
+  return worded(*this, "waits");
+}
+
+std::string Reason::draft_text() const {
+  return worded(*this, "would wait");
 }
 
 }  // namespace kith

@@ -15,6 +15,20 @@ namespace kith {
 /// Each has a row in reason.cc, in this order.
 enum class ReasonCode : uint8_t {
   kNone,
+  // A host holds the start of its task. These count as passing.
+  kStartLacks,
+  kRecordingHome,
+  kStackArriving,
+  kAnnouncingStart,
+  kStartingElsewhere,
+  kCopierSilent,
+  kCheckingCopy,
+  kAwaitingLease,
+  kAwaitingHosts,
+  kAwaitingPrimary,
+  kCopyTooOld,
+  kRecentlyFenced,
+  kComparingWrites,
   // Passing states, which end within moments.
   kChecking,
   kChoosingHost,
@@ -121,6 +135,8 @@ struct Reason {
   [[nodiscard]] std::string_view name() const;
   /// Empty for kNone.
   [[nodiscard]] std::string text() const;
+  /// The text for a service that is not deployed yet: `would wait for volume db`.
+  [[nodiscard]] std::string draft_text() const;
 };
 
 }  // namespace kith

@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "engine/reconcile.h"
+#include "failover/reason.h"
 #include "node/context.h"
 
 namespace kith {
@@ -35,8 +36,11 @@ class Controller {
   /// A time in the past means now.
   [[nodiscard]] virtual Instant next_deadline() const { return kNever; }
 
-  /// Adds what a task needs to its start. False holds the start: for a few seconds if `start.fault`
-  /// says what is missing, else until this returns true. An error fails the task.
+  /// Why a task may not start yet; no reason lets it start. The hold has no time limit unless it
+  /// sets `start.fault`. An error fails the task.
+  [[nodiscard]] virtual Result<Reason> hold_start(StartTask&) { return Reason{}; }
+  /// Adds what a task needs to its start. False: `start.fault` says what is missing, and fails the
+  /// task unless that arrives within a few seconds. An error fails it at once.
   [[nodiscard]] virtual Result<bool> prepare_start(StartTask&) { return true; }
   /// Why a slot waits or may run, for people; empty if this controller has no say in it.
   [[nodiscard]] virtual std::string explain(const ServiceDoc&, bool /*waits*/) const { return {}; }

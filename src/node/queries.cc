@@ -401,8 +401,11 @@ Result<Explanation> explain(const Context& ctx, const SlotKey& slot) {
   }
   out.verdict = why->verdict;
   const ServiceStorage* storage = ctx.work.storage().find(slot.service);
-  if (const std::string wait = why->slot.seated ? "" : storage_wait(ctx, why->slot); !wait.empty())
-    out.verdict = slot.text() + (wait.starts_with("waits") ? " " : ": ") + wait;
+  if (const std::string wait = why->slot.seated ? "" : storage_wait(ctx, why->slot);
+      !wait.empty()) {
+    const bool lasts = why->slot.target.none() && storage->wait_of(slot.index).lasting();
+    out.verdict = slot.text() + (lasts ? " " : ": ") + wait;
+  }
   for (const auto& [node, tasks] : ctx.catalog.tasks()) {
     for (const auto& [id, task] : tasks) {
       if (task.record->slot != slot || !present(*task.record)) continue;

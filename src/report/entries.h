@@ -109,12 +109,12 @@ using StorageSurvey = std::map<NodeId, StorageAnswer>;
 /// Where a service would run if it were deployed now.
 struct ServicePreview {
   std::string name;
-  std::vector<NodeId> hosts;   ///< one for each task that can be placed
-  std::string reason;          ///< why there; empty: any host would do
-  std::string survival;        ///< the forecast, once it runs and has its standby copies
-  std::string after_loss;      ///< completes "The task ..."; empty if it survives
-  std::string waits;           ///< why a task cannot start
-  bool storage_fault = false;  ///< `waits` is about storage, and lasts until somebody acts
+  std::vector<NodeId> hosts;  ///< one for each task that can be placed
+  std::string reason;         ///< why there; empty: any host would do
+  std::string survival;       ///< the forecast, once it runs and has its standby copies
+  std::string after_loss;     ///< completes "The task ..."; empty if it survives
+  std::string waits;          ///< why a task cannot start
+  Reason storage_fault;       ///< if `waits` is about storage, and lasts until somebody acts
   std::vector<StorageNeed> needs;
 };
 

@@ -22,8 +22,8 @@ TaskController& with_engine(Bench& bench) {
 
 struct Gate final : Controller {
   explicit Gate(Context&) {}
-  Result<bool> prepare_start(StartTask&) override { return answer; }
-  Result<bool> answer = false;
+  Result<Reason> hold_start(StartTask&) override { return answer; }
+  Result<Reason> answer = Reason{ReasonCode::kAwaitingLease};
 };
 
 }  // namespace
@@ -50,7 +50,7 @@ TEST_CASE("task controller: holds a start until every controller has prepared it
   CHECK(bench.take<StartTask>().empty());
   std::string fault;
   SUBCASE("prepared") {
-    gate.answer = true;
+    gate.answer = Reason{};
   }
   SUBCASE("failed") {
     gate.answer = fail(ErrorCode::kInvalid, fault = "no room");

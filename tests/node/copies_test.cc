@@ -163,22 +163,22 @@ TEST_CASE("copy controller: a task starts only once the copier has found its dat
   StartTask start;
   start.task_id = "t1";
   start.slot = kSlot;
-  CHECK_FALSE(*bench.copies.prepare_start(start));
+  CHECK(bench.copies.hold_start(start)->name() == "checking_copy");
   const std::vector<CopyJob> checks = bench.jobs();
   REQUIRE(checks.size() == 1);
   SUBCASE("it is there") {
     facts.done = {{checks[0].id, ""}};
     bench.copier_says(facts);
-    CHECK(*bench.copies.prepare_start(start));
+    CHECK(bench.copies.hold_start(start)->code == ReasonCode::kNone);
   }
   SUBCASE("its disk is not mounted") {
     facts.done = {{checks[0].id, "volume rows is gone"}};
     bench.copier_says(facts);
-    CHECK(bench.copies.prepare_start(start).error().message.starts_with("volume rows is gone"));
+    CHECK(bench.copies.hold_start(start).error().message.starts_with("volume rows is gone"));
   }
   SUBCASE("the copier dies") {
     bench.copier_says({});
-    CHECK_FALSE(*bench.copies.prepare_start(start));
+    CHECK(bench.copies.hold_start(start)->name() == "copier_silent");
   }
 }
 

@@ -212,6 +212,8 @@ TEST_CASE("sim: after a long power cut of all hosts, the old holder gets time to
   at.reboot(at.second);
   at.reboot(third_host(at));
   at.world.run_for(27s);
+  const std::string reason = "giving " + at.world.host(at.first).name() + " time to return";
+  CHECK(std::ranges::count(at.world.tasks_of(at.second), reason, &TaskRecord::message) == 1);
   CHECK(at.where().empty());
   SUBCASE("it returns") {
     at.reboot(at.first);

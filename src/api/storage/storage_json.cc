@@ -260,7 +260,9 @@ std::string plan_json(const std::vector<ServicePreview>& services, Cluster& clus
          {"survival", service.survival},
          {"survival_reason", service.after_loss},
          {"waits", service.waits},
-         {"storage_fault", service.storage_fault},
+         {"storage_fault", static_cast<bool>(service.storage_fault)},
+         {"storage_fault_code", service.storage_fault.name()},
+         {"storage_fault_text", service.storage_fault.draft_text()},
          {"mounts", std::move(mounts)}});
   }
   return dump({{"services", std::move(out)},

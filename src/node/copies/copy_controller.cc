@@ -453,37 +453,52 @@ void CopyController::remove_old_transfers() {
 
 // --- Tasks -------------------------------------------------------------------------------------
 
-Result<bool> CopyController::prepare_start(StartTask& start) {
+/// A leased failover promotes only for a task that has the lease. That task is held meanwhile.
+Result<Reason> CopyController::promote_for(const StartTask& start, const CopySet& set, Part& part) {
+  using enum ReasonCode;
+  const auto hold = [&](ReasonCode code) { return Reason{code, start.slot, ctx_.setup.name}; };
+  if (start.run_until == kNever) return hold(kAwaitingLease);
+  if (part.busy || !record_.settled()) return hold(kSwitching);
+  const bool planned = !ctx_.pass.requested();
+  if (planned && ctx_.now.mono < part.retry_at && !part.error.empty())
+    return fail("its standby copy cannot be promoted: " + part.error);
+  // Voters can answer again before membership has noticed that this host is back.
+  part.leased_since = std::min(part.leased_since, ctx_.now.mono);
+  const LocalFacts facts = facts_of(set, part);
+  if (facts.quorum == Quorum::kMinority && ctx_.now.mono - part.leased_since < Attendance::kGrace)
+    return hold(kAwaitingHosts);
+  Step step = step_with_lease(set, facts);
+  if (step.kind != Step::Kind::kPromote)
+    return facts.too_old(set)
+               ? hold(kCopyTooOld)
+               : Reason{kAwaitingPrimary, start.slot, ctx_.catalog.name_of(set.owner())};
+  if (planned) promote(set, part, std::move(step.job));
+  return hold(kSwitching);
+}
+
+Result<Reason> CopyController::hold_start(StartTask& start) {
+  using enum ReasonCode;
+  const auto hold = [&](ReasonCode code) { return Reason{code, start.slot, ctx_.setup.name}; };
   const CopySet* set = ctx_.work.storage().copy_set_of(start.slot);
-  if (set == nullptr || set->primary.none()) return true;
+  if (set == nullptr || set->primary.none()) return Reason{};
   const auto at = parts_.find(set->name());
-  if (at == parts_.end()) return false;
+  if (at == parts_.end()) return hold(kCheckingCopy);
   Part& part = at->second;
   if (!facts_.up) {
     if (!facts_.fault.empty()) start.fault = "its data cannot be checked: " + facts_.fault;
-    return false;
+    return hold(kCopierSilent);
   }
-  if (set->heir == ctx_.self() && set->phase == CopySet::Phase::kAwaitingLease) {
-    if (start.run_until == kNever || part.busy || !record_.settled() || ctx_.pass.requested())
-      return false;
-    if (ctx_.now.mono < part.retry_at && !part.error.empty())
-      return fail("its standby copy cannot be promoted: " + part.error);
-    // Voters can answer again before membership has noticed that this host is back.
-    part.leased_since = std::min(part.leased_since, ctx_.now.mono);
-    if (quorum_of(ctx_.work.nodes()) == Quorum::kMinority &&
-        ctx_.now.mono - part.leased_since < Attendance::kGrace)
-      return false;
-    if (Step step = step_with_lease(*set, facts_of(*set, part)); step.kind == Step::Kind::kPromote)
-      promote(*set, part, std::move(step.job));
-    return false;
-  }
-  if (!part.role || !part.role->may_start() || !set->heir.none() || set->arrived || part.busy ||
-      ctx_.pass.requested() || !part.fitness.may_start(ctx_.now.mono))
-    return false;
+  if (set->heir == ctx_.self() && set->phase == CopySet::Phase::kAwaitingLease)
+    return promote_for(start, *set, part);
+  if (!set->heir.none()) return Reason{kSwitching, start.slot, ctx_.catalog.name_of(set->heir)};
+  if (set->arrived) return hold(kRecordingHome);
+  if (part.role && !part.role->may_start()) return hold(kAwaitingHosts);
+  if (!part.fitness.may_start(ctx_.now.mono)) return hold(kRecentlyFenced);
   // A start may write, which would decide against the rival.
   if (!set->rival.none() && (!set->comparer.none() || set->contender == set->rival) &&
       ctx_.now.mono - part.rival_since < Attendance::kGrace)
-    return false;
+    return Reason{kComparingWrites, start.slot, ctx_.catalog.name_of(set->rival)};
+  if (!part.role || part.busy || ctx_.pass.requested()) return hold(kCheckingCopy);
   const auto [check, fresh] = checks_.try_emplace(start.task_id);
   if (fresh) {
     CopyJob job{.kind = CopyJob::Kind::kResume, .items = set->all_items()};
@@ -493,8 +508,8 @@ Result<bool> CopyController::prepare_start(StartTask& start) {
     send(std::move(job),
          [this, task = start.task_id](const CopyJobEnd& end) { checks_[task] = end.error; });
   }
-  if (!check->second) return false;
-  if (check->second->empty()) return true;
+  if (!check->second) return hold(kCheckingCopy);
+  if (check->second->empty()) return Reason{};
   return fail(*check->second + ". `kith volume ls` shows its copies, and `kith move --no-copy " +
               set->name() + " HOST` starts it on one, or empty if that host has none");
 }

@@ -35,7 +35,7 @@ class CopyController final : public Controller {
   [[nodiscard]] Instant next_deadline() const override {
     return std::min(tick_at_, record_.next_deadline());
   }
-  [[nodiscard]] Result<bool> prepare_start(StartTask& start) override;
+  [[nodiscard]] Result<Reason> hold_start(StartTask& start) override;
   [[nodiscard]] bool hands_over() const override;
   void describe(NodeInfo& info) override;
   void report(StatusReport& report) const override;
@@ -82,6 +82,7 @@ class CopyController final : public Controller {
   void promote(const CopySet& set, Part& part, CopyJob job);
   void claim(const CopySet& set, Part& part, CopyJob job);
   void compare(const CopySet& set, Part& part, CopyJob job);
+  [[nodiscard]] Result<Reason> promote_for(const StartTask& start, const CopySet& set, Part& part);
   void forget_deleted();
   void remove_old_transfers();
 

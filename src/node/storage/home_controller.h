@@ -15,8 +15,9 @@ class HomeController final : public Controller {
   void reconcile(Now now) override;
   void advance(Now now) override;
   [[nodiscard]] Instant next_deadline() const override;
-  [[nodiscard]] Result<bool> prepare_start(StartTask& start) override {
-    return start.slot.service != writing_;
+  [[nodiscard]] Result<Reason> hold_start(StartTask& start) override {
+    return start.slot.service == writing_ ? Reason{ReasonCode::kRecordingHome, start.slot}
+                                          : Reason{};
   }
 
  private:

@@ -182,24 +182,24 @@ void StorageController::look_for_the_waiting() {
   }
 }
 
-Result<bool> StorageController::prepare_start(StartTask& start) {
+Result<Reason> StorageController::hold_start(StartTask& start) {
   const std::string& name = start.slot.service;
-  if (needs_of(name).empty()) return true;
+  if (needs_of(name).empty()) return Reason{};
   const auto [at, fresh] = starts_.try_emplace(start.task_id, false);
   if (fresh) {
     next_.services.insert(name);
     next_.tasks.insert(start.task_id);
   }
-  if (!at->second) return false;
+  if (!at->second) return Reason{ReasonCode::kChecking, start.slot, ctx_.setup.name};
   const auto& slots = ctx_.work.storage().find(name)->slots;
   if (const auto slot = slots.find(start.slot.index);
       slot != slots.end() && slot->second.choices.size() > 1)
     if (const Instant until = looked_[name].hold_until; ctx_.now.mono < until) {
       wake_at_ = std::min(wake_at_, until);
-      return false;
+      return Reason{ReasonCode::kStackArriving, start.slot};
     }
   // Placement knows only the newest spec, and a paused update still starts the one before.
-  if (start.generation == ctx_.catalog.services().at(name)->generation) return true;
+  if (start.generation == ctx_.catalog.services().at(name)->generation) return Reason{};
   for (const StorageNeed& need : ctx_.catalog.storage_needs().at(name)->previous) {
     const auto facts = facts_.find(need.item);
     const bool used = (need.slot == 0 || need.slot == start.slot.index) &&
@@ -207,7 +207,7 @@ Result<bool> StorageController::prepare_start(StartTask& start) {
     if (used && facts != facts_.end() && facts->second.presence == Presence::kMissing)
       return fail(ErrorCode::kUnavailable, need.item.text() + " is not on " + ctx_.setup.name);
   }
-  return true;
+  return Reason{};
 }
 
 void StorageController::advance(Now now) {

@@ -40,7 +40,7 @@ class StorageController final : public Controller {
   void reconcile(Now now) override;
   void advance(Now now) override;
   [[nodiscard]] Instant next_deadline() const override;
-  [[nodiscard]] Result<bool> prepare_start(StartTask& start) override;
+  [[nodiscard]] Result<Reason> hold_start(StartTask& start) override;
   [[nodiscard]] bool inventory_listed(Now now) const override;
   void describe_drafting(Drafting& host) const override { host.planned = &planned_; }
   void report(StatusReport& report) const override;

@@ -111,7 +111,7 @@ Result<std::vector<ServicePreview>> preview_services(const Context& ctx,
     const auto wait_for_storage = [&](const Reason& wait) {
       if (!wait.lasting() || preview.storage_fault) return;
       preview.waits = wait.text();
-      preview.storage_fault = true;
+      preview.storage_fault = wait;
     };
     const std::vector<SlotTarget>& slots = assignment.services.at(doc.name).slots;
     for (const SlotTarget& slot : slots) {

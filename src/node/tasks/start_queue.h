@@ -1,7 +1,7 @@
 #pragma once
 
 #include <chrono>
-#include <utility>
+#include <string>
 #include <vector>
 
 #include "engine/reconcile.h"
@@ -9,10 +9,13 @@
 
 namespace kith {
 
-/// Holds a task's start until its secrets, configs and networks are here, or have had their time.
+/// Holds a task's start until its secrets, configs and networks are here, or have had their time,
+/// and for as long as a controller has a reason.
 class StartQueue {
  public:
   static constexpr Duration kDataOnItsWay = std::chrono::seconds(3);
+  /// A shorter hold is not published, and a task's reason changes at most this often.
+  static constexpr Duration kWorthShowing = std::chrono::seconds(2);
 
   StartQueue(Context& ctx, const Reconciler& reconciler) : ctx_(ctx), reconciler_(reconciler) {}
 
@@ -21,17 +24,25 @@ class StartQueue {
   /// The held tasks that this host turns out to lack the storage for.
   [[nodiscard]] std::vector<std::string> unstartable() const;
   void start_held(Now now);
+  /// The new messages of held tasks, which say what they wait for.
+  [[nodiscard]] std::vector<TaskProgress> take_progress(Now now);
   [[nodiscard]] Instant next_deadline() const;
 
  private:
+  struct Held {
+    StartTask start;
+    Instant until;  ///< when it goes on with its fault, if it has one
+    Reason reason;
+    Instant show_at;
+    std::string shown = {};
+  };
+
   [[nodiscard]] bool add_files(StartTask& start) const;
-  [[nodiscard]] bool can_start(StartTask& start);
+  [[nodiscard]] Reason hold_of(StartTask& start);
 
   Context& ctx_;
   const Reconciler& reconciler_;
-  /// Starts that lack a secret, a config or a network, which may be on its way, and until when they
-  /// wait.
-  std::vector<std::pair<Instant, StartTask>> held_starts_;
+  std::vector<Held> held_starts_;
 };
 
 }  // namespace kith

@@ -47,6 +47,7 @@ void TaskController::advance(Now now) {
   for (const std::string& id : starts_.unstartable()) reconciler_.withdraw(id, now, effects);
   carry_out(effects, now);
   starts_.start_held(now);
+  for (const TaskProgress& progress : starts_.take_progress(now)) handle(progress, now);
 }
 
 void TaskController::leave(Now now) {
