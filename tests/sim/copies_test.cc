@@ -211,6 +211,26 @@ TEST_CASE("sim: a restored service with standbys waits for its data, and is prot
   }
 }
 
+TEST_CASE("sim: a new eager service starts on one host, whatever else is created with it") {
+  for (uint64_t seed = 940; seed < 970; ++seed) {
+    CAPTURE(seed);
+    World world(seed, 3);
+    const FakeCopiers& copiers = add_copiers(world);
+    world.start_all();
+    world.run_for(10s);
+    const std::array names = {"kept", "moved", "hasty"};
+    for (size_t host = 0; host < 3; ++host)
+      (void)world.edit(host, CreateService{people::copied_spec(names.at(host), 2)});
+    world.run_for(5s);
+    CHECK(world.running_count("hasty") == 1);
+    CHECK(std::ranges::count_if(world.live(), [&](size_t host) {
+            return copiers.disk(host).volumes.contains({StorageItem::Kind::kVolume, "hasty"}) ||
+                   !copiers.disk(host).kept.empty();
+          }) == 1);
+    sound(world);
+  }
+}
+
 TEST_CASE("sim: copies under faults") {
   using enum FaultKind;
   std::map<std::string_view, uint64_t> judged;

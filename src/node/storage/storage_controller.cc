@@ -182,15 +182,48 @@ void StorageController::look_for_the_waiting() {
   }
 }
 
+/// Whether the slot has no home, and no task has used its data yet. Its host then depends on the
+/// load, which hosts see differently while several services arrive.
+bool StorageController::places_data(const SlotKey& slot) const {
+  const ServiceStorage& storage = *ctx_.work.storage().find(slot.service);
+  const auto pinned = storage.slots.find(slot.index);
+  if (ctx_.work.nodes().size() < 2 || !slot.node.none() || storage.sent ||
+      (pinned != storage.slots.end() && !pinned->second.home.none()))
+    return false;
+  return std::ranges::any_of(needs_of(slot.service), [&](const StorageNeed* need) {
+    const auto used = [&](const auto& host) {
+      const StorageDoc::Kept* kept = host.second->find(need->item);
+      return kept != nullptr && kept->used != 0;
+    };
+    return need->data && (need->slot == 0 ? !storage.own_copies : need->slot == slot.index) &&
+           std::ranges::none_of(ctx_.catalog.storage(), used);
+  });
+}
+
+/// Another host's task of the slot that ranks higher or has a container; null if there is none.
+const TaskRecord* StorageController::rival_of(const StartTask& start) const {
+  const auto own = ctx_.catalog.task(ctx_.self(), task_key(ctx_.self(), start.task_id));
+  if (own == nullptr || own->moving || start.run_until != kNever) return nullptr;
+  for (const TaskIndex::Entry& entry : ctx_.catalog.tasks_by_slot()->of(start.slot)) {
+    const TaskRecord& other = *entry.record;
+    if (other.node != ctx_.self() && !ctx_.work.hidden(other.node) && present(other) &&
+        other.service_id == own->service_id && other.generation == own->generation &&
+        (other.state > TaskState::kPreparing || outranks(other, *own)))
+      return &other;
+  }
+  return nullptr;
+}
+
 Result<Reason> StorageController::hold_start(StartTask& start) {
   const std::string& name = start.slot.service;
   if (needs_of(name).empty()) return Reason{};
-  const auto [at, fresh] = starts_.try_emplace(start.task_id, false);
+  const auto [at, fresh] = starts_.try_emplace(start.task_id);
   if (fresh) {
     next_.services.insert(name);
     next_.tasks.insert(start.task_id);
+    if (places_data(start.slot)) at->second.known_at = ctx_.now.mono + kStartSpreads;
   }
-  if (!at->second) return Reason{ReasonCode::kChecking, start.slot, ctx_.setup.name};
+  if (!at->second.probed) return Reason{ReasonCode::kChecking, start.slot, ctx_.setup.name};
   const auto& slots = ctx_.work.storage().find(name)->slots;
   if (const auto slot = slots.find(start.slot.index);
       slot != slots.end() && slot->second.choices.size() > 1)
@@ -198,6 +231,14 @@ Result<Reason> StorageController::hold_start(StartTask& start) {
       wake_at_ = std::min(wake_at_, until);
       return Reason{ReasonCode::kStackArriving, start.slot};
     }
+  if (const auto known_at = at->second.known_at) {
+    if (ctx_.now.mono < *known_at) {
+      wake_at_ = std::min(wake_at_, *known_at);
+      return Reason{ReasonCode::kAnnouncingStart, start.slot};
+    }
+    if (const TaskRecord* rival = rival_of(start))
+      return Reason{ReasonCode::kStartingElsewhere, start.slot, ctx_.catalog.name_of(rival->node)};
+  }
   // Placement knows only the newest spec, and a paused update still starts the one before.
   if (start.generation == ctx_.catalog.services().at(name)->generation) return Reason{};
   for (const StorageNeed& need : ctx_.catalog.storage_needs().at(name)->previous) {
@@ -282,7 +323,7 @@ void StorageController::take_answer(const StorageFound& found, Now now) {
     memory_.volumes_listed(*found.answer->volumes);
   }
   for (const std::string& task : probe.tasks)
-    if (const auto start = starts_.find(task); start != starts_.end()) start->second = true;
+    if (const auto start = starts_.find(task); start != starts_.end()) start->second.probed = true;
 
   std::set<StorageItem> named;
   for (auto& [name, looked] : looked_) {

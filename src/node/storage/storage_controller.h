@@ -27,6 +27,8 @@ class StorageController final : public Controller {
   static constexpr Duration kWatchPaths = std::chrono::seconds(20);
   /// The stock client creates a stack's services one by one, and a later one may decide the host.
   static constexpr Duration kStackSettles = std::chrono::seconds(1);
+  /// Five rounds of gossip, in which two hosts that have placed one slot hear of each other.
+  static constexpr Duration kStartSpreads = std::chrono::milliseconds(500);
   static constexpr size_t kMaxPlanned = 1'024;  ///< services whose previewed homes are kept
 
   StorageController(Context& ctx, const LocalTasks& tasks)
@@ -61,7 +63,13 @@ class StorageController final : public Controller {
     std::set<StorageItem> items;
     Instant hold_until = Instant::min();
   };
+  struct Start {
+    bool probed = false;
+    std::optional<Instant> known_at;  ///< to the other hosts; only if it decides where data lives
+  };
 
+  [[nodiscard]] bool places_data(const SlotKey& slot) const;
+  [[nodiscard]] const TaskRecord* rival_of(const StartTask& start) const;
   void send_probe();
   void take_answer(const StorageFound& found, Now now);
   void storage_changed();
@@ -83,9 +91,9 @@ class StorageController final : public Controller {
   uint64_t last_probe_ = 0;
   uint64_t listed_by_ = 0;  ///< the probe of the latest list of volumes
   Instant probe_not_before_ = Instant::min();
-  std::map<std::string, bool> starts_;  ///< by task id: whether its probe is answered
-  std::set<std::string> running_;       ///< tasks that `memory_` knows of
-  std::set<std::string> waiting_;       ///< services that wait for storage
+  std::map<std::string, Start> starts_;  ///< by task id
+  std::set<std::string> running_;        ///< tasks that `memory_` knows of
+  std::set<std::string> waiting_;        ///< services that wait for storage
   Instant look_again_at_ = kNever;
   Instant watch_at_ = kNever;
   Instant wake_at_ = kNever;  ///< when a held start may go on
