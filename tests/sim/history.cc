@@ -5,6 +5,7 @@
 
 #include "engine/rollout.h"
 #include "engine/task.h"
+#include "fake_copiers.h"
 #include "node/edits/edit_rollout.h"
 #include "world.h"
 
@@ -22,6 +23,15 @@ std::string text_of(const TaskRecord& task) {
   if (!task.confirmations.empty())
     text += ", confirms " + std::to_string(task.confirmations.size());
   return text + ", " + task.image;
+}
+
+std::string text_of(const Copy& copy) {
+  const std::string role = copy.role == CopyRole::kPrimary  ? "primary"
+                           : copy.role == CopyRole::kClosed ? "closed"
+                           : copy.whole()                   ? "standby"
+                                                            : "partial";
+  return role + ", rank " + std::to_string(copy.rank.decisions) + "." +
+         std::to_string(copy.rank.generation);
 }
 
 std::string service_text(const Node& node, const std::string& name) {
@@ -70,6 +80,29 @@ void History::changed(World& world, const std::string& name, const std::string& 
 void History::stepped(World& world, size_t host) {
   follow_node(world, host);
   follow_slot(world, host);
+  follow_copies(world, host);
+}
+
+void History::follow_copies(World& world, size_t host) {
+  const SimHost& at = world.host(host);
+  const CopySet* set =
+      at.agent_up() ? at.node().work().storage().copy_set_of({subject_, 1, {}}) : nullptr;
+  if (set == nullptr) return;
+  const Catalog& catalog = at.node().catalog();
+  std::string plan(kPhaseNames.at(static_cast<size_t>(set->phase)));
+  if (!set->primary.none()) plan += ", primary " + catalog.name_of(set->primary);
+  if (!set->heir.none()) plan += ", heir " + catalog.name_of(set->heir);
+  if (set->transfer)
+    plan += ", move " + std::to_string(set->transfer->decisions) + " from " +
+            catalog.name_of(set->transfer->from) + " to " + catalog.name_of(set->transfer->to);
+  changed(world, at.name() + " plans", plan);
+  const auto doc = catalog.copies().find(at.id());
+  if (doc == catalog.copies().end()) return;
+  for (const StorageItem& item : set->all_items()) {
+    const PublishedCopy* record = doc->second->find(item);
+    changed(world, at.name() + " has " + item.text(),
+            record == nullptr ? "no copy" : text_of(record->copy));
+  }
 }
 
 void History::follow_node(World& world, size_t host) {

@@ -11,7 +11,8 @@
 
 namespace kith::sim {
 
-/// What happened to one node (`n3`) or one slot (`web.2`), for a person. Judges nothing.
+/// What happened to one node (`n3`) or one slot (`web.2`), or to a service's copies (`web`), for a
+/// person. Judges nothing.
 class History final : public Checker {
  public:
   explicit History(std::string subject) : Checker("history"), subject_(std::move(subject)) {}
@@ -29,6 +30,7 @@ class History final : public Checker {
   void changed(World& world, const std::string& name, const std::string& now);
   [[nodiscard]] bool about(const std::string& text) const;
   void follow_node(World& world, size_t host);
+  void follow_copies(World& world, size_t host);
   void follow_slot(World& world, size_t host);
 
   std::string subject_;

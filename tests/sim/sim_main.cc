@@ -42,7 +42,7 @@ constexpr char kHelp[] =
   --defect NAME    a mistake planted in the product (a build with -Ddefects=true)
   --defects        the table of all defects: which checker finds each, within how many seeds
   --scale          in the place of faults, the life of a large cluster, and what it costs to simulate
-  --history WHAT   of one seed: what happened to a node (n3) or a slot (s1.2)
+  --history WHAT   of one seed: what happened to a node (n3), a slot (s1.2) or a service's copies (kept)
   --digest HEX     what the run came to before: it says so if this version of kith takes another course
   --against REV    of ./run sim: compares every effect with that revision's, by default on 50 small seeds
   --schedule       print the faults drawn, and do no more
