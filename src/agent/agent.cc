@@ -387,8 +387,10 @@ std::string Agent::run() {
                                                storage_->engine_up(*up);
                                                copies_->engine_up(*up);
                                              }
-                                             if (std::holds_alternative<EngineDown>(event))
+                                             if (std::holds_alternative<EngineDown>(event)) {
                                                overlay_->engine_down();
+                                               names_->engine_down();
+                                             }
                                              soon();
                                            });
     guard_ = std::make_unique<GuardLink>(loop_, config_.data_dir, [](const std::string& line) {

@@ -42,11 +42,15 @@ void AgentNames::traffic_changed(const TrafficDriver::State& state) {
 
 void AgentNames::containers_listed(std::vector<HostContainer> containers) {
   containers_ = std::move(containers);
-  std::erase_if(containers_, [](const HostContainer& one) { return !one.task_id.empty(); });
   if (served_.known) relay_.update(containers_, served_.addresses);
 }
 
+void AgentNames::engine_down() {
+  relay_.stand_in(containers_, served_.addresses);
+}
+
 void AgentNames::engine_up(const std::string& socket) {
+  relay_.stand_down();
   engine_servers_ = engine_dns_servers(socket);
   redirected_->forward_to(engine_servers_);
   if (on_port_53_) on_port_53_->forward_to(engine_servers_);

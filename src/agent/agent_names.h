@@ -23,6 +23,7 @@ class AgentNames {
   void traffic_changed(const TrafficDriver::State& state);
   void containers_listed(std::vector<HostContainer> containers);
   void engine_up(const std::string& socket);
+  void engine_down();
 
   [[nodiscard]] std::vector<std::string> upstream_servers() const;
   void report(StatusReport& report) const;

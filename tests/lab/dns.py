@@ -1,7 +1,7 @@
 """DNS as plain bytes: who asks at a rate and tells what came of each question, and a resolver that knows one name.
 
-    dns.py ask SERVER NAME SECONDS EVERY_MS    a line of JSON: [[asked at, answered at or null, code, [addresses]], ...]
-    dns.py serve ADDRESS NAME=ADDRESS...       answers until it is killed; NXDOMAIN to all else
+    dns.py ask SERVER NAME SECONDS EVERY_MS [PORT]    a line of JSON: [[asked at, answered at or null, code, [addresses]], ...]
+    dns.py serve ADDRESS NAME=ADDRESS...              answers until it is killed; NXDOMAIN to all else
 """
 
 import json
@@ -44,9 +44,10 @@ def addresses(message):
     return sorted(found)
 
 
-def ask(server, name, seconds, every_ms):
+def ask(server, name, seconds, every_ms, own_port=0):
     asked = []
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as peer:
+        peer.bind(("", own_port))
         peer.setblocking(False)
         begun = time.monotonic()
         while (now := time.monotonic()) < begun + seconds + 1:
@@ -87,6 +88,6 @@ def serve(address, known):
 
 if __name__ == "__main__":
     if sys.argv[1] == "ask":
-        ask(sys.argv[2], sys.argv[3], float(sys.argv[4]), float(sys.argv[5]))
+        ask(sys.argv[2], sys.argv[3], float(sys.argv[4]), float(sys.argv[5]), *map(int, sys.argv[6:]))
     else:
         serve(sys.argv[2], dict(word.split("=") for word in sys.argv[3:]))

@@ -3,6 +3,7 @@
 import ipaddress
 import json
 import os
+import signal
 import subprocess
 import sys
 
@@ -192,3 +193,32 @@ def a_restart_of_the_agent_denies_nothing(lab):
     lost = f"{len(silent)} of {len(asked)} questions lost" + (f", from {silent[0]:.2f} to {silent[-1]:.2f} s" if silent else "")
     waited = max(entry[1] - entry[0] for entry in answered)
     print(f"        {lost}; the longest wait of the others {waited:.2f} s", flush=True)
+
+
+@case(hosts=1, seconds=180)
+def names_resolve_while_docker_hangs(lab):
+    host, = lab
+    knows_elsewhere(host, nas_lan="192.0.2.7")
+    host.kith_docker("network", "create", "-d", "overlay", "app")
+    create(host, "web", 1, options=("--network", "app", "-p", "8080:80"))
+    wait_each_once(lab, "web", 1, 40)
+    pid = json.loads(host.docker("inspect", host.engine.containers("web")[0]["Id"]))[0]["State"]["Pid"]
+    inside = ("nsenter", f"--net=/proc/{pid}/ns/net")
+
+    def resolves():
+        """Always from one port, like nginx."""
+        return all(json.loads(host.run(*inside, sys.executable, DNS, "ask", "127.0.0.11", name, "0.1", "100", "5300"))[0][3]
+                   for name in ("web", "nas.lan"))
+
+    wait_for(resolves, 20, "Docker answers")
+    for agent_dies in (False, True):
+        host.dockerd.send_signal(signal.SIGSTOP)
+        try:
+            wait_for(resolves, 30, "kith answers in Docker's place")
+            if agent_dies:
+                host.kill_agent()
+        finally:
+            host.dockerd.send_signal(signal.SIGCONT)
+        if agent_dies:
+            host.start_agent()
+        wait_for(lambda: "kith-dns" not in host.run(*inside, "nft", "list", "tables") and resolves(), 20, "Docker answers again")

@@ -1,6 +1,7 @@
 #include "overlay/dns/dns_relay.h"
 
 #include <fcntl.h>
+#include <ifaddrs.h>
 #include <netinet/in.h>
 #include <sched.h>
 #include <unistd.h>
@@ -19,9 +20,12 @@
 #include "io/udp.h"
 #include "overlay/dns/dns_message.h"
 #include "overlay/dns/dns_responder.h"
+#include "overlay/nat/conntrack.h"
 #include "overlay/nat/nft_batch.h"
 #include "overlay/nat/nft_socket.h"
 #include "overlay/plan/path_port.h"
+#include "overlay/reset/container_namespaces.h"
+#include "state/ingress.h"
 
 namespace kith {
 namespace {
@@ -36,11 +40,7 @@ struct RelaySockets {
   NftSocket rules;
 };
 
-Result<RelaySockets> open_inside(const std::string& sandbox) {
-  const BoundSocket space(::open(sandbox.c_str(), O_RDONLY | O_CLOEXEC));
-  if (space.fd() < 0 && errno == ENOENT) return fail(ErrorCode::kNotFound, sandbox + " is gone");
-  if (space.fd() < 0 || ::setns(space.fd(), CLONE_NEWNET) != 0)
-    return fail(sandbox + ": " + std::strerror(errno));
+Result<RelaySockets> open_relay_sockets() {
   auto queries = BoundSocket::bind({kDockersResolver.text(), kResolverTcpPort}, false);
   if (!queries) return fail(queries.error());
   auto to_docker = BoundSocket::bind({kRelaySource.text(), 0}, false);
@@ -48,6 +48,33 @@ Result<RelaySockets> open_inside(const std::string& sandbox) {
   auto rules = NftSocket::open();
   if (!rules) return fail(rules.error());
   return RelaySockets{std::move(*queries), std::move(*to_docker), std::move(*rules)};
+}
+
+Result<RelaySockets> open_inside(const std::string& sandbox) {
+  const BoundSocket space(::open(sandbox.c_str(), O_RDONLY | O_CLOEXEC));
+  if (space.fd() < 0 && errno == ENOENT) return fail(ErrorCode::kNotFound, sandbox + " is gone");
+  if (space.fd() < 0 || ::setns(space.fd(), CLONE_NEWNET) != 0)
+    return fail(sandbox + ": " + std::strerror(errno));
+  return open_relay_sockets();
+}
+
+/// The one of `clients` that this thread's namespace has, and the resolver in its subnet.
+std::optional<std::pair<Ipv4, Ipv4>> client_and_resolver(const std::set<Ipv4>& clients,
+                                                         const std::set<Ipv4>& resolvers) {
+  ifaddrs* first = nullptr;
+  if (::getifaddrs(&first) != 0) return std::nullopt;
+  const std::unique_ptr<ifaddrs, void (*)(ifaddrs*)> list(first, ::freeifaddrs);
+  const auto number = [](const sockaddr* address) {
+    return ntohl(reinterpret_cast<const sockaddr_in*>(address)->sin_addr.s_addr);
+  };
+  for (const ifaddrs* one = first; one != nullptr; one = one->ifa_next) {
+    if (one->ifa_addr == nullptr || one->ifa_addr->sa_family != AF_INET) continue;
+    const Ipv4 own{number(one->ifa_addr)};
+    if (!clients.contains(own)) continue;
+    for (const Ipv4 resolver : resolvers)
+      if (((own.value ^ resolver.value) & number(one->ifa_netmask)) == 0) return {{own, resolver}};
+  }
+  return std::nullopt;
 }
 
 Status send_relay_batch(NftSocket& socket, NftBatch& batch) {
@@ -109,20 +136,37 @@ class DnsRelay::Site {
     Result<RelaySockets> sockets = fail("not opened");
     std::thread([&] { sockets = open_inside(sandbox); }).join();  // setns moves only this thread
     if (!sockets) return fail(sockets.error());
-    auto site = std::make_unique<Site>(loop, zone, std::move(sockets->rules));
+    if (!intercept(sockets->rules, true))
+      if (auto done = intercept(sockets->rules, false); !done) return fail(done.error());
+    return adopt(loop, zone, std::move(*sockets));
+  }
+
+  static Result<std::unique_ptr<Site>> adopt(Loop& loop, const DnsZone& zone,
+                                             RelaySockets sockets) {
+    auto site = std::make_unique<Site>(loop, zone, std::move(sockets.rules));
     auto queries = UdpSocket::adopt(
-        loop, sockets->queries.release(),
+        loop, sockets.queries.release(),
         [self = site.get()](const Endpoint& from, ByteView bytes) { self->asked(from, bytes); });
     if (!queries) return fail(queries.error());
     auto to_docker = UdpSocket::adopt(
-        loop, sockets->to_docker.release(),
+        loop, sockets.to_docker.release(),
         [self = site.get()](const Endpoint&, ByteView bytes) { self->docker_answered(bytes); });
     if (!to_docker) return fail(to_docker.error());
     site->queries_.emplace(std::move(*queries));
     site->to_docker_.emplace(std::move(*to_docker));
-    if (!intercept(site->rules_, true))
-      if (auto done = intercept(site->rules_, false); !done) return fail(done.error());
     return site;
+  }
+
+  /// From now on `resolver` takes the place of the zone, and any answer of Docker's has precedence.
+  Status fall_back_on(Loop& loop, Ipv4 resolver, BoundSocket socket) {
+    resolver_ = {resolver.text(), kDnsPort};
+    auto adopted =
+        UdpSocket::adopt(loop, socket.release(), [this](const Endpoint& from, ByteView bytes) {
+          if (from == resolver_) resolver_answered(bytes);
+        });
+    if (!adopted) return fail(adopted.error());
+    to_resolver_.emplace(std::move(*adopted));
+    return {};
   }
 
   Ipv4 client;  ///< one of the container's overlay addresses
@@ -138,11 +182,12 @@ class DnsRelay::Site {
   void asked(const Endpoint& from, ByteView bytes) {
     const auto query = read_dns_query(bytes);
     if (!query || pending_.size() >= kMaxPending) return;
-    Bytes ours = answer_from_zone(*query);
+    Bytes ours = to_resolver_ ? Bytes() : answer_from_zone(*query);
     if (!ours.empty() && query->question.type != dns_type::kA) return queries_->send(from, ours);
     const Instant until = read_now().mono + (ours.empty() ? kGiveUp : kDockerFirst);
     pending_[++last_id_] = {from, query->id, std::move(ours), until};
     to_docker_->send({kDockersResolver.text(), kDnsPort}, with_dns_id(bytes, last_id_));
+    if (to_resolver_) to_resolver_->send(resolver_, with_dns_id(bytes, last_id_));
     if (!timer_.active()) timer_.start(kDockerFirst);
   }
 
@@ -160,12 +205,25 @@ class DnsRelay::Site {
         query.udp_bytes);
   }
 
+  void resolver_answered(ByteView bytes) {
+    // A container with servers of its own is refused, so that Docker asks those.
+    if (bytes.size() < kDnsHeaderBytes || static_cast<DnsCode>(bytes[3] & 0xf) == DnsCode::kRefused)
+      return;
+    const auto waiting = pending_.find(static_cast<uint16_t>(bytes[0] << 8 | bytes[1]));
+    if (waiting == pending_.end()) return;
+    Pending& query = waiting->second;
+    query.ours = with_dns_id(bytes, query.id);
+    query.until = read_now().mono + (docker_silent_ ? Duration::zero() : kDockerFirst);
+    expire();
+  }
+
   void docker_answered(ByteView bytes) {
+    docker_silent_ = false;
     if (bytes.size() < kDnsHeaderBytes) return;
     const auto waiting = pending_.extract(static_cast<uint16_t>(bytes[0] << 8 | bytes[1]));
     if (waiting.empty()) return;
     const Pending& query = waiting.mapped();
-    const bool dockers = query.ours.empty() || is_dockers_own(bytes);
+    const bool dockers = to_resolver_ || query.ours.empty() || is_dockers_own(bytes);
     queries_->send(query.from, dockers ? with_dns_id(bytes, query.id) : query.ours);
   }
 
@@ -173,8 +231,10 @@ class DnsRelay::Site {
     const Instant now = read_now().mono;
     std::erase_if(pending_, [&](const auto& one) {
       const Pending& query = one.second;
-      if (now >= query.until && !query.ours.empty()) queries_->send(query.from, query.ours);
-      return now >= query.until;
+      if (now < query.until) return false;
+      if (!query.ours.empty()) queries_->send(query.from, query.ours);
+      docker_silent_ = true;
+      return true;
     });
     if (!pending_.empty()) timer_.start(kDockerFirst / 4);
   }
@@ -184,13 +244,58 @@ class DnsRelay::Site {
   Timer timer_;
   std::optional<UdpSocket> queries_;
   std::optional<UdpSocket> to_docker_;
+  std::optional<UdpSocket> to_resolver_;
+  Endpoint resolver_;
+  bool docker_silent_ = false;           ///< it has missed a query, and answered none since
   std::map<uint16_t, Pending> pending_;  ///< by the id that Docker was asked under
   uint16_t last_id_ = 0;
 };
 
 DnsRelay::DnsRelay(Loop& loop, const DnsZone& zone) : loop_(loop), zone_(zone) {}
 
-DnsRelay::~DnsRelay() = default;
+DnsRelay::~DnsRelay() {
+  if (!stand_ins_.empty()) stand_down();
+}
+
+void DnsRelay::stand_in(const std::vector<HostContainer>& containers,
+                        const std::set<Ipv4>& resolvers) {
+  if (!stand_ins_.empty()) stand_down();  // their sockets would keep ended containers' devices
+  std::set<Ipv4> clients;
+  for (const HostContainer& container : containers) {
+    if (!container.running || sites_.contains(container.sandbox)) continue;
+    const auto on_ingress = [](const Attachment& one) { return one.network == kIngressId; };
+    clients.insert(std::ranges::min_element(container.attachments, {}, on_ingress)->address);
+  }
+  if (clients.empty()) return;
+  struct Opened {
+    RelaySockets sockets;
+    BoundSocket to_resolver;
+    Ipv4 resolver;
+  };
+  std::vector<Opened> opened;
+  (void)in_overlay_containers([&] {
+    const auto ends = client_and_resolver(clients, resolvers);
+    if (!ends || opened.size() >= kMaxContainers) return;
+    auto sockets = open_relay_sockets();
+    auto to_resolver = BoundSocket::bind({ends->first.text(), 0}, false);
+    if (!sockets || !to_resolver || !intercept(sockets->rules, true)) return;
+    // A client that keeps its socket, as nginx does, would never meet the new rule.
+    (void)forget_connections({kDockersResolver});
+    opened.push_back({std::move(*sockets), std::move(*to_resolver), ends->second});
+  });
+  for (Opened& one : opened)
+    if (auto site = Site::adopt(loop_, zone_, std::move(one.sockets));
+        site && (*site)->fall_back_on(loop_, one.resolver, std::move(one.to_resolver)))
+      stand_ins_.push_back(std::move(*site));
+}
+
+void DnsRelay::stand_down() {
+  stand_ins_.clear();
+  PortKey relay;
+  relay.address = kDockersResolver;
+  relay.port = kResolverTcpPort;
+  (void)in_overlay_containers([&] { (void)forget_connections({}, {{}, {}, {relay}}); });
+}
 
 void DnsRelay::update(const std::vector<HostContainer>& containers,
                       const std::set<Ipv4>& resolvers) {
