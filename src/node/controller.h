@@ -36,6 +36,8 @@ class Controller {
   /// A time in the past means now.
   [[nodiscard]] virtual Instant next_deadline() const { return kNever; }
 
+  /// Corrects what the plan asks of this host's tasks, by what only this controller knows.
+  virtual void amend(Situation&) const {}
   /// Why a task may not start yet; no reason lets it start. The hold has no time limit unless it
   /// sets `start.fault`. An error fails the task.
   [[nodiscard]] virtual Result<Reason> hold_start(StartTask&) { return Reason{}; }

@@ -453,6 +453,18 @@ void CopyController::remove_old_transfers() {
 
 // --- Tasks -------------------------------------------------------------------------------------
 
+/// After a restart, the stored record can still announce a handover that ended with the last agent.
+void CopyController::amend(Situation& situation) const {
+  if (ctx_.life.handover) return;
+  for (const CopySet& set : ctx_.work.storage().copy_sets) {
+    if (set.phase != CopySet::Phase::kHandingOver || set.primary != ctx_.self()) continue;
+    const auto part = parts_.find(set.name());
+    if (part != parts_.end() && part->second.role && part->second.role->stopping()) continue;
+    for (auto& [slot, facts] : situation.slots)
+      if (set.has(slot)) facts.evicted = false;
+  }
+}
+
 /// A leased failover promotes only for a task that has the lease. That task is held meanwhile.
 Result<Reason> CopyController::promote_for(const StartTask& start, const CopySet& set, Part& part) {
   using enum ReasonCode;

@@ -35,6 +35,7 @@ class CopyController final : public Controller {
   [[nodiscard]] Instant next_deadline() const override {
     return std::min(tick_at_, record_.next_deadline());
   }
+  void amend(Situation& situation) const override;
   [[nodiscard]] Result<Reason> hold_start(StartTask& start) override;
   [[nodiscard]] bool hands_over() const override;
   void describe(NodeInfo& info) override;

@@ -214,7 +214,7 @@ void PrimaryRole::describe(PublishedCopy& record) const {
         record.sent_all && !standby.has_all && standby.state != StandbyState::kCopying && has_run_;
     record.standbys[node] = missed ? StandbyState::kStale : standby.state;
   }
-  record.stopping = !successor_.none();
+  record.stopping = stopping();
   record.unheard = !heard_ && ctx_.now.mono - since_ >= kQuietWait;
 }
 

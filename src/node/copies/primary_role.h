@@ -31,6 +31,7 @@ class PrimaryRole {
   void describe(PublishedCopy& record) const;
 
   [[nodiscard]] bool may_start() const { return heard_ && successor_.none(); }
+  [[nodiscard]] bool stopping() const { return !successor_.none(); }
   /// The standby that it would hand over to; none if no standby could run the set now.
   [[nodiscard]] NodeId fit_standby(const CopySet& set) const;
   /// Whether it hands the set over before its agent ends.

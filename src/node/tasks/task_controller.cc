@@ -23,6 +23,7 @@ void TaskController::reconcile(Now now) {
   for (const auto& [slot, until] : takeovers_) concerns.push_back(slot);
   Situation situation = work_.situation(ctx_.catalog, ctx_.setup.epoch, concerns);
   add_takeovers(situation, now);
+  for (const auto& controller : ctx_.controllers) controller->amend(situation);
   situation.synced = ctx_.life.synced && ctx_.life.booted;
   situation.unreadable = ctx_.store.compatibility().unreadable_services();
   ReconcileEffects effects;
