@@ -143,14 +143,32 @@ class CopyPlanner {
            });
   }
 
+  /// The host closed its copy, but failed before it published that. A failover has promoted
+  /// another copy since, and the successor no longer has the round that it was handed.
+  bool handover_outdated(uint32_t host, const StorageItem& item) const {
+    const Copy& closed = claim_of(host, item)->copy;
+    if (closed.role != CopyRole::kClosed) return false;
+    const auto later = [&](const Copy& copy) {
+      return copy.rank.generation > closed.rank.generation;
+    };
+    if (const PublishedCopy* next = record_on(hosts_[*hosts_.find(closed.successor)], item);
+        next != nullptr && next->copy.whole() && !later(next->copy))
+      return false;
+    const auto promoted = [&](uint32_t other) {
+      const PublishedCopy* claim = claim_of(other, item);
+      return claim != nullptr && claim->copy.role == CopyRole::kPrimary && later(claim->copy);
+    };
+    return !hosts_.where(promoted).empty();
+  }
+
   void find_primary() {
     std::map<uint32_t, const PublishedCopy*> winners;
     std::map<uint32_t, const PublishedCopy*> losers;
     for (const StorageItem& item : set_.all_items()) {
       const auto standing = [&](uint32_t host) {
         const Copy& copy = claim_of(host, item)->copy;
-        return std::tuple(copy.rank.decisions, copy.rank.generation, copy.role, runs_on(host),
-                          hosts_.present(host), host);
+        return std::tuple(!handover_outdated(host, item), copy.rank.decisions, copy.rank.generation,
+                          copy.role, runs_on(host), hosts_.present(host), host);
       };
       const StorageHosts::Set claimants =
           hosts_.where([&](uint32_t host) { return claim_of(host, item) != nullptr; });
@@ -169,14 +187,16 @@ class CopyPlanner {
     set_.primary = hosts_[*primary_].id;
     set_.record = *winners.begin()->second;
     const Copy& own = set_.record.copy;
+    set_.outranks = own.rank.decisions;
     for (const auto& [host, rival] : losers) {
-      if (own.role != CopyRole::kPrimary || rival->copy.role != CopyRole::kPrimary) continue;
+      const bool closed = rival->copy.role != CopyRole::kPrimary;
+      if (own.role != CopyRole::kPrimary || (closed && !own.rank.below(rival->copy.rank))) continue;
+      set_.outranks = std::max(set_.outranks, rival->copy.rank.decisions);
       if (!rival->copy.rank.below(own.rank))
         set_.contender = set_.primary;
       else if (own.rank.automatic && own.rank.decisions == rival->copy.rank.decisions)
         judge_rival(host, *rival);
     }
-    set_.outranks = own.rank.decisions;
     if (own.role == CopyRole::kPrimary && set_.contender.none()) outrank_strangers();
   }
 
@@ -224,6 +244,8 @@ class CopyPlanner {
 
   /// A failover or a later decision may have overtaken the move.
   void judge_transfer() {
+    if (split_ && set_.transfer && set_.transfer->mode == TransferDoc::Mode::kCarry)
+      overtake("its volumes have their primary copies on different hosts");
     if (!set_.transfer || !primary_) return;
     const TransferDoc& transfer = *set_.transfer;
     const Copy& copy = set_.record.copy;

@@ -83,8 +83,10 @@ class StoragePlanner {
   void plan_copied(const StorageGroup& group, const CopySet& set) {
     const uint32_t host = *hosts_.find(set.host);
     std::vector<StorageItem> copied = set.inherits;
+    const CopiesDoc* copies = hosts_[host].copies;
     for (const StorageItem& item : set.all_items())
-      if (hosts_[host].copies != nullptr && hosts_[host].copies->find(item) != nullptr)
+      if (const PublishedCopy* record = copies == nullptr ? nullptr : copies->find(item);
+          record != nullptr && record->copy.role != CopyRole::kStandby)
         copied.push_back(item);
     const StorageRules rules(hosts_, group, std::move(copied));
     const std::string reason = "it has the primary copy of its data";

@@ -8,6 +8,7 @@ namespace kith::test {
 namespace {
 
 const StorageItem kRows{Kind::kVolume, "rows"};
+const StorageItem kLogs{Kind::kVolume, "logs"};
 const SlotKey kSlot{"db", 1, {}};
 const std::string kTwoCopies = R"("io.kith.volume-copies":"2")";
 
@@ -31,6 +32,17 @@ struct MovingSite : Site {
     std::string text = "copies";
     for (const StorageItem& item : planned->value_or(TransferDoc{}).items) text += " " + item.name;
     return text;
+  }
+};
+
+/// n1 is the primary of one volume of db.1, and its other volume is on n2.
+struct PartedSite : Site {
+  PartedSite() {
+    add(database(kTwoCopies, volume("rows") + "," + volume("logs"))).homes[1] = node_id(1);
+    has(1, Kind::kVolume, "rows");
+    has(2, Kind::kVolume, "logs");
+    const std::vector<uint64_t> since = plan().copy_sets.at(0).since;
+    copies[1].copies[kRows] = {{CopyRole::kPrimary}, since};
   }
 };
 
@@ -110,6 +122,34 @@ TEST_CASE("moves: data does not go to another processor architecture") {
   site.nodes[2].engine.architecture = "aarch64";
   CHECK(site.move_to(2) == "copies rows");
   CHECK(site.move_to(3).starts_with("db.1 cannot move to n3: n1 is x86_64 and n3 is aarch64"));
+}
+
+// Found by the simulator's seed 995081 on five hosts.
+TEST_CASE("moves: a move ends when its volumes turn out to have different primaries") {
+  PartedSite site;
+  site.copies[2].copies[kLogs] = site.copies[1].copies[kRows];
+  const std::string& id = site.docs.front().id;
+  const TransferDoc move{kSlot,
+                         id,
+                         node_id(1),
+                         node_id(2),
+                         TransferDoc::Mode::kCarry,
+                         {kLogs, kRows},
+                         1,
+                         {{started_key(id, 1), 0}}};
+  StorageView view = site.view();
+  view.transfers = {&move};
+  const CopySet set = plan_storage(view).copy_sets.at(0);
+  CHECK(set.phase == CopySet::Phase::kSplit);
+  const Step step = next_step(set, {node_id(1), CopierFacts{}});
+  CHECK(step.kind == Step::Kind::kEndMove);
+  CHECK(step.move.refused == "its volumes have their primary copies on different hosts");
+}
+
+TEST_CASE("copies: a leftover standby on the primary's host does not stand in for a volume") {
+  PartedSite site;
+  site.copies[1].copies[kLogs].copy = {.role = CopyRole::kStandby, .round = 1};
+  CHECK(site.plan().find("db")->wait_of(1).name() == "data_elsewhere");
 }
 
 TEST_CASE("moves: a folder is copied only when named, and never left behind silently") {

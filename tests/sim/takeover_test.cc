@@ -292,6 +292,43 @@ TEST_CASE("sim: of two histories, one without writes loses") {
   CHECK(written.within(at.data(writer)));
 }
 
+// Found by seed 992023 on two hosts.
+TEST_CASE("sim: a handover that nobody heard of does not undo the failovers after it") {
+  Copied at(937, 5, "hasty");
+  people::set_availability(at.world, at.second, at.first, Availability::kDrain);
+  within(at.world, 20s, "the source has closed its copy",
+         [&] { return at.copiers.disk(at.first).ledger.at(at.item).role == CopyRole::kClosed; });
+  at.world.host(at.first).crash();
+  size_t holder = at.second;
+  at.comes_to(holder);
+  at.world.run_for(20s);
+  SUBCASE("its successor serves") {}
+  SUBCASE("a third host serves") {
+    holder = at.standbys().at(0);
+    at.world.host(at.second).crash();
+    at.comes_to(holder);
+    at.reboot(at.second);
+    at.world.run_for(30s);
+  }
+  const Folder written = at.data(holder);
+  at.reboot(at.first);
+  at.world.run_for(60s);
+  REQUIRE(at.where() == std::vector{holder});
+  CHECK(at.world.host(holder).engine().starts() == 1);
+  CHECK(written.within(at.data(holder)));
+}
+
+TEST_CASE("sim: an agent that was killed early in a handover leaves the service running") {
+  Copied at(938, 2, "kept");
+  at.world.host(at.first).leave(Leave::kStop);
+  at.world.run_for(300ms);
+  at.world.host(at.first).kill_agent();
+  at.world.start(at.first);
+  at.world.run_for(20s);
+  CHECK(at.where() == std::vector{at.first});
+  CHECK(at.world.host(at.first).engine().starts() == 1);
+}
+
 TEST_CASE("sim: a move restarts a service once, and its source is a standby at once") {
   for (const std::string service : kAutomatic) {
     CAPTURE(service);
