@@ -231,6 +231,41 @@ TEST_CASE("sim: a new eager service starts on one host, whatever else is created
   }
 }
 
+TEST_CASE("sim: every phase of a copy set is reached") {
+  std::set<std::string_view> reached;
+  const auto play_on = [&](size_t hosts, const char* service, const auto& events) {
+    Copied at(914, hosts, service);
+    events(at);
+    at.world.run_for(60s);
+    for (const auto& [about, times] : at.world.checkers().back()->judged()) reached.insert(about);
+  };
+  play_on(3, "quorum", [](Copied& at) { at.world.host(at.first).engine().stop_engine(); });
+  play_on(2, "hasty", [](Copied& at) {
+    at.world.net().isolate(at.first, 2);
+    at.world.run_for(40s);
+    at.world.net().heal_all();
+  });
+  play_on(2, "kept", [](Copied& at) {
+    at.world.host(at.first).crash();
+    at.world.run_for(10s);
+    at.world.host(at.second).crash();
+    at.reboot(at.first);
+  });
+  play_on(2, "kept", [](Copied& at) {
+    REQUIRE(at.world.ask(0, CreateService{people::copied_spec("moved", 2)}).result);
+    at.world.run_for(20s);
+    REQUIRE(at.move(at.second).result);
+    (void)at.world.ask(0, MoveSlot{{"moved", 1, {}}, at.world.host(at.first).id()});
+    at.world.run_for(20s);
+    const std::string both =
+        R"({"Name":"both","TaskTemplate":{"ContainerSpec":{"Image":"nginx","Mounts":[)"
+        R"({"Type":"volume","Source":"kept","Target":"/a"},)"
+        R"({"Type":"volume","Source":"moved","Target":"/b"}]}}})";
+    REQUIRE(at.world.ask(0, CreateService{both}).result);
+  });
+  for (const std::string_view phase : kPhaseNames) CHECK_MESSAGE(reached.contains(phase), phase);
+}
+
 TEST_CASE("sim: copies under faults") {
   using enum FaultKind;
   std::map<std::string_view, uint64_t> judged;
