@@ -24,19 +24,19 @@ const FloatingCandidate* best_holder(std::span<const FloatingCandidate> candidat
 
 FloatingStance stance_of(FloatingSide side) {
   using enum FloatingStance;
-  using Backend = FloatingSide::Backend;
+  using SideBackend = FloatingSide::Backend;
   if (!side.serves) return kYield;
-  std::vector<Backend>& backends = side.backends;
+  std::vector<SideBackend>& backends = side.backends;
   if (backends.empty()) return side.majority ? kInsist : side.minority ? kYield : kNeutral;
 
-  const bool fails_over = std::ranges::any_of(backends, &Backend::fails_over);
-  std::erase_if(backends, [&](const Backend& one) {
+  const bool fails_over = std::ranges::any_of(backends, &SideBackend::fails_over);
+  std::erase_if(backends, [&](const SideBackend& one) {
     return one.fails_over != fails_over || (!one.here && !one.there);
   });
-  if (std::ranges::none_of(backends, &Backend::here)) return kYield;
+  if (std::ranges::none_of(backends, &SideBackend::here)) return kYield;
   if (side.majority) return kInsist;
   if (side.minority)
-    return fails_over || std::ranges::any_of(backends, &Backend::there) ? kYield : kInsist;
+    return fails_over || std::ranges::any_of(backends, &SideBackend::there) ? kYield : kInsist;
   // A standby that one half has promoted loses to a primary that still serves on the other.
   return backends.front().there ? kYield : kInsist;
 }
