@@ -415,7 +415,7 @@ std::string Agent::run() {
              "this host does not have its address " + address_ +
                  " yet. Local services start, and it joins the cluster once it has an address");
   housekeeping_.start_repeating(kHousekeeping);
-  soon();
+  turn();  // a request that has waited over a restart must find a plan
   loop_.run();
   return stop_reason_;
 }

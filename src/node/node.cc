@@ -297,7 +297,8 @@ void Node::go_on_leaving(Now now) {
                           ? copies_->hands_over()
                           : std::ranges::any_of(reconciler().tasks(), stays) ||
                                 std::ranges::any_of(core_.controllers, &Controller::hands_over);
-    if (now.mono < core_.life.handover->until && !core_.swim.peers().empty() && busy) return;
+    const bool alone = core_.life.booted && core_.swim.peers().empty();
+    if (now.mono < core_.life.handover->until && !alone && busy) return;
     if (agent_only || core_.life.ends_by(Leave::kShutdown)) {
       core_.out.stop = "";  // no goodbye: it is expected back, and keeps its standby copies
       return;

@@ -112,6 +112,16 @@ def a_stopped_agent_and_a_shutdown_of_all_hosts_lose_nothing(lab):
     assert rows_after_takeover(first, 75) == ["years", "stop", "shutdown"]
 
 
+@case(hosts=2, systemd=True, seconds=240)
+def an_agent_that_has_just_started_hands_over_when_it_is_stopped(lab):
+    first, second = lab
+    assert protect(first, "volume-copies=2", "failover=eager", RARE_ROUNDS) is second
+    write(first, "late")
+    first.run("sh", "-ec", "systemctl restart kith; systemctl stop kith", timeout=60)
+    assert not first.engine.running("db")
+    assert rows_after_takeover(second, 15) == ["years", "late"]
+
+
 @case(hosts=2, seconds=240)
 def the_forecast_does_not_count_on_a_docker_without_firewall_rules(lab):
     first, second = lab

@@ -25,6 +25,19 @@ constexpr Duration kToSpread = std::chrono::seconds(2);
 constexpr Duration kToRestart = std::chrono::seconds(20);
 /// A longer gap between two passes is a stall, however short the policy's delay.
 constexpr Duration kShortestAbsence = std::chrono::seconds(5);
+/// An agent that stops waits this long for a standby to catch up, as it must after a restart.
+constexpr Duration kToCatchUp = std::chrono::seconds(20);
+
+/// Whether another host would take the set over from this one, with or without its last writes.
+bool would_be_taken_over(const Context& ctx, const CopySet& set) {
+  return set.host == ctx.self() && set.fails_over() &&
+         quorum_of(ctx.work.nodes()) != Quorum::kMinority &&
+         std::ranges::any_of(set.record.standbys, [&](const auto& standby) {
+           const auto& [node, state] = standby;
+           return (state == StandbyState::kCurrent || state == StandbyState::kLagging) &&
+                  !ctx.work.hidden(node) && !set.obstacles.contains(node);
+         });
+}
 
 }  // namespace
 
@@ -527,8 +540,17 @@ Result<Reason> CopyController::hold_start(StartTask& start) {
 }
 
 bool CopyController::hands_over() const {
+  // The plan of an agent that has just started may lack the other hosts.
+  const bool new_agent =
+      !ctx_.life.booted || ctx_.now.mono < ctx_.life.started + Lifecycle::kLonely;
+  if (new_agent && record_.written() != nullptr) return true;
+  const bool patient = ctx_.now.mono < ctx_.life.handover->until - kMaxHandover + kToCatchUp;
   return std::ranges::any_of(ctx_.work.storage().copy_sets, [&](const CopySet& set) {
     const auto part = parts_.find(set.name());
+    const bool starting = part == parts_.end() || !part->second.role;
+    if (patient && (starting || ctx_.life.ends_by(Leave::kAgentStop)) &&
+        would_be_taken_over(ctx_, set))
+      return true;
     return part != parts_.end() && !set.host.none() && !ctx_.work.hidden(set.host) &&
            holds_leave(set, part->second);
   });
