@@ -149,8 +149,7 @@ class Host:
 
     def _forget_containers(self):
         for path in (self.docker_socket, self.kith_socket):
-            if os.path.exists(path):
-                os.unlink(path)
+            Path(path).unlink(missing_ok=True)  # also a dangling link into /proc, whose process id another host may get
 
     def spawn(self, *argv, **popen):
         """Starts a program on this host; its Popen."""

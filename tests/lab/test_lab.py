@@ -121,6 +121,14 @@ def a_power_cut_closes_no_connection(lab):
     wait_for(lambda: reaches(server, client), 10)
 
 
+@case(hosts=1, systemd=True)
+def a_host_that_is_off_leaves_no_link_to_its_process_id(lab):
+    host, = lab
+    assert os.path.islink(host.kith_socket)
+    host.power_off()
+    assert not os.path.lexists(host.kith_socket)
+
+
 @case(hosts=1, agents=False, disk_mb=64)
 def a_power_cut_loses_unsynced_writes(lab):
     host, = lab
