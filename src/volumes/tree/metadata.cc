@@ -7,15 +7,22 @@
 
 #include <array>
 #include <cerrno>
+#include <map>
 #include <set>
 
+#include "base/escape.h"
 #include "volumes/tree/files.h"
 
 namespace kith::volumes {
 namespace {
 
-/// Each host's policy sets this one, and Docker relabels volumes.
-constexpr std::string_view kSelinux = "security.selinux";
+/// Each host's policy sets the first, and Docker relabels volumes. XFS repeats ACLs in the others.
+bool is_local(std::string_view name) {
+  return name == "security.selinux" || name.starts_with("trusted.SGI_ACL_");
+}
+
+/// Other file systems store a setting of Btrfs under this prefix, so that it returns with the data.
+constexpr std::string_view kForeign = "trusted.kith.";
 
 std::string path_of(const Handle& handle) {
   return "/proc/self/fd/" + std::to_string(handle.fd) + "/" + handle.name;
@@ -40,21 +47,32 @@ Result<std::set<std::string>> xattr_names(const Handle& handle) {
   for (ssize_t at = 0; at < size;) {
     const std::string name = &list[static_cast<size_t>(at)];
     at += static_cast<ssize_t>(name.size()) + 1;
-    if (name != kSelinux) names.insert(name);
+    if (!is_local(name)) names.insert(name);
   }
   return names;
 }
 
-Status write_xattrs(const Handle& handle, std::string_view wanted) {
+Status write_xattrs(const Handle& handle, std::string_view wanted, std::string* refused) {
   auto surplus = xattr_names(handle);
   if (!surplus) return fail(surplus.error());
   std::string name;
   for (std::string_view value; next_xattr(wanted, name, value);) {
-    surplus->erase(name);
-    if ((handle.name == nullptr ? fsetxattr(handle.fd, name.c_str(), value.data(), value.size(), 0)
-                                : lsetxattr(path_of(handle).c_str(), name.c_str(), value.data(),
-                                            value.size(), 0)) != 0)
-      return errno_fault("set the attribute", name);
+    const auto set = [&](const std::string& as) {
+      surplus->erase(as);
+      return (handle.name == nullptr
+                  ? fsetxattr(handle.fd, as.c_str(), value.data(), value.size(), 0)
+                  : lsetxattr(path_of(handle).c_str(), as.c_str(), value.data(), value.size(),
+                              0)) == 0;
+    };
+    if (set(name) || (name.starts_with("btrfs.") && set(std::string(kForeign) + name))) continue;
+    const int cause = errno;
+    const auto failed = errno_fault("set the attribute", name);
+    // ext4 has one block for a file's attributes, and calls it full as it does the disk.
+    const bool unfit = cause == ENOTSUP || cause == E2BIG || cause == ERANGE || cause == EINVAL ||
+                       cause == EPERM || (cause == ENOSPC && usable_bytes(handle.fd) > 0);
+    if (!unfit || refused == nullptr) return failed;
+    *refused = cause == ENOSPC ? "the attribute " + escape_controls(name) + " is too large"
+                               : failed.value().message;
   }
   // A new file inherits its folder's default ACL.
   for (const std::string& old : *surplus)
@@ -87,13 +105,17 @@ Result<Entry> read_entry(const Handle& handle, const struct stat& info) {
   }
   const auto names = xattr_names(handle);
   if (!names) return fail(names.error());
-  for (const std::string& name : *names) {
+  std::map<std::string, std::string> stored;
+  for (const std::string& name : *names)
+    stored[name.starts_with(std::string(kForeign) + "btrfs.") ? name.substr(kForeign.size())
+                                                              : name] = name;
+  for (const auto& [original, name] : stored) {
     const ssize_t size =
         handle.name == nullptr
             ? fgetxattr(handle.fd, name.c_str(), buffer.data(), buffer.size())
             : lgetxattr(path_of(handle).c_str(), name.c_str(), buffer.data(), buffer.size());
     if (size < 0 && errno != ENODATA) return errno_fault("read the attribute", name);
-    if (size >= 0) add_xattr(entry.xattrs, name, {buffer.data(), static_cast<size_t>(size)});
+    if (size >= 0) add_xattr(entry.xattrs, original, {buffer.data(), static_cast<size_t>(size)});
   }
   if (entry.xattrs.size() > kMaxXattrs || entry.size > kMaxFileSize)
     return fail(ErrorCode::kInvalid,
@@ -101,13 +123,13 @@ Result<Entry> read_entry(const Handle& handle, const struct stat& info) {
   return entry;
 }
 
-Status write_metadata(const Handle& handle, const Entry& entry) {
+Status write_metadata(const Handle& handle, const Entry& entry, std::string* refused) {
   const bool open = handle.name == nullptr;
   // In this order: a new owner drops capabilities and setuid, and an ACL changes the mode.
   if ((open ? fchown(handle.fd, entry.uid, entry.gid)
             : fchownat(handle.fd, handle.name, entry.uid, entry.gid, AT_SYMLINK_NOFOLLOW)) != 0)
     return errno_fault("set", "the owner");
-  if (Status set = write_xattrs(handle, entry.xattrs); !set) return set;
+  if (Status set = write_xattrs(handle, entry.xattrs, refused); !set) return set;
   if (entry.kind != Entry::Kind::kSymlink &&
       (open ? fchmod(handle.fd, entry.mode) : fchmodat(handle.fd, handle.name, entry.mode, 0)) != 0)
     return errno_fault("set", "the mode");

@@ -19,6 +19,8 @@ struct Handle {
 /// All but the content. `info` must be of a folder, file, symlink or FIFO.
 [[nodiscard]] Result<Entry> read_entry(const Handle& handle, const struct stat& info);
 /// Call it after the last write to a file, which would change its time and drop its capabilities.
-[[nodiscard]] Status write_metadata(const Handle& handle, const Entry& entry);
+/// An attribute that the file system refuses is left out, and `refused` says why.
+[[nodiscard]] Status write_metadata(const Handle& handle, const Entry& entry,
+                                    std::string* refused = nullptr);
 
 }  // namespace kith::volumes
