@@ -86,6 +86,9 @@ struct CopyLink {
   bool lasting = false;         ///< only a user can fix `error`
   uint64_t verified = 0;        ///< the last SendOrder::verify that is done
   std::string difference = {};  ///< what that has found
+  std::string flaw = {};        ///< rounds go on, but a copy lacks something
+  std::string slowed = {};      ///< why each round walks all files, with the fix
+  Duration longest_pause{};
   bool operator==(const CopyLink&) const = default;
 };
 

@@ -76,6 +76,7 @@ inline void from_json(const nlohmann::json& in, StorageItem& item) {
 }
 
 KITH_JSON_ENUM(CopyRole, kClosed)
+KITH_JSON_ENUM(KeptCopy::Form, kGoodFiles)
 KITH_JSON_ENUM(StandbyState, kStale)
 KITH_JSON_ENUM(TransferDoc::Mode, kTake)
 KITH_JSON_ENUM(CopyJob::Kind, kCompare)
@@ -85,8 +86,10 @@ KITH_JSON(SlotKey, service, index)
 KITH_JSON(Branch, id, fork, digest)
 KITH_JSON(Lineage, seed, branches, sequence)
 KITH_JSON(CopyRank, decisions, generation, automatic)
-KITH_JSON(Copy, role, lineage, rank, digest, round, taken, successor, root, path, labels)
-KITH_JSON(KeptCopy, item, id, path, since, diverged)
+KITH_JSON(Copy, role, lineage, rank, digest, round, taken, successor, verified, file, root, path,
+          labels, above, boot, crash)
+KITH_JSON(KeptCopy, item, id, path, since, diverged, form, bytes, files, names, partial, seed,
+          branch)
 KITH_JSON(PublishedCopy, copy, since, standbys, stopping, unheard, stale, sent_all, absent, writes)
 KITH_JSON(CopiesDoc, node, name, port, copies, kept, troubles)
 KITH_JSON(TransferDoc, slot, service_id, from, to, mode, items, decisions, moves, refused)
@@ -95,7 +98,8 @@ KITH_JSON(ReceiveOrder, items, from, note_every)
 KITH_JSON(CopyOrders, sends, receives)
 KITH_JSON(CopyJob, id, kind, items, rank, round, winner, kept)
 KITH_JSON(CopyLink, items, peer, sends, greeted, current_at, caught_up, total_bytes, read_bytes,
-          sent_bytes, pauses, last_pause, error, lasting, verified, difference)
+          sent_bytes, pauses, last_pause, error, lasting, verified, difference, flaw, slowed,
+          longest_pause)
 KITH_JSON(CopyJobEnd, id, error, lasting, differs)
 KITH_JSON(CopierFacts, up, fault, port, copies, kept, links, done)
 

@@ -67,14 +67,20 @@ struct Copy {
   CopyRole role = CopyRole::kStandby;
   Lineage lineage = {};
   CopyRank rank = {};
-  Hash128 digest = {};    ///< of the image that `lineage` names
-  uint64_t round = 0;     ///< equal in copies that were imaged together; 0 in an unfinished one
-  WallTime taken = {};    ///< by this host's clock, at the latest; for people
-  NodeId successor = {};  ///< of a closed copy: the host that it was handed over to
+  Hash128 digest = {};     ///< of the image that `lineage` names
+  uint64_t round = 0;      ///< equal in copies that were imaged together; 0 in an unfinished one
+  WallTime taken = {};     ///< by this host's clock, at the latest; for people
+  NodeId successor = {};   ///< of a closed copy: the host that it was handed over to
+  WallTime verified = {};  ///< when a scrub last read all of it; zero: never
+  bool file = false;       ///< it is a single file, and no folder
   // Only the copier uses these.
   std::string root = {};  ///< identifies the top folder, also after a rename
   std::string path = {};  ///< where containers find it
   std::map<std::string, std::string> labels = {};  ///< of the Docker volume
+  std::string above = {};                          ///< identifies the folder that holds `path`
+  /// The boot in which it may have writes that are not on the disk yet; empty: it has none.
+  std::string boot = {};
+  std::string crash = {};  ///< the last `boot` that ended with such writes
   bool operator==(const Copy&) const = default;
 
   [[nodiscard]] bool whole() const { return role != CopyRole::kStandby || round != 0; }
@@ -83,11 +89,28 @@ using Copies = std::map<StorageItem, Copy>;
 
 /// Data that was in the way of another copy. Only a user removes it.
 struct KeptCopy {
+  enum class Form : uint8_t {
+    kWhole,
+    kDifferences,  ///< the copy was rewound, and this has the files that were replaced since
+    kGoodFiles,    ///< the standby's versions of files that seem damaged on the primary
+  };
+  static constexpr size_t kMaxNames = 5;
+
   StorageItem item;
   std::string id;
   std::string path;
   WallTime since;
-  bool diverged = false;  ///< it is related, but has writes of its own; else it is foreign
+  /// It is related, but has writes of its own; else it is foreign. Of good files: they changed in a
+  /// power cut, so the primary's may be right.
+  bool diverged = false;
+  Form form = Form::kWhole;
+  int64_t bytes = -1;                   ///< on disk; negative: not measured
+  uint64_t files = 0;                   ///< that differed, unless it is whole
+  std::vector<std::string> names = {};  ///< of the first of them, for people
+  bool partial = false;                 ///< there was no room for all of the old files
+  // Of the copy that it was. Zero: it is never rewound.
+  uint64_t seed = 0;
+  uint64_t branch = 0;
   bool operator==(const KeptCopy&) const = default;
 
   /// `shop_db@1a2b3c4d`

@@ -329,14 +329,13 @@ Status FakeCopiers::send_image(size_t host, size_t peer, const Items& items, Str
     Folder& folder = *locate(peer, item);
     if (!folder.torn) events.replaced(peer, item, folder, locate(host, item));
     folder = {folder.root, locate(host, item)->writes, false};
-    disks_[peer].ledger.at(item) = {CopyRole::kStandby,
-                                    source.lineage,
-                                    source.rank,
-                                    source.digest,
-                                    stream.round,
-                                    world_.host(peer).now().wall,
-                                    {},
-                                    folder.root};
+    disks_[peer].ledger.at(item) = {.role = CopyRole::kStandby,
+                                    .lineage = source.lineage,
+                                    .rank = source.rank,
+                                    .digest = source.digest,
+                                    .round = stream.round,
+                                    .taken = world_.host(peer).now().wall,
+                                    .root = folder.root};
   }
   return {};
 }

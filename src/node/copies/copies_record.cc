@@ -17,6 +17,7 @@ Copy steady(Copy copy, std::vector<uint64_t>& rounds) {
   copy.root.clear();
   copy.path.clear();
   copy.labels.clear();
+  copy.above = copy.boot = copy.crash = {};
   if (copy.role == CopyRole::kClosed) return copy;
   copy.lineage.sequence = 0;
   copy.digest = {};
@@ -32,6 +33,8 @@ Copy steady(Copy copy, std::vector<uint64_t>& rounds) {
 /// Without older branches a copy is kept aside that could have been reused, which loses nothing.
 void fit_copies(CopiesDoc& doc) {
   const auto too_large = [&] { return to_json(doc).size() > kMaxStorageDoc; };
+  if (!too_large()) return;
+  for (KeptCopy& kept : doc.kept) kept.names.clear();
   if (!too_large()) return;
   for (auto& [item, record] : doc.copies)
     if (record.copy.lineage.branches.size() > 2) record.copy.lineage.branches.resize(2);
@@ -53,6 +56,9 @@ CopiesDoc CopiesRecord::draft(const CopierFacts& facts) const {
   if (facts.up) {
     doc.port = facts.port;
     doc.kept = facts.kept;
+    // Good versions of damaged files must not hide behind old failovers.
+    std::ranges::stable_partition(
+        doc.kept, [](const KeptCopy& kept) { return kept.form == KeptCopy::Form::kGoodFiles; });
     if (doc.kept.size() > kMaxKeptListed) doc.kept.resize(kMaxKeptListed);
     std::erase_if(doc.copies, [&](const auto& one) { return !facts.copies.contains(one.first); });
     std::vector<uint64_t> rounds;
