@@ -6,6 +6,7 @@
 
 #include "api/health/disk_use.h"
 #include "failover/input.h"
+#include "node/store/listed_volumes.h"
 #include "node/store/storage_needs.h"
 
 namespace kith {
@@ -70,7 +71,8 @@ std::vector<StorageItem> AgentStorage::items_of(std::span<const std::string> spe
 std::map<StorageItem, std::set<std::string>> AgentStorage::users() const {
   std::map<StorageItem, std::set<std::string>> out;
   for (const auto& [service, needs] : node_.catalog().storage_needs())
-    for (const StorageNeed& need : needs->items) out[need.item].insert(service);
+    for (const auto* list : {&needs->items, &needs->anonymous})
+      for (const StorageNeed& need : *list) out[need.item].insert(service);
   return out;
 }
 
@@ -81,6 +83,10 @@ std::optional<std::vector<SlotKey>> AgentStorage::moved_with(const SlotKey& slot
     return other.service == slot.service && (other.index == 0 || other == slot);
   });
   return others;
+}
+
+bool AgentStorage::carries_volumes(const SlotKey& slot, const NodeId& to) const {
+  return has_volumes_to_carry(slot, to, node_.catalog(), node_.work());
 }
 
 FailoverInput AgentStorage::placement() const {

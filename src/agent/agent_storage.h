@@ -41,6 +41,7 @@ class AgentStorage final : public ClusterStorage {
     submit_(ForgetStorage{node, item}, std::move(done));
   }
   [[nodiscard]] std::optional<std::vector<SlotKey>> moved_with(const SlotKey& slot) const override;
+  [[nodiscard]] bool carries_volumes(const SlotKey& slot, const NodeId& to) const override;
   [[nodiscard]] FailoverInput placement() const override;
   [[nodiscard]] std::vector<DiskUse> disks() const override;
   void dismiss(const ConflictEntry& conflict) override;

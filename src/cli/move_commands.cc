@@ -24,12 +24,24 @@ Result<std::string> chosen(const AgentClient& agent, const std::string& slot) {
               "` shows. Name a host");
 }
 
-/// No move takes them along.
-void warn_of_anonymous_volumes(const Json& tasks, const std::string& slot, const std::string& to) {
+/// Whether the move's `data`, which may be null, has all of the task's anonymous volumes.
+bool carries_all(const Json* data, const Json& task) {
+  const Json names = task.value("anonymous_names", Json::object());
+  if (data == nullptr || names.empty() ||
+      names.size() < task.value("anonymous_paths", Json()).size())
+    return false;
+  const Json items = data->value("items", Json::array());
+  return std::all_of(names.begin(), names.end(), [&](const Json& name) {
+    return std::find(items.begin(), items.end(), name) != items.end();
+  });
+}
+
+void warn_of_anonymous_volumes(const Json& tasks, const std::string& slot, const std::string& to,
+                               const Json* data) {
   for (const Json& task : tasks)
     if (const std::string from = text_of(member(task, "node"));
         text_of(member(task, "slot")) == slot && text_of(member(task, "state")) == "running" &&
-        from != to && task.value("anonymous_volumes", false))
+        from != to && task.value("anonymous_volumes", false) && !carries_all(data, task))
       print_err(
           "%s: its anonymous volumes stay on %s, and are not copied. It starts on those that it "
           "had on %s, or empty\n",
@@ -49,7 +61,7 @@ Status move(const AgentClient& agent, const std::string& slot, const std::string
   const Json moves = Json::parse(*asked, nullptr, false);
   const std::string moving = text_of(member(moves, "slot"));
   const std::string to = text_of(member(moves, "node"));
-  warn_of_anonymous_volumes(*before, moving, to);
+  warn_of_anonymous_volumes(*before, moving, to, member(moves, "data"));
   if (const Json* data = member(moves, "data")) {
     if (Status there = follow_transfer(agent, moving, to, *data); !there) return there;
   } else if (const std::string home = text_of(member(moves, "home")); !home.empty()) {

@@ -60,6 +60,7 @@ struct StartTask {
   std::map<std::string, std::string> partners = {};
   std::map<std::string, Ipv4> addresses = {};  ///< on networks that are not overlays, by name
   int64_t host_nano_cpus = 0;                  ///< 0: not known
+  ListedVolumes listed_volumes = {};  ///< the names of these override what this host remembers
 };
 
 /// Gets the image as StartTask would, and creates no container. Answered by TaskProgress while it
@@ -124,21 +125,34 @@ struct AnonymousVolume {
   std::string key;        ///< the name that kith derives for it
   std::string name;       ///< in the engine: `key`, unless the engine named it
   bool exclusive = true;  ///< one task at a time; false for a share or device that the spec names
+  bool plain = true;      ///< a folder of the local driver without options, which can be copied
 };
 
 [[nodiscard]] inline bool any_exclusive(const std::vector<AnonymousVolume>& volumes) {
   return std::ranges::any_of(volumes, &AnonymousVolume::exclusive);
 }
 
-/// For a task's record, which must stay small.
+// A task's record must stay small.
+constexpr size_t kMaxAnonymousNames = 16;
+constexpr size_t kMaxAnonymousPath = 200;
+
+/// One more than can have names, so that the forecast sees if some are not copied.
 [[nodiscard]] inline std::vector<std::string> exclusive_paths(
     const std::vector<AnonymousVolume>& volumes) {
-  constexpr size_t kMostPaths = 8;
-  constexpr size_t kLongestPath = 200;
   std::vector<std::string> out;
   for (const AnonymousVolume& volume : volumes)
-    if (volume.exclusive && out.size() < kMostPaths)
-      out.push_back(volume.target.substr(0, kLongestPath));
+    if (volume.exclusive && out.size() <= kMaxAnonymousNames)
+      out.push_back(volume.target.substr(0, kMaxAnonymousPath));
+  return out;
+}
+
+/// TaskRecord::anonymous_names
+[[nodiscard]] inline std::map<std::string, std::string> copyable_names(
+    const std::vector<AnonymousVolume>& volumes) {
+  std::map<std::string, std::string> out;
+  for (const AnonymousVolume& volume : volumes)
+    if (volume.plain && volume.target.size() < kMaxAnonymousPath) out[volume.target] = volume.name;
+  while (out.size() > kMaxAnonymousNames) out.erase(std::prev(out.end()));
   return out;
 }
 
@@ -184,6 +198,7 @@ struct TaskProgress {
   bool exclusive_volumes = false;            ///< no other task of its slot may run beside it
   std::string warning = {};                  ///< the engine's, such as a limit that it discarded
   std::vector<std::string> anonymous_paths = {};  ///< as in TaskRecord
+  std::map<std::string, std::string> anonymous_names = {};
 };
 
 /// The start did not come about; nothing of the task is left behind.

@@ -98,6 +98,7 @@ void Reconciler::meet_again(const ContainerInfo& container, Now now, ReconcileEf
   task.record.pid = container.pid;
   task.record.exclusive_volumes = any_exclusive(container.volumes);
   task.record.anonymous_paths = exclusive_paths(container.volumes);
+  task.record.anonymous_names = copyable_names(container.volumes);
   if (!container.attachments.empty()) task.record.attachments = container.attachments;
   task.dirty = true;
   if (container.status == ContainerStatus::kExited) {
@@ -186,6 +187,7 @@ void Reconciler::adopt_unknown(const ContainerInfo& container, Now now, Reconcil
   task.ready_since = now.mono;
   task.record.exclusive_volumes = any_exclusive(container.volumes);
   task.record.anonymous_paths = exclusive_paths(container.volumes);
+  task.record.anonymous_names = copyable_names(container.volumes);
   if (const ServiceDoc* service = service_of(container.slot)) {
     task.monitor = rollout_config(*service).monitor;
     if (service->id == container.service_id) task.grace = service->spec.stop_grace;

@@ -364,6 +364,7 @@ void Reconciler::on(const TaskProgress& event, Now now, ReconcileEffects& out) {
   if (!event.attachments.empty()) record.attachments = event.attachments;
   if (event.exclusive_volumes) task.record.exclusive_volumes = true;
   if (!event.anonymous_paths.empty()) record.anonymous_paths = event.anonymous_paths;
+  if (!event.anonymous_names.empty()) record.anonymous_names = event.anonymous_names;
   if (!event.generic.empty()) record.generic = event.generic;
   task.dirty = true;
   if (record.state == TaskState::kRunning && task.phase == TaskPhase::kStarting)

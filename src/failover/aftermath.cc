@@ -96,8 +96,11 @@ Reason Aftermath::data_lost(const ServiceDoc& doc, const TaskFate& fate) const {
     if (!known->second.empty()) paths = {known->second.begin(), known->second.end()};
     if (paths.empty()) lost.emplace_back("anonymous volumes");
   }
-  for (const std::string& path : paths) lost.push_back("anonymous volume at " + path);
   const CopySet* copies = copies_of(fate.slot);
+  for (const auto& [path, volume] : listed_volumes(doc, fate.slot.index))
+    if (copies != nullptr && covers(copies->items, {StorageItem::Kind::kVolume, volume.name}))
+      paths.erase(path);
+  for (const std::string& path : paths) lost.push_back("anonymous volume at " + path);
   if (!lost.empty())
     return reason(copies != nullptr ? Code::kStandbyLacksData : Code::kStartsWithoutData, fate,
                   fate.to, {listed(lost)});
@@ -113,9 +116,12 @@ Reason Aftermath::doubt(const ServiceDoc& doc, const TaskFate& fate) const {
   if (const Unfit* doubt = heir == before_.storage.hosts.end() ? nullptr : start_doubt(heir->info))
     return reason(Code::kStandbyInDoubt, fate, fate.to, {doubt->cause});
   if (const CopySet* copies = copies_of(fate.slot)) {
-    if (heir->copies != nullptr && heir->copies->troubles.contains(copies->name()))
-      return reason(Code::kStandbyInDoubt, fate, fate.to,
-                    {heir->copies->troubles.at(copies->name())});
+    // The primary reports what goes wrong on its link to the standby.
+    for (const StorageView::Host& host : before_.storage.hosts)
+      if ((host.id == fate.to || host.id == fate.from) && host.copies != nullptr &&
+          host.copies->troubles.contains(copies->name()))
+        return reason(host.id == fate.to ? Code::kStandbyInDoubt : Code::kCopyInDoubt, fate,
+                      fate.to, {host.copies->troubles.at(copies->name())});
   }
   if (const ServiceStorage* storage = plan_.find(doc.name);
       storage != nullptr && !storage->allows(fate.slot.index, fate.to))

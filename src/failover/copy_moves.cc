@@ -46,8 +46,8 @@ class MovePlanner {
     if (wish_.no_copy) return transfer(TransferDoc::Mode::kTake);
     if (const StorageItem* folder = folder_left_behind(hosts_, group_, items_, *from_, to_))
       return refuse("it writes to " + folder->name + " on " + hosts_.names({*from_}) +
-                    ", and folders are copied only when named. Add `--bind " + folder->name + "`" +
-                    or_no_copy());
+                    ", and files and folders are copied only when named. Add `--bind " +
+                    folder->name + "`" + or_no_copy());
     if (items_.empty()) return std::nullopt;
     if (set_ != nullptr && set_->phase == CopySet::Phase::kSplit) return refuse(set_->fault.text());
     if (const std::string why = stopped_partner(); !why.empty()) return refuse(why + or_no_copy());
@@ -131,6 +131,11 @@ class MovePlanner {
             hosts_.last_home(need.item, hosts_.holders(*unit.service, need.item));
         if (!last.empty()) return contains(last, to_) ? to_ : last.front();
       }
+    // A move has brought its anonymous volumes to a host where it has yet to start.
+    if (const auto home = unit_.doc().homes.find(wish_.slot.index);
+        home != unit_.doc().homes.end() && !unit_.service->needs->anonymous.empty() &&
+        plan_.find(wish_.slot.service)->sent)
+      return hosts_.find(home->second);
     return std::nullopt;
   }
 

@@ -44,6 +44,8 @@ class CopyPlanner {
     find_primary();
     judge_transfer();
     set_.highest = highest_rank(view_, set_.all_items());
+    for (const StorageItem& item : set_.items)
+      set_.highest.generation = std::max(set_.highest.generation, void_until(item));
     if (primary_) list_candidates();
     find_heir();
     decide();
@@ -113,6 +115,14 @@ class CopyPlanner {
           if (unfit.set == set_.name()) set_.unfit[hosts_[host].id] = unfit;
   }
 
+  /// ListedVolume::void_until; 0 for any other item.
+  uint64_t void_until(const StorageItem& item) const {
+    for (const StorageUnit& unit : group_)
+      for (const auto& [path, volume] : listed_volumes(unit.doc(), unit.key().index))
+        if (volume.name == item.name) return volume.void_until;
+    return 0;
+  }
+
   /// The host's record of the item, if it claims to be the primary or to have named the next.
   const PublishedCopy* claim_of(uint32_t host, const StorageItem& item) const {
     const PublishedCopy* record = record_on(hosts_[host], item);
@@ -122,7 +132,9 @@ class CopyPlanner {
     if (primary ? !copy.successor.none()
                 : copy.role != CopyRole::kClosed || !hosts_.find(copy.successor))
       return nullptr;
+    const uint64_t outdated = void_until(item);
     if (std::ranges::binary_search(set_.items, item) &&
+        (outdated == 0 || copy.rank.generation > outdated) &&
         std::ranges::find_first_of(record->since, set_.since) != record->since.end())
       return record;
     if (!set_.transfer) return nullptr;
@@ -498,6 +510,9 @@ std::vector<StorageItem> copied_items(const StorageHosts& hosts, const StorageGr
               : need.data && !hosts.shared(*unit.service, need.item))
         all.insert(need.item);
     }
+  for (const StorageUnit& unit : group)
+    for (const StorageNeed& need : unit.service->needs->anonymous)
+      if (unit.uses(need)) all.insert(need.item);
   std::vector<StorageItem> out;
   for (const StorageItem& item : all)
     if (!covers(out, item)) out.push_back(item);
@@ -569,7 +584,6 @@ const StorageItem* folder_left_behind(const StorageHosts& hosts, const StorageGr
       // What an earlier move has left there is out of date.
       const bool left_over = record_on(hosts[to], need.item) != nullptr;
       if ((there == Presence::kMissing || there == Presence::kEmpty || left_over) &&
-          hosts.presence(*unit.service, need.item, from) != Presence::kFile &&
           contains(hosts.holders(*unit.service, need.item), from))
         return &need.item;
     }

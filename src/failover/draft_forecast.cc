@@ -52,6 +52,7 @@ class Deployed {
     if (slot == nullptr || slot->target.none()) return;
     for (auto& [host, doc] : copies_) {
       PublishedCopy record{.copy = {.round = 1}, .since = set.since};
+      record.copy.rank.generation = set.highest.generation + 1;
       if (host == slot->target) {
         record.copy.role = CopyRole::kPrimary;
         for (const NodeView& node : view.nodes)

@@ -6,9 +6,13 @@ namespace kith {
 namespace {
 
 bool writes_to(const StorageUnit& unit, const std::vector<StorageItem>& items) {
-  return std::ranges::any_of(unit.service->needs->items, [&](const StorageNeed& need) {
+  const StorageNeeds& needs = *unit.service->needs;
+  const auto written = [&](const StorageNeed& need) {
     return need.writes && unit.uses(need) && covers(items, need.item);
-  });
+  };
+  // A VOLUME in the image of a mere reader must not end the group's automatic failover.
+  return std::ranges::any_of(needs.items, written) ||
+         (needs.copies.count > 1 && std::ranges::any_of(needs.anonymous, written));
 }
 
 }  // namespace
@@ -23,6 +27,10 @@ bool is_pinned(const ServiceSpec& spec) {
 
 bool pinned_replicas(const ServiceSpec& spec) {
   return is_pinned(spec) && spec.mode == ServiceMode::kReplicated;
+}
+
+bool placed_by_slot(const ServiceSpec& spec) {
+  return spec.mode == ServiceMode::kReplicated && (is_pinned(spec) || spec.replicas < 2);
 }
 
 GroupFailover group_failover(const StorageGroup& group, const std::vector<StorageItem>& items) {

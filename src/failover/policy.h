@@ -16,6 +16,8 @@ namespace kith {
 [[nodiscard]] bool is_pinned(const ServiceSpec& spec);
 /// Each of its slots has a home.
 [[nodiscard]] bool pinned_replicas(const ServiceSpec& spec);
+/// The storage plan can send each of its slots to a host of its own.
+[[nodiscard]] bool placed_by_slot(const ServiceSpec& spec);
 
 struct GroupFailover {
   Failover policy = Failover::kManual;  ///< or kEager, or kMajority

@@ -152,8 +152,9 @@ constexpr std::array kWordings = {
             "it was not, run `kith move {slot} {host}`"},
     Wording{
         Code::kNothingToCopy, "nothing_to_copy",
-        "it has nothing to copy: its storage is shared by all hosts, or each replica has its own "
-        "under the same name. Put {{.Task.Slot}} into the volume's name, or remove the label"},
+        "it has nothing to copy: it has no local volume, or each replica has its own under the "
+        "same name. Anonymous volumes count once a task runs and every host has kith 0.3.0. Mount "
+        "a volume, put {{.Task.Slot}} into its name, or remove the label"},
     Wording{Code::kMixedPolicy, "mixed_policy",
             "it does not fail over automatically, because not every service that writes to its "
             "data has io.kith.failover=majority"},
@@ -185,6 +186,8 @@ constexpr std::array kWordings = {
             "configuration files read-only"},
     Wording{Code::kStandbyBehind, "standby_behind",
             "starts on the standby copy on {host}, which lags. See `kith volume ls`"},
+    Wording{Code::kCopyInDoubt, "copy_in_doubt",
+            "may lack data on {host}, because its primary reports: {0}"},
     Wording{Code::kStandbyInDoubt, "standby_in_doubt",
             "may not start on {host}, which reports: {0}"},
     Wording{Code::kStorageUnchecked, "storage_unchecked",

@@ -100,6 +100,7 @@ enum class ReasonCode : uint8_t {
   kStartsWithoutData,
   kStandbyLacksData,
   kStandbyBehind,
+  kCopyInDoubt,
   kStandbyInDoubt,
   kStorageUnchecked,
   kImageUnconfirmed,

@@ -90,6 +90,8 @@ constexpr std::array kFeatures = {
     Feature{kCopiesFeature, kCopiesPrefix, [](const Value&) { return true; }},
     Feature{kCopiesFeature, kTransferPrefix, [](const Value&) { return true; }},
     Feature{kRivalWritesFeature, kCopiesPrefix, [](const Value&) { return false; }},
+    Feature{kAnonymousCopiesFeature, "service/",
+            [](const Value& doc) { return doc["storage"]["anonymous"].present(); }},
     Feature{kNetworkFeature, "service/", sets_network_options},
     Feature{kNetworkFeature, kNetworkPrefix, [](const Value& doc) { return doc["lan"].present(); }},
     Feature{"small-subnets", kNetworkPrefix,

@@ -293,6 +293,7 @@ constexpr auto kTaskFields = [](auto& field, auto& task) {
   field("anonymous_paths", task.anonymous_paths);
   field("held_since", task.held_since.ms);
   field("side", task.side);
+  field("anonymous_names", task.anonymous_names);
 };
 
 constexpr auto kContainerFields = [](auto& field, auto& container) {

@@ -93,6 +93,12 @@ Json history_json(const HomeHistory& history) {
   for (const auto& [slot, count] : history.moves)
     out["moves"].push_back({{"slot", slot}, {"count", count}});
   if (history.copies_since != 0) out["copies_since"] = history.copies_since;
+  for (const auto& [slot, volumes] : history.anonymous)
+    for (const auto& [path, volume] : volumes)
+      out["anonymous"].push_back({{"slot", slot},
+                                  {"path", path},
+                                  {"name", volume.name},
+                                  {"void_until", volume.void_until}});
   if (!history.had_data) return out;
   Json& had_data = out["had_data"] = Json::array();
   for (const auto& [name, data] : *history.had_data) {
@@ -106,6 +112,15 @@ Json history_json(const HomeHistory& history) {
 void read_history(const Value& from, const std::map<uint32_t, NodeId>& homes, HomeHistory& out) {
   read_node(from["origin"], out.origin);
   from["copies_since"].read_number(out.copies_since, 0, kMaxNumber);
+  from["anonymous"].for_each([&](const Value& one) {
+    uint32_t slot = 0;
+    std::string path;
+    ListedVolume volume;
+    one["void_until"].read_number(volume.void_until, 0, kMaxNumber / 2);
+    if (one["slot"].read_number(slot, 1, kMaxReplicas) && one["path"].read(path) &&
+        one["name"].read(volume.name))
+      out.anonymous[slot][path] = std::move(volume);
+  });
   if (from["had_data"].present()) out.had_data.emplace();
   from["had_data"].for_each([&](const Value& one) {
     std::string name;
@@ -162,6 +177,12 @@ Admission admission_from(std::string_view text) {
 }
 
 }  // namespace
+
+const ListedVolumes& listed_volumes(const ServiceDoc& doc, uint32_t slot) {
+  static const ListedVolumes kNone;
+  const auto at = doc.storage.anonymous.find(slot);
+  return at == doc.storage.anonymous.end() ? kNone : at->second;
+}
 
 std::string service_key(std::string_view name) {
   return "service/" + std::string(name);

@@ -30,6 +30,15 @@ struct BackedUpData {
   bool operator==(const BackedUpData&) const = default;
 };
 
+/// An anonymous volume that goes with its slot, to a standby or in a move.
+struct ListedVolume {
+  std::string name;  ///< in the engine, on every host
+  /// Copies up to this CopyRank::generation are from before it was listed, and may be outdated.
+  uint64_t void_until = 0;
+  bool operator==(const ListedVolume&) const = default;
+};
+using ListedVolumes = std::map<std::string, ListedVolume>;  ///< by the path in the container
+
 /// How a service's slots came by their homes.
 struct HomeHistory {
   NodeId origin;  ///< the deploying host: it took the last change of the service's mounts
@@ -41,6 +50,7 @@ struct HomeHistory {
   /// By volume name or path. In a backup, nothing means that it is too old to say. A restored
   /// service waits for each until tasks have used it on that many hosts.
   std::optional<std::map<std::string, BackedUpData>> had_data = {};
+  std::map<uint32_t, ListedVolumes> anonymous = {};  ///< by slot; none is empty
   bool operator==(const HomeHistory&) const = default;
 };
 
@@ -72,6 +82,9 @@ struct ServiceDoc {
   std::shared_ptr<const RolloutDoc> run;
   std::string unknown;  ///< JSON object of fields this version does not know
 };
+
+/// Empty if the slot has none.
+[[nodiscard]] const ListedVolumes& listed_volumes(const ServiceDoc& doc, uint32_t slot);
 
 enum class Availability : uint8_t { kActive, kPause, kDrain };
 
@@ -285,6 +298,7 @@ struct TaskRecord {
   /// It has a local anonymous volume, so it is updated stop-first and is not rebalanced.
   bool exclusive_volumes = false;
   std::vector<std::string> anonymous_paths = {};  ///< where the first few of those are mounted
+  std::map<std::string, std::string> anonymous_names = {};  ///< by path, if they can be copied
   // These decide which duplicate stays after a partition. Agents before 0.3.0 leave them zero.
   WallTime held_since = {};  ///< its node has run the slot since then, restarts included
   uint32_t side = 0;         ///< nodes that its node reached while another task's was unreachable

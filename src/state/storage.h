@@ -18,6 +18,8 @@ namespace kith {
 
 /// An agent with this feature reports its host's storage. No document requires it.
 constexpr std::string_view kStorageFeature = "storage-reports";
+/// Of a service that lists anonymous volumes to copy.
+constexpr std::string_view kAnonymousCopiesFeature = "anonymous-copies";
 
 /// Something that exists on some hosts and not on others.
 struct StorageItem {
@@ -126,7 +128,12 @@ struct StorageNeeds {
   std::vector<StorageNeed> previous;  ///< what only the spec before an update has
   std::vector<std::string> partners;  ///< services whose namespaces its containers join
   CopyPolicy copies = {};
-  [[nodiscard]] bool empty() const { return items.empty() && previous.empty() && partners.empty(); }
+  /// The listed anonymous volumes. Hosts do not report them: only their copies place a slot.
+  std::vector<StorageNeed> anonymous = {};
+  [[nodiscard]] bool empty() const {
+    return items.empty() && previous.empty() && partners.empty() && anonymous.empty() &&
+           copies.count < 2;
+  }
 };
 /// Of one service, counting each slot's own. Its report must fit a record, with the previous
 /// spec's.

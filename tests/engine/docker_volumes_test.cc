@@ -65,6 +65,16 @@ TEST_CASE_FIXTURE(Volumes, "volumes: each slot of each service gets its own volu
   CHECK(engine.count("v=1") == 0);
 }
 
+TEST_CASE_FIXTURE(Volumes, "volumes: a copy of a volume that another engine named is mounted") {
+  const std::string name(64, 'a');
+  engine.volumes[name] = nullptr;
+  StartTask start = start_of("moved", service({"sleep"}));
+  start.listed_volumes["/data"] = {name};
+  CHECK(run(host, start) == name);
+  remove("moved");
+  CHECK(run_once() == name);
+}
+
 TEST_CASE_FIXTURE(Volumes, "volumes: a mount in the spec takes precedence over the image") {
   CHECK(run_with_mount(R"({"Type":"tmpfs","Target":"/data"})").empty());
   CHECK(run_with_mount(R"({"Type":"bind","Source":"/x","Target":"/data",

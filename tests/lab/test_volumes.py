@@ -144,13 +144,13 @@ def a_renamed_service_starts_after_the_old_one_has_stopped(lab):
 
 
 @case(hosts=2, patient=True)
-def a_move_says_that_anonymous_volumes_stay_and_a_move_back_finds_them(lab):
+def a_move_without_copy_says_that_anonymous_volumes_stay_and_a_move_back_finds_them(lab):
     lab["h1"].kith_docker("service", "create", "-d", "--name", "db", "--mount", "dst=/data", lab.image)
     wait_known(lab, "db", 30)
     home, other = sorted(lab, key=lambda host: not host.engine.running("db"))
     home.cli("exec", "db.1", "sh", "-c", "echo rows > /data/f")
-    said = home.cli("move", "db.1", other.name, timeout=60, check=False)
+    said = home.cli("move", "--no-copy", "db.1", other.name, timeout=60, check=False)
     assert said.returncode == 0 and f"its anonymous volumes stay on {home.name}" in said.stderr, said
     wait_known(lab, "db", 30)
-    home.cli("move", "db.1", home.name, timeout=60)
+    home.cli("move", "--no-copy", "db.1", home.name, timeout=60)
     assert home.cli("exec", "db.1", "cat", "/data/f").strip() == "rows"

@@ -107,10 +107,11 @@ TEST_CASE("copy labels: a wrong one is refused with its value and the fix") {
         Contains("'4' must be 1, 2 or 3"));
   CHECK(text(refusal(database(R"("io.kith.volume-interval":"5s")"))) ==
         Contains("no effect without io.kith.volume-copies=2"));
-  CHECK(text(refusal(database(kTwoCopies, ""))) == Contains("needs a named local volume"));
+  CHECK(text(refusal(database(kTwoCopies, folder("/srv/rows")))) ==
+        Contains("needs a named local volume"));
   CHECK(text(with("interval", "soon")) == Contains("'soon' must be a time from 1 s"));
   CHECK(text(with("max-lag", "15s")) == Contains("at least twice the interval"));
-  CHECK(text(with("binds", "/srv/other")) == Contains("'/srv/other' is not a folder that"));
+  CHECK(text(with("binds", "/srv/other")) == Contains("'/srv/other' is not a folder or file"));
   CHECK(text(with("binds", "/")) == Contains("system folder"));
   CHECK(text(with("copys", "2")) == Contains("io.kith.volume-copys is unknown"));
   CHECK(bench.ctx.catalog.services().empty());

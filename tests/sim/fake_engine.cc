@@ -233,6 +233,11 @@ void FakeEngine::start(const StartTask& command) {
   made.info.generic = *given;
   made.partners = command.partners;
   if (spec) made.writes = FakeStorage::written_by(*spec);
+  if (image.starts_with("volume")) {  // it has a VOLUME
+    const std::string name = command.service_id + "." + std::to_string(command.slot.index);
+    made.info.volumes.push_back({"/v", name, name});
+    made.writes.push_back({StorageItem::Kind::kVolume, name});
+  }
   guard(made);
   for (const TaskNetwork& network : command.networks) {
     made.info.attachments.push_back(network.attachment);
@@ -265,13 +270,17 @@ void FakeEngine::start(const StartTask& command) {
         return;
       }
       run_now(ready);
-      tell(TaskProgress{ready.info.task_id,
-                        TaskState::kRunning,
-                        "started",
-                        ready.info.container_id,
-                        ready.info.pid,
-                        {},
-                        {}});
+      TaskProgress started{ready.info.task_id,
+                           TaskState::kRunning,
+                           "started",
+                           ready.info.container_id,
+                           ready.info.pid,
+                           {},
+                           {}};
+      started.exclusive_volumes = any_exclusive(ready.info.volumes);
+      started.anonymous_paths = exclusive_paths(ready.info.volumes);
+      started.anonymous_names = copyable_names(ready.info.volumes);
+      tell(started);
       if (ready.info.image.starts_with("bad"))
         later(ready.info.task_id, kBadRun,
               [this, id = ready.info.task_id](Container&) { exit(id, 1); });

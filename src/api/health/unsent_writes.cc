@@ -24,7 +24,8 @@ std::string unsent_writes(Cluster& cluster, const NodeId& node) {
   };
   for (const StorageView::Service& service : placement.storage.services)
     if (service.doc->spec.replicas == 0 && service.needs->copies.count >= 2 &&
-        std::ranges::any_of(service.needs->items, primary))
+        (std::ranges::any_of(service.needs->items, primary) ||
+         std::ranges::any_of(service.needs->anonymous, primary)))
       names.push_back(service.doc->name);
   if (names.empty()) return {};
   return "no standby took over " + listed(names) +

@@ -298,9 +298,11 @@ void NativeApi::move(const Call& call) {
   std::vector<std::string> binds;
   for (const auto& [key, value] : exchange->request().query)
     if (key == "bind") binds.push_back(value);
-  if (cluster_.storage() != nullptr && cluster_.storage()->moved_with(*slot))
-    return copies_.move(exchange, *slot, **node, docker_bool(query_of(exchange, "no_copy")),
-                        std::move(binds));
+  const bool no_copy = docker_bool(query_of(exchange, "no_copy"));
+  if (const ClusterStorage* storage = cluster_.storage();
+      storage != nullptr &&
+      (storage->moved_with(*slot) || (!no_copy && storage->carries_volumes(*slot, to))))
+    return copies_.move(exchange, *slot, **node, no_copy, std::move(binds));
   if (!binds.empty())
     return refuse_with(
         exchange, {400, "--bind: " + slot->text() +

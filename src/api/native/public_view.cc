@@ -30,6 +30,8 @@ std::vector<TaskRecord> public_tasks(std::vector<TaskRecord> tasks) {
       hide(task.error);
     hide_detail(task.message);
     hide(task.warning);
+    task.anonymous_paths.clear();
+    task.anonymous_names.clear();
   }
   return tasks;
 }

@@ -149,7 +149,10 @@ export function MoveDialog({ task, service, hosts, onBegun, onClose }: MoveProps
             missing there.
           </Note>
         ))}
-      <p class="muted">Anonymous volumes, such as an image's VOLUME, stay behind. It starts with empty ones.</p>
+      <p class="muted">
+        Anonymous volumes, such as an image's VOLUME, go with a running task that is pinned or the only replica, once
+        every host has kith 0.3.0. Otherwise they stay behind, unless they have a standby copy.
+      </p>
     </Confirm>
   );
 }

@@ -50,7 +50,9 @@ AnonymousVolume volume_for(const VolumeOwner& owner, const std::string& target, 
   // The engine ignores the options given for an existing volume, so new options need a new one.
   if (!options.empty()) identity.push_back(options);
   // A plugin's names may be shared between hosts.
-  if (const std::string plugin = text(at(driver, "Name")); !plugin.empty() && plugin != "local") {
+  const std::string plugin = text(at(driver, "Name"));
+  const bool local = plugin.empty() || plugin == "local";
+  if (!local) {
     identity.push_back(plugin);
     identity.push_back(at(at(config, "Labels"), "com.docker.swarm.node.id"));
   }
@@ -60,6 +62,7 @@ AnonymousVolume volume_for(const VolumeOwner& owner, const std::string& target, 
             docker_id_from(as_bytes(dump(identity)));
   out.name = out.key;
   out.exclusive = !options.contains("device") || text(at(options, "type")) == "tmpfs";
+  out.plain = options.empty() && local;
   return out;
 }
 

@@ -280,6 +280,7 @@ void DockerHost::started(Task& task, const std::string& inspected) {
   if (progress.health == Health::kStarting) check_early(task, EarlyCheck::kPause);
   progress.exclusive_volumes = any_exclusive(task.volumes);
   progress.anonymous_paths = exclusive_paths(task.volumes);
+  progress.anonymous_names = copyable_names(task.volumes);
   tell(std::move(progress));
   if (task.exited_early) on_end_of(task, task.exit_code);
   start_waiting();

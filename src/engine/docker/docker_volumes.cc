@@ -30,6 +30,13 @@ void DockerHost::find_volumes(Task& task) {
 
 void DockerHost::resolve_volumes(Task& task, size_t number) {
   if (number == task.volumes.size()) return create(task, false);
+  // A copy has the name that it had on its first host, which no link on this one knows.
+  AnonymousVolume& volume = task.volumes[number];
+  if (const auto listed = task.start.listed_volumes.find(volume.target);
+      listed != task.start.listed_volumes.end() && volume.plain) {
+    volume.name = listed->second.name;
+    return resolve_volumes(task, number + 1);
+  }
   task.call = links_.resolve(task.volumes[number].key,
                              [this, &task, number](const Result<std::string>& name) {
                                if (stop_instead(task)) return;

@@ -44,7 +44,7 @@ bool would_be_taken_over(const Context& ctx, const CopySet& set) {
 void CopyController::handle(const CopierFacts& facts) {
   if (facts.up && !facts_.up) orders_.reset();
   for (const KeptCopy& kept : facts.kept)
-    if (facts_.up && std::ranges::count(facts_.kept, kept) == 0)
+    if (facts_.up && std::ranges::count(facts_.kept, kept.id, &KeptCopy::id) == 0)
       ctx_.events.note(
           "cluster", "kept", kept.id, kept.item.name,
           ctx_.setup.name + " has set a copy of " + kept.item.text() + " aside as " + kept.name(),
@@ -59,6 +59,13 @@ void CopyController::handle(const CopierFacts& facts) {
 
 void CopyController::document_changed(const std::string& key, const ServiceDoc*, Now) {
   if (!still_there_.empty() && key == storage_key(ctx_.self())) still_there_.clear();
+}
+
+/// The storage document does not show that an anonymous volume was deleted.
+void CopyController::host_event(HostEvent& event, Now) {
+  if (still_there_.empty() || !std::holds_alternative<StorageChanged>(event)) return;
+  still_there_.clear();
+  ctx_.pass.request();
 }
 
 // --- What this host has ------------------------------------------------------------------------
@@ -319,8 +326,8 @@ std::string CopyController::trouble(const CopySet& set, const Part& part) const 
         !ctx_.work.hidden(link.peer))
       return "copying to " + ctx_.catalog.name_of(link.peer) + ": " + link.error;
   for (const CopyLink& link : facts_.links)
-    if (!link.difference.empty() && link_to(facts_, set, link.peer) == &link)
-      return link.difference + ". This warning stays until `kith volume verify` finds nothing";
+    if (!link.flaw.empty() && link_to(facts_, set, link.peer) == &link)
+      return "copying to " + ctx_.catalog.name_of(link.peer) + ": " + link.flaw;
   return {};
 }
 

@@ -30,6 +30,7 @@ class CopyController final : public Controller {
   void set_unplugged(bool unplugged) { attendance_.set_unplugged(unplugged); }
 
   void document_changed(const std::string& key, const ServiceDoc* before, Now now) override;
+  void host_event(HostEvent& event, Now now) override;
   void reconcile(Now now) override;
   void advance(Now now) override;
   [[nodiscard]] Instant next_deadline() const override {

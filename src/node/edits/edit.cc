@@ -13,6 +13,7 @@
 #include "node/edits/restored_data.h"
 #include "node/store/copy_policy.h"
 #include "node/store/homes.h"
+#include "node/store/listed_volumes.h"
 #include "node/store/storage_needs.h"
 #include "overlay/plan/small_subnet.h"
 #include "state/ingress.h"
@@ -164,6 +165,7 @@ Result<Drafted> make(const UpdateService& edit, const Catalog& catalog, const Do
     doc.storage.tentative.clear();
   }
   drop_lost_homes(doc, docs);
+  drop_unused_lists(doc, catalog, work);
   forget_arrived_data(doc, catalog, work);
   settle_homes(doc, catalog, work, host.planned);
   return drafted(doc, std::move(out));
@@ -451,6 +453,15 @@ Result<Drafted> make(const PinImage& edit, const Catalog& catalog) {
   return out;
 }
 
+/// An update that is under way goes on.
+Drafted drafted_for_move(ServiceDoc& doc, const Catalog& catalog, const DocStore& docs,
+                         const Work& work, const NodeId& self, WallTime now) {
+  Drafted out;
+  const Rolling rolling(doc, catalog, docs, work, self, now);
+  if (!rolling.over(doc)) rolling.go_on(doc, out);
+  return drafted(doc, std::move(out));
+}
+
 Result<Drafted> make(const MoveHome& edit, const Catalog& catalog, const DocStore& docs,
                      const Work& work, const NodeId& self, WallTime now) {
   const auto at = catalog.services().find(edit.slot.service);
@@ -468,16 +479,26 @@ Result<Drafted> make(const MoveHome& edit, const Catalog& catalog, const DocStor
     if (work.storage().find(doc.name) != nullptr) ++doc.storage.moves[slot.index];
   }
   std::vector<Drafted> all;
-  for (auto& [name, doc] : moved) {
-    Drafted out;
-    const Rolling rolling(doc, catalog, docs, work, self, now);
-    if (!rolling.over(doc)) rolling.go_on(doc, out);
-    all.push_back(drafted(doc, std::move(out)));
-  }
+  for (auto& [name, doc] : moved)
+    all.push_back(drafted_for_move(doc, catalog, docs, work, self, now));
   Drafted last = std::move(all.back());
   all.pop_back();
   last.with = std::move(all);
   return last;
+}
+
+Result<Drafted> make(const MoveSlot& edit, const Catalog& catalog, const DocStore& docs,
+                     const Work& work, const NodeId& self, WallTime now) {
+  auto home = make(MoveHome{edit.slot, edit.to}, catalog, docs, work, self, now);
+  if (!home) return home;
+  std::vector<ServiceDoc> listed;
+  if (!edit.no_copy) listed = listed_for_move(edit.slot, catalog, work);
+  auto transfer = draft_transfer(edit, catalog, work, listed);
+  if (!transfer) return fail(transfer.error());
+  if (!*transfer) return home;
+  for (ServiceDoc& doc : listed)
+    (*transfer)->with.push_back(drafted_for_move(doc, catalog, docs, work, self, now));
+  return std::move(**transfer);
 }
 
 Result<Drafted> make(const ForgetStorage& edit, const Catalog& catalog) {
@@ -540,10 +561,8 @@ Result<Drafted> draft(const Edit& edit, const Catalog& catalog, const DocStore& 
   if (const auto* remove = std::get_if<RemoveNode>(&edit)) return make(*remove, catalog, work);
   if (const auto* move = std::get_if<MoveHome>(&edit))
     return make(*move, catalog, docs, work, host.self, now);
-  if (const auto* move = std::get_if<MoveSlot>(&edit)) {
-    auto home = make(MoveHome{move->slot, move->to}, catalog, docs, work, host.self, now);
-    return home ? draft_move(*move, catalog, work, std::move(*home)) : home;
-  }
+  if (const auto* move = std::get_if<MoveSlot>(&edit))
+    return make(*move, catalog, docs, work, host.self, now);
   if (const auto* copies = std::get_if<WriteCopies>(&edit))
     return Drafted{copies_key(copies->doc.node), false, to_json(copies->doc), {}};
   if (const auto* end = std::get_if<EndTransfer>(&edit)) return draft_end(*end, catalog);

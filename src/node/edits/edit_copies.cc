@@ -1,6 +1,7 @@
 #include "node/edits/edit_copies.h"
 
 #include <algorithm>
+#include <deque>
 
 #include "failover/copy_moves.h"
 #include "node/store/storage_needs.h"
@@ -8,10 +9,15 @@
 
 namespace kith {
 
-Result<Drafted> draft_move(const MoveSlot& edit, const Catalog& catalog, const Work& work,
-                           Drafted home) {
+Result<std::optional<Drafted>> draft_transfer(const MoveSlot& edit, const Catalog& catalog,
+                                              const Work& work,
+                                              const std::vector<ServiceDoc>& listed) {
+  std::deque<StorageNeeds> needs;
+  std::vector<StorageView::Service> drafts;
+  for (const ServiceDoc& doc : listed)
+    drafts.push_back({&doc, &needs.emplace_back(storage_needs(doc))});
   // The last reconcile pass may not have seen the edit before this one.
-  const StorageView view = storage_view(catalog, work.nodes());
+  const StorageView view = storage_view(catalog, work.nodes(), drafts);
   const StoragePlan plan = plan_storage(view);
   MoveWish wish{edit.slot, edit.to, edit.no_copy};
   std::vector<SlotKey> group = plan.group_of(edit.slot);
@@ -24,14 +30,15 @@ Result<Drafted> draft_move(const MoveSlot& edit, const Catalog& catalog, const W
     if (wish.binds.size() == before || edit.no_copy)
       return fail(ErrorCode::kInvalid,
                   "--bind " + name +
-                      (edit.no_copy ? " contradicts --no-copy"
-                                    : ": " + edit.slot.text() +
-                                          " binds no such folder, or it is a system folder such as "
-                                          "/ or /etc. Name a bind mount's source or target"));
+                      (edit.no_copy
+                           ? " contradicts --no-copy"
+                           : ": " + edit.slot.text() +
+                                 " binds no such folder or file, or it is a system "
+                                 "folder such as / or /etc. Name a bind mount's source or target"));
   }
   const auto transfer = plan_transfer(view, plan, wish);
   if (!transfer) return fail(transfer.error());
-  if (!*transfer) return home;
+  if (!*transfer) return std::nullopt;
   for (const auto& [node, entry] : catalog.roster())
     if (const NodeInfo* info = catalog.info(node);
         info != nullptr && std::ranges::count(info->capabilities.features, kCopiesFeature) == 0)

@@ -1,14 +1,17 @@
 #pragma once
 
+#include <optional>
 #include <vector>
 
 #include "node/edits/edit.h"
 
 namespace kith {
 
-/// `home`: the draft of the MoveHome, which is all that a slot without data to carry needs.
-[[nodiscard]] Result<Drafted> draft_move(const MoveSlot& edit, const Catalog& catalog,
-                                         const Work& work, Drafted home);
+/// Nothing if the slot has no data to carry. `listed`: services that are written with the transfer.
+[[nodiscard]] Result<std::optional<Drafted>> draft_transfer(const MoveSlot& edit,
+                                                            const Catalog& catalog,
+                                                            const Work& work,
+                                                            const std::vector<ServiceDoc>& listed);
 [[nodiscard]] Result<Drafted> draft_end(const EndTransfer& edit, const Catalog& catalog);
 /// The host's record of copies without the item; empty if it does not have it.
 [[nodiscard]] std::vector<Drafted> forget_copy(const ForgetStorage& edit, const Catalog& catalog);

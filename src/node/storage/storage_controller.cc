@@ -216,6 +216,9 @@ const TaskRecord* StorageController::rival_of(const StartTask& start) const {
 
 Result<Reason> StorageController::hold_start(StartTask& start) {
   const std::string& name = start.slot.service;
+  if (const auto doc = ctx_.catalog.services().find(name);
+      doc != ctx_.catalog.services().end() && doc->second->id == start.service_id)
+    start.listed_volumes = listed_volumes(*doc->second, start.slot.index);
   if (needs_of(name).empty()) return Reason{};
   const auto [at, fresh] = starts_.try_emplace(start.task_id);
   if (fresh) {

@@ -6,6 +6,7 @@
 #include "failover/draft_forecast.h"
 #include "failover/policy.h"
 #include "node/store/failover_input.h"
+#include "node/store/listed_volumes.h"
 #include "node/store/storage_draft.h"
 #include "node/store/storage_needs.h"
 #include "placement/explain.h"
@@ -34,6 +35,7 @@ Result<ServiceDoc> doc_after(const Context& ctx, const std::string& spec_json, i
     doc.storage.origin = ctx.self();
     ++doc.generation;  // its tasks are outdated, so they move if their host lacks something
   }
+  if (!storage_needs(doc).empty()) list_expected_volumes(doc, ctx.catalog, ctx.work);
   // A global job runs on the nodes that were there when its run began.
   if (is_job(doc.spec)) doc.rollout.stamp.value = UINT64_MAX;
   doc.run = nullptr;

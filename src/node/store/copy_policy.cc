@@ -35,9 +35,10 @@ Status read_binds(const ServiceDoc& doc, const std::string& label, std::string_v
     while (name.ends_with(' ')) name.remove_suffix(1);
     const std::vector<StorageItem> found = binds_named(doc, name);
     if (found.empty())
-      return bad_label(label, std::string(name),
-                       "is not a folder that the service binds, or it is a system folder such as / "
-                       "or /etc. Name a bind mount's source or target");
+      return bad_label(
+          label, std::string(name),
+          "is not a folder or file that the service binds, or it is a system folder such as / "
+          "or /etc. Name a bind mount's source or target");
     out.insert(out.end(), found.begin(), found.end());
   }
   return {};
@@ -85,12 +86,20 @@ Result<CopyPolicy> copy_policy(const ServiceDoc& doc, const std::vector<StorageN
   if (spec.mode != ServiceMode::kReplicated)
     return refuse("needs a replicated service, not a global one or a job");
   if (spec.replicas > 1 && spec.failover != Failover::kPinned)
-    return refuse("with io.kith.failover needs a single replica. Use one service for each");
+    return refuse(spec.labels.contains("io.kith.failover")
+                      ? "with io.kith.failover needs a single replica. Use one service for each"
+                      : "needs a single replica, a named local volume, or io.kith.failover=pinned");
   const auto volume = [](const StorageNeed& need) {
     return need.data && need.item.kind == StorageItem::Kind::kVolume;
   };
-  if (policy.binds.empty() && spec.replicas != 0 && std::ranges::none_of(needs, volume))
-    return refuse("needs a named local volume, or folders in io.kith.volume-binds");
+  const auto anonymous = [](const MountSpec& mount) {
+    return mount.type == "volume" && mount.source.empty();
+  };
+  // A service that names no data at all may keep it in a VOLUME of its image.
+  if (policy.binds.empty() && spec.replicas != 0 &&
+      std::ranges::any_of(needs, &StorageNeed::data) && std::ranges::none_of(needs, volume) &&
+      std::ranges::none_of(spec.mounts, anonymous))
+    return refuse("needs a named local volume, or folders or files in io.kith.volume-binds");
   return policy;
 }
 

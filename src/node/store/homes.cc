@@ -7,6 +7,7 @@
 
 #include "engine/plan.h"
 #include "engine/rollout.h"
+#include "node/store/listed_volumes.h"
 #include "node/store/storage_draft.h"
 #include "placement/assign.h"
 
@@ -140,6 +141,8 @@ void drop_lost_homes(ServiceDoc& doc, const DocStore& docs) {
 
 std::optional<ServiceDoc> rehomed(const ServiceDoc& doc, const Catalog& catalog, const Work& work,
                                   const NodeId& self) {
+  if (auto listed = relisted(doc, catalog, work, self); listed && !may_go_back(doc, catalog))
+    return listed;
   if (!has_homes(doc) || (!lacks_homes(doc) && work.storage().find(doc.name) == nullptr))
     return std::nullopt;
   // The first such slot's node writes all of them, so that not each node writes its own at one
@@ -199,6 +202,9 @@ bool moves_by_home(const SlotKey& slot, const Catalog& catalog, const Work& work
   const ServiceSpec& spec = service->second->spec;
   if (spec.failover == Failover::kPinned || !work.storage().group_of(slot).empty() ||
       work.storage().copy_set_of(slot) != nullptr)
+    return true;
+  if (const ServiceStorage* storage = work.storage().find(slot.service);
+      storage != nullptr && storage->sent)
     return true;
   const auto needs = catalog.storage_needs().find(slot.service);
   return spec.mode == ServiceMode::kReplicated && spec.replicas == 1 &&

@@ -26,7 +26,7 @@ void settle_homes(ServiceDoc& doc, const Catalog& catalog, const Work& work,
 void drop_lost_homes(ServiceDoc& doc, const DocStore& docs);
 
 /// The service with the homes that `self` is to write: of slots that run without their home on
-/// record, and of those that were to start here and cannot. Nothing if there are none.
+/// record, and of those that were to start here and cannot. Or it is `relisted`. Else nothing.
 [[nodiscard]] std::optional<ServiceDoc> rehomed(const ServiceDoc& doc, const Catalog& catalog,
                                                 const Work& work, const NodeId& self);
 /// A service for which `rehomed` gives something. Empty: none.

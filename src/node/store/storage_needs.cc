@@ -5,6 +5,7 @@
 #include <tuple>
 
 #include "engine/task_data.h"
+#include "failover/policy.h"
 #include "failover/storage_groups.h"
 #include "node/store/copy_policy.h"
 #include "state/run_options.h"
@@ -141,6 +142,13 @@ StorageNeeds storage_needs(const ServiceDoc& doc) {
     for (const std::string* owner : {&options->network_of, &options->pid_of, &options->ipc_of})
       if (!owner->empty()) out.partners.push_back(*owner);
   out.copies = copy_policy(doc, out.items).value_or(CopyPolicy{});
+  for (const auto& [slot, volumes] : doc.storage.anonymous) {
+    if (!placed_by_slot(doc.spec) || (slot > 1 && !is_pinned(doc.spec))) break;
+    for (const auto& [path, volume] : volumes)
+      out.anonymous.push_back({.item = {Kind::kVolume, volume.name},
+                               .slot = is_pinned(doc.spec) ? slot : 0,
+                               .writes = true});
+  }
   const bool had_mounts = doc.previous_json.find("\"Mounts\"") != std::string::npos;
   if (doc.rollout.none() || !had_mounts) return out;
   if (const auto before = parse_service_spec(doc.previous_json))
