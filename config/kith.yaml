@@ -96,6 +96,10 @@ volumes:
   port: 7120
   # The most that this host sends for moves and standby copies together, in Mbit/s. 0: no limit.
   bandwidth_mbit: 0
+  # Each primary and standby copy is read and checked in the background this often. 0: never.
+  scrub_hours: 168
+  # The most that those checks read on this host, in Mbit/s.
+  scrub_mbit: 64
 
 api:
   # Docker's API for the whole cluster: DOCKER_HOST=unix:///run/kith/docker.sock

@@ -15,7 +15,9 @@ AgentCopies::AgentCopies(Loop& loop, Node& node, const Config& config, const Ide
              static_cast<int64_t>(config.volumes.bandwidth_mbit) * 125'000,
              cluster_id_of(config.cluster),
              to_hex(identity.seed()),
-             {}},
+             {},
+             static_cast<int64_t>(config.volumes.scrub_mbit) * 125'000,
+             std::chrono::hours(config.volumes.scrub_hours)},
       link_(
           loop, config.api.socket + ".cp", [this] { return setup(); }, std::move(tell)) {}
 

@@ -327,6 +327,11 @@ std::vector<Entry> schema() {
   all.push_back(
       numeric("volumes.bandwidth_mbit", 0, 0, 1'000'000,
               [](Config& config, uint64_t value) { config.volumes.bandwidth_mbit = value; }));
+  all.push_back(numeric("volumes.scrub_mbit", Config::Volumes{}.scrub_mbit, 1, 1'000'000,
+                        [](Config& config, uint64_t value) { config.volumes.scrub_mbit = value; }));
+  all.push_back(
+      numeric("volumes.scrub_hours", Config::Volumes{}.scrub_hours, 0, 24 * 366,
+              [](Config& config, uint64_t value) { config.volumes.scrub_hours = value; }));
   all.push_back({"api.socket", "/run/kith/docker.sock", [](const YAML::Node& node, Config& config) {
                    return apply_path(node, config.api.socket, 107);
                  }});

@@ -53,6 +53,8 @@ struct Config {
   struct Volumes {
     uint16_t port = 7120;
     uint64_t bandwidth_mbit = 0;  ///< 0: no limit
+    uint64_t scrub_mbit = 64;
+    uint64_t scrub_hours = 168;  ///< 0: no scrubs
   } volumes;
 
   struct Log {

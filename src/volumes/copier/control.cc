@@ -5,7 +5,7 @@
 namespace kith::volumes {
 
 KITH_JSON(CopierSetup, version, engine_socket, docker_root, port, bytes_per_second, cluster,
-          identity, keys)
+          identity, keys, scrub_bytes_per_second, scrub_interval)
 KITH_JSON(ControlLine, setup, orders, jobs)
 
 std::string encode(const ControlLine& line) {

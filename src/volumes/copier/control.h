@@ -24,6 +24,8 @@ struct CopierSetup {
   uint64_t cluster = 0;
   std::string identity;           ///< its seed, in hex
   std::vector<std::string> keys;  ///< in base64; the primary first
+  int64_t scrub_bytes_per_second = 0;
+  Duration scrub_interval{};  ///< zero: no scrubs
   bool operator==(const CopierSetup&) const = default;
 };
 
