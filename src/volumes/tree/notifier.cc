@@ -1,0 +1,152 @@
+#include "volumes/tree/notifier.h"
+
+#include <poll.h>
+#include <sys/eventfd.h>
+#include <sys/inotify.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <array>
+#include <cstring>
+
+namespace kith::volumes {
+namespace {
+
+constexpr uint32_t kNameEvents = IN_CREATE | IN_DELETE | IN_MOVED_FROM | IN_MOVED_TO;
+constexpr uint32_t kWatchedEvents =
+    kNameEvents | IN_MODIFY | IN_ATTRIB | IN_OPEN | IN_CLOSE_WRITE | IN_ONLYDIR;
+/// The kernel's queue holds 16,384 events by default.
+constexpr int kDrainEveryMs = 15;
+constexpr size_t kMaxWatches = 250'000;
+
+}  // namespace
+
+Notifier::Notifier(size_t most)
+    : most_(most), fd_(inotify_init1(IN_NONBLOCK | IN_CLOEXEC)), stop_(eventfd(0, EFD_CLOEXEC)) {
+  if (!fd_ || !stop_) return;
+  thread_ = std::thread([this] {
+    std::array<pollfd, 2> waits = {{{stop_.get(), POLLIN, 0}, {fd_.get(), POLLIN, 0}}};
+    while (waits[0].revents == 0) {
+      (void)poll(waits.data(), waits.size(), -1);
+      (void)poll(waits.data(), 1, kDrainEveryMs);
+      const std::lock_guard lock(mutex_);
+      drain();
+    }
+  });
+}
+
+Notifier::~Notifier() {
+  if (!thread_.joinable()) return;
+  (void)eventfd_write(stop_.get(), 1);
+  thread_.join();
+}
+
+size_t Notifier::limit() const {
+  if (most_ != 0) return most_;
+  const std::string all = read_file("/proc/sys/fs/inotify/max_user_watches").value_or("8192");
+  return std::min<size_t>(kMaxWatches, std::strtoul(all.c_str(), nullptr, 10) / 2);
+}
+
+void Notifier::lose_events() {
+  const std::lock_guard lock(mutex_);
+  drain();
+  for (Watch* watch : watches_) (watch->notices_ = {}).lost = true;
+}
+
+void Notifier::drain() {
+  std::array<char, 64 * 1024> buffer;
+  // A read that leaves room has emptied the queue.
+  for (size_t got = buffer.size(); got > buffer.size() / 2;) {
+    got = static_cast<size_t>(std::max<ssize_t>(0, read(fd_.get(), buffer.data(), buffer.size())));
+    inotify_event event{};
+    for (size_t at = 0; at < got; at += sizeof event + event.len) {
+      std::memcpy(&event, &buffer[at], sizeof event);
+      if ((event.mask & IN_Q_OVERFLOW) != 0)
+        for (Watch* watch : watches_) watch->notices_.lost = true;
+      const auto [first, end] = folders_.equal_range(event.wd);
+      for (auto one = first; one != end; ++one)
+        one->second.watch->hear(event.mask, one->second.path,
+                                event.len == 0 ? "" : &buffer[at + sizeof event]);
+      if ((event.mask & IN_IGNORED) != 0) folders_.erase(event.wd);
+    }
+  }
+}
+
+Watch::Watch(Notifier& notifier) : notifier_(notifier), limit_(notifier.limit()) {
+  const std::lock_guard lock(notifier_.mutex_);
+  notifier_.watches_.insert(this);
+}
+
+Watch::~Watch() {
+  const std::lock_guard lock(notifier_.mutex_);
+  notifier_.watches_.erase(this);
+  auto& folders = notifier_.folders_;
+  for (auto one = folders.begin(); one != folders.end();) {
+    const bool own = one->second.watch == this;
+    if (own && folders.count(one->first) == 1) inotify_rm_watch(notifier_.fd_.get(), one->first);
+    one = own ? folders.erase(one) : std::next(one);
+  }
+}
+
+Status Watch::add(int folder, const std::string& path) {
+  if (!notifier_.fd_)
+    return fail(
+        "inotify is not available. Raise the sysctl fs.inotify.max_user_instances, and restart "
+        "kith");
+  const std::lock_guard lock(notifier_.mutex_);
+  const int id = inotify_add_watch(
+      notifier_.fd_.get(), ("/proc/self/fd/" + std::to_string(folder)).c_str(), kWatchedEvents);
+  const auto [first, end] = notifier_.folders_.equal_range(id);
+  const auto own =
+      std::find_if(first, end, [&](const auto& one) { return one.second.watch == this; });
+  if (own != end) {
+    own->second.path = path;
+    return {};
+  }
+  if (id >= 0) notifier_.folders_.emplace(id, Notifier::Folder{this, path});
+  if (id >= 0 && notifier_.folders_.size() <= limit_) return {};
+  if (id >= 0 && limit_ == kMaxWatches)
+    return fail("the copies on this host have more than 250,000 folders");
+  return fail(
+      "there are too few inotify watches for its folders. Run `sysctl "
+      "fs.inotify.max_user_watches=1048576`, and add that setting to /etc/sysctl.d");
+}
+
+void Watch::hear(uint32_t mask, const std::string& folder, const char* name) {
+  const bool of_folder = (mask & IN_ISDIR) != 0;
+  if ((mask & IN_UNMOUNT) != 0 || ((mask & IN_IGNORED) != 0 && folder.empty()))
+    notices_.lost = true;
+  if ((mask & (IN_UNMOUNT | IN_IGNORED)) != 0 || ((mask & IN_OPEN) != 0 && of_folder)) return;
+  std::string path = *name == 0 ? folder : join_path(folder, name);
+  if ((mask & IN_OPEN) != 0) {
+    if (notices_.opened.size() < Notices::kMaxOpened)
+      notices_.opened.insert(std::move(path));
+    else
+      notices_.opened_lost = true;
+    return;
+  }
+  if ((mask & IN_MOVED_TO) != 0 || ((mask & IN_CREATE) != 0 && of_folder))
+    notices_.opened_lost = true;
+  if (notices_.paths.size() >= Notices::kMaxPaths) {
+    notices_.lost = true;
+    return;
+  }
+  uint8_t& flags = notices_.paths[std::move(path)];
+  if (of_folder && (mask & kNameEvents) != 0) flags |= Notices::kBelow;
+  if (!of_folder && (mask & IN_MODIFY) != 0) flags |= Notices::kWritten;
+  if ((mask & IN_CLOSE_WRITE) != 0) flags |= Notices::kClosed;
+}
+
+Notices Watch::take() {
+  const std::lock_guard lock(notifier_.mutex_);
+  notifier_.drain();
+  return std::exchange(notices_, {});
+}
+
+bool Watch::quiet() {
+  const std::lock_guard lock(notifier_.mutex_);
+  notifier_.drain();
+  return notices_.paths.empty() && !notices_.lost;
+}
+
+}  // namespace kith::volumes
