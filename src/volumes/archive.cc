@@ -12,8 +12,10 @@
 #include <cerrno>
 #include <thread>
 
+#include "base/listed.h"
 #include "base/size_text.h"
 #include "io/loop.h"
+#include "volumes/copier/kept.h"
 #include "volumes/copier/places.h"
 #include "volumes/copier/standby.h"
 #include "volumes/long_paths.h"
@@ -130,6 +132,8 @@ class Writers final : public InstantImager::Owner {
     }
     return freezers;
   }
+  /// An export walks the tree.
+  Result<OpenFiles> open_files() override { return OpenFiles{}; }
   Status sleep(Duration time) override {
     std::this_thread::sleep_for(time);
     return {};
@@ -163,13 +167,17 @@ Result<std::unique_ptr<Site>> open_site(const std::string& socket, const std::st
   if (mkdir(folder.c_str(), 0700) != 0 && errno != EEXIST) return errno_fault("create", folder);
   auto state = Ledger::read(folder);
   if (!state) return fail(state.error());
-  Manifest::spill_to(folder);
+  Database::spill_to(folder);
   return std::make_unique<Site>(socket, folder, std::move(*state), name);
 }
 
+std::optional<KeptCopy> kept_named(const LedgerState& state, const std::string& name) {
+  const auto at = std::ranges::find(state.kept, name, &KeptCopy::name);
+  return at == state.kept.end() ? std::nullopt : std::optional(*at);
+}
+
 Result<std::string> path_of(const Site& site) {
-  for (const KeptCopy& kept : site.ledger.state().kept)
-    if (kept.name() == site.item.name) return kept.path;
+  if (const auto kept = kept_named(site.ledger.state(), site.item.name)) return kept->path;
   if (const auto copy = site.ledger.find(site.item); copy && copy->role == CopyRole::kStandby)
     return site.places.locate(site.item, *copy);
   if (site.item.kind == StorageItem::Kind::kPath) return site.places.real_path(site.item);
@@ -190,35 +198,88 @@ Result<Copy> hold_standby(const Site& site, int root) {
 
 Status stage(const Site& site, const Freezer& freezer, const std::string& path,
              const std::string& into) {
-  const auto from = open_root(path);
-  const auto to = open_root(into);
-  if (!from || !to) return fail((from ? to : from).error());
-  if (Status tested = check_file_system(from->get(), path); !tested) return tested;
   const auto own = site.ledger.find(site.item);
+  auto from = open_copy(path, own.value_or(Copy{}));
+  const auto to = open_root(into);
+  if (!from || !to) return fail(from ? to.error() : from.error());
+  Writers writers(site.engine, site.item, path);
+  const auto check_exact = [&, fd = from->fd.get()] {
+    if (file_system_of(fd) == FileSystem::kTested) return Status{};
+    const auto running = writers.writers();
+    return check_file_system(fd, path, !running || !running->empty());
+  };
+  if (Status exact = check_exact(); !exact) return exact;
   const bool standby = own && own->role == CopyRole::kStandby;
-  const auto image = standby ? hold_standby(site, from->get()) : Copy{};
+  const auto image = standby ? hold_standby(site, from->fd.get()) : Copy{};
   if (!image) return fail(image.error());
-  Manifest manifest({standby ? image->lineage.seed : random_number()});
-  Imager imager(manifest, {from->get()});
-  const auto all = imager.look();
+  const auto all = measure(*from);
   if (!all) return fail(all.error());
   if (const int64_t room = usable_bytes(to->get()); all->allocated > room)
     return fail("an export needs room for a temporary copy of " + size_text(all->allocated) +
                 ", and " + site.places.folder() + " has " + size_text(room) +
                 " to spare. Free some space");
   Applier applier({to->get()});
-  Writers writers(site.engine, site.item, path);
-  if (Status taken = InstantImager(freezer, site.places.folder())
-                         .take(imager, applier, writers, read_now().mono);
+  Manifest manifest(standby ? image->lineage.seed : random_number());
+  Changes changes(manifest);
+  const Source source{changes, std::move(*from), {.renames = false}};
+  if (Status taken = InstantImager(writers, freezer, site.places.folder())
+                         .take({&source, 1}, applier, read_now().mono);
       !taken)
     return taken;
-  if (Status sent = manifest.send_pending(applier); !sent) return sent;
-  if (standby && manifest.digest(0) != image->digest)
+  if (Status sent = manifest.send_pending(0, applier); !sent) return sent;
+  if (Status exact = check_exact(); !exact) return exact;
+  if (standby && manifest.digest() != image->digest)
     return fail(
         "this host's copy is between two rounds, or damaged. Try again, or export it on its "
         "primary. `kith volume export " +
         path + "` exports its files unchecked");
   return applier.sync();
+}
+
+/// Gives the files of its old tree that this host no longer has.
+Result<KeptCopy> stage_kept(const Site& site, const Freezer& freezer, const std::string& path,
+                            const std::string& into) {
+  // This holds up a rewind, which may also have come just before.
+  const auto folder = open_root(path);
+  if (Status alone = folder ? lock_standby(folder->get()) : Status{}; !alone)
+    return fail(alone.error());
+  const auto state = Ledger::read(site.places.folder());
+  const auto to = open_root(into);
+  if (!state || !to) return fail(state ? to.error() : state.error());
+  const auto kept = kept_named(*state, site.item.name);
+  if (!kept || kept->form != KeptCopy::Form::kDifferences ||
+      (is_damaged(*kept) && access(list_path(site.places, *kept).c_str(), F_OK) != 0)) {
+    if (Status staged = stage(site, freezer, path, into); !staged) return fail(staged.error());
+    return KeptCopy{};
+  }
+  // In the order in which a round moves files, so that none is missed.
+  std::vector<std::string> sources = {kept->path};
+  if (const auto own = state->copies.find(kept->item); own != state->copies.end()) {
+    sources.push_back(site.places.locate(kept->item, own->second));
+    sources.push_back(site.places.stage(kept->item, own->second));
+  }
+  for (const KeptCopy& other : state->kept)
+    if (other.item == kept->item) sources.push_back(other.path);
+  return rebuild_kept(site.places, *kept, sources, to->get());
+}
+
+Status extract(int in, const Scratch& scratch) {
+  std::array<int, 2> ends{};
+  if (pipe2(ends.data(), O_CLOEXEC) != 0) return errno_fault("create", "a pipe");
+  Fd to_read(ends[0]);
+  Fd to_write(ends[1]);
+  LongPaths paths;
+  const auto feed = [&] {
+    to_read = Fd();
+    return pass_on_whole(in, std::move(to_write), paths);
+  };
+  if (Status read = run_tar("--extract", scratch.tree(), ends[0], STDIN_FILENO, feed); !read)
+    return read;
+  const auto tree = open_root(scratch.tree());
+  if (!tree) return fail(tree.error());
+  if (Status placed = paths.put_in_place(tree->get()); !placed) return placed;
+  if (syncfs(tree->get()) != 0) return errno_fault("sync", scratch.tree());
+  return {};
 }
 
 }  // namespace
@@ -230,8 +291,33 @@ Status export_tree(const std::string& agent_socket, const std::string& name, int
   if (!path) return fail(path.error());
   Scratch scratch((*site)->places.folder());
   if (Status made = scratch.create(); !made) return made;
-  if (Status staged = stage(**site, freezer, *path, scratch.tree()); !staged) return staged;
-  return run_tar("--create", scratch.tree(), out, STDOUT_FILENO);
+  Result<KeptCopy> missing;
+  if (kept_named((*site)->ledger.state(), name))
+    missing = stage_kept(**site, freezer, *path, scratch.tree());
+  else if (Status staged = stage(**site, freezer, *path, scratch.tree()); !staged)
+    return staged;
+  if (!missing) return fail(missing.error());
+  if (Status written = run_tar("--create", scratch.tree(), out, STDOUT_FILENO);
+      !written || missing->files == 0)
+    return written;
+  return fail("the export is partial. This host no longer has the old versions of " +
+              std::to_string(missing->files) + " of its files, such as " + listed(missing->names));
+}
+
+Result<Repairs> repair_tree(const std::string& agent_socket, const std::string& name, int in) {
+  const auto site = open_site(agent_socket, name);
+  if (!site) return fail(site.error());
+  if (const auto own = (*site)->ledger.find((*site)->item); own && own->role != CopyRole::kPrimary)
+    return fail("this host does not have the primary copy of " + name +
+                ". `kith volume ls` shows which does");
+  const auto path = path_of(**site);
+  const auto root = path ? open_tree(*path) : fail(path.error());
+  if (!root) return fail(root.error());
+  Scratch scratch((*site)->places.folder());
+  if (Status made = scratch.create(); !made) return fail(made.error());
+  if (Status read = extract(in, scratch); !read) return fail(read.error());
+  const auto good = open_tree(scratch.tree());
+  return good ? repair_files(*good, *root) : fail(good.error());
 }
 
 Status import_tree(const std::string& agent_socket, const std::string& name, int in) {
@@ -253,21 +339,7 @@ Status import_tree(const std::string& agent_socket, const std::string& name, int
   if (Status free = check_free(); !free) return free;
   Scratch scratch(folder ? split_path(*real).first : site.places.folder());
   if (Status made = scratch.create(); !made) return made;
-  std::array<int, 2> ends{};
-  if (pipe2(ends.data(), O_CLOEXEC) != 0) return errno_fault("create", "a pipe");
-  Fd to_read(ends[0]);
-  Fd to_write(ends[1]);
-  LongPaths paths;
-  const auto feed = [&] {
-    to_read = Fd();
-    return pass_on_whole(in, std::move(to_write), paths);
-  };
-  if (Status read = run_tar("--extract", scratch.tree(), ends[0], STDIN_FILENO, feed); !read)
-    return read;
-  const auto tree = open_root(scratch.tree());
-  if (!tree) return fail(tree.error());
-  if (Status placed = paths.put_in_place(tree->get()); !placed) return placed;
-  if (syncfs(tree->get()) != 0) return errno_fault("sync", scratch.tree());
+  if (Status read = extract(in, scratch); !read) return read;
   if (Status free = check_free(); !free) return free;
   if (folder) return move_folder(scratch.tree(), *real);
   const auto volume = site.engine.create(name, {});

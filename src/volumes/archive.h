@@ -6,6 +6,7 @@
 #include <string>
 
 #include "base/result.h"
+#include "volumes/tree/repair.h"
 
 namespace kith::volumes {
 
@@ -16,5 +17,9 @@ namespace kith::volumes {
 /// Fills a volume or folder that is missing or empty from the tar stream `in`, wholly or not at
 /// all.
 [[nodiscard]] Status import_tree(const std::string& agent_socket, const std::string& name, int in);
+
+/// As `repair_files`, from the tar stream `in`.
+[[nodiscard]] Result<Repairs> repair_tree(const std::string& agent_socket, const std::string& name,
+                                          int in);
 
 }  // namespace kith::volumes

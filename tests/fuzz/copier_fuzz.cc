@@ -19,11 +19,14 @@ bool stays_inside(const std::string& path) {
 }
 
 void read_ops(ByteView bytes) {
-  Manifest manifest({1});
+  Manifest manifest(1);
+  Learner learner(manifest);
   while (const auto op = take_op(bytes)) {
     const bool names = op->kind == Op::Kind::kPut || op->kind == Op::Kind::kReplace ||
-                       op->kind == Op::Kind::kRemove;
-    must(!names || stays_inside(op->path) || (op->path.empty() && op->kind != Op::Kind::kRemove));
+                       op->kind == Op::Kind::kRemove || op->kind == Op::Kind::kMove ||
+                       op->kind == Op::Kind::kKeep;
+    must(!names || stays_inside(op->path) || (op->path.empty() && op->has_entry()));
+    must(op->kind != Op::Kind::kMove || stays_inside(std::string(as_text(op->bytes))));
     must(op->entry.kind != Entry::Kind::kHardLink || stays_inside(op->entry.target));
     Bytes again;
     encode(*op, again);
@@ -33,9 +36,9 @@ void read_ops(ByteView bytes) {
     std::string name;
     std::string_view xattrs = op->entry.xattrs;
     for (std::string_view value; next_xattr(xattrs, name, value);) must(value.size() <= kMaxXattrs);
-    (void)manifest.learn(*op);
+    (void)learner.put(*op);
   }
-  manifest.erase(0, "");
+  must(learner.finish() && manifest.consistent() && manifest.erase(""));
 }
 
 template <auto decode>

@@ -25,6 +25,7 @@ struct Tally final : OpSink {
 struct PowerCut final : OpSink {
   PowerCut(Applier& disk, Rng& chance) : applier(disk), rng(chance) {}
   Status put(const Op& op) override {
+    if (op.kind == Op::Kind::kBarrier) return {};
     if (seen == last) return fail("power cut");
     if (seen++ < synced) return applier.put(op);
     const bool block = op.kind == Op::Kind::kData || op.kind == Op::Kind::kZero;
@@ -59,7 +60,9 @@ TEST_CASE("journal: applying it again after lost and torn writes gives the whole
       change_randomly(trees, 25, rng);
       JournalWriter writer(path);
       Tally tally(writer);
-      trees.send(tally);
+      // The test of images cuts the power among renames.
+      trees.changes.suspect_all();
+      must(scan(trees.changes, trees.source_root, tally, {.renames = false}));
       REQUIRE(writer.commit("record"));
       const auto journal = Journal::open(path);
       REQUIRE(journal);

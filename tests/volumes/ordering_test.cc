@@ -26,7 +26,7 @@ constexpr size_t kPage = 64 * 1024;  ///< a whole number of pages everywhere
 
 struct Ordering : Trees {
   bool tested() const {
-    const bool known = check_file_system(source_fd.get(), source).has_value();
+    const bool known = check_file_system(source_fd.get(), source, true).has_value();
     if (!known) test::skipped("set TMPDIR to a folder on ext4, XFS or Btrfs");
     return known;
   }
@@ -35,7 +35,11 @@ struct Ordering : Trees {
     REQUIRE(write_at(fd.get(), Bytes(2 * kPage, 0), 0));
     return fd;
   }
-  bool moved() { return Imager(manifest, {source_fd.get()}).look()->any; }
+  /// By the stamps alone.
+  bool stamp_moved() {
+    notifier.lose_events();
+    return moved();
+  }
   bool same(const std::string& name) const {
     return *read_file(source + "/" + name) == *read_file(copy + "/" + name);
   }
@@ -58,7 +62,7 @@ TEST_SUITE("kernel") {
       REQUIRE(write_at(fd.get(), Bytes(1, i), 0));
       copy_directly();
       REQUIRE(write_at(fd.get(), Bytes(1, 255), 0));
-      REQUIRE(moved());
+      REQUIRE(stamp_moved());
     }
   }
 
@@ -72,12 +76,13 @@ TEST_SUITE("kernel") {
       Fd fd;
     } writer;
     writer.fd = file("f");
-    Imager imager(manifest, {source_fd.get()});
-    const Status raced = imager.pass(writer, {.frozen = true});
+    REQUIRE(moved());
+    const Status raced = send_changes(changes, source_root, writer, {.frozen = true});
     REQUIRE_FALSE(raced);
     CHECK(raced.error().code == ErrorCode::kUnavailable);
     writer.fd = Fd();
-    CHECK(imager.pass(writer, {.frozen = true}));
+    REQUIRE(moved());
+    CHECK(send_changes(changes, source_root, writer, {.frozen = true}));
   }
 
   TEST_CASE_FIXTURE(Ordering, "ordering: a second store to a mapped page moves the stamp") {
@@ -121,7 +126,7 @@ TEST_SUITE("kernel") {
     REQUIRE(ioctl(faults.get(), UFFDIO_COPY, &supply) == 0);
     CHECK(writing.get() == 2 * kPage);
     passing.get();
-    CHECK((moved() || same("f")));
+    CHECK((stamp_moved() || same("f")));
     munmap(buffer, 2 * kPage);
   }
 

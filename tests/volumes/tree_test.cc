@@ -45,21 +45,25 @@ TEST_CASE("volumes: random trees arrive intact, round after round, and nothing o
       CAPTURE(seed);
       CAPTURE(round);
       change_randomly(trees, round == 0 ? 60 : 1 + rng.below(20), rng);
-      Applier applier({trees.copy_fd.get()});
+      trees.changes.suspect_all();
+      Applier applier({trees.copy_fd.get()}, {trees.stage});
       Encoded wire([&](const Op& op) { return applier.put(op); });
       trees.send(wire);
       REQUIRE(applier.put({Op::Kind::kBarrier}));
       REQUIRE(difference(describe(trees.source), describe(trees.copy)) == "");
 
       // A new connection begins with the standby's list of what it has.
-      Manifest theirs({7});
+      Manifest theirs(7);
+      Changes their_changes(theirs);
       Counter unheard;
-      REQUIRE(scan(theirs, {trees.copy_fd.get()}, unheard));
-      REQUIRE(theirs.digest(0) == trees.manifest.digest(0));
+      REQUIRE(scan(their_changes, trees.copy_root, unheard));
+      REQUIRE(theirs.digest() == trees.manifest.digest());
       if (!rng.chance(1, 3)) continue;
-      trees.manifest.erase(0, "");
-      Encoded learner([&](const Op& op) { return trees.manifest.learn(op); });
-      REQUIRE(theirs.describe(learner));
+      trees.manifest.clear();
+      Learner learner(trees.manifest);
+      Encoded list([&](const Op& op) { return learner.put(op); });
+      REQUIRE(theirs.describe(0, list));
+      REQUIRE(learner.finish());
     }
     CHECK(difference(outside, describe(trees.outside)) == "");
   }
@@ -90,7 +94,7 @@ TEST_CASE("volumes: only changed blocks are sent, and holes stay holes") {
 TEST_CASE("volumes: no path or link from another host leads outside the copy") {
   Trees trees;
   const Description outside = describe(trees.outside);
-  Applier applier({trees.copy_fd.get()});
+  Applier applier({trees.copy_fd.get()}, {trees.stage});
   Encoded wire([&](const Op& op) { return applier.put(op); });
   const auto own = [](Entry entry) {
     return entry.uid = geteuid(), entry.gid = getegid(), entry.mode = 0700, entry;
@@ -102,11 +106,14 @@ TEST_CASE("volumes: no path or link from another host leads outside the copy") {
         std::string(".."), std::string("a\0b", 3)}) {
     CHECK_FALSE(wire.put({Op::Kind::kPut, 0, path, file}));
     CHECK_FALSE(wire.put({Op::Kind::kRemove, 0, path}));
+    CHECK_FALSE(wire.put({Op::Kind::kKeep, 0, path}));
+    CHECK_FALSE(wire.put({.kind = Op::Kind::kMove, .path = "moved", .bytes = as_bytes(path)}));
     CHECK_FALSE(
         wire.put({Op::Kind::kPut, 0, "hard", {.kind = Entry::Kind::kHardLink, .target = path}}));
   }
   for (const Op& through :
        {Op{Op::Kind::kPut, 0, "l/a", file}, Op{Op::Kind::kRemove, 0, "l/a"},
+        Op{.kind = Op::Kind::kMove, .path = "moved", .bytes = as_bytes("l/a")},
         Op{Op::Kind::kPut, 0, "l", own({})},
         Op{Op::Kind::kPut, 0, "hard", {.kind = Entry::Kind::kHardLink, .target = "l/a"}}}) {
     REQUIRE(wire.put({Op::Kind::kPut, 0, "l", link}));
@@ -117,10 +124,11 @@ TEST_CASE("volumes: no path or link from another host leads outside the copy") {
   CHECK(difference(outside, describe(trees.outside)) == "");
 }
 
-TEST_CASE("volumes: a file system that was not tested is refused by name") {
-  const Status refused = check_file_system(open_root("/proc")->get(), "/proc");
+TEST_CASE("volumes: a file system that was not tested is refused by name while it is in use") {
+  const Status refused = check_file_system(open_root("/proc")->get(), "/proc", true);
   REQUIRE_FALSE(refused);
   CHECK(refused.error().message.find("/proc is not on ext4") != std::string::npos);
+  CHECK(check_file_system(open_root("/proc")->get(), "/proc", false));
 }
 
 }  // namespace kith::volumes

@@ -2,17 +2,20 @@
 
 #include <doctest/doctest.h>
 #include <fcntl.h>
+#include <sys/mman.h>
 #include <sys/xattr.h>
 #include <unistd.h>
 
 #include <algorithm>
 #include <array>
 #include <cstdlib>
+#include <cstring>
 #include <filesystem>
 #include <set>
 
 #include "base/escape.h"
 #include "base/hash.h"
+#include "io/loop.h"
 
 namespace kith::volumes {
 namespace {
@@ -100,15 +103,63 @@ Trees::~Trees() {
   (void)remove_tree(top);
 }
 
+void must(const Status& status) {
+  REQUIRE_MESSAGE(status, (status ? "" : status.error().message));
+}
+
+void list_open_files(Changes& changes) {
+  if (const Now now = read_now(); changes.wants_open_files(now))
+    changes.set_open_files(open_files_of({getpid()}), now);
+}
+
+void put_file(const std::string& path, const std::string& text, uint64_t offset) {
+  fs::create_directories(parent_of(path));
+  must(write_at(Fd(open(path.c_str(), O_WRONLY | O_CREAT, 0644)).get(), as_bytes(text), offset));
+}
+
+std::string random_text(size_t size, uint64_t seed) {
+  std::string out(size + sizeof seed, '\0');
+  Rng rng(seed);
+  for (size_t at = 0; at < size; at += sizeof seed)
+    std::memcpy(&out[at], &(seed = rng.next()), sizeof seed);
+  out.resize(size);
+  return out;
+}
+
+int64_t bytes_read() {
+  return std::stoll(read_file("/proc/self/io")->substr(std::string_view("rchar:").size()));
+}
+
+Mapping::Mapping(const std::string& path)
+    : at_(mmap(nullptr, kSize, PROT_READ | PROT_WRITE, MAP_SHARED,
+               Fd(open(path.c_str(), O_RDWR)).get(), 0)) {
+  REQUIRE(at_ != MAP_FAILED);
+}
+
+Mapping::~Mapping() {
+  munmap(at_, kSize);
+}
+
+void Mapping::store(char value) const {
+  // The kernel makes the store, so a missing page is an error and no signal.
+  std::array<int, 2> ends{};
+  REQUIRE(pipe(ends.data()) == 0);
+  REQUIRE(write(Fd(ends[1]).get(), &value, 1) == 1);
+  (void)!read(Fd(ends[0]).get(), at_, 1);
+}
+
 void Trees::send(OpSink& sink) {
-  Status sent = Imager(manifest, {source_fd.get()}).pass(sink, {});
-  if (sent) sent = manifest.send_pending(sink);
-  REQUIRE_MESSAGE(sent, (sent ? "" : sent.error().message));
-  manifest.commit();
+  list_open_files(changes);
+  must(scan(changes, source_root, sink));
+}
+
+bool Trees::moved() {
+  list_open_files(changes);
+  return changes.look(source_root).value().any;
 }
 
 void Trees::copy_directly() {
-  Applier applier({copy_fd.get()});
+  Applier applier({copy_fd.get()}, {stage});
   send(applier);
   REQUIRE(applier.put({Op::Kind::kBarrier}));  // completes the last file
 }
@@ -146,7 +197,8 @@ int64_t blocks_of(const std::string& path) {
   return info.st_blocks;
 }
 
-void change_randomly(const Trees& trees, size_t count, Rng& rng) {
+std::multimap<std::string, ino_t> change_randomly(const Trees& trees, size_t count, Rng& rng) {
+  std::multimap<std::string, ino_t> links;
   const std::array<std::string, 8> names = {"a",        "b",     "c",   "line\nbreak",
                                             "\xff\xfe", "-rf *", "..a", std::string(255, 'n')};
   for (size_t i = 0; i < count; ++i) {
@@ -174,7 +226,9 @@ void change_randomly(const Trees& trees, size_t count, Rng& rng) {
         break;
       case 3:
       case 4:
-        if (fs::is_regular_file(fs::symlink_status(old))) (void)!link(old.c_str(), fresh.c_str());
+        if (struct stat info{}; lstat(old.c_str(), &info) == 0 && S_ISREG(info.st_mode) &&
+                                link(old.c_str(), fresh.c_str()) == 0)
+          links.emplace(fresh, info.st_ino);
         break;
       case 5:
         (void)mkfifo(fresh.c_str(), 0600);
@@ -208,6 +262,7 @@ void change_randomly(const Trees& trees, size_t count, Rng& rng) {
         write_randomly(fresh, rng);
     }
   }
+  return links;
 }
 
 }  // namespace kith::volumes

@@ -20,7 +20,7 @@
 #include "volumes/copier/jobs.h"
 #include "volumes/copier/receiver.h"
 #include "volumes/copier/sender.h"
-#include "volumes/tree/manifest.h"
+#include "volumes/copier/startup.h"
 
 namespace kith::volumes {
 namespace {
@@ -28,6 +28,8 @@ namespace {
 /// Between two reports that differ only in their counts of bytes.
 constexpr Duration kReportPause = std::chrono::milliseconds(250);
 constexpr Duration kListenRetry = std::chrono::seconds(2);
+/// Longer than a failover's usual delay, so that a promotion needs no walk.
+constexpr Duration kTrackersStay = std::chrono::minutes(10);
 constexpr int kMaxReceivers = 128;
 
 void lower_priority() {
@@ -90,8 +92,12 @@ class Copier {
   Status open(const CopierSetup& setup) {
     if (setup.version != KITH_VERSION)
       return fail("the copier is of version " KITH_VERSION ". Run `systemctl restart kith-copier`");
-    if (host_) return {};
     const std::string folder = copies_folder(setup.docker_root);
+    // Docker's data has moved. The agent starts another copier, which finds it there.
+    if (host_ && (folder != host_->places.folder() || identity_of(folder) != folder_identity_) &&
+        has_entries(folder))
+      _exit(0);
+    if (host_) return {};
     if (mkdir(folder.c_str(), 0700) != 0 && errno != EEXIST) return errno_fault("create", folder);
     if (access(folder.c_str(), W_OK) != 0) return errno_fault("write to", folder);
     // A copier that an earlier agent started may be just about to exit.
@@ -99,11 +105,18 @@ class Copier {
     auto state = alone ? Ledger::read(folder) : fail(alone.error());
     if (!state) return fail(state.error());
     alone_ = std::move(*alone);
-    Manifest::spill_to(folder);
-    host_.emplace(folder, std::move(*state), setup.engine_socket, setup.bytes_per_second, freezer_,
-                  [this] {
+    folder_identity_ = identity_of(folder);
+    Database::spill_to(folder);
+    host_.emplace(setup, std::move(*state),
+                  read_file("/proc/sys/kernel/random/boot_id").value_or("unknown").substr(0, 36),
+                  freezer_, [this] {
                     if (!told_.exchange(true)) loop_.post([this] { report(false); });
                   });
+    review_ledger(*host_);
+    std::thread([this] {
+      for (measure_kept(host_->ledger);; std::this_thread::sleep_for(kTrackersStay))
+        host_->trackers.close_unused(read_now().mono - kTrackersStay);
+    }).detach();
     port_ = setup.port;
     listen();
     return {};
@@ -204,6 +217,7 @@ class Copier {
   ByteStream agent_;
   std::string input_;
   Fd alone_;
+  std::string folder_identity_;
   std::optional<CopyHost> host_;
   CopyOrders orders_;
   std::map<std::pair<Items, NodeId>, Sending> senders_;

@@ -41,6 +41,14 @@ std::optional<ReceiveOrder> Links::receive_order(const Items& items, const NodeI
   return std::nullopt;
 }
 
+std::set<NodeId> Links::targets(const StorageItem& item) const {
+  const std::lock_guard lock(mutex_);
+  std::set<NodeId> out;
+  for (const SendOrder& order : orders_.sends)
+    if (std::ranges::count(order.items, item) != 0) out.insert(order.to);
+  return out;
+}
+
 bool Links::expects(const NodeId& from, const Items& items) const {
   const std::lock_guard lock(mutex_);
   return std::ranges::any_of(orders_.receives, [&](const ReceiveOrder& order) {
@@ -92,46 +100,22 @@ Duration Bandwidth::reserve(size_t bytes) {
   return begins - now;
 }
 
-Inventories StandbyInventories::of(const Items& items) const {
-  const std::lock_guard lock(mutex_);
-  Inventories out;
-  for (const StorageItem& item : items)
-    out.push_back(known_.contains(item) ? known_.at(item) : nullptr);
-  return out;
-}
-
-void StandbyInventories::put(const StorageItem& item, std::shared_ptr<Inventory> inventory) {
-  const std::lock_guard lock(mutex_);
-  known_[item] = std::move(inventory);
-}
-
-void StandbyInventories::forget(const StorageItem& item) {
-  const std::lock_guard lock(mutex_);
-  known_.erase(item);
-}
-
 std::string CopyHost::user_mapping() const {
   const std::string name = split_path(split_path(places.folder()).first).second;
   return name.find_first_not_of("0123456789.") == std::string::npos ? name : "";
 }
 
-Result<std::vector<Fd>> open_copies(const CopyHost& host, const Items& items) {
-  std::vector<Fd> out;
+Result<std::vector<Root>> open_copies(const CopyHost& host, const Items& items) {
+  std::vector<Root> out;
   for (const StorageItem& item : items) {
     const auto copy = host.ledger.find(item);
     const std::string path = copy ? host.places.locate(item, *copy) : "";
     if (path.empty()) return gone(item);
     if (Status same = host.places.check_same_place(item, *copy); !same) return fail(same.error());
-    auto root = open_root(path);
+    auto root = open_copy(path, *copy);
     if (!root) return fail(root.error());
     out.push_back(std::move(*root));
   }
-  return out;
-}
-
-std::vector<int> borrowed(const std::vector<Fd>& fds) {
-  std::vector<int> out;
-  for (const Fd& fd : fds) out.push_back(fd.get());
   return out;
 }
 

@@ -9,10 +9,11 @@
 #include <tuple>
 
 #include "state/copier_io.h"
+#include "volumes/copier/control.h"
 #include "volumes/copier/places.h"
+#include "volumes/copier/trackers.h"
 #include "volumes/copier/wire.h"
 #include "volumes/tree/freezer.h"
-#include "volumes/tree/inventory.h"
 
 namespace kith::volumes {
 
@@ -29,6 +30,8 @@ class Links {
   [[nodiscard]] std::optional<SendOrder> send_order(const Items& items, const NodeId& to) const;
   [[nodiscard]] std::optional<ReceiveOrder> receive_order(const Items& items,
                                                           const NodeId& from) const;
+  /// The hosts that the item is sent to.
+  [[nodiscard]] std::set<NodeId> targets(const StorageItem& item) const;
   /// With no items: for any.
   [[nodiscard]] bool expects(const NodeId& from, const Items& items = {}) const;
 
@@ -57,7 +60,7 @@ class ItemLocks {
   std::map<StorageItem, Session*> held_;
 };
 
-/// One limit for all that this host sends.
+/// One limit for all that this host sends, or scrubs.
 class Bandwidth {
  public:
   /// 0: no limit.
@@ -71,28 +74,21 @@ class Bandwidth {
   Instant free_at_ = Instant::min();
 };
 
-/// Of the standby copies that this process has scanned. Safe for any thread.
-class StandbyInventories {
- public:
-  [[nodiscard]] Inventories of(const Items& items) const;
-  void put(const StorageItem& item, std::shared_ptr<Inventory> inventory);
-  void forget(const StorageItem& item);
-
- private:
-  mutable std::mutex mutex_;
-  std::map<StorageItem, std::shared_ptr<Inventory>> known_;
-};
-
 /// What the threads of one copier share.
 struct CopyHost {
-  CopyHost(const std::string& folder, LedgerState state, const std::string& engine_socket,
-           int64_t bytes_per_second, const Freezer& shared_freezer,
-           const std::function<void()>& changed)
-      : engine(engine_socket),
-        ledger(folder, std::move(state), changed),
-        places(folder, ledger, engine),
+  /// `most_watches`: as for Notifier.
+  CopyHost(const CopierSetup& setup, LedgerState state, std::string boot_id,
+           const Freezer& shared_freezer, const std::function<void()>& changed,
+           size_t most_watches = 0)
+      : engine(setup.engine_socket),
+        ledger(copies_folder(setup.docker_root), std::move(state), changed),
+        places(copies_folder(setup.docker_root), ledger, engine),
         links(changed),
-        bandwidth(bytes_per_second),
+        trackers(places.folder(), most_watches),
+        bandwidth(setup.bytes_per_second),
+        scrub_budget(setup.scrub_bytes_per_second),
+        scrub_interval(setup.scrub_interval),
+        boot(std::move(boot_id)),
         freezer(shared_freezer) {}
 
   /// Of Docker's userns-remap, which shows in the name of its data folder; empty: none.
@@ -103,17 +99,17 @@ struct CopyHost {
   Places places;
   Links links;
   ItemLocks locks;
-  StandbyInventories inventories;
+  Trackers trackers;
   Bandwidth bandwidth;
+  Bandwidth scrub_budget;
+  const Duration scrub_interval;
+  const std::string boot;
   const Freezer& freezer;
-  // Only within a change of the ledger:
-  std::map<StorageItem, Instant> imaged_at;  ///< so that sequence numbers follow the instants
-  std::map<StorageItem, uint64_t>
-      verified;  ///< the round that this process knows a standby's files to be
+  /// So that sequence numbers follow the instants. Only within a change of the ledger.
+  std::map<StorageItem, Instant> imaged_at;
 };
 
-/// Opens each copy's folder, wherever it is.
-[[nodiscard]] Result<std::vector<Fd>> open_copies(const CopyHost& host, const Items& items);
-[[nodiscard]] std::vector<int> borrowed(const std::vector<Fd>& fds);
+/// Opens each copy, wherever it is.
+[[nodiscard]] Result<std::vector<Root>> open_copies(const CopyHost& host, const Items& items);
 
 }  // namespace kith::volumes

@@ -54,12 +54,18 @@ bool Engine::Container::mounts(const StorageItem& item, const std::string& path,
   return std::ranges::any_of(writes, is_it) || (!writable && std::ranges::any_of(reads, is_it));
 }
 
+Engine Engine::with_timeout(Duration timeout) const {
+  Engine other = *this;
+  other.timeout_ = timeout;
+  return other;
+}
+
 Result<std::string> Engine::ask(const char* method, const std::string& target,
                                 std::string body) const {
   Loop loop;
   std::optional<Result<HttpResponse>> answer;
   HttpClient client(loop, StreamAddress::local(socket_));
-  const HttpLimits limits;
+  const HttpLimits limits{.timeout = timeout_};
   const HttpCall call = client.request(
       {method, target, {{"Host", "docker"}, {"Content-Type", "application/json"}}, std::move(body)},
       limits, [&](Result<HttpResponse> got) { answer = std::move(got); });

@@ -32,6 +32,9 @@ class Engine {
 
   explicit Engine(std::string socket) : socket_(std::move(socket)) {}
 
+  /// The same Docker, with another timeout.
+  [[nodiscard]] Engine with_timeout(Duration timeout) const;
+
   [[nodiscard]] Result<std::string> root_dir() const;
   /// kNotFound if there is none; kInvalid if it is not a plain local volume.
   [[nodiscard]] Result<Volume> volume(const std::string& name) const;
@@ -49,6 +52,7 @@ class Engine {
                                         std::string body = {}) const;
 
   std::string socket_;
+  Duration timeout_ = std::chrono::seconds(30);
 };
 
 }  // namespace kith::volumes

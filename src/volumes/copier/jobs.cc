@@ -1,5 +1,6 @@
 #include "volumes/copier/jobs.h"
 
+#include <fcntl.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
 #include <unistd.h>
@@ -8,15 +9,25 @@
 #include <cerrno>
 #include <cstring>
 
+#include "volumes/copier/kept.h"
 #include "volumes/copier/standby.h"
+#include "volumes/tree/imager.h"
 #include "volumes/tree/journal.h"
 
 namespace kith::volumes {
 namespace {
 
-struct Unheard final : OpSink {
-  Status put(const Op&) override { return {}; }
-};
+/// Of a copy that no container uses, as its files are now.
+Result<Hash128> digest_at_rest(CopyHost& host, const StorageItem& item, const Copy& copy,
+                               const std::string& path) {
+  const auto root = open_copy(path, copy);
+  if (!root) return fail(root.error());
+  const TrackerHold tracker = host.trackers.acquire(item, copy);
+  if (copy.role != CopyRole::kStandby) tracker->changes.suspect_all();
+  OpCallback unheard;
+  const auto scanned = rescan(*tracker, *root, copy, unheard);
+  return scanned ? Result<Hash128>(tracker->manifest.digest()) : fail(scanned.error());
+}
 
 Status install_all(CopyHost& host, const Items& items) {
   for (const StorageItem& item : items)
@@ -24,24 +35,16 @@ Status install_all(CopyHost& host, const Items& items) {
   return {};
 }
 
-/// Sets a whole standby copy aside, and fails, unless its files are those that it received. It
-/// reads them only if there is no inventory, or that finds a change.
+/// Sets a whole standby copy aside, and fails, unless its files are those that it received.
 Status check_standby(CopyHost& host, const StorageItem& item) {
   const auto copy = host.ledger.find(item);
   if (!copy || copy->role != CopyRole::kStandby || !copy->whole()) return {};
   const std::string path = host.places.locate(item, *copy);
   if (path.empty()) return {};
-  const auto root = open_root(path);
-  if (!root) return fail(root.error());
-  if (const auto inventory = host.inventories.of({item}).front();
-      inventory && inventory->check_all(root->get()))
-    return {};
-  Unheard unheard;
-  const auto digest = digest_of(path, copy->lineage.seed, unheard);
+  const auto digest = digest_at_rest(host, item, *copy, path);
   if (!digest) return fail(digest.error());
   if (*digest == copy->digest) return {};
-  host.inventories.forget(item);
-  if (Status kept = host.places.set_aside(item, true); !kept) return kept;
+  if (Status kept = host.places.set_aside(item, Places::Why::kDamaged); !kept) return kept;
   return fail(ErrorCode::kInvalid, "files in the standby copy of " + item.text() +
                                        " were changed or removed there, so it is not used. `kith "
                                        "conflicts` lists what is left of it");
@@ -50,10 +53,10 @@ Status check_standby(CopyHost& host, const StorageItem& item) {
 /// In one write, so that a set is never half promoted.
 Status make_primaries(CopyHost& host, const Copies& copies, const CopyRank& rank) {
   Rng rng(random_number());
-  for (const auto& [item, copy] : copies) host.inventories.forget(item);
   return host.ledger.change([&](LedgerState& state) {
     for (auto [item, copy] : copies) {
       make_primary(copy, copy.rank.below(rank) ? rank : copy.rank, rng);
+      copy.boot = host.boot;
       state.copies[item] = std::move(copy);
     }
     return Status{};
@@ -90,6 +93,7 @@ Status promote(CopyHost& host, const CopyJob& job, bool primary) {
 /// The copy that the folder which containers use is, or becomes.
 Result<Copy> in_use(CopyHost& host, const StorageItem& item, bool create) {
   Copy fresh{CopyRole::kPrimary};
+  auto known = host.ledger.find(item);
   const auto real = host.places.real_path(item);
   if (!real) return fail(real.error());
   fresh.path = *real;
@@ -98,23 +102,31 @@ Result<Copy> in_use(CopyHost& host, const StorageItem& item, bool create) {
     if (!volume) return fail(volume.error());
     fresh.path = volume->mountpoint;
     fresh.labels = volume->labels;
+  } else if (create && known && known->file) {
+    if (!Fd(open(fresh.path.c_str(), O_RDONLY | O_CREAT | O_CLOEXEC, 0644)) && errno != EISDIR)
+      return errno_fault("create", fresh.path);
   } else if (create && mkdir(fresh.path.c_str(), 0755) != 0 && errno != EEXIST) {
     return errno_fault("create", fresh.path);
   }
-  const auto root = open_root(fresh.path);
+  const auto root = open_tree(fresh.path);
   if (!root) return fail(root.error());
-  if (Status tested = check_file_system(root->get(), item.text()); !tested)
-    return fail(tested.error());
-  fresh.root = identity_of(fresh.path);
-  auto known = host.ledger.find(item);
-  if (known && known->root == fresh.root && known->whole()) {
+  if (Status local = check_file_system(root->fd.get(), item.text(), false); !local)
+    return fail(local.error());
+  fresh.file = !root->only.empty();
+  fresh.root = fresh.file ? kSingleName : identity_of(fresh.path);
+  fresh.above = identity_of(parent_of(fresh.path));
+  const bool same = known && (fresh.file ? host.places.locate(item, *known) == fresh.path
+                                         : known->root == fresh.root);
+  if (same && known->whole()) {
     known->path = fresh.path;  // it may have been renamed, with a link to it
     return *known;
   }
-  if (!known || known->root == fresh.root) return fresh;
+  if (!known || same) return fresh;
   // With `create` the primary may be lost, and an unfinished copy all that is left of it.
-  if (Status cleared = known->whole() || create ? host.places.set_aside(item, !known->whole())
-                                                : host.places.discard(item);
+  if (Status cleared = known->whole() || create
+                           ? host.places.set_aside(item, known->whole() ? Places::Why::kDiverged
+                                                                        : Places::Why::kDamaged)
+                           : host.places.discard(item);
       !cleared)
     return fail(cleared.error());
   return fresh;
@@ -159,24 +171,48 @@ Status retire(CopyHost& host, const StorageItem& item, const Lineage& winner) {
   const std::string found = host.places.locate(item, *copy);
   if (found.empty()) return host.ledger.forget(item);
   if (Status unused = host.places.check_unused(item, copy->path); !unused) return unused;
-  Unheard unheard;
-  const auto digest = digest_of(found, copy->lineage.seed, unheard);
+  const auto digest = digest_at_rest(host, item, *copy, found);
   if (!digest) return fail(digest.error());
   return rewind_to(*copy, *digest, winner) ? host.ledger.put(item, *copy)
                                            : host.places.set_aside(item);
 }
 
-Status discard(CopyHost& host, const CopyJob& job) {
-  for (const KeptCopy& kept : host.ledger.state().kept) {
-    if (kept.id != job.kept) continue;
-    if (Status removed = remove_tree(kept.path); !removed) return removed;
-    return host.ledger.change(
-        [&](LedgerState& state) { return std::erase(state.kept, kept), Status{}; });
+/// Once nothing is left that they describe.
+void drop_manifests(CopyHost& host, const StorageItem& item) {
+  if (!host.ledger.find(item) &&
+      std::ranges::count(host.ledger.state().kept, item, &KeptCopy::item) == 0)
+    host.trackers.remove(item);
+}
+
+Status discard_kept(CopyHost& host, const KeptCopy& kept) {
+  const auto is_it = [&](const KeptCopy& one) { return one.id == kept.id; };
+  // Rounds go on while the files are deleted, so they must stop using them first.
+  if (kept.seed != 0) {
+    const ItemLocks::Hold hold = host.locks.hold({kept.item}, nullptr);
+    // A journal that has no room may need just this space.
+    if (Status finished = finish_journals(host, {kept.item});
+        !finished && kept.form == KeptCopy::Form::kWhole)
+      return finished;
+    const auto disown = [&](LedgerState& state) {
+      for (KeptCopy& one : state.kept)
+        if (is_it(one)) one.seed = 0;
+      return Status{};
+    };
+    (void)host.ledger.change(disown, Ledger::Write::kIfPossible);
   }
+  if (Status removed = remove_tree(kept.path); !removed) return removed;
+  if (Status removed = Journal::remove(list_path(host.places, kept)); !removed) return removed;
+  Status noted = host.ledger.change(
+      [&](LedgerState& state) { return std::erase_if(state.kept, is_it), Status{}; });
+  drop_manifests(host, kept.item);
+  return noted;
+}
+
+Status discard(CopyHost& host, const CopyJob& job) {
+  if (const auto kept = find_kept(host.ledger, job.kept)) return discard_kept(host, *kept);
   for (const StorageItem& item : job.items) {
     if (host.ledger.find(item).value_or(Copy{}).role == CopyRole::kPrimary)
       return fail(ErrorCode::kConflict, item.text() + " has become the primary copy there");
-    host.inventories.forget(item);
     if (Status removed = host.places.discard(item); !removed) return removed;
     if (Status removed = Journal::remove(journal_path(host, {item})); !removed) return removed;
   }
@@ -186,10 +222,10 @@ Status discard(CopyHost& host, const CopyJob& job) {
 /// Writes nothing, so that an idle disk can sleep and an SD card does not wear.
 Status probe_folder(const std::string& path, const std::string& name) {
   constexpr uint64_t kLeastFree = 1 << 20;
-  const auto root = open_root(path);
+  const auto root = open_tree(path);
   struct statvfs disk {};
   // ext4 that has stopped after an error shows that only in the result of fsync.
-  if (!root || fstatvfs(root->get(), &disk) != 0 || fsync(root->get()) != 0)
+  if (!root || fstatvfs(root->fd.get(), &disk) != 0 || fsync(root->fd.get()) != 0)
     return fail(ErrorCode::kInvalid, "the disk for " + name + " has failed: " +
                                          (root ? std::strerror(errno) : root.error().message));
   if ((disk.f_flag & ST_RDONLY) != 0)
@@ -215,15 +251,21 @@ Status probe(const CopyHost& host, const Items& items) {
   return docker ? docker : fail(docker.error().message);
 }
 
-Result<bool> has_own_writes(const CopyHost& host, const CopyJob& job) {
+Result<bool> has_own_writes(CopyHost& host, const CopyJob& job) {
   for (size_t i = 0; i < std::min(job.items.size(), job.winner.size()); ++i) {
     std::optional<Copy> copy = host.ledger.find(job.items[i]);
     const std::string path = copy ? host.places.locate(job.items[i], *copy) : "";
     if (!copy || path.empty()) return gone(job.items[i]);
-    Unheard unheard;
-    const auto digest = digest_of(path, copy->lineage.seed, unheard);
-    if (!digest) return fail(digest.error());
-    if (!rewind_to(*copy, *digest, job.winner[i])) return true;
+    const auto root = open_copy(path, *copy);
+    if (!root) return fail(root.error());
+    const TrackerHold tracker = host.trackers.borrow(job.items[i], *copy);
+    tracker->changes.set_at_rest(false);
+    tracker->changes.confirm_all();
+    tracker->changes.suspect_all();
+    OpCallback unheard;
+    if (Status scanned = scan(tracker->changes, *root, unheard); !scanned)
+      return fail(scanned.error());
+    if (!rewind_to(*copy, tracker->manifest.digest(), job.winner[i])) return true;
   }
   return false;
 }
@@ -281,6 +323,7 @@ CopyJobEnd answer_job(CopyHost& host, const CopyJob& job) {
     if (!differs) done = fail(differs.error());
   } else {
     done = run_job(host, job);
+    for (const StorageItem& item : job.items) drop_manifests(host, item);
   }
   if (!done) end.error = done.error().message, end.lasting = is_lasting(done.error());
   return end;

@@ -5,7 +5,7 @@
 
 namespace kith::volumes {
 
-KITH_JSON(LedgerState, format, copies, kept)
+KITH_JSON(LedgerState, format, copies, kept, home)
 
 namespace {
 constexpr const char* kFile = "/ledger.json";

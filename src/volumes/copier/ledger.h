@@ -13,6 +13,7 @@ struct LedgerState {
   int format = 1;
   Copies copies = {};
   std::vector<KeptCopy> kept = {};
+  std::string home = {};  ///< the identity and the path of the folder that it was written in
   bool operator==(const LedgerState&) const = default;
 };
 

@@ -5,7 +5,8 @@
 namespace kith::volumes {
 
 KITH_JSON_ENUM(Message::Kind, kDone)
-KITH_JSON(Message, kind, text, items, copies, bytes, round, exact, lasting, bases, last)
+KITH_JSON(Message, kind, text, items, copies, bytes, round, exact, lasting, bases, last, manifests,
+          digests, patched, kept)
 
 std::string encode(const Message& message) {
   return json_text(message);
@@ -18,12 +19,13 @@ Result<Message> decode_message(std::string_view text) {
   const auto fits = [&](const auto& list, bool needed) {
     return list.size() == count || (list.empty() && !needed);
   };
+  const auto impossible = [](int64_t bytes) { return bytes < 0 || bytes > int64_t{1} << 56; };
   using enum Message::Kind;
   const Message::Kind kind = message->kind;
   if (count > kMaxCopiedItems || !fits(message->copies, kind == kOffer || kind == kCommit) ||
       !fits(message->bytes, kind == kSizes) || !fits(message->bases, false) ||
-      std::ranges::any_of(message->bytes,
-                          [](int64_t bytes) { return bytes < 0 || bytes > int64_t{1} << 56; }))
+      !fits(message->digests, false) || impossible(message->patched) ||
+      std::ranges::any_of(message->bytes, impossible))
     return fail(ErrorCode::kInvalid, "a copier's message: its lists do not match");
   return message;
 }

@@ -15,12 +15,16 @@ struct Message {
     kRefusal,   ///< either way, with `text`; the stream ends
     kOffer,     ///< from the primary: `items`, `copies`, `exact`, `round`, and its user mapping as
                 ///< `text`
-    kGreeting,  ///< `round` is the offer's if the standby still has that image; else kSizes follows
-    kSizes,     ///< `bytes`; answered by a list of what the standby has, and kDone
-    kMark,      ///< answered by kDone. The next image is later than that answer.
-    kCurrent,   ///< nothing has changed
-    kCommit,    ///< `round`, `copies`; answered by kDone once it is durable
-    kVerify,    ///< answered by kDone, whose `text` names what differs
+    kGreeting,  ///< `digests` of whole copies. 0.2.0 resumes if `round` is the offer's.
+    /// `bytes`, `digests`; answered by a list of each copy whose digest differs, and by kDone with
+    /// the standby's `digests`
+    kSizes,
+    /// Answered by kDone, whose `text` is a flaw of the copy. The next image is later than that
+    /// answer. `bytes` and `patched`: the room that the next pass needs.
+    kMark,
+    kCurrent,  ///< nothing has changed
+    kCommit,   ///< `round`, `copies`; answered by kDone once it is durable
+    kVerify,   ///< answered by kDone, whose `text` names what differs
     kDone,
   };
   Kind kind = Kind::kRefusal;
@@ -34,7 +38,13 @@ struct Message {
   bool lasting = false;  ///< of a refusal: see `is_lasting`
   /// Only in a journal: the round that each copy must have for it to apply.
   std::vector<uint64_t> bases = {};
-  bool last = false;  ///< of a commit: the primary hands over once it is acknowledged
+  bool last = false;  ///< of a commit and its marks: the primary hands over after it
+  /// Of an offer or a greeting: this end knows the following fields, single files, and the ops
+  /// from kMove on. 0.2.0 does not.
+  bool manifests = false;
+  std::vector<Hash128> digests = {};
+  int64_t patched = 0;              ///< at least this much of existing files has changed
+  std::vector<KeptCopy> kept = {};  ///< only in a journal: those that the round adds files to
 };
 
 /// Whether trying again is of no use until a user has changed something.

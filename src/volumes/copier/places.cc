@@ -2,6 +2,7 @@
 
 #include <sodium.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 #include <algorithm>
 #include <array>
@@ -88,7 +89,28 @@ Result<std::string> Places::real_path(const StorageItem& item) const {
   return real;
 }
 
+Result<Root> open_copy(const std::string& path, const Copy& copy) {
+  auto root = open_tree(path);
+  if (root && copy.file && root->only.empty()) root->only = kSingleName;
+  return root;
+}
+
+std::string Places::stage(const StorageItem& item, const Copy& copy) const {
+  return is_volume(item) ? folder_ + "/stage-" + item.name : standby(item, copy) + "-stage";
+}
+
 std::string Places::locate(const StorageItem& item, const Copy& copy) const {
+  if (copy.file) {
+    std::string folder = standby(item, copy);
+    const bool is_standby = copy.role == CopyRole::kStandby;
+    if (identity_of(folder) == copy.root && (is_standby || has_entries(folder))) return folder;
+    // Editors replace a file, so its folder identifies it.
+    std::error_code unknown;
+    return !is_standby && identity_of(parent_of(copy.path)) == copy.above &&
+                   std::filesystem::is_regular_file(copy.path, unknown)
+               ? copy.path
+               : "";
+  }
   for (const std::string& path : {copy.path, standby(item, copy)})
     if (!copy.root.empty() && identity_of(path) == copy.root) return path;
   return {};
@@ -141,13 +163,19 @@ Status Places::check_replaceable(const StorageItem& item, const std::string& pat
   return {};
 }
 
-Status Places::keep(const StorageItem& item, const std::string& real, const std::string& from,
-                    bool diverged, bool damaged) {
-  const std::string id = std::string(damaged ? kDamagedCopyPrefix : "") + random_id();
-  const KeptCopy kept{
-      item, id,
-      is_volume(item) ? folder_ + "/kept-" + id + "-" + item.name : real + ".kith-kept-" + id,
-      read_now().wall, diverged};
+KeptCopy Places::new_kept(const StorageItem& item, const std::string& real,
+                          const std::string& id) const {
+  return {item, id,
+          is_volume(item) ? folder_ + "/kept-" + id + "-" + item.name : real + ".kith-kept-" + id,
+          read_now().wall};
+}
+
+Status Places::clear(const StorageItem& item, const Copy& copy, const std::string& path) {
+  return has_entries(path) ? keep(new_kept(item, copy.path, random_id()), path) : Status{};
+}
+
+Status Places::keep(KeptCopy kept, const std::string& from) {
+  if (const auto size = measure(from)) kept.bytes = size->allocated;
   if (Status noted =
           ledger_.change([&](LedgerState& state) { return state.kept.push_back(kept), Status{}; });
       !noted)
@@ -176,9 +204,12 @@ Status Places::install(const StorageItem& item) {
     copy.path = volume->mountpoint;
     if (Status noted = ledger_.put(item, copy); !noted) return noted;
   }
-  if (has_entries(copy.path))
-    if (Status kept = keep(item, copy.path, copy.path, false); !kept) return kept;
-  return move_folder(from, copy.path);
+  if (Status cleared = clear(item, copy, copy.path); !cleared) return cleared;
+  if (!copy.file) return move_folder(from, copy.path);
+  rmdir(copy.path.c_str());  // Docker makes a folder for a source that is missing
+  if (Status moved = move_folder(from + "/" + kSingleName, copy.path); !moved) return moved;
+  rmdir(from.c_str());
+  return {};
 }
 
 Status Places::withdraw(const StorageItem& item) {
@@ -188,19 +219,28 @@ Status Places::withdraw(const StorageItem& item) {
   if (from.empty()) return gone(item);
   if (from == to) return {};
   if (Status unused = check_unused(item, copy.path); !unused) return unused;
-  if (has_entries(to))
-    if (Status kept = keep(item, copy.path, to, false); !kept) return kept;
-  if (Status moved = move_folder(from, to); !moved) return moved;
+  if (Status cleared = copy.file ? begin_standby(item, copy) : clear(item, copy, to); !cleared)
+    return cleared;
+  if (Status moved = move_folder(from, copy.file ? to + "/" + kSingleName : to); !moved)
+    return moved;
   drop_volume(item, from);
   return {};
 }
 
-Status Places::set_aside(const StorageItem& item, bool damaged) {
+Status Places::set_aside(const StorageItem& item, Why why) {
+  if (const Copy own = *ledger_.find(item); own.file && !locate(item, own).empty())
+    if (Status moved = withdraw(item); !moved) return moved;
   const Copy copy = *ledger_.find(item);
   if (const std::string from = locate(item, copy); !from.empty() && has_entries(from)) {
     if (from == copy.path)
       if (Status unused = check_unused(item, copy.path); !unused) return unused;
-    if (Status kept = keep(item, copy.path, from, true, damaged); !kept) return kept;
+    KeptCopy kept =
+        new_kept(item, copy.path,
+                 std::string(why != Why::kDiverged ? kDamagedCopyPrefix : "") + random_id());
+    kept.diverged = true;
+    if (copy.whole()) kept.seed = copy.lineage.seed;
+    if (why != Why::kDamaged) kept.branch = copy.lineage.branch();
+    if (Status moved = keep(kept, from); !moved) return moved;
     if (from == copy.path) drop_volume(item, from);
   }
   return ledger_.forget(item);
@@ -211,6 +251,7 @@ Status Places::discard(const StorageItem& item) {
   if (copy && copy->role == CopyRole::kStandby && locate(item, *copy) == standby(item, *copy)) {
     copy->round = 0;
     if (Status noted = ledger_.put(item, *copy); !noted) return noted;
+    if (Status removed = remove_tree(stage(item, *copy)); !removed) return removed;
     if (Status removed = remove_tree(standby(item, *copy)); !removed) return removed;
   }
   return ledger_.forget(item);
@@ -219,11 +260,11 @@ Status Places::discard(const StorageItem& item) {
 Status Places::begin_standby(const StorageItem& item, Copy copy) {
   const std::string path = standby(item, copy);
   // The ledger does not know it, so nobody can say that it is only a copy.
-  if (has_entries(path))
-    if (Status kept = keep(item, copy.path, path, false); !kept) return kept;
+  if (Status cleared = clear(item, copy, path); !cleared) return cleared;
   if (mkdir(path.c_str(), 0700) != 0 && errno != EEXIST) return errno_fault("create", path);
   if (Status synced = sync_folder(split_path(path).first + "/"); !synced) return synced;
   copy.root = identity_of(path);
+  copy.above = identity_of(parent_of(path));
   return ledger_.put(item, copy);
 }
 

@@ -4,7 +4,7 @@
 
 #include "volumes/copier/engine.h"
 #include "volumes/copier/ledger.h"
-#include "volumes/tree/ops.h"
+#include "volumes/tree/root.h"
 
 namespace kith::volumes {
 
@@ -20,6 +20,9 @@ namespace kith::volumes {
 [[nodiscard]] std::string standby_path(const std::string& folder, const StorageItem& item,
                                        const std::string& path);
 
+/// `path`: where the copy is now. Out of its place, a single file lies in a folder of its own.
+[[nodiscard]] Result<Root> open_copy(const std::string& path, const Copy& copy);
+
 /// Moves copies between where containers find them, the standby's place, and aside. The ledger says
 /// where a copy belongs before it is moved, and a folder is recognised wherever it is, so each step
 /// can be repeated after a crash. The caller holds the item.
@@ -34,6 +37,11 @@ class Places {
   [[nodiscard]] std::string standby(const StorageItem& item, const Copy& copy) const {
     return standby_path(folder_, item, copy.path);
   }
+  /// Beside the standby: for the files that a round has yet to rename into it.
+  [[nodiscard]] std::string stage(const StorageItem& item, const Copy& copy) const;
+  /// Neither in the ledger nor on the disk yet. `real`: where containers would find a folder.
+  [[nodiscard]] KeptCopy new_kept(const StorageItem& item, const std::string& real,
+                                  const std::string& id) const;
   /// Where it is now; empty if it is gone.
   [[nodiscard]] std::string locate(const StorageItem& item, const Copy& copy) const;
   /// Fails if containers would now find another folder, as after a change of a symbolic link.
@@ -47,16 +55,22 @@ class Places {
   [[nodiscard]] Status install(const StorageItem& item);
   /// Renames a standby out of the containers' reach.
   [[nodiscard]] Status withdraw(const StorageItem& item);
+  enum class Why : uint8_t {
+    kDiverged,
+    kDamaged,  ///< it may also have rounds that the next primary lacks
+    kRepair,   ///< it is damaged, and the primary has all its rounds
+  };
   /// Keeps the copy's files for a user to look at, and forgets the copy.
-  [[nodiscard]] Status set_aside(const StorageItem& item, bool damaged = false);
+  [[nodiscard]] Status set_aside(const StorageItem& item, Why why = Why::kDiverged);
   /// Deletes a standby's files, and forgets a copy of any role.
   [[nodiscard]] Status discard(const StorageItem& item);
   /// Makes an empty, unfinished standby copy.
   [[nodiscard]] Status begin_standby(const StorageItem& item, Copy copy);
 
  private:
-  [[nodiscard]] Status keep(const StorageItem& item, const std::string& real,
-                            const std::string& from, bool diverged, bool damaged = false);
+  [[nodiscard]] Status keep(KeptCopy kept, const std::string& from);
+  /// Sets aside what is at `path`, if anything.
+  [[nodiscard]] Status clear(const StorageItem& item, const Copy& copy, const std::string& path);
   void drop_volume(const StorageItem& item, const std::string& mountpoint) const;
 
   std::string folder_;

@@ -1,11 +1,15 @@
 #include "volumes/copier/sender.h"
 
+#include <unistd.h>
+
 #include <algorithm>
 #include <ctime>
 
 #include "io/loop.h"
+#include "volumes/copier/scrubs.h"
+#include "volumes/copier/writers.h"
+#include "volumes/tree/file_moves.h"
 #include "volumes/tree/instant_image.h"
-#include "volumes/tree/rechecks.h"
 
 namespace kith::volumes {
 namespace {
@@ -17,6 +21,19 @@ constexpr Duration kFirstRetry = 200ms;
 constexpr Duration kLastRetry = 3s;
 /// After a refusal that took a scan of both copies, or that only a user can fix.
 constexpr int kRetryPerWork = 10;
+/// How often files are read again that were read right after a change.
+constexpr Duration kConfirmEvery = 30s;
+/// Cheap rounds save up this much time for a costly one.
+constexpr Duration kMostCredit = 60s;
+
+bool can_read(const Root& root, const std::string& path) {
+  const Fd file = open_file_beneath(root.fd.get(), root.only.empty() ? path : root.only);
+  if (!file) return vanished();
+  Bytes buffer(kChunk);
+  for (uint64_t at = 0;; at += buffer.size())
+    if (const auto got = read_at(file.get(), buffer, at); !got || *got < buffer.size())
+      return got.has_value();
+}
 
 class Sender final : public OpSink, public InstantImager::Owner {
  public:
@@ -25,7 +42,7 @@ class Sender final : public OpSink, public InstantImager::Owner {
         session_(session),
         items_(items),
         to_(to),
-        images_(host.freezer, host.places.folder()) {}
+        images_(*this, host.freezer, host.places.folder()) {}
 
   void run() {
     for (Duration retry = kFirstRetry; !handed_over_; retry = std::min(2 * retry, kLastRetry)) {
@@ -33,7 +50,9 @@ class Sender final : public OpSink, public InstantImager::Owner {
       worked_ = false;
       const Status done = connection();
       wire_.reset();
-      if (manifest_) manifest_->roll_back();
+      trackers_.clear();
+      if (!done && is_lasting(done.error()))
+        refused_bytes_ = std::max(refused_bytes_, round_bytes_);
       if (!session_.check()) return;
       if (!done)
         update([&](CopyLink& link) {
@@ -52,6 +71,8 @@ class Sender final : public OpSink, public InstantImager::Owner {
 
   // OpSink
   Status put(const Op& op) override {
+    if (op.kind == Op::Kind::kKeep) return keep(op);
+    round_bytes_ += static_cast<int64_t>(op.bytes.size());
     changed_ = true;
     return wire_->put(op);
   }
@@ -64,22 +85,25 @@ class Sender final : public OpSink, public InstantImager::Owner {
   }
 
   // InstantImager::Owner
-  Status attempt() override {
-    marked_ = read_now().mono;
-    return said(wire_->ask({kMark}, kDone));
-  }
-  Result<std::vector<std::string>> writers() override {
-    const auto running = checked_containers(false);
-    if (!running) return fail(running.error());
-    std::vector<std::string> freezers;
-    for (const Engine::Container& container : *running) {
-      if (std::ranges::count(order_.services, container.service) == 0) continue;
-      auto freezer = host_.engine.freezer(container);
-      if (!freezer) return fail(freezer.error());
-      freezers.push_back(std::move(*freezer));
+  Status attempt(bool sends) override {
+    Message mark{.kind = kMark, .last = order_.hand_over != 0};
+    if (sends) {
+      mark.items = items_;
+      int64_t changed = 0;
+      int64_t growth = 0;
+      for (const TrackerHold& tracker : trackers_) {
+        changed += tracker->changes.last_look().bytes;
+        growth += mark.bytes.emplace_back(tracker->changes.last_look().growth);
+      }
+      // What did not fit once is not sent again until it does.
+      if (round_bytes_ == 0)
+        mark.patched = std::max<int64_t>(0, std::min(refused_bytes_, changed) - growth);
     }
-    return freezers;
+    marked_ = read_now().mono;
+    return hear_flaw(wire_->ask(mark, kDone));
   }
+  Result<std::vector<std::string>> writers() override { return writers_.freezers(); }
+  Result<OpenFiles> open_files() override { return writers_.open_files(); }
   Result<bool> taken(Instant at) override {
     bool latest = true;
     const auto note = [&](LedgerState& state) -> Status {
@@ -88,7 +112,8 @@ class Sender final : public OpSink, public InstantImager::Owner {
           items_, [&](const StorageItem& item) { return host_.imaged_at[item] <= at; });
       for (size_t i = 0; i < items_.size() && latest; ++i) {
         Copy& copy = state.copies.at(items_[i]);
-        note_image(copy, manifest_->digest(static_cast<uint8_t>(i)));
+        note_image(copy, trackers_[i]->manifest.digest());
+        if (!order_.idle) copy.boot = host_.boot;
         host_.imaged_at[items_[i]] = at;
         image_[i] = copy;
       }
@@ -103,12 +128,34 @@ class Sender final : public OpSink, public InstantImager::Owner {
   Status sleep(Duration time) override { return session_.sleep(time); }
   void paused(Duration time) override {
     pause_ += time;
-    update([&](CopyLink& link) { ++link.pauses, link.last_pause = time; });
+    update([&](CopyLink& link) {
+      ++link.pauses, link.last_pause = time,
+                     link.longest_pause = std::max(link.longest_pause, time);
+    });
   }
 
  private:
-  static Status said(const Result<Message>& answer) {
-    return answer ? Status{} : fail(answer.error());
+  Status keep(Op op) {
+    const auto cause = static_cast<KeepCause>(op.offset);
+    const bool may_be_a_write = trackers_[op.item]->after_crash &&
+                                (cause == KeepCause::kChanged || cause == KeepCause::kDiffers);
+    if (!peer_has_manifests_) {
+      if (cause != KeepCause::kChanged || may_be_a_write) return {};
+      return at_path(
+          op.path,
+          fail(ErrorCode::kInvalid,
+               "its content has changed without a write, which can be a failing disk. The standby "
+               "has the earlier version. Upgrade kith there, so that it can keep both"));
+    }
+    may_be_a_write ? op.length = 1 : ++silent_;
+    changed_ = true;
+    return wire_->put(op);
+  }
+
+  Status hear_flaw(const Result<Message>& answer) {
+    if (!answer) return fail(answer.error());
+    standby_flaw_ = answer->text;
+    return {};
   }
   void update(const std::function<void(CopyLink&)>& change) {
     host_.links.update(items_, to_, change);
@@ -131,18 +178,21 @@ class Sender final : public OpSink, public InstantImager::Owner {
     return {};
   }
 
-  /// All running containers. Fails if one writes to the set that may not.
-  Result<std::vector<Engine::Container>> checked_containers(bool stopped) const {
-    auto running = host_.engine.running();
-    if (!running && order_.idle && !stopped) return std::vector<Engine::Container>{};
-    for (size_t i = 0; running && i < items_.size(); ++i)
-      for (const Engine::Container& container : *running)
-        if (container.mounts(items_[i], image_[i].path, true) &&
-            (stopped || std::ranges::count(order_.services, container.service) == 0))
-          return fail(ErrorCode::kInvalid,
-                      "container " + container.name + " writes to " + items_[i].text() +
-                          (stopped ? "" : " and is not one of its services") + ". Stop it");
-    return running;
+  Result<std::vector<Source>> open_sources() {
+    auto roots = open_copies(host_, items_);
+    if (!roots) return fail(roots.error());
+    std::vector<Source> out;
+    for (size_t i = 0; i < items_.size(); ++i)
+      out.push_back({trackers_[i]->changes,
+                     std::move((*roots)[i]),
+                     {static_cast<uint8_t>(i), false, peer_has_manifests_, &unreadable_[i]}});
+    return out;
+  }
+
+  [[nodiscard]] std::vector<Hash128> digests() const {
+    std::vector<Hash128> out;
+    for (const TrackerHold& tracker : trackers_) out.push_back(tracker->manifest.digest());
+    return out;
   }
 
   /// Returns without an error when it has to begin again for a changed order.
@@ -167,69 +217,124 @@ class Sender final : public OpSink, public InstantImager::Owner {
       if (order_.hand_over != 0) return hand_over();
       const auto wait = exact_ ? round() : loose_pass();
       if (!wait) return fail(wait.error());
-      // A sleep within the round may have taken the wake-up of a new order.
-      if (host_.links.send_order(items_, to_) != order_) continue;
-      if (Status slept = session_.sleep(*wait); !slept) return slept;
+      if (std::exchange(reopens_, false)) return {};
+      if (Status rested = rest(read_now().mono + *wait); !rested) return rested;
     }
   }
 
   Status begin() {
-    if (!exact_ || !manifest_ || !manifest_->health()) round_ = 0;
-    const auto greeting =
-        wire_->ask({kOffer, host_.user_mapping(), items_, image_, {}, round_, exact_}, kGreeting);
+    round_bytes_ = 0;
+    // The round spares a standby of 0.2.0 a scan.
+    const uint64_t offered = exact_ ? round_ : 0;
+    const auto greeting = wire_->ask({.kind = kOffer,
+                                      .text = host_.user_mapping(),
+                                      .items = items_,
+                                      .copies = image_,
+                                      .round = offered,
+                                      .exact = exact_,
+                                      .manifests = true},
+                                     kGreeting);
     if (!greeting) return fail(greeting.error());
+    peer_has_manifests_ = greeting->manifests;
     update([&](CopyLink& link) {
       link.greeted = true;
       if (order_.idle) link.error.clear();  // the agent waits longer for a link that works
     });
-    if (const auto running = checked_containers(false); !running) return fail(running.error());
-    acknowledged_.clear();
-    if (round_ != 0 && greeting->round == round_) return {};
-    round_ = 0;
+    if (Status alone = writers_.check(false); !alone) return alone;
     const auto roots = open_copies(host_, items_);
     if (!roots) return fail(roots.error());
-    Message sizes{.kind = kSizes, .items = items_};
-    std::vector<uint64_t> seeds;
+    for (size_t i = 0; i < items_.size(); ++i) {
+      if (Status possible = check_sendable(i, (*roots)[i]); !possible) return possible;
+      const TrackerHold& tracker = trackers_.emplace_back(
+          host_.trackers.acquire(items_[i], image_[i], to_, host_.links.targets(items_[i])));
+      tracker->changes.set_at_rest(false);
+      if (commit_refused_ && !tracker->manifest.consistent()) tracker->manifest.clear();
+    }
+    commit_refused_ = false;
+    acknowledged_.clear();
+    const bool resumes = offered != 0 && greeting->round == offered;
+    if (resumes && digests() == round_digests_) return {};
+    round_ = 0;
+    return resumes ? fail("its list of files is compared again") : learn(*greeting, *roots);
+  }
+
+  Status check_sendable(size_t index, const Root& root) {
+    const std::string name = items_[index].text();
+    if (image_[index].file && !peer_has_manifests_)
+      return fail(ErrorCode::kInvalid,
+                  name + " is a single file, which needs kith 0.3.0 there. Upgrade that host");
+    // Otherwise each try would send all that comes before that file.
+    if (const std::string& path = unreadable_[index]; !path.empty() && !can_read(root, path))
+      return at_path(
+          path, fail(ErrorCode::kInvalid, errno_fault("read this file of", name).value().message +
+                                              ". Check its disk, then replace or remove the file"));
+    unreadable_[index].clear();
+    return check_file_system(root.fd.get(), name, exact_);
+  }
+
+  /// Makes the manifests what the standby has.
+  Status learn(const Message& greeting, const std::vector<Root>& roots) {
+    Message sizes{.kind = kSizes, .items = items_, .digests = digests()};
+    std::vector<Learner> learners;
     int64_t total = 0;
     for (size_t i = 0; i < items_.size(); ++i) {
-      Manifest empty({0});
-      const auto all = Imager(empty, {(*roots)[i].get()}).look();
-      if (!all) return fail(all.error().code, items_[i].text() + ": " + all.error().message);
-      sizes.bytes.push_back(all->allocated);
-      total += all->bytes;
-      seeds.push_back(image_[i].lineage.seed);
+      const bool has_it = i < greeting.digests.size() && greeting.digests[i] == sizes.digests[i] &&
+                          !trackers_[i]->manifest.empty();
+      const auto size = has_it && exact_ ? TreeSize{} : measure(roots[i]);
+      if (!size) return fail(size.error().code, items_[i].text() + ": " + size.error().message);
+      sizes.bytes.push_back(size->allocated);
+      total += size->bytes;
+      learners.emplace_back(trackers_[i]->manifest);
     }
     update([&](CopyLink& link) { link.total_bytes = total, link.read_bytes = 0; });
-    struct Learner final : OpSink {
-      explicit Learner(Manifest& into) : manifest(into) {}
-      Status put(const Op& op) override { return manifest.learn(op); }
-      Manifest& manifest;
-    } learner(manifest_.emplace(std::move(seeds)));
-    if (Status listed = said(wire_->ask(sizes, kDone, &learner)); !listed) return listed;
-    manifest_->commit();
-    rechecks_.restart(read_now());
-    update([](CopyLink& link) { link.error.clear(); });
+    OpCallback list([&](const Op& op) {
+      return op.item < learners.size() ? learners[op.item].put(op)
+                                       : fail(ErrorCode::kInvalid, "damaged list of files");
+    });
+    const auto theirs = wire_->ask(sizes, kDone, &list);
+    if (!theirs) return fail(theirs.error());
+    for (size_t i = 0; i < items_.size(); ++i) {
+      if (!learners[i].begun()) continue;
+      if (Status learned = learners[i].finish(); !learned) return learned;
+      trackers_[i]->changes.suspect_all();
+      trackers_[i]->manifest.commit();
+    }
+    if (refused_bytes_ == 0 && total != 0) update([](CopyLink& link) { link.error.clear(); });
+    return {};
+  }
+
+  /// Scrubs until then, or until the order changes.
+  Status rest(Instant until) {
+    // A sleep within the round may have taken the wake-up of a new order.
+    while (host_.links.send_order(items_, to_) == order_) {
+      const auto wait = exact_ ? scrubs_.advance() : Duration(1s);
+      if (!wait) return fail(wait.error());
+      const Duration left = until - read_now().mono;
+      if (left <= Duration{}) break;
+      if (Status slept = session_.sleep(std::min(*wait, left)); !slept) return slept;
+      if (Status silent = wire_->check_silent(); !silent) return silent;
+    }
     return {};
   }
 
   /// Of a move. Gives how long to wait.
   Result<Duration> loose_pass() {
     constexpr Duration kShort = 500ms;
-    const auto roots = open_copies(host_, items_);
-    if (!roots) return fail(roots.error());
+    const auto sources = open_sources();
+    if (!sources) return fail(sources.error());
     const Instant begun = read_now().mono;
-    if (Status sent =
-            Imager(*manifest_, borrowed(*roots)).pass(*this, rechecks_.for_move(read_now()));
-        !sent)
-      return fail(sent.error());
-    rechecks_.commit();  // after a failure, a move begins with a new manifest
-    if (Status marked = attempt(); !marked) return fail(marked.error());
+    images_.confirm(*sources);
+    if (const auto moved = images_.look(*sources); !moved) return fail(moved.error());
+    if (Status sent = images_.pass(*sources, *this); !sent) return fail(sent.error());
+    if (Status marked = attempt(false); !marked) return fail(marked.error());
+    for (const TrackerHold& tracker : trackers_) tracker->changes.commit();
     const Duration took = read_now().mono - begun;
     // More passes help only while each is shorter than the one before.
     const bool caught_up = took < kShort || (!first_round_ && took > last_pass_ * 2 / 3);
     last_pass_ = took;
     update([&](CopyLink& link) {
       link.caught_up = link.caught_up || caught_up, link.read_bytes = link.total_bytes;
+      link.error.clear();
     });
     return caught_up ? std::max(took, kShort) : Duration{};
   }
@@ -239,86 +344,120 @@ class Sender final : public OpSink, public InstantImager::Owner {
     const Instant begun = read_now().mono;
     const Duration before = thread_time();
     const bool verifies = order_.verify != verified_;
+    const bool stops = order_.idle && !sent_idle_;
     pause_ = {};
-    const auto silent = send_image(begun + 2 * order_.interval, verifies, false);
-    if (!silent) return fail(silent.error());
+    if (Status read = verifies ? scrubs_.run_all(session_) : Status{}; !read)
+      return fail(read.error());
+    if (Status sent = send_image(begun + 2 * order_.interval, false); !sent)
+      return fail(sent.error());
     const Duration took = read_now().mono - begun;
     update([&](CopyLink& link) {
       link.caught_up = !first_round_ || took < 1s, link.read_bytes = link.total_bytes;
     });
-    silent_ += *silent;
-    if (verifies) {
-      if (Status done = verify(); !done) return fail(done.error());
-    } else if (*silent != 0) {
-      update([&](CopyLink& link) { link.difference = silent_text(); });
-    }
-    if (first_round_ && took >= 1s) return Duration{};
-    // Pauses take at most 1% of the time, and reading at most a tenth of a core.
-    return std::max({order_.interval, 100 * pause_,
-                     verifies ? Duration{} : 10 * (thread_time() - before)}) -
-           took;
+    if (Status done = verifies ? verify() : Status{}; !done) return fail(done.error());
+    if (stops && !first_round_) note_stop();
+    if (first_round_ ? took >= 1s : stops) return Duration{};
+    // On average, pauses take at most 1% of the time, and reading at most a tenth of a core.
+    paid_at_ = std::max(paid_at_, begun - kMostCredit) +
+               std::max(100 * pause_, verifies ? Duration{} : 10 * (thread_time() - before));
+    return std::max(begun + order_.interval, paid_at_) - read_now().mono;
   }
 
-  /// Gives how many files had changed under an unchanged stamp.
-  Result<uint64_t> send_image(Instant overdue, bool recheck_all, bool last) {
+  /// The last writes have gone first. The next round walks the trees too, if there is time for it.
+  void note_stop() {
+    for (const TrackerHold& tracker : trackers_) tracker->changes.suspect_all();
     const auto roots = open_copies(host_, items_);
-    if (!roots) return fail(roots.error());
-    Imager imager(*manifest_, borrowed(*roots));
-    const bool stopped = last || (order_.idle && !sent_idle_ && !recheck_all);
-    if (Status imaged = images_.take(imager, *this, *this, overdue,
-                                     stopped ? rechecks_.for_handover(read_now())
-                                             : rechecks_.for_round(read_now(), recheck_all));
-        !imaged)
-      return fail(imaged.error());
-    if (Status sent = manifest_->send_pending(*this); !sent) return fail(sent.error());
-    if (changed_ || last || image_ != acknowledged_) {
-      const uint64_t round = random_number();
-      const Message commit{
-          .kind = kCommit, .items = items_, .copies = image_, .round = round, .last = last};
-      if (Status durable = said(wire_->ask(commit, kDone)); !durable) return fail(durable.error());
-      round_ = round;
-      acknowledged_ = image_;
-      changed_ = false;
-    } else if (Status sent = wire_->send({kCurrent}); !sent) {
-      return fail(sent.error());
+    if (!roots ||
+        std::ranges::any_of(*roots, [](const Root& root) { return fsync(root.fd.get()) != 0; }))
+      return;
+    (void)host_.ledger.change([&](LedgerState& state) {
+      if (Status same = check_primary(state); !same) return same;
+      for (const StorageItem& item : items_) state.copies.at(item).boot.clear();
+      return Status{};
+    });
+  }
+
+  Status send_image(Instant overdue, bool last) {
+    const auto sources = open_sources();
+    if (!sources) return fail(sources.error());
+    if (last || (order_.idle && !sent_idle_)) {
+      for (const TrackerHold& tracker : trackers_) tracker->changes.confirm_all();
+    } else if (const Instant now = read_now().mono;
+               now >= confirm_at_ || order_.verify != verified_) {
+      images_.confirm(*sources);
+      confirm_at_ = now + kConfirmEvery;
     }
-    manifest_->commit();
-    if (!stopped) rechecks_.commit();
+    if (Status imaged = images_.take(*sources, *this, overdue); !imaged) return imaged;
+    for (const Source& source : *sources)
+      if (Status sent = source.changes.manifest().send_pending(source.how.item, *this); !sent)
+        return sent;
+    if (Status sent =
+            changed_ || last || image_ != acknowledged_ ? commit(last) : wire_->send({kCurrent});
+        !sent)
+      return sent;
+    std::string flaw = standby_flaw_;
+    std::string slowed;
+    for (const Source& source : *sources) {
+      source.changes.commit();
+      if (const std::string own = source.changes.manifest().flaw(); !own.empty())
+        flaw = items_[source.how.item].text() + ": " + own;
+      if (slowed.empty()) slowed = source.changes.slowed();
+    }
     sent_idle_ = order_.idle;
     worked_ = true;
-    update([&](CopyLink& link) { link.current_at = marked_, link.error.clear(); });
-    return imager.silent_changes();
+    update([&](CopyLink& link) {
+      link.current_at = marked_, link.error.clear(), link.flaw = flaw, link.slowed = slowed;
+    });
+    scrubs_.settle();
+    return {};
   }
 
-  [[nodiscard]] std::string silent_text() const {
-    return std::to_string(silent_) +
-           " files had changed on the primary without a new timestamp, which can be a failing "
-           "disk; the copy now has those changes";
+  Status commit(bool last) {
+    const uint64_t round = random_number();
+    const Status durable = hear_flaw(wire_->ask(
+        {.kind = kCommit, .items = items_, .copies = image_, .round = round, .last = last}, kDone));
+    commit_refused_ = !durable && durable.error().code == ErrorCode::kRefused;
+    if (!durable) return durable;
+    round_ = round;
+    round_digests_ = digests();
+    acknowledged_ = image_;
+    changed_ = false;
+    round_bytes_ = refused_bytes_ = 0;
+    reopens_ = std::ranges::any_of(trackers_, [](const TrackerHold& one) {
+      return one->manifest.database().can_return_to_disk();
+    });
+    return {};
   }
 
   Status verify() {
     const auto answer = wire_->ask({kVerify}, kDone);
     if (!answer) return fail(answer.error());
-    std::string found = answer->text.empty()
-                            ? ""
-                            : "the copy of " + answer->text +
-                                  " was changed or damaged there; it is set aside and made again";
-    if (found.empty() && silent_ != 0) found = silent_text();
+    std::string found;
+    if (!answer->text.empty())
+      found = "the copy of " + answer->text +
+              " was changed or damaged there, and is repaired from the primary";
+    else if (silent_ != 0)
+      found =
+          "files seem damaged on the primary. The standby has kept its versions, and `kith "
+          "conflicts` shows how to restore them";
     silent_ = 0;
     verified_ = order_.verify;
-    update([&](CopyLink& link) { link.verified = verified_, link.difference = found; });
+    update([&](CopyLink& link) {
+      link.verified = verified_, link.difference = found.empty() ? link.flaw : found;
+    });
     return answer->text.empty() ? Status{} : fail(found);
   }
 
   Status hand_over() {
-    if (const auto running = checked_containers(true); !running) return fail(running.error());
-    if (const auto sent = send_image(Instant::min(), false, true); !sent) return fail(sent.error());
+    if (Status stopped = writers_.check(true); !stopped) return stopped;
+    for (const TrackerHold& tracker : trackers_) tracker->changes.suspect_all();
+    if (Status sent = send_image(Instant::min(), true); !sent) return sent;
     // No task starts while this is held, and none has since the order was given.
     const ItemLocks::Hold hold = host_.locks.hold(items_, nullptr);
     const uint64_t decisions = order_.hand_over;
     if (!read_order() || order_.hand_over != decisions) return {};
-    const auto roots = open_copies(host_, items_);
-    const auto moved = roots ? Imager(*manifest_, borrowed(*roots)).look() : fail(roots.error());
+    const auto sources = open_sources();
+    const auto moved = sources ? images_.look(*sources) : fail(sources.error());
     if (!moved || moved->any)
       return moved ? fail("something wrote to it after its service had stopped")
                    : fail(moved.error());
@@ -328,6 +467,7 @@ class Sender final : public OpSink, public InstantImager::Owner {
         Copy& copy = state.copies.at(items_[i]);
         hand_over_to(copy, to_, decisions, round_);
         copy.taken = read_now().wall;
+        copy.boot.clear();
       }
       return {};
     });
@@ -340,13 +480,25 @@ class Sender final : public OpSink, public InstantImager::Owner {
   const Items& items_;
   NodeId to_;
   InstantImager images_;
-  Rechecks rechecks_{read_now()};
   SendOrder order_;
   std::optional<Wire> wire_;
-  std::optional<Manifest> manifest_;  ///< what the standby has, as of `round_`
+  std::vector<TrackerHold> trackers_;  ///< their manifests are what the standby has
+  Scrubs scrubs_{host_, items_, trackers_};
   uint64_t round_ = 0;
+  std::vector<Hash128> round_digests_;
   std::vector<Copy> image_;
   std::vector<Copy> acknowledged_;
+  SetWriters writers_{host_.engine, order_, image_};
+  std::vector<std::string> unreadable_ =
+      std::vector<std::string>(items_.size());  ///< a path, by item
+  std::string standby_flaw_;
+  int64_t round_bytes_ = 0;    ///< sent since the last commit
+  int64_t refused_bytes_ = 0;  ///< of a round that the standby could not take
+  Instant confirm_at_ = read_now().mono + kConfirmEvery;
+  Instant paid_at_ = Instant::min();  ///< when the cost of the rounds so far is within its share
+  bool peer_has_manifests_ = false;
+  bool commit_refused_ = false;
+  bool reopens_ = false;
   bool exact_ = true;
   bool first_round_ = true;
   bool changed_ = false;  ///< ops were sent since the last commit

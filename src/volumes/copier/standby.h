@@ -7,7 +7,7 @@
 
 #include "volumes/copier/copy_host.h"
 #include "volumes/copier/messages.h"
-#include "volumes/tree/manifest.h"
+#include "volumes/tree/applier.h"
 
 namespace kith::volumes {
 
@@ -20,17 +20,18 @@ namespace kith::volumes {
 /// Applies every committed journal that concerns one of the items. A copy whose journal is damaged
 /// becomes unfinished.
 [[nodiscard]] Status finish_journals(CopyHost& host, const Items& items);
+/// Of the set that begins with `first`. False: there was none, or it could not be applied.
+[[nodiscard]] Result<bool> apply_journal(CopyHost& host, const StorageItem& first,
+                                         const Applier::Refused& refused);
+/// Only while they have no committed journal.
+[[nodiscard]] Status remove_stages(const CopyHost& host, const Items& items);
 /// Notes that the copies are now the image of `commit`.
 [[nodiscard]] Status record_round(CopyHost& host, const Message& commit, WallTime taken);
 
-/// Makes each item a standby copy that the offer's primary may overwrite, setting aside what it may
-/// not, and adds their files to `manifest` and to new inventories. A refusal for lack of room
-/// changes nothing.
-[[nodiscard]] Status prepare_standby(CopyHost& host, const Message& offer,
-                                     const std::vector<int64_t>& sizes, Manifest& manifest,
-                                     OpSink& progress);
-
-/// The digest of a folder's files as they are now.
-[[nodiscard]] Result<Hash128> digest_of(const std::string& path, uint64_t seed, OpSink& progress);
+/// Brings the manifest of a copy that no container uses up to date, reading only the files whose
+/// stamps have moved. Says whether they are the image that `copy` names. `repairs`: the primary is
+/// there, so a file that the disk cannot read is removed.
+[[nodiscard]] Result<bool> rescan(Tracker& tracker, const Root& root, const Copy& copy,
+                                  OpSink& progress, bool repairs = false);
 
 }  // namespace kith::volumes

@@ -121,13 +121,23 @@ Status Wire::send_frame(ByteView frame) {
   return sealed ? write_all(*sealed) : fail(sealed.error());
 }
 
+bool Wire::readable(Duration within) const {
+  pollfd waits{socket_.get(), POLLIN, 0};
+  return !frames_.empty() ||
+         poll(&waits, 1,
+              static_cast<int>(std::chrono::ceil<std::chrono::milliseconds>(within).count())) > 0;
+}
+
+Status Wire::check_silent() {
+  if (!readable({})) return {};
+  // Only a refusal arrives unasked.
+  const auto message = receive();
+  return message ? fail("its copier has spoken out of turn") : fail(message.error());
+}
+
 Status Wire::flush() {
   if (batch_.empty()) return {};
-  // Only a refusal arrives unasked.
-  if (pollfd waits{socket_.get(), POLLIN, 0}; poll(&waits, 1, 0) > 0) {
-    const auto message = receive();
-    return message ? fail("its copier has spoken out of turn") : fail(message.error());
-  }
+  if (Status silent = check_silent(); !silent) return silent;
   if (Status allowed = before_batch ? before_batch(batch_.size()) : Status{}; !allowed)
     return allowed;
   const Status sent = send_frame(batch_);

@@ -39,6 +39,10 @@ class Wire final : public OpSink {
   /// Gives `ops` all that comes before the next message. A refusal is an error: kInvalid if it is
   /// lasting.
   [[nodiscard]] Result<Message> receive(OpSink* ops = nullptr);
+  /// Whether something arrives within that time, or the connection ends.
+  [[nodiscard]] bool readable(Duration within) const;
+  /// Fails if the other end has refused, or is gone.
+  [[nodiscard]] Status check_silent();
   /// Sends a message, and receives the answer of that kind.
   [[nodiscard]] Result<Message> ask(const Message& question, Message::Kind answer,
                                     OpSink* ops = nullptr);

@@ -6,8 +6,7 @@
 #include <algorithm>
 #include <cerrno>
 
-#include "base/escape.h"
-#include "volumes/tree/metadata.h"
+#include "volumes/tree/file_moves.h"
 
 namespace kith::volumes {
 namespace {
@@ -15,28 +14,30 @@ namespace {
 /// A large file is written back while it arrives, which keeps the final sync short.
 constexpr uint64_t kFlushEvery = 8 << 20;
 
-Status at_path(const std::string& path, Status status) {
-  if (status) return status;
-  return fail(status.error().code, escape_controls("/" + path) + ": " + status.error().message);
+Status write_zeros(int fd, uint64_t offset, uint64_t length) {
+  if (fallocate(fd, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, static_cast<off_t>(offset),
+                static_cast<off_t>(length)) == 0)
+    return {};
+  if (errno != EOPNOTSUPP || length > kChunk) return errno_fault("make a hole in", "it");
+  return write_at(fd, Bytes(static_cast<size_t>(length)), offset);
 }
 
 }  // namespace
 
 Status Applier::put(const Op& op) {
-  if (op.item >= roots_.size() || op.kind == Op::Kind::kHashes)
+  const bool renames = op.kind == Op::Kind::kMove || op.kind == Op::Kind::kPlace;
+  if (op.item >= roots_.size() || op.kind == Op::Kind::kHashes ||
+      (renames && op.item >= stages_.size()))
     return fail(ErrorCode::kInvalid, "damaged copy data: an unexpected operation");
-  if (op.kind == Op::Kind::kData || op.kind == Op::Kind::kZero) return write(op);
-  if (Status closed = close_file(); !closed || op.kind == Op::Kind::kBarrier) return closed;
+  if (op.writes_blocks()) return write(op);
+  if (const auto closed = close_file(); !closed) return fail(closed.error());
+  if (op.kind == Op::Kind::kBarrier || op.kind == Op::Kind::kKeep) return {};
   touched_[op.item] = true;
-  if (const auto& inventory = inventories_[op.item]) {
-    inventory->check_base(roots_[op.item], op);
-    if (op.kind == Op::Kind::kRemove) inventory->note_removal(op.path);
-  }
-  return at_path(op.path, change_name(op));
+  return renames ? rename(op) : at_path(op.path, change_name(op));
 }
 
 Status Applier::sync() {
-  if (Status closed = close_file(); !closed) return closed;
+  if (const auto closed = close_file(); !closed) return fail(closed.error());
   for (size_t item = 0; item < roots_.size(); ++item) {
     if (touched_[item] && syncfs(roots_[item]) != 0) return errno_fault("sync", "the copy");
     touched_[item] = false;
@@ -44,22 +45,41 @@ Status Applier::sync() {
   return {};
 }
 
-Status Applier::close_file() {
+Result<std::optional<struct stat>> Applier::close_file() {
   const std::optional<OpenFile> file = std::exchange(file_, std::nullopt);
-  if (!file) return {};
-  const Status written = write_metadata({file->fd.get()}, file->entry);
-  return at_path(file->path,
-                 written ? note(file->item, file->path, file->entry, file->fd.get()) : written);
+  std::optional<struct stat> info;
+  if (!file) return info;
+  if (Status set =
+          at_path(file->path, set_metadata(file->item, file->path, {file->fd.get()}, file->entry));
+      !set)
+    return fail(set.error());
+  if (fstat(file->fd.get(), &info.emplace()) != 0) return errno_fault("examine", file->path);
+  return info;
 }
 
-Status Applier::note(uint8_t item, const std::string& path, const Entry& entry, int fd,
-                     const std::string& name) {
-  if (!inventories_[item]) return {};
-  struct stat info {};
-  if (fstatat(fd, name.c_str(), &info, AT_SYMLINK_NOFOLLOW | AT_EMPTY_PATH) != 0)
-    return errno_fault("examine", "it");
-  inventories_[item]->note(path, entry, info);
-  return {};
+Status Applier::set_metadata(uint8_t item, const std::string& path, const Handle& handle,
+                             const Entry& entry) const {
+  std::string why;
+  Status written = write_metadata(handle, entry, refused ? &why : nullptr);
+  if (!why.empty()) refused(item, path, why);
+  return written;
+}
+
+/// Between two barriers a journal has only one of the two kinds, so either can be repeated.
+Status Applier::rename(const Op& op) {
+  folder_ = Fd();
+  const std::string batch = std::to_string(op.offset);
+  if (op.kind == Op::Kind::kPlace)
+    return move_files(stages_[op.item] + "/" + batch, roots_[op.item]);
+  const auto stage = private_folder(stages_[op.item], batch);
+  if (!stage) return fail(stage.error());
+  const std::string from(as_text(op.bytes));
+  if (!open_file_beneath(roots_[op.item], from))
+    return open_file_beneath(stage->get(), op.path)
+               ? Status{}
+               : fail(ErrorCode::kNotFound, "a file that is to be renamed is missing");
+  const auto [above, name] = split_path(from);
+  return move_file(open_beneath(roots_[op.item], above).get(), name, stage->get(), op.path);
 }
 
 Status Applier::write(const Op& op) {
@@ -67,11 +87,7 @@ Status Applier::write(const Op& op) {
   if (!file_ || op.offset + length > file_->entry.size)
     return fail(ErrorCode::kInvalid, "damaged copy data: a block outside its file");
   const int fd = file_->fd.get();
-  if (op.kind == Op::Kind::kZero)
-    return fallocate(fd, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, static_cast<off_t>(op.offset),
-                     static_cast<off_t>(length)) == 0
-               ? Status{}
-               : errno_fault("make a hole in", file_->path);
+  if (op.kind == Op::Kind::kZero) return at_path(file_->path, write_zeros(fd, op.offset, length));
   if ((file_->unflushed += length) >= kFlushEvery) {
     file_->unflushed = 0;
     (void)sync_file_range(fd, 0, 0, SYNC_FILE_RANGE_WRITE);
@@ -82,17 +98,9 @@ Status Applier::write(const Op& op) {
 Result<int> Applier::folder(uint8_t item, const std::string& path) {
   if (path.empty()) return roots_[item];
   if (folder_ && folder_key_.first == item && folder_key_.second == path) return folder_.get();
-  const auto [above, name] = split_path(path);
-  const Result<int> parent = folder(item, above);
-  if (!parent) return parent;
-  Fd found = open_folder(*parent, name);
-  if (!found) {
-    if (errno != ENOENT && errno != ENOTDIR && errno != ELOOP) return errno_fault("open", name);
-    if ((unlinkat(*parent, name.c_str(), 0) != 0 && errno != ENOENT) ||
-        mkdirat(*parent, name.c_str(), 0700) != 0 || !(found = open_folder(*parent, name)))
-      return errno_fault("create", name);
-  }
-  folder_ = std::move(found);
+  auto found = make_beneath(roots_[item], path);
+  if (!found) return fail(found.error());
+  folder_ = std::move(*found);
   folder_key_ = {item, path};
   return folder_.get();
 }
@@ -104,10 +112,7 @@ Status Applier::change_name(const Op& op) {
   const bool is_folder = !removal && op.entry.kind == kFolder;
   const Result<int> parent = folder(op.item, is_folder ? op.path : above);
   if (!parent) return fail(parent.error());
-  if (is_folder) {
-    const Status written = write_metadata({*parent}, op.entry);
-    return written ? note(op.item, op.path, op.entry, *parent) : written;
-  }
+  if (is_folder) return set_metadata(op.item, op.path, {*parent}, op.entry);
   // The folder that is kept open may be what goes now.
   if (above.empty()) folder_ = Fd();
   if (!removal && op.entry.kind == kFile) return open_file(*parent, name, op);
@@ -116,8 +121,7 @@ Status Applier::change_name(const Op& op) {
   if ((op.entry.kind == kSymlink ? symlinkat(op.entry.target.c_str(), *parent, name.c_str())
                                  : mkfifoat(*parent, name.c_str(), 0600)) != 0)
     return errno_fault("create", "it");
-  const Status written = write_metadata({*parent, name.c_str()}, op.entry);
-  return written ? note(op.item, op.path, op.entry, *parent, name) : written;
+  return set_metadata(op.item, op.path, {*parent, name.c_str()}, op.entry);
 }
 
 Status Applier::open_file(int parent, const std::string& name, const Op& op) {
@@ -143,7 +147,7 @@ Status Applier::link(int parent, const std::string& name, const Op& op) {
   const Fd source = open_beneath(roots_[op.item], above);
   if (!source || linkat(source.get(), first.c_str(), parent, name.c_str(), 0) != 0)
     return errno_fault("link it to", op.entry.target);
-  return note(op.item, op.path, op.entry, parent, name);
+  return {};
 }
 
 }  // namespace kith::volumes

@@ -5,7 +5,7 @@
 #include <vector>
 
 #include "volumes/tree/files.h"
-#include "volumes/tree/inventory.h"
+#include "volumes/tree/metadata.h"
 #include "volumes/tree/ops.h"
 
 namespace kith::volumes {
@@ -15,14 +15,18 @@ namespace kith::volumes {
 class Applier final : public OpSink {
  public:
   /// `roots`: open folders, by item; they must outlive this.
-  /// `inventories` check each file before it is patched, and follow the changes. A failed check
-  /// stops nothing here: the caller asks them.
-  explicit Applier(std::vector<int> roots, Inventories inventories = {})
-      : roots_(std::move(roots)), inventories_(std::move(inventories)) {
-    inventories_.resize(roots_.size());
-  }
+  /// `stages`: by item, a folder on the same file system for the files of kMove and kPlace.
+  explicit Applier(std::vector<int> roots, std::vector<std::string> stages = {})
+      : roots_(std::move(roots)), stages_(std::move(stages)) {}
+
+  /// Hears of an attribute that the file system does not take. Without it, that is an error.
+  using Refused =
+      std::function<void(uint8_t item, const std::string& path, const std::string& why)>;
+  Refused refused;
 
   [[nodiscard]] Status put(const Op& op) override;
+  /// Completes the last file, if any, and says how that has left it.
+  [[nodiscard]] Result<std::optional<struct stat>> close_file();
   /// Completes the last file, and makes everything durable.
   [[nodiscard]] Status sync();
 
@@ -35,19 +39,18 @@ class Applier final : public OpSink {
     uint64_t unflushed = 0;
   };
 
-  [[nodiscard]] Status close_file();
   [[nodiscard]] Status write(const Op& op);
   [[nodiscard]] Status change_name(const Op& op);
-  /// Tells the inventory of `name` in the folder `fd`, or with an empty name of `fd` itself.
-  [[nodiscard]] Status note(uint8_t item, const std::string& path, const Entry& entry, int fd,
-                            const std::string& name = {});
+  [[nodiscard]] Status rename(const Op& op);
+  [[nodiscard]] Status set_metadata(uint8_t item, const std::string& path, const Handle& handle,
+                                    const Entry& entry) const;
   /// Creates it, and those above it, in the place of whatever else has their names.
   [[nodiscard]] Result<int> folder(uint8_t item, const std::string& path);
   [[nodiscard]] Status open_file(int parent, const std::string& name, const Op& op);
   [[nodiscard]] Status link(int parent, const std::string& name, const Op& op);
 
   std::vector<int> roots_;
-  Inventories inventories_;
+  std::vector<std::string> stages_;
   std::optional<OpenFile> file_;
   std::pair<uint8_t, std::string> folder_key_;
   Fd folder_;  ///< the one used last

@@ -4,10 +4,35 @@
 
 namespace kith::volumes {
 
+/// Where a file has no data. Ranges are asked for in rising order.
+class Holes {
+ public:
+  explicit Holes(int fd) : fd_(fd) {}
+  [[nodiscard]] bool cover(uint64_t offset, size_t length);
+
+ private:
+  int fd_;
+  uint64_t data_begin_ = 0;
+  uint64_t data_end_ = 0;
+};
+
+/// Whether it has holes, and its file system is known to report them correctly.
+[[nodiscard]] bool may_skip_holes(int fd, const struct stat& info);
+
+struct FileToSend {
+  int fd = -1;
+  bool skips_holes = false;
+  /// It goes first if anything is sent or the metadata has changed.
+  Op put;
+  const Entry* before = nullptr;  ///< null for a new file
+  /// Called before `put` if a block differs.
+  std::function<Status()> differs = {};
+  bool announced = false;   ///< result: `put` was sent
+  bool unreadable = false;  ///< result: the error is the disk's
+};
+
 /// Reads a file, sends the blocks whose hashes differ from the manifest's, and stores the new
-/// hashes. `put` goes first if anything is sent or the metadata has changed. `before`: null for a
-/// new file. Returns the file's Entry::content.
-[[nodiscard]] Result<Hash128> send_file(int fd, const Op& put, const Entry* before,
-                                        Manifest& manifest, OpSink& sink);
+/// hashes. Returns the file's Entry::content.
+[[nodiscard]] Result<Hash128> send_file(FileToSend& file, Manifest& manifest, OpSink& sink);
 
 }  // namespace kith::volumes

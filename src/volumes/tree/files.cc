@@ -27,12 +27,17 @@ Fd open_quietly(int parent, const char* name, int flags) {
   return Fd(fd >= 0 || errno != EPERM ? fd : openat(parent, name, flags));
 }
 
+}  // namespace
+
 std::string parent_of(const std::string& path) {
   const std::string parent = split_path(path).first;
   return parent.empty() ? "/" : parent;
 }
 
-}  // namespace
+Status at_path(const std::string& path, Status status) {
+  if (status) return status;
+  return fail(status.error().code, escape_controls("/" + path) + ": " + status.error().message);
+}
 
 Fd::~Fd() {
   const int before = errno;
@@ -67,6 +72,29 @@ Fd open_beneath(int root, std::string_view path) {
     at = open_folder(at.get(), std::string(name));
   }
   return at;
+}
+
+Result<Fd> make_beneath(int root, std::string_view path) {
+  Fd at = open_folder(root, ".");
+  if (!at) return errno_fault("open", "the top folder");
+  while (!path.empty()) {
+    const std::string name(path.substr(0, path.find('/')));
+    path.remove_prefix(std::min(path.size(), name.size() + 1));
+    Fd found = open_folder(at.get(), name);
+    if (!found) {
+      if (errno != ENOENT && errno != ENOTDIR && errno != ELOOP) return errno_fault("open", name);
+      if ((unlinkat(at.get(), name.c_str(), 0) != 0 && errno != ENOENT) ||
+          mkdirat(at.get(), name.c_str(), 0700) != 0 || !(found = open_folder(at.get(), name)))
+        return errno_fault("create", name);
+    }
+    at = std::move(found);
+  }
+  return at;
+}
+
+Fd open_file(int parent, const std::string& name, int flags) {
+  return open_quietly(parent, name.c_str(),
+                      O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_NOCTTY | O_CLOEXEC | flags);
 }
 
 std::pair<std::string, std::string> split_path(std::string_view path) {
@@ -197,15 +225,43 @@ int64_t usable_bytes(int fd) {
                            bytes(info.f_bavail) - std::min(kMostSpared, bytes(info.f_blocks) / 20));
 }
 
-Status check_file_system(int fd, const std::string& path) {
+int64_t disk_bytes(int fd) {
   struct statfs info {};
-  if (fstatfs(fd, &info) != 0) return errno_fault("examine", path);
-  const auto type = static_cast<uint32_t>(info.f_type);
-  if (type == EXT4_SUPER_MAGIC || type == XFS_SUPER_MAGIC || type == BTRFS_SUPER_MAGIC) return {};
+  return fstatfs(fd, &info) == 0 ? static_cast<int64_t>(info.f_blocks) * info.f_bsize : 0;
+}
+
+FileSystem file_system_of(int fd) {
+  struct statfs info {};
+  if (fstatfs(fd, &info) != 0) return FileSystem::kOther;
+  switch (static_cast<uint32_t>(info.f_type)) {
+    case EXT4_SUPER_MAGIC:
+    case XFS_SUPER_MAGIC:
+    case BTRFS_SUPER_MAGIC:
+      return FileSystem::kTested;
+    case FUSE_SUPER_MAGIC:
+      return FileSystem::kFuse;
+    case NFS_SUPER_MAGIC:
+    case CIFS_SUPER_MAGIC:
+    case SMB2_SUPER_MAGIC:
+    case CEPH_SUPER_MAGIC:
+    case V9FS_MAGIC:
+      return FileSystem::kNetwork;
+    default:
+      return FileSystem::kOther;
+  }
+}
+
+Status check_file_system(int fd, const std::string& path, bool in_use) {
+  const FileSystem kind = file_system_of(fd);
+  if (kind == FileSystem::kNetwork)
+    return fail(ErrorCode::kInvalid, path +
+                                         " is on a network file system, which kith does not copy. "
+                                         "Mount it on the other hosts too");
+  if (kind == FileSystem::kTested || !in_use) return {};
   return fail(ErrorCode::kInvalid,
               path +
-                  " is not on ext4, XFS or Btrfs, and kith cannot copy it safely on other file "
-                  "systems. Stop the service, copy it yourself, and use `kith move --no-copy`");
+                  " is not on ext4, XFS or Btrfs. On other file systems kith keeps no standby "
+                  "copies, and exports only data that no container writes to. `kith move` works");
 }
 
 Result<Fd> lock_file(const std::string& path) {

@@ -34,16 +34,25 @@ class Fd {
 /// `cannot <doing> <path>: <errno's words>`. A full disk is kTooLarge, a missing file kNotFound.
 [[nodiscard]] tl::unexpected<Error> errno_fault(std::string_view doing, std::string_view path);
 
+/// Puts the path of a name in a tree in front of the error.
+[[nodiscard]] Status at_path(const std::string& path, Status status);
+
 /// This one follows links: `path` is the user's or Docker's.
 [[nodiscard]] Result<Fd> open_root(const std::string& path);
 /// Invalid, with errno, if `name` is no folder.
 [[nodiscard]] Fd open_folder(int parent, const std::string& name);
 /// `path`: relative, or empty for `root` itself.
 [[nodiscard]] Fd open_beneath(int root, std::string_view path);
+/// The same, and it creates what is missing, in the place of whatever else has those names.
+[[nodiscard]] Result<Fd> make_beneath(int root, std::string_view path);
+/// For reading. Invalid, with errno, if that fails.
+[[nodiscard]] Fd open_file(int parent, const std::string& name, int flags = 0);
 
 /// `a/b` and `c` of `a/b/c`.
 [[nodiscard]] std::pair<std::string, std::string> split_path(std::string_view path);
 [[nodiscard]] std::string join_path(const std::string& folder, std::string_view name);
+/// Of an absolute path.
+[[nodiscard]] std::string parent_of(const std::string& path);
 
 /// Calls `each` for every name but `.` and `..`, until it fails.
 [[nodiscard]] Status each_name(int folder, const std::function<Status(const char*)>& each);
@@ -66,8 +75,17 @@ class Fd {
 [[nodiscard]] std::string identity_of(const std::string& path);
 /// What may still be written there, which leaves some room to everything else.
 [[nodiscard]] int64_t usable_bytes(int fd);
-/// Fails unless it is on a file system whose timestamps are known to reveal every write.
-[[nodiscard]] Status check_file_system(int fd, const std::string& path);
+[[nodiscard]] int64_t disk_bytes(int fd);
+
+enum class FileSystem : uint8_t {
+  kTested,  ///< its timestamps are known to reveal every write
+  kOther,
+  kFuse,  ///< its files can change without a notification
+  kNetwork,
+};
+[[nodiscard]] FileSystem file_system_of(int fd);
+/// Fails unless kith can copy it. `in_use`: at one instant, while something writes to it.
+[[nodiscard]] Status check_file_system(int fd, const std::string& path, bool in_use);
 
 /// An exclusive lock that other processes see. It ends with the descriptor.
 [[nodiscard]] Result<Fd> lock_file(const std::string& path);

@@ -20,8 +20,6 @@ namespace {
 
 constexpr std::string_view kV1 = "/freezer.state";
 constexpr std::string_view kV2 = "/cgroup.freeze";
-/// A process freezes when its system call returns, and that may be an fsync on a slow disk.
-constexpr Duration kPatience = std::chrono::seconds(2);
 
 bool write_text(const std::string& path, std::string_view text, int flags = 0) {
   const Fd fd(open(path.c_str(), O_WRONLY | O_CLOEXEC | flags, 0600));
@@ -107,6 +105,24 @@ Result<std::string> freezer_of(const std::string& container_id, int pid) {
       " has no control group that can be frozen; that needs Linux 5.2, or cgroup v1's freezer");
 }
 
+std::vector<int> processes_of(const std::vector<std::string>& freezers) {
+  std::vector<int> out;
+  std::vector<std::string> groups;
+  std::ranges::transform(freezers, std::back_inserter(groups), parent_of);
+  while (!groups.empty()) {
+    const std::string group = std::move(groups.back());
+    groups.pop_back();
+    std::istringstream listed(read_file(group + "/cgroup.procs").value_or(""));
+    for (int pid = 0; listed >> pid;) out.push_back(pid);
+    if (const auto folder = open_root(group))
+      (void)each_name(folder->get(), [&](const char* name) {
+        if (open_folder(folder->get(), name)) groups.push_back(group + "/" + name);
+        return Status{};
+      });
+  }
+  return out;
+}
+
 Freezer::Freezer(const std::string& folder)
     : note_(folder + "/frozen"), lock_(folder + "/frozen.lock") {
   if (const auto alone = lock_file(lock_)) thaw_noted(note_);
@@ -127,7 +143,7 @@ Freezer::Freezer(const std::string& folder)
   watch(from_parent.get(), note_, lock_);
 }
 
-Status Freezer::while_frozen(const std::vector<std::string>& freezers,
+Status Freezer::while_frozen(const std::vector<std::string>& freezers, Duration patience,
                              const std::function<Status()>& work, Duration& pause) const {
   const auto alone = lock_file(lock_);
   if (!alone) return fail(alone.error());
@@ -148,7 +164,7 @@ Status Freezer::while_frozen(const std::vector<std::string>& freezers,
       done = errno_fault("write", freezer);
   const auto all_frozen = [&] { return std::ranges::all_of(freezers, is_frozen); };
   while (done && !all_frozen()) {
-    if (read_now().mono - begun > kPatience)
+    if (read_now().mono - begun > patience)
       done = fail(ErrorCode::kUnavailable, "a container does not freeze");
     std::this_thread::sleep_for(std::chrono::microseconds(100));
     // In cgroup v1, a process that was forking at the time needs to be told again.

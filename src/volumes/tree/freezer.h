@@ -11,6 +11,9 @@ namespace kith::volumes {
 /// The control group of a container, given one of its processes: the file that freezes it.
 [[nodiscard]] Result<std::string> freezer_of(const std::string& container_id, int pid);
 
+/// The processes of those control groups, and of the groups below them.
+[[nodiscard]] std::vector<int> processes_of(const std::vector<std::string>& freezers);
+
 /// Freezes control groups for a moment. What is frozen is noted in a file first, and a child
 /// process thaws it if this one dies or takes longer than kLongest. Processes that share the note's
 /// folder freeze one after the other.
@@ -22,8 +25,8 @@ class Freezer {
   explicit Freezer(const std::string& folder);
 
   /// Runs `work` while all are frozen; `pause` becomes how long that was. kUnavailable: they did
-  /// not freeze in time, or were thawed early.
-  [[nodiscard]] Status while_frozen(const std::vector<std::string>& freezers,
+  /// not freeze within `patience`, or were thawed early.
+  [[nodiscard]] Status while_frozen(const std::vector<std::string>& freezers, Duration patience,
                                     const std::function<Status()>& work, Duration& pause) const;
 
  private:

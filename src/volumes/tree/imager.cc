@@ -7,19 +7,15 @@
 #include <cerrno>
 #include <ctime>
 
-#include "base/escape.h"
+#include "io/loop.h"
 #include "volumes/tree/file_reader.h"
-#include "volumes/tree/files.h"
 #include "volumes/tree/metadata.h"
 
 namespace kith::volumes {
 namespace {
 
-using Known = Manifest::Known;
-
-WallTime changed_at(const struct stat& info) {
-  return {int64_t{info.st_ctim.tv_sec} * 1000 + info.st_ctim.tv_nsec / 1'000'000};
-}
+/// A long pass commits the manifest this often, so that an interruption costs little.
+constexpr Duration kCheckpointEvery = std::chrono::seconds(20);
 
 std::pair<int64_t, int64_t> time_of_day() {
   timespec now{};
@@ -27,39 +23,8 @@ std::pair<int64_t, int64_t> time_of_day() {
   return {now.tv_sec, now.tv_nsec};
 }
 
-/// Sockets and devices are not.
-bool copied(const struct stat& info) {
-  return S_ISDIR(info.st_mode) || S_ISREG(info.st_mode) || S_ISLNK(info.st_mode) ||
-         S_ISFIFO(info.st_mode);
-}
-
-/// It was removed or replaced while the walk went on, which has moved its folder's stamp.
-bool vanished() {
-  return errno == ENOENT || errno == ENOTDIR || errno == ELOOP || errno == ENXIO;
-}
-
-/// Timestamps come from the coarse clock, so a write within the same tick would leave the stamp as
-/// it is.
-void wait_for_next_tick(const struct stat& info) {
-  constexpr int64_t kNs = 1'000'000'000;
-  constexpr int64_t kLongestTick = kNs / 20;
-  while (true) {
-    timespec now{};
-    clock_gettime(CLOCK_REALTIME_COARSE, &now);
-    const int64_t seconds = std::clamp<int64_t>(info.st_ctim.tv_sec - now.tv_sec, -2, 2);
-    const int64_t ahead = seconds * kNs + info.st_ctim.tv_nsec - now.tv_nsec;
-    // A file system with whole seconds, such as ext4 with small inodes, has ticks of that length.
-    const int64_t tick_ends = info.st_ctim.tv_nsec == 0 ? ahead + kNs - 1 : ahead;
-    // A stamp far in the future stems from before a step of the clock, and any write changes it.
-    if (tick_ends < 0 || ahead > kLongestTick) return;
-    const timespec pause{0, 500'000};
-    nanosleep(&pause, nullptr);
-  }
-}
-
-/// From here on, the content is that of the stamp until the stamp moves.
-Status settle(int fd, const struct stat& info) {
-  wait_for_next_tick(info);
+/// From here on, once the clock has ticked, the content is that of the stamp until the stamp moves.
+Status settle(int fd) {
   // This waits for a write that has moved the stamp and is still copying its data.
   (void)lseek(fd, 0, SEEK_DATA);
   // A store to a mapped page that is dirty already moves no stamp. A disk that has turned read-only
@@ -72,41 +37,47 @@ Status settle(int fd, const struct stat& info) {
   return {};
 }
 
-}  // namespace
-
-/// One walk over one tree. Without a sink it only looks.
-class Imager::Walk {
+/// One pass over one tree.
+class Imager {
  public:
-  Walk(Imager& owner, uint8_t item, OpSink* sink, const Pass& how, Moved& moved)
-      : owner_(owner),
-        manifest_(owner.manifest_),
-        item_(item),
+  Imager(Changes& changes, const Root& root, OpSink& sink, const Pass& how)
+      : changes_(changes),
+        manifest_(changes.manifest()),
+        root_(root),
         sink_(sink),
         how_(how),
-        moved_(moved) {}
+        settles_(!how.frozen && file_system_of(root.fd.get()) == FileSystem::kTested) {}
 
   Status run() {
-    struct stat info {};
-    if (fstat(root(), &info) != 0) return errno_fault("examine", "the top folder");
-    device_ = info.st_dev;
-    const Status walked = folder(root(), "", 0);
-    if (sink_ == nullptr) return walked ? manifest_.health() : walked;
-    const Status linked = manifest_.take_names([&](uint64_t inode, const std::string& path) {
-      return walked ? one_of_several(inode, path) : walked;
-    });
-    return !walked ? walked : !linked ? linked : manifest_.health();
+    next_ = changes_.take_suspects();
+    // A rename costs the standby three syncs.
+    if (how_.renames && std::cmp_greater(changes_.last_look().renamed, kBlock))
+      if (Status sent = send_renames(); !sent) return sent;
+    while (!next_.empty()) {
+      const Suspects batch = std::exchange(next_, {});
+      Finder finder(root_);
+      for (const auto& [path, below] : batch)
+        if (!covered(batch, path))
+          if (Status sent = examine(finder, path, below); !sent) return sent;
+      first_ = {};
+      if (Status linked = manifest_.take(
+              Manifest::List::kLinked,
+              [&](uint64_t inode, const std::string& path) { return one_of_several(inode, path); });
+          !linked)
+        return linked;
+    }
+    if (Status healthy = manifest_.health(); !healthy) return healthy;
+    if (how_.frozen && (raced_ || !changes_.quiet()))
+      return fail(ErrorCode::kUnavailable, "something that is not frozen writes to it");
+    return {};
   }
 
  private:
-  [[nodiscard]] int root() const { return owner_.roots_[item_]; }
-  [[nodiscard]] Stamp recorded(const struct stat& info) const {
-    return how_.frozen ? Stamp{} : stamp_of(info);
-  }
+  using Known = Manifest::Known;
+  using enum Entry::Kind;
 
-  [[nodiscard]] bool to_confirm(const struct stat& info) const {
-    const WallTime changed = changed_at(info);
-    return S_ISREG(info.st_mode) && how_.unconfirmed_from <= changed &&
-           changed < how_.confirm_before;
+  [[nodiscard]] Known recorded(const Entry& entry, const struct stat& info) const {
+    return {entry, stamp_of(info), how_.frozen ? Trust::kUnread : Trust::kConfirmed};
   }
 
   /// After the file or folder was read.
@@ -114,219 +85,327 @@ class Imager::Walk {
     struct stat info {};
     if (!how_.frozen || fstat(fd, &info) != 0) return;
     const std::pair<int64_t, int64_t> changed(info.st_ctim.tv_sec, info.st_ctim.tv_nsec);
-    owner_.raced_ = owner_.raced_ || (changed > owner_.begun_ && changed <= time_of_day());
+    raced_ = raced_ || (changed > begun_ && changed <= time_of_day());
   }
 
-  static Status at_path(const std::string& path, const Error& error) {
-    if (error.code == ErrorCode::kNotFound) return {};  // as `vanished`
-    return fail(error.code, escape_controls("/" + path) + ": " + error.message);
+  /// It has changed again just now.
+  Status retry(const std::string& path) {
+    changes_.suspect(path);
+    raced_ = true;
+    return {};
+  }
+
+  Status failed(const std::string& path, const Error& error) {
+    return error.code == ErrorCode::kNotFound ? retry(path) : at_path(path, fail(error));
+  }
+
+  Status keep(const std::string& path, KeepCause cause) {
+    if (changes_.at_rest()) return {};
+    return sink_.put({.kind = Op::Kind::kKeep,
+                      .item = how_.item,
+                      .path = path,
+                      .offset = static_cast<uint64_t>(cause)});
+  }
+
+  /// The path no longer names that file, so its other names are looked at again.
+  void release(const std::string& path, const Known& known) {
+    if (known.is(kHardLink)) next_.emplace(known.entry.target, false);
+    if (!known.is(kFile)) return;
+    for (const std::string& link : manifest_.links_to(path)) {
+      manifest_.set_trust(link, Trust::kUnread);
+      next_.emplace(link, false);
+    }
+  }
+
+  Status send_renames() {
+    Finder finder(root_);
+    uint64_t last = 0;
+    bool any = false;
+    const auto move = [&](uint64_t inode, const std::string& to) -> Status {
+      if (std::exchange(last, inode) == inode) return {};
+      const auto carrier = manifest_.file_with_inode(inode);
+      if (!carrier || carrier->path == to) return {};
+      const auto& [from, known] = *carrier;
+      const auto old = finder.find(from);
+      if (!old) return fail(old.error());
+      const bool stays = *old && (*old)->info.st_ino == inode;
+      if ((stays && from < to) || !manifest_.move_out(from, to)) return {};
+      if (*old) next_.emplace(from, false);
+      release(from, known);
+      any = true;
+      return sink_.put(
+          {.kind = Op::Kind::kMove, .item = how_.item, .path = to, .bytes = as_bytes(from)});
+    };
+    if (Status moved = manifest_.take(Manifest::List::kRenamed, move); !moved || !any) return moved;
+    if (Status placed = manifest_.place_moved(
+            [&](const std::string& path, const Known& known) {
+              return release(path, known), Status{};
+            },
+            [&](const std::string& path, const Known&) {
+              return manifest_.set_links_pending(path), Status{};
+            });
+        !placed)
+      return placed;
+    return sink_.put({Op::Kind::kPlace, how_.item});
   }
 
   Status remove(const std::string& path) {
-    manifest_.erase(item_, path);
-    manifest_.set_pending(item_, split_path(path).first);
-    return sink_->put({Op::Kind::kRemove, item_, path});
+    if (Status erased = manifest_.erase(path,
+                                        [&](const std::string& inner, const Known& known) {
+                                          release(inner, known);
+                                          return known.is(kFile) && known.trust == Trust::kRelocated
+                                                     ? keep(inner, KeepCause::kMissing)
+                                                     : Status{};
+                                        });
+        !erased)
+      return erased;
+    manifest_.set_pending(split_path(path).first);
+    return sink_.put({Op::Kind::kRemove, how_.item, path});
   }
 
   /// An entry of another kind goes first, with all below it.
   Status make_way(const std::string& path, Entry::Kind kind, std::optional<Known>& known) {
-    if (!known || known->entry.kind == kind) return {};
+    if (!known || known->is(kind)) return {};
     known.reset();
     return remove(path);
   }
 
-  Status folder(int fd, const std::string& path, size_t depth) {
-    struct stat info {};
-    if (fstat(fd, &info) != 0) return errno_fault("examine", path);
-    if (info.st_dev != device_)
-      return fail(ErrorCode::kInvalid,
-                  escape_controls("/" + path) +
-                      " is another file system, mounted inside it; kith copies only one");
-    std::optional<Known> known = manifest_.find(item_, path);
-    if (!known || known->stamp != stamp_of(info)) {
-      moved_.any = true;
-      if (sink_ != nullptr)
-        if (Status done = changed_folder(fd, path, info, known); !done) return done;
-    }
-    Status walked = each_name(
-        fd, [&](const char* name) { return child(fd, name, join_path(path, name), depth + 1); });
-    look_for_race(fd);
-    return walked;
+  [[nodiscard]] bool in_known_folder(const std::string& path) {
+    const auto above = manifest_.find(split_path(path).first);
+    return path.empty() || (above && above->is(kFolder));
   }
 
-  Status changed_folder(int fd, const std::string& path, const struct stat& info,
-                        std::optional<Known>& known) {
-    if (!how_.frozen) wait_for_next_tick(info);
-    const auto entry = read_entry({fd}, info);
-    if (!entry) return at_path(path, entry.error());
-    if (Status made = make_way(path, entry->kind, known); !made) return made;
-    manifest_.put(item_, path,
-                  {*entry, recorded(info), !known || known->pending || known->entry != *entry},
-                  known);
-    if (!known) manifest_.set_pending(item_, split_path(path).first);
-    for (std::string name; known && !(name = manifest_.next_name(item_, path, name)).empty();) {
-      struct stat inner {};
-      const bool there = fstatat(fd, name.c_str(), &inner, AT_SYMLINK_NOFOLLOW) == 0;
-      if (!there && !vanished()) return errno_fault("examine", join_path(path, name));
-      if (there && copied(inner)) continue;
-      if (Status removed = remove(join_path(path, name)); !removed) return removed;
-    }
+  Status examine(Finder& finder, const std::string& path, bool below) {
+    const auto name = finder.find(path);
+    if (!name) return fail(name.error());
+    if (!*name) return manifest_.find(path) ? remove(path) : Status{};
+    return in_known_folder(path) ? visit(finder, path, **name, below)
+                                 : retry(split_path(path).first);
+  }
+
+  Status visit(const Finder& finder, const std::string& path, const Name& name, bool below) {
+    if (Status goes_on = sink_.progress(0); !goes_on) return goes_on;
+    if (S_ISDIR(name.info.st_mode)) return folder(finder, path, name, below);
+    if (!S_ISREG(name.info.st_mode)) return special(path, name);
+    if (name.info.st_nlink == 1) return file(path, name);
+    manifest_.add_to(Manifest::List::kLinked, name.info.st_ino, path);
+    if (gathered_.size() >= Notices::kMaxPaths) gathered_.clear();
+    if (gathered_.insert(name.info.st_ino).second)
+      for (const Manifest::Row& other : manifest_.with_inode(name.info.st_ino))
+        manifest_.add_to(Manifest::List::kLinked, name.info.st_ino, other.path);
     return {};
   }
 
-  Status child(int parent, const char* name, const std::string& path, size_t depth) {
-    if (depth > kMaxDepth || path.size() > kMaxPath)
-      return fail(ErrorCode::kInvalid,
-                  escape_controls("/" + path.substr(0, 200)) +
-                      "... is more than 256 folders deep, or longer than 16 KiB");
-    struct stat info {};
-    const bool there = fstatat(parent, name, &info, AT_SYMLINK_NOFOLLOW | AT_NO_AUTOMOUNT) == 0;
-    const Fd inner = there && S_ISDIR(info.st_mode) ? open_folder(parent, name) : Fd();
-    if (!there || (S_ISDIR(info.st_mode) && !inner)) {
-      moved_.any = true;
-      return vanished() ? Status{} : errno_fault("open", path);
+  Status folder(const Finder& finder, const std::string& path, const Name& name, bool below) {
+    const Fd fd = open_folder(name.parent, name.name);
+    if (!fd) return vanished() ? retry(path) : errno_fault("open", "/" + path);
+    std::optional<Known> known = manifest_.find(path);
+    if (Status made = make_way(path, kFolder, known); !made) return made;
+    below = below || !known;
+    if (below) changes_.watch(fd.get(), path);
+    // Its own events were missed until now.
+    if (below) changes_.suspect(path);
+    if (!known || !known->matches(name.info)) {
+      if (!how_.frozen) wait_for_next_tick(name.info.st_ctim);
+      const auto entry =
+          root_.only.empty() ? read_entry({fd.get()}, name.info) : Entry{.mode = 0700};
+      if (!entry) return failed(path, entry.error());
+      Known now = recorded(*entry, name.info);
+      now.pending = !known || known->pending || known->entry != *entry;
+      manifest_.put(path, now, known);
+      if (!known) manifest_.set_pending(split_path(path).first);
     }
-    if (inner) return folder(inner.get(), path, depth);
-    if (!copied(info)) return {};
-    if (sink_ == nullptr) {
-      if (const auto known = manifest_.find(item_, path);
-          known && known->stamp == stamp_of(info) && !to_confirm(info))
-        return {};
-      moved_.any = true;
-      moved_.bytes += info.st_size;
-      moved_.allocated += std::min<int64_t>(info.st_size, int64_t{info.st_blocks} * 512) /
-                          static_cast<int64_t>(std::max<nlink_t>(info.st_nlink, 1));
-      return {};
+    if (root_.only.empty()) look_for_race(fd.get());
+    if (!below) return {};
+    for (std::string inner; known && !(inner = manifest_.next_name(path, inner)).empty();) {
+      const auto child = finder.child(fd.get(), join_path(path, inner));
+      if (!child) return fail(child.error());
+      if (Status removed = *child ? Status{} : remove(join_path(path, inner)); !removed)
+        return removed;
     }
-    if (Status goes_on = sink_->progress(0); !goes_on) return goes_on;
-    if (!S_ISREG(info.st_mode)) return special(parent, name, path, info);
-    if (info.st_nlink == 1) return file(parent, name, path, info);
-    manifest_.note_name(info.st_ino, path);
-    return {};
+    return finder.list(fd.get(), path, [&](const std::string& inner, const Name& child) {
+      return visit(finder, inner, child, true);
+    });
   }
 
   /// A symlink or FIFO. One with several names is copied under each.
-  Status special(int parent, const char* name, const std::string& path, const struct stat& info) {
-    std::optional<Known> known = manifest_.find(item_, path);
-    if (known && known->stamp == stamp_of(info)) return {};
-    if (!how_.frozen) wait_for_next_tick(info);
-    const auto entry = read_entry({parent, name}, info);
-    if (!entry) return at_path(path, entry.error());
+  Status special(const std::string& path, const Name& name) {
+    std::optional<Known> known = manifest_.find(path);
+    if (known && known->matches(name.info)) return {};
+    if (!how_.frozen) wait_for_next_tick(name.info.st_ctim);
+    const auto entry = read_entry({name.parent, name.name.c_str()}, name.info);
+    if (!entry) return failed(path, entry.error());
     if (Status made = make_way(path, entry->kind, known); !made) return made;
-    manifest_.put(item_, path, {*entry, recorded(info)}, known);
+    manifest_.put(path, recorded(*entry, name.info), known);
     if (known && known->entry == *entry) return {};
-    manifest_.set_pending(item_, split_path(path).first);
-    return sink_->put({Op::Kind::kPut, item_, path, *entry});
+    manifest_.set_pending(split_path(path).first);
+    return sink_.put({Op::Kind::kPut, how_.item, path, *entry});
   }
 
-  Status file(int parent, const char* name, const std::string& path, const struct stat& listed) {
-    std::optional<Known> known = manifest_.find(item_, path);
-    const bool unmoved =
-        known && known->stamp == stamp_of(listed) && known->entry.kind == Entry::Kind::kFile;
-    if (unmoved && !to_confirm(listed) && !(how_.recheck && how_.recheck(path))) return {};
-    if ((moved_.bytes += listed.st_size) > how_.budget)
-      return fail(ErrorCode::kUnavailable, "too much has changed");
-    constexpr int kFlags = O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_NOCTTY | O_CLOEXEC;
-    Fd fd(openat(parent, name, kFlags | O_NOATIME));
-    if (!fd && errno == EPERM) fd = Fd(openat(parent, name, kFlags));
-    struct stat info {};
-    if (!fd || fstat(fd.get(), &info) != 0)
-      return vanished() ? Status{} : errno_fault("open", path);
-    if (!S_ISREG(info.st_mode)) return {};
-    if (!how_.frozen)
-      if (Status settled = settle(fd.get(), info); !settled) return at_path(path, settled.error());
+  /// What it means if this file has other content than the manifest; none if it was written to.
+  [[nodiscard]] std::optional<KeepCause> unexplained(const Known& known, const Entry& now,
+                                                     const Name& name) const {
+    const Entry& old = known.entry;
+    if (old.size != now.size || old.mtime_s != now.mtime_s || old.mtime_ns != now.mtime_ns)
+      return {};
+    if (known.trust == Trust::kLearned || known.trust == Trust::kRelocated)
+      return changes_.is_open(name.info.st_ino) ? std::nullopt : std::optional(KeepCause::kDiffers);
+    if ((known.trust != Trust::kConfirmed && known.trust != Trust::kDoubted) ||
+        known.stamp.inode != name.info.st_ino ||
+        name.born_after(known.stamp.ctime_s, known.stamp.ctime_ns))
+      return {};
+    return known.stamp == stamp_of(name.info) ? KeepCause::kChanged : KeepCause::kDiffers;
+  }
+
+  Status file(const std::string& path, Name name) {
+    std::optional<Known> known = manifest_.find(path);
+    if (known && known->matches(name.info) && known->is(kFile)) return {};
+    const uint64_t inode = name.info.st_ino;
+    const Fd fd = open_file(name.parent, name.name);
+    const struct stat& info = name.info;
+    if (!fd || fstat(fd.get(), &name.info) != 0)
+      return vanished()      ? retry(path)
+             : disk_failed() ? unreadable(path, name, known, errno_fault("open", "it").value())
+                             : errno_fault("open", "/" + path);
+    if (!S_ISREG(info.st_mode) || info.st_ino != inode) return retry(path);
+    if (!how_.frozen) wait_for_next_tick(info.st_ctim);
+    if (Status settled = settles_ ? settle(fd.get()) : Status{}; !settled)
+      return failed(path, settled.error());
     auto entry = read_entry({fd.get()}, info);
-    if (!entry) return at_path(path, entry.error());
-    if (Status made = make_way(path, entry->kind, known); !made) return made;
-    const Op put{known ? Op::Kind::kPut : Op::Kind::kReplace, item_, path, *entry};
-    const auto content =
-        send_file(fd.get(), put, known ? &known->entry : nullptr, manifest_, *sink_);
+    if (!entry) return failed(path, entry.error());
+    if (Status made = make_way(path, kFile, known); !made) return made;
+
+    FileToSend sent{fd.get(),
+                    may_skip_holes(fd.get(), info),
+                    {known ? Op::Kind::kPut : Op::Kind::kReplace, how_.item, path, *entry},
+                    known ? &known->entry : nullptr};
+    if (known)
+      sent.differs = [&] {
+        struct stat after {};
+        const auto cause = unexplained(*known, *entry, name);
+        return cause && fstat(fd.get(), &after) == 0 && stamp_of(after) == stamp_of(info)
+                   ? keep(path, *cause)
+                   : Status{};
+      };
+    const auto content = send_file(sent, manifest_, sink_);
     if (!content)
-      return content.error().code == ErrorCode::kFailed ? at_path(path, content.error())
-                                                        : fail(content.error());
+      return sent.unreadable
+                 ? unreadable(path, name, sent.announced ? std::nullopt : known, content.error())
+                 : fail(content.error());
     entry->content = *content;
     look_for_race(fd.get());
-    if (struct stat after{}; unmoved && changed_at(listed) < how_.unconfirmed_from &&
-                             known->entry != *entry && fstat(fd.get(), &after) == 0 &&
-                             stamp_of(after) == known->stamp)
-      ++owner_.silent_changes_;
-    if (!known || known->entry != *entry || known->stamp != recorded(info))
-      manifest_.put(item_, path, {*entry, recorded(info)}, known);
-    if (known) return {};
-    if (const std::string above = split_path(path).first;
-        std::exchange(last_pending_, above) != above)
-      manifest_.set_pending(item_, above);
-    manifest_.set_links_pending(item_, path);
+    note_file(path, recorded(*entry, info), known, info);
     return {};
+  }
+
+  void note_file(const std::string& path, Known now, const std::optional<Known>& known,
+                 const struct stat& info) {
+    if (!how_.frozen) now.trust = changes_.trust_in(info, known && known->trust == Trust::kUnread);
+    if (known && known->entry.content == now.entry.content) now.origin = known->origin;
+    manifest_.put(path, now, known);
+    if (known) {
+      if (!changes_.at_rest()) manifest_.set_flaw(path, {});
+      if (known->stamp.inode != info.st_ino) release(path, *known);
+    } else {
+      if (const std::string above = split_path(path).first;
+          std::exchange(last_pending_, above) != above)
+        manifest_.set_pending(above);
+      manifest_.set_links_pending(path);
+    }
+    if (const Instant time = read_now().mono; !how_.frozen && time >= checkpoint_at_) {
+      manifest_.commit();
+      checkpoint_at_ = time + kCheckpointEvery;
+    }
+  }
+
+  /// Rounds go on if the standby has all that was written to the file.
+  Status unreadable(const std::string& path, const Name& name, const std::optional<Known>& known,
+                    const Error& error) {
+    if (!changes_.at_rest() && known && known->is(kFile) && known->trust == Trust::kDoubted &&
+        known->stamp == stamp_of(name.info)) {
+      manifest_.set_trust(path, Trust::kConfirmed);
+      manifest_.set_flaw(
+          path, error.message +
+                    ". Check the primary's disk. `kith conflicts` shows how to restore the file");
+      return keep(path, KeepCause::kUnreadable);
+    }
+    if (how_.unreadable != nullptr) *how_.unreadable = path;
+    return at_path(path, fail(ErrorCode::kInvalid,
+                              error.message + ". Check its disk, then replace or remove the file"));
   }
 
   /// The first of a file's names, by their bytes, carries it. That is the same name on every host.
   Status one_of_several(uint64_t inode, const std::string& path) {
-    if (first_.second.empty() || first_.first != inode) {
-      const auto [above, name] = split_path(path);
-      const Fd parent = open_beneath(root(), above);
-      struct stat info {};
-      if (!parent || fstatat(parent.get(), name.c_str(), &info, AT_SYMLINK_NOFOLLOW) != 0)
-        return vanished() ? Status{} : errno_fault("open", path);
-      if (!S_ISREG(info.st_mode) || info.st_ino != inode) return {};
-      if (Status sent = file(parent.get(), name.c_str(), path, info); !sent) return sent;
-      const auto known = manifest_.find(item_, path);
-      if (!known || known->entry.kind != Entry::Kind::kFile) return {};
-      first_ = {inode, path};
-      first_stamp_ = known->stamp;
+    gathered_.clear();
+    Finder finder(root_);
+    const auto name = finder.find(path);
+    if (!name) return fail(name.error());
+    if (!*name || !S_ISREG((*name)->info.st_mode) || (*name)->info.st_ino != inode ||
+        !in_known_folder(path))
+      return retry(path);
+    if (!first_ || first_->known.stamp.inode != inode) {
+      if (Status sent = file(path, **name); !sent) return sent;
+      if (const auto known = manifest_.find(path); known && known->is(kFile))
+        first_ = {path, *known};
       return {};
     }
-    const Entry link{.kind = Entry::Kind::kHardLink, .target = first_.second};
-    std::optional<Known> known = manifest_.find(item_, path);
-    if (known && known->entry == link && known->stamp == first_stamp_) return {};
-    if (Status made = make_way(path, link.kind, known); !made) return made;
-    manifest_.put(item_, path,
-                  {link, first_stamp_, !known || known->pending || known->entry != link}, known);
+    Known link = recorded({.kind = kHardLink, .target = first_->path}, {});
+    link.stamp = first_->known.stamp;
+    std::optional<Known> known = manifest_.find(path);
+    if (known && known->entry == link.entry && known->stamp == link.stamp &&
+        known->trust == link.trust)
+      return {};
+    if (known && known->is(kHardLink) && known->entry != link.entry) release(path, *known);
+    if (Status made = make_way(path, kHardLink, known); !made) return made;
+    link.pending = !known || known->pending || known->entry != link.entry;
+    manifest_.put(path, link, known);
     return {};
   }
 
-  Imager& owner_;
+  Changes& changes_;
   Manifest& manifest_;
-  uint8_t item_;
-  OpSink* sink_;
+  const Root& root_;
+  OpSink& sink_;
   const Pass& how_;
-  Moved& moved_;
-  dev_t device_ = 0;
+  bool settles_;  ///< ZFS would sync its whole pool for each file
+  Suspects next_;
+  std::pair<int64_t, int64_t> begun_ = time_of_day();
+  Instant checkpoint_at_ = read_now().mono + kCheckpointEvery;
+  bool raced_ = false;
   std::optional<std::string> last_pending_;
-  std::pair<uint64_t, std::string> first_;  ///< inode and path of the last file with several names
-  Stamp first_stamp_;
+  std::set<uint64_t> gathered_;         ///< inodes whose known names are in the list
+  std::optional<Manifest::Row> first_;  ///< of the last file with several names
 };
 
-Result<Imager::Moved> Imager::look(const Pass& how) {
-  Moved moved;
-  for (size_t item = 0; item < roots_.size(); ++item)
-    if (roots_[item] >= 0)
-      if (Status done = Walk(*this, static_cast<uint8_t>(item), nullptr, how, moved).run(); !done)
-        return fail(done.error());
-  return moved;
+}  // namespace
+
+void wait_for_next_tick(const timespec& ctime) {
+  constexpr int64_t kNs = 1'000'000'000;
+  constexpr int64_t kLongestTick = kNs / 20;
+  while (true) {
+    timespec now{};
+    clock_gettime(CLOCK_REALTIME_COARSE, &now);
+    const int64_t seconds = std::clamp<int64_t>(ctime.tv_sec - now.tv_sec, -2, 2);
+    const int64_t ahead = seconds * kNs + ctime.tv_nsec - now.tv_nsec;
+    // A file system with whole seconds, such as ext4 with small inodes, has ticks of that length.
+    const int64_t tick_ends = ctime.tv_nsec == 0 ? ahead + kNs - 1 : ahead;
+    // A stamp far in the future stems from before a step of the clock, and any write changes it.
+    if (tick_ends < 0 || ahead > kLongestTick) return;
+    const timespec pause{0, 500'000};
+    nanosleep(&pause, nullptr);
+  }
 }
 
-Status Imager::pass(OpSink& sink, const Pass& how) {
-  Moved moved;
-  begun_ = time_of_day();
-  raced_ = false;
-  for (size_t item = 0; item < roots_.size(); ++item)
-    if (roots_[item] >= 0)
-      if (Status done = Walk(*this, static_cast<uint8_t>(item), &sink, how, moved).run(); !done)
-        return done;
-  return raced_ ? fail(ErrorCode::kUnavailable, "something that is not frozen writes to it")
-                : Status{};
+Status send_changes(Changes& changes, const Root& root, OpSink& sink, const Pass& how) {
+  return Imager(changes, root, sink, how).run();
 }
 
-Status scan(Manifest& manifest, std::vector<int> roots, OpSink& sink) {
-  struct Silent final : OpSink {
-    explicit Silent(OpSink& inner) : told(inner) {}
-    Status put(const Op&) override { return {}; }
-    Status progress(int64_t bytes) override { return told.progress(bytes); }
-    OpSink& told;
-  } silent(sink);
-  if (Status done = Imager(manifest, std::move(roots)).pass(silent, {}); !done) return done;
-  return manifest.send_pending(silent);
+Status scan(Changes& changes, const Root& root, OpSink& sink, const Pass& how) {
+  const auto moved = changes.look(root);
+  Status done = moved ? send_changes(changes, root, sink, how) : fail(moved.error());
+  if (done) done = changes.manifest().send_pending(how.item, sink);
+  done ? changes.commit() : changes.roll_back();
+  return done ? changes.manifest().health() : done;
 }
 
 }  // namespace kith::volumes

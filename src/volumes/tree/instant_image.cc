@@ -13,6 +13,8 @@ namespace kith::volumes {
 namespace {
 
 constexpr int kPassesForShortPause = 4;
+/// A process freezes when its system call returns, and that may be an fsync on a slow disk.
+constexpr Duration kSlowestFreeze = std::chrono::seconds(2);
 constexpr size_t kHeldInMemory = 8 << 20;
 constexpr int64_t kEnoughToMeasure = 8 << 20;
 
@@ -31,10 +33,6 @@ class HeldOps final : public OpSink {
     buffer_.clear();
     return {};
   }
-  Status progress(int64_t bytes) override {
-    read += bytes;
-    return {};
-  }
 
   Status send(OpSink& sink) const {
     if (Status sent = read_ops(file_.get(), 0, spilled_, sink); !sent) return sent;
@@ -45,8 +43,6 @@ class HeldOps final : public OpSink {
     return {};
   }
 
-  int64_t read = 0;
-
  private:
   const std::string& folder_;
   Bytes buffer_;
@@ -56,6 +52,26 @@ class HeldOps final : public OpSink {
 
 double seconds(Duration time) {
   return std::max(std::chrono::duration<double>(time).count(), 1e-6);
+}
+
+Result<Changes::Moved> look_at_all(Sources sources, bool brief) {
+  Changes::Moved sum;
+  for (const Source& source : sources) {
+    const auto moved = source.changes.look(source.root, brief);
+    if (!moved) return moved;
+    sum.any = sum.any || moved->any;
+    sum.bytes += moved->bytes;
+  }
+  return sum;
+}
+
+Status send_all(Sources sources, OpSink& sink, bool frozen) {
+  for (const Source& source : sources) {
+    Pass how = source.how;
+    how.frozen = frozen;
+    if (Status sent = send_changes(source.changes, source.root, sink, how); !sent) return sent;
+  }
+  return {};
 }
 
 }  // namespace
@@ -70,7 +86,28 @@ int64_t InstantImager::readable_in(Duration time) const {
   return static_cast<int64_t>(bytes_per_second_ * seconds(time));
 }
 
-Status InstantImager::settling_pass(Imager& imager, OpSink& sink, const Imager::Pass& how) {
+void InstantImager::list_open_files(Sources sources, bool anyway) {
+  const Now now = read_now();
+  for (const Source& source : sources) anyway = source.changes.wants_open_files(now) || anyway;
+  if (!anyway) return;
+  const auto files = owner_.open_files();
+  for (const Source& source : sources) source.changes.set_open_files(files, now);
+}
+
+void InstantImager::confirm(Sources sources) {
+  if (std::ranges::none_of(sources,
+                           [](const Source& source) { return source.changes.has_unconfirmed(); }))
+    return;
+  list_open_files(sources, true);
+  for (const Source& source : sources) source.changes.confirm();
+}
+
+Result<Changes::Moved> InstantImager::look(Sources sources) {
+  list_open_files(sources, false);
+  return look_at_all(sources, false);
+}
+
+Status InstantImager::pass(Sources sources, OpSink& sink) {
   struct Counting final : OpSink {
     explicit Counting(OpSink& inner) : next(inner) {}
     Status put(const Op& op) override {
@@ -86,60 +123,65 @@ Status InstantImager::settling_pass(Imager& imager, OpSink& sink, const Imager::
     int64_t sent = 0;
   } counting(sink);
   const Duration before = thread_time();
-  const Status done = imager.pass(counting, how);
+  const Status done = send_all(sources, counting, false);
   // What a pause reads was written a moment ago, so it is in the page cache.
   if (counting.read >= kEnoughToMeasure && counting.sent < counting.read / 4)
     bytes_per_second_ = static_cast<double>(counting.read) / seconds(thread_time() - before);
   return done;
 }
 
-Result<bool> InstantImager::frozen_pass(Imager& imager, OpSink& sink, Owner& owner,
-                                        int64_t budget) {
-  const auto writers = owner.writers();
+Result<bool> InstantImager::frozen_pass(Sources sources, OpSink& sink, Duration budget) {
+  const auto writers = owner_.writers();
   if (!writers)
     return writers.error().code == ErrorCode::kUnavailable ? Result<bool>(false)
                                                            : fail(writers.error());
   if (writers->empty()) return false;
+  list_open_files(sources, false);
   HeldOps held(spill_folder_);
   Instant at;
   Duration pause{};
   const Status read = freezer_.while_frozen(
-      *writers,
-      [&] {
+      *writers, std::min(budget, kSlowestFreeze),
+      [&]() -> Status {
         at = read_now().mono;
-        return imager.pass(held, {.frozen = true, .budget = budget});
+        const auto moved = look_at_all(sources, budget <= kPauseBudget);
+        if (!moved) return fail(moved.error());
+        if (moved->bytes > readable_in(budget))
+          return fail(ErrorCode::kUnavailable, "too much has changed");
+        return send_all(sources, held, true);
       },
       pause);
-  owner.paused(pause);
+  owner_.paused(pause);
   if (!read && read.error().code != ErrorCode::kUnavailable) return fail(read.error());
   // A container that started meanwhile was not frozen.
-  const auto after = owner.writers();
-  const Result<bool> taken = read && after && *after == *writers ? owner.taken(at) : false;
+  const auto after = owner_.writers();
+  const Result<bool> taken = read && after && *after == *writers ? owner_.taken(at) : false;
   if (!taken) return taken;
   if (Status sent = held.send(sink); !sent) return fail(sent.error());
   return taken;
 }
 
-Status InstantImager::take(Imager& imager, OpSink& sink, Owner& owner, Instant overdue,
-                           const Imager::Pass& first) {
+Status InstantImager::take(Sources sources, OpSink& sink, Instant overdue) {
   constexpr Duration kGiveUp = std::chrono::seconds(30);
   Instant hopeless = kNever;
-  for (int passes = first.recheck ? 1 : 0;; ++passes) {
-    if (Status begun = owner.attempt(); !begun) return begun;
+  for (int passes = 0;; ++passes) {
     const Duration before = thread_time();
+    // A frozen pass or a sleep may have come after the last look.
+    if (passes > 2)
+      if (const auto moved = look(sources); !moved) return fail(moved.error());
+    if (Status begun = owner_.attempt(passes > 0); !begun) return begun;
     if (passes > 0)
-      if (Status sent = settling_pass(imager, sink, passes == 1 ? first : Imager::Pass{}); !sent)
-        return sent;
+      if (Status sent = pass(sources, sink); !sent) return sent;
     const Instant at = read_now().mono;
-    const auto moved = passes == 0 ? imager.look(first) : imager.look();
+    const auto moved = look(sources);
     if (!moved) return fail(moved.error());
     const bool patient = passes < kPassesForShortPause;
-    const int64_t budget = !patient && at >= overdue
-                               ? std::numeric_limits<int64_t>::max()
-                               : readable_in(patient ? kShortPause : kPauseBudget);
-    const Result<bool> taken = !moved->any ? owner.taken(at)
-                               : passes >= 2 && moved->bytes <= budget
-                                   ? frozen_pass(imager, sink, owner, budget)
+    const Duration budget = patient         ? kShortPause
+                            : at >= overdue ? Duration(std::chrono::hours(1))
+                                            : kPauseBudget;
+    const Result<bool> taken = !moved->any ? owner_.taken(at)
+                               : passes >= 2 && moved->bytes <= readable_in(budget)
+                                   ? frozen_pass(sources, sink, budget)
                                    : false;
     if (!taken) return fail(taken.error());
     if (*taken) return {};
@@ -149,7 +191,7 @@ Status InstantImager::take(Imager& imager, OpSink& sink, Owner& owner, Instant o
           "its files keep changing, and freezing the service's containers does not stop that. Stop "
           "whatever else writes to it");
     if (at >= overdue) hopeless = std::min(hopeless, at + kGiveUp);
-    if (Status slept = owner.sleep(std::max<Duration>(4 * (thread_time() - before), kPauseBudget));
+    if (Status slept = owner_.sleep(std::max<Duration>(4 * (thread_time() - before), kPauseBudget));
         !slept)
       return slept;
   }

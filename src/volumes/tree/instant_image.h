@@ -11,6 +11,14 @@ namespace kith::volumes {
 /// How much processor time this thread has used.
 [[nodiscard]] Duration thread_time();
 
+/// One tree of a set.
+struct Source {
+  Changes& changes;
+  Root root;
+  Pass how = {};
+};
+using Sources = std::span<const Source>;
+
 /// Takes images of trees that are being written to, each as of one instant. It freezes the writers
 /// only if passes without that keep finding changes, and only briefly unless the image is overdue.
 class InstantImager {
@@ -22,10 +30,13 @@ class InstantImager {
   class Owner {
    public:
     virtual ~Owner() = default;
-    /// Before each attempt. The instant lies after the last call.
-    [[nodiscard]] virtual Status attempt() { return {}; }
+    /// Before each attempt. The instant lies after the last call. `sends`: a pass follows, for what
+    /// the last look has found.
+    [[nodiscard]] virtual Status attempt(bool /*sends*/) { return {}; }
     /// The freezers of all that write to the trees now.
     [[nodiscard]] virtual Result<std::vector<std::string>> writers() = 0;
+    /// Of those writers.
+    [[nodiscard]] virtual Result<OpenFiles> open_files() = 0;
     /// The manifest is the trees as of `at`. False asks for a later instant.
     [[nodiscard]] virtual Result<bool> taken(Instant /*at*/) { return true; }
     [[nodiscard]] virtual Status sleep(Duration time) = 0;
@@ -33,20 +44,23 @@ class InstantImager {
   };
 
   /// What was read during a pause and does not fit in memory goes to a file in `spill_folder`.
-  InstantImager(const Freezer& freezer, std::string spill_folder)
-      : freezer_(freezer), spill_folder_(std::move(spill_folder)) {}
+  InstantImager(Owner& owner, const Freezer& freezer, std::string spill_folder)
+      : owner_(owner), freezer_(freezer), spill_folder_(std::move(spill_folder)) {}
 
-  /// Sends all but the manifest's pending entries. From `overdue` on it accepts a long pause.
-  /// `first`: what its first pass reads again.
-  [[nodiscard]] Status take(Imager& imager, OpSink& sink, Owner& owner, Instant overdue,
-                            const Imager::Pass& first = {});
+  /// Sends all but the manifests' pending entries. From `overdue` on it accepts a long pause.
+  [[nodiscard]] Status take(Sources sources, OpSink& sink, Instant overdue);
+  /// The two steps of `take` that need no freeze.
+  [[nodiscard]] Result<Changes::Moved> look(Sources sources);
+  [[nodiscard]] Status pass(Sources sources, OpSink& sink);
+  /// As Changes::confirm, with a new list of open files.
+  void confirm(Sources sources);
 
  private:
-  [[nodiscard]] Status settling_pass(Imager& imager, OpSink& sink, const Imager::Pass& how);
-  [[nodiscard]] Result<bool> frozen_pass(Imager& imager, OpSink& sink, Owner& owner,
-                                         int64_t budget);
+  void list_open_files(Sources sources, bool anyway);
+  [[nodiscard]] Result<bool> frozen_pass(Sources sources, OpSink& sink, Duration budget);
   [[nodiscard]] int64_t readable_in(Duration time) const;
 
+  Owner& owner_;
   const Freezer& freezer_;
   std::string spill_folder_;
   double bytes_per_second_ = 200e6;  ///< of reading and hashing; a small computer's until measured

@@ -19,7 +19,7 @@ namespace {
 constexpr size_t kBuffer = 1 << 20;
 constexpr uint64_t kMaxRecord = 1 << 20;
 constexpr const char* kDraft = ".part";
-/// While this file exists, all before the journal's barrier is durable.
+/// Says before how many barriers all is durable. 0.2.0 leaves it empty, for one.
 constexpr const char* kPastBarrier = ".links";
 
 using Hasher = std::unique_ptr<XXH3_state_t, void (*)(XXH3_state_t*)>;
@@ -40,27 +40,27 @@ std::span<uint8_t> writable_bytes(T& value) {
   return {reinterpret_cast<uint8_t*>(&value), sizeof value};
 }
 
-/// Repeating a write after a later link has given its path another file would damage that file.
-class PastBarrier final : public OpSink {
+/// Repeating a write after a later link or rename has given its path another file would damage that
+/// file.
+class PastBarriers final : public OpSink {
  public:
-  PastBarrier(std::string marker, Applier& applier, OpSink& next)
-      : marker_(std::move(marker)),
-        applier_(applier),
-        next_(next),
-        skips_(access(marker_.c_str(), F_OK) == 0) {}
+  PastBarriers(std::string marker, uint64_t passed, Applier& applier, OpSink& next)
+      : marker_(std::move(marker)), passed_(passed), applier_(applier), next_(next) {}
 
   Status put(const Op& op) override {
-    if (op.kind != Op::Kind::kBarrier) return skips_ ? Status{} : next_.put(op);
-    if (std::exchange(skips_, false)) return {};
+    if (op.kind != Op::Kind::kBarrier) return seen_ < passed_ ? Status{} : next_.put(op);
+    if (++seen_ <= passed_) return {};
     if (Status synced = applier_.sync(); !synced) return synced;
-    return replace_file(marker_, "");
+    if (Status noted = replace_file(marker_, std::to_string(seen_)); !noted) return noted;
+    return next_.put(op);
   }
 
  private:
   std::string marker_;
+  uint64_t passed_;
   Applier& applier_;
   OpSink& next_;
-  bool skips_;
+  uint64_t seen_ = 0;
 };
 
 }  // namespace
@@ -72,6 +72,13 @@ JournalWriter::~JournalWriter() {
 }
 
 Status JournalWriter::put(const Op& op) {
+  const auto renames = [](Op::Kind kind) {
+    return kind == Op::Kind::kMove || kind == Op::Kind::kPlace;
+  };
+  const Op::Kind before = std::exchange(last_, op.kind);
+  if (before != op.kind && before != Op::Kind::kBarrier && op.kind != Op::Kind::kBarrier &&
+      (renames(before) || renames(op.kind)))
+    encode({Op::Kind::kBarrier}, buffer_);
   encode(op, buffer_);
   return buffer_.size() < kBuffer ? Status{} : flush();
 }
@@ -151,9 +158,17 @@ Status Journal::remove(const std::string& path) {
   return {};
 }
 
+Status Journal::read(OpSink& sink) const {
+  return read_ops(fd_.get(), 0, ops_end_, sink);
+}
+
 Status Journal::apply(Applier& applier, OpSink* through) const {
-  PastBarrier sink(path_ + kPastBarrier, applier, through != nullptr ? *through : applier);
-  if (Status done = read_ops(fd_.get(), 0, ops_end_, sink); !done) return done;
+  const auto marker = read_file(path_ + kPastBarrier);
+  if (!marker && marker.error().code != ErrorCode::kNotFound) return fail(marker.error());
+  const uint64_t passed =
+      marker ? std::max<uint64_t>(1, std::strtoull(marker->c_str(), nullptr, 10)) : 0;
+  PastBarriers sink(path_ + kPastBarrier, passed, applier, through != nullptr ? *through : applier);
+  if (Status done = read(sink); !done) return done;
   return applier.sync();
 }
 

@@ -21,7 +21,9 @@ class JournalWriter final : public OpSink {
   /// Removes the file unless it was committed.
   ~JournalWriter() override;
 
+  /// Adds the barriers that renames need.
   [[nodiscard]] Status put(const Op& op) override;
+  [[nodiscard]] uint64_t size() const { return size_ + buffer_.size(); }
   [[nodiscard]] Status commit(std::string_view record);
 
  private:
@@ -31,6 +33,7 @@ class JournalWriter final : public OpSink {
   Fd fd_;
   Bytes buffer_;
   uint64_t size_ = 0;
+  Op::Kind last_ = Op::Kind::kBarrier;
   std::unique_ptr<XXH3_state_s, void (*)(XXH3_state_s*)> hash_;
 };
 
@@ -42,6 +45,7 @@ class Journal {
   [[nodiscard]] static Status remove(const std::string& path);
 
   [[nodiscard]] const std::string& record() const { return record_; }
+  [[nodiscard]] Status read(OpSink& sink) const;
   /// Durable when it returns. After a failure or a crash it can be called again. `through`: for
   /// tests, what the ops pass on their way to `applier`.
   [[nodiscard]] Status apply(Applier& applier, OpSink* through = nullptr) const;

@@ -118,9 +118,8 @@ void encode(const Op& op, Bytes& out) {
   put_number(out, op.offset, 8);
   put_number(out, op.length, 8);
   put_bytes(out, as_bytes(op.path));
-  const bool has_entry = op.kind == Op::Kind::kPut || op.kind == Op::Kind::kReplace;
-  const std::string entry = has_entry ? encode(op.entry) : "";
-  put_bytes(out, has_entry ? as_bytes(entry) : op.bytes);
+  const std::string entry = op.has_entry() ? encode(op.entry) : "";
+  put_bytes(out, op.has_entry() ? as_bytes(entry) : op.bytes);
   for (size_t i = 0; i < 4; ++i)
     out[start + i] = static_cast<uint8_t>((out.size() - start) >> (8 * i));
 }
@@ -141,15 +140,16 @@ Result<Op> take_op(ByteView& bytes) {
   op.length = in.number();
   op.path = as_text(in.bytes());
   op.bytes = in.bytes();
-  if (!in.good || op.kind > Op::Kind::kHashes || op.offset > kMaxFileSize ||
-      op.length > kMaxFileSize)
+  if (!in.good || op.kind > Op::Kind::kKeep || op.offset > kMaxFileSize || op.length > kMaxFileSize)
     return damaged("an operation");
-  if (op.kind == Op::Kind::kPut || op.kind == Op::Kind::kReplace) {
+  if (op.has_entry()) {
     auto entry = decode_entry(std::exchange(op.bytes, {}));
     if (!entry) return fail(entry.error());
     op.entry = std::move(*entry);
     if (op.path.empty() && op.entry.kind == Entry::Kind::kFolder) return op;
-  } else if (op.kind != Op::Kind::kRemove) {
+  } else if (op.kind == Op::Kind::kMove) {
+    if (!stays_inside(as_text(op.bytes))) return damaged("a path");
+  } else if (op.kind != Op::Kind::kRemove && op.kind != Op::Kind::kKeep) {
     return op;
   }
   if (!stays_inside(op.path)) return damaged("a path");

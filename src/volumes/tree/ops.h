@@ -4,6 +4,7 @@
 // stored in journals, so their encoding is a format: docs/design/volumes.md.
 
 #include <cstdint>
+#include <functional>
 #include <string>
 #include <string_view>
 
@@ -47,6 +48,13 @@ void add_xattr(std::string& xattrs, std::string_view name, std::string_view valu
 /// Takes the first off `xattrs`; false at their end.
 [[nodiscard]] bool next_xattr(std::string_view& xattrs, std::string& name, std::string_view& value);
 
+enum class KeepCause : uint8_t {
+  kChanged,     ///< the primary's content has changed under an unchanged time
+  kDiffers,     ///< the two have equal times and other content, for an unknown reason
+  kMissing,     ///< it did not arrive when the primary's folder was copied to another disk
+  kUnreadable,  ///< on the primary
+};
+
 /// Each states an end result, so a journal can be applied again from its beginning.
 struct Op {
   enum class Kind : uint8_t {
@@ -55,9 +63,13 @@ struct Op {
     kData,
     kZero,
     kRemove,   ///< with all below it
-    kBarrier,  ///< only hard links and folders follow; what came before must not be repeated after
-               ///< them
+    kBarrier,  ///< what came before must not be repeated after what follows
     kHashes,   ///< of the chunk at `offset`: in a list of what a standby has
+    // 0.2.0 knows none of the following.
+    kMove,   ///< the file that `bytes` names leaves the tree, and the next kPlace puts it at `path`
+    kPlace,  ///< in a journal, `offset` says which staging folder these two use
+    kKeep,   ///< save the standby's version of `path`; `offset` is a KeepCause, `length` 1 after a
+             ///< power cut
   };
   Kind kind = Kind::kPut;
   uint8_t item = 0;  ///< which tree of the set
@@ -65,7 +77,10 @@ struct Op {
   Entry entry = {};
   uint64_t offset = 0;
   uint64_t length = 0;  ///< of kZero
-  ByteView bytes = {};  ///< of kData and kHashes; borrowed
+  ByteView bytes = {};  ///< of kData, kHashes and kMove; borrowed
+
+  [[nodiscard]] bool writes_blocks() const { return kind == Kind::kData || kind == Kind::kZero; }
+  [[nodiscard]] bool has_entry() const { return kind == Kind::kPut || kind == Kind::kReplace; }
 };
 
 /// Appends it, with its length in front.
@@ -81,6 +96,21 @@ class OpSink {
   [[nodiscard]] virtual Status put(const Op& op) = 0;
   /// Called often, with how much was read. A failure ends the work.
   [[nodiscard]] virtual Status progress(int64_t /*bytes*/) { return {}; }
+};
+
+/// Passes the ops to a function, if any, and the progress to another sink, if any.
+class OpCallback final : public OpSink {
+ public:
+  explicit OpCallback(std::function<Status(const Op&)> each = {}, OpSink* listener = nullptr)
+      : each_(std::move(each)), listener_(listener) {}
+  Status put(const Op& op) override { return each_ ? each_(op) : Status{}; }
+  Status progress(int64_t bytes) override {
+    return listener_ != nullptr ? listener_->progress(bytes) : Status{};
+  }
+
+ private:
+  std::function<Status(const Op&)> each_;
+  OpSink* listener_;
 };
 
 }  // namespace kith::volumes

@@ -1,0 +1,33 @@
+#pragma once
+
+// Kept copies that hold only some files: docs/design/volumes.md.
+
+#include <optional>
+#include <string>
+
+#include "volumes/copier/copy_host.h"
+
+namespace kith::volumes {
+
+[[nodiscard]] std::optional<KeptCopy> find_kept(const Ledger& ledger, const std::string& id);
+[[nodiscard]] bool is_damaged(const KeptCopy& kept);
+
+/// Of the file that lists every entry of a rewound copy.
+[[nodiscard]] std::string list_path(const Places& places, const KeptCopy& kept);
+[[nodiscard]] Status write_list(const Places& places, const KeptCopy& kept, Manifest& manifest);
+
+/// Before a committed journal is applied: gives `kept` the files that its round has saved. After a
+/// rewind, the folder that was kept first becomes the standby. It can be repeated after a crash.
+[[nodiscard]] Status land_kept(CopyHost& host, const KeptCopy& kept);
+
+/// Saves `file`, the standby's version of the path of a kKeep, unless an earlier call has. Durable
+/// when it returns.
+[[nodiscard]] Status keep_good_file(CopyHost& host, const StorageItem& item, const Op& order,
+                                    int file);
+
+/// Makes a rewound copy's old tree again in the empty folder `into`, from whatever has its files:
+/// the trees at `sources`. Gives the files that are in none of them, as a count and names.
+[[nodiscard]] Result<KeptCopy> rebuild_kept(const Places& places, const KeptCopy& kept,
+                                            const std::vector<std::string>& sources, int into);
+
+}  // namespace kith::volumes

@@ -1,0 +1,200 @@
+#include "volumes/copier/preparation.h"
+
+#include "base/size_text.h"
+#include "io/loop.h"
+#include "volumes/copier/kept.h"
+#include "volumes/copier/standby.h"
+
+namespace kith::volumes {
+namespace {
+
+/// A primary that fails or is fenced writes no longer than this after its standby's last round.
+constexpr int64_t kLastWritesMs = 120'000;
+
+/// One item on its way to being a standby.
+class Preparation {
+ public:
+  Preparation(CopyHost& host, const Message& offer, size_t index, OpSink& progress)
+      : host_(host),
+        item_(offer.items[index]),
+        source_(offer.copies[index]),
+        exact_(offer.exact),
+        progress_(progress),
+        own_(host.ledger.find(item_)) {}
+
+  /// Changes no copy. `needed`: by file system, what the copies will add to it.
+  Status examine(int64_t size, std::map<dev_t, int64_t>& needed) {
+    const auto real = host_.places.real_path(item_);
+    if (!real) return fail(real.error());
+    path_ = own_ ? own_->path : *real;
+    const std::string standby = standby_path(host_.places.folder(), item_, path_);
+    const std::string found = own_ ? host_.places.locate(item_, *own_) : "";
+    // A standby that is there already needs no answer from Docker.
+    if (found != standby || !exact_)
+      if (Status fits = host_.places.check_replaceable(item_, *real); !fits) return fits;
+    const std::string above = parent_of(standby);
+    const auto folder = open_root(above);
+    if (!folder) return fail(folder.error());
+    if (Status tested = check_file_system(folder->get(), above, exact_); !tested) return tested;
+    // Volumes are on the ledger's disk, but a folder's disk may have failed to mount.
+    if (own_ && found.empty() && own_->role == CopyRole::kStandby &&
+        item_.kind == StorageItem::Kind::kPath && identity_of(above) != own_->above)
+      return fail(ErrorCode::kInvalid,
+                  "the copy of " + item_.name +
+                      " there is gone. Mount its disk, or forget it with `kith volume rm --node`");
+    if (!found.empty())
+      if (Status same = host_.places.check_same_place(item_, *own_); !same) return same;
+    if (!exact_ || (!found.empty() && found == own_->path))
+      if (Status unused = host_.places.check_unused(item_, path_); !unused) return unused;
+    const auto base = choose_base(found);
+    if (!base) return fail(base.error());
+    const auto has = base->empty() || (reused_ && size == 0) ? TreeSize{} : measure(*base);
+    struct stat info {};
+    if (!has || fstat(folder->get(), &info) != 0)
+      return has ? errno_fault("examine", above) : fail(has.error());
+    written_ = has->written;
+    const int64_t total = needed[info.st_dev] += std::max<int64_t>(0, size - has->allocated);
+    if (const int64_t room = usable_bytes(folder->get()); total > room)
+      return fail(ErrorCode::kTooLarge, item_.text() + " needs " + size_text(total) + ", and " +
+                                            above + " has " + size_text(room) +
+                                            " to spare there. Free some space");
+    return {};
+  }
+
+  Status carry_out() {
+    if (reused_) return reuse();
+    if (own_)
+      if (Status kept = host_.places.set_aside(
+              item_, damaged_ ? Places::Why::kRepair : Places::Why::kDiverged);
+          !kept)
+        return kept;
+    if (Status begun = host_.places.begin_standby(
+            item_, {.file = source_.file,
+                    .path = item_.kind == StorageItem::Kind::kPath ? path_ : "",
+                    .labels = source_.labels,
+                    .boot = host_.boot});
+        !begun)
+      return begun;
+    Copy base = *host_.ledger.find(item_);
+    const auto kept = related_kept();
+    if (!kept) {
+      Status scanned = scan_at(host_.places.standby(item_, base), base);
+      if (scanned) tracker->manifest.set_note(kOwedNote, {}), tracker->manifest.commit();
+      return scanned;
+    }
+    base.root = identity_of(kept->path);
+    if (Status scanned = scan_at(kept->path, base); !scanned) return scanned;
+    return begin_rewind(*kept);
+  }
+
+  TrackerHold tracker;
+  std::optional<Rewind> rewind;
+
+ private:
+  /// The tree whose files need not be sent; empty if there is none.
+  Result<std::string> choose_base(const std::string& found) {
+    const auto kept = related_kept();
+    if (found.empty() || own_->file != source_.file ||
+        (own_->whole() ? own_->lineage.seed != source_.lineage.seed : kept && !has_entries(found)))
+      return kept ? kept->path : "";
+    if (Status scanned = scan_at(found, *own_); !scanned) return fail(scanned.error());
+    const Hash128& digest = tracker->manifest.digest();
+    damaged_ = own_->role == CopyRole::kStandby && digest != own_->digest &&
+               own_->lineage.ancestor_of(source_.lineage);
+    reused_ = rewind_to(*own_, digest, source_.lineage);
+    return found;
+  }
+
+  [[nodiscard]] std::optional<KeptCopy> related_kept() const {
+    std::optional<KeptCopy> latest;
+    for (const KeptCopy& kept : host_.ledger.state().kept)
+      if (kept.item == item_ && kept.form == KeptCopy::Form::kWhole &&
+          kept.seed == source_.lineage.seed && kept.seed != 0 && !identity_of(kept.path).empty() &&
+          parent_of(kept.path) == parent_of(standby_path(host_.places.folder(), item_, path_)))
+        latest = kept;
+    return latest;
+  }
+
+  Status scan_at(const std::string& path, Copy copy) {
+    const auto root = open_copy(path, copy);
+    if (!root) return fail(root.error());
+    copy.lineage.seed = source_.lineage.seed;
+    tracker.reset();
+    tracker = host_.trackers.acquire(item_, copy);
+    const bool replaceable = copy.role == CopyRole::kStandby &&
+                             path == host_.places.standby(item_, copy) &&
+                             (!copy.whole() || copy.lineage.ancestor_of(source_.lineage));
+    const auto intact = rescan(*tracker, *root, copy, progress_, replaceable);
+    return intact ? Status{} : fail(intact.error());
+  }
+
+  Status reuse() {
+    // A single file in its place is recognised only by the role.
+    if (own_->file) {
+      if (Status noted = host_.ledger.put(item_, *own_); !noted) return noted;
+      if (Status moved = host_.places.withdraw(item_); !moved) return moved;
+      own_ = host_.ledger.find(item_);
+    }
+    own_->role = CopyRole::kStandby;
+    own_->successor = {};
+    own_->labels = source_.labels;
+    own_->above = identity_of(parent_of(host_.places.standby(item_, *own_)));
+    if (!exact_) own_->round = 0;
+    own_->boot = own_->whole() ? "" : host_.boot;
+    if (Status noted = host_.ledger.put(item_, *own_); !noted) return noted;
+    if (Status moved = host_.places.withdraw(item_); !moved) return moved;
+    return own_->file ? scan_at(host_.places.standby(item_, *own_), *own_) : Status{};
+  }
+
+  Status begin_rewind(const KeptCopy& kept) {
+    const auto root = open_root(kept.path);
+    if (const auto& last = tracker->shortage;
+        last && root && usable_bytes(root->get()) <= last->room && read_now().mono < last->until)
+      return fail(last->error);
+    const std::vector<Branch>& branches = source_.lineage.branches;
+    const bool brief = branches.size() > 1 && branches[1].id == kept.branch &&
+                       written_.ms <= source_.taken.ms + kLastWritesMs;
+    // The primary has all that such a copy had, and `rescan` has marked its damaged files.
+    const bool repair = is_damaged(kept) && (damaged_ || kept.branch == source_.lineage.branch());
+    rewind = {kept,
+              brief || repair ? Keeper::WithoutRoom::kKeepBlocks : Keeper::WithoutRoom::kRefuse};
+    if (repair) return {};
+    Manifest& manifest = tracker->manifest;
+    manifest.set_all_origins();
+    manifest.set_note(kOwedNote, kept.id);
+    manifest.commit();
+    return write_list(host_.places, kept, manifest);
+  }
+
+  CopyHost& host_;
+  const StorageItem& item_;
+  const Copy& source_;
+  bool exact_;
+  OpSink& progress_;
+  std::optional<Copy> own_;
+  std::string path_;
+  WallTime written_;
+  bool reused_ = false;
+  bool damaged_ = false;  ///< a standby whose files are not those that it received
+};
+
+}  // namespace
+
+Result<Bases> prepare_standby(CopyHost& host, const Message& offer,
+                              const std::vector<int64_t>& sizes, OpSink& progress) {
+  std::vector<Preparation> all;
+  std::map<dev_t, int64_t> needed;
+  for (size_t i = 0; i < offer.items.size(); ++i)
+    if (Status examined = all.emplace_back(host, offer, i, progress).examine(sizes[i], needed);
+        !examined)
+      return fail(examined.error());
+  Bases bases;
+  for (Preparation& one : all) {
+    if (Status done = one.carry_out(); !done) return fail(done.error());
+    bases.trackers.push_back(one.tracker);
+    bases.rewinds.push_back(one.rewind);
+  }
+  return bases;
+}
+
+}  // namespace kith::volumes

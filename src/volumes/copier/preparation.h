@@ -1,0 +1,33 @@
+#pragma once
+
+#include <optional>
+#include <vector>
+
+#include "volumes/copier/copy_host.h"
+#include "volumes/copier/messages.h"
+#include "volumes/tree/keeper.h"
+
+namespace kith::volumes {
+
+/// In a standby's manifest: the id of the kept copy that the origins belong to.
+constexpr const char* kOwedNote = "owed";
+
+/// A whole kept copy that the first round changes into the standby, keeping what differs.
+struct Rewind {
+  KeptCopy kept;
+  Keeper::WithoutRoom rule;
+};
+
+/// The trees that the rounds of one connection change, by item.
+struct Bases {
+  std::vector<TrackerHold> trackers;
+  std::vector<std::optional<Rewind>> rewinds;
+};
+
+/// Makes each item a standby copy that the offer's primary may overwrite, setting aside what it may
+/// not, and brings their manifests up to date. A refusal for lack of room changes no copy. The
+/// caller holds the items.
+[[nodiscard]] Result<Bases> prepare_standby(CopyHost& host, const Message& offer,
+                                            const std::vector<int64_t>& sizes, OpSink& progress);
+
+}  // namespace kith::volumes

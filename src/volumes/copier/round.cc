@@ -1,0 +1,173 @@
+#include "volumes/copier/round.h"
+
+#include "base/size_text.h"
+#include "io/loop.h"
+#include "volumes/copier/kept.h"
+#include "volumes/copier/standby.h"
+
+namespace kith::volumes {
+namespace {
+
+/// An interrupted first copy reads again what it has written since the last one.
+constexpr Duration kRoundCheckpoint = std::chrono::minutes(1);
+
+dev_t device_of(int fd) {
+  struct stat info {};
+  return fstat(fd, &info) == 0 ? info.st_dev : 0;
+}
+
+}  // namespace
+
+Round::Round(CopyHost& host, const Items& items, Bases& bases)
+    : host_(host), items_(items), bases_(bases), journal_(journal_path(host, items)) {}
+
+Status Round::open() {
+  if (!empty()) return {};
+  auto roots = open_copies(host_, items_);
+  if (!roots) return fail(roots.error());
+  for (size_t i = 0; i < items_.size(); ++i) {
+    const Copy copy = *host_.ledger.find(items_[i]);
+    const std::optional<Rewind>& rewind = bases_.rewinds[i];
+    Manifest& manifest = bases_.trackers[i]->manifest;
+    auto root = rewind ? open_copy(rewind->kept.path, copy) : Result<Root>(std::move((*roots)[i]));
+    if (!root) return fail(root.error());
+    Part& part = parts_.emplace_back();
+    part.root = std::move(*root);
+    part.base = copy.round;
+    part.journaled = copy.whole() || rewind;
+    part.room = usable_bytes(part.root.fd.get());
+    const std::string stage = host_.places.stage(items_[i], copy);
+    auto kept = rewind ? rewind->kept : find_kept(host_.ledger, manifest.note(kOwedNote));
+    if (rewind) kept->form = KeptCopy::Form::kDifferences, kept->bytes = 0;
+    if (part.journaled && kept && kept->form == KeptCopy::Form::kDifferences && kept->seed != 0)
+      part.keeper.emplace(*kept, part.root.fd.get(), stage,
+                          rewind ? rewind->rule : Keeper::WithoutRoom::kSkip);
+    part.intake.emplace(static_cast<uint8_t>(i), manifest, part.root, stage,
+                        part.journaled ? &journal_ : nullptr,
+                        part.keeper ? &*part.keeper : nullptr);
+  }
+  checkpoint_at_ = read_now().mono + kRoundCheckpoint;
+  return {};
+}
+
+Status Round::keep(const Op& op) {
+  // A power cut can leave an unfinished copy with torn files under their final times.
+  if (!parts_[op.item].journaled && op.offset == static_cast<uint64_t>(KeepCause::kDiffers))
+    return {};
+  // A rewind keeps this file anyway, and it may be the damaged one.
+  if (const auto known = bases_.trackers[op.item]->manifest.find(op.path);
+      bases_.rewinds[op.item] && known && !known->origin.empty())
+    return {};
+  const Fd file = parts_[op.item].intake->open_base(op.path);
+  return file ? keep_good_file(host_, items_[op.item], op, file.get()) : Status{};
+}
+
+Status Round::put(const Op& op) {
+  if (op.item >= items_.size())
+    return fail(ErrorCode::kInvalid, "damaged copy data: no such volume");
+  if (Status opened = open(); !opened) return opened;
+  if (op.kind == Op::Kind::kKeep) return keep(op);
+  // 0.2.0 sends one barrier for all items.
+  if (op.kind == Op::Kind::kBarrier) return journal_.size() != 0 ? journal_.put(op) : Status{};
+  if (op.kind == Op::Kind::kReplace && read_now().mono >= checkpoint_at_)
+    if (Status synced = checkpoint(); !synced) return synced;
+  Part& part = parts_[op.item];
+  const Status taken = part.intake->put(op);
+  if (taken) return {};
+  const Error error{taken.error().code, items_[op.item].text() + ": " + taken.error().message};
+  if (error.code == ErrorCode::kTooLarge && bases_.rewinds[op.item])
+    bases_.trackers[op.item]->shortage = {error, part.room + part.room / 20,
+                                          read_now().mono + std::chrono::hours(1)};
+  return fail(error);
+}
+
+Status Round::no_room(size_t index, int64_t needed) const {
+  return fail(ErrorCode::kTooLarge, "the disk for " + items_[index].text() +
+                                        " is full there, and the next round needs " +
+                                        size_text(needed) + ". Free some space");
+}
+
+Status Round::check_room(const Message& mark) {
+  if (mark.bytes.size() != items_.size()) return {};
+  const auto roots = open_copies(host_, items_);
+  const auto journals = open_root(host_.places.folder());
+  if (!roots || !journals) return fail(roots ? journals.error() : roots.error());
+  // A changed block lies in the journal, and may need a new place in its file too.
+  std::map<dev_t, int64_t> needed = {{device_of(journals->get()), mark.patched}};
+  std::set<dev_t> patched;
+  for (size_t i = 0; i < items_.size(); ++i) {
+    if (!host_.ledger.find(items_[i])->whole() && !bases_.rewinds[i]) continue;
+    if (mark.patched > usable_bytes(journals->get()))
+      return fail(ErrorCode::kTooLarge,
+                  "the disk for Docker's data is full there, and the next round needs " +
+                      size_text(mark.patched) + ". Free some space");
+    const int fd = (*roots)[i].fd.get();
+    const int64_t total = needed[device_of(fd)] +=
+        mark.bytes[i] + (patched.insert(device_of(fd)).second ? mark.patched : 0);
+    if (total > usable_bytes(fd)) return no_room(i, total);
+  }
+  return {};
+}
+
+Status Round::checkpoint() {
+  for (Part& part : parts_)
+    if (Status synced = part.intake->checkpoint(); !synced) return synced;
+  checkpoint_at_ = read_now().mono + kRoundCheckpoint;
+  return {};
+}
+
+Status Round::seal(size_t index, Message& commit) {
+  Part& part = parts_[index];
+  Tracker& tracker = *bases_.trackers[index];
+  const Copy own = *host_.ledger.find(items_[index]);
+  if (own.whole() && !own.lineage.ancestor_of(commit.copies[index].lineage))
+    return fail("the copy of " + items_[index].text() + " there is not an ancestor of this one");
+  if (Status sealed = part.intake->seal(); !sealed) return sealed;
+  if (part.intake->journaled_bytes() > usable_bytes(part.root.fd.get()))
+    return no_room(index, part.intake->journaled_bytes());
+  if (tracker.manifest.digest() != commit.copies[index].digest) {
+    tracker.manifest.clear();
+    return fail("the list of the files of " + items_[index].text() +
+                " there is wrong, so it is made again");
+  }
+  // Before a copy counts as whole, and while the primary can still repair it.
+  if (!part.journaled) {
+    OpCallback unheard;
+    const auto scanned = rescan(tracker, part.root, own, unheard);
+    if (!scanned) return fail(scanned.error());
+    if (tracker.manifest.digest() != commit.copies[index].digest) return changed_by_others();
+  }
+  commit.bases.push_back(part.base);
+  if (!part.keeper || part.keeper->kept() == find_kept(host_.ledger, part.keeper->kept().id))
+    return {};
+  commit.kept.push_back(part.keeper->kept());
+  return part.keeper->sync();
+}
+
+Status Round::commit(Message message, WallTime taken) {
+  if (Status opened = open(); !opened) return opened;
+  if (message.items != items_ || message.round == 0 || !message.bases.empty() ||
+      !message.kept.empty())
+    return fail(ErrorCode::kInvalid, "damaged copy data: a commit");
+  for (size_t i = 0; i < items_.size(); ++i) {
+    if (Status sealed = seal(i, message); !sealed) return sealed;
+    message.copies[i].taken = taken;
+  }
+  if (journal_.size() == 0 && message.kept.empty()) return record_round(host_, message, taken);
+  return journal_.commit(encode(message));
+}
+
+Status Round::apply() {
+  const auto applied = apply_journal(
+      host_, items_.front(), [&](uint8_t item, const std::string& path, const std::string& why) {
+        parts_[item].intake->note_refusal(path, why);
+      });
+  if (!applied) return fail(applied.error());
+  if (!*applied && journal_.size() != 0) return changed_by_others();
+  for (Part& part : parts_)
+    if (Status finished = part.intake->finish(); !finished) return finished;
+  for (std::optional<Rewind>& rewind : bases_.rewinds) rewind.reset();
+  return remove_stages(host_, items_);
+}
+
+}  // namespace kith::volumes

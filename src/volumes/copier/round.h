@@ -1,0 +1,49 @@
+#pragma once
+
+#include <deque>
+
+#include "volumes/copier/preparation.h"
+#include "volumes/tree/intake.h"
+
+namespace kith::volumes {
+
+/// The ops of one round, on a standby. After a failure, call `finish_journals`.
+class Round final : public OpSink {
+ public:
+  /// All must outlive this.
+  Round(CopyHost& host, const Items& items, Bases& bases);
+
+  [[nodiscard]] Status put(const Op& op) override;
+  [[nodiscard]] bool empty() const { return parts_.empty(); }
+  /// Fails unless there is room for what the mark announces.
+  [[nodiscard]] Status check_room(const Message& mark);
+  /// Between two files: makes what was written so far durable.
+  [[nodiscard]] Status checkpoint();
+  /// Durable when it returns, but maybe not applied.
+  [[nodiscard]] Status commit(Message message, WallTime taken);
+  [[nodiscard]] Status apply();
+
+ private:
+  struct Part {
+    Root root;
+    uint64_t base = 0;  ///< the round that the copy has
+    bool journaled = false;
+    int64_t room = 0;  ///< before the round
+    std::optional<Keeper> keeper;
+    std::optional<Intake> intake;
+  };
+
+  [[nodiscard]] Status open();
+  [[nodiscard]] Status keep(const Op& op);
+  [[nodiscard]] Status seal(size_t index, Message& commit);
+  [[nodiscard]] Status no_room(size_t index, int64_t needed) const;
+
+  CopyHost& host_;
+  const Items& items_;
+  Bases& bases_;
+  JournalWriter journal_;
+  std::deque<Part> parts_;
+  Instant checkpoint_at_;
+};
+
+}  // namespace kith::volumes

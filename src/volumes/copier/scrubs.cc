@@ -1,0 +1,54 @@
+#include "volumes/copier/scrubs.h"
+
+#include "io/loop.h"
+
+namespace kith::volumes {
+
+Result<Scrubber::Step> Scrubs::step(size_t index) {
+  const auto roots = open_copies(host_, {items_[index]});
+  if (!roots) return fail(roots.error());
+  const Now now = read_now();
+  auto done = trackers_[index]->scrubber.step(roots->front(), now);
+  if (done && done->verified) ended_[items_[index]] = now.wall;
+  return done;
+}
+
+Result<Duration> Scrubs::advance() {
+  constexpr Duration kIdle = std::chrono::seconds(5);
+  const Now now = read_now();
+  if (now.mono < next_step_) return std::min(kIdle, next_step_ - now.mono);
+  for (size_t i = 0; i < trackers_.size(); ++i) {
+    if (!trackers_[i]->scrubber.busy(now, host_.scrub_interval)) continue;
+    const auto done = step(i);
+    if (!done) return fail(done.error());
+    next_step_ = read_now().mono + host_.scrub_budget.reserve(static_cast<size_t>(done->cost));
+    return Duration{};
+  }
+  return kIdle;
+}
+
+Status Scrubs::run_all(const Session& session) {
+  for (size_t i = 0; i < trackers_.size(); ++i) {
+    trackers_[i]->scrubber.begin_scrub();
+    trackers_[i]->changes.suspect_all();
+    for (Result<Scrubber::Step> done; !done->verified;) {
+      if (Status goes_on = session.check(); !goes_on) return goes_on;
+      if (done = step(i); !done) return fail(done.error());
+    }
+  }
+  return {};
+}
+
+void Scrubs::settle() {
+  if (ended_.empty()) return;
+  for (size_t i = 0; i < trackers_.size(); ++i)
+    if (ended_.contains(items_[i])) trackers_[i]->after_crash = false;
+  (void)host_.ledger.change([&](LedgerState& state) {
+    for (const auto& [item, time] : std::exchange(ended_, {}))
+      if (const auto copy = state.copies.find(item); copy != state.copies.end())
+        copy->second.verified = time;
+    return Status{};
+  });
+}
+
+}  // namespace kith::volumes

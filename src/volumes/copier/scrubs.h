@@ -1,0 +1,31 @@
+#pragma once
+
+#include "volumes/copier/copy_host.h"
+
+namespace kith::volumes {
+
+/// Runs the scrubbers of one end of a link, within the host's budget.
+class Scrubs {
+ public:
+  /// All must outlive this. `trackers`: by item.
+  Scrubs(CopyHost& host, const Items& items, const std::vector<TrackerHold>& trackers)
+      : host_(host), items_(items), trackers_(trackers) {}
+
+  /// Takes a step if one is due, and gives how long to wait for the next.
+  [[nodiscard]] Result<Duration> advance();
+  /// Reads everything now, at full speed.
+  [[nodiscard]] Status run_all(const Session& session);
+  /// A pass has dealt with all that the steps so far have found. Records the scrubs that are over.
+  void settle();
+
+ private:
+  [[nodiscard]] Result<Scrubber::Step> step(size_t index);
+
+  CopyHost& host_;
+  const Items& items_;
+  const std::vector<TrackerHold>& trackers_;
+  Instant next_step_ = Instant::min();
+  std::map<StorageItem, WallTime> ended_;
+};
+
+}  // namespace kith::volumes

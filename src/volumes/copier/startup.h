@@ -1,0 +1,16 @@
+#pragma once
+
+// What a copier finds out about its copies when it starts.
+
+#include "volumes/copier/copy_host.h"
+
+namespace kith::volumes {
+
+/// Notes which copies a power cut or a crash of the host has hit, and finds the volumes again if
+/// Docker's data folder was moved or copied. Call it before any link or job.
+void review_ledger(CopyHost& host);
+
+/// Of the kept copies that have no size yet. It walks them.
+void measure_kept(Ledger& ledger);
+
+}  // namespace kith::volumes

@@ -1,0 +1,39 @@
+#pragma once
+
+#include <map>
+#include <string>
+#include <vector>
+
+#include "state/copier_io.h"
+#include "volumes/copier/engine.h"
+#include "volumes/tree/open_files.h"
+
+namespace kith::volumes {
+
+/// Asks Docker which containers write to the set of one order.
+class SetWriters {
+ public:
+  /// All must outlive this, and may change. `copies`: by item.
+  SetWriters(const Engine& engine, const SendOrder& order, const std::vector<Copy>& copies)
+      : engine_(engine), order_(order), copies_(copies) {}
+
+  /// Fails if a container writes to the set that may not. `stopped`: none may.
+  [[nodiscard]] Status check(bool stopped) const;
+  /// Of the running containers of the set's services.
+  [[nodiscard]] Result<std::vector<std::string>> freezers() { return freezers(engine_); }
+  /// Of the same. Rounds can go on without them, so it does not wait long for Docker.
+  [[nodiscard]] Result<OpenFiles> open_files();
+
+ private:
+  [[nodiscard]] Result<std::vector<Engine::Container>> checked(const Engine& engine,
+                                                               bool stopped) const;
+  [[nodiscard]] Result<std::vector<std::string>> freezers(const Engine& engine);
+
+  const Engine& engine_;
+  const SendOrder& order_;
+  const std::vector<Copy>& copies_;
+  std::map<std::string, std::string> known_;  ///< freezers, by container
+  Instant ask_at_ = Instant::min();
+};
+
+}  // namespace kith::volumes

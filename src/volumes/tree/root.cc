@@ -1,0 +1,131 @@
+#include "volumes/tree/root.h"
+
+#include <fcntl.h>
+
+#include <algorithm>
+#include <cerrno>
+
+#include "base/escape.h"
+
+namespace kith::volumes {
+
+Result<Root> open_tree(const std::string& path) {
+  struct stat info {};
+  const bool file = stat(path.c_str(), &info) == 0 && S_ISREG(info.st_mode);
+  auto fd = open_root(file ? parent_of(path) : path);
+  if (!fd) return fail(fd.error());
+  return Root{std::move(*fd), file ? split_path(path).second : "", file};
+}
+
+bool Name::born_after(int64_t ctime_s, int64_t ctime_ns) const {
+  struct statx more {};
+  return statx(parent, name.c_str(), AT_SYMLINK_NOFOLLOW, STATX_BTIME, &more) == 0 &&
+         (more.stx_mask & STATX_BTIME) != 0 &&
+         std::pair<int64_t, int64_t>(more.stx_btime.tv_sec, more.stx_btime.tv_nsec) >
+             std::pair(ctime_s, ctime_ns);
+}
+
+bool vanished() {
+  return errno == ENOENT || errno == ENOTDIR || errno == ELOOP || errno == ENXIO;
+}
+
+bool disk_failed() {
+  return errno == EIO || errno == EBADMSG || errno == EUCLEAN;
+}
+
+int64_t data_bytes(const struct stat& info) {
+  return std::min<int64_t>(info.st_size, int64_t{info.st_blocks} * 512);
+}
+
+Finder::Finder(const Root& root) : root_(root) {
+  (void)fstat(root.fd.get(), &top_);
+}
+
+Result<std::optional<Name>> Finder::find(const std::string& path) {
+  if (path.empty()) {
+    Name top{root_.fd.get(), "."};
+    if (!root_.only.empty())
+      top.info.st_mode = S_IFDIR | 0700, top.info.st_ino = 1;
+    else if (fstat(top.parent, &top.info) != 0)
+      return errno_fault("examine", "the top folder");
+    return std::optional(top);
+  }
+  const std::string above = split_path(path).first;
+  if (above.empty()) return child(root_.fd.get(), path);
+  if (!open_ || open_path_ != above) {
+    open_ = open_beneath(root_.fd.get(), open_path_ = above);
+    if (!open_ && !vanished()) return errno_fault("open", "/" + above);
+  }
+  return open_ ? child(open_.get(), path) : std::optional<Name>();
+}
+
+Result<std::optional<Name>> Finder::child(int folder, const std::string& path) const {
+  const bool single = !root_.only.empty();
+  if (single && path != kSingleName) return std::optional<Name>();
+  Name found{folder, single ? root_.only : split_path(path).second};
+  const struct stat& info = found.info;
+  const bool there =
+      fstatat(folder, found.name.c_str(), &found.info, AT_SYMLINK_NOFOLLOW | AT_NO_AUTOMOUNT) == 0;
+  if (!there && !vanished()) return errno_fault("examine", "/" + path);
+  if (root_.required && (!there || !S_ISREG(info.st_mode)))
+    return fail("the file " + escape_controls(root_.only) + " was removed");
+  if (!there || S_ISSOCK(info.st_mode) || S_ISBLK(info.st_mode) || S_ISCHR(info.st_mode))
+    return std::optional<Name>();
+  if (path.size() > kMaxPath || std::cmp_greater_equal(std::ranges::count(path, '/'), kMaxDepth))
+    return fail(ErrorCode::kInvalid,
+                escape_controls("/" + path.substr(0, 200)) +
+                    "... is more than 256 folders deep, or longer than 16 KiB");
+  if (S_ISDIR(info.st_mode) && info.st_dev != top_.st_dev)
+    return fail(ErrorCode::kInvalid,
+                escape_controls("/" + path) +
+                    " is another file system, mounted inside it; kith copies only one");
+  return std::optional(std::move(found));
+}
+
+Status Finder::list(int folder, const std::string& path, const Visit& visit) const {
+  const auto one = [&](const char* name) -> Status {
+    const std::string inner = join_path(path, name);
+    const auto found = child(folder, inner);
+    if (!found) return fail(found.error());
+    return *found ? visit(inner, **found) : Status{};
+  };
+  const Status listed = root_.only.empty() ? each_name(folder, one) : one(kSingleName);
+  struct stat info {};
+  const bool removed = !listed && listed.error().code == ErrorCode::kNotFound && !path.empty() &&
+                       fstat(folder, &info) == 0 && info.st_nlink == 0;
+  return removed ? Status{} : listed;
+}
+
+Status Finder::walk(const Visit& visit) const {
+  const Visit descend = [&](const std::string& path, const Name& name) -> Status {
+    if (Status seen = visit(path, name); !seen || !S_ISDIR(name.info.st_mode)) return seen;
+    const Fd inner = open_folder(name.parent, name.name);
+    if (!inner) return vanished() ? Status{} : errno_fault("open", "/" + path);
+    return list(inner.get(), path, descend);
+  };
+  return list(root_.fd.get(), "", descend);
+}
+
+Result<TreeSize> measure(const Root& root) {
+  TreeSize size;
+  if (Status walked = Finder(root).walk([&](const std::string&, const Name& name) {
+        if (!S_ISREG(name.info.st_mode)) return Status{};
+        size.bytes += name.info.st_size;
+        size.allocated +=
+            data_bytes(name.info) / static_cast<int64_t>(std::max<nlink_t>(name.info.st_nlink, 1));
+        size.written = std::max(
+            size.written,
+            WallTime{std::clamp<int64_t>(name.info.st_mtim.tv_sec, 0, int64_t{1} << 40) * 1000});
+        return Status{};
+      });
+      !walked)
+    return fail(walked.error());
+  return size;
+}
+
+Result<TreeSize> measure(const std::string& path) {
+  const auto root = open_tree(path);
+  return root ? measure(*root) : fail(root.error());
+}
+
+}  // namespace kith::volumes

@@ -1,0 +1,72 @@
+#pragma once
+
+#include <optional>
+#include <string>
+
+#include "volumes/tree/files.h"
+#include "volumes/tree/ops.h"
+
+namespace kith::volumes {
+
+/// A single file is copied as a tree that has only this name.
+constexpr const char* kSingleName = "file";
+
+/// The top of a tree.
+struct Root {
+  Fd fd;
+  std::string only = {};  ///< of a single file: its real name in that folder
+  bool required = false;  ///< it is an error if that file is missing
+};
+
+/// A folder or a single file.
+[[nodiscard]] Result<Root> open_tree(const std::string& path);
+
+/// A folder, file, symlink or FIFO of a tree. Sockets and devices are not copied.
+struct Name {
+  int parent = -1;  ///< borrowed
+  std::string name;
+  struct stat info {};
+
+  /// False if the inode may be the one that had that ctime.
+  [[nodiscard]] bool born_after(int64_t ctime_s, int64_t ctime_ns) const;
+};
+
+/// Looks up paths in a tree that others may change meanwhile. It keeps the last folder open, so
+/// make a new one for each walk.
+class Finder {
+ public:
+  using Visit = std::function<Status(const std::string& path, const Name& name)>;
+
+  explicit Finder(const Root& root);
+
+  /// Valid until the next call.
+  [[nodiscard]] Result<std::optional<Name>> find(const std::string& path);
+  /// Visits the names in `folder`, which is open and has that path.
+  [[nodiscard]] Status list(int folder, const std::string& path, const Visit& visit) const;
+  [[nodiscard]] Result<std::optional<Name>> child(int folder, const std::string& path) const;
+  /// Visits all below the top folder.
+  [[nodiscard]] Status walk(const Visit& visit) const;
+
+ private:
+  const Root& root_;
+  struct stat top_ {};
+  std::string open_path_;
+  Fd open_;
+};
+
+/// By errno: a name was removed or replaced just now, which has moved its folder's stamp.
+[[nodiscard]] bool vanished();
+/// By errno: the disk cannot give the data, or its checksum is wrong.
+[[nodiscard]] bool disk_failed();
+/// Without holes.
+[[nodiscard]] int64_t data_bytes(const struct stat& info);
+
+struct TreeSize {
+  int64_t bytes = 0;
+  int64_t allocated = 0;  ///< without holes, and counting linked files once
+  WallTime written = {};  ///< the latest mtime of a file
+};
+[[nodiscard]] Result<TreeSize> measure(const Root& root);
+[[nodiscard]] Result<TreeSize> measure(const std::string& path);
+
+}  // namespace kith::volumes

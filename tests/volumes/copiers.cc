@@ -1,0 +1,153 @@
+#include "copiers.h"
+
+#include <doctest/doctest.h>
+#include <netinet/in.h>
+#include <sched.h>
+#include <sys/mount.h>
+#include <sys/socket.h>
+#include <sys/un.h>
+#include <unistd.h>
+
+#include <filesystem>
+
+#include "io/loop.h"
+#include "volumes/copier/jobs.h"
+#include "volumes/copier/receiver.h"
+#include "volumes/copier/sender.h"
+#include "volumes/copier/startup.h"
+
+namespace kith::volumes {
+namespace {
+
+template <class Address>
+Fd listen_at(int family, Address& address) {
+  Fd fd(socket(family, SOCK_STREAM | SOCK_CLOEXEC, 0));
+  socklen_t size = sizeof address;
+  REQUIRE(bind(fd.get(), reinterpret_cast<sockaddr*>(&address), size) == 0);
+  REQUIRE(getsockname(fd.get(), reinterpret_cast<sockaddr*>(&address), &size) == 0);
+  REQUIRE(listen(fd.get(), 8) == 0);
+  return fd;
+}
+
+}  // namespace
+
+TestHost::TestHost(std::string docker_root, const Freezer& freezer)
+    : root(std::move(docker_root)), freezer_(freezer) {
+  setup.docker_root = root;
+  setup.engine_socket = root + ".sock";
+  sockaddr_un address{AF_UNIX, {}};
+  setup.engine_socket.copy(address.sun_path, sizeof address.sun_path - 1);
+  docker_ = listen_at(AF_UNIX, address);
+  docker_thread_ = std::thread([this] { serve_docker(); });
+  restart();
+}
+
+TestHost::~TestHost() {
+  shutdown(docker_.get(), SHUT_RDWR);
+  docker_thread_.join();
+}
+
+void TestHost::serve_docker() const {
+  while (const Fd client{accept(docker_.get(), nullptr, nullptr)}) {
+    std::string request(4096, '\0');
+    (void)!read(client.get(), request.data(), request.size());
+    if (request.starts_with("POST")) std::filesystem::create_directories(volume);
+    if (request.starts_with("DELETE")) std::filesystem::remove_all(parent_of(volume));
+    const bool containers = request.starts_with("GET /containers");
+    const std::string body =
+        containers ? "[]" : R"({"Driver":"local","Mountpoint":")" + volume + "\"}";
+    const std::string answer =
+        std::string("HTTP/1.1 ") + (containers || std::filesystem::exists(volume) ? "200" : "404") +
+        " X\r\nConnection: close\r\nContent-Length: " + std::to_string(body.size()) + "\r\n\r\n" +
+        body;
+    (void)send(client.get(), answer.data(), answer.size(), MSG_NOSIGNAL);
+    while (read(client.get(), request.data(), request.size()) > 0) {
+    }
+  }
+}
+
+void TestHost::restart() {
+  copier.reset();
+  std::filesystem::create_directories(copies_folder(root));
+  review_ledger(copier.emplace(
+      setup, Ledger::read(copies_folder(root)).value(), boot, freezer_, [] {}, most_watches));
+}
+
+void TestHost::run(CopyJob job) {
+  if (job.kept.empty()) job.items = {item};
+  REQUIRE(answer_job(*copier, job).error == "");
+}
+
+TestLink::TestLink(TestHost& from, TestHost& to, Duration interval) : from_(from), to_(to) {
+  sockaddr_in address{AF_INET, 0, {htonl(INADDR_LOOPBACK)}, {}};
+  listener_ = listen_at(AF_INET, address);
+  to.copier->links.set_orders({{}, {{{to.item}, from.identity.id()}}}, {to.identity, keys_});
+  change_order([&](SendOrder& order) {
+    order = {
+        {from.item}, to.identity.id(), {"127.0.0.1", ntohs(address.sin_port)}, {"db"}, interval};
+  });
+  receiver_ = std::thread([this] {
+    while (Fd socket{accept(listener_.get(), nullptr, nullptr)}) {
+      Session session;
+      receive_copies(*to_.copier, session, std::move(socket), [](const ReceiveOrder&) {});
+    }
+  });
+  sender_ = std::thread(
+      [this] { send_copies(*from_.copier, sending_, {from_.item}, to_.identity.id()); });
+}
+
+TestLink::~TestLink() {
+  sending_.stop();
+  sender_.join();
+  shutdown(listener_.get(), SHUT_RDWR);
+  receiver_.join();
+  for (TestHost* host : {&from_, &to_}) host->copier->links.set_orders({}, {host->identity, keys_});
+}
+
+void TestLink::change_order(const std::function<void(SendOrder&)>& change) {
+  change(order_);
+  from_.copier->links.set_orders({{order_}, {}}, {from_.identity, keys_});
+  sending_.wake();
+}
+
+void TestLink::wait_until(const std::function<bool()>& condition) const {
+  for (const Instant end = read_now().mono + std::chrono::minutes(1); !condition();
+       std::this_thread::sleep_for(std::chrono::milliseconds(10)))
+    if (read_now().mono > end) FAIL("timeout; the link's error: " << state().error);
+}
+
+void TestLink::wait_current() const {
+  // The second round begins once the first is applied.
+  for (int i = 0; i < 2; ++i)
+    wait_until([&, begun = read_now().mono] { return state().current_at > begun; });
+}
+
+void TestLink::wait_equal() const {
+  wait_current();
+  REQUIRE(difference(describe(from_.path()), describe(to_.path())) == "");
+}
+
+TestDisk::TestDisk(std::string path, int megabytes) : path_(std::move(path)) {
+  std::filesystem::create_directories(path_);
+  const std::string image = "'" + path_ + ".ext4' ";
+  const std::string command = megabytes == 0 ? "mount -t tmpfs none "
+                                             : "mkfs.ext4 -q -m0 -b4096 -I256 " + image +
+                                                   std::to_string(megabytes) +
+                                                   "M >/dev/null && mount -o loop " + image;
+  mounted_ = unshare(CLONE_NEWNS) == 0 &&
+             mount("none", "/", nullptr, MS_REC | MS_SLAVE, nullptr) == 0 &&
+             std::system((command + "'" + path_ + "'").c_str()) == 0;
+}
+
+TestDisk::~TestDisk() {
+  if (mounted_) umount2(path_.c_str(), MNT_DETACH);
+}
+
+void TestDisk::damage(const std::string& text) const {
+  REQUIRE(syncfs(open_root(path_)->get()) == 0);
+  const size_t at = read_file(path_ + ".ext4")->find(text);
+  REQUIRE(at != std::string::npos);
+  put_file(path_ + ".ext4", "rot", at);
+}
+
+}  // namespace kith::volumes

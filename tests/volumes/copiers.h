@@ -1,0 +1,87 @@
+#pragma once
+
+// Two copiers in one process, on loopback, with a Docker that runs nothing.
+
+#include <memory>
+#include <optional>
+#include <thread>
+
+#include "trees.h"
+#include "volumes/copier/copy_host.h"
+
+namespace kith::volumes {
+
+/// One host. Its volume `db` is a folder below `root`.
+class TestHost {
+ public:
+  TestHost(std::string docker_root, const Freezer& freezer);
+  ~TestHost();
+
+  /// Starts its copier again. No link may be running.
+  void restart();
+  void run(CopyJob job);
+  [[nodiscard]] Copy copy() const { return copier->ledger.find(item).value_or(Copy{}); }
+  [[nodiscard]] std::string path() const { return copier->places.locate(item, copy()); }
+  [[nodiscard]] std::vector<KeptCopy> kept() const { return copier->ledger.state().kept; }
+
+  const StorageItem item{StorageItem::Kind::kVolume, "db"};
+  const std::string root;
+  const std::string volume = root + "/volumes/db/_data";
+  const Identity identity = Identity::generate();
+  CopierSetup setup;
+  std::string boot = "first";
+  size_t most_watches = 0;
+  std::optional<CopyHost> copier;
+
+ private:
+  void serve_docker() const;
+
+  const Freezer& freezer_;
+  Fd docker_;
+  std::thread docker_thread_;
+};
+
+/// A sender and a receiver, for as long as this exists.
+class TestLink {
+ public:
+  /// `interval`: zero for a move.
+  TestLink(TestHost& from, TestHost& to, Duration interval = std::chrono::milliseconds(30));
+  ~TestLink();
+
+  void change_order(const std::function<void(SendOrder&)>& change);
+  [[nodiscard]] CopyLink state() const { return from_.copier->links.all().front(); }
+  void wait_until(const std::function<bool()>& condition) const;
+  /// Until the standby has applied all that was written so far.
+  void wait_current() const;
+  /// Also checks that the two trees are equal.
+  void wait_equal() const;
+
+ private:
+  TestHost& from_;
+  TestHost& to_;
+  KeyRing keys_{ClusterKey::generate()};
+  SendOrder order_;
+  Fd listener_;
+  Session sending_;
+  std::thread sender_;
+  std::thread receiver_;
+};
+
+/// Mounts a new file system, where only this thread and its later ones see it, for as long as this
+/// exists.
+class TestDisk {
+ public:
+  /// `megabytes` of ext4, or 0 for a tmpfs.
+  TestDisk(std::string path, int megabytes);
+  ~TestDisk();
+  /// Without root and loop devices it is not.
+  [[nodiscard]] bool mounted() const { return mounted_; }
+  /// Overwrites the first place on the disk that has `text`, beneath the file system.
+  void damage(const std::string& text) const;
+
+ private:
+  std::string path_;
+  bool mounted_;
+};
+
+}  // namespace kith::volumes
