@@ -33,6 +33,8 @@ const std::map<std::string, std::string>& examples() {
       {"kith volume export",
        "kith volume export shop_db | restic backup --stdin --stdin-filename shop_db.tar"},
       {"kith volume import", "restic dump latest shop_db.tar | kith volume import shop_db"},
+      {"kith volume repair",
+       "ssh nas kith volume export shop_db@1a2b3c4d | kith volume repair shop_db"},
       {"kith volume verify", "kith volume verify shop_db"},
       {"kith volume inspect", "kith volume inspect shop_db"},
       {"kith volume ls", "kith volume ls\nkith volume ls --orphans"},

@@ -4,6 +4,7 @@
 #include <chrono>
 
 #include "base/listed.h"
+#include "base/size_text.h"
 #include "cli/json_path.h"
 #include "cli/report.h"
 #include "cli/spec_diff.h"
@@ -59,6 +60,57 @@ void print_differences(const Json& conflict, Format format) {
     print_detail("  ... " + std::to_string(lines.size() - shown) + " more with --no-trunc");
 }
 
+/// Quoted for a shell, unless it is plain.
+std::string as_argument(const std::string& text) {
+  const auto plain = [](char c) {
+    return std::isalnum(static_cast<uint8_t>(c)) != 0 ||
+           std::string_view("_-./@").find(c) != std::string_view::npos;
+  };
+  if (std::ranges::all_of(text, plain)) return text;
+  std::string out = "'";
+  for (const char c : text) out += c == '\'' ? std::string("'\\''") : std::string(1, c);
+  return out + "'";
+}
+
+void print_kept_copy(const Json& conflict) {
+  const Json& kept = field(conflict, {"lost"});
+  const auto number = [&](const char* key) {
+    const Json& value = field(kept, {key});
+    return value.is_number_integer() ? value.get<int64_t>() : -1;
+  };
+  const std::string host = text_at(conflict, "lost_author");
+  const std::string name = as_argument(text_at(kept, "name"));
+  const std::string form = text_at(kept, "form");
+  print_detail(host + " set " + (number("bytes") < 0 ? "this copy" : size_text(number("bytes"))) +
+               " aside at " + text_at(conflict, "lost_at") + ", in " + text_at(kept, "path") + ".");
+  if (form == "differences" || form == "good_files") {
+    const Json& names = field(kept, {"names"});
+    print_detail("Files that differ: " + std::to_string(number("files")));
+    for (const Json& file : names) print_detail("  " + text_of(&file));
+    if (std::cmp_less(names.size(), number("files"))) print_detail("  and more in that folder");
+  }
+  if (field(kept, {"partial"}) == true)
+    print_detail("The disk had no room for all old files, so this copy is partial.");
+  if (form != "good_files")
+    return print_detail("Read it there with `kith volume export " + name +
+                        "`, or delete it with `kith volume rm " + name + "`.");
+  if (field(kept, {"power_cut"}) == true)
+    print_detail(
+        "For a database's files this is normal. Do not restore them if it passes its integrity "
+        "check.");
+  const std::string primary = text_at(conflict, "won_author");
+  print_detail("These are the standby's earlier versions. Check the disk and the files" +
+               (primary.empty() ? "" : " on " + primary) +
+               ". If they are damaged, run there as root:");
+  print_detail("  " +
+               (primary == host
+                    ? "kith volume export " + name
+                    : "ssh " + as_argument(host) + " kith volume export " + as_argument(name)) +
+               " | kith volume repair " + as_argument(text_at(kept, "volume")));
+
+  print_detail("Then delete them with `kith volume rm " + name + "`.");
+}
+
 void print_conflict(const AgentClient& agent, const Json& conflict, Format format) {
   const std::string id = text_at(conflict, "id");  // an agent of 0.1.0 gives none
   const std::string author = text_at(conflict, "lost_author");
@@ -67,14 +119,7 @@ void print_conflict(const AgentClient& agent, const Json& conflict, Format forma
                      text_at(conflict, "reason"),
                  0, Format::kFullTable) +
         "\n");
-  if (is_kept_copy(conflict)) {
-    const std::string name = text_of(&field(conflict, {"lost", "name"}));
-    print_detail(author + " set this copy aside at " + at + ", in " +
-                 text_of(&field(conflict, {"lost", "path"})) + ".");
-    print_detail("Read it there with `kith volume export " + name +
-                 "`, or delete it with `kith volume rm " + name + "`.");
-    return;
-  }
+  if (is_kept_copy(conflict)) return print_kept_copy(conflict);
   const std::string winner = text_at(conflict, "won_author");
   print_detail("The change made on " + author + " at " + at +
                (winner.empty() ? " was not applied."

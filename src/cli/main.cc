@@ -458,6 +458,11 @@ class CommandLine {
         [&o] { return import_volume(o.agent(), o.slot); })
         ->add_option("VOLUME", o.slot, "A name, or the path of a folder")
         ->required();
+    add(volume, "repair",
+        "Restore damaged files of this host's volume from a tar stream on standard input",
+        [&o] { return repair_volume(o.agent(), o.slot); })
+        ->add_option("VOLUME", o.slot, "A name, or the path of a folder or file")
+        ->required();
   }
 
   void move_commands() {
@@ -467,7 +472,7 @@ class CommandLine {
     });
     move->add_flag("--no-copy", o.no_copy,
                    "Start it, and the services that share its storage, on whatever that host has");
-    move->add_option("--bind", o.binds, "Also copy this bind-mounted folder; may be repeated")
+    move->add_option("--bind", o.binds, "Also copy this bound folder or file; may be repeated")
         ->allow_extra_args(false)
         ->type_name("PATH");
     move->add_option("SLOT", o.slot, "A replica, such as web.2")->required();

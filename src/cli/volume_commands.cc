@@ -7,6 +7,7 @@
 
 #include "api/json.h"
 #include "api/time_text.h"
+#include "base/escape.h"
 #include "base/listed.h"
 #include "base/size_text.h"
 #include "cli/report.h"
@@ -70,6 +71,12 @@ std::string role_of(const Json& volume) {
               : "");
 }
 
+std::string verified_of(const Json& volume) {
+  if (volume["role"] != "primary" && volume["role"] != "standby") return "";
+  const int64_t at = volume.value("verified_ms", int64_t{0});
+  return at == 0 ? "not yet" : human_duration((read_now().wall.ms - at) / 1000) + " ago";
+}
+
 /// False if a copy differs, or could not be compared.
 Result<bool> verify_volume(const AgentClient& agent, const std::string& name) {
   using namespace std::chrono_literals;
@@ -117,12 +124,12 @@ int list_volumes(const AgentClient& agent, bool orphans, Format format) {
     print_out("%s\n", shown.dump(2).c_str());
     return 0;
   }
-  Table table({"NAME", "HOST", "SIZE", "CHANGED", "USED BY", "COPY"});
+  Table table({"NAME", "HOST", "SIZE", "CHANGED", "USED BY", "VERIFIED", "COPY"});
   for (const Json& volume : shown) {
     const int64_t age = (read_now().wall.ms - volume.value("modified_ms", int64_t{0})) / 1000;
     table.add({text_of(member(volume, "name")), host_of(volume), size_of(volume),
                volume["modified"].is_null() ? "" : human_duration(age) + " ago", users_of(volume),
-               role_of(volume)});
+               verified_of(volume), role_of(volume)});
   }
   print_out("%s", table.text().c_str());
   return 0;
@@ -228,6 +235,18 @@ int import_volume(const AgentClient& agent, const std::string& given) {
                 text_of(&copy["services"].front()).c_str(), name.c_str(),
                 text_of(member(copy, "node")).c_str());
   return 0;
+}
+
+int repair_volume(const AgentClient& agent, const std::string& given) {
+  if (isatty(STDIN_FILENO) != 0)
+    return fail_with("this reads a tar stream. `kith conflicts` shows the whole command");
+  const auto done = volumes::repair_tree(agent.socket(), full_name(given), STDIN_FILENO);
+  if (!done) return fail_with(done.error().message);
+  for (const std::string& path : done->restored)
+    print_out("Restored %s\n", escape_controls(path).c_str());
+  for (const std::string& path : done->skipped)
+    fail_with(escape_controls(path) + " was written to since that version, so it is left as it is");
+  return done->skipped.empty() ? 0 : 1;
 }
 
 }  // namespace kith

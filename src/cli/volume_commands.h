@@ -18,5 +18,6 @@ int remove_volumes(const AgentClient& agent, const std::vector<std::string>& nam
 int verify_volumes(const AgentClient& agent, const std::vector<std::string>& names);
 int export_volume(const AgentClient& agent, const std::string& given);
 int import_volume(const AgentClient& agent, const std::string& given);
+int repair_volume(const AgentClient& agent, const std::string& given);
 
 }  // namespace kith

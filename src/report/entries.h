@@ -220,6 +220,7 @@ struct CopySetEntry {
   int64_t sent_bytes = 0;
   uint64_t pauses = 0;
   Duration last_pause{};
+  Duration longest_pause{};
 };
 
 /// What `kith status` shows beside the nodes.

@@ -71,9 +71,10 @@ std::string overwritten_move(const ConflictEntry& conflict, const Cluster& clust
 }  // namespace
 
 std::string conflict_id(const ConflictEntry& conflict) {
-  const uint64_t hash =
-      hash_combine(hash_combine(stable_hash(conflict.key), stable_hash(conflict.lost_body)),
-                   static_cast<uint64_t>(conflict.lost_at.ms));
+  // The size of a kept copy changes.
+  const std::string body = conflict.key.starts_with(kKeptCopyPrefix) ? "" : conflict.lost_body;
+  const uint64_t hash = hash_combine(hash_combine(stable_hash(conflict.key), stable_hash(body)),
+                                     static_cast<uint64_t>(conflict.lost_at.ms));
   Bytes bytes;
   for (int shift = 0; shift < 48; shift += 8) bytes.push_back(static_cast<uint8_t>(hash >> shift));
   return to_hex(bytes);

@@ -80,6 +80,9 @@ void write_copies(const StatusReport& status, Writer& out) {
   out.head("kith_volume_last_pause_seconds", "gauge", "How long they were frozen the last time.");
   for (const CopySetEntry& set : status.copy_sets)
     out.seconds("kith_volume_last_pause_seconds", label("slot", set.slot), set.last_pause);
+  out.head("kith_volume_longest_pause_seconds", "gauge", "The longest of those freezes.");
+  for (const CopySetEntry& set : status.copy_sets)
+    out.seconds("kith_volume_longest_pause_seconds", label("slot", set.slot), set.longest_pause);
   out.head("kith_volume_copy_lag_seconds", "gauge",
            "A standby has every write that is older than this. On its primary and on itself.");
   for (const CopyEntry& copy : status.copies)

@@ -111,9 +111,11 @@ void add_copies(ClusterCopies& copies, const Names& names, const Survey::Outcome
         });
         VolumeCopy& copy = out.emplace_back(there);
         copy.item = item;
+        copy.verified = record.copy.verified;
         copy.role = record.copy.whole() ? "standby" : "incomplete";
         if (record.copy.whole()) copy.lag = lag_of(copy, survey);
       } else if (const auto copy = std::ranges::find_if(out, same); copy != out.end()) {
+        copy->verified = record.copy.verified;
         for (const CopySet& set : copies.plan().copy_sets)
           if (!set.primary.none() && std::ranges::binary_search(set.items, item))
             copy->role = set.primary == node ? "primary" : "old";
@@ -124,6 +126,8 @@ void add_copies(ClusterCopies& copies, const Names& names, const Survey::Outcome
       copy.item = {kept.item.kind, kept.name()};
       copy.role = "kept";
       copy.kept = kept;
+      copy.facts.bytes = kept.bytes;
+      copy.facts.modified = kept.since;
     }
   }
 }
@@ -223,6 +227,8 @@ std::string volumes_json(const std::vector<VolumeCopy>& copies, const Cluster& c
          {"modified",
           measured && copy.facts.modified.ms != 0 ? Json(rfc3339(copy.facts.modified)) : Json()},
          {"modified_ms", copy.facts.modified.ms},
+         {"verified", copy.verified.ms != 0 ? Json(rfc3339(copy.verified)) : Json()},
+         {"verified_ms", copy.verified.ms},
          {"last_used", copy.last_used},
          {"services", copy.services},
          {"containers", copy.containers},

@@ -25,6 +25,7 @@ struct VolumeCopy {
   std::string role = {};
   std::optional<Duration> lag = {};
   std::optional<KeptCopy> kept = {};  ///< `item` has its name
+  WallTime verified = {};
 
   /// It lies outside Docker's volumes, and the copier deletes it.
   [[nodiscard]] bool of_copier() const { return kept || role == "standby" || role == "incomplete"; }

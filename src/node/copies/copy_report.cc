@@ -1,6 +1,7 @@
 #include "node/copies/copy_report.h"
 
 #include <algorithm>
+#include <array>
 
 #include "base/escape.h"
 #include "base/size_text.h"
@@ -78,8 +79,17 @@ void report_set(const Context& ctx, const CopySet& set, const CopierFacts& facts
       entry.sent_bytes += link->sent_bytes;
       entry.pauses += link->pauses;
       entry.last_pause = std::max(entry.last_pause, link->last_pause);
+      entry.longest_pause = std::max(entry.longest_pause, link->longest_pause);
     }
   }
+  const auto slowed = std::ranges::find_if(facts.links, [&](const CopyLink& link) {
+    return link.items == set.items && !link.slowed.empty();
+  });
+  if (slowed != facts.links.end())
+    warn({ReasonCode::kCopierTrouble,
+          set.slot(),
+          ctx.setup.name,
+          {"copying is slow, because " + slowed->slowed}});
   if (set.primary.none())
     warn({ReasonCode::kNoStandby, set.slot()});
   else if (set.record.standbys.size() + 1 < set.policy.count)
@@ -91,6 +101,9 @@ void report_set(const Context& ctx, const CopySet& set, const CopierFacts& facts
 }
 
 const char* reason_of(const KeptCopy& kept) {
+  if (kept.form == KeptCopy::Form::kGoodFiles)
+    return kept.diverged ? "files changed in a power cut of the primary"
+                         : "files seem damaged on the primary";
   if (kept.id.starts_with(kDamagedCopyPrefix)) return "damaged standby copy";
   return kept.diverged ? "written on both sides" : "in the way of a copy";
 }
@@ -100,6 +113,19 @@ std::string quoted(const std::string& text) {
   for (const char c : escape_controls(text))
     out += c == '"' || c == '\\' ? std::string{'\\', c} : std::string{c};
   return out + "\"";
+}
+
+std::string kept_json(const KeptCopy& kept) {
+  constexpr std::array kForms = {"whole", "differences", "good_files"};
+  std::string names;
+  for (const std::string& name : kept.names) names += (names.empty() ? "" : ",") + quoted(name);
+  return "{\"id\":" + quoted(kept.id) + ",\"name\":" + quoted(kept.name()) +
+         ",\"path\":" + quoted(kept.path) + ",\"volume\":" + quoted(kept.item.name) +
+         ",\"form\":\"" + kForms.at(static_cast<size_t>(kept.form)) +
+         "\",\"bytes\":" + (kept.bytes < 0 ? "null" : std::to_string(kept.bytes)) +
+         ",\"files\":" + std::to_string(kept.files) + ",\"names\":[" + names +
+         "],\"partial\":" + (kept.partial ? "true" : "false") + ",\"power_cut\":" +
+         (kept.form == KeptCopy::Form::kGoodFiles && kept.diverged ? "true" : "false") + "}";
 }
 
 }  // namespace
@@ -112,7 +138,22 @@ void report_copies(const Context& ctx, const CopierFacts& facts, StatusReport& r
       if (set.record.standbys.contains(one.node) && std::ranges::binary_search(set.items, one.item))
         report.copies.push_back({one.item.name, ctx.catalog.name_of(one.node), one.lag});
   }
-  if (const size_t kept = kept_copies(ctx).size(); kept > 0)
+  size_t kept = 0;
+  for (const auto& [node, doc] : ctx.catalog.copies())
+    for (const KeptCopy& one : doc->kept) {
+      if (!ctx.catalog.roster().contains(node)) break;
+      if (one.form != KeptCopy::Form::kGoodFiles)
+        ++kept;
+      else
+        report.warnings.push_back(
+            "files of " + one.item.text() +
+            (one.diverged ? " changed in a power cut of its primary, by a last write or by damage"
+                          : " seem damaged on its primary") +
+            (one.names.empty() ? "" : ", such as " + one.names.front()) + ". " + doc->name +
+            " has kept their earlier versions, and `kith conflicts` shows "
+            "the command that restores them");
+    }
+  if (kept > 0)
     report.warnings.push_back(std::to_string(kept) +
                               (kept == 1 ? " copy of a volume was" : " copies of volumes were") +
                               " set aside instead of being overwritten. Each may hold data that "
@@ -129,9 +170,7 @@ std::vector<ConflictEntry> kept_copies(const Context& ctx) {
         if (!set.primary.none() && std::ranges::binary_search(set.items, kept.item))
           winner = ctx.catalog.name_of(set.primary);
       out.push_back({"volume/" + kept.name(), kept.since, doc->name, kept.since, winner,
-                     "{\"id\":" + quoted(kept.id) + ",\"name\":" + quoted(kept.name()) +
-                         ",\"path\":" + quoted(kept.path) + "}",
-                     reason_of(kept)});
+                     kept_json(kept), reason_of(kept)});
     }
   }
   return out;
