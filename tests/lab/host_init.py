@@ -11,6 +11,7 @@ import select
 import signal
 import socket
 import sys
+import uuid
 
 MS_RDONLY, MS_BIND = 1, 4096
 NAME_SERVER = "192.0.2.53"  # reserved for documentation (RFC 5737); a host has no route to it
@@ -33,6 +34,13 @@ def replace_resolv_conf():
         mount(own.encode(), target.encode(), flags=MS_BIND)
 
 
+def new_boot_id():
+    """kith tells a power cut from its own restart by this."""
+    with open("/run/lab-boot-id", "w") as file:
+        file.write(f"{uuid.uuid4()}\n")
+    mount(b"/run/lab-boot-id", b"/proc/sys/kernel/random/boot_id", flags=MS_BIND)
+
+
 def hide_br_netfilter():
     """The host behaves as if the module were not loaded, until bin/modprobe loads it."""
     for setting in glob.glob("/proc/sys/net/bridge/bridge-nf-call-*"):
@@ -46,6 +54,7 @@ def main():
     mount(b"proc", b"/proc")
     mount(b"tmpfs", b"/run", b"mode=755")
     replace_resolv_conf()
+    new_boot_id()
     hide_br_netfilter()
     socket.sethostname(sys.argv[1])
     os.chdir("/")

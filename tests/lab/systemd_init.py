@@ -11,7 +11,7 @@ import subprocess
 import sys
 from pathlib import Path
 
-from host_init import MS_BIND, MS_RDONLY, hide_br_netfilter, mount, replace_resolv_conf
+from host_init import MS_BIND, MS_RDONLY, hide_br_netfilter, mount, new_boot_id, replace_resolv_conf
 
 CLONE_NEWCGROUP = 0x02000000
 MS_REMOUNT, MS_REC = 32, 16384
@@ -79,6 +79,7 @@ def main(hostname: str, folder: str, cgroup: str, systemd: str, *visible: str) -
     mount_kernel_folders()
     mount_disk(Path(folder), list(visible))
     replace_resolv_conf()
+    new_boot_id()
     hide_br_netfilter()
     socket.sethostname(hostname)
     Path("/etc/hostname").write_text(f"{hostname}\n")
