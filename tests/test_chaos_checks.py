@@ -127,11 +127,6 @@ class Forecast(Check):
         self.passes(history(event(promised_from=160), attempts=failing(101, 200)))
         self.fails(history(event(survivors=[]), event(140), attempts=failing(101, 300)), "at 140 s")
 
-    def test_a_standby_that_is_still_damaged_is_exempt(self):
-        self.is_exempt(history(event(damaged={"db": "h2"}), attempts=failing(101, 300)), "unverified-standby")
-        for elsewhere in ({"db": "h1"}, {"notes": "h2"}):
-            self.fails(history(event(damaged=elsewhere), attempts=failing(101, 300)))
-
 
 class StatusIsTrue(Check):
     check = staticmethod(checks.status_is_true)
@@ -186,7 +181,7 @@ class Heals(Check):
         self.passes(self.ends_with(disk=300, memory=64))
         self.fails(self.ends_with(memory=65), "memory")
         self.fails(self.ends_with(disk=500, set_aside=100), "disk use")
-        self.is_exempt(self.ends_with(disk=500, set_aside=250), "whole-copies-set-aside")
+        self.fails(self.ends_with(disk=500, set_aside=250), "250 MB are set aside")
 
 
 class Plan(unittest.TestCase):

@@ -18,7 +18,7 @@ import images
 import release
 from chaos_checks import CHECKS, EXEMPTIONS
 from chaos_client import Users
-from chaos_events import KINDS, Damage, Scene, Step, perform, plan
+from chaos_events import KINDS, Scene, Step, perform, plan
 from chaos_history import PROTECTED, Event, History, Usage
 from chaos_workload import DISK_MB, IMAGES, NO_ANSWER, Cluster
 from downloads import Unavailable
@@ -56,14 +56,13 @@ def recovers(history: History, users: Users) -> bool:
 
 def run_steps(cluster: Cluster, users: Users, steps: list[Step]) -> None:
     """Ends early if the cluster does not recover, because further events would show nothing."""
-    history, damages = cluster.history, list[Damage]()
+    history = cluster.history
     for number, (step, following) in enumerate(zip(steps, [*steps[1:], None]), 1):
-        event = Event(step.kind, step.host, calm=step.hurried_s is None, before=cluster.containers(),
-                      damaged={damage.service: damage.host.name for damage in damages if damage.remains()}, survivors=users.forecast())
+        event = Event(step.kind, step.host, calm=step.hurried_s is None, before=cluster.containers(), survivors=users.forecast())
         history.events.append(event)
         history.say(f"{number}. {describe(step)}; forecast to survive: {', '.join(event.survivors) or 'nothing'}")
         pause = following.hurried_s if following else None
-        scene = Scene(cluster, users, step, event, damages, next_is_hurried=pause is not None)
+        scene = Scene(cluster, users, step, event, next_is_hurried=pause is not None)
         try:
             perform(scene)
             if pause is not None:

@@ -17,8 +17,6 @@ DISK_GROWTH_MB = 100
 EXEMPTIONS = {
     "separate-instants": "services that share no volume are copied at different instants",
     "switch-stops-leases": "a lease that cannot be renewed stops its service, even if no other host can take over",
-    "unverified-standby": "damage to a standby is found only when kith next touches that file",
-    "whole-copies-set-aside": "each failover leaves a whole extra copy",
 }
 
 
@@ -124,13 +122,11 @@ def forecast_is_true(history: History) -> Verdict:
             if not {PROXY, *route} <= set(event.survivors):
                 continue
             promises += 1
-            needs_damaged_standby = any(host != event.host for service, host in event.damaged.items() if service in route)
             for outage in outages(history.attempts, name):
                 start, end = max(outage.start, event.promised_from), min(outage.end, until)
                 if end - start > event.allowed_s:
                     findings.append(Finding(f"{name} was forecast to survive {_name(event)}, but failed from {start:.0f} to {end:.0f} s, "
-                                            f"longer than {event.allowed_s:.0f} s: {outage.error}",
-                                            "unverified-standby" if needs_damaged_standby else ""))
+                                            f"longer than {event.allowed_s:.0f} s: {outage.error}"))
     return Verdict(f"{promises} forecasts", findings)
 
 
@@ -178,8 +174,7 @@ def it_heals(history: History) -> Verdict:
         growth = usage.disk - history.first_usage[host].disk
         if growth > DISK_GROWTH_MB:
             findings.append(Finding(f"disk use on {host} grew by {growth:.0f} MB, more than {DISK_GROWTH_MB} MB; "
-                                    f"{usage.set_aside:.0f} MB are set aside",
-                                    "whole-copies-set-aside" if growth - usage.set_aside <= DISK_GROWTH_MB else ""))
+                                    f"{usage.set_aside:.0f} MB are set aside"))
     return Verdict(f"{len(history.last_usage)} hosts", findings)
 
 

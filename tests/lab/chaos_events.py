@@ -1,6 +1,5 @@
 """The events of a chaos run, and the plan that a seed draws from them. Each event causes a fault, lets it last, and repairs it."""
 
-import contextlib
 import dataclasses
 import enum
 import functools
@@ -42,20 +41,6 @@ class Step(NamedTuple):
     hurried_s: float | None  # it begins this long after the repair of the one before; None: once the cluster has recovered
 
 
-class Damage(NamedTuple):
-    service: str
-    host: SystemdHost
-    copy: str
-    inode: int  # of `copy`; a copy that is made again has another
-    file: str
-
-    def remains(self) -> bool:
-        with contextlib.suppress(FileNotFoundError):
-            file = self.host.path(self.copy) / self.file
-            return self.host.path(self.copy).stat().st_ino == self.inode and (not file.exists() or file.read_bytes().startswith(GARBAGE))
-        return False
-
-
 @dataclasses.dataclass
 class Scene:
     """What an event acts on. It corrects those fields of `event` that depend on its own choices."""
@@ -64,7 +49,6 @@ class Scene:
     users: Users
     step: Step
     event: Event
-    damages: list[Damage]  # of the whole run
     next_is_hurried: bool
 
     def __post_init__(self) -> None:
@@ -233,14 +217,12 @@ def damage_standby(scene: Scene, delete: bool) -> None:
         if found:
             service = scene.dice.choice(sorted(found))
             copy, file = targets[service][0], scene.dice.choice(found[service])
-            damage = Damage(service, host, copy, host.path(copy).stat().st_ino, str(file.relative_to(host.path(copy))))
-            scene.say(f"{'deletes' if delete else 'overwrites the start of'} {copy}/{damage.file} on {host.name}")
+            scene.say(f"{'deletes' if delete else 'overwrites the start of'} {copy}/{file.relative_to(host.path(copy))} on {host.name}")
             if delete:
                 file.unlink()
             else:
                 with open(file, "r+b") as opened:
                     opened.write(GARBAGE)
-            scene.damages.append(damage)
             return scene.last()
     scene.say("no host has a standby to damage")
 

@@ -64,7 +64,6 @@ class Event:
     end: float = 0
     calm: bool = True  # the cluster had recovered from the event before
     survivors: list[str] = field(default_factory=list)  # services that some host forecast to survive
-    damaged: dict[str, str] = field(default_factory=dict)  # by service: the host whose standby still had an earlier event's damage
 
     hit: list[str] = field(default_factory=list)  # hosts whose containers may restart
     changed: list[str] = field(default_factory=list)  # services that the user asked to restart
