@@ -85,11 +85,12 @@ def is_frozen(state: Path) -> bool:
     return re.search("FROZEN|FREEZING|frozen 1", state.read_text()) is not None
 
 
-def mount_small_disk(host: Host, path: str, megabytes: int) -> None:
-    image = os.path.join(host.dir, f"{os.path.basename(path)}.ext4")
+def mount_small_disk(host: Host, path: str, megabytes: int, kind: str = "ext4") -> None:
+    image = os.path.join(host.dir, f"{os.path.basename(path)}.img")
     with open(image, "wb") as file:
         file.truncate(megabytes << 20)
-    host.run("sh", "-c", 'mkfs.ext4 -q -m 0 "$0" && mkdir -p "$1" && mount -o loop "$0" "$1"', image, path)
+    host.run(f"mkfs.{kind}", "-q", *(("-m", "0") if kind == "ext4" else ()), image)
+    host.run("sh", "-c", 'mkdir -p "$1" && mount -o loop "$0" "$1"', image, path)
 
 
 @contextlib.contextmanager

@@ -1,4 +1,4 @@
-"""PostgreSQL and SQLite as the service `db`, with a client that notes when each commit was acknowledged."""
+"""PostgreSQL, MariaDB and SQLite as the service `db`, with a client that notes when each commit was acknowledged."""
 
 import contextlib
 import subprocess
@@ -124,6 +124,26 @@ class Postgres(Database):
                           f"select count(*) from pg_class c, verify_heapam(c.oid) where relkind = 'r' and {ours}")
         balances, indexes, faults = answer.splitlines()
         assert len(set(balances.split("|"))) == 1 and indexes == "4" and faults == "0", answer
+
+
+class MariaDb(Database):
+    """Its tables outgrow its cache, so it keeps writing pages, asynchronously and past the page cache."""
+
+    image = "mariadb"
+    client = "mariadb --no-defaults -S /tmp/mysql.sock -NBn --init-command='set sql_mode = PIPES_AS_CONCAT' lab"
+    commit = ("begin; insert into acks select coalesce(max(n), 0) + 1 from acks;"
+              + "".join(f"set @id = floor(rand() * 15000) + 1; update accounts set balance = balance + {amount} where id = @id;"
+                        for amount in (7, -7)) + "commit; select max(n) from acks;")
+
+    def __init__(self, lab: Lab, *labels: str) -> None:
+        super().__init__(lab, *labels)
+        self.sql("create table acks(n bigint primary key);"
+                 "create table accounts(id int primary key, balance int, filler text, key(balance));"
+                 "insert into accounts select seq, 0, repeat('x', 1000) from seq_1_to_15000")
+
+    def check_integrity(self) -> None:
+        answer = self.sql("check table acks, accounts extended; select sum(balance) from accounts")
+        assert [line.split()[-1] for line in answer.splitlines()] == ["OK", "OK", "0"], answer
 
 
 class Sqlite(Database):

@@ -19,7 +19,8 @@ from downloads import cached, conda_program, output_of, unpack_debian
 
 APPS = Path(__file__).parent / "apps"
 SUITE = "bookworm"
-PACKAGES = ("busybox-static", "nginx", "postgresql-15", "libpq-dev", "redis-server", "dnsmasq-base", "sqlite3")
+PACKAGES = ("busybox-static", "nginx", "postgresql-15", "libpq-dev", "redis-server", "dnsmasq-base", "sqlite3", "mariadb-server-core",
+            "mariadb-client-core")
 UNUSED_DEPENDENCIES = ("libllvm", "libz3", "perl", "libperl", "locales", "libc-l10n", "libssl-dev")  # large, and slow to unpack
 POSTGRES = "usr/lib/postgresql/15"
 USERS = {"root": 0, "www-data": 33, "postgres": 999, "nobody": 65534}
@@ -51,6 +52,11 @@ RECIPES = {
               "usr/share/postgresql/15/extension/amcheck*", "usr/share/zoneinfo/UTC"),
         files={"usr/local/bin/docker-entrypoint.sh": "postgres-entrypoint.sh"},
         folders=("var/lib/postgresql/data", "var/run/postgresql")),
+    "mariadb": Recipe(
+        programs=("usr/sbin/mariadbd", "usr/bin/mariadb"),
+        config={"Cmd": ["docker-entrypoint.sh"]},
+        data=("usr/share/m*/english/errmsg.sys",),
+        files={"usr/local/bin/docker-entrypoint.sh": "mariadb-entrypoint.sh"}),
     "redis": Recipe(
         programs=("usr/bin/redis-server", "usr/bin/redis-cli"),
         config={"Cmd": ["redis-server", "--protected-mode", "no"], "ExposedPorts": {"6379/tcp": {}}, "WorkingDir": "/data",

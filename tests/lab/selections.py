@@ -26,6 +26,7 @@ QUICK = (
     "connections: a failover resets every kind",
     "container_killed: a crash loop",
     "copies: both histories",
+    "copy_disks: a bad sector",
     "copy_faults: a damaged standby",
     "data: secrets and configs reach the containers",
     "data: secrets work under the unit",

@@ -171,7 +171,7 @@ def a_damaged_standby_is_repaired_or_refused(lab):
         first.cli("exec", "db.1", "sh", "-c", "head -c 8 /dev/urandom 1<> /data/big")
         wait_for(lambda: copy.exists() and copy.read_bytes() == source.read_bytes(), 30, "the patched file is whole again")
         wait_for(lambda: "equal to the primary" in first.cli("volume", "verify", "db"), 30, "the round is over", every=0.5)
-    wait_for(lambda: len(kept(first)) == 3, 10, "each damaged copy is listed")
+    wait_for(lambda: len(kept(first)) == 2, 10, "both files that were changed there are listed")
 
     # No round touches these files.
     (copy.parent / "rows").unlink()

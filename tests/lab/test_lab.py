@@ -167,7 +167,7 @@ def only_the_disk_of_the_host_can_be_failed(lab):
     memory, other = f"{host.dir}/memory", f"{host.dir}/other"
     host.run("mount", "--mkdir", "-t", "tmpfs", "none", memory)
     mount_small_disk(host, other, 8)
-    for folder, refusal in ((memory, "is not on a loop device of the lab"), (other, "other.ext4, not on")):
+    for folder, refusal in ((memory, "is not on a loop device of the lab"), (other, "other.img, not on")):
         host.run("mount", "--bind", folder, host.drive.mount_point)
         for fault in (host.drive.fail, host.drive.turn_read_only):
             with unittest.TestCase().assertRaisesRegex(RuntimeError, refusal):

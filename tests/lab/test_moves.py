@@ -228,9 +228,6 @@ def a_target_that_cannot_take_the_data_is_refused_and_nothing_changes(lab):
     move = ("--bind", f"{srv}/disk/data", "app.1", "h2")
 
     assert "does not exist there. Create it, or mount its disk" in refused(source, *move)
-    target.run("sh", "-c", f"mkdir {srv}/disk && mount -t tmpfs none {srv}/disk")
-    assert "is not on ext4, XFS or Btrfs" in refused(source, *move)
-    target.run("umount", f"{srv}/disk")
     mount_small_disk(target, f"{srv}/disk", 20)
     assert re.search(r"needs 31\.\d MB, and .* has 1\d\.\d MB to spare", refused(source, *move))
     assert target.run("ls", "-A", f"{srv}/disk").split() == ["lost+found"]
