@@ -1,8 +1,8 @@
 """Moves and standby copies, beside rsync over ssh between the same two hosts.
 
-    ./run bench volumes [first] [move] [rounds] [failover] [--rounds N]
+    ./run bench volumes [first] [move] [rounds] [failover] [library] [--rounds N]
 
-Without a word it runs all four parts, which takes about ten minutes.
+Without a word it runs all five parts, which takes about twenty minutes.
 """
 
 import os
@@ -17,10 +17,11 @@ from pathlib import Path
 
 from sides import Lab, number, wait_for
 
-from copies import copier_pid, metric, volume_path, wait_commits_copied, wait_standby
+from copies import copier_pid, kept, metric, rows, volume_path, wait_commits_copied, wait_standby
 from databases import Database, Postgres, Sqlite
 from downloads import cached, unpack_debian
 from host import Host
+from linux import cpu_seconds
 
 
 class Rsync:
@@ -196,8 +197,73 @@ def failover(rounds: int) -> None:
         print(f"host lost until PostgreSQL commits again, with majority: {statistics.median(times):.1f} s (at most {max(times):.1f})")
 
 
+def wait_current(host: Host) -> None:
+    begun = time.monotonic()
+    wait_for(lambda: (metric(host, "kith_volume_copy_lag_seconds") or 1e9) < time.monotonic() - begun, 900, "the standby is current",
+             every=0.3)
+
+
+def steady_rounds(primary: Host, seconds: float) -> tuple[float, list[float], list[float]]:
+    """The processor time of both copiers for a round, samples of the lag, and the pauses."""
+    lags, pauses = [], set()
+    earlier = metric(primary, "kith_volume_longest_pause_seconds")
+    before, end = sum(cpu_seconds(copier_pid(host)) for host in primary.lab), time.monotonic() + seconds
+    while time.monotonic() < end:
+        time.sleep(0.1)
+        lags.append(metric(primary, "kith_volume_copy_lag_seconds") or 0.0)
+        pauses |= {metric(primary, f"kith_volume_{name}_pause_seconds") or 0.0 for name in ("last", "longest")} - {earlier}
+    rounds = sum(later < lag for lag, later in zip(lags, lags[1:]))
+    return (sum(cpu_seconds(copier_pid(host)) for host in primary.lab) - before) / rounds, lags, sorted(pauses) or [0.0]
+
+
+def disk_used(host: Host) -> int:
+    return int(subprocess.run(["du", "-sxB1", f"{host.dir}/docker"], capture_output=True, text=True).stdout.split()[0])
+
+
+def library_of(files: int, rounds: int) -> float:
+    """Idle files of 16 kB beside a busy SQLite database. Returns the processor time for a round."""
+    with Lab(2, patient=True) as lab:
+        lab.start_agents()
+        db = Sqlite(lab, megabytes=5)
+        primary = db.host()
+        standby, = lab.others(primary.name)
+        fill(volume_path(primary, "db"), files, 16_000)
+        size = files * 16_000
+        time.sleep(12)  # files that have just changed are read twice
+        primary.kith_docker("service", "update", "-d", "--no-resolve-image", "--label-add", "io.kith.volume-copies=2",
+                            "--label-add", "io.kith.volume-interval=1s", "db")
+        wait_standby(primary, timeout=900)
+        with db.load():
+            wait_current(primary)
+            cost, lags, pauses = steady_rounds(primary, 20 * rounds)
+            print(f"{files:,} files: longest freeze {pauses[-1] * 1000:.0f} ms, 99th percentile of the lag "
+                  f"{statistics.quantiles(lags, n=100)[98]:.2f} s, {cost * 1000:.0f} ms of processor time for a round; "
+                  f"the copiers' peak memory {peak_memory(lab)}", flush=True)
+            for host in (primary, standby):
+                host.stop_agent()
+                host.start_agent()
+                wait_current(primary)
+                print(f"  after a restart, {host.name} reads {process_figure(host, 'io', 'rchar') / size:.2%} of the data's size")
+            primary.power_off()
+        before = disk_used(primary)
+        wait_for(lambda: standby.nodes()[primary.name] == "down", 120, "the primary is seen to be down")
+        standby.cli("move", "db.1", standby.name, timeout=120)
+        primary.power_on()
+        primary.start_agent()
+        wait_standby(standby, timeout=900)
+        changed = sum(rows(standby, name)[0]["bytes"] for name, _ in kept(standby))
+        print(f"  a failover keeps {changed / 1e6:.1f} MB of files, and takes {(disk_used(primary) - before - changed) / size:.2%} more; "
+              f"the copiers' peak memory {peak_memory(lab)}", flush=True)
+        return cost
+
+
+def library(rounds: int) -> None:
+    small, large = library_of(20_000, rounds), library_of(200_000, rounds)
+    print(f"ten times the files take {large / small:.2f} times the processor time for a round")
+
+
 def main(argv: list[str]) -> None:
-    parts = {"first": first, "move": move, "rounds": replication, "failover": failover}
+    parts = {"first": first, "move": move, "rounds": replication, "failover": failover, "library": library}
     for name in [word for word in argv if word in parts] or parts:
         parts[name](number(argv, "rounds", 3))
 
