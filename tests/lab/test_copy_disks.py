@@ -76,8 +76,8 @@ def an_unreadable_file_is_repaired_on_the_standby_and_named_on_the_primary(lab):
     first, second = lab
     data, copy = protect_folder(lab, ("btrfs", "btrfs"))
     break_sector(second, copy)
-    first.cli("volume", "verify", data, check=False)
-    wait_for(lambda: second.run("dd", f"if={copy}/photo", "iflag=direct", "bs=4k") == PHOTO, 30, "the standby is repaired")
+    assert "was changed or damaged there" in first.cli("volume", "verify", data, check=False).stdout
+    wait_for(lambda: second.run("cat", f"{copy}/photo") == PHOTO, 30, "the standby is repaired")
     break_sector(first, data)
     first.run("sh", "-c", f"dd if={data}/photo iflag=nocache count=0; echo more >> {data}/photo")
     wait_for(lambda: re.search("/photo: .*Input/output error.* replace or remove the file", warnings(second)), 30, "status names it")

@@ -1,6 +1,8 @@
 #include "volumes/tree/scrubber.h"
 
 #include <fcntl.h>
+#include <linux/magic.h>
+#include <sys/statfs.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -27,6 +29,12 @@ Hashes hashes_on_disk(int fd, uint64_t offset, size_t length, uint64_t seed) {
     uint8_t bytes[kChunk];
   };
   const auto buffer = std::make_unique_for_overwrite<Buffer>();
+  // Btrfs answers some direct reads from the cache. It may hold a file in pieces of this size.
+  constexpr off_t kLargestPage = 2 << 20;
+  if (struct statfs disk{};
+      fstatfs(fd, &disk) == 0 && static_cast<uint32_t>(disk.f_type) == BTRFS_SUPER_MAGIC)
+    (void)posix_fadvise(fd, static_cast<off_t>(offset) / kLargestPage * kLargestPage, kLargestPage,
+                        POSIX_FADV_DONTNEED);
   const int flags = fcntl(fd, F_GETFL);
   (void)fcntl(fd, F_SETFL, flags | O_DIRECT);
   const ssize_t direct =
