@@ -122,6 +122,7 @@ def secrets_work_with_userns_remap(lab):
              "cp /etc/resolv.conf /run/ids/; mount -t overlay -o lowerdir=/run/ids:/etc overlay /etc")
     for folder in (lab.dir, host.dir):
         os.chmod(folder, 0o711)  # the remapped root must reach the engine's data
+    host.run("umount", "/proc/sys/kernel/random/boot_id")  # a user namespace gets no /proc while a mount hides a part of it
     host.docker_options = ["--userns-remap", "nobody:nogroup"]
     host.restart_docker()
     host.import_image(image_tar())
