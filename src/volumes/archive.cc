@@ -20,6 +20,7 @@
 #include "volumes/copier/standby.h"
 #include "volumes/long_paths.h"
 #include "volumes/tree/applier.h"
+#include "volumes/tree/file_moves.h"
 #include "volumes/tree/instant_image.h"
 
 namespace kith::volumes {
@@ -263,6 +264,16 @@ Result<KeptCopy> stage_kept(const Site& site, const Freezer& freezer, const std:
   return rebuild_kept(site.places, *kept, sources, to->get());
 }
 
+bool is_single_file(const std::string& tree) {
+  const auto top = open_root(tree);
+  struct stat info {};
+  return top && fstat(top->get(), &info) == 0 && info.st_mtim.tv_sec == 0 &&
+         open_file_beneath(top->get(), kSingleName) &&
+         each_name(top->get(), [](std::string_view name) {
+           return name == kSingleName ? Status{} : fail("another name");
+         });
+}
+
 Status extract(int in, const Scratch& scratch) {
   std::array<int, 2> ends{};
   if (pipe2(ends.data(), O_CLOEXEC) != 0) return errno_fault("create", "a pipe");
@@ -341,6 +352,10 @@ Status import_tree(const std::string& agent_socket, const std::string& name, int
   if (Status made = scratch.create(); !made) return made;
   if (Status read = extract(in, scratch); !read) return read;
   if (Status free = check_free(); !free) return free;
+  if (folder && is_single_file(scratch.tree())) {
+    rmdir(real->c_str());  // Docker makes a folder for a source that is missing
+    return move_folder(scratch.tree() + "/" + kSingleName, *real);
+  }
   if (folder) return move_folder(scratch.tree(), *real);
   const auto volume = site.engine.create(name, {});
   return volume ? move_folder(scratch.tree(), volume->mountpoint) : fail(volume.error());

@@ -133,6 +133,16 @@ def dockers_data_is_copied_to_a_new_disk_while_the_agent_runs(lab):
     assert reads(lab, "db") == ("h2", "later") and kept(first) == []
 
 
+@case(hosts=1)
+def a_single_file_is_imported_as_a_file_and_a_folder_as_a_folder(lab):
+    host, = lab
+    srv = own_folders(lab)
+    put(host, f"{srv}/folder/file", "years")
+    for source, result in (("folder/file", "single"), ("folder", "again/file")):
+        done = on_host(host, f"cd {srv} && kith volume export ./{source} | kith volume import ./{result.split('/')[0]} && cat {result}")
+        assert done.stdout.endswith("years"), done
+
+
 def boot(*hosts):
     for host in hosts:
         host.power_on()

@@ -1,5 +1,6 @@
 #include "volumes/copier/places.h"
 
+#include <fcntl.h>
 #include <sodium.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -223,6 +224,8 @@ Status Places::withdraw(const StorageItem& item) {
     return cleared;
   if (Status moved = move_folder(from, copy.file ? to + "/" + kSingleName : to); !moved)
     return moved;
+  if (const std::array<timespec, 2> never{}; copy.file)
+    utimensat(AT_FDCWD, to.c_str(), never.data(), 0);
   drop_volume(item, from);
   return {};
 }

@@ -8,7 +8,8 @@
 
 namespace kith::volumes {
 
-/// A single file is copied as a tree that has only this name.
+/// A single file is copied as a tree that has only this name. The time 0 of its top folder
+/// tells it from a real folder, also in an export.
 constexpr const char* kSingleName = "file";
 
 /// The top of a tree.
