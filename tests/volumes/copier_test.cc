@@ -392,4 +392,19 @@ TEST_CASE_FIXTURE(Pair, "copier: a repair of the standby does not spread the pri
   CHECK((*read_file(b->kept().at(0).path + "/album/1") == photo(1)));
 }
 
+TEST_CASE_FIXTURE(Pair, "copier: a dead disk is not taken for a damaged file") {
+  if (!start(48)) return;
+  copy();
+  const TrackerHold tracker = a->copier->trackers.borrow(a->item, a->copy());
+  const auto root = open_tree(a->volume);
+  tracker->changes.confirm_all();
+  REQUIRE(tracker->changes.look(*root).value().any);
+  disk_a->fail();
+  OpCallback sink([](const Op& op) {
+    CHECK(op.kind != Op::Kind::kKeep);
+    return Status{};
+  });
+  CHECK_FALSE(send_changes(tracker->changes, *root, sink));
+}
+
 }  // namespace kith::volumes::copier_test

@@ -1,10 +1,13 @@
 #include "copiers.h"
 
 #include <doctest/doctest.h>
+#include <linux/major.h>
 #include <netinet/in.h>
 #include <sched.h>
+#include <sys/ioctl.h>
 #include <sys/mount.h>
 #include <sys/socket.h>
+#include <sys/sysmacros.h>
 #include <sys/un.h>
 #include <unistd.h>
 
@@ -141,6 +144,14 @@ TestDisk::TestDisk(std::string path, int megabytes) : path_(std::move(path)) {
 
 TestDisk::~TestDisk() {
   if (mounted_) umount2(path_.c_str(), MNT_DETACH);
+}
+
+void TestDisk::fail() const {
+  struct stat info {};
+  REQUIRE((mounted_ && stat(path_.c_str(), &info) == 0 && major(info.st_dev) == LOOP_MAJOR));
+  uint32_t without_flush = 2;
+  REQUIRE(ioctl(open_root(path_)->get(), _IOR('X', 125, uint32_t), &without_flush) ==
+          0);  // EXT4_IOC_SHUTDOWN
 }
 
 void TestDisk::damage(const std::string& text) const {

@@ -78,6 +78,8 @@ class TestDisk {
   [[nodiscard]] bool mounted() const { return mounted_; }
   /// Overwrites the first place on the disk that has `text`, beneath the file system.
   void damage(const std::string& text) const;
+  /// Nothing more is read or written.
+  void fail() const;
 
  private:
   std::string path_;

@@ -321,6 +321,8 @@ class Imager {
   /// Rounds go on if the standby has all that was written to the file.
   Status unreadable(const std::string& path, const Name& name, const std::optional<Known>& known,
                     const Error& error) {
+    // A disk that has failed as a whole says nothing about this file.
+    if (fsync(root_.fd.get()) != 0) return at_path(path, fail(error));
     if (!changes_.at_rest() && known && known->is(kFile) && known->trust == Trust::kDoubted &&
         known->stamp == stamp_of(name.info)) {
       manifest_.set_trust(path, Trust::kConfirmed);

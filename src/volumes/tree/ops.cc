@@ -66,7 +66,9 @@ Hash128 hash_of(ByteView bytes, uint64_t seed) {
 }
 
 std::string encode(const Entry& entry) {
+  constexpr size_t kFixedPart = 57;
   std::string out;
+  out.reserve(kFixedPart + entry.target.size() + entry.xattrs.size());
   put_number(out, static_cast<uint8_t>(entry.kind), 1);
   for (const uint32_t value : {entry.mode, entry.uid, entry.gid, entry.mtime_ns})
     put_number(out, value, 4);
