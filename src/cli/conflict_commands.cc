@@ -99,9 +99,10 @@ void print_kept_copy(const Json& conflict) {
         "For a database's files this is normal. Do not restore them if it passes its integrity "
         "check.");
   const std::string primary = text_at(conflict, "won_author");
-  print_detail("These are the standby's earlier versions. Check the disk and the files" +
-               (primary.empty() ? "" : " on " + primary) +
-               ". If they are damaged, run there as root:");
+  print_detail(
+      "These are the standby's earlier versions. Check the disk of that time's primary, and the "
+      "files" +
+      (primary.empty() ? "" : " on " + primary) + ". If they are damaged, run there as root:");
   print_detail("  " +
                (primary == host
                     ? "kith volume export " + name

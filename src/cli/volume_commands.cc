@@ -228,6 +228,10 @@ int import_volume(const AgentClient& agent, const std::string& given) {
   const Status done = volumes::import_tree(agent.socket(), name, STDIN_FILENO);
   if (!done) return fail_with(done.error().message);
   print_out("Imported %s\n", name.c_str());
+  if (name.starts_with("kith-volume-"))
+    print_err(
+        "warning: a service that is created again does not use this anonymous volume. Import the "
+        "data under another name, and mount that volume at the same path\n");
   for (const Json& copy : (*known)["volumes"])
     if (copy["state"] == "data" && !copy["services"].empty() &&
         (copy["role"].is_null() || copy["role"] == "primary"))

@@ -60,7 +60,7 @@ std::string objection(const VolumeCopy& copy, bool only_copy, bool force) {
   if (copy.of_copier()) return {};
   if (folder && copy.facts.presence != Presence::kMissing &&
       copy.facts.presence != Presence::kEmpty)
-    return "kith does not delete folders. Remove " + what + " yourself";
+    return "kith does not delete folders or files. Remove " + what + " yourself";
   if (!copy.services.empty() && (only_copy || copy.last_used || copy.role == "primary") && !force)
     return what + " holds the data of service " + listed(copy.services) +
            ". Remove the service first, or add --force to delete that data. " + kRemovalDeletes;

@@ -45,7 +45,8 @@ std::string way_out(const Context& ctx, const CopySet& set) {
       continue;
     const std::string name = ctx.catalog.name_of(node);
     if (set.fails_over() && state != StandbyState::kStale)
-      return name + " takes over after " + span_text(Fitness::kPatience);
+      return (set.record.standbys.size() > 1 ? "A standby" : name) + " takes over after " +
+             span_text(Fitness::kPatience);
     return "After " + span_text(Fitness::kPatience) + ", `kith move " + set.name() + " " + name +
            "` starts it on the copy there, without the writes since that was made";
   }

@@ -435,7 +435,8 @@ class Sender final : public OpSink, public InstantImager::Owner {
     std::string found;
     if (!answer->text.empty())
       found = "the copy of " + answer->text +
-              " was changed or damaged there, and is repaired from the primary";
+              " was changed or damaged there since the last verify. kith repairs that from the "
+              "primary, and `kith conflicts` lists any file that it has set aside";
     else if (silent_ != 0)
       found =
           "files seem damaged on the primary. The standby has kept its versions, and `kith "
