@@ -55,10 +55,11 @@ CopiesDoc CopiesRecord::draft(const CopierFacts& facts) const {
   doc.troubles.clear();
   if (facts.up) {
     doc.port = facts.port;
-    doc.kept = facts.kept;
+    doc.kept.clear();
     // Good versions of damaged files must not hide behind old failovers.
-    std::ranges::stable_partition(
-        doc.kept, [](const KeptCopy& kept) { return kept.form == KeptCopy::Form::kGoodFiles; });
+    for (const bool good : {true, false})
+      for (const KeptCopy& kept : facts.kept)
+        if ((kept.form == KeptCopy::Form::kGoodFiles) == good) doc.kept.push_back(kept);
     if (doc.kept.size() > kMaxKeptListed) doc.kept.resize(kMaxKeptListed);
     std::erase_if(doc.copies, [&](const auto& one) { return !facts.copies.contains(one.first); });
     std::vector<uint64_t> rounds;
