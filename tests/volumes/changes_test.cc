@@ -61,6 +61,17 @@ TEST_CASE_FIXTURE(Watched, "changes: a look while frozen walks no tree") {
   CHECK(sent(Op::Kind::kReplace) == std::vector<std::string>{"new"});
 }
 
+TEST_CASE_FIXTURE(Watched, "changes: a rename during a pass is sent as a rename") {
+  put_file(source + "/incoming/film", random_text(kChunk, 1));
+  copy_directly();
+  put_file(source + "/incoming/done", "");
+  REQUIRE(moved());
+  std::filesystem::rename(source + "/incoming", source + "/films");
+  OpCallback unheard;
+  must(send_changes(changes, source_root, unheard));
+  CHECK(sent(Op::Kind::kData).empty());
+}
+
 TEST_CASE_FIXTURE(Watched, "changes: holes are not read") {
   put_file(source + "/disk", "end", uint64_t{4} << 30);
   const int64_t before = bytes_read();

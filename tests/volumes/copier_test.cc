@@ -5,6 +5,7 @@
 #include <filesystem>
 
 #include "../skip.h"
+#include "base/listed.h"
 #include "copiers.h"
 #include "io/loop.h"
 #include "volumes/copier/jobs.h"
@@ -198,7 +199,7 @@ TEST_CASE_FIXTURE(
   SUBCASE("or it says what is missing") {
     fail_over(*b, *a);
     put_file(a->volume + "/holiday/3", "edited");
-    CHECK(rebuild(*a) == Names{"album/3"});
+    CHECK(listed(rebuild(*a)) == "album/3");
   }
   SUBCASE("or deleted") {
     a->run({.kind = Job::kDiscard, .items = {}, .kept = a->kept()[0].id});

@@ -79,6 +79,9 @@ class Changes {
   void watch(int folder, const std::string& path);
   /// Whether no event has come since the last look.
   [[nodiscard]] bool quiet() { return !watch_ || watch_->quiet(); }
+  [[nodiscard]] bool renamed_since_look(const std::string& path) {
+    return watch_ && watch_->renamed(path);
+  }
   [[nodiscard]] bool is_open(uint64_t inode) const { return open_.writable.contains(inode); }
   /// Of a settled file that is read now.
   [[nodiscard]] Trust trust_in(const struct stat& info, bool was_unread) const;

@@ -178,6 +178,8 @@ class Imager {
   Status examine(Finder& finder, const std::string& path, bool below) {
     const auto name = finder.find(path);
     if (!name) return fail(name.error());
+    // The next look finds its new name, and needs the old entry.
+    if (!*name && !changes_.at_rest() && changes_.renamed_since_look(path)) return retry(path);
     if (!*name) return manifest_.find(path) ? remove(path) : Status{};
     return in_known_folder(path) ? visit(finder, path, **name, below)
                                  : retry(split_path(path).first);

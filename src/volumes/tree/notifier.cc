@@ -131,6 +131,7 @@ void Watch::hear(uint32_t mask, const std::string& folder, const char* name) {
     notices_.lost = true;
     return;
   }
+  if ((mask & IN_MOVED_FROM) != 0) notices_.renamed.insert(path);
   uint8_t& flags = notices_.paths[std::move(path)];
   if (of_folder && (mask & kNameEvents) != 0) flags |= Notices::kBelow;
   if (!of_folder && (mask & IN_MODIFY) != 0) flags |= Notices::kWritten;
@@ -141,6 +142,13 @@ Notices Watch::take() {
   const std::lock_guard lock(notifier_.mutex_);
   notifier_.drain();
   return std::exchange(notices_, {});
+}
+
+bool Watch::renamed(std::string path) {
+  const std::lock_guard lock(notifier_.mutex_);
+  notifier_.drain();
+  while (!path.empty() && !notices_.renamed.contains(path)) path = split_path(path).first;
+  return !path.empty();
 }
 
 bool Watch::quiet() {

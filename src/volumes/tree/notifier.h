@@ -24,6 +24,7 @@ struct Notices {
 
   std::map<std::string, uint8_t> paths;
   bool lost = false;
+  std::set<std::string> renamed;  ///< the old paths
   /// Stores to mapped files and asynchronous writes cause no event, but opening the file does.
   std::set<std::string> opened;
   bool opened_lost = false;  ///< there were too many, or some may have other paths now
@@ -75,6 +76,8 @@ class Watch {
   [[nodiscard]] Notices take();
   /// Whether nothing has changed since then.
   [[nodiscard]] bool quiet();
+  /// Whether the path, or a folder above it, has been renamed since then.
+  [[nodiscard]] bool renamed(std::string path);
 
  private:
   friend class Notifier;
