@@ -119,7 +119,7 @@ def anonymous_volumes_join_a_standby_of_the_last_release_after_its_upgrade(lab: 
     old.binary = release.last_binary()
     lab.start_agents()
     import_image(lab)
-    new.docker("volume", "create", "db")
+    new.docker("run", "--rm", "--network", "none", "-v", "db:/named", lab.image, "touch", "/named/old")  # data places the service
     create_db(lab, "--mount", "source=db,target=/named", *LABELS[:3], "db:1")
     db = Writer(lab, "/named/rows", "/data/rows")
     assert wait_standby(new) is old

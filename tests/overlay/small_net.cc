@@ -189,12 +189,12 @@ void SmallNet::serve(const std::string& where, uint16_t port) {
     server.tcp = listen_at(SOCK_STREAM, port);
     server.udp = listen_at(SOCK_DGRAM, port);
   });
-  servers_.push_back(server);
   if (answering_.joinable()) {
     stop_ = true;
     answering_.join();
     stop_ = false;
   }
+  servers_.push_back(server);
   answering_ = std::thread([this] {
     std::vector<pollfd> waiting;
     for (const Server& one : servers_)
