@@ -364,8 +364,11 @@ TEST_SUITE("dockerd") {
   }
 
   TEST_CASE_FIXTURE(Real, "docker: without live restore an engine that comes back has ended them") {
+    host.since = host.told.size();
     engine.terminate();
+    REQUIRE(host.sees<EngineDown>());
     engine.start(false);
+    REQUIRE(host.sees<EngineUp>());
     host.since = host.told.size();
     host.run(start_of("t1", service(obedient(7))));
     CHECK(host.running("t1").pid != 0);
