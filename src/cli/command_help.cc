@@ -2,6 +2,8 @@
 
 #include <map>
 
+#include "base/listed.h"
+
 namespace kith {
 namespace {
 
@@ -65,6 +67,24 @@ const std::map<std::string, std::string>& examples() {
       {"kith version", "kith version"},
   };
   return kExamples;
+}
+
+struct HelpSection {
+  const char* title;
+  std::vector<std::string> described;
+  std::vector<std::string> named;  ///< in one line, to keep the help on one screen
+};
+
+std::vector<HelpSection> help_sections() {
+  return {
+      {"Protect a project", {"protect", "drill", "eject"}, {"move", "volume", "backup", "restore"}},
+      {"Run a project",
+       {"deploy", "stop", "start", "restart", "down", "logs", "exec", "run"},
+       {"diff", "ps", "cp", "service", "images"}},
+      {"Check the cluster", {"status", "doctor", "ui"}, {"explain", "events", "conflicts", "dns"}},
+      {"Manage hosts",
+       {"install", "invite"},
+       {"node", "rebalance", "key", "leave", "uninstall", "agent", "init"}}};
 }
 
 std::string words_of(const CommandHelp& command) {
@@ -200,6 +220,22 @@ void manual_of(const CommandHelp& command, std::string& out) {
 std::string example_of(const std::string& path) {
   const auto found = examples().find(path);
   return found == examples().end() ? "" : found->second;
+}
+
+std::string commands_by_task(std::map<std::string, std::string> commands) {
+  constexpr size_t kNameWidth = 10;
+  std::string out;
+  for (const HelpSection& section : help_sections()) {
+    out += "\n" + std::string(section.title) + ":\n";
+    for (const std::string& name : section.described)
+      if (const auto command = commands.extract(name))
+        out += "  " + name + std::string(kNameWidth - name.size(), ' ') + command.mapped() + "\n";
+    for (const std::string& name : section.named) commands.erase(name);
+    out += "  Also: " + listed(section.named) + "\n";
+  }
+  std::vector<std::string> others;
+  for (const auto& [name, about] : commands) others.push_back(name);
+  return out + "Other commands: " + listed(others) + "\n";
 }
 
 std::string completions(const CommandHelp& root, const std::string& shell) {

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <map>
 #include <string>
 #include <vector>
 
@@ -24,6 +25,9 @@ struct CommandHelp {
 /// What to try a command with: `kith node rm` -> a line or two. Empty for none, which a test
 /// refuses.
 [[nodiscard]] std::string example_of(const std::string& path);
+
+/// The list in `kith --help`. `commands`: the description of each, by name.
+[[nodiscard]] std::string commands_by_task(std::map<std::string, std::string> commands);
 
 /// `shell`: bash, zsh or fish.
 [[nodiscard]] std::string completions(const CommandHelp& root, const std::string& shell);

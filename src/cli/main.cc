@@ -6,7 +6,6 @@
 
 #include <CLI/CLI.hpp>
 
-#include "base/listed.h"
 #include "base/suggest.h"
 #include "cli/command_help.h"
 #include "cli/commands.h"
@@ -65,6 +64,16 @@ class CommandFollows final : public CLI::Formatter {
   }
 };
 
+class CommandsByTask final : public CLI::Formatter {
+ public:
+  std::string make_subcommands(const CLI::App* app, CLI::AppFormatMode) const override {
+    std::map<std::string, std::string> commands;
+    for (const CLI::App* command : app->get_subcommands({}))
+      commands[command->get_name()] = command->get_description();
+    return commands_by_task(std::move(commands));
+  }
+};
+
 // Commands set `run`, which is called once everything has been understood.
 class CommandLine {
  public:
@@ -89,7 +98,7 @@ class CommandLine {
     backup_commands();
     help_commands();
     add_examples(app_, "kith");
-    list_in_one_line({"init", "uninstall", "version", "completions", "man"});
+    app_.formatter(std::make_shared<CommandsByTask>());
   }
 
   int run(int argc, char** argv) {
@@ -149,6 +158,28 @@ class CommandLine {
     out->require_subcommand(1);
     out->fallthrough();
     return *out;
+  }
+
+  /// Which Compose files `command` reads, and how.
+  void file_options(CLI::App* command, const char* file_flag = "-f,--file") {
+    command
+        ->add_option(file_flag, options_.stack.files,
+                     "Compose file, or - for stdin; repeat for overrides (default: compose.yaml)")
+        ->allow_extra_args(false);
+    command
+        ->add_option("--env-file", options_.stack.env_files,
+                     "Read variables from this file, not .env")
+        ->allow_extra_args(false);
+    command->add_option("--project-directory", options_.stack.project_directory,
+                        "Base of relative paths (default: the first file's directory)");
+    command->add_option("--profile", options_.stack.profiles, "Enable a profile, or * for all")
+        ->allow_extra_args(false);
+  }
+  /// For a command whose arguments are services, so that the project's name is an option.
+  void project_options(CLI::App* command, const char* file_flag = "-f,--file") {
+    file_options(command, file_flag);
+    command->add_option("-p,--project-name", options_.stack.name,
+                        "The project (default: that of the Compose file)");
   }
 
   void setup_commands() {
@@ -280,17 +311,7 @@ class CommandLine {
     CLI::App* diff = add(app_, "diff", "Show what deploying a Compose file would change",
                          [&o] { return diff_stack(o.agent(), o.stack); });
     for (CLI::App* command : {deploy, diff}) {
-      command
-          ->add_option("-f,--file", o.stack.files,
-                       "Compose file, or - for stdin; repeat for overrides (default: compose.yaml)")
-          ->allow_extra_args(false);
-      command
-          ->add_option("--env-file", o.stack.env_files, "Read variables from this file, not .env")
-          ->allow_extra_args(false);
-      command->add_option("--project-directory", o.stack.project_directory,
-                          "Base of relative paths (default: the first file's directory)");
-      command->add_option("--profile", o.stack.profiles, "Enable a profile, or * for all")
-          ->allow_extra_args(false);
+      file_options(command);
       command->add_flag("--prune", o.stack.prune, "Remove services that are no longer in the file");
       command->add_option("NAME", o.stack.name,
                           "The stack's name (default: the file's name key, or its directory)");
@@ -389,11 +410,6 @@ class CommandLine {
     });
   }
 
-  /// Keeps `kith --help` on one screen.
-  void list_in_one_line(const std::vector<std::string>& commands) {
-    for (const std::string& name : commands) app_.get_subcommand(name)->group("");
-    app_.footer("More commands: " + listed(commands) + "\n" + app_.get_footer());
-  }
   static std::vector<CLI::App*> commands_of(CLI::App& of) {
     return of.get_subcommands([](CLI::App*) { return true; });
   }

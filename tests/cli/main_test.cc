@@ -83,6 +83,15 @@ TEST_CASE("help: every command has one screen, with an example that is understoo
   }
 }
 
+TEST_CASE("help: commands are grouped by task, protection first, and none is left out") {
+  const std::string help = kith({"--help"}).out;
+  INFO(help);
+  CHECK(help.find("\nProtect a project:\n") < help.find("\nRun a project:\n  deploy "));
+  CHECK(help.find("\nOther commands: completions, man and version\n") != std::string::npos);
+  for (const auto& words : all_commands())
+    if (words.size() == 1) CHECK(help.find(" " + words[0]) != std::string::npos);
+}
+
 TEST_CASE("help: exec says what it takes, and what follows the slot is the command's") {
   CHECK(kith({"exec", "--help"}).out.find("Usage: kith exec [OPTIONS] SLOT COMMAND...\n") !=
         std::string::npos);
