@@ -1,0 +1,11 @@
+#pragma once
+
+#include <string>
+
+namespace kith {
+
+struct FileBundle {
+  std::string project;
+};
+
+}  // namespace kith
