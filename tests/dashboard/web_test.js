@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import test from "node:test";
+import { MAX_SPANS, paint } from "../../src/dashboard/web/ansi";
 import { LogDecoder } from "../../src/dashboard/web/log_decoder";
 import { verdict } from "../../src/dashboard/web/status";
 import { visible } from "../../src/dashboard/web/text";
@@ -24,8 +25,8 @@ test("a log gives the same lines wherever its chunks end", () => {
     for (let cut = 0; cut <= bytes.length; cut++) {
       const decoder = new LogDecoder(framed);
       assert.deepEqual([...decoder.take(bytes.subarray(0, cut)), ...decoder.take(bytes.subarray(cut))], [
-        { at, task: "t1", stderr: false, text: "grüß" },
-        { at, task: "t1", stderr: framed, text: " \\u001b[2J" },
+        { at, task: "t1", stderr: false, text: "grüß", spans: [{ text: "grüß", classes: "" }] },
+        { at, task: "t1", stderr: framed, text: " \\u001b[2J", spans: [{ text: " \\u001b[2J", classes: "" }] },
       ]);
     }
   }
@@ -33,6 +34,31 @@ test("a log gives the same lines wherever its chunks end", () => {
 
 test("a line without Docker's prefix is kept whole", () => {
   assert.equal(new LogDecoder(true).take(frame(2, "pi is down\n"))[0].text, "pi is down");
+});
+
+test("colour codes become classes, and every other sequence is spelled out", () => {
+  for (const [line, expected] of [
+    ["a\x1b[1;31mb\x1b[22mc\x1b[md", "(a)bold red(b)red(c)(d)"],
+    ["\x1b[01;32m\x1b[Kok\x1b[m\x1b[K", "bold green(ok)"],
+    ["\x1b[97;42m200\x1b[49;39m.", "white on-green(200)(.)"],
+    ["\x1b[38;5;196;4ma\x1b[0;38;5;240mb\x1b[38;5;12mc", "red underline(a)grey(b)blue(c)"],
+    ["\x1b[38;2;0;200;210ma\x1b[38:2::250:200:0mb\x1b[0;4:3mc", "cyan(a)yellow(b)underline(c)"],
+    ["\x1b[8mconcealed\x1b[999m<b>", "(concealed<b>)"],
+    ["\x1b[2K\x1b]8;;x\x07\x1b[31", "(\\u001b[2K\\u001b]8;;x\\u0007\\u001b[31)"],
+  ])
+    assert.equal(paint(line).spans.map(({ text, classes }) => `${classes}(${text})`).join(""), expected);
+});
+
+test("a line with too many colours keeps its text", () => {
+  const { spans } = paint("\x1b[31ma\x1b[32mb".repeat(500));
+  assert.equal(spans.length, MAX_SPANS + 1);
+  assert.equal(spans.map(({ text }) => text).join(""), "ab".repeat(500));
+});
+
+test("a colour lasts into the next line of its own task only", () => {
+  const texts = [`${PREFIX}\x1b[31ma\n`, `${PREFIX.replace("t1", "t2")}b\n`, `${PREFIX}c\x1b[0m\n`, `${PREFIX}d\n`];
+  const lines = new LogDecoder(true).take(Buffer.concat(texts.map((text) => frame(1, text))));
+  assert.deepEqual(lines.map(({ text, spans }) => text + spans[0].classes), ["ared", "b", "cred", "d"]);
 });
 
 test("control characters are spelled out, but for tab and newline", () => {

@@ -12,7 +12,8 @@ from lab import image_tar, wait_for
 SHOTS = Path(REPO) / "build" / "logs" / "dashboard"
 SITE = "http://nas.lan:7118"
 MARKUP = "<img src=x onerror=document.title=1><b>bold</b>"
-REQUEST_LOG = 'trap "exit 0" TERM; i=0; while :; do i=$((i+1)); echo "GET /photos/$i 200"; sleep 0.5; done'
+REQUEST_LOG = (r'trap "exit 0" TERM; i=0; while :; do i=$((i+1)); '
+               r'printf "\033[1;36mGET\033[0m /photos/$i \033[32m200\033[0m\n"; sleep 0.5; done')
 
 
 def start(lab):
@@ -119,6 +120,8 @@ def read_logs(browser):
         browser.wait_text(".log", f"@{host} GET /photos/")
     newest = max(map(int, re.findall(r"/photos/(\d+)", browser.texts(".log")[0])))
     browser.wait_text(".log", f"/photos/{newest + 2} ")
+    assert set(browser.texts(".log .green")) == {"200"}
+    assert browser.js("getComputedStyle(document.querySelector('.log .green')).color != getComputedStyle(document.body).color")
     shoot(browser, "logs")
 
 
@@ -179,12 +182,12 @@ def a_user_watches_a_host_die_reads_logs_scales_and_drains(lab):
 
 
 def shows_as_text(browser, selector):
-    browser.wait_text(selector, MARKUP + "\\u001b[31m")
+    browser.wait_text(selector, MARKUP + "\\u001b[2J")
     assert not browser.texts("main img, main b b") and "\x1b" not in browser.js("document.body.textContent")
 
 
 def hostile_text_stays_text(host, browser):
-    text = MARKUP + "\x1b[31m"
+    text = MARKUP + "\x1b[2J"
     host.kith_docker("node", "update", "--label-add", f"note={text}", host.name)
     deploy(host, "loud", host.lab.image, "--label", f"com.docker.stack.namespace={text}",
            command=("sh", "-c", 'echo "$0"; echo "$0" >&2; exec /lab/term', text))

@@ -1,27 +1,20 @@
-import { visible } from "./text";
+import { type Pen, paint, type Span } from "./ansi";
 
-export type LogLine = { at: number; task: string; stderr: boolean; text: string };
+/** `text` is that of all `spans`. */
+export type LogLine = { at: number; task: string; stderr: boolean; text: string; spans: Span[] };
 
 const FRAME_HEADER = 8;
 const MAX_LINE = 16_384;
+const MAX_PENS = 256;
 /** `TIMESTAMP DETAILS TEXT`, where the details are comma-separated pairs. */
 const PREFIX = /^(\d{4}-\S+) \S*com\.docker\.swarm\.task\.id=(\w+)\S* /;
-
-function parse(raw: string, stderr: boolean): LogLine {
-  const prefix = PREFIX.exec(raw);
-  const text = raw.slice(prefix?.[0].length).replace(/\r?\n$/, "");
-  return {
-    at: Date.parse(prefix?.[1] ?? "") || Date.now(),
-    task: prefix?.[2] ?? "",
-    stderr,
-    text: visible(text.length > MAX_LINE ? `${text.slice(0, MAX_LINE)}…` : text),
-  };
-}
 
 /** Cuts Docker's log stream into lines, wherever its chunks end. */
 export class LogDecoder {
   private rest = new Uint8Array();
   private readonly utf8 = new TextDecoder();
+  /** By task and stream: a colour can last for several lines, as in a stack trace. */
+  private readonly pens = new Map<string, Pen>();
 
   /** `framed`: false for a service with a terminal, whose stream is plain lines. */
   constructor(private readonly framed: boolean) {}
@@ -33,11 +26,24 @@ export class LogDecoder {
     const lines: LogLine[] = [];
     for (let end = this.endOfFirst(bytes); end > 0; end = this.endOfFirst(bytes)) {
       const text = this.utf8.decode(bytes.subarray(this.framed ? FRAME_HEADER : 0, end));
-      lines.push(parse(text, this.framed && bytes[0] === 2));
+      lines.push(this.parse(text, this.framed && bytes[0] === 2));
       bytes = bytes.subarray(end);
     }
     this.rest = bytes;
     return lines;
+  }
+
+  private parse(raw: string, stderr: boolean): LogLine {
+    const prefix = PREFIX.exec(raw);
+    const task = prefix?.[2] ?? "";
+    const line = raw.slice(prefix?.[0].length).replace(/\r?\n$/, "");
+    const cut = line.length > MAX_LINE;
+    const source = `${task} ${stderr}`;
+    const { spans, pen } = paint(cut ? `${line.slice(0, MAX_LINE)}…` : line, this.pens.get(source));
+    if (this.pens.size >= MAX_PENS) this.pens.clear();
+    this.pens.set(source, cut ? {} : pen);
+    const text = spans.map((span) => span.text).join("");
+    return { at: Date.parse(prefix?.[1] ?? "") || Date.now(), task, stderr, text, spans };
   }
 
   /** 0 if the first frame or line is incomplete. */

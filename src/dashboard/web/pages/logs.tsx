@@ -1,3 +1,4 @@
+import { h } from "preact";
 import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
 import { messageOf, request } from "../api";
 import { LogDecoder, type LogLine } from "../log_decoder";
@@ -106,7 +107,7 @@ export function Logs({ service, tasks, hosts }: { service: string; tasks: Task[]
         {shown.map((line) => (
           <div key={line.key} class={line.stderr ? "stderr" : undefined}>
             <span class="origin">{`${clock(line.at)} ${source(line)} `}</span>
-            {line.text}
+            {line.spans.map(({ text, classes }) => (classes ? h("span", { class: classes }, text) : text))}
           </div>
         ))}
         {shown.length === 0 && <span class="origin">{wanted ? "No line matches." : "No output yet."}</span>}
