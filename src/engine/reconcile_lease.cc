@@ -42,7 +42,7 @@ void Reconciler::lease_void(const SlotKey& slot) {
 }
 
 Duration Reconciler::grace_left(const LocalSlot& local, Duration grace, Instant now) {
-  if (!local.leased) return grace;
+  if (local.holds(now)) return grace;  // it is renewed until the task has ended
   if (local.contact == Instant::min()) return Duration{};
   return std::clamp<Duration>(local.contact + kLeaseRun - kLeaseKill - now, Duration{}, grace);
 }

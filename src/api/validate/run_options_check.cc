@@ -6,7 +6,6 @@
 #include "api/validate/posted_json.h"
 #include "base/bytes.h"
 #include "base/suggest.h"
-#include "lease/lease.h"
 #include "state/cluster_socket.h"
 #include "state/copies.h"
 #include "state/network_options.h"
@@ -78,12 +77,6 @@ Answer<void> check_majority(const Json& spec) {
   if (member(mode, "Replicated") == nullptr)
     return no_good("Mode",
                    "only Replicated is allowed" + with + ": tasks of other modes never fail over");
-  const Json& grace = at(at(at(spec, "TaskTemplate"), "ContainerSpec"), "StopGracePeriod");
-  if (grace.is_number() && grace.get<double>() > static_cast<double>(kLeaseGrace.count()))
-    return no_good("ContainerSpec.StopGracePeriod",
-                   std::to_string(grace.get<int64_t>() / 1'000'000) +
-                       " ms: at most 10 s is allowed" + with +
-                       ": after that its lease may be another host's");
   for (const char* config : {"UpdateConfig", "RollbackConfig"})
     if (at(at(spec, config), "Order") == "start-first")
       return no_good(
