@@ -70,7 +70,8 @@ struct PrepareImage {
   std::string spec_json;
 };
 
-/// The lease was renewed: what was started with a `run_until` has another.
+/// The lease was renewed: what was started with a `run_until` has another. kNever: it needs no
+/// lease any more.
 struct KeepTask {
   std::string task_id;
   Instant run_until;

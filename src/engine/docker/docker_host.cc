@@ -317,7 +317,10 @@ void DockerHost::event_line(std::string_view line) {
   } else if (action == "kill") {
     task.signalled = true;
   } else if (action == "die") {
-    on_end_of(task, exit_code_of(string_at(*attributes, "exitCode")));
+    const int32_t exit_code = exit_code_of(string_at(*attributes, "exitCode"));
+    if (task.signalled && task.phase == Task::Phase::kRunning && leased(task))
+      return await_restart(task, exit_code);
+    on_end_of(task, exit_code);
   } else if (health != Health::kNone) {
     task.health = health;
     task.early_check.reset();

@@ -145,6 +145,7 @@ class DockerHost {
   void add_gate(StartTask& start) const;
   void start_guarded(Task& task);
   void keep(const KeepTask& command);
+  void await_restart(Task& task, int32_t exit_code);
   bool shut(Task& task);
   [[nodiscard]] std::string why_ended(const Task& task) const;
   bool unguard(const std::string& id);

@@ -10,6 +10,9 @@ namespace {
 /// Where the container sees its gate.
 constexpr std::string_view kGatePath = "/run/kith-lease";
 
+/// `docker restart` has begun to start the container within this time after its end.
+constexpr Duration kRestartGap = std::chrono::milliseconds(700);
+
 }  // namespace
 
 bool DockerHost::leased(const Task& task) const {
@@ -41,7 +44,29 @@ void DockerHost::keep(const KeepTask& command) {
   if (guard_ == nullptr) return;
   if (const auto at = tasks_.find(command.task_id); at != tasks_.end())
     at->second->start.run_until = command.run_until;
+  if (command.run_until == kNever) return guard_->release(command.task_id);
   guard_->renew(command.task_id, command.run_until);
+}
+
+/// The end of a task takes its gate away, which would fail the second half of `docker restart`. The
+/// engine answers an inspection only once a start that is under way has ended.
+void DockerHost::await_restart(Task& task, int32_t exit_code) {
+  const auto inspected = [this, &task, exit_code](const Result<HttpResponse>& answer) {
+    if (task.phase != Task::Phase::kRunning) return;
+    const auto info = container_info(answer ? answer->body : std::string());
+    if (!info || info->status != ContainerStatus::kRunning) return on_end_of(task, exit_code);
+    task.signalled = false;
+    task.health.reset();
+    if (info->health == Health::kStarting) check_early(task, EarlyCheck::kPause);
+    list();
+  };
+  task.early_check.reset();
+  task.restart = std::make_unique<Timer>(loop_, [this, &task, inspected] {
+    if (task.phase == Task::Phase::kRunning)
+      task.call =
+          ask("GET", "/containers/" + task.container + "/json", "", patience_.inspect, inspected);
+  });
+  task.restart->start(kRestartGap);
 }
 
 /// Without an engine to say so.

@@ -216,7 +216,7 @@ void DockerHost::created(Task& task, bool retried, Result<HttpResponse> answer) 
 /// To its networks but the first, which it was made on.
 void DockerHost::connect(Task& task, size_t number) {
   if (number >= task.spec.connects.size())
-    return task.gate.empty() ? start_container(task) : start_guarded(task);
+    return task.start.run_until == kNever ? start_container(task) : start_guarded(task);
   const NetworkConnect& to = task.spec.connects[number];
   const std::string body =
       R"({"Container":")" + task.container + R"(","EndpointConfig":)" + to.endpoint + "}";

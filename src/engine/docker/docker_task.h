@@ -51,6 +51,7 @@ struct DockerHost::Task {
   Instant supplied_by;       ///< else it is not started
   HttpCall call;
   Timer retry;
+  std::unique_ptr<Timer> restart;  ///< see await_restart
 
   // A pull.
   bool only_image = false;             ///< of PrepareImage

@@ -72,6 +72,14 @@ void GuardLink::renew(const std::string& task, Instant deadline) {
   tell(at->second);
 }
 
+void GuardLink::release(const std::string& task) {
+  if (auto node = waiting_.extract(task))
+    loop_.post([here = std::weak_ptr(here_), done = std::move(node.mapped())] {
+      if (!here.expired()) done({});
+    });
+  drop(task);
+}
+
 void GuardLink::found(const std::string& task, uint32_t pid) {
   const auto at = guarded_.find(task);
   if (at == guarded_.end() || at->second.pid == pid) return;

@@ -44,6 +44,8 @@ class GuardLink {
   void renew(const std::string& task, Instant deadline);
   void found(const std::string& task, uint32_t pid);
   void drop(const std::string& task);
+  /// Like `drop`, for a container that may run on or still start.
+  void release(const std::string& task);
 
   [[nodiscard]] const std::map<std::string, Guarded>& guarded() const { return guarded_; }
   /// Why there is no guard, as of the last try; empty: there is one, or none was needed yet.
