@@ -81,7 +81,8 @@ class Planner {
     if (!majority() || view_.leased || defective(Defect::kStartUnleased)) return false;
     const size_t before = actions_.size();
     for (const OwnCopy& own : view_.own)
-      if (own.record->desired == TaskState::kRunning && own.record->service_id == service_->id)
+      if (own.record->desired == TaskState::kRunning && own.record->service_id == service_->id &&
+          (own.guarded || service_->policy_change == 0))
         add(ActionKind::kLapse, 0, own.record->id);
     return actions_.size() > before;
   }
@@ -343,7 +344,10 @@ class Planner {
 
   // True if mine is being replaced by the open generation.
   bool update(const TaskRecord& mine) {
-    if (mine.generation == service_->generation || !view_.open || !view_.can_start) return false;
+    const bool lacks_gate = service_->spec.failover == Failover::kMajority && !mine_->guarded &&
+                            mine.state >= TaskState::kStarting;
+    if (mine.generation == service_->generation && !lacks_gate) return false;
+    if (!view_.open || !view_.can_start || (majority() && !view_.leased)) return false;
     if (view_.facts.elsewhere || view_.facts.unstartable) return false;
     // A healthy copy of the open generation is there: one of the two yields to the other first.
     for (const PeerCopy& peer : peers_)
@@ -410,8 +414,8 @@ bool occupies(const ServiceDoc& service, const TaskRecord& task) {
 }
 
 bool awaited(const ServiceDoc& service, const PeerCopy& peer) {
-  return service.spec.failover == Failover::kManual && peer.hidden &&
-         peer.record->service_id == service.id && present(*peer.record);
+  return waits_for_host(service) && peer.hidden && peer.record->service_id == service.id &&
+         present(*peer.record);
 }
 
 bool wants(const ServiceDoc& service, const SlotKey& slot) {
@@ -463,8 +467,12 @@ bool finished(const ServiceDoc& service, const SlotKey& slot, Generation wanted,
   return last->state == TaskState::kComplete && policy.condition == RestartCondition::kOnFailure;
 }
 
+bool waits_for_host(const ServiceDoc& service) {
+  return service.spec.failover == Failover::kManual || service.policy_change != 0;
+}
+
 bool needs_lease(const ServiceDoc& service) {
-  return service.spec.failover == Failover::kMajority;
+  return service.spec.failover == Failover::kMajority || service.policy_change != 0;
 }
 
 }  // namespace kith

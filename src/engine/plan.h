@@ -50,6 +50,7 @@ struct OwnCopy {
   const std::vector<std::string>* asked = nullptr;  ///< task ids that the current ask went to
   uint32_t claims = 0;                              ///< by row 9, against the present duplicates
   Term term_before_boot = 0;                        ///< as in Task
+  bool guarded = true;                              ///< as in Task
 };
 
 /// All that the table looks at.
@@ -129,6 +130,8 @@ constexpr std::chrono::milliseconds kBootSpread = std::chrono::minutes(10);
 /// that is that.
 [[nodiscard]] bool finished(const ServiceDoc& service, const SlotKey& slot, Generation wanted,
                             std::span<const TaskRecord* const> records);
+/// A task on a host that is down keeps its slot.
+[[nodiscard]] bool waits_for_host(const ServiceDoc& service);
 /// Its slots run only where their leases are.
 [[nodiscard]] bool needs_lease(const ServiceDoc& service);
 

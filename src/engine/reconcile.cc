@@ -232,6 +232,7 @@ void Reconciler::look(const SlotKey& slot, Now now, ReconcileEffects& out) {
   if (now.mono >= engine_awaited_until_ && !local.tasks.empty() &&
       !awaits_engine(local.tasks.back().record, now.mono))
     end_waiting(local, now, out);
+  unguard(slot, local, out);
   fire(local, now, out);
   replace_unhealthy(slot, local, now, out);
   constexpr int kRounds = 4;  // an action may call for the next; none calls for itself
@@ -288,7 +289,8 @@ SlotView Reconciler::view_of(const SlotKey& slot, LocalSlot& local, Instant now)
                         .due = due,
                         .asked = &task.asked,
                         .claims = task.claims,
-                        .term_before_boot = task.term_before_boot});
+                        .term_before_boot = task.term_before_boot,
+                        .guarded = task.guarded});
     if (task.record.exclusive_volumes) view.facts.alone = true;
     if (!view.service) continue;
     any = any || occupies(*view.service, task.record);
@@ -554,6 +556,7 @@ void Reconciler::start_waiting(const SlotKey& slot, LocalSlot& local, Now now,
     task.grace = service->spec.stop_grace;
     task.monitor = rollout_config(*service).monitor;
     task.phase = TaskPhase::kStarting;
+    task.guarded = local.leased;
     task.record.state = TaskState::kPreparing;
     task.record.message = "preparing";
     task.record.since = now.wall;

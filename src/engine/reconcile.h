@@ -62,7 +62,8 @@ struct ReconcileEffects {
 /// A slot of a majority service that runs here, or is to start once its lease is here.
 struct LeaseWish {
   SlotKey slot;
-  Instant contact;  ///< as last told, or as its guard knew it; Instant::min(): none
+  Instant contact;         ///< as last told, or as its guard knew it; Instant::min(): none
+  bool unguarded = false;  ///< a task from before the change of policy is left
 };
 
 /// What this node has seen of one of its slots in the present rollout of its service.
@@ -218,6 +219,8 @@ class Reconciler {
   void apply(const Action& action, const SlotView& view, LocalSlot& local, Now now,
              ReconcileEffects& out);
   void restart(Task& task, LocalSlot& local, Now now, ReconcileEffects& out);
+  /// Lets the tasks of a service that has left `majority` run on without a lease.
+  void unguard(const SlotKey& slot, LocalSlot& local, ReconcileEffects& out) const;
   /// What is left for a stop until the guard ends the task; `grace` if that is less.
   [[nodiscard]] static Duration grace_left(const LocalSlot& local, Duration grace, Instant now);
   void clear_refusal(const SlotKey& slot, LocalSlot& local, ReconcileEffects& out);

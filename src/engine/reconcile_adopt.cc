@@ -194,7 +194,7 @@ void Reconciler::adopt_unknown(const ContainerInfo& container, Now now, Reconcil
   }
   task.grace = container.grace.value_or(task.grace);
   if (container.run_until != kNever) {
-    local.leased = true;
+    local.leased = task.guarded = true;
     local.contact = std::max(local.contact, container.run_until - kLeaseRun);
   }
   // Somebody started it again by hand.

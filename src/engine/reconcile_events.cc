@@ -159,7 +159,9 @@ void Reconciler::stop(LocalSlot& local, const std::string& task_id, bool lead, s
   if (const ServiceDoc* service = service_of(record.slot);
       service && service->id == record.service_id)
     task.grace = service->spec.stop_grace;
-  task.grace = grace_left(local, task.grace, now.mono);
+  if (task.guarded || service_of(record.slot) == nullptr ||
+      service_of(record.slot)->policy_change == 0)
+    task.grace = grace_left(local, task.grace, now.mono);
   say(record, "stop", std::string(why), out);
   if (task.phase == TaskPhase::kRunning && lead && config_.stop_lead > Duration{}) {
     task.phase = TaskPhase::kLeading;

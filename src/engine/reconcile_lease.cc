@@ -1,6 +1,7 @@
 // Slots of majority services: they start, and go on, only under a lease.
 
 #include <algorithm>
+#include <utility>
 
 #include "engine/reconcile.h"
 #include "lease/lease.h"
@@ -12,10 +13,11 @@ bool Reconciler::LocalSlot::holds(Instant now) const {
 }
 
 std::vector<LeaseWish> Reconciler::lease_wishes() const {
+  const auto unguarded = [](const Task& task) { return started(task) && !task.guarded; };
   std::vector<LeaseWish> out;
   for (const auto& [slot, local] : slots_)
     if (local.leased && (local.asks_lease || !local.tasks.empty()))
-      out.push_back({slot, local.contact});
+      out.push_back({slot, local.contact, std::ranges::any_of(local.tasks, unguarded)});
   return out;
 }
 
@@ -27,8 +29,7 @@ void Reconciler::renewed(const SlotKey& slot, Instant contact, Now now, Reconcil
   local.contact = contact;
   next_.reset();
   for (const Task& task : local.tasks)
-    if (task.phase != TaskPhase::kWaiting && task.phase != TaskPhase::kBackingOff)
-      out.commands.push_back(KeepTask{task.record.id, lease_end(contact)});
+    if (task.guarded) out.commands.push_back(KeepTask{task.record.id, lease_end(contact)});
   if (held) return;
   touch();
   look(slot, now, out);
@@ -39,6 +40,15 @@ void Reconciler::lease_void(const SlotKey& slot) {
   if (at == slots_.end() || at->second.contact == Instant::min()) return;
   at->second.contact = Instant::min();
   touch();
+}
+
+void Reconciler::unguard(const SlotKey& slot, LocalSlot& local, ReconcileEffects& out) const {
+  const ServiceDoc* service = local.leased ? service_of(slot) : nullptr;
+  if (service == nullptr || needs_lease(*service)) return;
+  local.contact = Instant::min();
+  for (Task& task : local.tasks)
+    if (task.record.service_id == service->id && std::exchange(task.guarded, false))
+      out.commands.push_back(KeepTask{task.record.id, kNever});
 }
 
 Duration Reconciler::grace_left(const LocalSlot& local, Duration grace, Instant now) {

@@ -37,6 +37,7 @@ struct Task {
   uint32_t claims = 0;             ///< how often it has raised its term over the present duplicates
   Term term_before_boot = 0;  ///< of the stopped container that it replaces at the agent's start
   bool overlaps = false;      ///< start-first: does not wait for its predecessor
+  bool guarded = false;       ///< it was started under a lease, which the watchdog enforces
   bool again = false;         ///< in the place of one of the same generation
   /// kBackingOff after an exit whose service was not known yet: the policy is asked when it is.
   std::optional<bool> after_success;

@@ -60,6 +60,7 @@ void Aftermath::judge(const ServiceDoc& doc, TaskFate& fate) {
 
 Reason Aftermath::stays_down(const ServiceDoc& doc, const TaskFate& fate) {
   if (view_.nodes.size() == 1) return reason(Code::kOnlyHost, fate, fate.from);
+  if (doc.policy_change != 0) return reason(Code::kPolicyChanging, fate, fate.from);
   const CopySet* copies = copies_of(fate.slot);
   if (copies != nullptr && copies->phase == CopySet::Phase::kAwaitingDelay &&
       !may_fail_over(quorum_of(view_.nodes)))

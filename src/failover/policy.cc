@@ -38,6 +38,7 @@ GroupFailover group_failover(const StorageGroup& group, const std::vector<Storag
   bool leased = false;
   bool unleased = false;
   for (const StorageUnit& unit : group) {
+    if (unit.doc().policy_change != 0) return {};
     if (!writes_to(unit, items)) continue;
     (unit.doc().spec.failover == Failover::kMajority ? leased : unleased) = true;
     if (const auto own = chosen_failover(unit.doc().spec))

@@ -158,6 +158,9 @@ constexpr std::array kWordings = {
     Wording{Code::kMixedPolicy, "mixed_policy",
             "it does not fail over automatically, because not every service that writes to its "
             "data has io.kith.failover=majority"},
+    Wording{Code::kPolicyChanging, "policy_changing",
+            "it does not fail over until it has restarted under its new failover policy, and every "
+            "host has confirmed that"},
     Wording{Code::kPrimariesSplit, "primaries_split",
             "its volumes have their primary copies on different hosts. Bring them together, and "
             "run `kith move --no-copy {slot} HOST`; what that host lacks starts empty"},

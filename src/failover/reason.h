@@ -82,6 +82,7 @@ enum class ReasonCode : uint8_t {
   // Its data is not protected as its labels ask.
   kNothingToCopy,
   kMixedPolicy,
+  kPolicyChanging,
   kPrimariesSplit,
   kCopierTrouble,
   kPrimaryUnfit,

@@ -9,6 +9,7 @@
 #include "node/edits/drafts.h"
 #include "node/images/image_controller.h"
 #include "node/leases/lease_controller.h"
+#include "node/leases/policy_controller.h"
 #include "node/namespaces/namespace_controller.h"
 #include "node/networks/network_controller.h"
 #include "node/queries.h"
@@ -40,6 +41,7 @@ Node::Node(NodeSetup setup, Rng rng, Now now, NodeEffects& out)
   ctx.peers = &peers_;
   core_.controllers = {
       leases_,
+      std::make_shared<PolicyController>(ctx, *tasks_),
       std::make_shared<HomeController>(ctx),
       storage_,
       copies_,

@@ -75,6 +75,15 @@ bool sets_network_options(const Value& service) {
   return uses_network_options(service["spec"]) || uses_network_options(service["previous"]);
 }
 
+bool changes_policy(const Value& service) {
+  const auto leased = [&](const char* spec) {
+    std::string policy;
+    return service[spec]["Labels"]["io.kith.failover"].read(policy) && policy == "majority";
+  };
+  return service["policy_change"].present() ||
+         (service["previous"]["Name"].present() && leased("previous") != leased("spec"));
+}
+
 // Add a row for every field, label, option or document kind that an older agent would ignore or
 // misread. Released names are never changed or removed.
 constexpr std::array kFeatures = {
@@ -94,6 +103,7 @@ constexpr std::array kFeatures = {
             [](const Value& doc) { return doc["storage"]["anonymous"].present(); }},
     Feature{kNetworkFeature, "service/", sets_network_options},
     Feature{kNetworkFeature, kNetworkPrefix, [](const Value& doc) { return doc["lan"].present(); }},
+    Feature{"failover-change", "service/", changes_policy},
     Feature{"small-subnets", kNetworkPrefix,
             [](const Value& doc) { return doc["bridges"].present(); }},
     Feature{kEncryptionFeature, kNetworkPrefix,

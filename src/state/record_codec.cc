@@ -233,6 +233,7 @@ constexpr auto kInfoFields = [](auto& field, auto& info) {
   field("silent_voter", info.silent_voter);
   field("images", info.images);
   field.list("unfit", info.unfit, kUnfitFields);
+  field("policy_changes", info.policy_changes);
 };
 
 constexpr auto kSlotFields = [](auto& field, auto& slot) {

@@ -159,10 +159,10 @@ void read_rollout(const Value& from, RolloutId& out) {
   from["step"].read_number(out.step, 0, kMaxRolloutStep);
 }
 
-constexpr std::array<std::string_view, 14> kServiceFields = {
-    "id",      "name",    "generation",  "spec",  "previous",  "previous_generation",
-    "created", "updated", "rolled_back", "homes", "addresses", "rollout",
-    "voters",  "storage"};
+constexpr std::array<std::string_view, 15> kServiceFields = {
+    "id",      "name",    "generation",   "spec",  "previous",  "previous_generation",
+    "created", "updated", "rolled_back",  "homes", "addresses", "rollout",
+    "voters",  "storage", "policy_change"};
 constexpr std::array<std::string_view, 7> kRosterFields = {
     "node", "name", "address", "availability", "labels", "admission", "enrolled"};
 
@@ -228,6 +228,7 @@ std::string to_json(const ServiceDoc& doc) {
   for (const auto& [network, address] : doc.addresses) addresses[network] = address.text();
   json["addresses"] = std::move(addresses);
   if (doc.voters != 0) json["voters"] = group_text(doc.voters);
+  if (doc.policy_change != 0) json["policy_change"] = doc.policy_change;
   if (!doc.rollout.none())
     json["rollout"] = {{"stamp", doc.rollout.stamp.value},
                        {"author", doc.rollout.author.hex()},
@@ -270,6 +271,7 @@ Result<ServiceDoc> service_from_json(std::string_view text) {
   read_addresses(root["addresses"], doc.addresses);
   read_rollout(root["rollout"], doc.rollout);
   if (std::string group; root["voters"].read(group)) doc.voters = group_from(group);
+  root["policy_change"].read_number(doc.policy_change, 0, kMaxNumber);
   if (fault.any()) return fail(ErrorCode::kInvalid, "service record: " + fault.message);
   Result<ServiceSpec> spec = parse_service_spec(doc.spec_json);
   if (!spec) return fail(spec.error());

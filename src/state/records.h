@@ -74,8 +74,11 @@ struct ServiceDoc {
   /// Its own address in each overlay network, by the network's id, as wished for when it was made:
   /// service_addresses of overlay/address_plan.h settles clashes.
   std::map<std::string, Ipv4> addresses;
-  /// The group whose leases its slots need, for as long as it exists; 0: none.
+  /// The group whose leases its slots need, or needed last; 0: none.
   uint64_t voters = 0;
+  /// Names a change to or from `majority` until every host has confirmed it; else 0. Meanwhile
+  /// tasks start under a lease, and nothing fails over.
+  uint64_t policy_change = 0;
   ServiceSpec spec;  ///< parsed from spec_json; never serialised
   /// Of a job: what is known of its present run, which `rollout` names; null: nothing. Never
   /// serialised.
@@ -190,6 +193,7 @@ struct Unfit {
   Stage stage = Stage::kWatching;
   bool operator==(const Unfit&) const = default;
 };
+constexpr size_t kMaxPolicyChanges = 256;  ///< that one node confirms at a time
 constexpr size_t kMaxUnfit = 64;
 constexpr size_t kMaxUnfitCause = 200;
 
@@ -225,6 +229,7 @@ struct NodeInfo {
   /// Of the images that it runs or keeps for a failover, those that it has: image_mark, ordered.
   std::vector<uint64_t> images = {};
   std::vector<Unfit> unfit = {};
+  std::vector<uint64_t> policy_changes = {};  ///< that it confirms: ServiceDoc::policy_change
 };
 
 /// Swarm's, in Swarm's order.

@@ -444,6 +444,7 @@ Result<std::string> task_template_of(std::string_view spec_json) {
   result["HostPorts"] = std::move(host_ports);
   for (const auto& [name, value] : labels)
     if (shapes_container(name)) result["RunOptions"][name] = value;
+  if (labels["io.kith.failover"] == "majority") result["Leased"] = true;  // it mounts a gate
   if (const auto pin = image_pin_of(spec_json);
       pin && !pin->pending() && !pin->adopted && root[kImagePinField].present())
     result["Image"] = pin->key;

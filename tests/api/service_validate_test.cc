@@ -153,8 +153,6 @@ TEST_CASE("spec: what is checked and what is asked for in vain is refused by nam
        "only Replicated is allowed with the label io.kith.failover=majority"},
       {spec(R"(,"Mode":{"ReplicatedJob":{}},"Labels":{"io.kith.failover":"majority"})"),
        "a job is not allowed with the label io.kith.failover=majority"},
-      {spec(R"(,"Labels":{"io.kith.failover":"majority"})", R"(,"StopGracePeriod":10000000001)"),
-       "StopGracePeriod: 10000 ms: at most 10 s is allowed"},
       {spec(R"(,"Labels":{"io.kith.failover":"majority"},"UpdateConfig":{"Order":"start-first"})"),
        "UpdateConfig.Order: only stop-first"},
       {spec(R"(,"Labels":{"io.kith.docker-socket":"true"})"),

@@ -160,6 +160,38 @@ def an_agent_that_is_back_soon_takes_it_over(lab):
     assert log.check() == 1
 
 
+@case(hosts=3, seconds=200, patient=True)
+def the_policy_changes_with_one_restart(lab):
+    """Also `docker restart`, and a stop that takes longer than a whole lease."""
+    host, log = lab["h1"], Log(lab)
+    script = WRITER.replace("trap '' TERM", "trap 'if rm /shared/slow; then sleep 21; touch /shared/done; fi; exit' TERM")
+    create(host, "db", 1, "sh", "-c", script,
+           options=("--env", "ON={{.Node.Hostname}}", "--mount", f"type=bind,source={log.folder},target=/shared", "--stop-grace-period", "60s"))
+    home = lab[wait_for(lambda: log.last()[1], 30, "db writes")]
+
+    def change(option, writers):
+        host.kith_docker("service", "update", "-d", option, "db")
+        wait_for(lambda: log.check() == writers and "policy is changing" not in home.cli("explain", "db.1"), 60, option, every=0.5)
+        assert log.last()[1] == home.name
+        return log.last()[0]
+
+    container = change("--label-add=io.kith.failover=majority", 2)
+    for _ in range(2):
+        home.docker("restart", container)
+        before = len(log.lines())
+        wait_for(lambda: len(log.lines()) > before + 40, 20, "it writes on")
+    assert log.check() == 2 and guarded(home, container)
+
+    open(os.path.join(log.folder, "slow"), "x").close()
+    host.kith_docker("service", "update", "-d", "--force", "db")
+    wait_for(lambda: log.check() == 3, 60, "the next one writes", every=0.5)
+    assert os.path.exists(os.path.join(log.folder, "done"))
+
+    container = change("--label-rm=io.kith.failover", 4)
+    wait_for(lambda: not guarded(home, container), 10, "it needs no lease")
+    assert home.engine.running("db") == 1 and log.check() == 4
+
+
 def guard_of(host):
     """The process id of its guard; None: it has none."""
     wanted = ["kith", "guard", host.data_dir, ""]
@@ -254,7 +286,6 @@ def what_cannot_keep_the_promise_is_refused_by_name(lab):
         return done.stderr
 
     assert "witness" in (words := refused()), words
-    assert "StopGracePeriod" in refused("--stop-grace-period", "30s")
     assert "start-first" in refused("--update-order", "start-first") or "stop-first" in refused("--update-order", "start-first")
     assert "Replicated" in refused("--mode", "global")
     assert "a job" in refused("--mode", "replicated-job")

@@ -433,8 +433,7 @@ TEST_CASE("edits: many are tried out one after the other, and none is made") {
   REQUIRE_FALSE(outcomes[4]);
   CHECK(outcomes[4].error().message.find("three hosts have to vote") != std::string::npos);
   REQUIRE_FALSE(outcomes[5]);
-  CHECK(outcomes[5].error().message.find("cannot become a majority service") != std::string::npos);
-  CHECK(outcomes[5].error().message.find("deletes its anonymous volumes") != std::string::npos);
+  CHECK(outcomes[5].error().message.find("three hosts have to vote") != std::string::npos);
   CHECK(alone.node->catalog().networks().empty());
   CHECK(alone.node->catalog().services().size() == 1);
 }

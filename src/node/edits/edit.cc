@@ -4,7 +4,6 @@
 #include <functional>
 #include <utility>
 
-#include "base/advice.h"
 #include "engine/plan.h"
 #include "node/edits/edit_addresses.h"
 #include "node/edits/edit_copies.h"
@@ -65,14 +64,12 @@ Status check_networks(const ServiceSpec& spec, const Catalog& catalog) {
   return {};
 }
 
-/// What was started without a lease cannot be told from what needs none, nor the other way round.
-Status check_failover(const ServiceSpec& before, const ServiceSpec& after) {
-  const bool needs = after.failover == Failover::kMajority;
-  if (needs == (before.failover == Failover::kMajority)) return {};
-  return fail(ErrorCode::kInvalid, "label io.kith.failover: service " + after.name +
-                                       (needs ? " cannot become" : " is") + " a majority service" +
-                                       (needs ? "" : " for good") +
-                                       "; remove it and create it again. " + kRemovalDeletes);
+/// `before`: null for a new service.
+Status give_voters(ServiceDoc& doc, const ServiceDoc* before, const Drafting& host) {
+  if (!needs_lease(doc) || (before != nullptr && needs_lease(*before))) return {};
+  if (host.voters == 0) return fail(ErrorCode::kInvalid, host.no_voters);
+  doc.voters = host.voters;
+  return {};
 }
 
 /// `before`: null for a new service.
@@ -111,10 +108,7 @@ Result<Drafted> make(const CreateService& edit, const Catalog& catalog, const Do
   if (is_job(doc.spec)) doc.rollout = fresh_rollout(doc.name, docs, host.self, now);
   if (auto free = check_ports(doc, nullptr, catalog, host.ports); !free) return fail(free.error());
   if (auto known = check_networks(doc.spec, catalog); !known) return fail(known.error());
-  if (doc.spec.failover == Failover::kMajority) {
-    if (host.voters == 0) return fail(ErrorCode::kInvalid, host.no_voters);
-    doc.voters = host.voters;
-  }
+  if (auto voters = give_voters(doc, nullptr, host); !voters) return fail(voters.error());
   if (auto given = give_addresses(doc, nullptr, catalog, host.former); !given)
     return fail(given.error());
   if (auto fits = note_storage(doc, nullptr, host.self); !fits) return fail(fits.error());
@@ -145,7 +139,6 @@ Result<Drafted> make(const UpdateService& edit, const Catalog& catalog, const Do
   if (!next) return fail(next.error());
   auto spec = parse_service_spec(*next);
   if (!spec) return fail(spec.error());
-  if (auto same = check_failover(old->spec, *spec); !same) return fail(same.error());
   ServiceDoc doc = *old;
   doc.spec_json = std::move(*next);
   doc.spec = std::move(*spec);
@@ -156,6 +149,7 @@ Result<Drafted> make(const UpdateService& edit, const Catalog& catalog, const Do
   const Rolling rolling(*old, catalog, docs, work, host.self, now);
   const Status settled = rolling.settle(*old, edit.rollback, doc, out);
   if (!settled) return fail(settled.error());
+  if (auto voters = give_voters(doc, old.get(), host); !voters) return fail(voters.error());
   if (auto known = check_networks(doc.spec, catalog); !known) return fail(known.error());
   if (auto given = give_addresses(doc, old.get(), catalog, host.former); !given)
     return fail(given.error());
@@ -453,6 +447,18 @@ Result<Drafted> make(const PinImage& edit, const Catalog& catalog) {
   return out;
 }
 
+/// Like WriteHomes, it yields to any user's change.
+Result<Drafted> make(const EndPolicyChange& edit, const Catalog& catalog) {
+  const auto at = catalog.services().find(edit.service);
+  if (at == catalog.services().end() || at->second->policy_change != edit.change)
+    return fail(ErrorCode::kConflict, "service " + edit.service + " has changed meanwhile");
+  ServiceDoc doc = *at->second;
+  doc.policy_change = 0;
+  Drafted out = drafted(doc);
+  out.yields = true;
+  return out;
+}
+
 /// An update that is under way goes on.
 Drafted drafted_for_move(ServiceDoc& doc, const Catalog& catalog, const DocStore& docs,
                          const Work& work, const NodeId& self, WallTime now) {
@@ -568,6 +574,7 @@ Result<Drafted> draft(const Edit& edit, const Catalog& catalog, const DocStore& 
   if (const auto* end = std::get_if<EndTransfer>(&edit)) return draft_end(*end, catalog);
   if (const auto* homes = std::get_if<WriteHomes>(&edit))
     return make(*homes, catalog, work, host.self);
+  if (const auto* end = std::get_if<EndPolicyChange>(&edit)) return make(*end, catalog);
   if (const auto* pin = std::get_if<PinImage>(&edit)) return make(*pin, catalog);
   if (const auto* storage = std::get_if<WriteStorage>(&edit))
     return Drafted{storage_key(storage->doc.node), false, to_json(storage->doc), {}};

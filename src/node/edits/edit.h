@@ -103,6 +103,11 @@ struct PinImage {
   Generation generation = 0;
   ImagePin pin;
 };
+/// Every host has confirmed ServiceDoc::policy_change.
+struct EndPolicyChange {
+  std::string service;
+  uint64_t change = 0;
+};
 /// All of a backup, or nothing.
 struct RestoreDocuments {
   std::shared_ptr<const Backup> backup;
@@ -151,7 +156,7 @@ using Edit =
     std::variant<CreateService, UpdateService, RemoveService, CreateData, UpdateData, RemoveData,
                  CreateNetwork, RemoveNetwork, UpdateNode, RemoveNode, KeyEdit, Enrol, ClaimIndex,
                  MoveNetwork, WriteHomes, RestoreDocuments, MoveHome, WriteVoters, PinImage,
-                 WriteStorage, ForgetStorage, MoveSlot, WriteCopies, EndTransfer>;
+                 EndPolicyChange, WriteStorage, ForgetStorage, MoveSlot, WriteCopies, EndTransfer>;
 
 /// The document an edit comes to.
 struct Drafted {

@@ -19,6 +19,13 @@ Generation next_generation(Generation before, const std::string& task_template) 
   return (((before >> kHashBits) + 1) << kHashBits) | hash;
 }
 
+void note_policy_change(Failover before, const RolloutId& edit, ServiceDoc& doc) {
+  if ((before == Failover::kMajority) == (doc.spec.failover == Failover::kMajority)) return;
+  const uint64_t hash = hash_combine(hash_combine(stable_hash(doc.id), edit.author.short_id()),
+                                     edit.stamp.value + edit.step);
+  doc.policy_change = (hash >> 16) + 1;
+}
+
 }  // namespace
 
 RolloutId fresh_rollout(const std::string& service, const DocStore& docs, const NodeId& self,
@@ -57,6 +64,7 @@ Status Rolling::settle(const ServiceDoc& old, bool rollback, ServiceDoc& doc, Dr
     doc.rollout = fresh;
     return {};
   }
+  note_policy_change(old.spec.failover, fresh, doc);
   const bool ended = over(old);
   const bool same = *before == *after;
   if (rollback || ended || old.rolled_back) {
@@ -90,10 +98,11 @@ std::optional<Document> rollback_of(const Document& failed) {
   if (!spec) return std::nullopt;
   const auto step = static_cast<uint8_t>(failed.step() + 1);
   doc->spec_json = std::exchange(doc->previous_json, {});
-  doc->spec = std::move(*spec);
+  const Failover policy = std::exchange(doc->spec, std::move(*spec)).failover;
   doc->generation = std::exchange(doc->previous_generation, 0);
   doc->rollout = {failed.version.stamp, failed.version.author, step};
   doc->rolled_back = true;
+  note_policy_change(policy, doc->rollout, *doc);
   Document back;
   back.key = failed.key;
   back.ancestors.push_back({failed.version.stamp, failed.version.content_hash});

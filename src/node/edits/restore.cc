@@ -170,6 +170,7 @@ class Plan {
         out.note = "starts once a host has the data of " + listed(awaited) +
                    "; `kith volume import` brings it there";
       settle_homes(*doc, catalog_, work_, nullptr);
+      if (doc->spec.failover != Failover::kMajority) doc->policy_change = 0;
       // Those that it had may be of another cluster, or given up.
       if (doc->spec.failover == Failover::kMajority) {
         if (host_.voters == 0)

@@ -26,7 +26,16 @@ bool asks_for_majority(std::string_view json) {
   return spec && spec->failover == Failover::kMajority;
 }
 
-bool makes_majority_service(const Edit& edit) {
+bool makes_majority_service(const Edit& edit, const Catalog& catalog) {
+  if (const auto* update = std::get_if<UpdateService>(&edit))
+    return std::ranges::any_of(catalog.services(), [&](const auto& item) {
+      const ServiceDoc& old = *item.second;
+      return old.id == update->id && !needs_lease(old) &&
+             asks_for_majority(update->rollback ? old.previous_json : update->spec_json);
+    });
+  // So that `kith protect` has voters before it stops anything.
+  if (const auto* setting = std::get_if<CreateData>(&edit))
+    return setting->labels.contains("io.kith.protection");
   if (const auto* create = std::get_if<CreateService>(&edit))
     return asks_for_majority(create->spec_json);
   const auto* restore = std::get_if<RestoreDocuments>(&edit);
@@ -87,7 +96,7 @@ void LeaseController::describe_drafting(Drafting& host) const {
 
 /// For people; `waits`: no copy runs.
 std::string LeaseController::explain(const ServiceDoc& service, bool waits) const {
-  if (!needs_lease(service)) return {};
+  if (!needs_lease(service) || service.policy_change != 0) return {};
   const auto at = leases_.find(service.voters);
   if (at == leases_.end()) return "waits for its lease: its voters are not known here yet";
   const VoterList& list = at->second.list();
@@ -273,7 +282,7 @@ void LeaseController::tend_voters(Now now) {
 
 /// Where no voters can be proposed the edit itself is refused, with why.
 bool LeaseController::blocks(const Edit& edit) const {
-  return makes_majority_service(edit) && usable_voters() == 0 && first_voters(ctx_);
+  return makes_majority_service(edit, ctx_.catalog) && usable_voters() == 0 && first_voters(ctx_);
 }
 
 /// Of the group after the newest that is known here.

@@ -37,6 +37,8 @@ class DiskQueue {
   bool written(uint64_t persist, const Status& status, Now now);
   [[nodiscard]] Instant next_deadline() const;
 
+  /// Every staged row is on disk.
+  [[nodiscard]] bool flushed() const { return saving_ == 0 && unsaved_.empty(); }
   /// Why the last write failed; empty if it did not.
   [[nodiscard]] const std::string& fault() const { return disk_fault_; }
   void set_fault(std::string why) { disk_fault_ = std::move(why); }
