@@ -16,10 +16,11 @@ from typing import Any
 from downloads import Unavailable, cache_folder
 from host import HOST_PROGRAMS, REPO, Host
 from polling import wait_for
+from systemd_init import DRIVE_FOLDERS
 
 SYSTEMD = "/lib/systemd/systemd"
 DEFAULT_SOCKET = "/run/kith/docker.sock"
-DATA_FOLDER = "/var/data"  # for bind mounts: the unit has a private /tmp, so the agent does not see the lab's folder
+DATA_FOLDER = DRIVE_FOLDERS["srv"]  # for bind mounts: the unit has a private /tmp, so the agent does not see the lab's folder
 TARGETS = ("sysinit", "basic", "sockets", "network-online", "multi-user", "shutdown")
 UNITS = ("kith.service", "kith-copier.service", "kith-handover.service")
 DROP_IN_FOLDERS = ("mount.d", "wg-quick@.service.d", "openvpn@.service.d", "openvpn-client@.service.d")
@@ -40,7 +41,7 @@ class SystemdHost(Host):
         self.cgroup = unified / lab.id / name
         self.boots = 0
         if self.drive:
-            self.docker_root = "/var/lib/docker"
+            self.docker_root = DRIVE_FOLDERS["docker"]
         self.watchdog: subprocess.Popen[bytes] | None = None
         self.api_socket = DEFAULT_SOCKET  # as the host sees it; `kith_socket` is a link to it for the lab
         self.units = Path(self.dir, "units")
@@ -82,9 +83,6 @@ class SystemdHost(Host):
                                          pass_fds=[pidfd], start_new_session=True)
         os.close(pidfd)
         wait_for(lambda: self.systemctl("is-system-running"), 30, f"systemd boots on {self.name}")
-        if self.drive:
-            for name, place in (("docker", self.docker_root), ("kith", "/var/lib/kith"), ("srv", DATA_FOLDER)):
-                self.drive.bind(name, place)
 
     def halt(self) -> None:
         super().halt()

@@ -16,6 +16,7 @@ from host_init import MS_BIND, MS_RDONLY, hide_br_netfilter, mount, new_boot_id,
 CLONE_NEWCGROUP = 0x02000000
 MS_REMOUNT, MS_REC = 32, 16384
 UNIT_FOLDERS = {"etc": "/etc/systemd/system", "usr": "/usr/lib/systemd/system"}
+DRIVE_FOLDERS = {"docker": "/var/lib/docker", "kith": "/var/lib/kith", "srv": "/var/data"}
 DEVICES = {"null": (1, 3), "zero": (1, 5), "full": (1, 7), "random": (1, 8), "urandom": (1, 9), "tty": (5, 0)}
 
 
@@ -71,6 +72,15 @@ def mount_disk(folder: Path, visible: list[str]) -> None:
         mount(f"/proc/self/fd/{descriptor}".encode(), path.encode(), flags=MS_BIND | MS_REC)
 
 
+def bind_drive(drive: Path) -> None:
+    """Before systemd starts an enabled unit that uses these folders."""
+    for name, place in DRIVE_FOLDERS.items():
+        for path in (drive / name, Path(place)):
+            path.mkdir(exist_ok=True)
+        (drive / name).chmod(0o755 if name == "srv" else 0o700)
+        mount(bytes(drive / name), place.encode(), flags=MS_BIND)
+
+
 def main(hostname: str, folder: str, cgroup: str, systemd: str, *visible: str) -> None:
     if os.getpid() != 1:
         raise SystemExit("systemd_init.py runs only as process 1 of a lab host")
@@ -78,6 +88,8 @@ def main(hostname: str, folder: str, cgroup: str, systemd: str, *visible: str) -
     mount_drive(Path(folder))
     mount_kernel_folders()
     mount_disk(Path(folder), list(visible))
+    if Path(folder, "drive").exists():
+        bind_drive(Path(folder, "drive"))
     replace_resolv_conf()
     new_boot_id()
     hide_br_netfilter()
