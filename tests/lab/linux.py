@@ -67,12 +67,12 @@ def spawn_in(init_pid, argv, cgroup_procs=None, **popen):
         return subprocess.Popen(enter + argv, **popen)
 
 
-def socket_in(init_pid):
-    """A TCP socket in the network namespace of process `init_pid`."""
+def socket_in(init_pid, kind=socket.SOCK_STREAM):
+    """A socket in the network namespace of process `init_pid`."""
     with open("/proc/thread-self/ns/net") as own, open(f"/proc/{init_pid}/ns/net") as there:
         _check(_libc.setns(there.fileno(), CLONE_NEWNET), "setns")
         try:
-            return socket.socket()
+            return socket.socket(type=kind)
         finally:
             _check(_libc.setns(own.fileno(), CLONE_NEWNET), "setns back")
 
