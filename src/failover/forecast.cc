@@ -8,6 +8,7 @@
 #include "base/defects.h"
 #include "failover/aftermath.h"
 #include "failover/policy.h"
+#include "state/daily_labels.h"
 
 namespace kith {
 namespace {
@@ -121,6 +122,7 @@ std::set<std::string> HostLoss::with_storage_partners(std::set<std::string> serv
 StoragePlan HostLoss::replan(const std::set<std::string>& services) const {
   StorageView storage{input_.storage.hosts, {}, input_.storage.drafting, input_.storage.transfers};
   storage.forecasting = true;
+  storage.promoting = input_.storage.promoting;
   for (StorageView::Host& host : storage.hosts)
     if (const auto node = find_node(view_, host.id)) host.node = &view_.nodes[*node];
   for (const StorageView::Service& service : input_.storage.services)
@@ -215,7 +217,7 @@ Forecasts forecast_services(const FailoverInput& input) {
       slots[seat.slot.service].insert(seat.slot);
   std::vector<const ServiceDoc*> serving;
   for (const ServiceDoc& doc : input.view.services)
-    if (is_job(doc.spec) && !input.storage.drafting)
+    if ((is_job(doc.spec) && !input.storage.drafting) || doc.spec.labels.contains(kOneOffLabel))
       slots.erase(doc.name);
     else if (slots.contains(doc.name))
       serving.push_back(&doc);

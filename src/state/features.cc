@@ -7,12 +7,14 @@
 
 #include "state/cluster_socket.h"
 #include "state/copies.h"
+#include "state/daily_labels.h"
 #include "state/engine_options.h"
 #include "state/image_pin.h"
 #include "state/json_read.h"
 #include "state/mesh_record.h"
 #include "state/network_doc.h"
 #include "state/network_options.h"
+#include "state/protection.h"
 #include "state/run_options.h"
 #include "state/storage.h"
 
@@ -71,6 +73,12 @@ bool asks_for_copies(const Value& service) {
   });
 }
 
+bool is_protected(const Value& service) {
+  return std::ranges::any_of(std::array{"spec", "previous"}, [&](const char* spec) {
+    return service[spec]["Labels"][kProtectedLabel].present();
+  });
+}
+
 bool sets_network_options(const Value& service) {
   return uses_network_options(service["spec"]) || uses_network_options(service["previous"]);
 }
@@ -92,8 +100,11 @@ constexpr std::array kFeatures = {
     Feature{kRivalWritesFeature, kCopiesPrefix, [](const Value&) { return false; }},
     Feature{kAnonymousCopiesFeature, "service/",
             [](const Value& doc) { return doc["storage"]["anonymous"].present(); }},
+    Feature{kProjectsFeature, "service/", is_protected},
     Feature{kNetworkFeature, "service/", sets_network_options},
     Feature{kNetworkFeature, kNetworkPrefix, [](const Value& doc) { return doc["lan"].present(); }},
+    Feature{"one-off", "service/",
+            [](const Value& doc) { return doc["spec"]["Labels"][kOneOffLabel].present(); }},
     Feature{"small-subnets", kNetworkPrefix,
             [](const Value& doc) { return doc["bridges"].present(); }},
     Feature{kEncryptionFeature, kNetworkPrefix,

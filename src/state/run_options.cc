@@ -231,14 +231,17 @@ Status read_docker_socket(const std::string& value, RunOptions& out) {
   return {};
 }
 
-constexpr std::array<Known, 30> kKnown = {{{"container-name", nullptr},
+constexpr std::array<Known, 33> kKnown = {{{"container-name", nullptr},
                                            {"floating-ip", nullptr},
                                            {"links", nullptr},
+                                           {"one-off", nullptr},
+                                           {"one-off-binds", nullptr},
                                            {"port-addresses", nullptr},
                                            {"preserve-client-ip", nullptr},
                                            {"restart", nullptr},
                                            {"failover", nullptr},
                                            {"volume-copies", nullptr},
+                                           {"protected", nullptr},
                                            {"volume-interval", nullptr},
                                            {"volume-binds", nullptr},
                                            {"volume-delay", nullptr},

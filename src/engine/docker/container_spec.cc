@@ -9,6 +9,7 @@
 #include "base/bytes.h"
 #include "engine/docker/json_fields.h"
 #include "engine/task_data.h"
+#include "state/daily_labels.h"
 #include "state/engine_options.h"
 #include "state/network_options.h"
 #include "state/run_options.h"
@@ -320,6 +321,14 @@ Json host_config(const Json& spec, const Json& container, const Templates& templ
   return host;
 }
 
+void add_one_off(const Json& labels, Json& body) {
+  // The end of its client's input is the end of its own.
+  body["StdinOnce"] = body["AttachStdin"] = at(body, "OpenStdin") == true;
+  const Json binds = Json::parse(text(at(labels, kOneOffBindsLabel)), nullptr, false);
+  if (binds.is_array())
+    for (const Json& bind : binds) body["HostConfig"]["Binds"].push_back(text(bind));
+}
+
 ContainerSpec image_fields(const Json& spec) {
   ContainerSpec out;
   out.reference = out.image = text(at(at(at(spec, "TaskTemplate"), "ContainerSpec"), "Image"));
@@ -377,6 +386,8 @@ Result<ContainerSpec> container_spec(const StartTask& task, const std::vector<Pl
   add_ports(spec, bound->ports, body, body["HostConfig"]);
   add_networks(spec, task, api, body, out);
   add_resolver(task, body["HostConfig"]);
+  out.one_off = templates.scope.labels->contains(kOneOffLabel);
+  if (out.one_off) add_one_off(at(spec, "Labels"), body);
   if (auto set = apply_engine_options(*templates.scope.labels, body); !set)
     return fail(set.error());
   out.body = body.dump(-1, ' ', false, Json::error_handler_t::replace);

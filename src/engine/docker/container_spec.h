@@ -36,6 +36,7 @@ struct ContainerSpec {
   std::string registry_auth;  ///< for a pull; empty for none
   std::string body;           ///< of POST /containers/create
   std::vector<NetworkConnect> connects;
+  bool one_off = false;  ///< its client starts it
 };
 
 /// Docker's ServiceSpec, in Docker's spelling of keys, as a container of this task: Swarm's mapping

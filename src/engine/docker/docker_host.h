@@ -125,6 +125,7 @@ class DockerHost {
   void created(Task& task, bool retried, Result<HttpResponse> answer);
   void connect(Task& task, size_t number);
   void start_container(Task& task);
+  void await_client(Task& task, Instant deadline);
   void inspect(Task& task);
   void started(Task& task, const std::string& inspected);
   void check_early(Task& task, Duration delay);

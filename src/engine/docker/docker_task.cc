@@ -233,6 +233,7 @@ void DockerHost::connect(Task& task, size_t number) {
 void DockerHost::start_container(Task& task) {
   tell(TaskProgress{
       task.id, TaskState::kStarting, "starting", task.container, 0, Health::kNone, {}});
+  if (task.spec.one_off) return await_client(task, read_now().mono + patience_.start);
   task.call = ask("POST", container_path(task.container) + "/start", "", patience_.start,
                   [this, &task](Result<HttpResponse> answer) {
                     if (stop_instead(task)) return;

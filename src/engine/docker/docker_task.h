@@ -51,6 +51,7 @@ struct DockerHost::Task {
   Instant supplied_by;       ///< else it is not started
   HttpCall call;
   Timer retry;
+  std::unique_ptr<Timer> client_poll;  ///< of a one-off, until its client starts it
 
   // A pull.
   bool only_image = false;             ///< of PrepareImage
