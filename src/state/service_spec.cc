@@ -8,6 +8,7 @@
 
 #include <nlohmann/json.hpp>
 
+#include "state/daily_labels.h"
 #include "state/image_pin.h"
 #include "state/ingress.h"
 #include "state/json_read.h"
@@ -290,6 +291,13 @@ void read_dependencies(ServiceSpec& spec) {
   }
 }
 
+void read_stop_timeout(ServiceSpec& spec) {
+  const auto label = spec.labels.find(kStopTimeoutLabel);
+  if (label != spec.labels.end() &&
+      (spec.replicas == 0 || std::ranges::count(spec.constraints, kStoppedConstraint) != 0))
+    spec.stop_grace = duration_from(label->second).value_or(spec.stop_grace);
+}
+
 /// Drops what says nothing: clients differ in whether they write it.
 void prune(Json& json) {
   if (!json.is_structured()) return;
@@ -388,6 +396,7 @@ Result<ServiceSpec> parse_service_spec(std::string_view json) {
   spec.rebalanced = spec.replicas != 1;
   read_own_labels(labels, spec);
   read_dependencies(spec);
+  read_stop_timeout(spec);
   read_network_options(root, spec);
   if (fault.any()) return fail(ErrorCode::kInvalid, fault.message);
   return spec;

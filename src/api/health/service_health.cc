@@ -14,6 +14,7 @@
 #include "engine/task.h"
 #include "failover/policy.h"
 #include "overlay/plan/floating.h"
+#include "state/daily_labels.h"
 
 namespace kith {
 namespace {
@@ -305,7 +306,13 @@ ServiceHealth judge_service(const ServiceEntry& service, std::span<const TaskRec
     completed = counts.completed;
     out.desired = std::min(counts.desired, total - std::min(total, completed));
   }
-  if (total == 0 && is_global(doc.spec)) {
+  // Its outcome is for its client to report.
+  if (doc.spec.labels.contains(kOneOffLabel) && out.problem == ServiceProblem::kFailed) {
+    out.problem = ServiceProblem::kNone;
+    completed = total;
+  }
+  if (total == 0 && is_global(doc.spec) &&
+      std::ranges::count(doc.spec.constraints, kStoppedConstraint) == 0) {
     out.problem = ServiceProblem::kWaiting;
     out.reason = "No available host meets its constraints and has what it mounts.";
   }

@@ -8,6 +8,7 @@
 #include "engine/plan.h"
 #include "node/edits/edit_addresses.h"
 #include "node/edits/edit_copies.h"
+#include "node/edits/edit_files.h"
 #include "node/edits/edit_ports.h"
 #include "node/edits/edit_rollout.h"
 #include "node/edits/restored_data.h"
@@ -17,6 +18,7 @@
 #include "node/store/storage_needs.h"
 #include "overlay/plan/small_subnet.h"
 #include "state/ingress.h"
+#include "state/protection.h"
 
 namespace kith {
 namespace {
@@ -166,6 +168,7 @@ Result<Drafted> make(const UpdateService& edit, const Catalog& catalog, const Do
   }
   drop_lost_homes(doc, docs);
   drop_unused_lists(doc, catalog, work);
+  keep_host_while_stopped(doc, *old, catalog, work);
   forget_arrived_data(doc, catalog, work);
   settle_homes(doc, catalog, work, host.planned);
   return drafted(doc, std::move(out));
@@ -225,6 +228,11 @@ bool runs_of_old(const ServiceDoc& service, const Catalog& catalog,
   return false;
 }
 
+bool protects(const DataDoc& config, const ServiceSpec& spec) {
+  return spec.labels.contains(kProtectedLabel) && spec.labels.contains(kStackNameLabel) &&
+         config.name == protection_config_name(spec.labels.at(kStackNameLabel));
+}
+
 Result<Drafted> make(const RemoveData& edit, const Catalog& catalog) {
   const auto old = data_by_id(catalog, edit.kind, edit.id);
   if (!old) return fail(no_such_data(edit.kind, edit.id));
@@ -236,7 +244,9 @@ Result<Drafted> make(const RemoveData& edit, const Catalog& catalog) {
         return ref.kind == edit.kind && ref.id == edit.id;
       });
     };
-    if (!uses(service->spec) && !runs_of_old(*service, catalog, uses)) continue;
+    if (!uses(service->spec) && !runs_of_old(*service, catalog, uses) &&
+        !protects(*old, service->spec))
+      continue;
     users += (count++ == 0 ? "" : ", ") + name;
   }
   if (count != 0)
@@ -465,7 +475,9 @@ Drafted drafted_for_move(ServiceDoc& doc, const Catalog& catalog, const DocStore
 Result<Drafted> make(const MoveHome& edit, const Catalog& catalog, const DocStore& docs,
                      const Work& work, const NodeId& self, WallTime now) {
   const auto at = catalog.services().find(edit.slot.service);
-  if (at == catalog.services().end() || !wants(*at->second, edit.slot))
+  // A stopped project keeps its set.
+  const bool in_set = edit.slot.index == 1 && work.storage().copy_set_of(edit.slot) != nullptr;
+  if (at == catalog.services().end() || (!wants(*at->second, edit.slot) && !in_set))
     return fail(ErrorCode::kNotFound, "slot " + edit.slot.text() + " not found");
   if (!catalog.roster().contains(edit.to) || work.hidden(edit.to))
     return fail(ErrorCode::kConflict, "node " + catalog.name_of(edit.to) +
@@ -566,6 +578,8 @@ Result<Drafted> draft(const Edit& edit, const Catalog& catalog, const DocStore& 
   if (const auto* copies = std::get_if<WriteCopies>(&edit))
     return Drafted{copies_key(copies->doc.node), false, to_json(copies->doc), {}};
   if (const auto* end = std::get_if<EndTransfer>(&edit)) return draft_end(*end, catalog);
+  if (const auto* files = std::get_if<PublishFiles>(&edit))
+    return draft_files(*files, catalog, host.self, now, rng);
   if (const auto* homes = std::get_if<WriteHomes>(&edit))
     return make(*homes, catalog, work, host.self);
   if (const auto* pin = std::get_if<PinImage>(&edit)) return make(*pin, catalog);

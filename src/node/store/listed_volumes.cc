@@ -6,12 +6,14 @@
 #include "engine/host.h"
 #include "engine/plan.h"
 #include "failover/policy.h"
+#include "state/daily_labels.h"
 
 namespace kith {
 namespace {
 
 /// An older agent would plan other sets. Until the last one is upgraded, the rest is copied.
 bool may_list(const ServiceSpec& spec, const Catalog& catalog) {
+  if (spec.labels.contains(kOneOffLabel)) return false;  // its volumes end with its container
   const auto has_feature = [](const Features& features) {
     return std::ranges::count(features, kAnonymousCopiesFeature) != 0;
   };
@@ -132,6 +134,19 @@ void list_expected_volumes(ServiceDoc& doc, const Catalog& catalog, const Work& 
       doc.storage.anonymous[slot].try_emplace(mount.target, ListedVolume{name});
     }
   }
+}
+
+void keep_host_while_stopped(ServiceDoc& doc, const ServiceDoc& before, const Catalog& catalog,
+                             const Work& work) {
+  if (!doc.spec.labels.contains(kStoppedLabel) || doc.spec.replicas != 0 ||
+      before.spec.replicas != 1)
+    return;
+  const TaskRecord* task = sole_task(doc, 1, catalog, work);
+  if (task == nullptr || task->anonymous_names.empty() || !may_list(doc.spec, catalog)) return;
+  list_volumes(doc, 1, catalog, work);
+  if (is_pinned(doc.spec) || work.storage().copy_set_of(task->slot) != nullptr) return;
+  doc.homes[1] = task->node;
+  ++doc.storage.moves[1];
 }
 
 void drop_unused_lists(ServiceDoc& doc, const Catalog& catalog, const Work& work) {

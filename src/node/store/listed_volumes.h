@@ -27,6 +27,11 @@ namespace kith {
 /// For a preview: lists what the service's tasks will have, under made-up names if they are new.
 void list_expected_volumes(ServiceDoc& doc, const Catalog& catalog, const Work& work);
 
+/// For `kith stop`: nothing else would bring a single replica back to its anonymous volumes, so
+/// this records a move to the host that it runs on.
+void keep_host_while_stopped(ServiceDoc& doc, const ServiceDoc& before, const Catalog& catalog,
+                             const Work& work);
+
 /// For a user's update: drops the lists of removed slots, and those that no copy needs any more.
 void drop_unused_lists(ServiceDoc& doc, const Catalog& catalog, const Work& work);
 
