@@ -154,6 +154,14 @@ void check_failover(const Json& services, std::vector<Check>& out) {
                    true});
 }
 
+/// The other checks report each of a project's other objections.
+void check_projects(const AgentClient& agent, std::vector<Check>& out) {
+  for (const Json& project : ask_list(agent, "/kith/v1/projects").value_or(Json()))
+    for (const Json& objection : field(project, {"objections"}))
+      if (text(objection, "code") == "service_uncovered")
+        out.push_back({"failover", false, text(objection, "text")});
+}
+
 void check_services(const AgentClient& agent, std::vector<Check>& out) {
   const auto services = ask_health(agent, true);
   if (!services) return out.push_back({"service", false, services.error().message});
@@ -172,6 +180,20 @@ void check_services(const AgentClient& agent, std::vector<Check>& out) {
     out.push_back(
         {"service", true, "no task fails or waits in " + counted(services->size(), "service")});
   check_failover(*services, out);
+  check_projects(agent, out);
+}
+
+void check_outside_writers(const AgentClient& agent, std::vector<Check>& out) {
+  const auto found = ask_outside_writers(agent, kThoroughSurvey);
+  if (!found) return out.push_back({"writer", true, "not checked: " + found.error().message, true});
+  for (const Json& writer : field(*found, {"writers"})) {
+    const bool harmless = field(writer, {"fault"}) != true;
+    out.push_back({"writer", harmless, text(writer, "text"), harmless});
+  }
+  if (field(*found, {"complete"}) != false) return;
+  for (const Json& host : field(*found, {"unchecked"}))
+    out.push_back(
+        {"writer", true, "not checked: " + text(host, "node") + " " + text(host, "why"), true});
 }
 
 bool is_reachable(const Json& node) {
@@ -267,6 +289,7 @@ std::vector<Check> checks(const AgentClient& agent) {
   const auto nodes = ask_json(agent, "/kith/v1/nodes");
   if (!nodes) return {{"agent", false, nodes.error().message}};
   check_services(agent, out);
+  check_outside_writers(agent, out);
   for (const Json& node : *nodes) check_node(node, out);
   check_versions(*status, *nodes, out);
   check_clocks_and_disks(agent, *nodes, text(*status, "node"), out);

@@ -17,6 +17,11 @@ int fail_with(const std::string& message) {
   return 1;
 }
 
+Result<Json> ask_outside_writers(const AgentClient& agent, const char* wait) {
+  const auto found = ask_json(agent, std::string("/kith/v1/storage/writers?wait=") + wait);
+  return !found && unknown_route(found.error()) ? Result<Json>(Json()) : found;
+}
+
 int report_json(const Json& json) {
   print(json.dump(2, ' ', false, Json::error_handler_t::replace) + "\n");
   return 0;

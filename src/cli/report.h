@@ -30,4 +30,10 @@ int report_json(const Json& json);
 /// `1/2`
 [[nodiscard]] std::string replicas_text(const Json& service);
 
+/// How long a host may take to list its containers.
+constexpr const char* kQuickSurvey = "1s";
+constexpr const char* kThoroughSurvey = "5s";
+/// GET /kith/v1/storage/writers. Null from an agent before 0.3.0.
+[[nodiscard]] Result<Json> ask_outside_writers(const AgentClient& agent, const char* wait);
+
 }  // namespace kith

@@ -137,27 +137,19 @@ class PlacementReader {
 
   /// A container that stays and writes to a service's storage.
   void check_writer(const Json& container, const Json& write) {
-    const std::string state = text_at(container, "state");
-    const std::string host = text_at(container, "node");
     const Change& change = change_of(text_at(write, "service"));
-    const std::vector<std::string> hosts = texts(field(placed(change.name), {"nodes"}));
-    if (state != "running" && state != "paused" && state != "restarting") return;
+    if (change.kind == ChangeKind::kKeep) return;
     const std::string project = text_at(container, "project");
     const std::string item = text_at(write, "item");
-    const bool same_project = project == stack_.name;
-    // Shared storage is the same data on every host.
-    const bool same_data = std::ranges::count(hosts, host) != 0 || field(write, {"shared"}) == true;
-    if (!same_data || change.kind == ChangeKind::kKeep) return;
+    const std::string code = text_at(write, "code");
     const std::string line = change.at + ": container " + text_at(container, "name") + " on " +
-                             host + " writes to " + item;
-    // Different programs often share a folder on purpose.
-    if (!same_project &&
-        !same_repository(
-            text_at(container, "image"),
-            text_of(&field(change.body, {"TaskTemplate", "ContainerSpec", "Image"})))) {
-      if (item.starts_with("volume ")) add_once(out_.warnings, line + " too");
-      return;
-    }
+                             text_at(container, "node") + " writes to " + item;
+    if (!write.contains("code") && text_at(container, "state") == "running")
+      add_once(change.kind == ChangeKind::kCreate ? out_.faults : out_.warnings,
+               line + ". Upgrade this host's agent, which cannot tell if that is safe");
+    if (code == "outside_writer" && item.starts_with("volume "))
+      add_once(out_.warnings, line + " too");
+    if (code != "second_writer") return;
     add_once(change.kind == ChangeKind::kCreate ? out_.faults : out_.warnings,
              line + ", and " + change.name + " would be a second writer. Stop it" +
                  (project.empty()
@@ -196,17 +188,6 @@ class PlacementReader {
                               ", so it was not searched for data that this stack creates");
   }
 
-  static std::string repository(std::string image) {
-    image = image.substr(0, image.find('@'));
-    if (const size_t colon = image.rfind(':');
-        colon != std::string::npos && image.find('/', colon) == std::string::npos)
-      image.resize(colon);
-    return image.substr(image.rfind('/') + 1);
-  }
-  static bool same_repository(const std::string& a, const std::string& b) {
-    return repository(a) == repository(b);
-  }
-
   static void add_once(std::vector<std::string>& lines, std::string line) {
     if (std::ranges::count(lines, line) == 0) lines.push_back(std::move(line));
   }
@@ -219,13 +200,18 @@ class PlacementReader {
 
 }  // namespace
 
-Result<StackPlacement> place_stack(const AgentClient& agent, const compose::Stack& stack,
-                                   const StackPlan& plan,
-                                   const std::map<std::string, std::string>& replaced) {
+Json draft_specs(const StackPlan& plan) {
   Json specs = Json::array();
   for (const Change& change : plan.changes)
     if (change.service != nullptr)
       specs.push_back(dump(with_image_volumes(without_new_networks(change.body, plan), change)));
+  return specs;
+}
+
+Result<StackPlacement> place_stack(const AgentClient& agent, const compose::Stack& stack,
+                                   const StackPlan& plan,
+                                   const std::map<std::string, std::string>& replaced) {
+  const Json specs = draft_specs(plan);
   const auto body = agent.ask("POST", "/kith/v1/storage/plan", dump(specs));
   if (!body && unknown_route(body.error())) return StackPlacement{{}, {}, too_old(plan)};
   if (!body) return fail(body.error());

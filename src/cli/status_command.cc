@@ -90,6 +90,23 @@ void print_survival(const Json& services, const Json& nodes, bool verbose, Forma
   print_indented(table);
 }
 
+void print_projects(const Json& projects, Format format) {
+  for (const Json& project : projects) {
+    if (text_at(project, "directory").empty()) continue;
+    std::string line = one_line(text_at(project, "summary"), kReasonWidth, format);
+    const auto add = [&](const char* words, const char* key) {
+      if (const auto names = strings_in(field(project, {key})); !names.empty())
+        line += words + listed(names);
+    };
+    if (const std::string primary = text_at(project, "primary"); !primary.empty())
+      line += (line.ends_with('.') ? " Primary " : ". Primary ") + primary;
+    add(", standby ", "standbys");
+    add(". One unit with ", "shares_with");
+    add(". Not copied: ", "excluded");
+    print_field("Project", line);
+  }
+}
+
 /// `2 ready, 1 dead (pi)`
 std::string hosts_summary(const Json& nodes) {
   std::map<std::pair<bool, std::string>, std::vector<std::string>> by_state;
@@ -137,7 +154,12 @@ int show_status(const AgentClient& agent, bool verbose, Format format) {
   if (!status) return fail_with(status.error());
   auto services = ask_health(agent, true);
   if (!services) return fail_with(services.error());
+  const Json outside = ask_outside_writers(agent, kQuickSurvey).value_or(Json());
+  auto projects = ask_list(agent, "/kith/v1/projects");
+  if (!projects && !unknown_route(projects.error())) return fail_with(projects.error());
   if (format == Format::kJson) {
+    (*status)["projects"] = projects.value_or(Json::array());
+    (*status)["outside_writers"] = field(outside, {"writers"});
     (*status)["service_health"] = std::move(*services);
     return report_json(*status);
   }
@@ -145,6 +167,7 @@ int show_status(const AgentClient& agent, bool verbose, Format format) {
   if (!nodes) return fail_with(nodes.error());
 
   print_services(*services, verbose, format);
+  if (projects) print_projects(*projects, format);
   print_survival(*services, *nodes, verbose, format);
   print_field("Hosts", hosts_summary(*nodes));
   print_floating(field(*status, {"floating"}));
@@ -157,6 +180,9 @@ int show_status(const AgentClient& agent, bool verbose, Format format) {
                     dump(score) + ")");
   for (const std::string& warning : strings_in(field(*status, {"warnings"})))
     print("WARNING: " + one_line(warning, kWarningWidth, format) + "\n");
+  for (const Json& writer : field(outside, {"writers"}))
+    print((field(writer, {"fault"}) == true ? "WARNING: " : "Note: ") +
+          one_line(text_at(writer, "text"), kWarningWidth, format) + "\n");
   if (verbose) print_internals(*status);
   return 0;
 }

@@ -30,6 +30,7 @@ constexpr std::array kWordings = {
             "waiting for {host}, which is starting it too"},
     Wording{Code::kCopierSilent, "copier_silent", "waiting for the copier on {host}"},
     Wording{Code::kCheckingCopy, "checking_copy", "checking the copy on {host}"},
+    Wording{Code::kAwaitingFiles, "awaiting_files", "waiting for its project files on {host}"},
     Wording{Code::kAwaitingLease, "awaiting_lease", "waiting for its lease"},
     Wording{Code::kAwaitingHosts, "awaiting_hosts", "waiting to hear from the other hosts"},
     Wording{Code::kAwaitingPrimary, "awaiting_primary", "giving {host} time to return"},
@@ -190,6 +191,8 @@ constexpr std::array kWordings = {
             "may lack data on {host}, because its primary reports: {0}"},
     Wording{Code::kStandbyInDoubt, "standby_in_doubt",
             "may not start on {host}, which reports: {0}"},
+    Wording{Code::kFilesNotCurrent, "files_not_current",
+            "may not get its current project files, because {host} reports: {0}"},
     Wording{Code::kStorageUnchecked, "storage_unchecked",
             "may not start on {host}, which has not reported on its storage yet"},
     Wording{Code::kImageUnconfirmed, "image_unconfirmed",
@@ -217,6 +220,15 @@ constexpr std::array kWordings = {
             "loses its floating address {0}, because no other host is in that subnet"},
     Wording{Code::kPortInUse, "port_in_use",
             "loses its port {0}, which a program uses on every other host"},
+    Wording{Code::kOutsideWriter, "outside_writer",
+            "container {0} on {host} writes to {item} too, which holds data of {1}. It stays on "
+            "{host} if {1} moves or fails over"},
+    Wording{Code::kSecondInstance, "second_instance",
+            "container {0} on {host} runs {1} a second time, under Docker Compose and on other "
+            "data. Stop it there with `docker stop {0}`"},
+    Wording{Code::kSecondWriter, "second_writer",
+            "container {0} on {host} is a second instance of {1} outside kith, and writes to its "
+            "{item}. Two writers can corrupt that data. Stop it there with `docker stop {0}`"},
 };
 #undef KITH_UNRESTORED
 

@@ -23,6 +23,7 @@ enum class ReasonCode : uint8_t {
   kStartingElsewhere,
   kCopierSilent,
   kCheckingCopy,
+  kAwaitingFiles,
   kAwaitingLease,
   kAwaitingHosts,
   kAwaitingPrimary,
@@ -102,6 +103,7 @@ enum class ReasonCode : uint8_t {
   kStandbyBehind,
   kCopyInDoubt,
   kStandbyInDoubt,
+  kFilesNotCurrent,
   kStorageUnchecked,
   kImageUnconfirmed,
   kDependencyInDoubt,
@@ -117,6 +119,10 @@ enum class ReasonCode : uint8_t {
   kCpusetTooWide,
   kFloatingAddressLost,
   kPortInUse,
+  // A container outside kith runs. The worst is last.
+  kOutsideWriter,
+  kSecondInstance,
+  kSecondWriter,
   kCount,
 };
 

@@ -49,6 +49,15 @@ enum class Presence : uint8_t {
 [[nodiscard]] std::string_view to_string(Presence presence);
 [[nodiscard]] Presence presence_from(std::string_view word);
 
+/// The file system that an item is on, or would be created on.
+struct ItemDisk {
+  std::string type = {};    ///< `ext4`; empty: not known
+  std::string device = {};  ///< `8:1`
+  int64_t free_bytes = -1;
+  bool sd_card = false;
+  bool operator==(const ItemDisk&) const = default;
+};
+
 /// What a host finds when it looks at an item.
 struct StorageFacts {
   Presence presence = Presence::kUnknown;
@@ -57,6 +66,7 @@ struct StorageFacts {
   int64_t bytes = -1;        ///< -1: not measured
   bool partial = false;      ///< the measurement ran out of time, so there is more
   WallTime modified = {};    ///< the latest change of any file; measured with `bytes`
+  ItemDisk disk = {};        ///< measured with `bytes`
   bool operator==(const StorageFacts&) const = default;
 };
 
@@ -70,6 +80,7 @@ struct StorageUser {
   std::vector<StorageItem> writes;
   std::vector<StorageItem> reads;
   std::string image = {};
+  std::string project_service = {};  ///< its key in the Compose file; empty: unknown
 };
 
 /// Asks a host to look at its storage.
@@ -121,6 +132,8 @@ struct CopyPolicy {
   Duration delay = std::chrono::minutes(3);
   Duration max_lag = std::chrono::minutes(10);  ///< of a copy that is promoted automatically
   std::vector<StorageItem> binds = {};
+  std::string project = {};  ///< the protected stack whose data it runs and fails over with
+  std::string standby = {};  ///< the name of the preferred host
 };
 
 struct StorageNeeds {

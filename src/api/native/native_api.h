@@ -8,6 +8,7 @@
 #include "api/images/image_resolver.h"
 #include "api/logs/log_stream.h"
 #include "api/native/backup_api.h"
+#include "api/projects/moves_api.h"
 #include "api/route.h"
 #include "api/storage/copies_api.h"
 #include "api/storage/storage_api.h"
@@ -71,6 +72,7 @@ class NativeApi {
   void move(const Call& call);
   void move_progress(const Call& call);
   void verify_volume(const Call& call);
+  void project_files(const Call& call);
   void logs(const Call& call);
   void check(const Call& call);
   void test_paths(const Call& call);
@@ -83,10 +85,20 @@ class NativeApi {
   void fetch_image(const Call& call);
   void resolve_image(const Call& call);
   void probe_storage(const Call& call) { storage_.probe(call.exchange); }
+  void list_writers(const Call& call) { storage_.writers(call.exchange); }
   void plan_storage(const Call& call) { storage_.plan(call.exchange); }
+  void plan_protection(const Call& call) { storage_.plan_protection(call.exchange); }
+  void projects(const Call& call);
+  void drill(const Call& call) { moves_.drill(call.exchange); }
+  void last_drill(const Call& call) { moves_.last_drill(call.exchange); }
+  void places(const Call& call) {
+    if (!forwarded(call)) moves_.places(call.exchange);
+  }
   void list_volumes(const Call& call);
   void remove_volume(const Call& call);
 
+  /// Whether the query names another node, which then answers.
+  [[nodiscard]] bool forwarded(const Call& call);
   void forward(const ExchangePtr& exchange, const NodeId& to);
 
   Cluster& cluster_;
@@ -96,6 +108,7 @@ class NativeApi {
   ImageResolver images_;
   StorageApi storage_;
   CopiesApi copies_;
+  MovesApi moves_;
   HttpProxy peers_;      ///< to other nodes only
   Forecasts forecasts_;  ///< for the metrics
   Instant forecasts_until_ = Instant::min();

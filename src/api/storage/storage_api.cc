@@ -8,7 +8,10 @@
 #include "api/error.h"
 #include "api/filters.h"
 #include "api/json.h"
+#include "api/projects/protection_plan.h"
 #include "base/advice.h"
+#include "failover/input.h"
+#include "failover/outside_writers.h"
 #include "failover/storage_hosts.h"
 #include "io/http.h"
 
@@ -80,15 +83,16 @@ bool StorageApi::admit(const ExchangePtr& exchange) {
 }
 
 void StorageApi::survey(const StorageQuestion& question,
-                        std::function<void(const Survey::Outcome&)> then) {
+                        std::function<void(const Survey::Outcome&)> then, Duration patience) {
   const auto at = surveys_.emplace(surveys_.end());
-  *at =
-      std::make_unique<Survey>(loop_, cluster_, question,
-                               [this, at, then = std::move(then)](const Survey::Outcome& outcome) {
-                                 const std::unique_ptr<Survey> over = std::move(*at);
-                                 surveys_.erase(at);
-                                 then(outcome);
-                               });
+  *at = std::make_unique<Survey>(
+      loop_, cluster_, question,
+      [this, at, then = std::move(then)](const Survey::Outcome& outcome) {
+        const std::unique_ptr<Survey> over = std::move(*at);
+        surveys_.erase(at);
+        then(outcome);
+      },
+      patience);
 }
 
 void StorageApi::probe(const ExchangePtr& exchange) {
@@ -117,7 +121,7 @@ void StorageApi::plan(const ExchangePtr& exchange) {
     const auto answer = [this, exchange, specs](const Survey::Outcome& outcome) {
       const auto services = cluster_.storage()->preview(specs, outcome.answers);
       if (!services) return send_error(exchange, services.error());
-      exchange->send_json(200, plan_json(*services, cluster_, outcome));
+      exchange->send_json(200, plan_json(*services, specs, cluster_, outcome));
     };
     survey({.items = cluster_.storage()->items_of(specs), .users = true},
            [this, answer](const Survey::Outcome& first) {
@@ -140,6 +144,38 @@ void StorageApi::plan(const ExchangePtr& exchange) {
              });
            });
   });
+}
+
+void StorageApi::plan_protection(const ExchangePtr& exchange) {
+  exchange->collect(kMaxBody, [this, exchange](const Bytes& body) {
+    if (!admit(exchange)) return;
+    const auto read = ProtectionPlan::read(std::string(as_text(body)), cluster_);
+    if (!read) return exchange->send_error(read.error().status, read.error().message);
+    survey(read->question(), [exchange, draft = *read](const Survey::Outcome& outcome) mutable {
+      const auto answer = draft.answer(outcome);
+      if (!answer) return exchange->send_error(answer.error().status, answer.error().message);
+      exchange->send_json(200, *answer);
+    });
+  });
+}
+
+void StorageApi::writers(const ExchangePtr& exchange) {
+  if (!admit(exchange)) return;
+  const std::string* wait = exchange->request().query_value("wait");
+  const auto patience = wait == nullptr ? Survey::kPatience : duration_from(*wait);
+  if (!patience || *patience <= Duration{} || *patience > Survey::kPatience)
+    return exchange->send_error(400, "wait: '" + *wait + "' must be a time of at most 30s");
+  const FailoverInput placement = cluster_.storage()->placement();
+  const std::vector<DataOwner> owners = data_owners(placement.storage, placement.plan);
+  const auto answer = [this, exchange, owners](Survey::Outcome outcome) {
+    // Which storage is shared is on record, so no host has to look at its disks.
+    for (const auto& [node, doc] : cluster_.storage()->remembered())
+      if (const auto found = outcome.answers.find(node); found != outcome.answers.end())
+        for (const auto& [item, kept] : doc->items) found->second.items[item] = {kept.presence};
+    exchange->send_json(200, writers_json(owners, cluster_, outcome));
+  };
+  if (owners.empty()) return answer({});
+  survey({.items = {}, .users = true}, answer, *patience);
 }
 
 StorageQuestion StorageApi::question_about(const std::string& name) const {

@@ -26,6 +26,8 @@ class StorageApi {
 
   void probe(const ExchangePtr& exchange);
   void plan(const ExchangePtr& exchange);
+  void plan_protection(const ExchangePtr& exchange);
+  void writers(const ExchangePtr& exchange);
   /// `name`: empty for all.
   void list(const ExchangePtr& exchange, const std::string& name);
   /// `node`: a name or id; empty if there is only one copy.
@@ -35,7 +37,8 @@ class StorageApi {
  private:
   /// False, and the client is told, if the agent has no storage to ask or too much is under way.
   bool admit(const ExchangePtr& exchange);
-  void survey(const StorageQuestion& question, std::function<void(const Survey::Outcome&)> then);
+  void survey(const StorageQuestion& question, std::function<void(const Survey::Outcome&)> then,
+              Duration patience = Survey::kPatience);
   [[nodiscard]] StorageQuestion question_about(const std::string& name) const;
   void remove_copy(const ExchangePtr& exchange, const VolumeCopy& copy);
 

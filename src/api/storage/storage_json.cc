@@ -21,10 +21,6 @@ Names node_names(const Cluster& cluster) {
   return names;
 }
 
-bool overlap(const StorageItem& a, const StorageItem& b) {
-  return a == b || (a.kind == Kind::kPath && b.kind == Kind::kPath && path_within(a.name, b.name));
-}
-
 Json silent_json(const Names& names, const Survey::Outcome& survey) {
   Json out = Json::array();
   for (const auto& [node, why] : survey.silent)
@@ -48,27 +44,33 @@ Json hosts_with(const StorageItem& item, const Names& names, ClusterStorage& sto
   return out;
 }
 
-bool is_shared(const StorageItem& item, const StorageAnswer& answer) {
-  const auto facts = answer.items.find(item);
-  return facts != answer.items.end() && facts->second.presence == Presence::kShared;
+std::vector<DataOwner> drafted_owners(const std::vector<ServicePreview>& services,
+                                      std::span<const std::string> specs) {
+  std::vector<DataOwner> out;
+  for (const std::string& json : specs)
+    if (const auto spec = parse_service_spec(json))
+      if (const auto at = std::ranges::find(services, spec->name, &ServicePreview::name);
+          at != services.end())
+        out.push_back(data_owner(*spec, at->needs, {at->hosts.begin(), at->hosts.end()}));
+  return out;
 }
 
 /// The containers that are no tasks and write to a service's data.
-Json other_writers(const std::vector<ServicePreview>& services, const Names& names,
+Json other_writers(const std::vector<DataOwner>& owners, const Names& names,
                    const Survey::Outcome& survey) {
   Json out = Json::array();
   for (const auto& [node, answer] : survey.answers)
     for (const StorageUser& user : answer.users) {
       if (!user.service.empty() || !names.contains(node)) continue;
       Json shared = Json::array();
-      for (const ServicePreview& service : services)
-        for (const StorageNeed& need : service.needs)
-          if (need.writes && !need.system &&
-              std::ranges::any_of(
-                  user.writes, [&](const StorageItem& item) { return overlap(item, need.item); }))
-            shared.push_back({{"service", service.name},
-                              {"item", need.item.text()},
-                              {"shared", is_shared(need.item, answer)}});
+      const SurveyedHost host{node, names.at(node), answer};
+      for (const DataOwner& owner : owners)
+        for (const StorageItem& item : owner.writes)
+          if (writes_into(user, item))
+            shared.push_back({{"service", owner.name},
+                              {"item", item.text()},
+                              {"shared", host.shares(item)},
+                              {"code", judge_container(user, host, owner, item).name()}});
       if (shared.empty() && user.project.empty()) continue;
       out.push_back({{"node", names.at(node)},
                      {"node_id", node.docker_id()},
@@ -243,7 +245,27 @@ std::string volumes_json(const std::vector<VolumeCopy>& copies, const Cluster& c
       {{"volumes", std::move(volumes)}, {"unchecked", silent_json(node_names(cluster), survey)}});
 }
 
-std::string plan_json(const std::vector<ServicePreview>& services, Cluster& cluster,
+std::string writers_json(std::span<const DataOwner> owners, const Cluster& cluster,
+                         const Survey::Outcome& survey) {
+  const Names names = node_names(cluster);
+  Json writers = Json::array();
+  for (const auto& [node, answer] : survey.answers) {
+    if (!names.contains(node)) continue;
+    for (const Reason& reason : outside_writers({node, names.at(node), answer}, owners))
+      writers.push_back({{"code", reason.name()},
+                         {"fault", is_second_instance(reason)},
+                         {"service", reason.slot.service},
+                         {"node", reason.host},
+                         {"container", reason.details.front()},
+                         {"text", reason.text()}});
+  }
+  return dump({{"writers", std::move(writers)},
+               {"unchecked", silent_json(names, survey)},
+               {"complete", survey.complete}});
+}
+
+std::string plan_json(const std::vector<ServicePreview>& services,
+                      std::span<const std::string> specs, Cluster& cluster,
                       const Survey::Outcome& survey) {
   const Names names = node_names(cluster);
   Json out = Json::array();
@@ -272,7 +294,7 @@ std::string plan_json(const std::vector<ServicePreview>& services, Cluster& clus
          {"mounts", std::move(mounts)}});
   }
   return dump({{"services", std::move(out)},
-               {"containers", other_writers(services, names, survey)},
+               {"containers", other_writers(drafted_owners(services, specs), names, survey)},
                {"unchecked", silent_json(names, survey)},
                {"complete", survey.complete}});
 }

@@ -5,6 +5,7 @@
 
 #include "api/cluster.h"
 #include "api/storage/survey.h"
+#include "failover/outside_writers.h"
 #include "state/lineage.h"
 
 namespace kith {
@@ -36,7 +37,10 @@ struct VolumeCopy {
                                                     const Survey::Outcome& survey);
 [[nodiscard]] std::string volumes_json(const std::vector<VolumeCopy>& copies,
                                        const Cluster& cluster, const Survey::Outcome& survey);
-[[nodiscard]] std::string plan_json(const std::vector<ServicePreview>& services, Cluster& cluster,
+[[nodiscard]] std::string writers_json(std::span<const DataOwner> owners, const Cluster& cluster,
+                                       const Survey::Outcome& survey);
+[[nodiscard]] std::string plan_json(const std::vector<ServicePreview>& services,
+                                    std::span<const std::string> specs, Cluster& cluster,
                                     const Survey::Outcome& survey);
 
 }  // namespace kith

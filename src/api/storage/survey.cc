@@ -106,7 +106,11 @@ std::string answer_json(const StorageAnswer& answer) {
                 {"mount", facts.mount},
                 {"bytes", facts.bytes},
                 {"partial", facts.partial},
-                {"modified_ms", facts.modified.ms}});
+                {"modified_ms", facts.modified.ms},
+                {"file_system", facts.disk.type},
+                {"device", facts.disk.device},
+                {"free_bytes", facts.disk.free_bytes},
+                {"sd_card", facts.disk.sd_card}});
     items.push_back(std::move(one));
   }
   Json users = Json::array();
@@ -117,6 +121,7 @@ std::string answer_json(const StorageAnswer& answer) {
                      {"project", user.project},
                      {"service", user.service},
                      {"image", user.image},
+                     {"project_service", user.project_service},
                      {"writes", items_json(user.writes)},
                      {"reads", items_json(user.reads)}});
   Json lags = Json::array();
@@ -139,14 +144,16 @@ Result<StorageAnswer> answer_from(const std::string& body) {
                           text_of(member(one, "mount")),
                           number_at(one, "bytes", -1),
                           flag_at(one, "partial"),
-                          {number_at(one, "modified_ms", 0)}};
+                          {number_at(one, "modified_ms", 0)},
+                          {text_of(member(one, "file_system")), text_of(member(one, "device")),
+                           number_at(one, "free_bytes", -1), flag_at(one, "sd_card")}};
   for (const Json& one : list_at(json, "containers")) {
     const auto text = [&](std::string_view key) { return text_of(member(one, key)); };
     const auto items = [&](std::string_view key) {
       return items_from(list_at(one, key)).value_or(std::vector<StorageItem>{});
     };
     out.users.push_back({text("id"), text("name"), text("state"), text("project"), text("service"),
-                         items("writes"), items("reads"), text("image")});
+                         items("writes"), items("reads"), text("image"), text("project_service")});
   }
   for (const Json& one : list_at(json, "lags"))
     if (const auto item = item_from(one))
@@ -157,8 +164,10 @@ Result<StorageAnswer> answer_from(const std::string& body) {
 }
 
 Survey::Survey(Loop& loop, Cluster& cluster, const StorageQuestion& question,
-               std::function<void(Outcome)> done)
-    : done_(std::move(done)) {
+               std::function<void(Outcome)> done, Duration patience)
+    : done_(std::move(done)), own_deadline_(loop, [this, self = cluster.self()] {
+        answered(self, fail("its Docker is slow"));
+      }) {
   const std::weak_ptr<bool> here = here_;
   for (const NodeEntry& node : cluster.nodes()) {
     const NodeId id = node.view.id;
@@ -169,6 +178,7 @@ Survey::Survey(Loop& loop, Cluster& cluster, const StorageQuestion& question,
     }
     ++open_;
     if (node.self) {
+      if (patience < kPatience) own_deadline_.start(patience);
       cluster.storage()->probe(question, [this, here, id](Result<StorageAnswer> answer) {
         if (!here.expired()) answered(id, std::move(answer));
       });
@@ -178,7 +188,7 @@ Survey::Survey(Loop& loop, Cluster& cluster, const StorageQuestion& question,
     request.headers.add("Host", "kith");
     HttpClient peer(loop, "node " + node.view.name, [&cluster, id] { return cluster.reach(id); });
     calls_.push_back(peer.request(
-        std::move(request), {.timeout = kPatience}, [this, id](const Result<HttpResponse>& answer) {
+        std::move(request), {.timeout = patience}, [this, id](const Result<HttpResponse>& answer) {
           if (!answer) return answered(id, fail(answer.error()));
           answered(id, answer->status == 200 ? answer_from(answer->body)
                                              : fail(message_in(answer->body)));
@@ -190,6 +200,7 @@ Survey::Survey(Loop& loop, Cluster& cluster, const StorageQuestion& question,
 }
 
 void Survey::answered(const NodeId& node, Result<StorageAnswer> answer) {
+  if (outcome_.answers.contains(node) || outcome_.silent.contains(node)) return;
   if (answer) {
     outcome_.answers[node] = std::move(*answer);
   } else {

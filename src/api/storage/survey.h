@@ -9,6 +9,7 @@
 #include "api/cluster.h"
 #include "api/json_fwd.h"
 #include "io/http_client.h"
+#include "io/timer.h"
 
 namespace kith {
 
@@ -34,13 +35,14 @@ class Survey {
   };
   /// `done` is never called from inside the constructor, and may destroy this.
   Survey(Loop& loop, Cluster& cluster, const StorageQuestion& question,
-         std::function<void(Outcome)> done);
+         std::function<void(Outcome)> done, Duration patience = kPatience);
 
  private:
   void answered(const NodeId& node, Result<StorageAnswer> answer);
   void finish_if_done();
 
   std::function<void(Outcome)> done_;
+  Timer own_deadline_;  ///< only for less than kPatience: the probe has limits of its own
   Outcome outcome_;
   size_t open_ = 1;
   std::vector<HttpCall> calls_;

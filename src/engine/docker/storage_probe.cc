@@ -9,6 +9,7 @@
 #include "engine/docker/json_fields.h"
 #include "engine/docker/path_survey.h"
 #include "io/http.h"
+#include "io/standby_marker.h"
 
 namespace kith {
 namespace {
@@ -36,6 +37,12 @@ bool shared(const Json& volume) {
   return shared_volume(text(at(volume, "Driver")), texts(at(volume, "Options")));
 }
 
+/// It only keeps Compose from starting on an empty volume. Other volumes' folders may hang.
+bool stands_in(const Json& volume) {
+  return text(at(volume, "Driver")) == "local" && texts(at(volume, "Options")).empty() &&
+         is_standby_marker(text(at(volume, "Mountpoint")));
+}
+
 std::vector<StorageUser> users_in(const std::string& body) {
   std::vector<StorageUser> out;
   const Json containers = Json::parse(body, nullptr, false);
@@ -51,6 +58,7 @@ std::vector<StorageUser> users_in(const std::string& body) {
                                                      text(at(labels, kServiceLabel)),
                                                      {},
                                                      {}});
+    user.project_service = text(at(labels, "com.docker.compose.service"));
     user.image = text(at(container, "Image"));
     for (const Json& mount : at(container, "Mounts")) {
       const std::string type = text(at(mount, "Type"));
@@ -192,6 +200,13 @@ void StorageProbe::next_step(Job& job) {
         job.answer.items[item].presence = answer.status == 200   ? Presence::kData
                                           : answer.status >= 500 ? Presence::kSlow
                                                                  : Presence::kMissing;
+        if (!volume || !job.question.measure || root_dir_.empty()) return;
+        ++job.open;
+        paths_.look(root_dir_ + "/volumes/" + item.name, job.measure_until,
+                    [this, &job, item](const StorageFacts& found) {
+                      job.answer.items[item].disk = found.disk;
+                      finish_if_done(job);
+                    });
       });
 }
 
@@ -205,7 +220,7 @@ void StorageProbe::take_list(Job& job, const std::string& body) {
   for (const Json& volume : at(list, "Volumes")) {
     const std::string name = text(at(volume, "Name"));
     const Json& labels = at(volume, "Labels");
-    if (!at(labels, kVolumeLinkLabel).is_null()) continue;
+    if (!at(labels, kVolumeLinkLabel).is_null() || stands_in(volume)) continue;
     if (!named_by_engine(name) && at(labels, kVolumeTargetLabel).is_null())
       volumes[name] = shared(volume) ? Presence::kShared : Presence::kData;
     if (job.question.all) take_volume(job, {Kind::kVolume, name}, dump(volume));
@@ -215,6 +230,8 @@ void StorageProbe::take_list(Job& job, const std::string& body) {
 void StorageProbe::take_volume(Job& job, const StorageItem& item, const std::string& body) {
   const Json volume = Json::parse(body, nullptr, false);
   StorageFacts& facts = job.answer.items[item];
+  facts.presence = Presence::kMissing;
+  if (stands_in(volume)) return;
   facts.options = volume_options(text(at(volume, "Driver")), texts(at(volume, "Options")));
   facts.presence = shared(volume) ? Presence::kShared : Presence::kData;
   // With options, its folder is empty whenever no container has it mounted.
