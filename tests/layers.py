@@ -33,6 +33,8 @@ MAY_INCLUDE = {
 SINGLE = {("engine", '#include "placement/view.h"'), ("overlay", '#include "placement/view.h"')}
 # Differences between versions of Docker's API are kept in one header.
 SINGLE |= {(folder, '#include "engine/api_version.h"') for folder in ("overlay", "cli")}
+# The commands write the setting that the agents read.
+SINGLE |= {("cli", f'#include "state/{name}.h"') for name in ("daily_labels", "service_spec", "protection", "host_paths", "file_bundle", "image_pin", "network_options")}
 
 # A core takes (input, now) and returns effects: no sockets, clocks, files, threads, chance of its own.
 # Subfolders count by themselves: engine/docker is a driver.

@@ -103,16 +103,6 @@ void read_links(const Field& from, const Surroundings& around, Json& spec) {
   if (!links.empty()) spec["Labels"]["io.kith.links"] = links;
 }
 
-/// Docker's names of services have no dots, end in a letter or digit, and are short. On its
-/// networks the service is known by its key all the same.
-std::string service_name(const std::string& key, const Surroundings& around) {
-  std::string name = around.scoped(key);
-  std::ranges::replace(name, '.', '-');
-  if (name.size() <= kMaxName && !name.ends_with('-') && !name.ends_with('_')) return name;
-  const std::string suffix = "-" + std::to_string(stable_hash(std::string_view(key)) % 1'000'000);
-  return name.substr(0, kMaxName - suffix.size()) + suffix;
-}
-
 bool joins_namespace(const std::string& mode) {
   return mode.starts_with("service:") || mode.starts_with("container:");
 }
@@ -136,7 +126,7 @@ void read_namespaces(const Field& services, const Surroundings& around, StackSer
     else if (!owner.empty() && !services[owner].present())
       refuse_undeclared(at, owner, "services", {});
     if (!owner.empty()) {
-      mode = "service:" + service_name(owner, around);
+      mode = "service:" + service_name(around.stack, owner);
       out.depends_on.emplace(owner, Condition::kStarted);
     }
     out.spec["Labels"][kNamespaceLabels[i]] = mode;
@@ -206,6 +196,16 @@ std::string network_named(const std::string& name, const Field& at, Surroundings
 
 }  // namespace
 
+/// Docker's names of services have no dots, end in a letter or digit, and are short. On its
+/// networks the service is known by its key all the same.
+std::string service_name(const std::string& stack, const std::string& key) {
+  std::string name = stack + "_" + key;
+  std::ranges::replace(name, '.', '-');
+  if (name.size() <= kMaxName && !name.ends_with('-') && !name.ends_with('_')) return name;
+  const std::string suffix = "-" + std::to_string(stable_hash(std::string_view(key)) % 1'000'000);
+  return name.substr(0, kMaxName - suffix.size()) + suffix;
+}
+
 void sort_by(const char* key, Json& list) {
   std::multimap<std::string, Json> sorted;
   for (Json& one : list) sorted.emplace(one[key].get<std::string>(), std::move(one));
@@ -251,7 +251,7 @@ StackService read_service(const std::string& key, const Field& services, Surroun
   const Field from = services[key];
   StackService out;
   out.key = key;
-  out.name = service_name(key, around);
+  out.name = service_name(around.stack, key);
   out.at = from.place().text() + ": " + from.path();
   if (!from.is(Node::Kind::kMap)) {
     from.refuse_value("a group of keys; write `image: ...` below it");

@@ -73,6 +73,14 @@ struct StackBuild {
   std::string at;
 };
 
+/// The key `x-kith`, which says what the flags of `kith protect` do.
+struct StackExtension {
+  bool protect = false;
+  std::optional<std::string> address = {};
+  std::optional<std::string> failover = {};
+  std::optional<std::vector<std::string>> exclude = {};  ///< as written
+};
+
 /// What a Compose file asks for, in Docker's words, as `docker stack deploy` makes it.
 struct Stack {
   std::string name;
@@ -83,6 +91,9 @@ struct Stack {
   std::map<std::string, std::string> external_volumes;  ///< by name: where the file declares it
   std::vector<StackBuild> builds;                       ///< in the order to build them
   std::vector<std::string> warnings;                    ///< one line each
+  std::string directory = {};
+  std::set<std::string> read_files = {};  ///< all that were read, by absolute path
+  StackExtension extension = {};
 };
 
 /// What StackInput::read fails with for a folder.
@@ -109,6 +120,9 @@ struct StackInput {
   /// Whether a stack of this name has services or volumes. May be empty.
   std::function<bool(const std::string& name)> stack_exists = {};
 };
+
+/// StackService::name
+[[nodiscard]] std::string service_name(const std::string& stack, const std::string& key);
 
 /// Reads everything, or says everything that is wrong with it, one line each:
 /// `compose.yaml:12: services.web.ports[0]: "80:80:80:80" is not a port mapping; ...`.
