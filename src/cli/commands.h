@@ -7,6 +7,8 @@
 
 namespace kith {
 
+struct StackChoice;
+
 /// kFullTable: `--no-trunc`.
 enum class Format { kTable, kFullTable, kJson };
 
@@ -35,9 +37,14 @@ struct LogChoice {
   bool timestamps = false;
   std::string since;
   std::string tail;
+  std::string until = {};
+  bool no_prefix = false;
+  uint32_t index = 0;  ///< of the one replica to show; 0: all
 };
-/// Of a service, a slot (`web.2`) or a task, by its id.
-int show_logs(const AgentClient& agent, const std::string& name, const LogChoice& choice);
+/// Each name is a service, a slot (`web.2`), a task's ID, or a service of the project. None: all of
+/// the project's.
+int show_logs(const AgentClient& agent, const StackChoice& stack,
+              const std::vector<std::string>& names, const LogChoice& choice);
 /// As `docker exec` has them.
 struct ExecChoice {
   bool interactive = false;
@@ -46,13 +53,21 @@ struct ExecChoice {
   std::string user;
   std::string directory;
   std::vector<std::string> environment;
+  bool no_terminal = false;
+  bool no_input = false;
+  uint32_t index = 0;  ///< which replica of a service; 0: the first that runs
 };
-/// Becomes the stock client, in the container of a slot or task on whatever host. Returns only if
-/// it cannot.
-int exec_in(const AgentClient& agent, const std::string& slot,
-            const std::vector<std::string>& command, const ExecChoice& choice);
+/// Compose attaches standard input unasked, and a TTY if it has one itself.
+[[nodiscard]] ExecChoice with_compose_defaults(ExecChoice choice);
+/// Runs the stock client on the agent's socket in place of this process. Returns only if it cannot.
+int become_docker(const AgentClient& agent, std::vector<std::string> words);
+/// Becomes the stock client, in the container of a slot, task or service on whatever host. Returns
+/// only if it cannot.
+int exec_in(const AgentClient& agent, const StackChoice& stack, const std::string& slot,
+            const std::vector<std::string>& command, ExecChoice choice);
 /// The same for `docker cp`; one of the two is `SLOT:PATH`.
-int copy_files(const AgentClient& agent, const std::string& from, const std::string& to);
+int copy_files(const AgentClient& agent, const StackChoice& stack, const std::string& from,
+               const std::string& to, uint32_t index);
 /// Sends an image of this host's engine to the named nodes, or to all that are here.
 int push_image(const AgentClient& agent, const std::string& image,
                const std::vector<std::string>& names);

@@ -9,6 +9,12 @@
 #include "base/suggest.h"
 #include "cli/command_help.h"
 #include "cli/commands.h"
+#include "cli/down_command.h"
+#include "cli/drill_command.h"
+#include "cli/eject_command.h"
+#include "cli/lifecycle_commands.h"
+#include "cli/move_stack.h"
+#include "cli/run_command.h"
 #include "cli/stack_commands.h"
 #include "cli/terminal.h"
 #include "cli/ui_commands.h"
@@ -25,7 +31,6 @@ struct Options {
   std::string slot;
   std::string since;
   std::string file;
-  std::string tail;
   std::string network;
   std::vector<std::string> names;
   StackChoice stack;
@@ -38,10 +43,14 @@ struct Options {
   bool shutdown = false;
   InstallOptions install;
   bool dry_run = false;
-  bool timestamps = false;
+  LogChoice logs;
+  LifecycleChoice lifecycle;
+  RunChoice one_off;
   ExecChoice exec;
   bool force = false;
   bool no_copy = false;
+  bool whole_stack = false;
+  bool yes = false;
   std::vector<std::string> binds;
   bool orphans = false;
   bool no_trunc = false;
@@ -88,7 +97,10 @@ class CommandLine {
     cluster_commands();
     ui_commands();
     key_commands();
+    protect_command();
     stack_commands();
+    lifecycle_commands();
+    logs_command();
     task_commands();
     image_commands();
     move_commands();
@@ -102,8 +114,11 @@ class CommandLine {
   }
 
   int run(int argc, char** argv) {
+    std::vector<std::string> words(argv + 1, argv + argc);
+    take_one_off_command(words);
+    std::ranges::reverse(words);  // as CLI11 takes them
     try {
-      app_.parse(argc, argv);
+      app_.parse(words);
     } catch (const CLI::ParseError& e) {
       if (e.get_exit_code() == 0) return app_.exit(e);
       print_err("kith: %s\n", misunderstood(e).c_str());
@@ -113,6 +128,22 @@ class CommandLine {
   }
 
  private:
+  /// All after the service of `kith run` is its command. CLI11 would take a command that begins
+  /// with a dash, as for an entrypoint, for our own options.
+  void take_one_off_command(std::vector<std::string>& words) {
+    const auto skip_options = [&words](const CLI::App& of, size_t at) {
+      for (; at < words.size() && words[at].starts_with('-'); ++at)
+        if (const CLI::Option* option = of.get_option_no_throw(words[at]))
+          if (option->get_items_expected_max() > 0) ++at;
+      return at;
+    };
+    const size_t command = skip_options(app_, 0);
+    if (command >= words.size() || words[command] != "run") return;
+    const size_t end =
+        std::min(skip_options(*app_.get_subcommand("run"), command + 1) + 1, words.size());
+    options_.one_off.command.assign(words.begin() + static_cast<std::ptrdiff_t>(end), words.end());
+    words.resize(end);
+  }
   /// What was not understood, what may have been meant, and where more is said.
   std::string misunderstood(const CLI::ParseError& e) const {
     const CLI::App* at = &app_;
@@ -304,6 +335,40 @@ class CommandLine {
                  "Even if a host has no newer key; it then needs the new key in its kith.yaml");
   }
 
+  void protect_command() {
+    Options& o = options_;
+    ProtectChoice& flags = o.stack.protect;
+    CLI::App* protect =
+        add(app_, "protect", "Make a Compose project survive the loss of its host", [&o, &flags] {
+          flags.asked = true;
+          return flags.off ? end_protection(o.agent(), o.stack) : deploy_stack(o.agent(), o.stack);
+        });
+    file_options(protect);
+    protect->add_option("NAME,-p,--project-name", o.stack.name,
+                        "The project's name (default: as in Compose)");
+    protect
+        ->add_option("--address", flags.address, "An unused LAN address that follows it, or none")
+        ->type_name("IP");
+    protect->add_option("--exclude", flags.exclude, "Do not copy this folder, file or volume")
+        ->allow_extra_args(false)
+        ->type_name("PATH");
+    protect->add_option("--include", flags.include, "Copy an excluded one again")
+        ->allow_extra_args(false)
+        ->type_name("PATH");
+    protect
+        ->add_option("--failover", flags.failover, "auto is majority from three hosts, else manual")
+        ->check(CLI::IsMember({"auto", "majority", "eager", "manual"}));
+    protect->add_flag("--off", flags.off, "End the protection")
+        ->excludes("--address", "--exclude", "--include", "--failover");
+    protect->add_flag("--dry-run", o.stack.dry_run, "Only show the plan");
+    protect->add_flag("-y,--yes", flags.yes, "Do not ask");
+    protect->add_flag("--force", o.stack.force, "Replace newer or other project files with these");
+    protect->add_flag("--with-registry-auth", o.stack.with_registry_auth,
+                      "Send registry credentials to the hosts");
+    protect->add_option("--timeout", o.stack.timeout_s, "Seconds to wait without progress")
+        ->capture_default_str();
+  }
+
   void stack_commands() {
     Options& o = options_;
     CLI::App* deploy = add(app_, "deploy", "Deploy or update a stack from a Compose file",
@@ -320,6 +385,7 @@ class CommandLine {
                                           "Also build images that exist here or in a registry");
     deploy->add_flag("--no-build", o.stack.no_build, "Build no image")->excludes(build);
     deploy->add_flag("--dry-run", o.stack.dry_run, "Only show what would change");
+    deploy->add_flag("--force", o.stack.force, "Replace newer project files with these");
     CLI::Option* detach =
         deploy->add_flag("-d,--detach", o.stack.detach, "Do not wait for the services to converge");
     deploy
@@ -333,38 +399,121 @@ class CommandLine {
         ->capture_default_str();
   }
 
+  void lifecycle_commands() {
+    Options& o = options_;
+    CLI::App* stop = add(app_, "stop", "Stop the project's services, keeping their data",
+                         [&o] { return stop_services(o.agent(), o.stack, o.lifecycle); });
+    CLI::App* start = add(app_, "start", "Start the project's stopped services",
+                          [&o] { return start_services(o.agent(), o.stack, o.lifecycle); });
+    CLI::App* restart = add(app_, "restart", "Restart the project's services",
+                            [&o] { return restart_services(o.agent(), o.stack, o.lifecycle); });
+    for (CLI::App* command : {stop, start, restart}) {
+      project_options(command);
+      command->add_option("SERVICE", o.lifecycle.services, "As in the Compose file (default: all)");
+    }
+    CLI::App* down = add(app_, "down", "Stop the project and free its ports, keeping all data",
+                         [&o] { return take_down(o.agent(), o.stack, o.lifecycle); });
+    project_options(down);
+    for (CLI::App* command : {stop, restart, down})
+      command
+          ->add_option_function<uint32_t>(
+              "-t,--timeout", [&o](uint32_t s) { o.lifecycle.grace_s = s; },
+              "Seconds until a container is killed (default: its stop_grace_period)")
+          ->check(CLI::Range(0, 86'400));
+    for (CLI::App* command : {start, restart})
+      command->add_option("--wait-timeout", o.stack.timeout_s, "Seconds to wait until they run")
+          ->capture_default_str();
+    start->add_flag("--wait")->description("Wait until they run, which is the default");
+    restart->add_flag("--no-deps")->description("Restart no other service, which is the default");
+  }
+
+  void logs_command() {
+    Options& o = options_;
+    CLI::App* logs =
+        add(app_, "logs", "Show the logs of the project, or of services, replicas or tasks",
+            [&o] { return show_logs(o.agent(), o.stack, o.names, o.logs); });
+    logs->add_option("NAME", o.names, "Such as web, or web.2 (default: the whole project)");
+    logs->add_flag("-f,--follow", o.logs.follow, "Follow log output");
+    logs->add_flag("-t,--timestamps", o.logs.timestamps, "Show timestamps");
+    logs->add_option("--since", o.logs.since, "A timestamp, or a relative time such as 10m");
+    logs->add_option("--until", o.logs.until, "The same, for the end of the log");
+    logs->add_option("-n,--tail", o.logs.tail,
+                     "Number of lines to show from the end of each task's log");
+    logs->add_option("--index", o.logs.index, "Only this replica of the service");
+    logs->add_flag("--no-log-prefix", o.logs.no_prefix, "Leave out the replica and the host");
+    logs->add_flag("--no-color")->description("Do not colour the prefix, which is the default");
+    project_options(logs, "--file");
+  }
+
+  /// What follows its first argument is the container's command, and no option of ours.
+  CLI::App* add_process(const char* name, const char* help, ExecChoice& process,
+                        std::function<int(const std::vector<std::string>&)> run) {
+    CLI::App* command = app_.add_subcommand(name, help);
+    command->callback([this, command, run = std::move(run)] {
+      run_ = [command, run] { return run(command->remaining()); };
+    });
+    command->prefix_command()->fallthrough(false);
+    command->formatter(std::make_shared<CommandFollows>());
+    command->add_flag_function(
+        "-i,--interactive",
+        [&process](int64_t count) {
+          process.interactive = count > 0;
+          process.no_input = count <= 0;
+        },
+        "Keep stdin open (the default for a service of the project)");
+    command->add_flag("-t,--tty", process.terminal,
+                      "Allocate a pseudo-TTY (likewise, at a terminal)");
+    command->add_flag("-T,--no-tty,--no-TTY", process.no_terminal, "Allocate none");
+    command->add_flag("-d,--detach", process.detach, "Run the command in the background");
+    command->add_option("-u,--user", process.user, "User, as NAME or NAME:GROUP");
+    command->add_option("-w,--workdir", process.directory,
+                        "Working directory inside the container");
+    command
+        ->add_option("-e,--env", process.environment, "Set an environment variable, as NAME=VALUE")
+        ->allow_extra_args(false);
+    project_options(command);
+    return command;
+  }
+
   void task_commands() {
     Options& o = options_;
-    CLI::App* logs = add(app_, "logs", "Fetch the logs of a service, replica or task", [&o] {
-      return show_logs(o.agent(), o.slot, {o.follow, o.timestamps, o.since, o.tail});
-    });
-    logs->add_option("NAME", o.slot, "Such as web, or web.2")->required();
-    logs->add_flag("-f,--follow", o.follow, "Follow log output");
-    logs->add_flag("-t,--timestamps", o.timestamps, "Show timestamps");
-    logs->add_option("--since", o.since, "A timestamp, or a relative time such as 10m");
-    logs->add_option("-n,--tail", o.tail,
-                     "Number of lines to show from the end of each task's log");
-    CLI::App* exec = app_.add_subcommand("exec", "Run a command in a task's container on any host");
-    exec->callback([this, exec, &o] {
-      run_ = [exec, &o] { return exec_in(o.agent(), o.slot, exec->remaining(), o.exec); };
-    });
-    exec->prefix_command()->fallthrough(false);
-    // What follows the slot is the container's, and no option of ours.
-    exec->formatter(std::make_shared<CommandFollows>());
-    exec->add_option("SLOT", o.slot, "A replica, such as web.2, and the command to run")
+    CLI::App* exec = add_process(
+        "exec", "Run a command in a service's container, on any host", o.exec,
+        [&o](const auto& command) { return exec_in(o.agent(), o.stack, o.slot, command, o.exec); });
+    exec->add_option("SLOT", o.slot,
+                     "A service of the project or a replica, such as web.2, and the command")
         ->required();
-    exec->add_flag("-i,--interactive", o.exec.interactive, "Keep stdin open");
-    exec->add_flag("-t,--tty", o.exec.terminal, "Allocate a pseudo-TTY");
-    exec->add_flag("-d,--detach", o.exec.detach, "Run the command in the background");
-    exec->add_option("-u,--user", o.exec.user, "User, as NAME or NAME:GROUP");
-    exec->add_option("-w,--workdir", o.exec.directory, "Working directory inside the container");
-    exec->add_option("-e,--env", o.exec.environment, "Set an environment variable, as NAME=VALUE")
+    CLI::App* run =
+        add_process("run", "Run a command in a new container of a service, beside its data",
+                    o.one_off.process, [&o](const auto& unknown) {
+                      if (unknown.empty()) return run_one_off(o.agent(), o.stack, o.one_off);
+                      print_err("kith: run has no option '%s'; `kith run --help` shows the usage\n",
+                                unknown.front().c_str());
+                      return 2;
+                    });
+    run->add_option("SERVICE", o.one_off.service,
+                    "As in the Compose file, and the command (default: its own)")
+        ->required();
+    run->add_option_function<std::string>(
+        "--entrypoint", [&o](const std::string& line) { o.one_off.entrypoint = line; },
+        "Replace the entrypoint");
+    run->add_option("-v,--volume", o.one_off.volumes,
+                    "Also mount a path of this host, as PATH:TARGET[:ro]")
         ->allow_extra_args(false);
-    CLI::App* cp = add(app_, "cp", "Copy files to or from a task's container",
-                       [&o] { return copy_files(o.agent(), o.names[0], o.names[1]); });
-    cp->add_option("PATH", o.names, "Source and destination; one of them is SLOT:PATH")
+    run->add_flag("--no-deps", o.one_off.no_deps, "Do not start the services that it depends on");
+    run->add_flag("--rm")->description("Remove the container afterwards, which is the default");
+    run->add_option("--wait-timeout", o.stack.timeout_s, "Seconds to wait until it can start")
+        ->capture_default_str();
+    CLI::App* cp = add(app_, "cp", "Copy files to or from a service's container", [&o] {
+      return copy_files(o.agent(), o.stack, o.names[0], o.names[1], o.exec.index);
+    });
+    cp->add_option("PATH", o.names, "Source and destination; one is SERVICE:PATH or SLOT:PATH")
         ->required()
         ->expected(2);
+    project_options(cp);
+    for (CLI::App* command : {exec, cp})
+      command->add_option("--index", o.exec.index,
+                          "Which replica of the service (default: the first)");
   }
 
   void image_commands() {
@@ -483,14 +632,24 @@ class CommandLine {
 
   void move_commands() {
     Options& o = options_;
-    CLI::App* move = add(app_, "move", "Move a replica to another host, with its volumes", [&o] {
-      return move_slot(o.agent(), o.slot, o.names.empty() ? "" : o.names[0], o.no_copy, o.binds);
+    project_options(add(app_, "drill", "Switch the project to its standby and back, and check it",
+                        [&o] { return drill_project(o.agent(), o.stack); }));
+    CLI::App* eject = add(app_, "eject", "Hand the project back to Docker Compose on this host",
+                          [&o] { return eject_project(o.agent(), o.stack, o.yes); });
+    project_options(eject);
+    eject->add_flag("-y,--yes", o.yes, "Do not ask");
+    CLI::App* move = add(app_, "move", "Move a replica or a stack to a host, with its data", [&o] {
+      const std::string node = o.names.empty() ? "" : o.names[0];
+      return o.whole_stack ? move_stack(o.agent(), o.slot, node)
+                           : move_slot(o.agent(), o.slot, node, o.no_copy, o.binds);
     });
     move->add_flag("--no-copy", o.no_copy,
                    "Start it, and the services that share its storage, on whatever that host has");
     move->add_option("--bind", o.binds, "Also copy this bound folder or file; may be repeated")
         ->allow_extra_args(false)
         ->type_name("PATH");
+    move->add_flag("--stack", o.whole_stack, "SLOT names a stack, which moves with its folders")
+        ->excludes("--no-copy", "--bind");
     move->add_option("SLOT", o.slot, "A replica, such as web.2")->required();
     move->add_option("NODE", o.names, "The target (default: the host that placement would choose)")
         ->expected(1);

@@ -6,6 +6,7 @@
 #include <cerrno>
 #include <cstdio>
 #include <cstring>
+#include <future>
 #include <map>
 #include <optional>
 
@@ -13,6 +14,7 @@
 #include "api/logs/log_frames.h"
 #include "base/escape.h"
 #include "cli/commands.h"
+#include "cli/deployed_project.h"
 #include "cli/json_path.h"
 #include "cli/report.h"
 #include "cli/terminal.h"
@@ -22,6 +24,7 @@ namespace kith {
 namespace {
 
 constexpr size_t kShortTaskId = 12;
+constexpr size_t kMaxFollowed = 48;  ///< an agent serves 64 log streams
 
 Result<Json> tasks_of(const AgentClient& agent) {
   return ask_list(agent, "/kith/v1/tasks");
@@ -47,19 +50,63 @@ const Json* find_in(const Json& tasks, const std::string& name) {
   return found;
 }
 
-Result<std::string> container_of(const AgentClient& agent, const std::string& name) {
+/// `web` or `web.2` of the project, as the cluster names it.
+Result<std::string> name_in_project(const AgentClient& agent, const StackChoice& stack,
+                                    const std::string& name) {
+  const auto project = DeployedProject::chosen(agent, stack);
+  if (!project) return fail(project.error());
+  const auto service = project->find(name);
+  if (service) return (*service)->name;
+  const size_t dot = name.rfind('.');
+  const auto of_slot = project->find(name.substr(0, dot));
+  if (!of_slot) return fail(service.error());
+  return (*of_slot)->name + name.substr(dot);
+}
+
+/// Otherwise a name that the cluster has takes precedence over the project in this folder.
+bool names_project(const StackChoice& stack) {
+  return !stack.name.empty() || !stack.files.empty() || !stack.project_directory.empty();
+}
+
+/// Of the first replica that runs, or else of any.
+const Json* first_task_of(const Json& tasks, const std::string& service) {
+  const Json* found = nullptr;
+  for (const Json& task : tasks)
+    if (text(task, "service") == service && (found == nullptr || (!runs(*found) && runs(task))))
+      found = &task;
+  return found == nullptr ? nullptr : find_in(tasks, text(*found, "slot"));
+}
+
+struct NamedContainer {
+  std::string id;
+  bool by_service = false;  ///< as Compose would name it, and not by its slot or task
+};
+
+Result<NamedContainer> container_of(const AgentClient& agent, const StackChoice& stack,
+                                    std::string name, uint32_t index) {
   const auto tasks = tasks_of(agent);
   if (!tasks) return fail(tasks.error());
-  const Json* task = find_in(*tasks, name);
-  if (task == nullptr)
-    return fail(
-        "'" + name +
-        "' is not a replica or a task ID. Name one such as web.2; `kith service ps` lists them");
+  const Json* task = names_project(stack) ? nullptr : find_in(*tasks, name);
+  const bool by_service = task == nullptr;
+  if (by_service) {
+    const auto meant = name_in_project(agent, stack, name);
+    if (!meant)
+      return fail(
+          "'" + name +
+          "' is not a replica or a task ID. Name one such as web.2; `kith service ps` lists "
+          "them. Nor is it a service of this project: " +
+          meant.error().message);
+    name = *meant + (index == 0 ? "" : "." + std::to_string(index));
+    task = find_in(*tasks, name);
+    if (task == nullptr) task = first_task_of(*tasks, name);
+    if (task == nullptr)
+      return fail(name + " is not running. `kith status --verbose` shows its service");
+  }
   const std::string container = text(*task, "container");
   if (!runs(*task) || container.empty())
     return fail(name + " is not running: it is " + text(*task, "state") +
                 (text(*task, "error").empty() ? "" : ", " + text(*task, "error")));
-  return container;
+  return NamedContainer{container, by_service};
 }
 
 /// What a line of a service's log says of its origin.
@@ -75,12 +122,12 @@ std::string task_in(std::string_view details) {
 class LogPrinter {
  public:
   /// `slot`: only its lines; empty: all.
-  LogPrinter(const AgentClient& agent, bool timestamps, std::string slot)
-      : agent_(agent), timestamps_(timestamps), slot_(std::move(slot)) {}
+  LogPrinter(const AgentClient& agent, const LogChoice& choice, std::string slot, size_t width)
+      : agent_(agent), choice_(choice), slot_(std::move(slot)), widest_(width) {}
 
   void print(LogOutput output, std::string_view line) {
     std::string time;
-    if (timestamps_) {
+    if (choice_.timestamps) {
       const size_t end = line.find(' ');
       time = std::string(line.substr(0, end)) + " ";
       line.remove_prefix(end == line.npos ? line.size() : end + 1);
@@ -90,7 +137,8 @@ class LogPrinter {
     if (!slot_.empty() && !head.starts_with(slot_ + "@")) return;
     if (end != line.npos) line.remove_prefix(end + 1);
     // A container's own output keeps its colours, as with `docker logs`.
-    std::string out = escape_controls(head) + "| " + time + std::string(line);
+    std::string out =
+        (choice_.no_prefix ? "" : escape_controls(head) + "| ") + time + std::string(line);
     if (!out.ends_with('\n')) out += '\n';
     std::FILE* to = output == LogOutput::kStderr ? stderr : stdout;
     std::fwrite(out.data(), 1, out.size(), to);
@@ -114,21 +162,11 @@ class LogPrinter {
   }
 
   const AgentClient& agent_;
-  bool timestamps_;
+  const LogChoice& choice_;
   std::string slot_;
   std::map<std::string, std::string> heads_;
-  size_t widest_ = 0;
+  size_t widest_;
 };
-
-int become_docker(const AgentClient& agent, std::vector<std::string> words) {
-  words.insert(words.begin(), {"docker", "-H", "unix://" + agent.socket()});
-  std::vector<char*> argv;
-  for (std::string& word : words) argv.push_back(word.data());
-  argv.push_back(nullptr);
-  ::execvp("docker", argv.data());
-  return fail_with("cannot run the docker client, which this command needs: " +
-                   std::string(std::strerror(errno)) + "; install it (Debian: docker-cli)");
-}
 
 /// What its containers say comes without a word of whose it is.
 bool has_terminal(const AgentClient& agent, const std::string& service) {
@@ -140,12 +178,10 @@ bool has_terminal(const AgentClient& agent, const std::string& service) {
   return *at == true;
 }
 
-}  // namespace
-
-int show_logs(const AgentClient& agent, const std::string& name, const LogChoice& choice) {
-  const auto tasks = tasks_of(agent);
-  if (!tasks) return fail_with(tasks.error().message);
-  const Json* task = find_in(*tasks, name);
+/// `width`: of the prefixes, at least.
+int print_log(const AgentClient& agent, const Json& tasks, const std::string& name,
+              const LogChoice& choice, size_t width) {
+  const Json* task = find_in(tasks, name);
   // A slot's log goes over from one task to the next, and is the last one's until that runs.
   const bool changes = task != nullptr && (choice.follow || text(*task, "container").empty());
   const bool of_slot =
@@ -156,8 +192,9 @@ int show_logs(const AgentClient& agent, const std::string& name, const LogChoice
   target += "&timestamps=" + std::string(choice.timestamps ? "1" : "0");
   if (!choice.since.empty()) target += "&since=" + percent_encode(choice.since);
   if (!choice.tail.empty()) target += "&tail=" + percent_encode(choice.tail);
-  LogPrinter printer(agent, choice.timestamps, of_slot ? name : std::string());
-  printer.know(*tasks);
+  if (!choice.until.empty()) target += "&until=" + percent_encode(choice.until);
+  LogPrinter printer(agent, choice, of_slot ? name : std::string(), width);
+  printer.know(tasks);
   // Only a service's own list has its tasks on hosts that are down.
   const std::string service = task == nullptr ? name : text(*task, "service");
   if (const auto all = ask_list(agent, "/kith/v1/tasks?service=" + percent_encode(service)))
@@ -176,16 +213,82 @@ int show_logs(const AgentClient& agent, const std::string& name, const LogChoice
   return status ? 0 : fail_with(status.error().message);
 }
 
-int exec_in(const AgentClient& agent, const std::string& slot,
-            const std::vector<std::string>& command, const ExecChoice& choice) {
+Result<std::vector<std::string>> log_sources(const AgentClient& agent, const StackChoice& stack,
+                                             const Json& tasks, std::vector<std::string> names) {
+  for (std::string& name : names) {
+    if (!names_project(stack) && find_in(tasks, name) != nullptr) continue;
+    const auto service = ask_json(agent, "/services/" + percent_encode(name));
+    if (!names_project(stack) && service && field(*service, {"Spec", "Name"}) == name) continue;
+    const auto meant = name_in_project(agent, stack, name);
+    if (!meant && names_project(stack)) return fail(meant.error());
+    if (!meant && !service) return fail(service.error());
+    name = meant.value_or(name);
+  }
+  if (!names.empty()) return names;
+  const auto project = DeployedProject::chosen(agent, stack);
+  if (!project) return fail(project.error());
+  for (const DeployedService& service : project->services) names.push_back(service.name);
+  return names;
+}
+
+}  // namespace
+
+int become_docker(const AgentClient& agent, std::vector<std::string> words) {
+  words.insert(words.begin(), {"docker", "-H", "unix://" + agent.socket()});
+  std::vector<char*> argv;
+  for (std::string& word : words) argv.push_back(word.data());
+  argv.push_back(nullptr);
+  ::execvp("docker", argv.data());
+  return fail_with("cannot run the docker client, which this command needs: " +
+                   std::string(std::strerror(errno)) + "; install it (Debian: docker-cli)");
+}
+
+int show_logs(const AgentClient& agent, const StackChoice& stack,
+              const std::vector<std::string>& names, const LogChoice& choice) {
+  if (choice.index != 0 && names.size() != 1) return fail_with("--index needs exactly one service");
+  const auto tasks = tasks_of(agent);
+  if (!tasks) return fail_with(tasks.error());
+  const auto sources = log_sources(agent, stack, *tasks, names);
+  if (!sources) return fail_with(sources.error());
+  if (sources->size() == 1)
+    return print_log(
+        agent, *tasks,
+        sources->front() + (choice.index == 0 ? "" : "." + std::to_string(choice.index)), choice,
+        0);
+  if (choice.follow && sources->size() > kMaxFollowed)
+    return fail_with("at most " + counted(kMaxFollowed, "service") +
+                     " can be followed at once; name some");
+  size_t width = 0;
+  for (const Json& task : *tasks)
+    if (std::ranges::count(*sources, text(task, "service")) != 0)
+      width = std::max(width, text(task, "slot").size() + 1 + text(task, "node").size());
+  std::vector<std::future<int>> readers;
+  for (const std::string& name : *sources)
+    readers.push_back(std::async(choice.follow ? std::launch::async : std::launch::deferred,
+                                 [&] { return print_log(agent, *tasks, name, choice, width); }));
+  int worst = 0;
+  for (std::future<int>& reader : readers) worst = std::max(worst, reader.get());
+  return worst;
+}
+
+ExecChoice with_compose_defaults(ExecChoice choice) {
+  choice.interactive = !choice.detach && !choice.no_input;
+  const bool at_terminal = isatty(STDIN_FILENO) != 0 && isatty(STDOUT_FILENO) != 0;
+  choice.terminal = !choice.no_terminal && (choice.terminal || (at_terminal && !choice.detach));
+  return choice;
+}
+
+int exec_in(const AgentClient& agent, const StackChoice& stack, const std::string& slot,
+            const std::vector<std::string>& command, ExecChoice choice) {
   if (command.empty())
     return fail_with("name a command after the replica: kith exec " + slot + " sh");
   // An unknown option is put before the command, wherever the slot stood.
   if (command.front().starts_with('-'))
     return fail_with("exec has no option '" + command.front() +
                      "'; `kith exec --help` shows the usage");
-  const auto container = container_of(agent, slot);
+  const auto container = container_of(agent, stack, slot, choice.index);
   if (!container) return fail_with(container.error().message);
+  if (container->by_service) choice = with_compose_defaults(choice);
   std::vector<std::string> out = {"exec"};
   if (choice.interactive) out.emplace_back("-i");
   if (choice.terminal) out.emplace_back("-t");
@@ -193,12 +296,13 @@ int exec_in(const AgentClient& agent, const std::string& slot,
   if (!choice.user.empty()) out.insert(out.end(), {"-u", choice.user});
   if (!choice.directory.empty()) out.insert(out.end(), {"-w", choice.directory});
   for (const std::string& variable : choice.environment) out.insert(out.end(), {"-e", variable});
-  out.push_back(*container);
+  out.push_back(container->id);
   out.insert(out.end(), command.begin(), command.end());
   return become_docker(agent, std::move(out));
 }
 
-int copy_files(const AgentClient& agent, const std::string& from, const std::string& to) {
+int copy_files(const AgentClient& agent, const StackChoice& stack, const std::string& from,
+               const std::string& to, uint32_t index) {
   std::vector<std::string> out = {"cp"};
   for (const std::string& side : {from, to}) {
     const size_t colon = side.find(':');
@@ -207,9 +311,9 @@ int copy_files(const AgentClient& agent, const std::string& from, const std::str
       out.push_back(side);
       continue;
     }
-    const auto container = container_of(agent, side.substr(0, colon));
+    const auto container = container_of(agent, stack, side.substr(0, colon), index);
     if (!container) return fail_with(container.error().message);
-    out.push_back(*container + side.substr(colon));
+    out.push_back(container->id + side.substr(colon));
   }
   return become_docker(agent, std::move(out));
 }
