@@ -7,6 +7,7 @@
 #include <variant>
 #include <vector>
 
+#include "state/file_bundle.h"
 #include "state/lineage.h"
 
 namespace kith {
@@ -33,6 +34,8 @@ struct ReceiveOrder {
   NodeId from;
   /// How often to store that an unchanged copy is current. Zero: only when the connection ends.
   Duration note_every{};
+  std::string from_name = {};
+  bool project = false;  ///< the items are a protected project's
   bool operator==(const ReceiveOrder&) const = default;
 };
 
@@ -65,7 +68,12 @@ struct CopyJob {
   std::string kept = {};             ///< of kDiscard: a KeptCopy's id
 };
 
-using CopierCommand = std::variant<CopyOrders, CopyJob>;
+/// Replaces the orders before it. Files without an order stay as they are.
+struct FileOrders {
+  std::vector<FileOrder> projects;
+};
+
+using CopierCommand = std::variant<CopyOrders, CopyJob, FileOrders>;
 
 /// One end of a link.
 struct CopyLink {
@@ -107,7 +115,9 @@ struct CopierFacts {
   Copies copies = {};
   std::vector<KeptCopy> kept = {};
   std::vector<CopyLink> links = {};
-  std::vector<CopyJobEnd> done = {};  ///< since the facts before
+  std::vector<CopyJobEnd> done = {};             ///< since the facts before
+  std::map<std::string, FileReport> files = {};  ///< by project
+  std::vector<FileCheck> checked = {};           ///< since the facts before
 };
 
 /// Of this host's standby and closed copies, and of the standbys that it sends to.

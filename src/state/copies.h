@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "base/result.h"
+#include "state/file_bundle.h"
 #include "state/lineage.h"
 
 namespace kith {
@@ -58,7 +59,8 @@ struct CopiesDoc {
   uint16_t port = 0;  ///< of its copier
   std::map<StorageItem, PublishedCopy> copies = {};
   std::vector<KeptCopy> kept = {};
-  std::map<std::string, std::string> troubles = {};  ///< by CopySet::name
+  std::map<std::string, std::string> troubles = {};     ///< by CopySet::name
+  std::map<std::string, ProjectFilesState> files = {};  ///< by project
   bool operator==(const CopiesDoc&) const = default;
 
   [[nodiscard]] const PublishedCopy* find(const StorageItem& item) const;

@@ -81,6 +81,15 @@ KITH_JSON_ENUM(StandbyState, kStale)
 KITH_JSON_ENUM(TransferDoc::Mode, kTake)
 KITH_JSON_ENUM(CopyJob::Kind, kCompare)
 KITH_JSON_ENUM(OwnWrites, kUnreadable)
+KITH_JSON_ENUM(ProjectFile::Kind, kLink)
+KITH_JSON(ParentFolder, mode, uid, gid, mount)
+KITH_JSON(ProjectFile, kind, mode, uid, gid, content, author, history)
+KITH_JSON(FileBundle, project, version, forced, read, mounted, data, excluded, parents, files)
+KITH_JSON(ProjectFilesState, version, joined, runs, ready, trouble, note)
+KITH_JSON(FileOrder, bundle, runs)
+KITH_JSON(FileOrders, projects)
+KITH_JSON(FileReport, state, edits)
+KITH_JSON(FileCheck, id, edited, behind, foreign, faults)
 KITH_JSON(Endpoint, host, port)
 KITH_JSON(SlotKey, service, index)
 KITH_JSON(Branch, id, fork, digest)
@@ -91,17 +100,17 @@ KITH_JSON(Copy, role, lineage, rank, digest, round, taken, successor, verified, 
 KITH_JSON(KeptCopy, item, id, path, since, diverged, form, bytes, files, names, partial, seed,
           branch)
 KITH_JSON(PublishedCopy, copy, since, standbys, stopping, unheard, stale, sent_all, absent, writes)
-KITH_JSON(CopiesDoc, node, name, port, copies, kept, troubles)
+KITH_JSON(CopiesDoc, node, name, port, copies, kept, troubles, files)
 KITH_JSON(TransferDoc, slot, service_id, from, to, mode, items, decisions, moves, refused)
 KITH_JSON(SendOrder, items, to, address, services, interval, hand_over, verify, idle)
-KITH_JSON(ReceiveOrder, items, from, note_every)
+KITH_JSON(ReceiveOrder, items, from, note_every, from_name, project)
 KITH_JSON(CopyOrders, sends, receives)
 KITH_JSON(CopyJob, id, kind, items, rank, round, winner, kept)
 KITH_JSON(CopyLink, items, peer, sends, greeted, current_at, caught_up, total_bytes, read_bytes,
           sent_bytes, pauses, last_pause, error, lasting, verified, difference, flaw, slowed,
           longest_pause)
 KITH_JSON(CopyJobEnd, id, error, lasting, differs)
-KITH_JSON(CopierFacts, up, fault, port, copies, kept, links, done)
+KITH_JSON(CopierFacts, up, fault, port, copies, kept, links, done, files, checked)
 
 template <class T>
 [[nodiscard]] std::string json_text(const T& value) {
