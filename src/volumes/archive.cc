@@ -352,6 +352,7 @@ Status import_tree(const std::string& agent_socket, const std::string& name, int
   if (Status made = scratch.create(); !made) return made;
   if (Status read = extract(in, scratch); !read) return read;
   if (Status free = check_free(); !free) return free;
+  site.places.remove_marker(site.item);
   if (folder && is_single_file(scratch.tree())) {
     rmdir(real->c_str());  // Docker makes a folder for a source that is missing
     return move_folder(scratch.tree() + "/" + kSingleName, *real);

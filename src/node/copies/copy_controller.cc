@@ -285,14 +285,16 @@ void CopyController::follow(const CopySet& set, Part& part, CopyOrders& orders) 
   if (std::ranges::any_of(set.items, unretired) &&
       (set.record.standbys.contains(self) || set.contender == self))
     return;
+  const auto receive = [&](const std::vector<StorageItem>& items, Duration note_every) {
+    orders.receives.push_back({items, set.primary, note_every, ctx_.catalog.name_of(set.primary),
+                               !set.policy.project.empty()});
+  };
   if (set.transfer && set.transfer->to == self && set.phase != CopySet::Phase::kFencing) {
-    if (set.transfer->mode == TransferDoc::Mode::kCarry)
-      orders.receives.push_back({set.transfer->items, set.primary});
+    if (set.transfer->mode == TransferDoc::Mode::kCarry) receive(set.transfer->items, {});
   } else if (set.record.standbys.contains(self)) {
     // Without a lease, only that time shows after a boot that it was current.
     const bool notes = set.fails_over() && !set.leased();
-    orders.receives.push_back(
-        {set.items, set.primary, notes ? set.policy.max_lag / 4 : Duration{}});
+    receive(set.items, notes ? set.policy.max_lag / 4 : Duration{});
   }
 }
 

@@ -41,6 +41,13 @@ std::optional<ReceiveOrder> Links::receive_order(const Items& items, const NodeI
   return std::nullopt;
 }
 
+ReceiveOrder Links::source_of(const StorageItem& item) const {
+  const std::lock_guard lock(mutex_);
+  for (const ReceiveOrder& order : orders_.receives)
+    if (std::ranges::count(order.items, item) != 0) return order;
+  return {};
+}
+
 std::set<NodeId> Links::targets(const StorageItem& item) const {
   const std::lock_guard lock(mutex_);
   std::set<NodeId> out;

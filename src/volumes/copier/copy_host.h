@@ -30,6 +30,8 @@ class Links {
   [[nodiscard]] std::optional<SendOrder> send_order(const Items& items, const NodeId& to) const;
   [[nodiscard]] std::optional<ReceiveOrder> receive_order(const Items& items,
                                                           const NodeId& from) const;
+  /// The order that brings the item here; an empty one if there is none.
+  [[nodiscard]] ReceiveOrder source_of(const StorageItem& item) const;
   /// The hosts that the item is sent to.
   [[nodiscard]] std::set<NodeId> targets(const StorageItem& item) const;
   /// With no items: for any.

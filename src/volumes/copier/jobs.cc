@@ -97,6 +97,7 @@ Result<Copy> in_use(CopyHost& host, const StorageItem& item, bool create) {
   const auto real = host.places.real_path(item);
   if (!real) return fail(real.error());
   fresh.path = *real;
+  if (create) host.places.remove_marker(item);
   if (item.kind == StorageItem::Kind::kVolume) {
     const auto volume = create ? host.engine.create(item.name, {}) : host.engine.volume(item.name);
     if (!volume) return fail(volume.error());
@@ -173,8 +174,10 @@ Status retire(CopyHost& host, const StorageItem& item, const Lineage& winner) {
   if (Status unused = host.places.check_unused(item, copy->path); !unused) return unused;
   const auto digest = digest_at_rest(host, item, *copy, found);
   if (!digest) return fail(digest.error());
-  return rewind_to(*copy, *digest, winner) ? host.ledger.put(item, *copy)
-                                           : host.places.set_aside(item);
+  if (rewind_to(*copy, *digest, winner)) return host.ledger.put(item, *copy);
+  Status kept = host.places.set_aside(item);
+  if (kept && item.kind == StorageItem::Kind::kPath) host.places.mark_absence(item, *copy, {});
+  return kept;
 }
 
 /// Once nothing is left that they describe.
@@ -205,6 +208,7 @@ Status discard_kept(CopyHost& host, const KeptCopy& kept) {
   Status noted = host.ledger.change(
       [&](LedgerState& state) { return std::erase_if(state.kept, is_it), Status{}; });
   drop_manifests(host, kept.item);
+  if (!host.ledger.find(kept.item)) host.places.remove_marker(kept.item);
   return noted;
 }
 
@@ -214,6 +218,7 @@ Status discard(CopyHost& host, const CopyJob& job) {
     if (host.ledger.find(item).value_or(Copy{}).role == CopyRole::kPrimary)
       return fail(ErrorCode::kConflict, item.text() + " has become the primary copy there");
     if (Status removed = host.places.discard(item); !removed) return removed;
+    host.places.remove_marker(item);
     if (Status removed = Journal::remove(journal_path(host, {item})); !removed) return removed;
   }
   return {};

@@ -6,6 +6,7 @@
 #include <string>
 #include <vector>
 
+#include "state/file_bundle.h"
 #include "state/lineage.h"
 
 namespace kith::volumes {
@@ -45,6 +46,7 @@ struct Message {
   std::vector<Hash128> digests = {};
   int64_t patched = 0;              ///< at least this much of existing files has changed
   std::vector<KeptCopy> kept = {};  ///< only in a journal: those that the round adds files to
+  ParentFolders parents = {};       ///< of an offer
 };
 
 /// Whether trying again is of no use until a user has changed something.

@@ -9,10 +9,11 @@
 #include <array>
 #include <cerrno>
 #include <filesystem>
-#include <sstream>
 
 #include "io/loop.h"
+#include "io/standby_marker.h"
 #include "state/damaged_copy.h"
+#include "volumes/parents.h"
 #include "volumes/tree/files.h"
 
 namespace kith::volumes {
@@ -22,25 +23,13 @@ bool is_volume(const StorageItem& item) {
   return item.kind == StorageItem::Kind::kVolume;
 }
 
-/// The second column of a table like /etc/fstab.
-std::vector<std::string> mount_points(const char* table) {
-  std::vector<std::string> out;
-  std::istringstream lines(read_file(table).value_or(""));
-  for (std::string line; std::getline(lines, line);) {
-    std::istringstream fields(line);
-    std::string device;
-    std::string point;
-    if (!(fields >> device >> point) || device.starts_with('#')) continue;
-    for (size_t space = 0; (space = point.find("\\040", space)) != std::string::npos;)
-      point.replace(space, 4, " ");
-    while (point.ends_with('/')) point.pop_back();
-    if (point.starts_with('/')) out.push_back(point);
-  }
-  return out;
-}
-
-bool is_mounted(const std::string& point) {
-  return std::ranges::count(mount_points("/proc/self/mounts"), point) != 0;
+/// Compose creates such a volume where it is missing. It refuses to start without an external one.
+bool made_by_compose(const StorageItem& item, const Copy& copy) {
+  return !copy.labels.contains("io.kith.volume.target") &&
+         !copy.labels.contains("com.docker.volume.anonymous") &&
+         !(item.name.size() == 64 && from_hex(item.name)) &&
+         (copy.labels.contains("com.docker.compose.volume") ||
+          copy.labels.contains("com.docker.stack.namespace"));
 }
 
 }  // namespace
@@ -83,10 +72,7 @@ Result<std::string> Places::real_path(const StorageItem& item) const {
     return fail(ErrorCode::kInvalid, item.name +
                                          " holds the system or Docker's own data, which kith does "
                                          "not copy. Name a folder inside it");
-  for (const std::string& point : mount_points("/etc/fstab"))
-    if ((real + "/").starts_with(point + "/") && !is_mounted(point) && !has_entries(point + "/."))
-      return fail(ErrorCode::kInvalid,
-                  point + " is in /etc/fstab there, and is not mounted. Mount it");
+  if (Status mounted = check_fstab(real); !mounted) return fail(mounted.error());
   return real;
 }
 
@@ -193,6 +179,32 @@ void Places::drop_volume(const StorageItem& item, const std::string& mountpoint)
   if (is_volume(item) && mkdir(mountpoint.c_str(), 0755) == 0) (void)engine_.remove(item.name);
 }
 
+std::string Places::marker_path(const StorageItem& item) const {
+  return is_volume(item) ? parent_of(folder_) + "/volumes/" + item.name + "/_data"
+                         : real_path(item).value_or(item.name);
+}
+
+void Places::mark_absence(const StorageItem& item, const Copy& copy,
+                          const std::string& holder) const {
+  const std::string path = marker_path(item);
+  const std::string text = std::string(kStandbyMarker) + "this data was last on " +
+                           (holder.empty() ? "another host" : holder) + ", see kith volume ls";
+  std::error_code none;
+  if (std::filesystem::read_symlink(path, none) == text || has_entries(path)) return;
+  if (!remove_standby_marker(path)) {
+    if (!identity_of(path).empty() && !check_unused(item, path)) return;
+    if (is_volume(item) && !(made_by_compose(item, copy) && engine_.create(item.name, copy.labels)))
+      return;
+    rmdir(path.c_str());
+  }
+  if (symlink(text.c_str(), path.c_str()) == 0) (void)sync_folder(parent_of(path));
+}
+
+void Places::remove_marker(const StorageItem& item) const {
+  if (const std::string path = marker_path(item); remove_standby_marker(path))
+    drop_volume(item, path);
+}
+
 Status Places::install(const StorageItem& item) {
   Copy copy = *ledger_.find(item);
   const std::string from = locate(item, copy);
@@ -206,6 +218,7 @@ Status Places::install(const StorageItem& item) {
     if (Status noted = ledger_.put(item, copy); !noted) return noted;
   }
   if (Status cleared = clear(item, copy, copy.path); !cleared) return cleared;
+  remove_standby_marker(copy.path);
   if (!copy.file) return move_folder(from, copy.path);
   rmdir(copy.path.c_str());  // Docker makes a folder for a source that is missing
   if (Status moved = move_folder(from + "/" + kSingleName, copy.path); !moved) return moved;

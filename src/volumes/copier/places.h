@@ -66,11 +66,17 @@ class Places {
   [[nodiscard]] Status discard(const StorageItem& item);
   /// Makes an empty, unfinished standby copy.
   [[nodiscard]] Status begin_standby(const StorageItem& item, Copy copy);
+  /// Leaves a marker where containers would find nothing, so that none starts on an empty folder.
+  /// `holder`: the host with the data, if known. The copy is of use without it, so this cannot
+  /// fail.
+  void mark_absence(const StorageItem& item, const Copy& copy, const std::string& holder) const;
+  void remove_marker(const StorageItem& item) const;
 
  private:
   [[nodiscard]] Status keep(KeptCopy kept, const std::string& from);
   /// Sets aside what is at `path`, if anything.
   [[nodiscard]] Status clear(const StorageItem& item, const Copy& copy, const std::string& path);
+  [[nodiscard]] std::string marker_path(const StorageItem& item) const;
   void drop_volume(const StorageItem& item, const std::string& mountpoint) const;
 
   std::string folder_;

@@ -4,6 +4,7 @@
 #include "io/loop.h"
 #include "volumes/copier/kept.h"
 #include "volumes/copier/standby.h"
+#include "volumes/parents.h"
 
 namespace kith::volumes {
 namespace {
@@ -19,6 +20,8 @@ class Preparation {
         item_(offer.items[index]),
         source_(offer.copies[index]),
         exact_(offer.exact),
+        parents_(offer.parents),
+        order_(host.links.source_of(item_)),
         progress_(progress),
         own_(host.ledger.find(item_)) {}
 
@@ -27,6 +30,7 @@ class Preparation {
     const auto real = host_.places.real_path(item_);
     if (!real) return fail(real.error());
     path_ = own_ ? own_->path : *real;
+    if (Status made = prepare_parents(); !made) return made;
     const std::string standby = standby_path(host_.places.folder(), item_, path_);
     const std::string found = own_ ? host_.places.locate(item_, *own_) : "";
     // A standby that is there already needs no answer from Docker.
@@ -87,10 +91,24 @@ class Preparation {
     return begin_rewind(*kept);
   }
 
+  void mark_absence() const {
+    if (order_.project || (exact_ && item_.kind == StorageItem::Kind::kPath))
+      host_.places.mark_absence(item_, *host_.ledger.find(item_), order_.from_name);
+  }
+
   TrackerHold tracker;
   std::optional<Rewind> rewind;
 
  private:
+  /// If the folder of a known copy is missing, so is its disk. A user who moves one service by hand
+  /// chooses the disk for it.
+  Status prepare_parents() const {
+    if (item_.kind != StorageItem::Kind::kPath) return {};
+    if (!own_ && (exact_ || order_.project))
+      if (Status made = make_parents(item_.name, parents_); !made) return made;
+    return guard_parents(item_.name, parents_);
+  }
+
   /// The tree whose files need not be sent; empty if there is none.
   Result<std::string> choose_base(const std::string& found) {
     const auto kept = related_kept();
@@ -170,6 +188,8 @@ class Preparation {
   const StorageItem& item_;
   const Copy& source_;
   bool exact_;
+  const ParentFolders& parents_;
+  const ReceiveOrder order_;
   OpSink& progress_;
   std::optional<Copy> own_;
   std::string path_;
@@ -191,6 +211,7 @@ Result<Bases> prepare_standby(CopyHost& host, const Message& offer,
   Bases bases;
   for (Preparation& one : all) {
     if (Status done = one.carry_out(); !done) return fail(done.error());
+    one.mark_absence();
     bases.trackers.push_back(one.tracker);
     bases.rewinds.push_back(one.rewind);
   }

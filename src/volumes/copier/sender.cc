@@ -8,6 +8,7 @@
 #include "io/loop.h"
 #include "volumes/copier/scrubs.h"
 #include "volumes/copier/writers.h"
+#include "volumes/parents.h"
 #include "volumes/tree/file_moves.h"
 #include "volumes/tree/instant_image.h"
 
@@ -232,7 +233,8 @@ class Sender final : public OpSink, public InstantImager::Owner {
                                       .copies = image_,
                                       .round = offered,
                                       .exact = exact_,
-                                      .manifests = true},
+                                      .manifests = true,
+                                      .parents = parents_of(items_)},
                                      kGreeting);
     if (!greeting) return fail(greeting.error());
     peer_has_manifests_ = greeting->manifests;

@@ -1,0 +1,160 @@
+#include "volumes/parents.h"
+
+#include <fcntl.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <array>
+#include <cerrno>
+#include <filesystem>
+#include <mutex>
+#include <sstream>
+
+#include "volumes/tree/files.h"
+
+namespace kith::volumes {
+namespace {
+
+/// Every host has these, and they are often empty.
+constexpr std::array<std::string_view, 6> kStandardFolders = {"/home", "/media", "/mnt",
+                                                              "/opt",  "/root",  "/srv"};
+
+/// The second column of a table like /etc/fstab.
+std::vector<std::string> mount_points(const char* table) {
+  std::vector<std::string> out;
+  std::istringstream lines(read_file(table).value_or(""));
+  for (std::string line; std::getline(lines, line);) {
+    std::istringstream fields(line);
+    std::string device;
+    std::string point;
+    if (!(fields >> device >> point) || device.starts_with('#')) continue;
+    for (size_t space = 0; (space = point.find("\\040", space)) != std::string::npos;)
+      point.replace(space, 4, " ");
+    while (point.ends_with('/')) point.pop_back();
+    if (point.starts_with('/')) out.push_back(point);
+  }
+  return out;
+}
+
+/// The outermost first, without `/`.
+std::vector<std::string> folders_above(const std::string& path) {
+  std::vector<std::string> out;
+  for (size_t slash = 0; (slash = path.find('/', slash + 1)) != std::string::npos;)
+    out.push_back(path.substr(0, slash));
+  return out;
+}
+
+/// The permission bits of those whom the folders keep from `path`.
+mode_t shut_out(const std::string& path, const ParentFolders& parents) {
+  mode_t bits = 0;
+  for (const std::string& folder : folders_above(path))
+    if (const auto at = parents.find(folder);
+        at != parents.end() && (at->second.mode & S_IXOTH) == 0)
+      bits |= (at->second.mode & S_IXGRP) == 0 ? S_IRWXG | S_IRWXO : S_IRWXO;
+  return bits;
+}
+
+/// It gets its name last, so that a power cut leaves no folder with the wrong owner.
+Status make_parent(const std::string& folder, const ParentFolder& like) {
+  const std::string draft = split_path(folder).first + "/.kith-new-folder";
+  if (mkdir(draft.c_str(), 0700) != 0 && errno != EEXIST) return errno_fault("create", folder);
+  const Fd made = open_folder(AT_FDCWD, draft);
+  const bool set =
+      made && fchown(made.get(), like.uid, like.gid) == 0 && fchmod(made.get(), like.mode) == 0;
+  Status moved = set ? move_folder(draft, folder) : errno_fault("create", folder);
+  if (!moved) rmdir(draft.c_str());
+  return moved;
+}
+
+}  // namespace
+
+bool is_mounted(const std::string& point) {
+  return std::ranges::count(mount_points("/proc/self/mounts"), point) != 0;
+}
+
+std::string mount_above(const std::string& path) {
+  std::string found;
+  for (const std::string& point : mount_points("/proc/self/mounts"))
+    if (path.starts_with(point + "/") && point.size() > found.size()) found = point;
+  return found;
+}
+
+bool is_bare(const std::string& point) {
+  return !is_mounted(point) && !has_entries(point + "/.");
+}
+
+Status check_fstab(const std::string& path) {
+  for (const std::string& point : mount_points("/etc/fstab"))
+    if ((path + "/").starts_with(point + "/") && is_bare(point))
+      return fail(ErrorCode::kInvalid,
+                  point + " is in /etc/fstab there, and is not mounted. Mount it");
+  return {};
+}
+
+Result<std::string> resolved(const std::string& path) {
+  std::error_code failed;
+  std::string real = std::filesystem::weakly_canonical(path, failed).string();
+  if (failed) return fail("cannot examine " + path + ": " + failed.message());
+  return real;
+}
+
+ParentFolders parents_of(const std::string& path) {
+  const std::vector<std::string> mounts = mount_points("/proc/self/mounts");
+  ParentFolders out;
+  for (const std::string& folder : folders_above(path))
+    if (struct stat info{}; stat(folder.c_str(), &info) == 0)
+      out[folder] = {info.st_mode & ALLPERMS, info.st_uid, info.st_gid,
+                     std::ranges::count(mounts, folder) != 0};
+  return out;
+}
+
+ParentFolders parents_of(const std::vector<StorageItem>& items) {
+  ParentFolders out;
+  for (const StorageItem& item : items)
+    if (item.kind == StorageItem::Kind::kPath) out.merge(parents_of(item.name));
+  return out;
+}
+
+Status check_parents(const std::string& path, const ParentFolders& source) {
+  const auto real = resolved(path);
+  if (Status mounted = real ? check_fstab(*real) : fail(real.error()); !mounted) return mounted;
+  const std::vector<std::string> folders = folders_above(path);
+  const auto missing = std::ranges::find(folders, std::string(), identity_of);
+  if (missing == folders.end()) return {};
+  if (struct stat info{}; lstat(missing->c_str(), &info) == 0 && !S_ISDIR(info.st_mode))
+    return fail(ErrorCode::kInvalid,
+                *missing + " is a file or a broken link there. Move it away, or mount its disk");
+  const std::string last = parent_of(*missing);
+  const bool for_disk = parent_of(last) == "/mnt" || parent_of(last) == "/media" ||
+                        (source.contains(last) && source.at(last).mount);
+  if (for_disk && std::ranges::count(kStandardFolders, last) == 0 &&
+      is_bare(resolved(last).value_or(last)))
+    return fail(ErrorCode::kInvalid, last + " is empty there, and no disk is mounted on it. " +
+                                         "Mount the disk, or create " + *missing);
+  return {};
+}
+
+Status make_parents(const std::string& path, const ParentFolders& source) {
+  // To another thread, a folder that this one has just made would look like a bare mount point.
+  static std::mutex making;
+  const std::lock_guard lock(making);
+  if (Status mounted = check_parents(path, source); !mounted) return mounted;
+  for (const std::string& folder : folders_above(path))
+    if (source.contains(folder) && identity_of(folder).empty())
+      if (Status made = make_parent(folder, source.at(folder)); !made) return made;
+  return {};
+}
+
+Status guard_parents(const std::string& path, const ParentFolders& source) {
+  const mode_t closed = shut_out(path, source);
+  if (closed == 0) return {};
+  const ParentFolders own = parents_of(path);
+  const auto folder = own.find(parent_of(path));
+  if (folder == own.end() || shut_out(path, own) != 0) return {};
+  return chmod(folder->first.c_str(), folder->second.mode & ~closed) == 0
+             ? Status{}
+             : errno_fault("keep other users out of", folder->first);
+}
+
+}  // namespace kith::volumes
