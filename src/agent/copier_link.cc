@@ -42,7 +42,10 @@ CopierLink::CopierLink(Loop& loop, std::string own_socket,
 void CopierLink::run(const CopierCommand& command) {
   want();
   if (const auto* job = std::get_if<CopyJob>(&command)) return send({*job});
-  orders_ = std::get<CopyOrders>(command);
+  if (const auto* files = std::get_if<FileOrders>(&command))
+    unsent_files_ = {*files};
+  else
+    orders_ = std::get<CopyOrders>(command);
   send({});
 }
 
@@ -54,6 +57,13 @@ void CopierLink::run_job(CopyJob job, std::function<void(Status)> done) {
   want();
   job.id = ++last_own_job_;
   own_jobs_[last_own_job_] = {std::move(job), std::move(done)};
+  send({});
+}
+
+void CopierLink::check_files(FileBundle bundle, std::function<void(Result<FileCheck>)> done) {
+  want();
+  checks_[++last_own_job_] = std::move(done);
+  unsent_checks_[last_own_job_] = std::move(bundle);
   send({});
 }
 
@@ -140,7 +150,11 @@ void CopierLink::send(std::vector<CopyJob> jobs) {
       if (std::ranges::binary_search(order.items, item))
         order.verify = std::max(order.verify, number);
   sent_setup_ = setup_();
-  stream_.write(encode(volumes::ControlLine{sent_setup_, {std::move(orders)}, std::move(jobs)}));
+  stream_.write(encode(volumes::ControlLine{sent_setup_,
+                                            {std::move(orders)},
+                                            std::move(jobs),
+                                            std::exchange(unsent_files_, {}),
+                                            std::exchange(unsent_checks_, {})}));
 }
 
 void CopierLink::tell(CopierFacts facts) {
@@ -157,10 +171,14 @@ void CopierLink::tell(CopierFacts facts) {
   for (const CopyJobEnd& end : facts_.done)
     if (const auto own = own_jobs_.extract(end.id))
       own.mapped().done(end.error.empty() ? Status{} : fail(end.error));
-  if (!facts_.up)
-    for (const auto& [id, own] : std::exchange(own_jobs_, {}))
-      own.done(fail(ErrorCode::kUnavailable,
-                    facts_.fault.empty() ? "the copier has stopped" : facts_.fault));
+  for (const FileCheck& check : facts_.checked)
+    if (const auto asked = checks_.extract(check.id)) asked.mapped()(check);
+  if (facts_.up) return;
+  const Error down{ErrorCode::kUnavailable,
+                   facts_.fault.empty() ? "the copier has stopped" : facts_.fault};
+  for (const auto& [id, own] : std::exchange(own_jobs_, {})) own.done(fail(down));
+  unsent_checks_.clear();
+  for (const auto& [id, done] : std::exchange(checks_, {})) done(fail(down));
 }
 
 }  // namespace kith

@@ -25,6 +25,8 @@ class CopierLink {
   void refresh();
   /// A job that the node knows nothing of. `done` is never called from within this.
   void run_job(CopyJob job, std::function<void(Status)> done);
+  /// `done` is never called from within this.
+  void check_files(FileBundle bundle, std::function<void(Result<FileCheck>)> done);
   /// Asks every link that sends the item to compare its copies. Gives the number that
   /// CopyLink::verified will have; 0 if there is no such link.
   [[nodiscard]] uint64_t verify(const StorageItem& item);
@@ -62,6 +64,10 @@ class CopierLink {
   int child_ = 0;
   volumes::CopierSetup sent_setup_;
   CopyOrders orders_;
+  /// These are large, and so are sent only once.
+  std::vector<FileOrders> unsent_files_;
+  std::map<uint64_t, FileBundle> unsent_checks_;
+  std::map<uint64_t, std::function<void(Result<FileCheck>)>> checks_;
   std::map<StorageItem, uint64_t> verifications_;
   uint64_t last_verification_ = 0;
   std::map<uint64_t, OwnJob> own_jobs_;

@@ -6,7 +6,7 @@ namespace kith::volumes {
 
 KITH_JSON(CopierSetup, version, engine_socket, docker_root, port, bytes_per_second, cluster,
           identity, keys, scrub_bytes_per_second, scrub_interval)
-KITH_JSON(ControlLine, setup, orders, jobs)
+KITH_JSON(ControlLine, setup, orders, jobs, files, checks)
 
 std::string encode(const ControlLine& line) {
   return json_text(line) + "\n";

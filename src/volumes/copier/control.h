@@ -34,6 +34,8 @@ struct ControlLine {
   CopierSetup setup;
   std::vector<CopyOrders> orders;  ///< at most one
   std::vector<CopyJob> jobs;
+  std::vector<FileOrders> files = {};          ///< at most one
+  std::map<uint64_t, FileBundle> checks = {};  ///< by FileCheck::id
 };
 
 [[nodiscard]] std::string encode(const ControlLine& line);

@@ -21,6 +21,7 @@
 #include "volumes/copier/receiver.h"
 #include "volumes/copier/sender.h"
 #include "volumes/copier/startup.h"
+#include "volumes/project/file_watch.h"
 
 namespace kith::volumes {
 namespace {
@@ -85,6 +86,7 @@ class Copier {
       if (!line->orders.empty()) orders_ = line->orders.front();
       follow_orders(*credentials);
       for (const CopyJob& job : line->jobs) start(job);
+      keep_files(*line, credentials->identity.id());
       report(true);
     }
   }
@@ -181,6 +183,21 @@ class Copier {
     }).detach();
   }
 
+  void keep_files(const ControlLine& line, const NodeId& self) {
+    if (line.files.empty() && line.checks.empty()) return;
+    if (!files_)
+      files_.emplace(host_->places.folder(), self, [this](const FileWatch::Reports& reports) {
+        loop_.post([this, reports] { file_reports_ = reports, report(true); });
+      });
+    for (const FileOrders& orders : line.files) files_->follow(orders.projects);
+    for (const auto& question : line.checks)
+      std::thread([this, question] {
+        FileCheck check = files_->check(question.second);
+        check.id = question.first;
+        loop_.post([this, check] { checked_.push_back(check), report(true); });
+      }).detach();
+  }
+
   void report(bool now) {
     told_ = false;
     const LedgerState state = host_->ledger.state();
@@ -190,7 +207,9 @@ class Copier {
                       state.copies,
                       state.kept,
                       host_->links.all(),
-                      std::exchange(done_, {})};
+                      std::exchange(done_, {}),
+                      file_reports_,
+                      std::exchange(checked_, {})};
     std::vector<CopyLink> links = facts.links;
     for (CopyLink& link : links) link.read_bytes = link.sent_bytes = 0;
     if (!now && state == reported_state_ && links == reported_links_) {
@@ -227,6 +246,9 @@ class Copier {
   std::optional<Readable> accepting_;
   std::string fault_;
   std::vector<CopyJobEnd> done_;
+  std::optional<FileWatch> files_;
+  FileWatch::Reports file_reports_;
+  std::vector<FileCheck> checked_;
   std::atomic<bool> told_ = false;
   LedgerState reported_state_;
   std::vector<CopyLink> reported_links_;

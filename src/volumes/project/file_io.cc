@@ -1,0 +1,171 @@
+#include "volumes/project/file_io.h"
+
+#include <fcntl.h>
+#include <unistd.h>
+
+#include <cerrno>
+#include <climits>
+#include <cstdio>
+
+#include "base/size_text.h"
+#include "io/standby_marker.h"
+#include "volumes/parents.h"
+#include "volumes/tree/files.h"
+
+namespace kith::volumes {
+namespace {
+
+using FileKind = ProjectFile::Kind;
+
+constexpr const char* kDraftName = ".kith-new";
+
+bool is_temporary(std::string_view name) {
+  return name == kDraftName || name.ends_with(".swp") || name.ends_with('~');
+}
+
+class RootReader {
+ public:
+  explicit RootReader(const std::string& root) : root_(root) {}
+
+  Status read(int parent, const std::string& name, const std::string& path) {
+    struct stat info {};
+    if (fstatat(parent, name.c_str(), &info, AT_SYMLINK_NOFOLLOW) != 0)
+      return errno == ENOENT || errno == ENOTDIR ? Status{} : errno_fault("examine", path);
+    if (S_ISREG(info.st_mode)) bytes_ += static_cast<uint64_t>(info.st_size);
+    if (bytes_ > kMaxProjectBytes || tree.size() >= kMaxProjectFiles)
+      return fail(ErrorCode::kTooLarge, root_ + " has more than " + size_text(kMaxProjectBytes) +
+                                            " or " + std::to_string(kMaxProjectFiles) +
+                                            " files, which is too much for project files");
+    ProjectFile& file =
+        tree[path] = {FileKind::kFolder, info.st_mode & ALLPERMS, info.st_uid, info.st_gid};
+    if (S_ISDIR(info.st_mode)) return read_folder(open_folder(parent, name), path);
+    if (!S_ISREG(info.st_mode) && !S_ISLNK(info.st_mode))
+      return fail(ErrorCode::kInvalid, path + " is a socket, pipe or device");
+    file.kind = S_ISREG(info.st_mode) ? FileKind::kFile : FileKind::kLink;
+    std::string text(file.kind == FileKind::kFile ? static_cast<size_t>(info.st_size) : PATH_MAX,
+                     0);
+    ssize_t size = -1;
+    if (file.kind == FileKind::kLink)
+      size = readlinkat(parent, name.c_str(), text.data(), text.size());
+    else if (const Fd opened = open_file(parent, name))
+      size = pread(opened.get(), text.data(), text.size(), 0);
+    if (size < 0) return errno_fault("read", path);
+    text.resize(static_cast<size_t>(size));
+    if (file.kind == FileKind::kLink && text.starts_with(kStandbyMarker))
+      return fail(ErrorCode::kInvalid,
+                  path + " has a standby copy there. Delete that with `kith volume rm --node`");
+    file.content = to_base64(as_bytes(text));
+    return {};
+  }
+
+  FileTree tree;
+
+ private:
+  Status read_folder(const Fd& folder, const std::string& path) {
+    if (!folder) return errno_fault("open", path);
+    return each_name(folder.get(), [&](const char* inner) {
+      return is_temporary(inner) ? Status{} : read(folder.get(), inner, path + "/" + inner);
+    });
+  }
+
+  const std::string& root_;
+  uint64_t bytes_ = 0;
+};
+
+// These return false with errno.
+
+/// A network share may refuse owners and modes.
+bool finish_file(const Fd& fd, const ProjectFile& file) {
+  const auto done = [](int result) { return result == 0 || errno == EPERM || errno == ENOTSUP; };
+  return fd && done(fchown(fd.get(), file.uid, file.gid)) && done(fchmod(fd.get(), file.mode)) &&
+         fsync(fd.get()) == 0;
+}
+
+bool fill_file(int parent, const char* name, int flags, const ProjectFile& file) {
+  const Fd fd(openat(parent, name, O_WRONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC | flags, 0600));
+  const std::string text = file.text();
+  const auto size = static_cast<off_t>(text.size());
+  // A full disk must not leave half of each version.
+  if (!fd || (fallocate(fd.get(), FALLOC_FL_KEEP_SIZE, 0, size) != 0 && errno == ENOSPC))
+    return false;
+  return write_at(fd.get(), as_bytes(text), 0) && ftruncate(fd.get(), size) == 0 &&
+         finish_file(fd, file);
+}
+
+bool make_draft(int parent, const ProjectFile& file) {
+  (void)remove_tree(parent, kDraftName);
+  if (file.kind == FileKind::kFile) return fill_file(parent, kDraftName, O_CREAT | O_EXCL, file);
+  if (file.kind == FileKind::kFolder)
+    return mkdirat(parent, kDraftName, 0700) == 0 &&
+           finish_file(open_folder(parent, kDraftName), file);
+  return symlinkat(file.text().c_str(), parent, kDraftName) == 0 &&
+         (fchownat(parent, kDraftName, file.uid, file.gid, AT_SYMLINK_NOFOLLOW) == 0 ||
+          errno == EPERM);
+}
+
+bool place_file(int parent, const std::string& name, const ProjectFile& file, Inode inode) {
+  struct stat old {};
+  const bool exists = fstatat(parent, name.c_str(), &old, AT_SYMLINK_NOFOLLOW) == 0;
+  const bool was_folder = S_ISDIR(old.st_mode);
+  const bool is_folder = file.kind == FileKind::kFolder;
+  if (was_folder && is_folder) return finish_file(open_folder(parent, name), file);
+  if (S_ISREG(old.st_mode) && file.kind == FileKind::kFile && inode == Inode::kSame) {
+    if (fill_file(parent, name.c_str(), 0, file)) return true;
+    if (errno != ETXTBSY) return false;
+  }
+  if (exists && (was_folder || is_folder || file.absent()) &&
+      unlinkat(parent, name.c_str(), was_folder ? AT_REMOVEDIR : 0) != 0)
+    return file.absent() && errno == ENOTEMPTY;  // a user's file keeps its folder
+  return (file.absent() ||
+          (make_draft(parent, file) && renameat(parent, kDraftName, parent, name.c_str()) == 0)) &&
+         fsync(parent) == 0;
+}
+
+/// Writes `top` + `rest`, and follows no link from `top` on.
+Status write_below(const std::string& top, const std::string& rest, const ProjectFile& file,
+                   Inode inode, bool makes_folders) {
+  const auto above = open_root(parent_of(top));
+  if (!above) return fail(above.error());
+  const auto [folder, name] = split_path(split_path(top).second + rest);
+  const auto parent = makes_folders ? make_beneath(above->get(), folder)
+                                    : Result<Fd>(open_beneath(above->get(), folder));
+  if (!parent) return fail(parent.error());
+  return *parent && place_file(parent->get(), name, file, inode) ? Status{}
+                                                                 : errno_fault("write", top + rest);
+}
+
+}  // namespace
+
+Result<FileTree> read_root(const std::string& root) {
+  const auto real = resolved(root);
+  if (!real) return fail(real.error());
+  RootReader reader(root);
+  if (Status read = reader.read(AT_FDCWD, *real, root); !read) return fail(read.error());
+  if (file_at(reader.tree, root).kind == FileKind::kLink)
+    return fail(ErrorCode::kInvalid, root + " is a broken link. Remove it, or mount its disk");
+  return std::move(reader.tree);
+}
+
+Status write_project_file(const std::string& root, const std::string& path, const ProjectFile& file,
+                          Inode inode) {
+  // Others may still use the target of a link that the project no longer has.
+  const auto real = file.absent() && path == root ? root : resolved(root);
+  return real ? write_below(*real, path.substr(root.size()), file, inode, false)
+              : fail(real.error());
+}
+
+Status keep_project_file(const std::string& root, const std::string& path,
+                         const ProjectFile& file) {
+  // Named after its content, so that a retry makes no second copy.
+  constexpr uint64_t kIds = 100'000'000;
+  return write_below(root + ".kith-kept-" + std::to_string(file.digest() % kIds),
+                     path.substr(root.size()), file, Inode::kNew, true);
+}
+
+void sync_project_file(const std::string& path, const ProjectFile& file) {
+  if (file.kind == FileKind::kFile)
+    if (const Fd opened = open_file(AT_FDCWD, resolved(path).value_or(path))) fsync(opened.get());
+  (void)sync_folder(parent_of(path));
+}
+
+}  // namespace kith::volumes

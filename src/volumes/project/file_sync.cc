@@ -1,0 +1,310 @@
+#include "volumes/project/file_sync.h"
+
+#include <algorithm>
+#include <set>
+
+#include "base/listed.h"
+#include "io/standby_marker.h"
+#include "state/copies_json.h"
+#include "volumes/parents.h"
+#include "volumes/project/file_io.h"
+#include "volumes/tree/files.h"
+
+namespace kith::volumes {
+namespace {
+
+/// Above this, paths that the project no longer has are forgotten.
+constexpr size_t kMaxSeenFiles = 4 * kMaxProjectFiles;
+constexpr size_t kMaxFileTrouble = 500;
+
+/// Digests of the version that was last in place. They differ where a file system refuses owners.
+struct SeenFile {
+  uint64_t published = 0;
+  uint64_t found = 0;
+  bool writing = false;  ///< a write in place has begun since
+  bool operator==(const SeenFile&) const = default;
+};
+KITH_JSON(SeenFile, published, found, writing)
+
+struct FileMemory {
+  std::map<std::string, SeenFile> files;
+  std::map<std::string, std::string> mounts;  ///< the mount point that each root was under
+  uint64_t forced = 0;
+  bool operator==(const FileMemory&) const = default;
+};
+KITH_JSON(FileMemory, files, mounts, forced)
+
+enum class Standing : uint8_t {
+  kCurrent,
+  kEdited,    ///< from the cluster's version
+  kOutdated,  ///< missing, or as kith last saw it
+  kConflict,  ///< edited from another version, or never kith's
+};
+
+/// It goes into a document, which must store these very bytes.
+std::string storable(std::string text) {
+  text.resize(std::min(text.size(), kMaxFileTrouble));
+  std::ranges::replace_if(
+      text, [](char c) { return static_cast<uint8_t>(c) > 126; }, '?');
+  return text;
+}
+
+class FileSync {
+ public:
+  /// Without a readable memory every other file is a conflict, so nothing is overwritten.
+  FileSync(const std::string& folder, const NodeId& self, const FileBundle& bundle)
+      : self_(self),
+        bundle_(bundle),
+        roots_(bundle.roots()),
+        memory_path_(folder + "/files-" + bundle.project + ".json"),
+        memory_(from_json_text<FileMemory>(read_file(memory_path_).value_or(""), "")
+                    .value_or(FileMemory{})),
+        stored_(memory_),
+        joined_(!memory_.files.empty() || bundle.authored_by(self)) {
+    for (const std::string& root : roots_)
+      if (const Status read = look_at(root); !read) failed(root, read.error());
+    for (const FileTree* tree : {&std::as_const(local_), &bundle_.files})
+      for (const auto& [path, file] : *tree)
+        if (!faults_.contains(root_of(path))) standings_[path] = judge(path);
+  }
+
+  [[nodiscard]] FileCheck check() const {
+    FileCheck out;
+    for (const auto& [path, standing] : standings_) {
+      if (standing == Standing::kEdited) out.edited.push_back(path);
+      if (standing >= Standing::kOutdated) out.behind.push_back(path);
+      if (standing == Standing::kConflict) out.foreign.push_back(path);
+    }
+    std::set<std::string> faults;
+    for (const auto& [root, fault] : faults_) {
+      faults.insert(fault);
+      if (!has_entries(root)) out.behind.push_back(root);
+    }
+    for (const std::string& path : bundle_.data)
+      if (const Status possible = check_parents(path, bundle_.parents); !possible)
+        faults.insert(possible.error().message);
+    out.faults = {faults.begin(), faults.end()};
+    return out;
+  }
+
+  FileReport sync(bool runs) {
+    const bool forced = bundle_.forced != 0 && bundle_.forced != memory_.forced &&
+                        (joined_ || bundle_.forced == bundle_.version);
+    // It may be another project's folder, which even an added `.env` would change.
+    if (!joined_ && !forced && !check().foreign.empty()) return report(false);
+    std::vector<std::string> due;
+    for (const auto& [path, standing] : standings_) {
+      const bool yields = standing == Standing::kConflict && (forced || (runs && mounted(path)));
+      // Deletions first, and a folder's after those in it.
+      if (yields || standing == Standing::kOutdated)
+        due.insert(file_at(bundle_.files, path).absent() ? due.begin() : due.end(), path);
+      else if (standing != Standing::kConflict)
+        note_base(path);
+    }
+    for (const std::string& path : due)
+      if (const Status written = update(path); !written) failed(root_of(path), written.error());
+    if (faults_.empty()) memory_.forced = bundle_.forced;
+    for (const std::string& root : roots_)
+      if (!faults_.contains(root))
+        memory_.mounts[root] = mount_above(resolved(root).value_or(root));
+    if (const Status saved = save(); !saved)
+      for (const std::string& root : roots_) failed(root, saved.error());
+    joined_ = !memory_.files.empty();
+    return report(runs);
+  }
+
+ private:
+  [[nodiscard]] const std::string& root_of(const std::string& path) const {
+    return *root_above(roots_, path);
+  }
+  [[nodiscard]] bool mounted(const std::string& path) const {
+    return root_above(bundle_.mounted, path) != nullptr;
+  }
+  [[nodiscard]] bool is_source(const std::string& path) const {
+    return std::ranges::count(bundle_.mounted, path) != 0;
+  }
+  [[nodiscard]] SeenFile seen(const std::string& path) const {
+    return memory_.files.contains(path) ? memory_.files.at(path) : SeenFile{};
+  }
+  void failed(const std::string& root, const Error& error) {
+    faults_.try_emplace(root, error.message);
+  }
+
+  Status look_at(const std::string& root) {
+    auto tree = read_root(root);
+    if (!tree && tree.error().code == ErrorCode::kTooLarge && mounted(root))
+      return fail(tree.error().message +
+                  ". Run `kith deploy` where the project runs to copy it as data");
+    if (!tree) return fail(tree.error());
+    // Docker makes a folder for a source that is missing.
+    if (tree->size() == 1 && tree->at(root).kind == ProjectFile::Kind::kFolder &&
+        file_at(bundle_.files, root).kind != ProjectFile::Kind::kFolder)
+      tree->clear();
+    if (!tree->empty()) return local_.merge(*tree), Status{};
+    if (const auto disk = memory_.mounts.find(root);
+        disk != memory_.mounts.end() && !disk->second.empty() && is_bare(disk->second))
+      return fail(disk->second + " is no longer mounted there. Mount it, or create a folder in it");
+    return check_parents(root, bundle_.parents);
+  }
+
+  [[nodiscard]] Standing judge(const std::string& path) const {
+    using enum Standing;
+    const ProjectFile& wanted = file_at(bundle_.files, path);
+    const ProjectFile& local = file_at(local_, path);
+    const SeenFile last = seen(path);
+    if (local.digest() == wanted.digest()) return kCurrent;
+    // Nobody means to deploy the loss of a mount's source, or of the whole project.
+    const bool lost = local_.empty() || (mounted(path) && !local_.contains(root_of(path)));
+    if (last.writing || lost) return kOutdated;
+    if (joined_ && last.published == wanted.digest())
+      return local.digest() == last.found ? kCurrent : kEdited;
+    // It was edited again before this host heard of its own version.
+    if (wanted.author == self_) return kEdited;
+    if (local.absent()) return kOutdated;
+    return local.digest() == last.found || local.same_content(wanted) ? kOutdated : kConflict;
+  }
+
+  /// The file is the cluster's version, or an edit of it.
+  void note_base(const std::string& path) {
+    const uint64_t wanted = file_at(bundle_.files, path).digest();
+    if (seen(path).published == wanted && !seen(path).writing) return;
+    // Otherwise a power cut could bring the old content back, which would look like an edit.
+    sync_project_file(path, file_at(local_, path));
+    memory_.files[path] = {wanted, wanted};
+  }
+
+  /// Whether the cluster's version descends from all that is in this host's.
+  [[nodiscard]] bool superseded(const std::string& path) const {
+    const ProjectFile& wanted = file_at(bundle_.files, path);
+    const ProjectFile& local = file_at(local_, path);
+    return local.content.empty() || local.same_content(wanted) ||
+           (local.digest() == seen(path).found &&
+            std::ranges::count(wanted.history, seen(path).published) != 0);
+  }
+
+  /// Without following a link below the root.
+  [[nodiscard]] Result<uint64_t> digest_now(const std::string& path) const {
+    const auto tree = read_root(root_of(path));
+    if (!tree) return fail(tree.error());
+    return file_at(*tree, path).digest();
+  }
+
+  Status update(const std::string& path) {
+    const std::string& root = root_of(path);
+    const ProjectFile& wanted = file_at(bundle_.files, path);
+    const ProjectFile& local = file_at(local_, path);
+    if (path == root) {
+      if (Status made = make_parents(root, bundle_.parents); !made) return made;
+      if (Status closed = guard_parents(root, bundle_.parents); !closed) return closed;
+    }
+    if (!superseded(path))
+      if (Status kept = keep_project_file(root, path, local); !kept) return kept;
+    const bool in_place = is_source(path) && local.kind == ProjectFile::Kind::kFile;
+    if (in_place) {
+      memory_.files[path].writing = true;
+      if (Status saved = save(); !saved) return saved;
+    }
+    // The writes before this one took time.
+    if (!local.absent() && digest_now(path).value_or(0) != local.digest()) {
+      memory_.files[path].writing = false;
+      return fail(path + " is being edited there");
+    }
+    if (Status written =
+            write_project_file(root, path, wanted, in_place ? Inode::kSame : Inode::kNew);
+        !written)
+      return written;
+    const FileTree after = read_root(root).value_or(FileTree{});
+    const ProjectFile& found = file_at(after, path);
+    memory_.files[path] = {wanted.digest(), (found.same_content(wanted) ? found : wanted).digest()};
+    standings_[path] = Standing::kCurrent;
+    return {};
+  }
+
+  Status save() {
+    if (memory_.files.size() > kMaxSeenFiles) {
+      const auto gone = [&](const auto& one) { return !bundle_.files.contains(one.first); };
+      std::erase_if(memory_.files, gone);
+      std::erase_if(memory_.mounts, gone);
+    }
+    if (memory_ == stored_) return {};
+    Status saved = replace_file(memory_path_, json_text(memory_));
+    if (saved) stored_ = memory_;
+    return saved;
+  }
+
+  [[nodiscard]] std::vector<std::string> paths(Standing standing, bool of_mounts) const {
+    std::vector<std::string> out;
+    for (const auto& [path, own] : standings_)
+      if (own == standing && (!joined_ || mounted(path) == of_mounts)) out.push_back(path);
+    return out;
+  }
+
+  /// Empty if nothing keeps the mounted files, or the others, from being updated.
+  [[nodiscard]] std::string hindrance(bool of_mounts) const {
+    for (const auto& [root, fault] : faults_)
+      if (mounted(root) == of_mounts) return fault;
+    const std::string names = listed(paths(Standing::kConflict, of_mounts));
+    if (names.empty()) return {};
+    if (!joined_) return "it has other content in " + names + ". Move that away";
+    return "an outdated version of " + names +
+           " was edited there. `kith deploy` there shows the difference";
+  }
+
+  [[nodiscard]] Result<FileTree> edits() const {
+    FileTree out;
+    FileBundle next = bundle_;
+    for (const std::string& path : paths(Standing::kEdited, true))
+      sync_project_file(path, next.files[path] = out[path] = file_at(local_, path));
+    if (const Status fits = out.empty() ? Status{} : check_bundle(revise(bundle_, next, self_));
+        !fits)
+      return fail(fits.error().message + ". Run `kith deploy` there to copy it as data");
+    return out;
+  }
+
+  [[nodiscard]] FileReport report(bool runs) const {
+    FileReport out{{.version = bundle_.version, .joined = joined_, .runs = runs}};
+    out.state.ready = std::ranges::all_of(bundle_.files, [&](const auto& one) {
+      const auto& [path, file] = one;
+      if (!mounted(path)) return true;
+      if (standings_.contains(path)) return joined_ && standings_.at(path) < Standing::kOutdated;
+      // It cannot be read, as after it has outgrown the limits.
+      return seen(path).published == file.digest() && has_entries(root_of(path));
+    });
+    std::string trouble = bundle_.mounted.empty() ? "" : hindrance(true);
+    const std::string edited = listed(paths(Standing::kEdited, true));
+    if (const auto found = runs ? edits() : FileTree{})
+      out.edits = *found;
+    else
+      trouble = found.error().message;
+    if (trouble.empty() && !runs && !edited.empty())
+      trouble =
+          "an edit of " + edited + " there is not deployed. Run `kith deploy` there, or undo it";
+    if (const std::string note = hindrance(false); note != trouble) out.state.note = storable(note);
+    out.state.trouble = storable(trouble);
+    return out;
+  }
+
+  const NodeId& self_;
+  const FileBundle& bundle_;
+  const std::vector<std::string> roots_;
+  const std::string memory_path_;
+  FileMemory memory_;
+  FileMemory stored_;
+  bool joined_;
+  FileTree local_;
+  std::map<std::string, Standing> standings_;  ///< of the paths whose roots could be read
+  std::map<std::string, std::string> faults_;  ///< by root
+};
+
+}  // namespace
+
+FileReport sync_files(const std::string& folder, const NodeId& self, const FileOrder& order) {
+  for (const std::string& path : order.bundle.excluded) remove_standby_marker(path);
+  return FileSync(folder, self, order.bundle).sync(order.runs);
+}
+
+FileCheck check_files(const std::string& folder, const NodeId& self, const FileBundle& bundle) {
+  return FileSync(folder, self, bundle).check();
+}
+
+}  // namespace kith::volumes
