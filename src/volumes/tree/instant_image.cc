@@ -65,6 +65,20 @@ Result<Changes::Moved> look_at_all(Sources sources, bool brief) {
   return sum;
 }
 
+/// A database that is mounted as a single file has its rollback journal in the container, so it is
+/// whole only between commits. SQLite changes the file under a write lock on these bytes.
+bool is_committing(const Source& source) {
+  constexpr off_t kPendingByte = 0x40000000;
+  if (source.root.only.empty()) return false;
+  const Fd file = open_file(source.root.fd.get(), source.root.only);
+  struct flock lock {};
+  lock.l_type = F_RDLCK;
+  lock.l_start = kPendingByte + 2;
+  lock.l_len = 1;
+  return file && fcntl(file.get(), F_OFD_GETLK, &lock) == 0 && lock.l_type == F_WRLCK &&
+         lock.l_start >= kPendingByte;
+}
+
 Status send_all(Sources sources, OpSink& sink, bool frozen) {
   for (const Source& source : sources) {
     Pass how = source.how;
@@ -144,6 +158,8 @@ Result<bool> InstantImager::frozen_pass(Sources sources, OpSink& sink, Duration 
       *writers, std::min(budget, kSlowestFreeze),
       [&]() -> Status {
         at = read_now().mono;
+        if (std::ranges::any_of(sources, is_committing))
+          return fail(ErrorCode::kUnavailable, "a commit is under way");
         const auto moved = look_at_all(sources, budget <= kPauseBudget);
         if (!moved) return fail(moved.error());
         if (moved->bytes > readable_in(budget))
@@ -173,19 +189,25 @@ Status InstantImager::take(Sources sources, OpSink& sink, Instant overdue) {
     if (passes > 0)
       if (Status sent = pass(sources, sink); !sent) return sent;
     const Instant at = read_now().mono;
+    const bool committing = passes > 0 && std::ranges::any_of(sources, is_committing);
     const auto moved = look(sources);
     if (!moved) return fail(moved.error());
     const bool patient = passes < kPassesForShortPause;
     const Duration budget = patient         ? kShortPause
                             : at >= overdue ? Duration(std::chrono::hours(1))
                                             : kPauseBudget;
-    const Result<bool> taken = !moved->any ? owner_.taken(at)
+    const Result<bool> taken = committing && !moved->any ? false
+                               : !moved->any             ? owner_.taken(at)
                                : passes >= 2 && moved->bytes <= readable_in(budget)
                                    ? frozen_pass(sources, sink, budget)
                                    : false;
     if (!taken) return fail(taken.error());
     if (*taken) return {};
     if (patient) continue;
+    if (at >= hopeless && committing)
+      return fail(
+          "an SQLite database that is mounted as a single file stays locked, and its journal is "
+          "not copied. Mount its folder instead");
     if (at >= hopeless)
       return fail(
           "its files keep changing, and freezing the service's containers does not stop that. Stop "
