@@ -76,7 +76,7 @@ Reason Aftermath::stays_down(const ServiceDoc& doc, const TaskFate& fate) {
     const auto why = explainer_.explain(fate.slot);
     return reason(Code::kUnplaceable, fate, fate.from, {why ? why->error : why.error().message});
   }
-  if (doc.spec.failover == Failover::kManual)
+  if (doc.spec.failover == Failover::kManual && !before_.storage.promoting)
     return reason(Code::kManualFailover, fate, fate.to,
                   {view_.nodes[*find_node(view_, fate.from)].name});
   if (const std::string cpus = missing_cpus(doc.spec, view_.nodes[*find_node(view_, fate.to)]);
@@ -126,6 +126,9 @@ Reason Aftermath::doubt(const ServiceDoc& doc, const TaskFate& fate) const {
   if (const ServiceStorage* storage = plan_.find(doc.name);
       storage != nullptr && !storage->allows(fate.slot.index, fate.to))
     return reason(Code::kStorageUnchecked, fate, fate.to);
+  for (const NodeId& host : {fate.to, fate.from})
+    if (Reason why = before_.files_doubt ? before_.files_doubt(fate.slot, host) : Reason{})
+      return why;
   const auto runs_there = [&](const Seat& seat) {
     return seat.node == fate.to && seat.service_id == doc.id && seat.generation == doc.generation &&
            seat.healthy;

@@ -34,6 +34,8 @@ struct FailoverInput {
   /// The paths of a running task's anonymous volumes; none if its agent does not say them.
   std::map<SlotKey, std::vector<std::string>> anonymous_paths = {};
   ImageHosts has_image = {};  ///< empty: images are not checked
+  /// Why the project files that the slot mounts are not current on the host, if they are not.
+  std::function<Reason(const SlotKey&, const NodeId&)> files_doubt = {};
 };
 
 }  // namespace kith

@@ -11,6 +11,8 @@
 #include "node/leases/lease_controller.h"
 #include "node/namespaces/namespace_controller.h"
 #include "node/networks/network_controller.h"
+#include "node/projects/files_controller.h"
+#include "node/projects/witness_controller.h"
 #include "node/queries.h"
 #include "node/rollouts/rollout_controller.h"
 #include "node/storage/home_controller.h"
@@ -35,14 +37,17 @@ Node::Node(NodeSetup setup, Rng rng, Now now, NodeEffects& out)
       images_(std::make_shared<ImageController>(core_.context)),
       storage_(std::make_shared<StorageController>(core_.context, *tasks_)),
       copies_(std::make_shared<CopyController>(core_.context, *tasks_)),
+      files_(std::make_shared<FilesController>(core_.context, *tasks_)),
       next_housekeeping_(now.mono + kHousekeeping) {
   Context& ctx = core_.context;
   ctx.peers = &peers_;
   core_.controllers = {
       leases_,
       std::make_shared<HomeController>(ctx),
+      std::make_shared<WitnessController>(ctx),
       storage_,
       copies_,
+      files_,
       std::make_shared<NamespaceController>(ctx, *tasks_),
       std::make_shared<RolloutController>(ctx, *tasks_),
       tasks_,
@@ -162,6 +167,7 @@ void Node::images(const ImageEvent& event, Now now, NodeEffects& out) {
 void Node::copier(const CopierFacts& facts, Now now, NodeEffects& out) {
   core_.now = now;
   copies_->handle(facts);
+  files_->handle(facts);
   drain(out);
 }
 

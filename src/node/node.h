@@ -15,6 +15,7 @@
 namespace kith {
 
 class CopyController;
+class FilesController;
 class ImageController;
 class LeaseController;
 class NetworkController;
@@ -147,6 +148,7 @@ class Node final : private Peers::Listener {
   std::shared_ptr<ImageController> images_;
   std::shared_ptr<StorageController> storage_;
   std::shared_ptr<CopyController> copies_;
+  std::shared_ptr<FilesController> files_;
   Instant next_housekeeping_;
 };
 

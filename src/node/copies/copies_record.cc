@@ -53,6 +53,12 @@ CopiesDoc CopiesRecord::draft(const CopierFacts& facts) const {
   CopiesDoc doc = written() != nullptr ? *written() : CopiesDoc{ctx_.self(), {}};
   doc.name = ctx_.setup.name;
   doc.troubles.clear();
+  // A copier that has just started has no reports yet.
+  std::erase_if(doc.files, [](const auto& one) { return !one.second.joined; });
+  for (const auto& [project, report] : facts.files) doc.files[project] = report.state;
+  std::erase_if(doc.files, [&](const auto& one) {
+    return !ctx_.catalog.data().contains(bundle_key(one.first));
+  });
   if (facts.up) {
     doc.port = facts.port;
     doc.kept.clear();

@@ -147,11 +147,16 @@ struct EndTransfer {
 struct WriteVoters {
   VotersDoc voters;
 };
+/// The next version of a project's files. The bundle's `version` is the one that it replaces.
+struct PublishFiles {
+  FileBundle bundle;
+  bool force = false;
+};
 using Edit =
     std::variant<CreateService, UpdateService, RemoveService, CreateData, UpdateData, RemoveData,
                  CreateNetwork, RemoveNetwork, UpdateNode, RemoveNode, KeyEdit, Enrol, ClaimIndex,
                  MoveNetwork, WriteHomes, RestoreDocuments, MoveHome, WriteVoters, PinImage,
-                 WriteStorage, ForgetStorage, MoveSlot, WriteCopies, EndTransfer>;
+                 WriteStorage, ForgetStorage, MoveSlot, WriteCopies, EndTransfer, PublishFiles>;
 
 /// The document an edit comes to.
 struct Drafted {

@@ -197,12 +197,29 @@ class Plan {
     return out;
   }
 
+  /// Unlike a user's secret, they have versions.
+  RestoreStep project_files(const Backup::Entry& entry, FileBundle bundle, DataDoc secret) const {
+    RestoreStep out = begin(entry);
+    out.what = What::kSame;
+    if (bundle_in(secret).value_or(FileBundle{}).version == bundle.version) return out;
+    settle(entry, out);
+    // An author would take its newer file for an edit of this one, and publish it again.
+    for (auto& [path, file] : bundle.files) file.author = {};
+    bundle.forced = 0;
+    secret.data = to_base64(as_bytes(to_json(bundle)));
+    secret.updated = now_;
+    out.body = to_json(secret);
+    return out;
+  }
+
   Result<RestoreStep> datum(const Backup::Entry& entry, DataKind kind) const {
     RestoreStep out = begin(entry);
     const auto doc = data_from_json(kind, entry.body);
     if (!doc) return unreadable(entry, doc.error().message);
     const auto found = catalog_.data().find(entry.key);
     if (found == catalog_.data().end()) return out;
+    if (auto bundle = bundle_in(*doc); bundle && found->second->labels.contains(kBundleLabel))
+      return project_files(entry, std::move(*bundle), *found->second);
     if (found->second->data != doc->data || found->second->templating != doc->templating) {
       out.what = What::kConflict;
       out.note = "already exists with different content, which cannot be changed; remove it first";

@@ -1,0 +1,196 @@
+#include "node/projects/files_controller.h"
+
+#include <algorithm>
+
+#include "engine/plan.h"
+#include "failover/input.h"
+#include "failover/policy.h"
+#include "node/edits/edit_queue.h"
+#include "state/host_paths.h"
+#include "state/protection.h"
+
+namespace kith {
+namespace {
+
+constexpr const char* kFilesUnpublished =
+    "the cluster does not have them. Run `kith deploy` in the project's folder";
+
+}  // namespace
+
+FilesController::FilesController(Context& ctx, const LocalTasks& tasks) : ctx_(ctx), tasks_(tasks) {
+  for (const auto& [key, doc] : ctx_.catalog.data()) load(key);
+  for (const auto& [name, doc] : ctx_.catalog.services()) load_mounts(name);
+}
+
+void FilesController::handle(const CopierFacts& facts) {
+  if (facts.up && !copier_up_ && !projects_.empty()) ordered_.reset();
+  copier_up_ = facts.up;
+  copier_fault_ = facts.up ? "" : facts.fault;
+  if (reports_ == facts.files && ordered_) return;
+  reports_ = facts.files;
+  ctx_.pass.request();
+}
+
+void FilesController::document_changed(const std::string& key, const ServiceDoc*, Now) {
+  if (const std::string prefix = service_key({}); key.starts_with(prefix))
+    load_mounts(key.substr(prefix.size()));
+  load(key);
+}
+
+void FilesController::load_mounts(const std::string& service) {
+  mounts_.erase(service);
+  const auto doc = ctx_.catalog.services().find(service);
+  if (doc == ctx_.catalog.services().end()) return;
+  if (auto coverage = coverage_of(doc->second->spec.labels); coverage && !coverage->files.empty())
+    mounts_[service] = std::move(coverage->files);
+}
+
+void FilesController::load(const std::string& key) {
+  static const std::string kPrefix = bundle_key({});
+  if (!key.starts_with(kPrefix)) return;
+  const std::string name = key.substr(kPrefix.size());
+  const auto secret = ctx_.catalog.data().find(key);
+  auto bundle = secret == ctx_.catalog.data().end() ? fail("removed") : bundle_in(*secret->second);
+  if (bundle)
+    projects_[name].bundle = std::move(*bundle);
+  else
+    projects_.erase(name);
+  if (ordered_ && ordered_->contains(name)) ordered_.reset();
+  ctx_.pass.request();
+}
+
+const FileBundle* FilesController::bundle_of(const std::string& service) const {
+  const auto doc = ctx_.catalog.services().find(service);
+  if (projects_.empty() || doc == ctx_.catalog.services().end()) return nullptr;
+  const auto& labels = doc->second->spec.labels;
+  const auto stack = labels.find(kStackNameLabel);
+  const auto project = stack == labels.end() ? projects_.end() : projects_.find(stack->second);
+  return project == projects_.end() ? nullptr : &project->second.bundle;
+}
+
+bool FilesController::lacks_mounts(const std::string& service) const {
+  const FileBundle* bundle = bundle_of(service);
+  return bundle == nullptr ||
+         std::ranges::any_of(mounts_.at(service), [&](const std::string& path) {
+           return root_above(bundle->mounted, clean_path(path)) == nullptr;
+         });
+}
+
+const ProjectFilesState* FilesController::state_on(const NodeId& host,
+                                                   const std::string& project) const {
+  if (host == ctx_.self() && reports_.contains(project)) return &reports_.at(project).state;
+  const auto doc = ctx_.catalog.copies().find(host);
+  return doc != ctx_.catalog.copies().end() && doc->second->files.contains(project)
+             ? &doc->second->files.at(project)
+             : nullptr;
+}
+
+FilesController::Parts FilesController::parts() const {
+  Parts out;
+  if (projects_.empty()) return out;
+  const NodeId& self = ctx_.self();
+  const auto add = [&](const FileBundle* bundle, Part part) {
+    if (bundle != nullptr) out[bundle->project] = std::max(out[bundle->project], part);
+  };
+  for (const auto& [name, project] : projects_)
+    if (const ProjectFilesState* own = state_on(self, name);
+        (own != nullptr && own->joined) || project.bundle.authored_by(self))
+      add(&project.bundle, Part::kKeeps);
+  for (const CopySet& set : ctx_.work.storage().copy_sets) {
+    const bool serves = set.primary == self && set.phase == CopySet::Phase::kServing;
+    if (set.host == self || set.record.standbys.contains(self) ||
+        (set.transfer && set.transfer->to == self))
+      for (const SlotKey& member : set.members)
+        add(bundle_of(member.service), serves ? Part::kRuns : Part::kKeeps);
+  }
+  tasks_.each_task([&](const TaskRecord& task) {
+    if (!present(task)) return;
+    const std::string& service = task.slot.service;
+    if (ctx_.work.storage().copy_set_of(task.slot) != nullptr)
+      add(bundle_of(service), Part::kKeeps);
+    if (mounts_.contains(service))
+      add(bundle_of(service), task.state == TaskState::kRunning ? Part::kRuns : Part::kStarts);
+  });
+  return out;
+}
+
+void FilesController::reconcile(Now) {
+  if (!ctx_.setup.has_engine || !ctx_.life.synced) return;
+  const Parts current = parts();
+  if (ordered_ != current) {
+    ordered_ = current;
+    FileOrders orders;
+    for (const auto& [name, part] : current)
+      orders.projects.push_back({projects_.at(name).bundle, part != Part::kKeeps});
+    ctx_.out.copier.emplace_back(std::move(orders));
+  }
+  for (const auto& [name, part] : current)
+    if (part == Part::kRuns) publish_edits(projects_.at(name));
+}
+
+/// In a minority its version could overwrite one that a user deploys on the other side.
+void FilesController::publish_edits(Project& project) {
+  const auto report = reports_.find(project.bundle.project);
+  if (report == reports_.end() || report->second.edits.empty() ||
+      report->second.state.version != project.bundle.version ||
+      quorum_of(ctx_.work.nodes()) == Quorum::kMinority)
+    return;
+  if (ctx_.now.mono >= project.publish_at) {
+    project.publish_at = ctx_.now.mono + kPublishPause;
+    PublishFiles edit{project.bundle};
+    for (const auto& [path, file] : report->second.edits) edit.bundle.files[path] = file;
+    (void)ctx_.edits.submit(std::move(edit));
+  }
+  wake_at_ = std::min(wake_at_, project.publish_at);
+}
+
+void FilesController::advance(Now now) {
+  if (now.mono < wake_at_) return;
+  wake_at_ = kNever;
+  ctx_.pass.request();
+}
+
+Result<Reason> FilesController::hold_start(StartTask& start) {
+  if (!mounts_.contains(start.slot.service)) return Reason{};
+  const auto hold = [&](const std::string& why) {
+    if (!why.empty())
+      start.fault = "its project files are not current on " + ctx_.setup.name + ": " + why;
+    return Reason{ReasonCode::kAwaitingFiles, start.slot, ctx_.setup.name};
+  };
+  if (lacks_mounts(start.slot.service)) return hold(kFilesUnpublished);
+  const FileBundle* bundle = bundle_of(start.slot.service);
+  const auto report = reports_.find(bundle->project);
+  if (report == reports_.end() || report->second.state.version != bundle->version)
+    return hold(copier_fault_);
+  return report->second.state.ready ? Reason{} : hold(report->second.state.trouble);
+}
+
+/// A host that has no copy of the slot's data gets the files with the task.
+Reason FilesController::doubt(const SlotKey& slot, const NodeId& host) const {
+  if (!mounts_.contains(slot.service)) return {};
+  const std::string name = ctx_.catalog.name_of(host);
+  const auto because = [&](const std::string& why) {
+    return why.empty() ? Reason{} : Reason{ReasonCode::kFilesNotCurrent, slot, name, {why}};
+  };
+  if (lacks_mounts(slot.service)) return because(kFilesUnpublished);
+  const FileBundle* bundle = bundle_of(slot.service);
+  const ProjectFilesState* state = state_on(host, bundle->project);
+  if (state != nullptr && state->version == bundle->version) return because(state->trouble);
+  const CopySet* set = ctx_.work.storage().copy_set_of(slot);
+  if (set == nullptr || !set->record.standbys.contains(host)) return {};
+  return {ReasonCode::kStorageUnchecked, slot, name};
+}
+
+void FilesController::describe_failover(FailoverInput& input) const {
+  input.files_doubt = [this](const SlotKey& slot, const NodeId& host) { return doubt(slot, host); };
+}
+
+void FilesController::report(StatusReport& report) const {
+  for (const auto& [host, doc] : ctx_.catalog.copies())
+    for (const auto& [name, state] : doc->files)
+      if (!state.note.empty() && projects_.contains(name) && !ctx_.work.hidden(host))
+        report.warnings.push_back("the project files of " + name + " are not current on " +
+                                  doc->name + ": " + state.note);
+}
+
+}  // namespace kith

@@ -1,0 +1,62 @@
+#pragma once
+
+#include <map>
+#include <optional>
+#include <string>
+
+#include "node/controller.h"
+
+namespace kith {
+
+/// Gives this host's copier the files of the projects that it has a part in, publishes the edits
+/// of mounted ones, and holds tasks until theirs are current: docs/design/project-files.md.
+class FilesController final : public Controller {
+ public:
+  /// Between two versions of a project that this host publishes by itself.
+  static constexpr Duration kPublishPause = std::chrono::seconds(2);
+
+  FilesController(Context& ctx, const LocalTasks& tasks);
+
+  void handle(const CopierFacts& facts);
+
+  void document_changed(const std::string& key, const ServiceDoc* before, Now now) override;
+  void reconcile(Now now) override;
+  void advance(Now now) override;
+  [[nodiscard]] Instant next_deadline() const override { return wake_at_; }
+  [[nodiscard]] Result<Reason> hold_start(StartTask& start) override;
+  void describe_failover(FailoverInput& input) const override;
+  void report(StatusReport& report) const override;
+
+ private:
+  /// This host's part in a project. Each includes those before it.
+  enum class Part : uint8_t { kKeeps, kStarts, kRuns };
+  using Parts = std::map<std::string, Part>;
+  struct Project {
+    FileBundle bundle;
+    Instant publish_at = Instant::min();
+  };
+
+  void load(const std::string& key);
+  void load_mounts(const std::string& service);
+  /// Null unless the service's stack has project files.
+  [[nodiscard]] const FileBundle* bundle_of(const std::string& service) const;
+  /// Whether the cluster lacks one of the service's `mounts_`.
+  [[nodiscard]] bool lacks_mounts(const std::string& service) const;
+  [[nodiscard]] const ProjectFilesState* state_on(const NodeId& host,
+                                                  const std::string& project) const;
+  [[nodiscard]] Parts parts() const;
+  void publish_edits(Project& project);
+  [[nodiscard]] Reason doubt(const SlotKey& slot, const NodeId& host) const;
+
+  Context& ctx_;
+  const LocalTasks& tasks_;
+  std::map<std::string, Project> projects_;
+  std::map<std::string, std::vector<std::string>> mounts_;  ///< of project files, by service
+  std::optional<Parts> ordered_ = Parts{};  ///< none: the copier's orders are outdated
+  bool copier_up_ = false;
+  std::string copier_fault_;
+  std::map<std::string, FileReport> reports_;
+  Instant wake_at_ = kNever;
+};
+
+}  // namespace kith
