@@ -52,4 +52,16 @@ void AgentCopies::discard(const StorageItem& item, const std::string& kept,
   link_.run_job(std::move(job), std::move(done));
 }
 
+Result<FileBundle> AgentCopies::project_files(const std::string& project) const {
+  const auto secret = node_.catalog().data().find(bundle_key(project));
+  return secret == node_.catalog().data().end() ? FileBundle{project} : bundle_in(*secret->second);
+}
+
+void AgentCopies::publish_files(FileBundle bundle, bool force, std::function<void(Status)> done) {
+  submit_(PublishFiles{std::move(bundle), force},
+          [done = std::move(done)](const Result<std::string>& outcome) {
+            done(outcome ? Status{} : fail(outcome.error()));
+          });
+}
+
 }  // namespace kith

@@ -36,6 +36,11 @@ class AgentCopies final : public ClusterCopies {
   [[nodiscard]] bool verifies(const StorageItem& item, uint64_t number) const override {
     return link_.verifies(item, number);
   }
+  [[nodiscard]] Result<FileBundle> project_files(const std::string& project) const override;
+  void publish_files(FileBundle bundle, bool force, std::function<void(Status)> done) override;
+  void check_files(FileBundle bundle, std::function<void(Result<FileCheck>)> done) override {
+    link_.check_files(std::move(bundle), std::move(done));
+  }
 
  private:
   [[nodiscard]] volumes::CopierSetup setup() const;

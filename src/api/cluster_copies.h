@@ -38,6 +38,13 @@ class ClusterCopies {
   [[nodiscard]] virtual uint64_t verify(const StorageItem& item) = 0;
   /// Whether the copier has been asked for that verification since it started.
   [[nodiscard]] virtual bool verifies(const StorageItem& item, uint64_t number) const = 0;
+
+  /// Of version 0 if the cluster has none.
+  [[nodiscard]] virtual Result<FileBundle> project_files(const std::string& project) const = 0;
+  /// See PublishFiles.
+  virtual void publish_files(FileBundle bundle, bool force, std::function<void(Status)> done) = 0;
+  /// Compares them with this host's.
+  virtual void check_files(FileBundle bundle, std::function<void(Result<FileCheck>)> done) = 0;
 };
 
 }  // namespace kith

@@ -15,6 +15,8 @@
 #include "api/native/metrics.h"
 #include "api/native/native_json.h"
 #include "api/native/public_view.h"
+#include "api/projects/files_api.h"
+#include "api/projects/project_status.h"
 #include "api/time_text.h"
 
 namespace kith {
@@ -101,6 +103,7 @@ NativeApi::NativeApi(Loop& loop, Cluster& cluster)
       images_(loop, cluster),
       storage_(loop, cluster, std::bind_front(&NativeApi::forward, this)),
       copies_(cluster, std::bind_front(&NativeApi::forward, this)),
+      moves_(loop, cluster, std::bind_front(&NativeApi::forward, this)),
       peers_(loop, {}) {}
 
 bool NativeApi::owns(std::string_view path) {
@@ -181,13 +184,23 @@ void NativeApi::host(const Call& call) {
   call.exchange->send_json(200, host_json(cluster_, (*node)->view.name, read_now().wall));
 }
 
+bool NativeApi::forwarded(const Call& call) {
+  const std::string name = query_of(call.exchange, "node");
+  if (name.empty()) return false;
+  const auto nodes = cluster_.nodes();
+  const auto node = find_node(nodes, name);
+  if (node && (*node)->self) return false;
+  node ? forward(call.exchange, (*node)->view.id) : refuse_with(call.exchange, node.error());
+  return true;
+}
+
+void NativeApi::projects(const Call& call) {
+  if (!forwarded(call))
+    call.exchange->send_json(200, dump(projects_json(cluster_, read_now().wall)));
+}
+
 void NativeApi::conflict(const Call& call) {
-  if (const std::string name = query_of(call.exchange, "node"); !name.empty()) {
-    const auto nodes = cluster_.nodes();
-    const auto node = find_node(nodes, name);
-    if (!node) return refuse_with(call.exchange, node.error());
-    if (!(*node)->self) return forward(call.exchange, (*node)->view.id);
-  }
+  if (forwarded(call)) return;
   const std::string& method = call.exchange->request().method;
   if (method == "POST") return restore_conflict(call.exchange, cluster_, call.argument);
   if (method == "DELETE") return dismiss_conflict(call.exchange, cluster_, call.argument);
@@ -336,6 +349,14 @@ void NativeApi::verify_volume(const Call& call) {
   if (call.exchange->request().method != "POST")
     std::from_chars(text.data(), text.data() + text.size(), number.emplace());
   copies_.verify(call.exchange, query_of(call.exchange, "name"), number);
+}
+
+void NativeApi::project_files(const Call& call) {
+  if (cluster_.storage() == nullptr) return call.exchange->send_error(404, "page not found");
+  if (call.exchange->request().method != "POST") return show_files(call.exchange, cluster_);
+  if (path_segments(call.exchange->request().path).back() != "check")
+    return publish_files(call.exchange, cluster_);
+  compare_files(call.exchange, cluster_, std::bind_front(&NativeApi::forward, this));
 }
 
 void NativeApi::forward(const ExchangePtr& exchange, const NodeId& to) {
