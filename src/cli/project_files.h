@@ -18,7 +18,8 @@ struct ProjectFiles {
   std::vector<std::string> mounted;  ///< bind sources, which become Protection::files
   size_t count = 0;
   uint64_t bytes = 0;
-  FileBundle bundle;  ///< as they are on this host
+  FileBundle bundle;     ///< as they are on this host
+  FileBundle published;  ///< as the cluster had them then
 };
 
 /// Reads the files, and decides which bind sources are configuration. `setting`: the current one,
@@ -35,8 +36,12 @@ struct ProjectFiles {
                                                            bool force);
 
 /// Returns once every reachable data host has them. Call it after the setting is written, and
-/// before services change.
-[[nodiscard]] Status publish_project_files(const AgentClient& agent, const ProjectFiles& files);
+/// before services change. With `force`, a host sets aside other files that it has there.
+[[nodiscard]] Status publish_project_files(const AgentClient& agent, const ProjectFiles& files,
+                                           bool force = false);
+
+/// Waits until this host has the current ones, or a user's edit of those.
+[[nodiscard]] Status await_project_files(const AgentClient& agent, const std::string& name);
 
 /// The cluster forgets them. The files stay on every host.
 [[nodiscard]] Status remove_project_files(const AgentClient& agent, const std::string& name);

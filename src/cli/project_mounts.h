@@ -1,0 +1,19 @@
+#pragma once
+
+// Which of a project's bind mounts are configuration, and which are data:
+// docs/design/project-files.md.
+
+#include "api/json.h"
+#include "compose/stack.h"
+#include "state/file_bundle.h"
+#include "state/protection.h"
+
+namespace kith {
+
+/// Reads the project's files on this host. `before`: the cluster's, whose paths keep their class.
+/// `deployed`: all services of the cluster, as GET /services lists them.
+[[nodiscard]] Result<FileBundle> gather_files(const compose::Stack& stack,
+                                              const Protection& setting, const FileBundle& before,
+                                              const Json& deployed);
+
+}  // namespace kith
