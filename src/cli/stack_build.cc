@@ -15,6 +15,7 @@
 #include "cli/registry_login.h"
 #include "cli/terminal.h"
 #include "io/http.h"
+#include "state/protection.h"
 
 extern "C" char** environ;
 
@@ -44,6 +45,22 @@ bool lacks_context(const StackBuild& build) {
 
 bool is_deployed(const AgentClient& agent, const std::string& image) {
   const Json filters = {{"label", {std::string(compose::kImageLabel) + "=" + image}}};
+  const auto services = ask_list(agent, "/services?filters=" + percent_encode(dump(filters)));
+  return services && !services->empty();
+}
+
+/// A project's folder on a standby has the Compose file, and not the sources.
+bool built_elsewhere(const AgentClient& agent, const StackBuild& build) {
+  constexpr std::string_view kFileOption = "--file=";
+  std::vector<std::string> recipes = {build.context + "/Dockerfile", build.context + "/dockerfile"};
+  for (const std::string& option : build.options)
+    if (option.starts_with(kFileOption))
+      recipes = {build.dockerfile.empty() ? option.substr(kFileOption.size()) : build.context};
+  const auto exists = [](const std::string& path) { return access(path.c_str(), F_OK) == 0; };
+  if (!build.context.starts_with('/') || std::ranges::any_of(recipes, exists)) return false;
+  const Json filters = {
+      {"label",
+       Json::array({std::string(compose::kImageLabel) + "=" + build.image, kProtectedLabel})}};
   const auto services = ask_list(agent, "/services?filters=" + percent_encode(dump(filters)));
   return services && !services->empty();
 }
@@ -107,6 +124,11 @@ Result<std::vector<const StackBuild*>> builds_to_run(const AgentClient& agent,
     const auto image = local_image(agent, build.image);
     if (!image) return fail(build.at + ": " + image.error().message);
     if (mode == BuildMode::kAuto && !is_needed(agent, build, *image)) continue;
+    if (mode == BuildMode::kAuto && built_elsewhere(agent, build)) {
+      print_err("warning: %s: this host lacks the sources of %s, so the deployed image stays\n",
+                build.at.c_str(), build.image.c_str());
+      continue;
+    }
     if (lacks_context(build))
       return fail(ErrorCode::kInvalid,
                   build.at + ": the context " + build.context +
