@@ -76,6 +76,7 @@ class MovePlanner {
     const auto moves = [&](const StorageNeed& need) { return covers(items_, need.item); };
     for (const StorageView::Service& service : view_.services) {
       if (service.doc->spec.replicas != 0 || is_global(service.doc->spec) ||
+          !service.needs->copies.project.empty() ||
           std::ranges::none_of(service.needs->items, moves))
         continue;
       for (const StorageNeed& need : service.needs->items)

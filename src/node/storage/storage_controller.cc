@@ -109,6 +109,21 @@ void StorageController::task_runs(const std::string& task_id) {
   }
 }
 
+/// A stopped project moves without a start. Once its services are removed, only the count of uses
+/// keeps new ones off the copy that it has left behind.
+void StorageController::note_primaries() {
+  for (const CopySet& set : ctx_.work.storage().copy_sets) {
+    const bool carried = set.arrived && set.transfer->mode == TransferDoc::Mode::kCarry;
+    const bool serves = set.phase == CopySet::Phase::kServing && !set.policy.project.empty();
+    if (set.primary != ctx_.self() || (!carried && !serves)) continue;
+    for (const SlotKey& member : set.members)
+      for (const StorageNeed* need : needs_of(member.service))
+        if (need->data && covers(set.all_items(), need->item) &&
+            !ctx_.work.storage().find(member.service)->own_copies)
+          memory_.has_newest(need->item);
+  }
+}
+
 void StorageController::reconcile(Now now) {
   if (ctx_.work.storage().services.empty() && facts_.empty()) return;
   std::set<std::string> ids;
@@ -116,6 +131,7 @@ void StorageController::reconcile(Now now) {
     ids.insert(task.id);
     if (task.state == TaskState::kRunning && present(task) && ctx_.life.synced) task_runs(task.id);
   });
+  if (ctx_.life.synced) note_primaries();
   if (watch_at_ == kNever && !failover_paths().empty()) watch_at_ = now.mono + kWatchPaths;
   std::erase_if(running_, [&](const std::string& id) { return !ids.contains(id); });
   std::erase_if(starts_, [&](const auto& start) { return !ids.contains(start.first); });

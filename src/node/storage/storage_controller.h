@@ -73,6 +73,7 @@ class StorageController final : public Controller {
   void send_probe();
   void take_answer(const StorageFound& found, Now now);
   void storage_changed();
+  void note_primaries();
   void task_runs(const std::string& task_id);
   void publish(const std::string& service, Now now);
   void look_for_the_waiting();

@@ -19,7 +19,7 @@ constexpr Duration kWriteRetry = std::chrono::seconds(5);
 /// A host's list of volumes has neither folders nor the anonymous volumes that a service adopted.
 bool unlisted(const StorageItem& item) {
   constexpr size_t kEngineName = 64;
-  return item.kind == Kind::kPath ||
+  return item.kind == Kind::kPath || item.name.starts_with("kith-volume-") ||
          (item.name.size() == kEngineName && from_hex(item.name).has_value());
 }
 
@@ -84,8 +84,9 @@ void StorageMemory::task_runs(const ServiceDoc& service, uint32_t slot) {
   const auto moves = service.storage.moves.find(slot);
   const bool moved = moves != service.storage.moves.end();
   const auto home = service.homes.find(slot);
-  // A task that is being moved away must not count as the start that ends the move.
-  const bool sent_here = moved && home != service.homes.end() && home->second == ctx_.self();
+  // A task that is being moved away or stopped must not count as the start that ends the move.
+  const bool sent_here = moved && home != service.homes.end() && home->second == ctx_.self() &&
+                         service.spec.replicas != 0;
   if (slot != 0 && (is_pinned(service.spec) || sent_here))
     marks_.started[started_key(service.id, slot)] = sent_here ? moves->second + 1 : 1;
   if (const auto needs = ctx_.catalog.storage_needs().find(service.name);
@@ -94,6 +95,13 @@ void StorageMemory::task_runs(const ServiceDoc& service, uint32_t slot) {
       if (need.data && (need.slot == 0 || need.slot == slot))
         marks_.used[need.item] = next_use(
             need.item, need.slot != 0 || !ctx_.work.storage().find(service.name)->own_copies);
+  dirty_ = true;
+}
+
+void StorageMemory::has_newest(const StorageItem& item) {
+  const uint64_t use = next_use(item, true);
+  if (kept(item) != nullptr && kept(item)->used == use) return;
+  marks_.used[item] = use;
   dirty_ = true;
 }
 

@@ -22,6 +22,8 @@ class StorageMemory {
   void volumes_listed(std::map<std::string, Presence> volumes);
   /// A task runs here: its slot has its home, and its data was last used here.
   void task_runs(const ServiceDoc& service, uint32_t slot);
+  /// The same for data that a service names, and that has come here without a start.
+  void has_newest(const StorageItem& item);
   void outdated() { dirty_ = true; }
   [[nodiscard]] bool truncated() const;
 
