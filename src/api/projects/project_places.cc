@@ -1,0 +1,191 @@
+#include "api/projects/project_places.h"
+
+#include <algorithm>
+#include <set>
+
+#include "api/cluster_storage.h"
+#include "api/json.h"
+#include "engine/plan.h"
+#include "failover/input.h"
+#include "failover/policy.h"
+#include "state/daily_labels.h"
+#include "state/image_pin.h"
+#include "state/protection.h"
+
+namespace kith {
+namespace {
+
+class PlaceFinder {
+ public:
+  PlaceFinder(Cluster& cluster, const NodeId& to)
+      : input_(cluster.storage()->placement()),
+        hosts_(input_.storage),
+        tasks_(cluster.tasks()),
+        to_(to) {}
+
+  [[nodiscard]] Json describe(const ServiceDoc& doc) const {
+    const ServiceSpec& spec = doc.spec;
+    SlotKey slot{doc.name, 1, {}};
+    std::set<NodeId> all;
+    for (uint32_t index = spec.replicas; index > 0; --index)
+      if (*all.insert(host_of(doc, {doc.name, index, {}})).first == to_) slot.index = index;
+    if (is_global(spec)) slot = {doc.name, 0, to_};
+    const CopySet* set = input_.plan.copy_set_of(slot);
+    const NodeId host = host_of(doc, slot);
+    const auto pin = image_pin_of(doc.spec_json);
+    const auto anonymous = anonymous_of(doc, slot);
+    const bool spread = is_global(spec) || all.size() > 1 ||
+                        (spec.replicas > 1 && input_.plan.group_of(slot).empty() && set == nullptr);
+    return {{"name", doc.name},
+            {"pin", pin ? parse_json(to_json(*pin)).value_or(Json()) : Json()},
+            {"slot", slot.text()},
+            {"host", name_of(host)},
+            {"spread", spread},
+            {"job", is_job(spec)},
+            {"has_data", mounts_data(doc) || !anonymous.empty()},
+            {"movable",
+             spec.mode == ServiceMode::kReplicated && (spec.replicas != 0 || set != nullptr)},
+            {"copied_to", current_standbys(set)},
+            {"state", state_of(set)},
+            {"doubt", doubt_about(host, set)},
+            {"binds", binds_of(slot)},
+            {"anonymous", anonymous}};
+  }
+
+ private:
+  [[nodiscard]] std::string name_of(const NodeId& node) const {
+    const auto host = hosts_.find(node);
+    return host ? hosts_.name(*host) : node.none() ? "" : node.docker_id();
+  }
+
+  [[nodiscard]] bool is_up(const NodeId& node) const {
+    const auto host = hosts_.find(node);
+    return host && hosts_.present(*host);
+  }
+
+  [[nodiscard]] bool mounts_data(const ServiceDoc& doc) const {
+    return std::ranges::any_of(input_.storage.services, [&](const StorageView::Service& service) {
+      const auto local = [&](const StorageNeed& need) {
+        return need.data && !hosts_.shared(service, need.item);
+      };
+      return service.doc->id == doc.id && std::ranges::any_of(service.needs->items, local);
+    });
+  }
+
+  /// Null if it has none on any host.
+  [[nodiscard]] const TaskRecord* task_of(const ServiceDoc& doc, const SlotKey& slot) const {
+    const auto task = std::ranges::find_if(tasks_, [&](const TaskRecord& one) {
+      return one.service_id == doc.id && one.slot == slot && !one.node.none() && present(one);
+    });
+    return task == tasks_.end() ? nullptr : &*task;
+  }
+
+  [[nodiscard]] NodeId host_of(const ServiceDoc& doc, const SlotKey& slot) const {
+    if (const CopySet* set = input_.plan.copy_set_of(slot); set != nullptr && !set->primary.none())
+      return set->owner();
+    if (const ServiceStorage* storage = input_.plan.find(doc.name)) {
+      if (storage->slots.contains(slot.index)) return storage->slots.at(slot.index).home;
+      if (const auto& only = storage->limits.hosts;
+          storage->limits.bound && only && only->size() == 1)
+        return only->front();
+    }
+    if (const TaskRecord* task = task_of(doc, slot)) return task->node;
+    const bool kept = doc.spec.replicas == 0 && !mounts_data(doc) && doc.homes.contains(slot.index);
+    return kept ? doc.homes.at(slot.index) : NodeId{};
+  }
+
+  [[nodiscard]] std::map<std::string, std::string> anonymous_of(const ServiceDoc& doc,
+                                                                const SlotKey& slot) const {
+    std::map<std::string, std::string> out;
+    for (const auto& [path, volume] : listed_volumes(doc, slot.index)) out[path] = volume.name;
+    // The newest task comes first. One that has ended, as in a crash loop, counts only on its host.
+    const NodeId host = host_of(doc, slot);
+    for (const TaskRecord& task : tasks_)
+      if (task.service_id == doc.id && task.slot == slot && !task.anonymous_names.empty() &&
+          task.node == (host.none() ? to_ : host) && (present(task) || out.empty()))
+        return task.anonymous_names;
+    return out;
+  }
+
+  [[nodiscard]] std::vector<std::string> current_standbys(const CopySet* set) const {
+    std::vector<std::string> out;
+    if (set == nullptr) return out;
+    for (const auto& [node, state] : set->record.standbys)
+      if (state == StandbyState::kCurrent && is_up(node) && !set->obstacles.contains(node))
+        out.push_back(name_of(node));
+    return out;
+  }
+
+  [[nodiscard]] static const char* state_of(const CopySet* set) {
+    using enum CopySet::Phase;
+    const CopySet::Phase phase = set == nullptr ? kServing : set->phase;
+    if (phase == kHandingOver || phase == kPromoting || phase == kArrived || phase == kContested)
+      return "switching";
+    return phase == kCopying ? "copying" : "steady";
+  }
+
+  [[nodiscard]] std::string doubt_about(const NodeId& host, const CopySet* set) const {
+    if (!host.none() && !is_up(host)) return "it is on " + name_of(host) + ", which is down";
+    if (set == nullptr) return {};
+    if (set->phase == CopySet::Phase::kSplit) return set->fault.text();
+    if (set->reached(host, Unfit::Stage::kGivenUp))
+      return "it is on " + name_of(host) + ", and " + set->unfit.at(host).cause;
+    const bool informed =
+        set->phase != CopySet::Phase::kUnheard && quorum_of(input_.view.nodes) == Quorum::kMajority;
+    for (const auto& [node, state] : set->record.standbys)
+      if (!informed && !is_up(node))
+        return "its standby " + name_of(node) + " is unreachable, and may have taken over";
+    return {};
+  }
+
+  /// Those that the slot's group writes to, and those that it reads and the target lacks.
+  [[nodiscard]] std::set<std::string> binds_of(const SlotKey& slot) const {
+    std::vector<SlotKey> group = input_.plan.group_of(slot);
+    group.push_back(slot);
+    std::set<std::string> out;
+    const auto to = hosts_.find(to_);
+    bool any_data = false;
+    for (const StorageView::Service& service : input_.storage.services) {
+      if (std::ranges::count(group, service.doc->name, &SlotKey::service) == 0 || !to ||
+          service.doc->spec.labels.contains(kProtectedLabel))
+        continue;
+      any_data = any_data || mounts_data(*service.doc);
+      for (const StorageNeed& need : service.needs->items) {
+        const Presence there = hosts_.presence(service, need.item, *to);
+        const bool lacks = there == Presence::kMissing || there == Presence::kEmpty;
+        if (need.item.kind == StorageItem::Kind::kPath && (need.data || lacks) && need.slot == 0 &&
+            !hosts_.shared(service, need.item) &&
+            Coverage{}.role_of(need.item.name, need.writes) == MountRole::kData)
+          out.insert(need.item.name);
+      }
+    }
+    return any_data ? out : std::set<std::string>{};
+  }
+
+  FailoverInput input_;
+  StorageHosts hosts_;
+  std::vector<TaskRecord> tasks_;
+  NodeId to_;
+};
+
+}  // namespace
+
+std::vector<ServiceEntry> lasting_services(const Cluster& cluster, const std::string& project) {
+  std::vector<ServiceEntry> services = cluster.services();
+  std::erase_if(services, [&](const ServiceEntry& service) {
+    const auto& labels = service.doc.spec.labels;
+    return !labels.contains(kStackNameLabel) || labels.at(kStackNameLabel) != project ||
+           labels.contains(kOneOffLabel);
+  });
+  return services;
+}
+
+Json project_places(Cluster& cluster, const std::string& project, const NodeView& to) {
+  const PlaceFinder finder(cluster, to.id);
+  Json services = Json::array();
+  for (const ServiceEntry& service : lasting_services(cluster, project))
+    services.push_back(finder.describe(service.doc));
+  return {{"to", to.name}, {"to_id", to.id.docker_id()}, {"services", std::move(services)}};
+}
+
+}  // namespace kith
