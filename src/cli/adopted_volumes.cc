@@ -8,11 +8,12 @@
 #include "io/http.h"
 
 namespace kith {
-namespace {
 
-constexpr const char* kAdoptedByLabel = "io.kith.adopted-by";
-
-}  // namespace
+bool is_anonymous_volume(const std::string& name) {
+  constexpr size_t kLength = 64;
+  return name.starts_with(kOwnVolumePrefix) ||
+         (name.size() == kLength && from_hex(name).has_value());
+}
 
 Json adopted_mounts(const Json& service) {
   Json out = Json::array();

@@ -15,6 +15,12 @@ namespace kith {
 
 /// Of a mount in a service's spec that no file names.
 constexpr const char* kAdoptedLabel = "io.kith.adopted-from";
+/// Of such a config: the service's name.
+constexpr const char* kAdoptedByLabel = "io.kith.adopted-by";
+/// Of the anonymous volumes that kith creates. Compose inherits them at `kith eject`.
+constexpr const char* kOwnVolumePrefix = "kith-volume-";
+
+[[nodiscard]] bool is_anonymous_volume(const std::string& name);
 
 /// Those of an inspected service, as a list.
 [[nodiscard]] Json adopted_mounts(const Json& service);
