@@ -35,6 +35,7 @@ enum class Defect : uint8_t {
   kFailureUnnoted,         ///< nobody hears of what failed in an update
   kRollbackByWriter,       ///< an automatic rollback is stamped by whoever writes it
   kStartUnleased,          ///< a majority service's slot starts without its lease
+  kThawUnconfirmed,        ///< any new lease thaws, whoever has held it in between
   kClaimNotReread,         ///< who has claimed an index keeps it, whoever else has
   kDataIgnored,            ///< a new slot is placed without looking for its data
   kLostDataIgnored,        ///< a slot starts on its home although its data is gone
@@ -59,6 +60,10 @@ enum class Defect : uint8_t {
   kLeaseNeverExpires,          ///< what a voter granted stays granted
   kLeasePromisesWhileGranted,  ///< whoever asks takes the promise from under the holder's renewal
   kLeaseAnyRelease,            ///< what an earlier life of the holder gave back is free
+  kLeaseRenewsLapsed,          ///< a renewal counts after the lease has lapsed
+  kLeaseKeepsPromise,          ///< a renewal leaves a promise to another host standing
+  kLeaseShortened,             ///< a short renewal replaces a long grant
+  kLeaseVouchesBeforeStart,    ///< a voter confirms a term for the time before its start
   kVotersByWriter,             ///< the next list is whoever's writes one: each half may
   kVotersTwoAtOnce,            ///< a list differs from the one before by two
   kVotersAtOnce,               ///< voters take part in a change before they had their list for L

@@ -295,6 +295,7 @@ constexpr auto kTaskFields = [](auto& field, auto& task) {
   field("held_since", task.held_since.ms);
   field("side", task.side);
   field("anonymous_names", task.anonymous_names);
+  field("frozen", task.frozen);
 };
 
 constexpr auto kContainerFields = [](auto& field, auto& container) {

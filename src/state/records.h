@@ -307,6 +307,7 @@ struct TaskRecord {
   // These decide which duplicate stays after a partition. Agents before 0.3.0 leave them zero.
   WallTime held_since = {};  ///< its node has run the slot since then, restarts included
   uint32_t side = 0;         ///< nodes that its node reached while another task's was unreachable
+  bool frozen = false;       ///< by the fencing watchdog, until its lease is confirmed
 };
 
 /// `node/<node>/container/<container id>`: a container of no service on overlay networks.
