@@ -1,7 +1,6 @@
 #include "failover/storage_groups.h"
 
 #include <algorithm>
-#include <array>
 #include <map>
 #include <numeric>
 #include <set>
@@ -11,10 +10,6 @@
 
 namespace kith {
 namespace {
-
-/// A service that mounts one of these, such as a backup tool, is not grouped with all below it.
-constexpr std::array<std::string_view, 7> kBroadFolders = {"/home", "/media", "/mnt", "/opt",
-                                                           "/root", "/srv",   "/tmp"};
 
 /// Whether several hosts have the item, and none of them used it later than the others.
 bool on_several_hosts(const StorageView::Service& service, const StorageNeed& need,
@@ -32,7 +27,7 @@ bool spreads(const StorageView::Service& service, const StorageHosts& hosts, boo
   const ServiceDoc& doc = *service.doc;
   const ServiceSpec& spec = doc.spec;
   if (is_global(spec)) return true;
-  if (spec.replicas < 2) return false;
+  if (spec.replicas < 2 || !service.needs->copies.project.empty()) return false;
   if (is_job(spec))
     return alone && std::ranges::all_of(service.needs->items, [&](const StorageNeed& need) {
              return !need.data || on_several_hosts(service, need, hosts);
@@ -119,8 +114,8 @@ void join_by_storage(const std::map<StorageItem, Users>& users, Joiner& joiner) 
     for (size_t slash = item.name.find('/', 1); slash != std::string::npos;
          slash = item.name.find('/', slash + 1)) {
       const auto above = users.find({item.kind, item.name.substr(0, slash)});
-      if (above != users.end() &&
-          std::ranges::find(kBroadFolders, above->first.name) == kBroadFolders.end())
+      // A backup tool that mounts /srv is not grouped with all below it.
+      if (above != users.end() && !broad_folder(above->first.name))
         join_users(above->second, of_item, joiner);
     }
   }
@@ -137,11 +132,14 @@ void join_by_namespace(const std::vector<StorageUnit>& units, Joiner& joiner) {
         joiner.join(owner->second, i);
 }
 
-}  // namespace
-
-bool path_within(std::string_view path, std::string_view folder) {
-  return path.starts_with(folder) && (path.size() == folder.size() || path[folder.size()] == '/');
+void join_by_project(const std::vector<StorageUnit>& units, Joiner& joiner) {
+  std::map<std::string_view, size_t> first_unit;
+  for (size_t i = 0; i < units.size(); ++i)
+    if (const std::string& project = units[i].service->needs->copies.project; !project.empty())
+      joiner.join(first_unit.emplace(project, i).first->second, i);
 }
+
+}  // namespace
 
 bool covers(const std::vector<StorageItem>& items, const StorageItem& item) {
   return std::ranges::any_of(items, [&](const StorageItem& one) {
@@ -167,13 +165,14 @@ std::vector<StorageGroup> storage_groups(const StorageView& view, const StorageH
     if (pinned_replicas(spec))
       for (uint32_t slot = 1; slot <= spec.replicas; ++slot)
         units.push_back({&service, slot, own_copies});
-    else if (is_global(spec) || spec.replicas != 0)
+    else if (is_global(spec) || spec.replicas != 0 || !service.needs->copies.project.empty())
       units.push_back({&service, 0, own_copies});
   }
   Joiner joiner(units.size());
   if (!defective(Defect::kGroupsIgnored)) {
     join_by_storage(users_of(units, hosts), joiner);
     join_by_namespace(units, joiner);
+    join_by_project(units, joiner);
   }
   std::vector<StorageGroup> groups(units.size());
   for (size_t i = 0; i < units.size(); ++i) groups[joiner.root(i)].push_back(units[i]);

@@ -5,6 +5,7 @@
 #include <vector>
 
 #include "failover/storage_hosts.h"
+#include "state/host_paths.h"
 
 namespace kith {
 
@@ -25,15 +26,12 @@ struct StorageUnit {
   [[nodiscard]] std::string text() const;
 };
 
-/// Units that share writable storage or a namespace, the oldest first.
+/// Units that share writable storage, a namespace or a protected project, the oldest first.
 using StorageGroup = std::vector<StorageUnit>;
 
 /// Every unit of the view is in one group; most are alone in it.
 [[nodiscard]] std::vector<StorageGroup> storage_groups(const StorageView& view,
                                                        const StorageHosts& hosts);
-
-/// Whether `path` is `folder` or lies in it.
-[[nodiscard]] bool path_within(std::string_view path, std::string_view folder);
 
 /// Whether the item is one of these, or lies in one.
 [[nodiscard]] bool covers(const std::vector<StorageItem>& items, const StorageItem& item);

@@ -1,13 +1,13 @@
 #include "node/store/storage_needs.h"
 
 #include <algorithm>
-#include <array>
 #include <tuple>
 
 #include "engine/task_data.h"
 #include "failover/policy.h"
 #include "failover/storage_groups.h"
 #include "node/store/copy_policy.h"
+#include "state/protection.h"
 #include "state/run_options.h"
 
 namespace kith {
@@ -15,49 +15,10 @@ namespace {
 
 using Kind = StorageItem::Kind;
 
-/// What is in these belongs to the host, and each host has its own.
-constexpr std::array<std::string_view, 18> kSystemTrees = {
-    "/bin",        "/boot",          "/dev",
-    "/etc/group",  "/etc/localtime", "/etc/machine-id",
-    "/etc/passwd", "/etc/ssl/certs", "/etc/timezone",
-    "/lib",        "/proc",          "/run",
-    "/sys",        "/tmp/.X11-unix", "/usr/bin",
-    "/usr/lib",    "/usr/share",     "/var/run"};
-/// The same, but a folder below may well hold a service's data.
-constexpr std::array<std::string_view, 10> kSystemFolders = {"/etc",
-                                                             "/tmp",
-                                                             "/usr",
-                                                             "/var",
-                                                             "/var/lib",
-                                                             "/var/lib/docker",
-                                                             "/var/lib/docker/containers",
-                                                             "/var/lib/docker/volumes",
-                                                             "/var/log",
-                                                             "/var/log/journal"};
-
-bool system_path(std::string_view path) {
-  return std::ranges::find(kSystemFolders, path) != kSystemFolders.end() ||
-         std::ranges::any_of(kSystemTrees,
-                             [&](std::string_view tree) { return path_within(path, tree); });
-}
-
-/// Without `.`, `..` and extra slashes, as Docker reads a bind source. Empty for `/`.
-std::string clean_path(std::string_view path) {
-  std::string out;
-  while (!path.empty()) {
-    const std::string_view part = path.substr(0, path.find('/'));
-    path.remove_prefix(std::min(path.size(), part.size() + 1));
-    if (part == "..")
-      out.resize(out.empty() ? 0 : out.rfind('/'));
-    else if (!part.empty() && part != ".")
-      out.append("/").append(part);
-  }
-  return out;
-}
-
 class NeedsReader {
  public:
-  NeedsReader(const ServiceDoc& doc, const ServiceSpec& spec) : spec_(spec) {
+  NeedsReader(const ServiceDoc& doc, const ServiceSpec& spec)
+      : spec_(spec), coverage_(coverage_of(spec.labels)) {
     scope_.fields = {{".Service.ID", doc.id}, {".Service.Name", doc.name}};
     scope_.labels = spec.labels;
   }
@@ -74,6 +35,7 @@ class NeedsReader {
     if (const auto options = parse_run_options(spec_.labels))
       for (const RunOptions::Device& device : options->devices)
         add({.item = {Kind::kPath, clean_path(device.host)}, .system = true});
+    if (coverage_) add_gpus();
     for (const NetworkRef& network : spec_.networks) {
       const std::string& name = network.target;
       if (!is_docker_id(name) && name != "host" && name != "bridge" && name != "none")
@@ -116,7 +78,36 @@ class NeedsReader {
     add({{Kind::kPath, path}, slot, writes && !system, writes, creatable, system});
   }
 
+  /// The runtime adds this device. Only a host that lacks what another has is ruled out.
+  void add_gpus() {
+    const auto runtime = spec_.labels.find("io.kith.runtime");
+    if (spec_.labels.contains("io.kith.gpus") || spec_.labels.contains("io.kith.device-requests") ||
+        (runtime != spec_.labels.end() && runtime->second == "nvidia"))
+      add({.item = {Kind::kPath, "/dev/nvidiactl"}, .creatable = true, .system = true});
+  }
+
+  /// False for a project file, which any host gets when it needs it.
+  static bool apply(const Coverage& coverage, StorageNeed& need) {
+    const bool path = need.item.kind == Kind::kPath;
+    switch (coverage.role_of(need.item.name, need.writes)) {
+      case MountRole::kData:
+        need.data = need.data || (path && coverage.member);
+        break;
+      case MountRole::kProjectFile:
+        return false;
+      case MountRole::kHosts:
+      case MountRole::kExcluded:
+        need.data = false;
+        need.system = path;
+        break;
+      case MountRole::kTooBroad:
+        break;
+    }
+    return true;
+  }
+
   void add(StorageNeed need) {
+    if (coverage_ && !need.system && !apply(*coverage_, need)) return;
     const auto same = std::ranges::find_if(needs_, [&](const StorageNeed& other) {
       return other.slot == need.slot && other.item == need.item;
     });
@@ -130,6 +121,7 @@ class NeedsReader {
   }
 
   const ServiceSpec& spec_;
+  std::optional<Coverage> coverage_;
   TemplateScope scope_;
   std::vector<StorageNeed> needs_;
 };
