@@ -30,6 +30,16 @@ bool same_architecture(const StorageView::Host& a, const StorageView::Host& b) {
   return of(a).empty() || of(b).empty() || of(a) == of(b);
 }
 
+/// A project names all of its mounts, also network shares and those of a service that never ran.
+bool nothing_local(const StorageHosts& hosts, const StorageUnit& unit, const StorageItem& item) {
+  const StorageView::Service& service = *unit.service;
+  const auto recorded = [&](uint32_t host) { return record_on(hosts[host], item) != nullptr; };
+  if (service.needs->copies.project.empty() || !hosts.where(recorded).empty()) return false;
+  const bool unused =
+      unit.doc().spec.replicas == 0 || !hosts.having(service, item, Presence::kUnmounted).empty();
+  return hosts.shared(service, item) || (unused && hosts.holders(service, item).empty());
+}
+
 class CopyPlanner {
  public:
   CopyPlanner(const StorageView& view, const StorageHosts& hosts, const StorageGroup& group)
@@ -72,9 +82,11 @@ class CopyPlanner {
     }
     if (set_.since.empty()) return;
     set_.items = copied_items(hosts_, group_, policy.binds, false);
-    if (set_.items.empty()) set_.fault = reason(Code::kNothingToCopy);
+    if (set_.items.empty() && policy.project.empty()) set_.fault = reason(Code::kNothingToCopy);
     const GroupFailover failover = group_failover(group_, set_.items);
     set_.failover = failover.policy;
+    if (view_.promoting && !policy.project.empty() && !set_.fails_over())
+      set_.failover = Failover::kEager;
     if (failover.mixed) set_.fault = reason(Code::kMixedPolicy);
   }
 
@@ -286,7 +298,10 @@ class CopyPlanner {
                                   : obstacle(hosts_, group_, set_.items, *primary_, host);
       if (!why.empty()) set_.obstacles[id] = why;
       const PublishedCopy* record = record_on(hosts_[host], set_.items.front());
-      const int head_start = record == nullptr ? 0 : record->copy.successor == set_.primary ? 2 : 1;
+      const int head_start = (record == nullptr                        ? 0
+                              : record->copy.successor == set_.primary ? 4
+                                                                       : 2) +
+                             (hosts_.name(host) == set_.policy.standby ? 1 : 0);
       ranked.emplace_back(!why.empty(), !hosts_.usable(host), -head_start,
                           hash_combine(set_.items.front().hash(), id.short_id()), id);
     }
@@ -504,6 +519,7 @@ std::vector<StorageItem> copied_items(const StorageHosts& hosts, const StorageGr
   for (const StorageUnit& unit : group)
     for (const StorageNeed& need : unit.service->needs->items) {
       if (!unit.uses(need) || (unit.own_copies && need.slot == 0 && !own_copies)) continue;
+      if (nothing_local(hosts, unit, need.item)) continue;
       // A named folder on a network mount stays, so that the copier refuses it.
       if (need.item.kind == StorageItem::Kind::kPath
               ? std::ranges::count(binds, need.item) != 0

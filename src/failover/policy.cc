@@ -38,7 +38,7 @@ GroupFailover group_failover(const StorageGroup& group, const std::vector<Storag
   bool leased = false;
   bool unleased = false;
   for (const StorageUnit& unit : group) {
-    if (!writes_to(unit, items)) continue;
+    if (!writes_to(unit, items) && unit.service->needs->copies.project.empty()) continue;
     (unit.doc().spec.failover == Failover::kMajority ? leased : unleased) = true;
     if (const auto own = chosen_failover(unit.doc().spec))
       asked = asked.value_or(*own) == *own ? *own : Failover::kManual;

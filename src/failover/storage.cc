@@ -380,6 +380,10 @@ class StoragePlanner {
       if (const auto origin = rules.origin_of_paths(unit))
         if (Set best = narrow({*origin}, "its files are on the deploying host"); !best.empty())
           return best;
+    for (const StorageUnit& unit : group)
+      if (const auto origin = hosts_.find(unit.doc().storage.origin);
+          origin && !unit.service->needs->copies.project.empty())
+        if (Set best = narrow({*origin}, "its project is there"); !best.empty()) return best;
     return hosts;
   }
 

@@ -48,6 +48,7 @@ struct StorageView {
   bool drafting = false;
   std::vector<const TransferDoc*> transfers = {};
   bool forecasting = false;  ///< the delay of each failover counts as over
+  bool promoting = false;    ///< for a forecast: a user makes each manual failover of a project
 };
 
 /// A slot of a pinned service.

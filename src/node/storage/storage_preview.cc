@@ -123,6 +123,8 @@ Result<std::vector<ServicePreview>> preview_services(const Context& ctx,
       if (slot.target.none() && preview.waits.empty())
         if (const auto why = explainer.explain(slot.slot)) preview.waits = why->error;
     }
+    if (!draft.needs(i).copies.project.empty() && !preview.hosts.empty())
+      homes[doc.name][1] = preview.hosts.front();
     const ServiceForecast& forecast = forecasts[doc.name];
     preview.survival = to_string(forecast.survival);
     if (forecast.survival > Survival::kYes) preview.after_loss = forecast.reason.text();

@@ -5,6 +5,7 @@
 #include "base/size_text.h"
 #include "node/store/storage_needs.h"
 #include "state/copies.h"
+#include "state/protection.h"
 
 namespace kith {
 namespace {
@@ -51,6 +52,7 @@ Status read_label(const ServiceDoc& doc, const std::string& label, const std::st
   if (key == "interval") return read_time(label, value, 1s, policy.interval);
   if (key == "delay") return read_time(label, value, 5s, policy.delay);
   if (key == "max-lag") return read_time(label, value, 5s, policy.max_lag);
+  if (key == "binds" && doc.spec.labels.contains(kProtectedLabel)) return {};
   if (key == "binds") return read_binds(doc, label, value, policy.binds);
   if (label != kCopiesLabel)
     return fail(
@@ -85,6 +87,17 @@ Result<CopyPolicy> copy_policy(const ServiceDoc& doc, const std::vector<StorageN
     return refuse("needs an io.kith.volume-max-lag of at least twice the interval");
   if (spec.mode != ServiceMode::kReplicated)
     return refuse("needs a replicated service, not a global one or a job");
+  if (const auto coverage = coverage_of(spec.labels);
+      coverage && coverage->member && spec.labels.contains(kStackNameLabel)) {
+    policy.project = spec.labels.at(kStackNameLabel);
+    policy.standby = coverage->standby;
+    policy.binds.clear();
+    for (const StorageNeed& need : needs)
+      if (need.data && need.item.kind == StorageItem::Kind::kPath &&
+          coverage->role_of(need.item.name, need.writes) == MountRole::kData)
+        policy.binds.push_back(need.item);
+    return policy;
+  }
   if (spec.replicas > 1 && spec.failover != Failover::kPinned)
     return refuse(spec.labels.contains("io.kith.failover")
                       ? "with io.kith.failover needs a single replica. Use one service for each"

@@ -10,6 +10,7 @@
 #include "node/store/listed_volumes.h"
 #include "node/store/storage_draft.h"
 #include "placement/assign.h"
+#include "state/protection.h"
 
 namespace kith {
 namespace {
@@ -104,6 +105,10 @@ std::vector<SlotKey> group_if_scaled_up(const SlotKey& slot, const Catalog& cata
 
 void settle_homes(ServiceDoc& doc, const Catalog& catalog, const Work& work,
                   const PlannedHomes* planned) {
+  // The first service of a project may have nothing that leads it to the data of the others.
+  if (doc.spec.labels.contains(kProtectedLabel) && planned != nullptr &&
+      planned->contains(doc.name) && !planned->at(doc.name).empty())
+    doc.storage.origin = planned->at(doc.name).begin()->second;
   if (!has_homes(doc)) return;
   // What has run since keeps its home for good.
   const ServiceStorage* storage = work.storage().find(doc.name);
