@@ -6,6 +6,7 @@
 #include "api/json.h"
 #include "api/lookup.h"
 #include "api/names.h"
+#include "api/projects/stack_settings.h"
 #include "api/registry_auth.h"
 #include "api/service_view.h"
 #include "api/validate/home_check.h"
@@ -182,7 +183,7 @@ void DockerApi::create_service(const Call& call) {
   collect(call, [this, exchange = call.exchange](const std::string& body) {
     const std::string name =
         generated_name(static_cast<uint64_t>(read_now().wall.ms) + generated_names_++);
-    auto checked = check_new_service(body, name);
+    auto checked = StackSettings(cluster_).apply(check_new_service(body, name));
     if (!checked) return reply(exchange, checked.error());
     if (auto there = check_data_of(checked->json, cluster_); !there)
       return reply(exchange, there.error());
@@ -229,7 +230,7 @@ void DockerApi::update_service(const Call& call, const ServiceEntry& service) {
                               });
     };
     if (rollback) return update({});
-    auto checked = check_service_update(body, doc);
+    auto checked = StackSettings(cluster_).apply(check_service_update(body, doc));
     if (!checked) return reply(exchange, checked.error());
     if (auto kept = check_homes(checked->json, doc, cluster_.nodes()); !kept)
       return reply(exchange, kept.error());

@@ -3,6 +3,7 @@
 #include "api/json.h"
 #include "api/lookup.h"
 #include "api/network_json.h"
+#include "api/projects/stack_settings.h"
 #include "api/validate/home_check.h"
 #include "api/validate/posted_data.h"
 #include "api/validate/service_validate.h"
@@ -28,6 +29,7 @@ class StackCheck {
   explicit StackCheck(Cluster& cluster)
       : cluster_(cluster),
         known_(cluster),
+        settings_(cluster),
         services_(cluster.services()),
         nodes_(cluster.nodes()) {}
 
@@ -52,6 +54,12 @@ class StackCheck {
  private:
   Answer<Json> look_at(const std::string& what, const std::string& id, const std::string& body) {
     if (what == "service") return service(id, body);
+    if (what == "protection") {
+      auto protection = protection_from_json(body);
+      if (!protection) return refuse(400, protection.error().message);
+      settings_.assume(id, std::move(*protection));
+      return Json::object();
+    }
     if (what == "removal") {
       edits_.push_back({.service = id});
       return Json::object();
@@ -82,8 +90,8 @@ class StackCheck {
       if (!found) return tl::unexpected(found.error());
       before = *found;
     }
-    auto checked =
-        before == nullptr ? check_new_service(body, {}) : check_service_update(body, before->doc);
+    auto checked = settings_.apply(before == nullptr ? check_new_service(body, {})
+                                                     : check_service_update(body, before->doc));
     if (!checked) return tl::unexpected(checked.error());
     if (before != nullptr)
       if (auto kept = check_homes(checked->json, before->doc, nodes_); !kept)
@@ -99,6 +107,7 @@ class StackCheck {
 
   Cluster& cluster_;
   KnownData known_;
+  StackSettings settings_;
   std::vector<ServiceEntry> services_;
   std::vector<NodeEntry> nodes_;
   std::vector<DataDoc> coming_;
