@@ -3,6 +3,7 @@
 #include <dirent.h>
 #include <fcntl.h>
 #include <sys/stat.h>
+#include <sys/statvfs.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -121,6 +122,15 @@ Presence presence_of(const std::string& path, struct stat& info) {
   return !folder || next_name(folder) != nullptr || errno != 0 ? Presence::kData : Presence::kEmpty;
 }
 
+ItemDisk disk_of(const MountEntry& mount) {
+  constexpr std::string_view kMmcMajor = "179:";
+  ItemDisk out{mount.type, mount.device};
+  out.sd_card = mount.device.starts_with(kMmcMajor) || mount.source.starts_with("/dev/mmcblk");
+  if (struct statvfs disk{}; statvfs(mount.point.c_str(), &disk) == 0)
+    out.free_bytes = static_cast<int64_t>(uint64_t{disk.f_bavail} * disk.f_frsize);
+  return out;
+}
+
 }  // namespace
 
 MountEntry mount_of(std::string_view path, std::string_view mountinfo) {
@@ -142,7 +152,7 @@ MountEntry mount_of(std::string_view path, std::string_view mountinfo) {
       continue;
     for (std::string skipped; fields >> skipped && skipped != "-";) {
     }
-    fields >> one.type;
+    fields >> one.type >> one.source;
     one.root = unescaped(one.root);
     above.push_back(std::move(line));
   }
@@ -181,6 +191,7 @@ StorageFacts survey_path(const std::string& path, Duration budget) {
   if (folder && std::ranges::find(kNetworkTypes, own.type) != kNetworkTypes.end())
     out.presence = Presence::kShared;
 
+  if (budget > Duration{}) out.disk = disk_of(own);
   if (budget <= Duration{} || out.presence == Presence::kShared ||
       (!folder && out.presence != Presence::kFile))
     return out;

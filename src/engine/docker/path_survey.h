@@ -16,6 +16,7 @@ struct MountEntry {
   std::string device;  ///< major:minor
   std::string root;    ///< the folder of that device which is mounted
   std::string type;
+  std::string source = {};  ///< `/dev/sda1`
 };
 /// The mount that an absolute path without links is under; an empty `point` if there is none.
 [[nodiscard]] MountEntry mount_of(std::string_view path, std::string_view mountinfo);
