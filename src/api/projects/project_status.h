@@ -1,0 +1,65 @@
+#pragma once
+
+// Whether each stack is protected. `kith protect`, status, doctor and the dashboard all ask here.
+
+#include <cstdint>
+#include <optional>
+#include <set>
+#include <string>
+#include <vector>
+
+#include "api/cluster.h"
+#include "api/json_fwd.h"
+#include "state/protection.h"
+
+namespace kith {
+
+enum class ProjectState : uint8_t {
+  kOff,        ///< it has no standby, and asks for none
+  kProtected,  ///< it would fail over by itself, with all of its data
+  kManual,     ///< it would after one command
+  kSyncing,    ///< each objection ends by itself
+  kAtRisk,
+  kStopped,
+  kDown,
+};
+/// `off`, `protected`, `manual`, `syncing`, `at_risk`, `stopped`, `down`
+[[nodiscard]] std::string_view to_string(ProjectState state);
+
+struct ProjectStatus {
+  struct Objection {
+    std::string code;  ///< a Reason's name, or one of docs/reference/http-api.md
+    std::string text;
+    bool passing = false;
+  };
+  struct FirstCopy {
+    int64_t read_bytes = 0;
+    int64_t total_bytes = 0;
+  };
+  std::string name;
+  std::vector<std::string> services = {};
+  std::optional<Protection> setting = {};  ///< nothing: labels may protect it all the same
+  ProjectState state = ProjectState::kOff;
+  std::string failover = {};  ///< `majority`, `eager` or `manual`; empty without standbys
+  std::string address = {};
+  std::set<uint16_t> ports = {};  ///< published over TCP
+  std::string slot = {};          ///< that stands for it in `kith move`
+  std::string primary = {};
+  std::vector<std::string> standbys = {};
+  std::set<std::string> shares_with = {};  ///< stacks and services that fail over with it
+  std::optional<Duration> lag = {};        ///< known on its primary and standbys
+  std::optional<FirstCopy> copying = {};   ///< known on its primary
+  std::vector<Objection> objections = {};
+
+  /// Completes "The project ...".
+  [[nodiscard]] std::string summary() const;
+};
+
+/// By name. It runs placement once for every host that is up.
+[[nodiscard]] std::vector<ProjectStatus> project_statuses(Cluster& cluster, WallTime now);
+
+[[nodiscard]] Json to_json(const ProjectStatus& project);
+/// GET /kith/v1/projects
+[[nodiscard]] Json projects_json(Cluster& cluster, WallTime now);
+
+}  // namespace kith

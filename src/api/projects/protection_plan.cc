@@ -1,0 +1,296 @@
+#include "api/projects/protection_plan.h"
+
+#include <algorithm>
+#include <array>
+#include <tuple>
+#include <utility>
+
+#include "api/cluster_copies.h"
+#include "api/cluster_storage.h"
+#include "api/json.h"
+#include "api/projects/stack_settings.h"
+#include "failover/input.h"
+#include "failover/policy.h"
+
+namespace kith {
+namespace {
+
+/// An adopted one is mounted by Docker's name for it.
+bool anonymous_source(const std::string& source) {
+  constexpr size_t kDockersName = 64;
+  return source.empty() || (source.size() == kDockersName && from_hex(source));
+}
+
+bool is_project_member(const ServiceSpec& spec) {
+  return coverage_of(spec.labels).value_or(Coverage{}).member;
+}
+
+Json mount_json(const ProjectMount& mount) {
+  constexpr std::array kRoles = {"copied", "project_file", "per_host", "excluded", "too_broad"};
+  const bool shared = mount.shared() && mount.role != MountRole::kExcluded;
+  Json out = to_json(mount.item);
+  out.update({{"shown", mount.shown},
+              {"role", shared ? "shared" : kRoles.at(static_cast<size_t>(mount.role))},
+              {"bytes", mount.facts.bytes},
+              {"bytes_partial", mount.facts.partial}});
+  return out;
+}
+
+}  // namespace
+
+Answer<ProtectionPlan> ProtectionPlan::read(const std::string& body, Cluster& cluster) {
+  const auto posted = parse_json(body);
+  if (!posted) return refuse(400, posted.error().message);
+  auto setting = protection_from_json(text_of(member(*posted, "setting")));
+  if (!setting) return refuse(400, setting.error().message);
+  const Json* specs = member(*posted, "specs");
+  if (specs == nullptr || !specs->is_array() || specs->empty())
+    return refuse(400, "specs: must be a list of service specs, each as a string");
+  ProtectionPlan plan(cluster);
+  plan.name_ = text_of(member(*posted, "name"));
+  plan.setting_ = *setting;
+  plan.failover_ = setting->failover != "auto"                    ? setting->failover
+                   : StackSettings(cluster).witnessed(plan.name_) ? "majority"
+                                                                  : "manual";
+  // The forecast is to show what a promotion would find, whoever makes it.
+  setting->failover = plan.failover_ == "manual" ? "eager" : plan.failover_;
+  for (const Json& one : *specs) {
+    const auto checked = check_new_service(text_of(&one), {});
+    if (!checked) return tl::unexpected(checked.error());
+    const auto json = with_protection(checked->json, &*setting, true);
+    if (!json) return refuse(400, json.error().message);
+    auto spec = parse_service_spec(*json);
+    if (!spec) return refuse(400, spec.error().message);
+    plan.add_mounts(*spec, *json);
+    plan.spec_texts_.push_back(*json);
+    plan.specs_.push_back(std::move(*spec));
+  }
+  if (const Json* sizes = member(*posted, "sizes"); sizes != nullptr && sizes->is_object())
+    for (const auto& [item, bytes] : sizes->items())
+      if (bytes.is_number_integer())
+        plan.sizes_[item] = std::clamp<int64_t>(bytes.get<int64_t>(), 0, int64_t{1} << 50);
+  return plan;
+}
+
+std::string ProtectionPlan::shown_path(const std::string& path) const {
+  const std::string& folder = setting_.directory;
+  return folder.size() > 1 && path_within(path, folder) ? "." + path.substr(folder.size()) : path;
+}
+
+void ProtectionPlan::add_mounts(const ServiceSpec& spec, const std::string& spec_json) {
+  using enum StorageItem::Kind;
+  const Coverage coverage = coverage_of(spec.labels).value_or(Coverage{});
+  const std::string service =
+      spec.name.substr(spec.name.starts_with(name_ + "_") ? name_.size() + 1 : 0);
+  const auto add = [&](ProjectMount mount) {
+    if (std::ranges::count(mounts_, mount.item, &ProjectMount::item) == 0)
+      mounts_.push_back(std::move(mount));
+  };
+  for (const MountSpec& mount : spec.mounts) {
+    if (mount.type != "bind" && mount.type != "volume") continue;
+    const bool remote = shared_volume(mount.driver, mount.driver_options);
+    const auto device = mount.driver_options.find("device");
+    const bool bound = !remote && device != mount.driver_options.end();
+    const std::string& source = bound ? device->second : mount.source;
+    const MountRole role = coverage.role_of(source, !mount.read_only);
+    if (source.starts_with('/')) {
+      const std::string path = std::max<std::string>(clean_path(source), "/");
+      add({{kPath, path}, shown_path(path), service, role});
+    } else if (!bound) {
+      std::string name =
+          source.empty() ? docker_id_from(as_bytes(spec.name + mount.target)) : source;
+      for (const TaskRecord& task : source.empty() ? cluster_->tasks() : std::vector<TaskRecord>{})
+        if (task.slot.service == spec.name && task.anonymous_names.contains(mount.target))
+          name = task.anonymous_names.at(mount.target);
+      add({{kVolume, name},
+           anonymous_source(source) ? service + ":" + mount.target : source,
+           service,
+           role,
+           remote});
+    }
+    if (role == MountRole::kData && !remote && !mount.read_only && !coverage.member)
+      refusals_.push_back(service + " is a global service or a job, and writes to " + mount.target +
+                          ", which cannot be copied for it. Remove its deploy.mode" +
+                          (source.empty() ? "" : ", or add --exclude " + shown_path(source)));
+  }
+  for (const StorageItem& item : cluster_->storage()->items_of({&spec_json, 1}))
+    if (item.kind != kVolume) add({item, item.text(), service, MountRole::kHosts});
+}
+
+StorageQuestion ProtectionPlan::question() const {
+  StorageQuestion out{.items = cluster_->storage()->items_of(spec_texts_), .measure = true};
+  for (const ProjectMount& mount : mounts_)
+    if (mount.copied() && std::ranges::count(out.items, mount.item) == 0)
+      out.items.push_back(mount.item);
+  return out;
+}
+
+DataHost ProtectionPlan::host_of(const NodeView& node, const Survey::Outcome& survey) const {
+  DataHost out{node.name, node.engine.architecture};
+  if (survey.answers.contains(node.id)) out.items = survey.answers.at(node.id).items;
+  const auto& records = cluster_->storage()->copies().records();
+  if (records.contains(node.id))
+    for (const auto& [item, record] : records.at(node.id)->copies) out.copies.push_back(item);
+  return out;
+}
+
+void ProtectionPlan::check_services(const NodeId& primary) {
+  const std::vector<TaskRecord> tasks = cluster_->tasks();
+  for (const ServiceSpec& spec : specs_) {
+    const bool has_volume = std::ranges::any_of(spec.mounts, [](const MountSpec& mount) {
+      return mount.type == "volume" && mount.driver_options.empty();
+    });
+    const auto elsewhere = [&](const TaskRecord& task) {
+      return task.slot.service == spec.name && task.state == TaskState::kRunning &&
+             task.node != primary && (has_volume || task.exclusive_volumes);
+    };
+    if (is_project_member(spec) && std::ranges::any_of(tasks, elsewhere))
+      refusals_.push_back(spec.name +
+                          " has its data on another host than the rest. Bring the project "
+                          "together with `kith move --stack " +
+                          name_ + " HOST`");
+    for (const PortSpec& port : spec.ports) {
+      const auto survives = [&](const std::string& address) {
+        return address.starts_with("127.") || address.starts_with("::") || address == "0.0.0.0" ||
+               std::ranges::count(spec.floating, address, &Ipv4::text) != 0;
+      };
+      if (!port.addresses.empty() && std::ranges::none_of(port.addresses, survives))
+        refusals_.push_back(spec.name + " publishes port " + std::to_string(port.published) +
+                            " only at " + port.addresses.front() +
+                            ", which is lost with its host. Remove that address from `ports`, or "
+                            "write that of --address there");
+    }
+  }
+}
+
+DataHost ProtectionPlan::choose_standby(const NodeView& primary, const Survey::Outcome& survey) {
+  const FailoverInput placement = cluster_->storage()->placement();
+  const StorageHosts hosts(placement.storage);
+  struct Candidate {
+    DataHost host;
+    std::vector<std::string> refusals;
+  };
+  std::vector<Candidate> candidates;
+  std::vector<std::string> absent;
+  size_t down = 0;
+  for (const NodeView& node : placement.view.nodes) {
+    if (node.liveness == Liveness::kLeft) continue;
+    if (!is_reachable(node)) {
+      ++down;
+      absent.push_back(node.name + " is down. Start it, or remove it with `kith node rm " +
+                       node.name + "`");
+    } else if (survey.silent.contains(node.id)) {
+      absent.push_back(node.name + " " + survey.silent.at(node.id) + ". Run `kith doctor` there");
+    } else if (node.id != primary.id && survey.answers.contains(node.id)) {
+      Candidate& one = candidates.emplace_back(Candidate{host_of(node, survey), {}});
+      one.refusals = standby_refusals(mounts_, host_of(primary, survey), one.host);
+      if (node.availability != Availability::kActive)
+        one.refusals.push_back(node.name +
+                               " takes no tasks. Run `docker node update --availability active " +
+                               node.name + "`");
+      for (ServiceSpec spec : specs_) {
+        spec.platforms.clear();
+        if (is_project_member(spec) && !contains(hosts.suiting(spec), hosts.find(node.id)))
+          one.refusals.push_back("The constraints of " + spec.name + " rule out " + node.name +
+                                 ". Change them");
+      }
+    }
+  }
+  const auto best = std::ranges::min_element(candidates, {}, [&](const Candidate& one) {
+    const bool fresh = std::ranges::none_of(mounts_, [&](const ProjectMount& mount) {
+      return std::ranges::count(one.host.copies, mount.item) != 0;
+    });
+    return std::tuple(one.refusals.size(), fresh, wears_flash(mounts_, one.host),
+                      one.host.copies.size(), one.host.name);
+  });
+  const bool found = best != candidates.end();
+  const bool outvoted = failover_ == "majority" && 2 * (down + 1) >= placement.view.nodes.size();
+  if (!found || !best->refusals.empty() || outvoted || !survey.answers.contains(primary.id))
+    std::ranges::copy(absent, std::back_inserter(refusals_));
+  if (!found && survey.silent.empty())
+    refusals_.emplace_back(
+        "A standby needs a second host with Docker. Run `kith invite` here, and `kith install "
+        "--join -` there");
+  if (!found) return {};
+  std::ranges::copy(best->refusals, std::back_inserter(refusals_));
+  return best->host;
+}
+
+std::set<std::string> ProtectionPlan::sharing_stacks() {
+  std::set<std::string> out;
+  const FailoverInput placement = cluster_->storage()->placement();
+  for (const StorageView::Service& service : placement.storage.services) {
+    const std::string stack = stack_of(service.doc->spec);
+    if (stack == name_ || is_global(service.doc->spec)) continue;
+    for (const StorageNeed& need : service.needs->items)
+      if (!need.system && !broad_folder(need.item.name) &&
+          std::ranges::any_of(mounts_, [&](const ProjectMount& mount) {
+            return mount.copied() &&
+                   (covers({mount.item}, need.item) || covers({need.item}, mount.item));
+          }))
+        out.insert(stack.empty() ? service.doc->name : stack);
+  }
+  return out;
+}
+
+Answer<std::string> ProtectionPlan::answer(const Survey::Outcome& survey) {
+  const auto services = cluster_->storage()->preview(spec_texts_, survey.answers);
+  if (!services) return tl::unexpected(to_api_error(services.error()));
+  NodeId home = cluster_->self();
+  for (size_t i = 0; i < specs_.size(); ++i)
+    if (is_project_member(specs_[i]) && !(*services)[i].hosts.empty())
+      home = (*services)[i].hosts.front();
+  const std::vector<NodeEntry> nodes = cluster_->nodes();
+  const auto node =
+      std::ranges::find(nodes, home, [](const NodeEntry& one) { return one.view.id; });
+  if (node == nodes.end()) return refuse(503, "this host has not joined its cluster yet");
+  DataHost primary = host_of(node->view, survey);
+  for (ProjectMount& mount : mounts_) {
+    mount.facts = primary.items[mount.item];
+    if (!sizes_.contains(mount.item.name)) continue;
+    mount.facts.bytes = sizes_.at(mount.item.name);
+    mount.facts.partial = false;
+  }
+  // A copied folder brings all that is in it.
+  for (const ProjectMount& outer : std::vector(mounts_))
+    std::erase_if(mounts_, [&](const ProjectMount& inner) {
+      if (!outer.copied() || inner.item == outer.item || !covers({outer.item}, inner.item))
+        return false;
+      if (inner.role == MountRole::kExcluded)
+        refusals_.push_back(inner.shown + " cannot be excluded, because it lies in " + outer.shown +
+                            ", which is copied. Move it out of that folder");
+      return true;
+    });
+
+  std::ranges::copy(primary_refusals(mounts_, primary), std::back_inserter(refusals_));
+  check_services(home);
+  const DataHost standby = choose_standby(node->view, survey);
+  const std::set<std::string> sharing = sharing_stacks();
+  // One of two stacks that share data has to be the first, and cannot fail over alone.
+  if (refusals_.empty() && sharing.empty()) {
+    for (const ServicePreview& service : *services)
+      if (!service.waits.empty() && !service.storage_fault)
+        refusals_.push_back(service.name + " cannot start: " + service.waits);
+      else if (service.survival == "no" || service.survival == "loses_data")
+        refusals_.push_back("If a host fails, " + service.name + " " + service.after_loss);
+  }
+
+  Json mounts = Json::array();
+  for (const ProjectMount& mount : mounts_) mounts.push_back(mount_json(mount));
+  Json witnesses = Json::array();
+  for (const NodeEntry& one : nodes)
+    if (is_reachable(one.view) && one.view.id != home && one.view.name != standby.name)
+      witnesses.push_back(one.view.name);
+  return dump({{"primary", primary.name},
+               {"primary_is_here", node->self},
+               {"standby", standby.name},
+               {"witnesses", std::move(witnesses)},
+               {"failover", failover_},
+
+               {"sd_card", wears_flash(mounts_, primary) || wears_flash(mounts_, standby)},
+               {"mounts", std::move(mounts)},
+               {"shares_with", sharing},
+               {"refusals", refusals_}});
+}
+
+}  // namespace kith
