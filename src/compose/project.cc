@@ -76,7 +76,7 @@ class ProjectReader {
     unit.directory =
         input_.project_directory.empty() ? folder_of(unit.files.front().path) : start();
     if (!own_env_files) read_dot_env(unit.directory, *variables_);
-    Project project{project_name(unit), {}, variables_};
+    Project project{project_name(unit), {}, variables_, unit.directory};
     variables_->set("COMPOSE_PROJECT_NAME", project.name);
     project.root = read_unit(unit);
     drop_resets(project.root);

@@ -16,6 +16,7 @@ struct Project {
   std::string name;
   Node root;
   std::shared_ptr<const Variables> variables;
+  std::string directory;
 };
 
 /// Finds and reads the files. Nothing if there is a fault.

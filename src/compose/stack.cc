@@ -19,6 +19,7 @@ class Loader {
     if (project) {
       stack_.name = around_.stack = project->name;
       around_.variables = project->variables.get();
+      stack_.directory = project->directory;
       read_profiles();
       read_all(Field(&project->root, project->root.place, "", faults_));
     }
@@ -41,6 +42,7 @@ class Loader {
     for (const char* group : {"services", "networks", "volumes", "secrets", "configs"})
       if (top[group].present()) top[group].only(names_in(top[group]));
     read_top(top, around_);
+    read_extension(top["x-kith"]);
     const auto services = top["services"].members();
     if (services.empty() && !faults_.any())
       faults_.add(top.place(), "services",
@@ -65,6 +67,14 @@ class Loader {
         stack_.builds.push_back(read_build(service.key, from, around_));
     sort_builds(top["services"], stack_.builds);
     take_rest(top);
+  }
+
+  void read_extension(const Field& from) {
+    if (!from.present()) return;
+    from.only({"protect", "address", "failover", "exclude"});
+    stack_.extension = {from["protect"].boolean().value_or(false), from["address"].text(),
+                        from["failover"].word({"auto", "majority", "eager", "manual"})};
+    if (from["exclude"].present()) stack_.extension.exclude = from["exclude"].texts();
   }
 
   static std::vector<std::string> names_in(const Field& group) {
@@ -227,7 +237,16 @@ class Loader {
 }  // namespace
 
 Result<Stack> load_stack(const StackInput& input) {
-  return Loader(input).load();
+  std::set<std::string> files;
+  StackInput noting = input;
+  noting.read = [&](const std::string& path) {
+    auto text = input.read(path);
+    if (text && !path.ends_with("/-")) files.insert(path);
+    return text;
+  };
+  auto stack = Loader(noting).load();
+  if (stack) stack->read_files = std::move(files);
+  return stack;
 }
 
 }  // namespace kith::compose
