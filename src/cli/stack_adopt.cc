@@ -1,6 +1,7 @@
 #include "cli/stack_adopt.h"
 
 #include <algorithm>
+#include <future>
 
 #include "base/bytes.h"
 #include "base/listed.h"
@@ -13,11 +14,6 @@ namespace kith {
 namespace {
 
 constexpr const char* kProjectLabel = "com.docker.compose.project";
-
-bool is_anonymous(const std::string& volume) {
-  constexpr size_t kLength = 64;
-  return volume.size() == kLength && from_hex(volume).has_value();
-}
 
 Status post(const AgentClient& agent, const std::string& path, const Json& body = {}) {
   // A stop takes as long as the container's grace period.
@@ -44,7 +40,7 @@ bool add_mount(Json mount, Json& spec) {
 std::vector<Json> anonymous_mounts(const Json& inspected, const std::string& name) {
   std::map<std::string, Json> by_target;
   for (const Json& mount : field(inspected, {"Mounts"}))
-    if (text_at(mount, "Type") == "volume" && is_anonymous(text_at(mount, "Name")))
+    if (text_at(mount, "Type") == "volume" && is_anonymous_volume(text_at(mount, "Name")))
       by_target[text_at(mount, "Destination")] = {
           {"Type", "volume"},
           {"Source", text_at(mount, "Name")},
@@ -84,6 +80,10 @@ Result<ComposeProject> ComposeProject::find(const AgentClient& agent, const comp
   const auto listed = ask_list(agent, "/containers/json?all=1&" + filter);
   // A host without a running engine, such as a witness, runs no project.
   if (!listed) return project;
+  std::map<std::string, size_t> depths;
+  for (const compose::StackService& service : stack.services)
+    for (const auto& [key, condition] : service.depends_on)
+      depths[service.key] = std::max(depths[service.key], depths[key] + 1);
   for (const compose::StackService& service : stack.services)
     for (const Json& one : *listed) {
       const Json& labels = field(one, {"Labels"});
@@ -96,7 +96,7 @@ Result<ComposeProject> ComposeProject::find(const AgentClient& agent, const comp
       if (!inspected) return fail(inspected.error());
       const std::string name = text_at(*inspected, "Name");
       project.containers_.push_back({text_at(one, "Id"), name.substr(name.starts_with('/') ? 1 : 0),
-                                     service.name, std::move(*inspected)});
+                                     service.name, std::move(*inspected), depths[service.key]});
     }
   if (auto found = project.find_networks(stack, filter); !found) return fail(found.error());
   for (const Container& container : project.containers_)
@@ -180,6 +180,10 @@ std::map<std::string, std::string> ComposeProject::successors() const {
   return out;
 }
 
+bool ComposeProject::runs() const {
+  return std::ranges::any_of(containers_, &Container::runs);
+}
+
 std::string ComposeProject::in_the_way() const {
   std::vector<std::string> running;
   std::vector<std::string> returning;
@@ -213,9 +217,17 @@ Status ComposeProject::stop(Container& container) const {
 }
 
 Status ComposeProject::take_over() {
-  for (auto container = containers_.rbegin(); container != containers_.rend(); ++container)
-    if (auto done = stop(*container); !done)
-      return fail("cannot stop container " + container->name + ": " + done.error().message);
+  // As Compose does: dependents first, and independent containers side by side.
+  std::map<size_t, std::vector<Container*>, std::greater<>> by_depth;
+  for (Container& container : containers_) by_depth[container.depth].push_back(&container);
+  for (const auto& [depth, level] : by_depth) {
+    std::vector<std::future<Status>> stops;
+    for (Container* container : level)
+      stops.push_back(std::async([this, container] { return stop(*container); }));
+    for (size_t i = 0; i < level.size(); ++i)
+      if (const Status done = stops[i].get(); !done)
+        return fail("cannot stop container " + level[i]->name + ": " + done.error().message);
+  }
   for (Network& network : networks_) {
     const std::string name = text_at(network.inspected, "Name");
     print_out("Removing bridge network %s\n", name.c_str());

@@ -22,6 +22,7 @@ class ComposeProject {
   /// those that an earlier deployment took over.
   [[nodiscard]] Status keep_anonymous_volumes(compose::Stack& stack) const;
 
+  [[nodiscard]] bool runs() const;
   /// Why the stack cannot be deployed without `take_over`; empty if it can.
   [[nodiscard]] std::string in_the_way() const;
   /// Why `take_over` would fail or lose something, one line each.
@@ -43,6 +44,7 @@ class ComposeProject {
     std::string name;
     std::string service;
     Json inspected;
+    size_t depth = 0;  ///< of its chain of dependencies
     bool touched = false;
 
     [[nodiscard]] bool runs() const;
