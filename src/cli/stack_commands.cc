@@ -1,23 +1,21 @@
 #include "cli/stack_commands.h"
 
 #include <algorithm>
-#include <csignal>
 #include <cstdio>
 #include <map>
 #include <set>
 
-#include "cli/adopted_volumes.h"
 #include "cli/json_path.h"
 #include "cli/registry_login.h"
 #include "cli/report.h"
 #include "cli/stack_adopt.h"
+#include "cli/stack_apply.h"
 #include "cli/stack_build.h"
 #include "cli/stack_data.h"
 #include "cli/stack_input.h"
 #include "cli/stack_placement.h"
 #include "cli/stack_plan.h"
-#include "cli/stack_undo.h"
-#include "cli/stack_wait.h"
+#include "cli/stack_protection.h"
 #include "cli/terminal.h"
 #include "compose/stack.h"
 
@@ -26,8 +24,6 @@ namespace {
 
 using compose::Condition;
 using compose::Stack;
-
-/// Lines that name a file stand alone; others begin with who says them.
 
 /// The stack as the files, this host's images and the cluster's secrets and configs make it.
 Result<Stack> prepare_stack(const AgentClient& agent, const StackChoice& choice) {
@@ -57,16 +53,6 @@ Result<StackPlan> get_images(const AgentClient& agent, const PlanOptions& option
     if (auto built = run_build(agent, *build); !built) return fail(built.error());
   if (auto done = add_built_platforms(agent, stack); !done) return fail(done.error());
   return plan_stack(agent, stack, options);
-}
-
-/// The agent refuses to remove a version that a task still has. The next deployment removes it.
-void remove_unused_versions(const AgentClient& agent, const Stack& stack) {
-  const auto unused = unused_data_versions(agent, stack);
-  if (!unused)
-    return print_err("warning: old secrets and configs stay: %s\n", unused.error().message.c_str());
-  for (const OldVersion& old : *unused)
-    if (agent.ask("DELETE", "/" + old.kind + "s/" + old.id))
-      print_out("Removing %s %s\n", old.kind.c_str(), old.name.c_str());
 }
 
 bool waits_for_conditions(const Stack& stack) {
@@ -130,148 +116,6 @@ Status add_logins(StackPlan& plan) {
   return {};
 }
 
-class Deployment {
- public:
-  Deployment(const AgentClient& agent, const StackChoice& choice, const Stack& stack)
-      : agent_(agent),
-        choice_(choice),
-        stack_(stack),
-        deadline_(std::chrono::steady_clock::now() + std::chrono::seconds(choice.timeout_s)) {}
-
-  int run(StackPlan& plan) {
-    for (Change& change : plan.changes) {
-      if (change.service != nullptr && !choice_.detach)
-        if (auto ready = wait_for_dependencies(*change.service); !ready)
-          return fail_with(
-              {ready.error().code, ready.error().message + "; " + change.name +
-                                       ", which depends on it, and later services are not deployed "
-                                       "yet. Run the command again to continue"});
-      Status done = await_predecessors(plan, change);
-      if (done) done = apply(change);
-      if (!done) {
-        print_err("%s: %s; the earlier changes are applied. Run the command again to continue\n",
-                  change.at.empty() ? (change.what + " " + change.name).c_str() : change.at.c_str(),
-                  done.error().message.c_str());
-        return 1;
-      }
-    }
-    remove_unused_versions(agent_, stack_);
-    if (choice_.detach) return 0;
-    for (const auto& service : stack_.services)
-      if (auto runs = wait_for(service, Condition::kStarted, true); !runs)
-        return fail_with(runs.error());
-    if (const Status well = wait_until_all_well(); !well) return fail_with(well.error());
-    return 0;
-  }
-
- private:
-  /// A service may have failed while deploy waited for a later one.
-  Status wait_until_all_well() const {
-    for (;;) {
-      const auto troubled = troubled_services(agent_);
-      if (!troubled) return fail(troubled.error());
-      const auto service = std::ranges::find_if(
-          stack_.services, [&](const auto& one) { return troubled->contains(one.name); });
-      if (service == stack_.services.end()) return {};
-      const auto reached =
-          wait_for_service(agent_, service->name,
-                           {Condition::kStarted, true, updated_.contains(&*service), deadline_});
-      if (!reached) return fail(reached.error());
-      print_out("%s\n", reached->c_str());
-    }
-  }
-
-  /// `lasts`: at the end.
-  Status wait_for(const compose::StackService& service, Condition condition, bool lasts) {
-    if (condition == Condition::kHealthy)
-      condition = Condition::kStarted;  // it is waited for anyway
-    const auto waited = waited_.find(service.key);
-    const bool before = waited != waited_.end();
-    if (before && (lasts ? waited->second == Condition::kCompleted
-                         : waited->second == condition || condition == Condition::kStarted))
-      return {};
-    waited_[service.key] = condition;
-    auto reached = wait_for_service(agent_, service.name,
-                                    {condition, lasts, updated_.contains(&service), deadline_});
-    if (!reached) return fail(reached.error());
-    if (!before || !lasts) print_out("%s\n", reached->c_str());
-    return {};
-  }
-
-  Status wait_for_dependencies(const compose::StackService& service) {
-    for (const auto& [key, condition] : service.depends_on)
-      for (const auto& other : stack_.services)
-        if (other.key == key)
-          if (auto ready = wait_for(other, condition, false); !ready) return ready;
-    return {};
-  }
-
-  /// A renamed service must not start on its data while the old one still writes to it.
-  Status await_predecessors(const StackPlan& plan, const Change& change) const {
-    for (const Change& old : plan.changes)
-      if (old.kind == ChangeKind::kRemove && !taken_over(old, change).empty())
-        if (auto gone = await_containers_gone(agent_, old); !gone) return gone;
-    return {};
-  }
-
-  Status apply(Change& change) {
-    const std::string path = "/" + change.what + "s/";
-    switch (change.kind) {
-      case ChangeKind::kKeep:
-      case ChangeKind::kStray:
-        return {};
-      case ChangeKind::kRemove:
-        print_out("Removing %s %s\n", change.what.c_str(), change.name.c_str());
-        return said(agent_.ask("DELETE", path + change.id));
-      case ChangeKind::kUpdate:
-        print_out("Updating %s %s\n", change.what.c_str(), change.name.c_str());
-        put_ids(change);
-        if (!change.only_login) updated_.insert(change.service);
-        return said(agent_.ask(
-            "POST", path + change.id + "/update?version=" + std::to_string(change.version),
-            dump(change.body), AgentClient::kPatience, change.registry_auth));
-      case ChangeKind::kCreate:
-        break;
-    }
-    print_out("Creating %s %s\n", change.what.c_str(), change.name.c_str());
-    put_ids(change);
-    const auto answer = agent_.ask("POST", path + "create", dump(change.body),
-                                   AgentClient::kPatience, change.registry_auth);
-    if (!answer) return fail(answer.error());
-    const Json made = Json::parse(*answer, nullptr, false);
-    made_[change.what + "/" + change.name] = text_of(member(made, "ID"));
-    return {};
-  }
-
-  static Status said(const Result<std::string>& answer) {
-    if (!answer) return fail(answer.error());
-    return {};
-  }
-
-  /// Of secrets and configs that were made only now.
-  void put_ids(Change& change) const {
-    if (change.service == nullptr) return;
-    Json& container = change.body["TaskTemplate"]["ContainerSpec"];
-    for (const auto& [kind, list, id, name] :
-         {std::tuple("secret", "Secrets", "SecretID", "SecretName"),
-          {"config", "Configs", "ConfigID", "ConfigName"}}) {
-      if (!container.contains(list)) continue;
-      for (Json& one : container[list])
-        if (const auto found = made_.find(std::string(kind) + "/" + text_of(member(one, name)));
-            found != made_.end())
-          one[id] = found->second;
-    }
-  }
-
-  const AgentClient& agent_;
-  const StackChoice& choice_;
-  const Stack& stack_;
-  Deadline deadline_;
-  std::map<std::string, Condition> waited_;  ///< by key
-  std::set<const compose::StackService*> updated_;
-  std::map<std::string, std::string> made_;
-};
-
 /// Prints where the services will run. False if one of them would lose its data.
 bool show_placement(const AgentClient& agent, const Stack& stack, const StackPlan& plan,
                     const ComposeProject& project) {
@@ -283,72 +127,62 @@ bool show_placement(const AgentClient& agent, const Stack& stack, const StackPla
   return placement->faults.empty();
 }
 
-bool record_adopted_volumes(const AgentClient& agent, const Stack& stack) {
-  const auto adopts = [](const compose::StackService& service) {
-    return !adopted_mounts({{"Spec", service.spec}}).empty();
+/// For a stack whose plan has failed.
+Json unplanned_specs(const Stack& stack) {
+  Json specs = Json::array();
+  for (compose::StackService service : stack.services) {
+    Json& task = service.spec["TaskTemplate"];
+    task.erase("Networks");
+    for (const char* list : {"Secrets", "Configs"}) task["ContainerSpec"].erase(list);
+    specs.push_back(dump(service.spec));
+  }
+  return specs;
+}
+
+/// Shows what protection would do, and every reason against it at once. False if there is one.
+bool review_protection(const AgentClient& agent, const Stack& stack, const Result<StackPlan>& plan,
+                       const ComposeProject& project, StackProtection& protection) {
+  std::vector<std::string> reasons = project.obstacles();
+  const auto add = [&](const std::vector<std::string>& more) {
+    reasons.insert(reasons.end(), more.begin(), more.end());
   };
-  const Status noted =
-      std::ranges::any_of(stack.services, adopts) ? remember_volumes(agent, stack) : Status{};
-  if (!noted)
-    print_err(
-        "kith: cannot record the adopted volumes: %s. Keep the old containers, and deploy again\n",
-        noted.error().message.c_str());
-  return noted.has_value();
+  if (!plan) add({plan.error().message});
+  if (const auto refusals = protection.assess(plan ? draft_specs(*plan) : unplanned_specs(stack))) {
+    const bool deployed = !project_services(agent, stack.name).value_or(Json()).empty();
+    protection.print_plan(project.runs() ? "Docker Compose" : deployed ? "kith" : "");
+    add(*refusals);
+  } else if (plan) {
+    add({refusals.error().message});
+  }
+  add(protection.check_files());
+  if (plan) {
+    const auto placement = place_stack(agent, stack, *plan, project.successors());
+    add(placement ? placement->faults : std::vector{placement.error().message});
+    if (placement) warn(placement->warnings);
+  }
+  if (reasons.empty()) return true;
+  print_err("kith: %s cannot be protected, and nothing was changed:\n", stack.name.c_str());
+  for (const std::string& line : reasons) print_err("- %s\n", line.c_str());
+  return false;
 }
 
-/// False if one is in use on every host.
-bool warn_of_ports_in_use(const AgentClient& agent, const StackPlan& plan) {
-  bool open = true;
-  std::optional<Json> status;
-  for (const Change& change : plan.changes) {
-    if (change.service == nullptr || field(change.body, {"EndpointSpec", "Ports"}).empty())
-      continue;
-    if (!status)
-      status = Json::parse(agent.ask("GET", "/kith/v1/status").value_or(""), nullptr, false);
-    for (const Json& line : field(*status, {"ports_in_use", change.name.c_str()}))
-      warn({text_of(&line)});
-    for (const Json& service : field(*status, {"ports_in_use_everywhere"})) {
-      if (text_of(&service) != change.name) continue;
-      print_err("kith: service %s is deployed, but a port of it is in use on every host\n",
-                change.name.c_str());
-      open = false;
-    }
-  }
-  return open;
+/// A deployment of a stack that is protected already. False if its files are outdated.
+bool review_update(const StackPlan& plan, StackProtection& protection) {
+  const std::vector<std::string> outdated = protection.check_files();
+  for (const std::string& line : outdated) print_err("%s\n", line.c_str());
+  if (outdated.empty() && std::ranges::any_of(plan.changes, &Change::new_mounts))
+    warn(protection.assess(draft_specs(plan)).value_or(std::vector<std::string>{}));
+  return outdated.empty();
 }
 
-/// Either the stack runs afterwards, or the project does again.
-int adopt(const AgentClient& agent, const StackChoice& choice, const Stack& stack, StackPlan& plan,
-          ComposeProject& project) {
-  // The terminal may depend on a container that is about to stop, such as a VPN's.
-  for (const int number : {SIGHUP, SIGPIPE}) (void)std::signal(number, SIG_IGN);
-  const Status stopped = project.take_over();
-  if (!stopped) fail_with(stopped.error());
-  if (stopped && Deployment(agent, choice, stack).run(plan) == 0) {
-    warn_of_ports_in_use(agent, plan);
-    if (!record_adopted_volumes(agent, stack)) return 1;
-    print_out(
-        "The old containers are stopped and will not restart. `docker rm` removes them, with all "
-        "that they wrote outside volumes and bind mounts. Do not add -v, which deletes volumes.\n");
-    return 0;
-  }
-  print_err("kith: the adoption failed, and is undone\n");
-  if (const Status removed = stopped ? remove_created(agent, plan) : Status{}; !removed) {
-    print_err(
-        "kith: %s. The old containers stay stopped, so that nothing writes twice. Run `docker "
-        "stack rm %s`, and when its containers are gone, `docker compose up -d --force-recreate`. "
-        "The first deletes the stack's anonymous volumes, except the adopted ones, and the second "
-        "the old containers' files outside volumes\n",
-        removed.error().message.c_str(), stack.name.c_str());
-    return 1;
-  }
-  const std::vector<std::string> left = project.give_back();
-  for (const std::string& line : left) print_err("kith: cannot restore %s\n", line.c_str());
-  print_err("kith: %s\n", left.empty()
-                              ? "the project runs under Compose again"
-                              : "run `docker compose up -d --force-recreate` to start the project "
-                                "again. That deletes the containers' files outside volumes");
-  return 1;
+bool confirm_protection(const Stack& stack, const StackChoice& choice, const StackPlan& plan,
+                        const ComposeProject& project) {
+  if (!plan.anything() || !choice.protect.asked) return true;
+  const bool updates = std::ranges::count(plan.changes, ChangeKind::kUpdate, &Change::kind) != 0;
+  const std::string effect = project.runs() ? " restarts once."
+                             : updates      ? " restarts at most once."
+                                            : " starts now.";
+  return confirm(stack.name + effect + " Continue?", choice.protect.yes);
 }
 
 }  // namespace
@@ -360,16 +194,31 @@ int deploy_stack(const AgentClient& agent, const StackChoice& choice) {
   auto project = predecessor(agent, *stack);
   if (!project) return fail_with(project.error());
   const std::string in_the_way = project->in_the_way();
-  if (!in_the_way.empty() && !choice.adopt) return fail_with({ErrorCode::kConflict, in_the_way});
-  for (const std::string& line : project->obstacles()) print_err("%s\n", line.c_str());
-  if (!project->obstacles().empty()) return 1;
-  const PlanOptions options{choice.prune, choice.with_registry_auth, project->networks()};
+  if (!in_the_way.empty() && !choice.adopt && !choice.protect.asked)
+    return fail_with({ErrorCode::kConflict, in_the_way});
+  auto chosen = StackProtection::choose(agent, *stack, choice);
+  if (!chosen) return fail_with(chosen.error());
+  std::optional<StackProtection>& protection = *chosen;
+  const bool protects = protection && protection->promised();
+  if (!protects && !project->obstacles().empty()) {
+    for (const std::string& line : project->obstacles()) print_err("%s\n", line.c_str());
+    return 1;
+  }
+  PlanOptions options{choice.prune, choice.with_registry_auth, project->networks()};
+  if (protection) options.protection = to_json(protection->setting());
   auto plan = plan_stack(agent, *stack, options);
+  if (protects) {
+    if (!review_protection(agent, *stack, plan, *project, *protection)) return 1;
+    if (const std::string setting = to_json(protection->setting());
+        std::exchange(options.protection, setting) != setting)
+      plan = plan_stack(agent, *stack, options);
+  }
   if (!plan) {
     warn(stack->warnings);
     return fail_with(plan.error(), plan.error().code == ErrorCode::kInvalid);
   }
   warn(plan->warnings);
+  if (protection && !protects && !review_update(*plan, *protection)) return 1;
   const BuildMode mode = choice.build      ? BuildMode::kAlways
                          : choice.no_build ? BuildMode::kNone
                                            : BuildMode::kAuto;
@@ -384,12 +233,12 @@ int deploy_stack(const AgentClient& agent, const StackChoice& choice) {
   if (!plan) return fail_with(plan.error(), true);
   if (choice.with_registry_auth)
     if (auto known = add_logins(*plan); !known) return fail_with(known.error());
-  if (!show_placement(agent, *stack, *plan, *project)) return 1;
+  if (!protects && !show_placement(agent, *stack, *plan, *project)) return 1;
   if (choice.dry_run) {
     for (const compose::StackBuild* build : *builds)
       print_out("? image %s is built; if it changes, its services are updated\n",
                 build->image.c_str());
-    print_plan(*plan);
+    if (!choice.protect.asked) print_plan(*plan);
     print_out("%s\n", plan->anything() || !builds->empty()
                           ? "Nothing was changed: this was a dry run."
                           : "Nothing would change.");
@@ -397,10 +246,16 @@ int deploy_stack(const AgentClient& agent, const StackChoice& choice) {
   }
   if (choice.detach && waits_for_conditions(*stack))
     warn({"with --detach, depends_on only orders the services; its conditions are not awaited"});
-  if (!in_the_way.empty()) return adopt(agent, choice, *stack, *plan, *project);
-  const int status = Deployment(agent, choice, *stack).run(*plan);
-  const bool open = warn_of_ports_in_use(agent, *plan);
-  return record_adopted_volumes(agent, *stack) && open ? status : 1;
+  const auto apply = [&] {
+    return in_the_way.empty() ? apply_plan(agent, choice, *stack, *plan)
+                              : adopt_project(agent, choice, *stack, *plan, *project);
+  };
+  if (!protection) return apply();
+  if (!confirm_protection(*stack, choice, *plan, *project)) return 1;
+  const Status stored = protection->commit();
+  if (stored && apply() == 0) return protection->finish();
+  protection->undo();
+  return stored ? 1 : fail_with(stored.error());
 }
 
 int diff_stack(const AgentClient& agent, const StackChoice& choice) {

@@ -16,6 +16,9 @@ struct StackPlacement {
   std::vector<std::string> warnings;
 };
 
+/// The plan's services as the agent can place them before they exist: a list of strings.
+[[nodiscard]] Json draft_specs(const StackPlan& plan);
+
 /// `replaced`: the containers of this host that the deployment stops or has stopped, by id, each
 /// with the service that takes its place. Changes nothing.
 [[nodiscard]] Result<StackPlacement> place_stack(

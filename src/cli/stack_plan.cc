@@ -42,6 +42,11 @@ class Planner {
     if (!services) return fail(services.error());
     services_ = std::move(*services);
     for (Json& service : services_) fold_ports(service["Spec"]);
+    if (!options_.protection.empty()) {
+      checks_.push_back(
+          {{"what", "protection"}, {"id", stack_.name}, {"body", options_.protection}});
+      places_.push_back(kNowhere);
+    }
     // Those that leave their subnet to the agent get what the others leave.
     for (const bool leave_it : {false, true})
       for (const StackNetwork& network : stack_.networks)
@@ -227,6 +232,12 @@ class Planner {
       change.id = text(*now, "ID");
       change.version = version_of(*now);
     }
+    const auto mounts = [](const Json& spec) {
+      return Json{{"Mounts", inside(spec, {"TaskTemplate", "ContainerSpec", "Mounts"})}};
+    };
+    change.new_mounts = !spec_diff(mounts(now == services_.end() ? Json() : inside(*now, {"Spec"})),
+                                   mounts(change.body))
+                             .empty();
     if (auto known = images_.resolve(now == services_.end() ? Json() : *now, change); !known)
       wrong(service.at, known.error().message);
     to_check(change);
@@ -282,6 +293,8 @@ class Planner {
       Change& change = plan_.changes[places_[i]];
       if (const std::string why = text(answers[i], "error"); !why.empty())
         wrong(change.at, plain(why));
+      if (change.service != nullptr && !options_.protection.empty() && answers[i].contains("spec"))
+        change.body["Labels"] = inside(answers[i], {"spec", "Labels"});
       if (change.id.empty()) continue;
       const auto now = std::ranges::find_if(
           services_, [&](const Json& one) { return text(one, "ID") == change.id; });

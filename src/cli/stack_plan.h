@@ -28,6 +28,7 @@ struct Change {
   /// Of a service: the VOLUME paths of its image. Nothing if no host has the image yet.
   std::optional<std::vector<std::string>> image_volumes = {};
   bool only_login = false;  ///< an update that changes nothing but `registry_auth`
+  bool new_mounts = false;
 };
 
 /// A volume or folder to which both `old`, a service that the file no longer has, and the service
@@ -48,6 +49,7 @@ struct PlanOptions {
   bool with_registry_auth = false;
   std::set<std::string> freed_networks = {};  ///< this host's bridges that will be gone by then
   bool cached_tags = false;  ///< Docker Hub is not asked about a tag that it was asked about lately
+  std::string protection = {};  ///< the setting that the stack will have by then, as JSON
 };
 
 /// Looks, and has the agent check, but writes nothing.
