@@ -52,6 +52,11 @@ export function withoutNodeId(event: string): string {
   return event.replace(/^([\w-]+)\.[0-9a-z]{25}(?= )/, "$1");
 }
 
+/** Without the prefix of its stack. */
+export function shortName({ name, stack }: { name: string; stack: string }): string {
+  return stack && name.startsWith(`${stack}_`) ? name.slice(stack.length + 1) : name;
+}
+
 export function taskName(task: { service: string; slot: number | null }): string {
   return task.slot === null ? task.service : `${task.service}.${task.slot}`;
 }
