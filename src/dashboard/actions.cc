@@ -89,6 +89,10 @@ void Actions::move(const ExchangePtr& exchange) {
        {});
 }
 
+void Actions::drill(const ExchangePtr& exchange) {
+  post(exchange, "/kith/v1/projects/drill?name=" + percent_encode(parameter(exchange, "name")), {});
+}
+
 void Actions::post(const ExchangePtr& exchange, std::string target, std::string body) {
   calls_.ask(cluster_.self(), {"POST", std::move(target), {}, std::move(body)}, kActionTimeout,
              [this, exchange](const Answer<std::string>& answer) {

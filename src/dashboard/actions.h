@@ -24,6 +24,8 @@ class Actions {
   void set_availability(const ExchangePtr& exchange, const std::string& host);
   /// It takes no version: it names its whole result.
   void move(const ExchangePtr& exchange);
+  /// Starts the drill of a project, or answers with the one that runs.
+  void drill(const ExchangePtr& exchange);
 
  private:
   using Change = std::function<Answer<void>(const ServiceDoc&, Json& spec)>;

@@ -3,15 +3,17 @@
 #include <algorithm>
 #include <utility>
 
+#include "api/json.h"
 #include "api/network_request.h"
+#include "api/projects/project_status.h"
 #include "dashboard/actions.h"
 #include "dashboard/assets.h"
+#include "dashboard/host_survey.h"
 #include "dashboard/http_reply.h"
 #include "dashboard/log_relay.h"
 #include "dashboard/login_api.h"
 #include "dashboard/page_json.h"
 #include "dashboard/shared_answers.h"
-#include "dashboard/usage_survey.h"
 
 namespace kith {
 namespace {
@@ -19,8 +21,10 @@ namespace {
 // How old an answer may be. The web client polls at least as rarely.
 constexpr Duration kStateAge = std::chrono::milliseconds(500);
 constexpr Duration kOwnUsageAge = std::chrono::seconds(1);
+constexpr Duration kProjectsAge = std::chrono::milliseconds(1500);
 constexpr Duration kSurveyAge = std::chrono::milliseconds(2500);
 constexpr Duration kSurvivalAge = std::chrono::seconds(4);  ///< runs placement for every host
+constexpr Duration kWritersAge = std::chrono::seconds(10);
 constexpr Duration kSizesAge = std::chrono::seconds(60);  ///< measuring reads every volume's files
 
 constexpr Duration kRelayTimeout = std::chrono::seconds(45);
@@ -69,7 +73,11 @@ class Dashboard::Server {
         logins_(loop, logins, std::move(save)),
         answers_(loop),
         calls_(loop, cluster, [&api](ByteStream stream) { api.serve(std::move(stream)); }),
-        actions_(cluster, calls_, [this] { answers_.expire("/ui/api/state"); }),
+        actions_(cluster, calls_,
+                 [this] {
+                   answers_.expire("/ui/api/state");
+                   answers_.expire("/ui/api/projects");
+                 }),
         logs_(loop, [this](const HttpRequestHead& request) { return logins_.logged_in(request); }),
         meter_(loop) {
     api_.mount([this](const ExchangePtr& exchange, Access access) {
@@ -99,6 +107,14 @@ class Dashboard::Server {
            s.share(
                c, [&] { return survival_json(s.cluster_, read_now().wall); }, kSurvivalAge);
          }},
+        {{"GET", "/ui/api/projects", kAdmin},
+         [](Server& s, const Call& c) {
+           s.share(
+               c, [&] { return dump(projects_json(s.cluster_, read_now().wall)); }, kProjectsAge);
+         }},
+        {{"GET", "/ui/api/primaries", kAdmin}, [](Server& s, const Call& c) { s.primaries(c); }},
+        {{"GET", "/ui/api/writers", kAdmin},
+         [](Server& s, const Call& c) { s.relay(c, "/kith/v1/storage/writers", kWritersAge); }},
         {{"GET", "/ui/api/events", kAdmin},
          [](Server& s, const Call& c) { s.share(c, [&] { return events_json(s.cluster_); }); }},
         {{"GET", "/ui/api/usage", kAdmin}, [](Server& s, const Call& c) { s.all_usage(c); }},
@@ -133,6 +149,8 @@ class Dashboard::Server {
          [](Server& s, const Call& c) { s.actions_.set_availability(c.exchange, c.argument); }},
         {{"POST", "/ui/api/move", kAdmin},
          [](Server& s, const Call& c) { s.actions_.move(c.exchange); }},
+        {{"POST", "/ui/api/drill", kAdmin},
+         [](Server& s, const Call& c) { s.actions_.drill(c.exchange); }},
     };
     return kRows;
   }
@@ -213,6 +231,12 @@ class Dashboard::Server {
   void all_usage(const Call& call) {
     answers_.answer(call.exchange, "all usage", kSurveyAge, [this](SharedAnswers::Done done) {
       survey_usage(cluster_, calls_, std::move(done));
+    });
+  }
+
+  void primaries(const Call& call) {
+    answers_.answer(call.exchange, "primaries", kSurveyAge, [this](SharedAnswers::Done done) {
+      survey_primaries(cluster_, calls_, std::move(done));
     });
   }
 

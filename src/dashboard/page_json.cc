@@ -5,6 +5,7 @@
 #include <set>
 
 #include "api/cluster_storage.h"
+#include "api/health/disk_use.h"
 #include "api/health/service_health.h"
 #include "api/json.h"
 #include "api/lookup.h"
@@ -14,8 +15,10 @@
 #include "api/service_view.h"
 #include "api/words.h"
 #include "dashboard/assets.h"
+#include "dashboard/causes.h"
 #include "engine/plan.h"
 #include "failover/forecast.h"
+#include "failover/policy.h"
 #include "state/image_pin.h"
 
 namespace kith {
@@ -62,8 +65,10 @@ Json service_row(const ServiceEntry& service, const ServiceHealth& health,
   const ServiceDoc& doc = service.doc;
   Json ports = Json::array();
   for (const PortSpec& port : doc.spec.ports)
-    ports.push_back(
-        {{"published", port.published}, {"target", port.target}, {"protocol", port.protocol}});
+    ports.push_back({{"published", port.published},
+                     {"target", port.target},
+                     {"protocol", port.protocol},
+                     {"addresses", port.addresses}});
   const ServiceCounts counts = count_tasks(doc, tasks);
   return {{"id", doc.id},
           {"name", doc.name},
@@ -97,6 +102,40 @@ Json task_row(const TaskRecord& task, const ServiceDoc& service) {
           {"error", task.error}};
 }
 
+Json cause_rows(const Symptoms& symptoms) {
+  Json out = Json::array();
+  for (const Cause& cause : find_causes(symptoms)) {
+    Json problems = Json::array();
+    for (const Reason& one : cause.problems)
+      problems.push_back({{"code", one.name()}, {"service", one.slot.service}});
+    out.push_back({{"host", id_or_empty(cause.host)},
+                   {"problems", std::move(problems)},
+                   {"services", cause.services},
+                   {"details", cause.details}});
+  }
+  return out;
+}
+
+/// Where the service mounts the volumes that Docker or kith has named.
+void add_anonymous_rows(const ServiceDoc& doc, std::span<const TaskRecord> tasks, JsonList& rows) {
+  constexpr size_t kDockerNameLength = 64;
+  std::set<std::string> seen;
+  const auto add = [&](const std::string& name, uint32_t slot, const std::string& target) {
+    const bool numbered = slot != 0 && doc.spec.replicas > 1;
+    if (seen.insert(name).second)
+      rows.add({{"name", name},
+                {"owner", numbered ? doc.name + "." + std::to_string(slot) : doc.name},
+                {"target", target}});
+  };
+  for (const MountSpec& mount : doc.spec.mounts)  // those adopted from Compose
+    if (mount.source.size() == kDockerNameLength && from_hex(mount.source))
+      add(mount.source, 0, mount.target);
+  for (const auto& [slot, volumes] : doc.storage.anonymous)
+    for (const auto& [target, volume] : volumes) add(volume.name, slot, target);
+  for (const TaskRecord& task : tasks_of(doc, tasks))
+    for (const auto& [target, name] : task.anonymous_names) add(name, task.slot.index, target);
+}
+
 Json newest_events(const Cluster& cluster, size_t most) {
   const std::vector<ClusterEvent> events = cluster.recent_events();
   Json out = Json::array();
@@ -125,14 +164,29 @@ std::string state_json(Cluster& cluster, WallTime now) {
   if (cluster.storage() != nullptr) placement.emplace(cluster.storage()->placement());
   const auto health =
       service_health(services, tasks, nodes, placement ? &*placement : nullptr, now);
+  // Only the history has the tasks of a host that is down.
+  const bool all_up = std::ranges::all_of(nodes, is_reachable, &NodeEntry::view);
+  const auto history = all_up ? std::vector<TaskRecord>() : cluster.history();
+  const std::span<const TaskRecord> known = all_up ? tasks : history;
+  const Assignment unassigned;
+  const StoragePlan unplanned;
+  const Symptoms symptoms{nodes,
+                          services,
+                          health,
+                          known,
+                          status,
+                          placement ? placement->assignment : unassigned,
+                          placement ? placement->plan : unplanned};
 
   JsonList host_rows;
   for (const NodeEntry& node : nodes) host_rows.add(host_row(node, status.links));
   JsonList service_rows;
   JsonList task_rows;
+  JsonList anonymous_rows;
   for (size_t i = 0; i < services.size(); ++i) {
     const ServiceDoc& doc = services[i].doc;
     service_rows.add(service_row(services[i], health[i], tasks, now));
+    add_anonymous_rows(doc, known, anonymous_rows);
     for (const TaskRecord& task : tasks_of(doc, tasks))
       if (task.service_id == doc.id && (task.state <= TaskState::kRunning || present(task)))
         task_rows.add(task_row(task, doc));
@@ -140,11 +194,11 @@ std::string state_json(Cluster& cluster, WallTime now) {
   std::string out = dump({{"build", dashboard_build()},
                           {"cluster", status.cluster},
                           {"self", status.node_name},
-                          {"warnings", status.warnings},
+                          {"causes", cause_rows(symptoms)},
                           {"events", newest_events(cluster, kEventsInState)}});
   out.pop_back();  // the long lists are never held as a tree
   return out + R"(,"hosts":)" + host_rows.finish() + R"(,"services":)" + service_rows.finish() +
-         R"(,"tasks":)" + task_rows.finish() + "}";
+         R"(,"tasks":)" + task_rows.finish() + R"(,"anonymous":)" + anonymous_rows.finish() + "}";
 }
 
 std::string survival_json(Cluster& cluster, WallTime now) {
@@ -160,6 +214,17 @@ std::string survival_json(Cluster& cluster, WallTime now) {
                      {"hosts", one.forecast.critical_hosts},
                      {"reason", one.forecast.sentence()}};
   return dump(out);
+}
+
+std::string usage_json(const HostLoad& load, Cluster& cluster) {
+  Share disk;
+  if (ClusterStorage* storage = cluster.storage())
+    if (const std::vector<DiskUse> disks = storage->disks(); !disks.empty())
+      disk = {disks.front().size_bytes - disks.front().available_bytes, disks.front().size_bytes};
+  const auto share = [](const Share& one) {
+    return one.total == 0 ? Json() : Json{{"used", one.used}, {"total", one.total}};
+  };
+  return dump({{"cpu", share(load.cpu)}, {"memory", share(load.memory)}, {"disk", share(disk)}});
 }
 
 std::string events_json(const Cluster& cluster) {

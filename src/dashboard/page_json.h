@@ -4,17 +4,21 @@
 
 #include "api/cluster.h"
 #include "api/error.h"
+#include "dashboard/usage_meter.h"
 
 namespace kith {
 
 // What the web client shows. web/types.ts describes the same shapes. Both ship in one binary, so
 // they may change together in any release.
 
-/// Hosts, services, the tasks that have not ended, and the newest events. It has no current time,
-/// so its ETag changes only when the cluster does.
+/// Hosts, services, the tasks that have not ended, the causes of trouble, and the newest events. It
+/// has no current time, so its ETag changes only when the cluster does.
 [[nodiscard]] std::string state_json(Cluster& cluster, WallTime now);
 /// By service id, for the services that the loss of some host would harm.
 [[nodiscard]] std::string survival_json(Cluster& cluster, WallTime now);
+/// The answer of GET /kith/v1/usage, which other hosts' versions read too. The disk is Docker's, or
+/// on a witness that of `data_dir`.
+[[nodiscard]] std::string usage_json(const HostLoad& load, Cluster& cluster);
 [[nodiscard]] std::string events_json(const Cluster& cluster);
 /// The service's spec without registry credentials, and its tasks with those that have ended.
 [[nodiscard]] Answer<std::string> service_detail_json(const Cluster& cluster,

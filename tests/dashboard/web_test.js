@@ -3,9 +3,11 @@
 import assert from "node:assert/strict";
 import test from "node:test";
 import { MAX_SPANS, paint } from "../../src/dashboard/web/ansi";
+import { appLink } from "../../src/dashboard/web/app_link";
 import { LogDecoder } from "../../src/dashboard/web/log_decoder";
-import { verdict } from "../../src/dashboard/web/status";
+import { isBehind, protectionStatus, serviceStatus, taskStatus, verdict } from "../../src/dashboard/web/status";
 import { visible } from "../../src/dashboard/web/text";
+import { volumeName } from "../../src/dashboard/web/volume_names";
 
 const PREFIX = "2026-01-02T03:04:05.678901234Z com.docker.swarm.node.id=n,com.docker.swarm.task.id=t1,tag=x ";
 
@@ -66,10 +68,74 @@ test("control characters are spelled out, but for tab and newline", () => {
 });
 
 test("the verdict is green only if every service that should run does", () => {
-  const of = (...states) => verdict({ services: states.map((state) => ({ state })) });
+  const of = (...states) => verdict({ services: states.map((state) => ({ state })), hosts: [], causes: [] });
   assert.deepEqual(of("up", "up", "stopped", "completed"), { tone: "good", word: "All 2 services are up" });
   assert.deepEqual(of("up", "degraded", "down"), { tone: "bad", word: "1 of 3 services is down" });
   for (const state of ["starting", "updating", "degraded"]) assert.notEqual(of("up", state).tone, "good");
   assert.equal(of().tone, "idle");
   assert.equal(of("stopped").tone, "idle");
+});
+
+const hostsWith = (states) => ["nas", "nuc", "pi"].map((name) => ({ id: name, name, state: states[name] ?? "ready" }));
+const BLOG = { name: "blog", protection: "protected", primary: "nas", standbys: ["nuc"], drill: null };
+
+test("nothing that rests on a silent host is green", () => {
+  const service = { state: "up", hosts: ["nas"] };
+  for (const state of ["ready", "suspect", "dead", "engine down"]) {
+    const hosts = hostsWith({ nas: state });
+    const causes = ["dead", "engine down"].includes(state) ? [{ host: "nas" }] : [];
+    const shown = [
+      verdict({ services: [service], hosts, causes }),
+      serviceStatus(service, hosts),
+      taskStatus({ state: "running", wanted: true }, hosts[0]),
+      ...hosts.map(({ name }) => protectionStatus(BLOG, hostsWith({ [name]: state }))),
+    ];
+    for (const { tone, word } of shown) assert.equal(tone === "good", state === "ready", `${state}: ${word}`);
+  }
+});
+
+test("a project at risk, a failed drill and a second writer show in the verdict", () => {
+  const state = { services: [{ state: "up" }], hosts: hostsWith({}), causes: [] };
+  assert.equal(verdict(state, [BLOG], [{ fault: false }]).tone, "good");
+  assert.equal(verdict(state, [BLOG], [{ fault: true }]).tone, "bad");
+  for (const change of [{ protection: "at_risk" }, { drill: { result: "failed" } }])
+    assert.deepEqual(verdict(state, [{ ...BLOG, ...change }]), { tone: "warn", word: "The service is up, but blog is at risk" });
+});
+
+test("a dead host is blamed only for the risks that it causes", () => {
+  const cause = { host: "nuc", services: [], problems: [{ code: "standby_down", service: "blog_db" }] };
+  const blamed = (service, code) => isBehind(cause, { protection: "at_risk", services: [service], objections: [{ code }] });
+  assert.ok(blamed("blog_db", "standby_down") && blamed("wiki_db", "voters_down"));
+  assert.ok(!blamed("wiki_db", "standby_down") && !blamed("blog_db", "port_in_use"));
+});
+
+test("a project's link goes to its likeliest web port", () => {
+  const link = (floating, ...list) => {
+    const ports = list.map(([published, target, ...addresses]) => ({ protocol: "tcp", published, target, addresses }));
+    return appLink(floating, [{ hosts: ["nas"], ports }], [{ name: "nas", address: "fd00::1" }]);
+  };
+  assert.equal(link("192.0.2.5", [443, 443], [3306, 3306], [81, 81], [80, 8000]), "http://192.0.2.5");
+  assert.equal(link("192.0.2.5", [222, 22], [4443, 443]), "https://192.0.2.5:4443");
+  assert.equal(link("", [8080, 80]), "http://[fd00::1]:8080");
+  assert.equal(link("", [8080, 80, "192.0.2.9"]), "http://192.0.2.9:8080");
+  assert.equal(link("192.0.2.5", [5432, 5432], [8080, 80, "127.0.0.1"]), undefined);
+  assert.equal(link("example.org/", [80, 80]), undefined);
+});
+
+test("volumes have the names of the Compose file", () => {
+  const [adopted, derived] = ["ab".repeat(32), `kith-volume-blog_db.1.${"x".repeat(25)}`];
+  const anonymous = [
+    { name: adopted, owner: "blog_redis", target: "/data" },
+    { name: derived, owner: "blog_db", target: "/var/lib/mysql" },
+  ];
+  for (const [name, expected] of [
+    [adopted, "redis:/data"],
+    [`${derived}@1a2b`, "db:/var/lib/mysql@1a2b"],
+    ["cd".repeat(32), "unnamed cdcdcdcdcdcd"],
+    ["blog_uploads", "uploads"],
+    ["/srv/blog/db", "./db"],
+    ["/srv/blog", "./"],
+    ["/srv/blog2/db", "/srv/blog2/db"],
+  ])
+    assert.equal(volumeName(name, anonymous, "blog", "/srv/blog"), expected);
 });

@@ -10,7 +10,7 @@ import { verdict } from "./status";
 import { clock } from "./text";
 import { switchTheme } from "./theme";
 import type { State } from "./types";
-import { Empty, Icon } from "./widgets";
+import { AnonymousVolumes, Empty, Icon } from "./widgets";
 
 const STATE_EVERY_MS = 1000;
 const STATE_TIMEOUT_MS = 5000;
@@ -24,7 +24,7 @@ function Page({ route, state, stale }: { route: string[]; state: State; stale: b
   if (host) return <HostPage key={host.id} state={state} host={host} />;
   if (section === "") return <Overview state={state} stale={stale} />;
   if (section === "hosts" && !name) return <Hosts state={state} />;
-  if (section === "volumes") return <VolumesPage />;
+  if (section === "volumes") return <VolumesPage state={state} />;
   if (section === "events") return <Events self={state.self} />;
   return (
     <Empty>
@@ -98,7 +98,13 @@ export function Shell({ onLogOut }: { onLogOut: () => void }) {
         </div>
       )}
       <main ref={main} tabIndex={-1} class={failure ? "stale" : undefined}>
-        {state ? <Page route={route} state={state} stale={!!failure} /> : !failure && <Empty>Loading…</Empty>}
+        {state ? (
+          <AnonymousVolumes.Provider value={state.anonymous}>
+            <Page route={route} state={state} stale={!!failure} />
+          </AnonymousVolumes.Provider>
+        ) : (
+          !failure && <Empty>Loading…</Empty>
+        )}
       </main>
     </>
   );

@@ -1,10 +1,10 @@
 // How states are worded and coloured.
 
 import { count } from "./text";
-import type { Fate, Host, Service, State, Task } from "./types";
+import type { Cause, Fate, Host, Project, Service, State, Task, Writer } from "./types";
 
 export type Tone = "good" | "warn" | "bad" | "busy" | "idle";
-export type Status = { tone: Tone; word: string };
+export type Status = { tone: Tone; word: string; icon?: "shield" };
 
 const SERVICE_TONES: Record<Service["state"], Tone> = {
   up: "good",
@@ -16,8 +16,52 @@ const SERVICE_TONES: Record<Service["state"], Tone> = {
   completed: "idle",
 };
 
-export function serviceStatus(service: Service): Status {
+const PROTECTION: Record<Project["protection"], Status> = {
+  off: { tone: "idle", word: "not protected" },
+  protected: { tone: "good", word: "protected", icon: "shield" },
+  manual: { tone: "busy", word: "manual failover", icon: "shield" },
+  syncing: { tone: "busy", word: "getting ready" },
+  at_risk: { tone: "warn", word: "at risk" },
+  stopped: { tone: "idle", word: "stopped" },
+  down: { tone: "bad", word: "down" },
+};
+const UNSURE: Status = { tone: "warn", word: "unknown" };
+
+/** The host or its Docker does not answer. */
+export function isSilent(host: Host): boolean {
+  return host.state === "dead" || host.state === "suspect" || host.state === "engine down";
+}
+
+export function isWell(name: string, hosts: Host[]): boolean {
+  return hosts.some((host) => host.name === name && !isSilent(host) && !isGone(host));
+}
+
+export function serviceStatus(service: Service, hosts: Host[]): Status {
+  if (service.state === "up" && !service.hosts.every((name) => isWell(name, hosts))) return UNSURE;
   return { tone: SERVICE_TONES[service.state], word: service.state };
+}
+
+/** `hosts` can be seconds newer than `project`, and any of them can be a voter. */
+export function protectionStatus(project: Project, hosts: Host[]): Status {
+  if (project.drill?.result === "running") return { tone: "busy", word: "in a drill" };
+  if (project.protection === "syncing" && project.copying) return { tone: "busy", word: "copying" };
+  const status = PROTECTION[project.protection];
+  if (project.protection !== "protected" && project.protection !== "manual") return status;
+  if ([project.primary, ...project.standbys].some((name) => name && !isWell(name, hosts))) return PROTECTION.at_risk;
+  if (project.drill?.result === "failed") return { tone: "warn", word: "drill failed" };
+  return hosts.some(isSilent) ? { ...status, tone: "idle" } : status;
+}
+
+/** The objections that the loss of any host can raise. */
+const TOO_FEW_HOSTS = ["voters_down", "no_quorum"];
+
+/** Whether the cause is why the project is at risk or down. */
+export function isBehind(cause: Cause, project: Project): boolean {
+  if (project.protection !== "at_risk" && project.protection !== "down") return false;
+  if (cause.services.some((name) => project.services.includes(name))) return true;
+  const objected = (code: string) => project.objections.some((one) => one.code === code);
+  if (cause.host && TOO_FEW_HOSTS.some(objected)) return true;
+  return cause.problems.some(({ code, service }) => project.services.includes(service) && objected(code));
 }
 
 export function isGone(host: Host): boolean {
@@ -43,6 +87,7 @@ export function taskStatus(task: Task, host?: Host): Status {
   if (["failed", "rejected", "unhealthy"].includes(task.state)) return { tone: "bad", word: task.state };
   if (["complete", "shutdown", "remove", "orphaned"].includes(task.state)) return { tone: "idle", word: task.state };
   if (host && isGone(host)) return { tone: "idle", word: "lost" };
+  if (host && isSilent(host)) return UNSURE;
   if (!task.wanted) return { tone: "idle", word: "stopping" };
   if (task.state === "running") return { tone: "good", word: "running" };
   return { tone: task.error ? "warn" : "busy", word: task.state };
@@ -55,12 +100,7 @@ export function fateStatus(fate: Fate): Status {
   return fate.kind === "moves" ? { tone: "good", word: "moves" } : { tone: "idle", word: "ends" };
 }
 
-export function needsAttention(service: Service): boolean {
-  return service.state === "down" || service.state === "degraded";
-}
-
-/** The answer to "are my apps up?". It is green only if every service that should run does. */
-export function verdict({ services }: Pick<State, "services">): Status {
+function servicesVerdict(services: Service[]): Status {
   const some = (state: Service["state"]) => services.filter((service) => service.state === state).length;
   const are = (number: number) => (number === 1 ? "is" : "are");
   const expected = services.length - some("stopped") - some("completed");
@@ -71,4 +111,24 @@ export function verdict({ services }: Pick<State, "services">): Status {
   if (some("updating")) return { tone: "busy", word: part(some("updating"), "updating") };
   if (expected === 0) return { tone: "idle", word: services.length ? "No service is running" : "No services yet" };
   return { tone: "good", word: expected === 1 ? "The service is up" : `All ${expected} services are up` };
+}
+
+/** The answer to "are my apps up?". It is green only if every service runs, on a whole cluster, as safely as asked. */
+export function verdict(
+  { services, hosts, causes }: Pick<State, "services" | "hosts" | "causes">,
+  projects: Project[] = [],
+  writers: Writer[] = [],
+): Status {
+  const status = servicesVerdict(services);
+  if (writers.some((writer) => writer.fault)) return { tone: "bad", word: "A service runs twice on the same data" };
+  if (status.tone !== "good") return status;
+  const subject = (all: { name: string }[], noun: string) =>
+    all.length === 1 ? `${all[0]?.name} is` : `${count(all.length, noun)} are`;
+  const suspect = hosts.filter((host) => host.state === "suspect");
+  const failed = hosts.filter((host) => causes.some((cause) => cause.host === host.id));
+  const exposed = projects.filter((project) => protectionStatus(project, hosts).tone === "warn");
+  if (suspect.length) return { tone: "warn", word: `${subject(suspect, "host")} not answering` };
+  if (failed.length) return { tone: "warn", word: `${status.word}, but ${subject(failed, "host")} down` };
+  if (exposed.length) return { tone: "warn", word: `${status.word}, but ${subject(exposed, "project")} at risk` };
+  return status;
 }

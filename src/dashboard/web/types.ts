@@ -1,4 +1,4 @@
-// The answers of the agent. page_json.cc and usage_survey.cc write most of them.
+// The answers of the agent. page_json.cc writes most of them.
 
 export type Host = {
   id: string;
@@ -30,7 +30,7 @@ export type Service = {
   completed: number;
   total: number;
   hosts: string[];
-  ports: { published: number; target: number; protocol: string }[];
+  ports: { published: number; target: number; protocol: string; addresses: string[] }[];
   mounts: boolean;
   has_previous: boolean;
   rollout: { state: string; message: string; done: number } | null;
@@ -51,16 +51,64 @@ export type Task = {
 
 export type ClusterEvent = { at: number; type: string; action: string; text: string };
 
+/** See causes.h. `host` is an id, or empty. */
+export type Cause = {
+  host: string;
+  problems: { code: string; service: string }[];
+  services: string[];
+  details: string[];
+};
+
+export type AnonymousVolume = { name: string; owner: string; target: string };
+
 export type State = {
   build: string;
   cluster: string;
   self: string;
-  warnings: string[];
+  causes: Cause[];
   events: ClusterEvent[];
   hosts: Host[];
   services: Service[];
   tasks: Task[];
+  anonymous: AnonymousVolume[];
 };
+
+export type Drill = {
+  step: "leaving" | "checking_standby" | "returning" | "checking_home" | "done";
+  result: "running" | "passed" | "failed";
+  from: string;
+  to: string;
+  started_ms: number;
+  ended_ms: number | null;
+  outage_there_ms: number | null;
+  outage_back_ms: number | null;
+  error: string;
+  summary: string;
+};
+
+/** A row of `GET /kith/v1/projects`. Hosts are names. */
+export type Project = {
+  name: string;
+  services: string[];
+  protection: "off" | "protected" | "manual" | "syncing" | "at_risk" | "stopped" | "down";
+  summary: string;
+  address: string;
+  primary: string;
+  standbys: string[];
+  lag_ms: number | null;
+  copying: { read_bytes: number; total_bytes: number } | null;
+  shares_with: string[];
+  objections: { code: string; text: string }[];
+  excluded: string[];
+  directory: string;
+  drill: Drill | null;
+};
+
+/** By host id. */
+export type Primaries = Record<string, Project[] | { error: string }>;
+
+/** A container outside kith on a service's data. */
+export type Writer = { fault: boolean; text: string };
 
 export type Risk = { survival: "degraded" | "unknown" | "loses_data" | "no"; hosts: string[]; reason: string };
 /** By service id. */

@@ -1,9 +1,10 @@
-import type { ComponentChildren } from "preact";
-import { useState } from "preact/hooks";
+import { type ComponentChildren, createContext } from "preact";
+import { useContext, useState } from "preact/hooks";
 import type { Polled } from "./poll";
 import type { Status, Tone } from "./status";
 import { clock, sizeOf, withoutNodeId } from "./text";
-import type { ClusterEvent, HostUsage, Service, Share } from "./types";
+import type { AnonymousVolume, ClusterEvent, HostUsage, Service, Share } from "./types";
+import { GENERATED, mountName } from "./volume_names";
 
 const ICONS = {
   good: "M5 12.5 10 17.5 19 7.5",
@@ -11,6 +12,8 @@ const ICONS = {
   warn: "M12 6v8M12 18v.1",
   busy: "M19 12a7 7 0 1 1-2.5-5.4M17.5 3v4.5H13",
   idle: "M7 12h10",
+  shield: "M12 3.5 5 6v5.5c0 4.3 2.8 7.4 7 9 4.2-1.6 7-4.7 7-9V6z",
+  open: "M8 16 17 7M9.5 7H17v7.5",
   theme: "M20 14.5A8.5 8.5 0 0 1 9.5 4 8.5 8.5 0 1 0 20 14.5z",
 };
 
@@ -26,7 +29,7 @@ export function Icon({ name }: { name: keyof typeof ICONS }) {
 export function Badge({ status }: { status: Status }) {
   return (
     <span class={`badge ${status.tone}`}>
-      <Icon name={status.tone} />
+      <Icon name={status.icon ?? status.tone} />
       {status.word}
     </span>
   );
@@ -41,9 +44,30 @@ export function Note({ tone, children }: { tone: Tone; children: ComponentChildr
   );
 }
 
-/** The agent's messages put commands between backticks. */
+export const AnonymousVolumes = createContext<AnonymousVolume[]>([]);
+
+/** The agent's messages put commands between backticks. Those need a volume's real name. */
 export function Sentence({ text }: { text: string }) {
-  return <>{text.split(/`(kith [^`]*)`/).map((part, index) => (index % 2 ? <code key={part}>{part}</code> : part))}</>;
+  const anonymous = useContext(AnonymousVolumes);
+  const readable = (part: string) => part.replace(GENERATED, (name) => mountName(name, anonymous) ?? name);
+  const parts = text.split(/`(kith [^`]*)`/);
+  return <>{parts.map((part, index) => (index % 2 ? <code key={part}>{part}</code> : readable(part)))}</>;
+}
+
+export function Folded({ label, sentences }: { label: string; sentences: string[] }) {
+  if (sentences.length === 0) return null;
+  return (
+    <details>
+      <summary>{label}</summary>
+      <ul>
+        {sentences.map((text) => (
+          <li key={text}>
+            <Sentence text={text} />
+          </li>
+        ))}
+      </ul>
+    </details>
+  );
 }
 
 type CardProps = { title: ComponentChildren; aside?: ComponentChildren; children: ComponentChildren };

@@ -9,13 +9,13 @@ import { Badge, Card, Empty, Facts, Icon, Meters, Note, Progress, Sentence, useF
 const USAGE_EVERY_MS = 3000;
 const WORST_FIRST: Fate["kind"][] = ["waits", "moves_without_data", "unknown", "moves", "ends"];
 
-function TaskChips({ tasks }: { tasks: Task[] }) {
+function TaskChips({ tasks, host }: { tasks: Task[]; host: Host }) {
   const [shown, more] = useFirst(tasks, 60);
   if (tasks.length === 0) return <p class="muted">No tasks.</p>;
   return (
     <div class="chips">
       {shown.map((task) => {
-        const { tone, word } = taskStatus(task);
+        const { tone, word } = taskStatus(task, host);
         return (
           <a key={task.id} class={`chip ${tone}`} href={serviceLink(task.service)} title={word}>
             {tone !== "good" && <Icon name={tone} />}
@@ -46,7 +46,7 @@ export function Hosts({ state }: { state: State }) {
           >
             <div class="body">
               {!isGone(host) && <Meters usage={usage?.[host.id]} bytes />}
-              <TaskChips tasks={tasks.get(host.id) ?? []} />
+              <TaskChips host={host} tasks={tasks.get(host.id) ?? []} />
               {host.path && (
                 <p class="muted">
                   From {state.self}: {host.path}
@@ -134,7 +134,7 @@ export function HostPage({ state, host }: { state: State; host: Host }) {
           <Card title="Load and tasks">
             <div class="body">
               <Meters usage={usage?.[host.id]} bytes />
-              <TaskChips tasks={state.tasks.filter((task) => task.host === host.id)} />
+              <TaskChips host={host} tasks={state.tasks.filter((task) => task.host === host.id)} />
             </div>
           </Card>
         </div>

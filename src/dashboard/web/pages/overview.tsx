@@ -1,37 +1,29 @@
 import { useState } from "preact/hooks";
 import { fresh, usePoll } from "../poll";
 import { hostLink, serviceLink } from "../route";
-import { hostStatus, isGone, needsAttention, type Status, serviceStatus, verdict } from "../status";
-import { count, listed, withoutDigest } from "../text";
-import type { Host, Risk, Risks, Service, State, Usage } from "../types";
-import {
-  Badge,
-  Card,
-  contains,
-  Empty,
-  EventList,
-  Icon,
-  Meters,
-  Note,
-  Rollout,
-  Search,
-  Sentence,
-  useFirst,
-} from "../widgets";
+import { hostStatus, isGone, isSilent, protectionStatus, type Status, serviceStatus, verdict } from "../status";
+import { count, listed, shortName, withoutDigest } from "../text";
+import type { Host, Project, Risk, Risks, Service, State, Usage, Writer } from "../types";
+import { Badge, Card, contains, Empty, EventList, Icon, Meters, Note, Rollout, Search, Sentence } from "../widgets";
+import { Causes } from "./causes";
+import { ProjectHeader, Protection, useProjects } from "./project";
 
 const SEARCH_FROM = 12;
 const UNKNOWN: Status = { tone: "idle", word: "Status unknown" };
 const RISK_WORDS = { no: "no automatic failover", loses_data: "fails over without data", unknown: "may not fail over" };
 
-function Verdict({ state, risks, stale }: { state: State; risks: Risks; stale: boolean }) {
-  const { tone, word } = stale ? UNKNOWN : verdict(state);
+type Known = { state: State; projects: Project[]; risks: Risks };
+
+function Verdict({ state, projects, risks, writers, stale }: Known & { writers: Writer[]; stale: boolean }) {
+  const { tone, word } = stale ? UNKNOWN : verdict(state, projects, writers);
   const members = state.hosts.filter((host) => host.state !== "left");
-  const failed = members.filter((host) => hostStatus(host).tone === "bad").map((host) => host.name);
+  const safe = projects.filter((project) => protectionStatus(project, state.hosts).word === "protected").length;
   const unsure = Object.values(risks).filter((risk) => risk.survival === "unknown").length;
   const fragile = Object.values(risks).filter((risk) => risk.survival !== "degraded").length - unsure;
   const stopped = state.services.filter((service) => service.state === "stopped").length;
   const details = [
-    `${members.length - failed.length} of ${count(members.length, "host")} up${failed.length ? ` (down: ${listed(failed)})` : ""}`,
+    `${members.filter((host) => !isSilent(host)).length} of ${count(members.length, "host")} up`,
+    safe > 0 && `${safe} of ${count(projects.length, "project")} protected`,
     stopped > 0 && `${count(stopped, "service")} stopped`,
     fragile > 0 && `${count(fragile, "service")} would not survive the loss of a host`,
     unsure > 0 && `${count(unsure, "service")} may not survive the loss of a host`,
@@ -47,36 +39,14 @@ function Verdict({ state, risks, stale }: { state: State; risks: Risks; stale: b
   );
 }
 
-function Problems({ state }: { state: State }) {
-  const [services, more] = useFirst(state.services.filter(needsAttention), 5);
-  return (
-    <>
-      {services.map((service) => (
-        <Note key={service.id} tone={serviceStatus(service).tone}>
-          <a href={serviceLink(service.name)}>{service.name}</a> is {service.state}. <Sentence text={service.reason} />
-        </Note>
-      ))}
-      {more}
-      {state.warnings.map((warning) => (
-        <Note key={warning} tone="warn">
-          <b>{state.self}:</b> <Sentence text={warning} />
-        </Note>
-      ))}
-    </>
-  );
-}
-
-function ServiceRow({ service, risk }: { service: Service; risk?: Risk }) {
-  const prefix = `${service.stack}_`;
+function ServiceRow({ service, hosts, risk }: { service: Service; hosts: Host[]; risk?: Risk }) {
   const published = service.ports.filter((port) => port.published).map((port) => `${port.published}`);
   const job = service.mode.endsWith("job");
   return (
     <li class="service">
-      <Badge status={serviceStatus(service)} />
+      <Badge status={serviceStatus(service, hosts)} />
       <div class="name">
-        <a href={serviceLink(service.name)}>
-          {service.name.startsWith(prefix) ? service.name.slice(prefix.length) : service.name}
-        </a>
+        <a href={serviceLink(service.name)}>{shortName(service)}</a>
         <small>
           {[withoutDigest(service.image), published.length > 0 && `port ${listed([...new Set(published)])}`]
             .filter(Boolean)
@@ -99,7 +69,31 @@ function ServiceRow({ service, risk }: { service: Service; risk?: Risk }) {
   );
 }
 
-function Stacks({ services, risks }: { services: Service[]; risks: Risks }) {
+type StackProps = { title: string; services: Service[]; project?: Project; state: State; risks: Risks };
+
+function Stack({ title, services, project, state, risks }: StackProps) {
+  const guarded = project && project.protection !== "off";
+  return (
+    <Card title={title} aside={project && <ProjectHeader project={project} state={state} />}>
+      {guarded && <Protection project={project} state={state} />}
+      <ul class="rows">
+        {services.map((service) => (
+          <ServiceRow key={service.id} service={service} hosts={state.hosts} risk={risks[service.id]} />
+        ))}
+      </ul>
+      {project && !guarded && services.some((service) => risks[service.id]) && (
+        <footer>
+          <p class="muted">
+            <Sentence text="Run `kith protect` in its folder to make it survive the loss of a host." />
+          </p>
+        </footer>
+      )}
+    </Card>
+  );
+}
+
+function Stacks({ state, projects, risks }: Known) {
+  const { services } = state;
   const [wanted, setWanted] = useState("");
   const stacks = new Map<string, Service[]>();
   for (const service of services) {
@@ -113,18 +107,23 @@ function Stacks({ services, risks }: { services: Service[]; risks: Risks }) {
         <Search label="Find a service" value={wanted} onChange={setWanted} />
       )}
       {names.map((name) => (
-        <Card key={name} title={name || (names.length > 1 ? "Other services" : "Services")}>
-          <ul class="rows">
-            {stacks.get(name)?.map((service) => (
-              <ServiceRow key={service.id} service={service} risk={risks[service.id]} />
-            ))}
-          </ul>
-        </Card>
+        <Stack
+          key={name}
+          title={name || (names.length > 1 ? "Other services" : "Services")}
+          services={stacks.get(name) ?? []}
+          project={projects.find((project) => project.name === name)}
+          state={state}
+          risks={risks}
+        />
       ))}
       {names.length === 0 && (
         <Card title="Services">
           <Empty>
-            <Sentence text={wanted ? "No service matches." : "Run `kith deploy` in the folder of a Compose file."} />
+            <Sentence
+              text={
+                wanted ? "No service matches." : "Run `kith protect` or `kith deploy` in the folder of a Compose file."
+              }
+            />
           </Empty>
         </Card>
       )}
@@ -153,15 +152,29 @@ function HostSummary({ hosts }: { hosts: Host[] }) {
 
 export function Overview({ state, stale }: { state: State; stale: boolean }) {
   const polled = usePoll<Risks>("survival", 5000).data;
-  // They are older than the state, and say nothing about a service that has gone down since.
+  const answer = useProjects(state);
+  const writers = usePoll<{ writers: Writer[] }>("writers", 15_000).data?.writers ?? [];
+  const projects = (stale ? answer.data : fresh(answer)) ?? [];
+  // A protected project's card speaks for its services.
+  const guarded = new Set(projects.filter((project) => project.protection !== "off").map((project) => project.name));
+  // Risks are older than the state, and say nothing about a service that has gone down since.
   const risks: Risks = {};
-  for (const { id, running } of state.services) if (running > 0 && polled?.[id]) risks[id] = polled[id];
+  for (const { id, running, stack } of state.services)
+    if (running > 0 && polled?.[id] && !guarded.has(stack)) risks[id] = polled[id];
   return (
     <>
-      <Verdict state={state} risks={risks} stale={stale} />
-      <Problems state={state} />
+      <Verdict state={state} projects={projects} risks={risks} writers={writers} stale={stale} />
+      {writers.map(({ fault, text }) => (
+        <Note key={text} tone={fault ? "bad" : "idle"}>
+          <Sentence text={text} />
+        </Note>
+      ))}
+      <Causes state={state} projects={projects} />
+      {answer.failure && !stale && (
+        <Note tone="warn">The protection of projects is unknown. {answer.failure.message}</Note>
+      )}
       <div class="split">
-        <Stacks services={state.services} risks={risks} />
+        <Stacks state={state} projects={projects} risks={risks} />
         <div class="column">
           <HostSummary hosts={state.hosts} />
           <Card title="Latest events" aside={<a href="#/events">Show all</a>}>

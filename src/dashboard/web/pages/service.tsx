@@ -80,7 +80,7 @@ function Tasks({ state, service, history }: { state: State; service: Service; hi
 export function ServicePage({ state, service, tab }: { state: State; service: Service; tab: string }) {
   const detail = usePoll<ServiceDetail>(`services/${service.id}`, 2000);
   const risk = usePoll<Risks>("survival", 5000).data?.[service.id];
-  const status = serviceStatus(service);
+  const status = serviceStatus(service, state.hosts);
   return (
     <>
       <div class="title">

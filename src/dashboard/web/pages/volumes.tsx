@@ -1,8 +1,9 @@
 import { usePoll } from "../poll";
 import { hostLink, serviceLink } from "../route";
-import type { Status } from "../status";
-import { size, span } from "../text";
-import type { VolumeCopy, Volumes } from "../types";
+import { isWell, type Status } from "../status";
+import { shortName, size, span } from "../text";
+import type { Project, State, VolumeCopy, Volumes } from "../types";
+import { volumeName } from "../volume_names";
 import { Badge, Card, Empty, Note, Progress } from "../widgets";
 
 /** Measuring reads the files of every volume, so it is rare. */
@@ -11,25 +12,39 @@ const SIZES_EVERY_MS = 600_000;
 function copyStatus(copy: VolumeCopy, alone: boolean): Status {
   if (!copy.reachable) return { tone: "bad", word: "unreachable" };
   if (copy.role === "primary") return { tone: "good", word: "primary" };
-  if (copy.role === "standby") return { tone: copy.lag_ms === null ? "warn" : "busy", word: "standby" };
+  if (copy.role === "standby") return { tone: copy.lag_ms === null ? "warn" : "busy", word: "standby", icon: "shield" };
   if (copy.role === "incomplete") return { tone: "warn", word: "incomplete" };
   if (copy.role === "kept") return { tone: "warn", word: "set aside" };
   return { tone: "idle", word: copy.role === "old" ? "outdated" : alone ? "only copy" : "separate" };
 }
 
 function lag(copy: VolumeCopy): string {
-  if (copy.role !== "standby") return "";
+  if (copy.role !== "standby" || !copy.reachable) return "";
   return copy.lag_ms === null ? "lag unknown" : `${span(copy.lag_ms)} behind`;
 }
 
 const keyOf = (copy: VolumeCopy) => `${copy.name} ${copy.node_id} ${copy.role}`;
 
-function Volume({ name, copies, sizes }: { name: string; copies: VolumeCopy[]; sizes: Map<string, string> }) {
-  const services = [...new Set(copies.flatMap((copy) => copy.services))];
+type Volume = { name: string; label: string; stack: string; services: string[]; copies: VolumeCopy[] };
+
+function VolumeRow({ volume, sizes }: { volume: Volume; sizes: Map<string, string> }) {
+  const { name, label, stack, services, copies } = volume;
   const containers = [...new Set(copies.flatMap((copy) => copy.containers))];
   return (
-    <Card title={name}>
-      <ul class="rows">
+    <li class="volume">
+      <div>
+        <b title={name}>{label}</b>
+        <small class="users">
+          {services.length + containers.length ? "Used by" : "Not in use"}
+          {services.map((service) => (
+            <a key={service} href={serviceLink(service)}>
+              {shortName({ name: service, stack })}
+            </a>
+          ))}
+          <span>{containers.join(", ")}</span>
+        </small>
+      </div>
+      <ul class="copies">
         {copies.map((copy) => (
           <li key={keyOf(copy)} class="copy">
             <Badge status={copyStatus(copy, copies.length === 1)} />
@@ -38,31 +53,38 @@ function Volume({ name, copies, sizes }: { name: string; copies: VolumeCopy[]; s
           </li>
         ))}
       </ul>
-      <footer>
-        <p class="users">
-          <span class="muted">{services.length + containers.length ? "Used by" : "Not in use"}</span>
-          {services.map((service) => (
-            <a key={service} href={serviceLink(service)}>
-              {service}
-            </a>
-          ))}
-          {containers.join(", ")}
-        </p>
-      </footer>
-    </Card>
+    </li>
   );
 }
 
-export function VolumesPage() {
+/** By stack and label, those of no stack last. The state learns of a failed host before the survey does. */
+function volumesOf(all: VolumeCopy[], state: State, projects: Project[]): Volume[] {
+  const byName = new Map<string, VolumeCopy[]>();
+  for (const copy of all) {
+    const reachable = copy.reachable && isWell(copy.node, state.hosts);
+    byName.set(copy.name, [...(byName.get(copy.name) ?? []), { ...copy, reachable }]);
+  }
+  const volumes = [...byName].map(([name, copies]) => {
+    const services = [...new Set(copies.flatMap((copy) => copy.services))];
+    const stack = state.services.find((service) => services.includes(service.name))?.stack ?? "";
+    const directory = projects.find((project) => project.name === stack)?.directory;
+    copies.sort((a, b) => Number(b.role === "primary") - Number(a.role === "primary"));
+    return { name, label: volumeName(name, state.anonymous, stack, directory), stack, services, copies };
+  });
+  const rank = (volume: Volume) => Number(!volume.stack) + Number(volume.services.length === 0);
+  return volumes.sort((a, b) => rank(a) - rank(b) || a.stack.localeCompare(b.stack) || a.label.localeCompare(b.label));
+}
+
+export function VolumesPage({ state }: { state: State }) {
+  const projects = usePoll<Project[]>("projects", 30_000).data ?? [];
   const polled = usePoll<Volumes>("volumes", 3000);
   const measured = usePoll<Volumes>("volume-sizes", SIZES_EVERY_MS);
   const sizes = new Map<string, string>();
   for (const copy of measured.data?.volumes ?? [])
     if (copy.bytes !== null) sizes.set(keyOf(copy), `${copy.bytes_partial ? "over " : ""}${size(copy.bytes)}`);
 
-  const volumes = new Map<string, VolumeCopy[]>();
-  for (const copy of polled.data?.volumes ?? []) volumes.set(copy.name, [...(volumes.get(copy.name) ?? []), copy]);
-  const unused = (copies: VolumeCopy[]) => Number(copies.every((copy) => copy.services.length === 0));
+  const volumes = volumesOf(polled.data?.volumes ?? [], state, projects);
+  const stacks = [...new Set(volumes.map((volume) => volume.stack))];
   return (
     <>
       <div class="title">
@@ -74,13 +96,19 @@ export function VolumesPage() {
           {node} {why}. Its volumes are shown as last known.
         </Note>
       ))}
-      {polled.data && volumes.size === 0 && <Empty>No host has a volume.</Empty>}
-      <div class="grid">
-        {[...volumes]
-          .sort(([, a], [, b]) => unused(a) - unused(b))
-          .map(([name, copies]) => (
-            <Volume key={name} name={name} copies={copies} sizes={sizes} />
-          ))}
+      {polled.data && volumes.length === 0 && <Empty>No host has a volume.</Empty>}
+      <div class="column">
+        {stacks.map((stack) => (
+          <Card key={stack} title={stack || "In no project"}>
+            <ul class="rows">
+              {volumes
+                .filter((volume) => volume.stack === stack)
+                .map((volume) => (
+                  <VolumeRow key={volume.name} volume={volume} sizes={sizes} />
+                ))}
+            </ul>
+          </Card>
+        ))}
       </div>
     </>
   );

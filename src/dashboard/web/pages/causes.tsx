@@ -1,0 +1,92 @@
+import { Fragment } from "preact";
+import { hostLink, serviceLink } from "../route";
+import { isBehind } from "../status";
+import { listed } from "../text";
+import type { Cause, Host, Project, Service, State } from "../types";
+import { Folded, Note, Sentence, useFirst } from "../widgets";
+
+const MAX_NAMED = 4;
+
+/** `a, b and 3 more are down.` */
+function Harmed({ services, state }: { services: Service[]; state: Service["state"] }) {
+  const all = services.filter((service) => service.state === state);
+  const named = all.length > MAX_NAMED ? all.slice(0, MAX_NAMED - 1) : all;
+  if (all.length === 0) return null;
+  return (
+    <>
+      {named.map(({ name }, index) => (
+        <Fragment key={name}>
+          {index > 0 && (index === all.length - 1 ? " and " : ", ")}
+          <a href={serviceLink(name)}>{name}</a>
+        </Fragment>
+      ))}
+      {named !== all && ` and ${all.length - named.length} more`} {all.length === 1 ? "is" : "are"} {state}.{" "}
+    </>
+  );
+}
+
+function HostFault({ host }: { host: Host }) {
+  const link = <a href={hostLink(host.id)}>{host.name}</a>;
+  if (host.state === "dead") return <b>{link} is down.</b>;
+  return host.state === "left" ? <b>{link} has left the cluster.</b> : <b>Docker is down on {link}.</b>;
+}
+
+function remedy(host: Host): string {
+  if (host.state === "dead") return `Check the power, the network and the agent of ${host.name}.`;
+  return host.state === "left" ? `Start ${host.name} and its agent.` : `Start Docker on ${host.name}.`;
+}
+
+type Props = { state: State; projects: Project[] };
+
+function Message({ cause, state, projects }: Props & { cause: Cause }) {
+  const host = state.hosts.find((one) => one.id === cause.host);
+  const services = state.services.filter((service) => cause.services.includes(service.name));
+  const exposed = projects
+    .filter((project) => isBehind(cause, project) && !services.some((service) => service.stack === project.name))
+    .map((project) => project.name);
+  return (
+    <Note tone={services.some((service) => service.state === "down") ? "bad" : "warn"}>
+      {host && <HostFault host={host} />}
+      {host && (services.length + exposed.length > 0 ? " As a result, " : " ")}
+      {!host && cause.problems.length === 0 && services.length === 0 && <b>{state.self}: </b>}
+      <Harmed services={services} state="down" />
+      <Harmed services={services} state="degraded" />
+      {exposed.length > 0 && `${listed(exposed)} ${exposed.length === 1 ? "is" : "are"} at risk${host ? "." : ":"} `}
+      <Sentence text={host ? remedy(host) : (cause.details[0] ?? "")} />
+      <Folded label="Details" sentences={cause.details.slice(host ? 0 : 1)} />
+    </Note>
+  );
+}
+
+/** A first copy, and every switch to a standby, pass through these. */
+const COPYING = ["no_standby", "standby_incomplete", "too_few_copies"];
+
+/** A project's card shows these as progress. */
+function isProgress(cause: Cause, projects: Project[]): boolean {
+  const busy = projects.filter((project) => project.protection === "syncing" || project.drill?.result === "running");
+  return (
+    !cause.host &&
+    cause.problems.some(
+      ({ code, service }) => COPYING.includes(code) && busy.some((one) => one.services.includes(service)),
+    )
+  );
+}
+
+/** One message for each, with its consequences folded away. */
+export function Causes({ state, projects }: Props) {
+  const causes = state.causes.filter((cause) => !isProgress(cause, projects));
+  const [shown, more] = useFirst(causes, 8);
+  return (
+    <>
+      {shown.map((cause) => (
+        <Message
+          key={cause.host || cause.services[0] || cause.details[0]}
+          cause={cause}
+          state={state}
+          projects={projects}
+        />
+      ))}
+      {more}
+    </>
+  );
+}

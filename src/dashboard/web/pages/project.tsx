@@ -1,0 +1,196 @@
+// The parts of a stack's card that concern the whole project.
+
+import { useEffect, useState } from "preact/hooks";
+import { post } from "../api";
+import { appLink } from "../app_link";
+import { Confirm } from "../dialog";
+import { fresh, type Polled, usePoll } from "../poll";
+import { isBehind, isWell, protectionStatus } from "../status";
+import { clock, listed, sizeOf, span } from "../text";
+import type { Drill, Primaries, Project, State } from "../types";
+import { volumeName } from "../volume_names";
+import { Badge, Bar, Icon, Sentence } from "../widgets";
+
+type Props = { project: Project; state: State };
+
+/** Those with services. This agent judges them, and each one's primary adds the figures that are not gossiped. */
+export function useProjects(state: State): Polled<Project[]> {
+  const own = usePoll<Project[]>(state.services.some((service) => service.stack) ? "projects" : null, 2000);
+  const lacksFigures = ({ primary, lag_ms, protection }: Project) =>
+    primary && primary !== state.self && (lag_ms === null || protection === "syncing");
+  const primaries = fresh(usePoll<Primaries>(own.data?.some(lacksFigures) ? "primaries" : null, 3000));
+  const completed = (project: Project): Project => {
+    const answers = state.hosts.filter((host) => host.name === project.primary).map((host) => primaries?.[host.id]);
+    const there = answers.flatMap((one) => (Array.isArray(one) ? one : [])).find((one) => one.name === project.name);
+    return there ? { ...project, lag_ms: project.lag_ms ?? there.lag_ms, copying: there.copying } : project;
+  };
+  return { ...own, data: own.data?.filter((project) => project.services.length > 0).map(completed) };
+}
+
+export function ProjectHeader({ project, state }: Props) {
+  const services = state.services.filter((service) => service.stack === project.name);
+  const link = appLink(project.address, services, state.hosts);
+  return (
+    <>
+      <span class="address">
+        {link ? (
+          <a href={link} target="_blank" rel="noreferrer" title={`Open ${project.name}`}>
+            {link.replace("http://", "")}
+            <Icon name="open" />
+          </a>
+        ) : (
+          project.address
+        )}
+      </span>
+      <Badge status={protectionStatus(project, state.hosts)} />
+    </>
+  );
+}
+
+function DrillButton({ project, state }: Props) {
+  const [open, setOpen] = useState(false);
+  const { name, primary, standbys } = project;
+  const ready =
+    ["protected", "manual"].includes(project.protection) &&
+    project.drill?.result !== "running" &&
+    [primary, ...standbys].every((host) => isWell(host, state.hosts));
+  return (
+    <>
+      <button type="button" aria-label={`Run drill of ${name}`} disabled={!ready} onClick={() => setOpen(true)}>
+        Run drill
+      </button>
+      {open && (
+        <Confirm
+          title={`Run a drill of ${name}?`}
+          verb="Run drill"
+          run={() => post("drill", { name })}
+          onClose={() => setOpen(false)}
+        >
+          <p>
+            {name} switches from {primary} to {standbys.length === 1 ? standbys[0] : "a standby"} with all of its data.
+            kith checks that it is healthy and answers there, and switches it back.
+          </p>
+          <p>
+            <b>It restarts twice</b>, and does not answer meanwhile.
+          </p>
+          <p class="muted">The drill goes on if you close this page.</p>
+        </Confirm>
+      )}
+    </>
+  );
+}
+
+function DrillSteps({ drill }: { drill: Drill }) {
+  const steps = Object.entries({
+    leaving: `Switch to ${drill.to}`,
+    checking_standby: `Check on ${drill.to}`,
+    returning: `Back to ${drill.from}`,
+    checking_home: `Check on ${drill.from}`,
+  });
+  const current = steps.findIndex(([step]) => step === drill.step);
+  return (
+    <ol class="steps" aria-label="Steps of the drill">
+      {steps.map(([step, label], index) => (
+        <li key={step} aria-current={index === current ? "step" : undefined}>
+          <Bar part={index <= current ? 1 : 0} tone="busy" />
+          {label}
+        </li>
+      ))}
+    </ol>
+  );
+}
+
+/** An unchanged answer draws nothing, so this keeps its own time. */
+function Ago({ ms }: { ms: number }) {
+  const [now, setNow] = useState(Date.now);
+  useEffect(() => {
+    const timer = setInterval(() => setNow(Date.now()), 60_000);
+    return () => clearInterval(timer);
+  }, []);
+  return <time title={clock(ms)}>{now - ms < 120_000 ? "just now" : `${span(now - ms)} ago`}</time>;
+}
+
+function LastDrill({ drill }: { drill: Drill | null }) {
+  if (!drill || drill.result === "running") return <dd>{drill ? "running" : "never"}</dd>;
+  const outages = [drill.outage_there_ms, drill.outage_back_ms].flatMap((ms) =>
+    ms === null ? [] : `${(ms / 1000).toFixed(1)} s`,
+  );
+  return (
+    <dd class={drill.result === "failed" ? "bad" : undefined} title={drill.summary}>
+      {drill.result} <Ago ms={drill.ended_ms ?? drill.started_ms} />
+      {drill.result === "passed" && outages.length > 0 && <small>down for {outages.join(" and ")}</small>}
+    </dd>
+  );
+}
+
+function HostsOfRole({ names, state }: { names: string[]; state: State }) {
+  const well = (name: string) => isWell(name, state.hosts);
+  return (
+    <dd class={names.every(well) ? undefined : "bad"}>
+      {listed(names.map((name) => (well(name) ? name : `${name} (down)`))) || "none"}
+    </dd>
+  );
+}
+
+/** What is under way, or what stands between the project and its protection. */
+function Situation({ project, state }: Props) {
+  const { drill, copying, protection } = project;
+  if (drill?.result === "running") return <DrillSteps drill={drill} />;
+  if (protection === "syncing" && copying)
+    return (
+      <div class="rollout">
+        <Bar part={copying.read_bytes / copying.total_bytes} tone="busy" />
+        Copied {sizeOf(copying.read_bytes, copying.total_bytes)}
+      </div>
+    );
+  if (protection === "protected" || protection === "stopped") return null;
+  if (state.causes.some((cause) => isBehind(cause, project))) return null;
+  return (
+    <p>
+      <Sentence text={project.summary} />
+    </p>
+  );
+}
+
+export function Protection({ project, state }: Props) {
+  const { drill, primary, standbys, lag_ms, excluded, shares_with } = project;
+  const linked = standbys.length > 0 && [primary, ...standbys].every((name) => isWell(name, state.hosts));
+  return (
+    <div class="protection">
+      <div class="figures">
+        <dl>
+          <div>
+            <dt>Primary</dt>
+            <HostsOfRole names={primary ? [primary] : []} state={state} />
+          </div>
+          <div>
+            <dt>Standby</dt>
+            <HostsOfRole names={standbys} state={state} />
+          </div>
+          <div title="A power cut now would lose the writes of this time">
+            <dt>Lag</dt>
+            <dd>{linked && lag_ms !== null ? span(lag_ms) : "–"}</dd>
+          </div>
+          <div>
+            <dt>Last drill</dt>
+            <LastDrill drill={drill} />
+          </div>
+        </dl>
+        <DrillButton project={project} state={state} />
+      </div>
+      <Situation project={project} state={state} />
+      {drill?.error && (
+        <p class="bad" role="alert">
+          The drill failed: <Sentence text={drill.error} />
+        </p>
+      )}
+      {shares_with.length > 0 && <p class="muted">Fails over together with {listed(shares_with)}.</p>}
+      {excluded.length > 0 && (
+        <p class="muted">
+          Not copied:{" "}
+          {excluded.map((path) => volumeName(path, state.anonymous, project.name, project.directory)).join(", ")}
+        </p>
+      )}
+    </div>
+  );
+}
