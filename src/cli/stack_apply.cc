@@ -39,7 +39,10 @@ class Deployment {
 
   int run(StackPlan& plan) {
     for (Change& change : plan.changes) {
-      if (change.service != nullptr && !choice_.detach)
+      // A standby must not be whole before it has the data of every service.
+      const bool at_once = choice_.protect.asked && change.kind == ChangeKind::kCreate &&
+                           field(change.body, {"Labels"}).contains("kith.depends-on");
+      if (change.service != nullptr && !choice_.detach && !at_once)
         if (auto ready = wait_for_dependencies(*change.service); !ready)
           return fail_with(
               {ready.error().code, ready.error().message + "; " + change.name +
