@@ -8,6 +8,7 @@
 #include "node/edits/edit_queue.h"
 #include "node/networks/address_rights.h"
 #include "node/store/replica.h"
+#include "node/store/work.h"
 #include "overlay/plan/small_subnet.h"
 #include "overlay/plan/traffic.h"
 
@@ -51,6 +52,22 @@ std::string words_of_loss(const std::string& node, uint32_t index, const std::st
   return lost + ": its containers on overlay networks (" + names +
          ") get other addresses; reach them by name, and correct what has an old address noted "
          "down";
+}
+
+/// Docker takes longer to create a network than to start a container, so a standby has them ready.
+void add_standby_networks(const Context& ctx, std::set<std::string>& out) {
+  for (const CopySet& set : ctx.work.storage().copy_sets) {
+    if (!set.fails_over() || (set.host != ctx.self() && !set.record.standbys.contains(ctx.self())))
+      continue;
+    for (const SlotKey& member : set.members) {
+      const auto service = ctx.catalog.services().find(member.service);
+      if (service == ctx.catalog.services().end() || service->second->spec.replicas == 0) continue;
+      for (const NetworkRef& ref : service->second->spec.networks)
+        if (const auto network = network_by_id(ctx.catalog.networks(), ref.target);
+            network && may_carry(ctx, *network))
+          out.insert(network->id);
+    }
+  }
 }
 
 }  // namespace
@@ -399,6 +416,7 @@ std::set<std::string> AddressAllocator::networks_needed() const {
     for (const auto& [name, service] : ctx_.catalog.services())
       if (const NetworkDoc* entry = encrypted_entry(service->spec, ctx_.catalog.networks()))
         out.insert(entry->id);
+  if (!ctx_.life.leaving) add_standby_networks(ctx_, out);
   return out;
 }
 
