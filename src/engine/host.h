@@ -61,6 +61,7 @@ struct StartTask {
   std::map<std::string, Ipv4> addresses = {};  ///< on networks that are not overlays, by name
   int64_t host_nano_cpus = 0;                  ///< 0: not known
   ListedVolumes listed_volumes = {};  ///< the names of these override what this host remembers
+  bool takes_over = false;            ///< it continues on data that another host has used
 };
 
 /// Gets the image as StartTask would, and creates no container. Answered by TaskProgress while it

@@ -278,7 +278,8 @@ void DockerHost::started(Task& task, const std::string& inspected) {
   progress.warning = one_line(task.warning);
   task.has_run = true;
   link_volumes(task);
-  if (progress.health == Health::kStarting) check_early(task, EarlyCheck::kPause);
+  if (progress.health == Health::kStarting)
+    check_early(task, task.start.takes_over ? EarlyCheck::kShortPause : EarlyCheck::kPause);
   progress.exclusive_volumes = any_exclusive(task.volumes);
   progress.anonymous_paths = exclusive_paths(task.volumes);
   progress.anonymous_names = copyable_names(task.volumes);

@@ -45,6 +45,7 @@ EarlyCheck::EarlyCheck(Loop& loop, EngineRequest request, const std::string& con
       container_path_("/containers/" + percent_encode(container)),
       on_pass_(std::move(on_pass)),
       began_(read_now().mono),
+      first_pause_(delay == Duration{} ? kPause : std::min(delay, kPause)),
       timer_(loop, [this] { resume(); }) {
   timer_.start(delay);
 }
@@ -79,7 +80,7 @@ void EarlyCheck::created(const nlohmann::json& exec) {
 }
 
 void EarlyCheck::polled(const nlohmann::json& exec) {
-  constexpr Duration kShortestPoll = std::chrono::milliseconds(50);
+  constexpr Duration kShortestPoll = std::chrono::milliseconds(20);
   const Duration took = read_now().mono - run_began_;
   const auto& code = json_fields::at(exec, "ExitCode");
   if (!code.is_number() || json_fields::at(exec, "Running") == true)
@@ -91,7 +92,8 @@ void EarlyCheck::polled(const nlohmann::json& exec) {
 
 void EarlyCheck::pause() {
   exec_path_.clear();
-  timer_.start(read_now().mono - began_ < kSlowAfter ? kPause : kSlowPause);
+  const Duration waited = read_now().mono - began_;
+  timer_.start(waited < kSlowAfter ? std::clamp(waited / 10, first_pause_, kPause) : kSlowPause);
 }
 
 }  // namespace kith

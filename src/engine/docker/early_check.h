@@ -25,12 +25,16 @@ struct HealthCommand {
 /// Destroying it cancels it.
 class EarlyCheck {
  public:
+  /// For a takeover. A database that initializes itself can pass a check too early, so a first
+  /// start is not checked this often.
+  static constexpr Duration kShortPause = std::chrono::milliseconds(150);
   static constexpr Duration kPause = std::chrono::seconds(1);
   static constexpr Duration kSlowAfter = std::chrono::minutes(2);
   static constexpr Duration kSlowPause = std::chrono::seconds(5);
   static constexpr Duration kGiveUpAfter = std::chrono::minutes(10);
 
-  /// The first run is after `delay`. `on_pass` is called at most once, and must not destroy this.
+  /// The first run is after `delay`. The pauses grow from that to kPause.
+  /// `on_pass` is called at most once, and must not destroy this.
   EarlyCheck(Loop& loop, EngineRequest request, const std::string& container, Duration delay,
              std::function<void()> on_pass);
 
@@ -50,6 +54,7 @@ class EarlyCheck {
   std::string container_path_;
   std::function<void()> on_pass_;
   Instant began_;
+  Duration first_pause_;
   std::optional<HealthCommand> command_;
   std::string exec_path_;  ///< of the run under way; empty: none
   Instant run_began_;

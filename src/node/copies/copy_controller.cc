@@ -269,7 +269,8 @@ void CopyController::mark(const CopySet& set) {
 void CopyController::follow(const CopySet& set, Part& part, CopyOrders& orders) {
   const NodeId& self = ctx_.self();
   if (set.primary == self && set.record.copy.role == CopyRole::kPrimary) {
-    if (!part.role) part.role.emplace(ctx_, set, part.promoted, std::exchange(part.source, {}));
+    if (!part.role)
+      part.role.emplace(ctx_, set, part.promoted_at.has_value(), std::exchange(part.source, {}));
     part.role->update(set, facts_, tasks_of(set));
     // A link without an order ends, and the next one reads both copies in full.
     const bool claimed = !moves_from(set, self) || set.all_items() == set.items ||
@@ -399,7 +400,7 @@ void CopyController::promote(const CopySet& set, Part& part, CopyJob job) {
            : "");
   run(set, part, std::move(job),
       [this, text, source, name = set.name(), items = set.items, since = set.since](Part& done) {
-        done.promoted = true;
+        done.promoted_at = ctx_.now.mono;
         done.source = source;
         done.absent = false;
         done.role.reset();
@@ -543,6 +544,7 @@ Result<Reason> CopyController::hold_start(StartTask& start) {
          [this, task = start.task_id](const CopyJobEnd& end) { checks_[task] = end.error; });
   }
   if (!check->second) return hold(kCheckingCopy);
+  start.takes_over = part.promoted_at > ctx_.now.mono - kToRestart;
   if (check->second->empty()) return Reason{};
   return fail(*check->second + ". `kith volume ls` shows its copies, and `kith move --no-copy " +
               set->name() + " HOST` starts it on one, or empty if that host has none");
