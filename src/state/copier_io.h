@@ -3,6 +3,7 @@
 // What a node and its host's copier tell each other: docs/design/volumes.md.
 
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <variant>
 #include <vector>
@@ -120,6 +121,9 @@ struct CopierFacts {
   std::vector<FileCheck> checked = {};           ///< since the facts before
 };
 
+/// None unless this host has a whole standby or closed copy of the item.
+[[nodiscard]] std::optional<Duration> own_copy_lag(const CopierFacts& facts,
+                                                   const StorageItem& item, Now now);
 /// Of this host's standby and closed copies, and of the standbys that it sends to.
 [[nodiscard]] std::vector<CopyLag> copy_lags(const CopierFacts& facts, const NodeId& self, Now now);
 

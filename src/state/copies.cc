@@ -25,16 +25,27 @@ Result<CopiesDoc> copies_from_json(std::string_view json) {
   return doc;
 }
 
+std::optional<Duration> own_copy_lag(const CopierFacts& facts, const StorageItem& item, Now now) {
+  const auto copy = facts.copies.find(item);
+  if (copy == facts.copies.end() || copy->second.role == CopyRole::kPrimary ||
+      !copy->second.whole())
+    return std::nullopt;
+  for (const CopyLink& link : facts.links)
+    if (!link.sends && link.current_at != Instant::min() &&
+        std::ranges::count(link.items, item) != 0)
+      return now.mono - link.current_at;
+  return std::chrono::milliseconds(
+      std::clamp<int64_t>(now.wall.ms - copy->second.taken.ms, 0, int64_t{1} << 42));
+}
+
 std::vector<CopyLag> copy_lags(const CopierFacts& facts, const NodeId& self, Now now) {
   std::map<std::pair<StorageItem, NodeId>, Duration> lags;
   for (const auto& [item, copy] : facts.copies)
-    if (copy.role != CopyRole::kPrimary && copy.whole())
-      lags[{item, self}] = std::chrono::milliseconds(
-          std::clamp<int64_t>(now.wall.ms - copy.taken.ms, 0, int64_t{1} << 42));
+    if (const auto lag = own_copy_lag(facts, item, now)) lags[{item, self}] = *lag;
   for (const CopyLink& link : facts.links)
     for (const StorageItem& item : link.items)
-      if (link.current_at != Instant::min() && (link.sends || lags.contains({item, self})))
-        lags[{item, link.sends ? link.peer : self}] = now.mono - link.current_at;
+      if (link.current_at != Instant::min() && link.sends)
+        lags[{item, link.peer}] = now.mono - link.current_at;
   std::vector<CopyLag> out;
   for (const auto& [key, lag] : lags) out.push_back({key.first, key.second, lag});
   return out;

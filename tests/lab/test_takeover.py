@@ -58,6 +58,11 @@ def a_power_cut_of_the_primary_keeps_what_the_standby_had(lab):
         lab.cut_power(primary)
         wait_for(lambda: standby.engine.running("db"), 90, "the standby takes over", every=0.2)
     assert db.check() >= db.acknowledged(safe) > 0
+    report, = [event["attributes"] for event in standby.recent_events() if event["action"] == "failover"]
+    assert (report["from"], report["healthy"]) == (primary.name, "true"), report
+    assert 0 < int(report["dead_ms"]) <= int(report["lease_ms"]) < int(report["promoted_ms"]) < int(report["duration_ms"]), report
+    copied = (int(report["began_ms"]) - int(report["at_risk_ms"])) / 1000 - time.time() + time.monotonic()
+    assert db.check() >= db.acknowledged(copied) > 0, "the event names all writes at risk"
 
 
 @case(hosts=3, agents=False, seconds=300, disk_mb=400)

@@ -104,15 +104,18 @@ bool CopyController::all_primary(const std::vector<StorageItem>& items) const {
   });
 }
 
+std::optional<Duration> CopyController::own_lag(const CopySet& set, Now at) const {
+  for (const StorageItem& item : set.all_items())
+    if (const auto lag = own_copy_lag(facts_, item, at)) return lag;
+  return std::nullopt;
+}
+
 LocalFacts CopyController::facts_of(const CopySet& set, const Part& part) const {
   const PrimaryRole::Tasks tasks = tasks_of(set);
   LocalFacts out{ctx_.self(),   facts_,   ctx_.engine.up(), quorum_of(ctx_.work.nodes()),
                  tasks.running, tasks.any};
   if (part.owner_lost) out.owner_down = ctx_.now.mono - part.owner_lost->mono;
-  for (const CopyLag& one : copy_lags(facts_, ctx_.self(), part.owner_lost.value_or(ctx_.now)))
-    if (!out.lag && one.node == ctx_.self() &&
-        std::ranges::binary_search(set.all_items(), one.item))
-      out.lag = one.lag;
+  out.lag = own_lag(set, part.owner_lost.value_or(ctx_.now));
   const CopyLink* link = link_to(facts_, set, set.primary);
   const auto state = set.record.standbys.find(ctx_.self());
   out.vouched_for = set.leased() && (link == nullptr || link->current_at == Instant::min()) &&
@@ -159,6 +162,7 @@ void CopyController::reconcile(Now now) {
   for (const CopySet* set : mine) {
     Part& part = parts_[set->name()];
     watch_others(*set, part);
+    time_failover(*set, part);
     follow(*set, part, orders);
     add_to_record(*set, part, doc);
   }
@@ -251,6 +255,20 @@ void CopyController::watch_others(const CopySet& set, Part& part) {
     part.absent_at = now;
   } else if (set.primary == ctx_.self() && std::ranges::any_of(set.record.standbys, follows)) {
     part.absent = false;
+  }
+}
+
+void CopyController::time_failover(const CopySet& set, Part& part) {
+  if (part.failover && part.failover->is_promoted()) {
+    if (part.failover->finish(ctx_, set, tasks_)) part.failover.reset();
+    return;
+  }
+  const Member* owner = ctx_.members.find(set.owner());
+  const bool suspect = owner != nullptr && owner->state == MemberState::kSuspect;
+  if (set.owner() != ctx_.self() && (suspect || part.owner_lost)) {
+    if (!part.failover) part.failover.emplace(ctx_.catalog.name_of(set.owner()), ctx_.now);
+  } else if (!part.busy) {
+    part.failover.reset();
   }
 }
 
@@ -393,14 +411,22 @@ void CopyController::act(const CopySet& set, Part& part) {
 
 void CopyController::promote(const CopySet& set, Part& part, CopyJob job) {
   const NodeId source = set.how == CopySet::Succession::kHandover ? set.primary : NodeId{};
-  const auto lag = source.none() ? facts_of(set, part).lag : std::nullopt;
+  if (set.how != CopySet::Succession::kFailover) part.failover.reset();
+  const bool reported = part.failover.has_value();
+  if (reported)
+    part.failover->promoting(part.owner_lost.value_or(ctx_.now).mono,
+                             own_lag(set, part.failover->began()).value_or(Duration{}),
+                             ctx_.now.mono);
+  const auto lag = source.none() && !reported ? facts_of(set, part).lag : std::nullopt;
   const std::string text =
       ctx_.setup.name + " has the primary copy of " + set.name() + " now" +
       (lag ? "; changes of the last " + span_text(*lag) + " on the old primary may be missing"
            : "");
   run(set, part, std::move(job),
-      [this, text, source, name = set.name(), items = set.items, since = set.since](Part& done) {
+      [this, text, source, reported, name = set.name(), items = set.items,
+       since = set.since](Part& done) {
         done.promoted_at = ctx_.now.mono;
+        if (reported && done.failover) done.failover->promoted(ctx_.now.mono);
         done.source = source;
         done.absent = false;
         done.role.reset();

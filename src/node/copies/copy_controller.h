@@ -10,6 +10,7 @@
 #include "node/controller.h"
 #include "node/copies/attendance.h"
 #include "node/copies/copies_record.h"
+#include "node/copies/failover_report.h"
 #include "node/copies/fitness.h"
 #include "node/copies/primary_role.h"
 #include "node/edits/edit.h"
@@ -52,6 +53,7 @@ class CopyController final : public Controller {
     Instant sent_all_since = kNever;  ///< while it leaves
     Instant stale_since = kNever;
     Fitness fitness;
+    std::optional<FailoverReport> failover;
     std::optional<bool> absent;  ///< see PublishedCopy; none: as its record says
     Instant absent_at = Instant::min();
     Instant rival_since = kNever;
@@ -69,10 +71,12 @@ class CopyController final : public Controller {
   [[nodiscard]] bool has_part(const CopySet& set) const;
   [[nodiscard]] const Copy* own(const StorageItem& item) const;
   [[nodiscard]] bool all_primary(const std::vector<StorageItem>& items) const;
+  [[nodiscard]] std::optional<Duration> own_lag(const CopySet& set, Now at) const;
   [[nodiscard]] LocalFacts facts_of(const CopySet& set, const Part& part) const;
 
   void mark(const CopySet& set);
   void watch_others(const CopySet& set, Part& part);
+  void time_failover(const CopySet& set, Part& part);
   void watch_fitness(const CopySet& set, Part& part);
   [[nodiscard]] std::vector<Unfit> unfit() const;
   [[nodiscard]] bool holds_leave(const CopySet& set, const Part& part) const;
