@@ -27,6 +27,9 @@ struct Message {
     kCommit,   ///< `round`, `copies`; answered by kDone once it is durable
     kVerify,   ///< answered by kDone, whose `text` names what differs
     kDone,
+    /// Unanswered: nothing had changed `quiet` after the answer to the last mark. It has a frame of
+    /// its own, without JSON, and goes only to an end with `manifests`.
+    kQuiet,
   };
   Kind kind = Kind::kRefusal;
   std::string text = {};
@@ -47,6 +50,7 @@ struct Message {
   int64_t patched = 0;              ///< at least this much of existing files has changed
   std::vector<KeptCopy> kept = {};  ///< only in a journal: those that the round adds files to
   ParentFolders parents = {};       ///< of an offer
+  Duration quiet{};
 };
 
 /// Whether trying again is of no use until a user has changed something.

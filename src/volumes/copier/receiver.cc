@@ -13,6 +13,8 @@ namespace {
 
 using enum Message::Kind;
 
+constexpr Duration kCheckEvery = std::chrono::seconds(5);
+
 class Receiver {
  public:
   Receiver(CopyHost& host, Session& session, Wire& wire, Message offer)
@@ -112,19 +114,18 @@ class Receiver {
       });
     }
     scrubs_.settle();
+    check_at_ = read_now().mono + kCheckEvery;
     return {};
   }
 
   /// Until the primary sends something.
   Status idle() {
-    constexpr Duration kCheckEvery = std::chrono::seconds(5);
-    for (Instant check_at = read_now().mono + kCheckEvery; all_whole();) {
+    while (all_whole()) {
+      if (Status intact = read_now().mono < check_at_ ? Status{} : check_copies(false); !intact)
+        return intact;
       const auto wait = scrubs_.advance();
       if (!wait) return fail(wait.error().message);
       if (wire_.readable(*wait)) break;
-      if (read_now().mono < check_at) continue;
-      if (Status intact = check_copies(false); !intact) return intact;
-      check_at = read_now().mono + kCheckEvery;
     }
     return {};
   }
@@ -145,7 +146,9 @@ class Receiver {
       if (message->kind == kCommit) return commit(round, *message);
       if (message->kind == kVerify && round.empty()) return verify();
       if (message->kind == kCurrent && round.empty() && all_whole())
-        return stays_current(), Status{};
+        return stays_current(marked_), Status{};
+      if (message->kind == kQuiet && round.empty() && all_whole() && current_ != WallTime{})
+        return stays_current(after_mark(message->quiet)), Status{};
       if (message->kind != kMark) return fail("the primary has sent something unexpected");
       if (Status intact = !checked && round.empty() ? check_copies(message->last) : Status{};
           !intact)
@@ -164,7 +167,7 @@ class Receiver {
     if (Status durable = round.commit(message, marked_.wall); !durable) return durable;
     if (!offer_.exact && !flaw().empty()) return fail(ErrorCode::kInvalid, flaw());
     round_ = message.round;
-    is_current();
+    is_current(marked_);
     noted_at_ = marked_.mono;
     const Status sent = wire_.send({kDone, flaw()});
     if (Status applied = round.apply(); !applied) return applied;
@@ -176,20 +179,27 @@ class Receiver {
     return check_copies(false);
   }
 
-  void is_current() {
-    current_ = marked_.wall;
+  /// `time` is by the primary's clock. NTP slews each clock by 0.05% at most.
+  [[nodiscard]] Now after_mark(Duration time) const {
+    const Duration passed = std::min(time - time / 1000, read_now().mono - marked_.mono);
+    return {marked_.mono + passed,
+            WallTime{marked_.wall.ms + passed / std::chrono::milliseconds(1)}};
+  }
+
+  void is_current(Now at) {
+    current_ = at.wall;
     update([&](CopyLink& link) {
-      link.current_at = marked_.mono;
+      link.current_at = at.mono;
       link.error.clear();
     });
   }
 
-  void stays_current() {
-    is_current();
+  void stays_current(Now at) {
+    is_current(at);
     const auto order = host_.links.receive_order(items_, wire_.peer());
-    if (!order || order->note_every == Duration{} || marked_.mono < noted_at_ + order->note_every)
+    if (!order || order->note_every == Duration{} || at.mono < noted_at_ + order->note_every)
       return;
-    noted_at_ = marked_.mono;
+    noted_at_ = at.mono;
     note_age();
   }
 
@@ -226,6 +236,7 @@ class Receiver {
   Scrubs scrubs_{host_, items_, bases_.trackers};
   uint64_t round_ = 0;  ///< the last one that was committed
   WallTime current_;
+  Instant check_at_ = read_now().mono + kCheckEvery;
   Instant noted_at_ = Instant::min();
 };
 

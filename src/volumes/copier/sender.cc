@@ -24,6 +24,8 @@ constexpr Duration kLastRetry = 3s;
 constexpr int kRetryPerWork = 10;
 /// How often files are read again that were read right after a change.
 constexpr Duration kConfirmEvery = 30s;
+/// Up to this interval, an unchanged set sends kQuiet in place of most rounds.
+constexpr Duration kLongestQuietInterval = 2s;
 /// Cheap rounds save up this much time for a costly one.
 constexpr Duration kMostCredit = 60s;
 
@@ -101,7 +103,9 @@ class Sender final : public OpSink, public InstantImager::Owner {
         mark.patched = std::max<int64_t>(0, std::min(refused_bytes_, changed) - growth);
     }
     marked_ = read_now().mono;
-    return hear_flaw(wire_->ask(mark, kDone));
+    const Status answered = hear_flaw(wire_->ask(mark, kDone));
+    answered_at_ = read_now().mono;
+    return answered;
   }
   Result<std::vector<std::string>> writers() override { return writers_.freezers(); }
   Result<OpenFiles> open_files() override { return writers_.open_files(); }
@@ -341,10 +345,39 @@ class Sender final : public OpSink, public InstantImager::Owner {
     return caught_up ? std::max(took, kShort) : Duration{};
   }
 
+  /// False: it takes a whole round. So it does after a stall, or if the standby may be gone, since
+  /// only an answer shows that the standby still follows this host.
+  Result<bool> send_quiet(Instant now) {
+    if (first_round_ || quiet_under_ != order_ || now >= confirm_at_ ||
+        now > marked_ + 2 * order_.interval || !wire_->delivered())
+      return false;
+    for (size_t i = 0; i < items_.size(); ++i)
+      if (host_.ledger.find(items_[i]) != acknowledged_[i]) return false;
+    const auto sources = open_sources();
+    const auto moved = sources ? images_.look(*sources) : fail(sources.error());
+    if (!moved) return fail(moved.error());
+    if (moved->any) return false;
+    for (const Source& source : *sources) source.changes.commit();
+    if (Status sent = wire_->send({.kind = kQuiet, .quiet = now - answered_at_}); !sent)
+      return fail(sent.error());
+    marked_ = now;
+    update([&](CopyLink& link) { link.current_at = now; });
+    return true;
+  }
+
+  /// All quiet sets of a host wake together, so that one report to the agent covers them.
+  [[nodiscard]] Instant next_round(Instant begun) const {
+    return begun + order_.interval -
+           (quiet_under_ ? begun.time_since_epoch() % order_.interval : Duration{});
+  }
+
   /// Gives how long to wait.
   Result<Duration> round() {
     const Instant begun = read_now().mono;
     const Duration before = thread_time();
+    const auto quiet = send_quiet(begun);
+    if (!quiet) return fail(quiet.error());
+    if (*quiet) return std::max(next_round(begun) - read_now().mono, 10 * (thread_time() - before));
     const bool verifies = order_.verify != verified_;
     const bool stops = order_.idle && !sent_idle_;
     pause_ = {};
@@ -362,7 +395,7 @@ class Sender final : public OpSink, public InstantImager::Owner {
     // On average, pauses take at most 1% of the time, and reading at most a tenth of a core.
     paid_at_ = std::max(paid_at_, begun - kMostCredit) +
                std::max(100 * pause_, verifies ? Duration{} : 10 * (thread_time() - before));
-    return std::max(begun + order_.interval, paid_at_) - read_now().mono;
+    return std::max(next_round(begun), paid_at_) - read_now().mono;
   }
 
   /// The last writes have gone first. The next round walks the trees too, if there is time for it.
@@ -393,10 +426,11 @@ class Sender final : public OpSink, public InstantImager::Owner {
     for (const Source& source : *sources)
       if (Status sent = source.changes.manifest().send_pending(source.how.item, *this); !sent)
         return sent;
-    if (Status sent =
-            changed_ || last || image_ != acknowledged_ ? commit(last) : wire_->send({kCurrent});
-        !sent)
-      return sent;
+    const bool commits = changed_ || last || image_ != acknowledged_;
+    quiet_under_.reset();
+    if (!commits && peer_has_manifests_ && order_.interval <= kLongestQuietInterval)
+      quiet_under_ = order_;
+    if (Status sent = commits ? commit(last) : wire_->send({kCurrent}); !sent) return sent;
     std::string flaw = standby_flaw_;
     std::string slowed;
     for (const Source& source : *sources) {
@@ -509,6 +543,8 @@ class Sender final : public OpSink, public InstantImager::Owner {
   bool worked_ = false;
   bool handed_over_ = false;
   Instant marked_;
+  Instant answered_at_;                   ///< the last mark
+  std::optional<SendOrder> quiet_under_;  ///< the last round, if that found no change
   Duration pause_{};
   Duration last_pass_{};
   uint64_t verified_ = 0;

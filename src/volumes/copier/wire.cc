@@ -3,8 +3,10 @@
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <poll.h>
+#include <sys/ioctl.h>
 #include <sys/socket.h>
 
+#include <algorithm>
 #include <cerrno>
 
 #include "base/hash.h"
@@ -16,6 +18,7 @@ namespace {
 
 constexpr uint8_t kMessageFrame = 1;
 constexpr uint8_t kOpsFrame = 2;
+constexpr uint8_t kQuietFrame = 3;  ///< with milliseconds in two bytes, the high one first
 constexpr size_t kBatch = 128 * 1024;
 static_assert(kBatch + kMaxOp < kMaxFrame);
 constexpr int kHandshakeSeconds = 5;
@@ -128,6 +131,11 @@ bool Wire::readable(Duration within) const {
               static_cast<int>(std::chrono::ceil<std::chrono::milliseconds>(within).count())) > 0;
 }
 
+bool Wire::delivered() const {
+  int queued = 0;
+  return ioctl(socket_.get(), TIOCOUTQ, &queued) == 0 && queued == 0;
+}
+
 Status Wire::check_silent() {
   if (!readable({})) return {};
   // Only a refusal arrives unasked.
@@ -153,6 +161,11 @@ Status Wire::put(const Op& op) {
 
 Status Wire::send(const Message& message) {
   if (Status flushed = flush(); !flushed) return flushed;
+  if (message.kind == Message::Kind::kQuiet) {
+    const auto ms =
+        std::clamp<int64_t>(message.quiet / std::chrono::milliseconds(1), 0, UINT16_MAX);
+    return send_frame(Bytes{kQuietFrame, static_cast<uint8_t>(ms >> 8), static_cast<uint8_t>(ms)});
+  }
   return send_frame(as_bytes(static_cast<char>(kMessageFrame) + encode(message)));
 }
 
@@ -162,6 +175,9 @@ Result<Message> Wire::receive(OpSink* ops) {
       if (Status more = read_more(); !more) return fail(more.error());
     const Bytes frame = std::move(frames_.front());
     frames_.pop_front();
+    if (frame.size() == 3 && frame[0] == kQuietFrame)
+      return Message{.kind = Message::Kind::kQuiet,
+                     .quiet = std::chrono::milliseconds(frame[1] << 8 | frame[2])};
     if (frame.empty() || (frame[0] != kMessageFrame && (frame[0] != kOpsFrame || ops == nullptr)))
       return fail("its copier has sent something unexpected");
     ByteView rest = ByteView(frame).subspan(1);

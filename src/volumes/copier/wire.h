@@ -41,6 +41,8 @@ class Wire final : public OpSink {
   [[nodiscard]] Result<Message> receive(OpSink* ops = nullptr);
   /// Whether something arrives within that time, or the connection ends.
   [[nodiscard]] bool readable(Duration within) const;
+  /// Whether the other host has acknowledged all that was sent.
+  [[nodiscard]] bool delivered() const;
   /// Fails if the other end has refused, or is gone.
   [[nodiscard]] Status check_silent();
   /// Sends a message, and receives the answer of that kind.
