@@ -37,11 +37,16 @@ CopierLink::CopierLink(Loop& loop, std::string own_socket,
       own_socket_(std::move(own_socket)),
       setup_(std::move(setup)),
       told_(std::move(told)),
-      retry_(loop, [this] { reach(); }) {}
+      retry_(loop, [this] { reach(); }),
+      probing_(loop, [this] { send_probes(); }) {}
 
 void CopierLink::run(const CopierCommand& command) {
   want();
-  if (const auto* job = std::get_if<CopyJob>(&command)) return send({*job});
+  if (const auto* job = std::get_if<CopyJob>(&command)) {
+    if (job->kind != CopyJob::Kind::kProbe) return send({*job});
+    probes_.push_back(*job);
+    return probing_.start({});
+  }
   if (const auto* files = std::get_if<FileOrders>(&command))
     unsent_files_ = {*files};
   else
@@ -120,6 +125,12 @@ void CopierLink::connected(ByteStream stream) {
 
 void CopierLink::hear(ByteView bytes) {
   for (const std::string& line : volumes::take_lines(input_, bytes)) {
+    if (line.starts_with(volumes::RoutineFacts::kPrefix)) {
+      if (Status read = volumes::apply_routine(line, facts_); !read)
+        return lost(read.error().message);
+      told_(facts_);
+      continue;
+    }
     auto facts = volumes::decode_facts(line);
     if (!facts) return lost(facts.error().message);
     if (facts->up) failures_ = 0;
@@ -155,6 +166,11 @@ void CopierLink::send(std::vector<CopyJob> jobs) {
                                             std::move(jobs),
                                             std::exchange(unsent_files_, {}),
                                             std::exchange(unsent_checks_, {})}));
+}
+
+void CopierLink::send_probes() {
+  const volumes::ControlLine line{sent_setup_, {}, std::exchange(probes_, {})};
+  if (stream_) stream_.write(encode(line));
 }
 
 void CopierLink::tell(CopierFacts facts) {

@@ -49,6 +49,7 @@ class CopierLink {
   void hear(ByteView bytes);
   void lost(const std::string& why);
   void send(std::vector<CopyJob> jobs);
+  void send_probes();
   void tell(CopierFacts facts);
 
   Loop& loop_;
@@ -56,6 +57,8 @@ class CopierLink {
   std::function<volumes::CopierSetup()> setup_;
   Told told_;
   Timer retry_;
+  Timer probing_;
+  std::vector<CopyJob> probes_;  ///< those of one wake-up go in one line
   Connecting connecting_;
   ByteStream stream_;
   std::string input_;

@@ -7,6 +7,24 @@ namespace kith::volumes {
 KITH_JSON(CopierSetup, version, engine_socket, docker_root, port, bytes_per_second, cluster,
           identity, keys, scrub_bytes_per_second, scrub_interval)
 KITH_JSON(ControlLine, setup, orders, jobs, files, checks)
+KITH_JSON(RoutineFacts, current, probed)
+
+std::string encode(const RoutineFacts& routine) {
+  return RoutineFacts::kPrefix + json_text(routine) + "\n";
+}
+
+Status apply_routine(std::string_view text, CopierFacts& facts) {
+  const auto routine = from_json_text<RoutineFacts>(text.substr(1), "the copier's report");
+  if (!routine) return fail(routine.error());
+  if (routine->current.size() != facts.links.size())
+    return fail("the copier's report does not match its links");
+  for (size_t i = 0; i < facts.links.size(); ++i) facts.links[i].current_at = routine->current[i];
+  facts.done.clear();
+  for (const uint64_t id : routine->probed) facts.done.push_back({id, {}});
+  facts.checked.clear();
+  facts.routine = true;
+  return {};
+}
 
 std::string encode(const ControlLine& line) {
   return json_text(line) + "\n";

@@ -38,6 +38,16 @@ struct ControlLine {
   std::map<uint64_t, FileBundle> checks = {};  ///< by FileCheck::id
 };
 
+/// Stands for CopierFacts in which nothing else has changed.
+struct RoutineFacts {
+  static constexpr char kPrefix = '=';  ///< of its line
+  std::vector<Instant> current;         ///< CopyLink::current_at of each link
+  std::vector<uint64_t> probed;         ///< the jobs of kProbe that have passed
+};
+
+[[nodiscard]] std::string encode(const RoutineFacts& routine);
+/// Applies such a line to the facts before it.
+[[nodiscard]] Status apply_routine(std::string_view text, CopierFacts& facts);
 [[nodiscard]] std::string encode(const ControlLine& line);
 [[nodiscard]] Result<ControlLine> decode_control_line(std::string_view text);
 [[nodiscard]] std::string encode(const CopierFacts& facts);

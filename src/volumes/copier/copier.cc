@@ -28,6 +28,8 @@ namespace {
 
 /// Between two reports that differ only in their counts of bytes.
 constexpr Duration kReportPause = std::chrono::milliseconds(250);
+/// What the links tell within this goes into one report.
+constexpr Duration kGatherTime = std::chrono::milliseconds(15);
 constexpr Duration kListenRetry = std::chrono::seconds(2);
 /// Longer than a failover's usual delay, so that a promotion needs no walk.
 constexpr Duration kTrackersStay = std::chrono::minutes(10);
@@ -67,6 +69,7 @@ class Copier {
         freezer_(freezer),
         agent_(std::move(agent)),
         report_(loop, [this] { report(true); }),
+        gather_(loop, [this] { report(false); }),
         listen_(loop, [this] { listen(); }) {
     const auto end = [] { _exit(0); };
     agent_.start(
@@ -83,11 +86,13 @@ class Copier {
         agent_.write(encode(CopierFacts{false, ready.error().message}));
         continue;
       }
-      if (!line->orders.empty()) orders_ = line->orders.front();
-      follow_orders(*credentials);
+      if (!line->orders.empty()) {
+        orders_ = line->orders.front();
+        follow_orders(*credentials);
+        report(true);
+      }
       for (const CopyJob& job : line->jobs) start(job);
       keep_files(*line, credentials->identity.id());
-      report(true);
     }
   }
 
@@ -112,7 +117,7 @@ class Copier {
     host_.emplace(setup, std::move(*state),
                   read_file("/proc/sys/kernel/random/boot_id").value_or("unknown").substr(0, 36),
                   freezer_, [this] {
-                    if (!told_.exchange(true)) loop_.post([this] { report(false); });
+                    if (!told_.exchange(true)) loop_.post([this] { report_soon(); });
                   });
     review_ledger(*host_);
     std::thread([this] {
@@ -176,9 +181,9 @@ class Copier {
 
   void start(const CopyJob& job) {
     std::thread([this, job] {
-      loop_.post([this, end = answer_job(*host_, job)] {
+      loop_.post([this, kind = job.kind, end = answer_job(*host_, job)] {
         done_.push_back(end);
-        report(true);
+        kind == CopyJob::Kind::kProbe&& end.error.empty() ? report_soon() : report(true);
       });
     }).detach();
   }
@@ -198,28 +203,43 @@ class Copier {
       }).detach();
   }
 
-  void report(bool now) {
+  void report_soon() {
+    if (!gather_.active()) gather_.start(kGatherTime);
+  }
+
+  void report(bool in_full) {
     told_ = false;
-    const LedgerState state = host_->ledger.state();
-    CopierFacts facts{true,
-                      fault_,
-                      port_,
-                      state.copies,
-                      state.kept,
-                      host_->links.all(),
-                      std::exchange(done_, {}),
-                      file_reports_,
-                      std::exchange(checked_, {})};
-    std::vector<CopyLink> links = facts.links;
-    for (CopyLink& link : links) link.read_bytes = link.sent_bytes = 0;
-    if (!now && state == reported_state_ && links == reported_links_) {
-      if (!report_.active()) report_.start(kReportPause);
-      return;
-    }
+    gather_.stop();
+    LedgerState state = host_->ledger.state();
+    std::vector<CopyLink> links = host_->links.all();
+    if (!in_full && state == reported_state_ && report_routine(links)) return;
     report_.stop();
-    reported_state_ = state;
+    agent_.write(
+        encode(CopierFacts{true, fault_, port_, state.copies, state.kept, links,
+                           std::exchange(done_, {}), file_reports_, std::exchange(checked_, {})}));
+    reported_state_ = std::move(state);
     reported_links_ = std::move(links);
-    agent_.write(encode(facts));
+  }
+
+  /// False if the links differ in more than their times and their counts of bytes.
+  bool report_routine(const std::vector<CopyLink>& links) {
+    if (links.size() != reported_links_.size()) return false;
+    RoutineFacts routine;
+    bool news = !done_.empty();
+    for (size_t i = 0; i < links.size(); ++i) {
+      const CopyLink& link = links[i];
+      CopyLink& known = reported_links_[i];
+      news = news || known.current_at != link.current_at;
+      if (known.current_at != Instant::min()) known.current_at = link.current_at;
+      if (known != link && !report_.active()) report_.start(kReportPause);
+      known.read_bytes = link.read_bytes;
+      known.sent_bytes = link.sent_bytes;
+      if (known != link) return false;
+      routine.current.push_back(link.current_at);
+    }
+    for (const CopyJobEnd& end : std::exchange(done_, {})) routine.probed.push_back(end.id);
+    if (news) agent_.write(encode(routine));
+    return true;
   }
 
   struct Sending {
@@ -253,6 +273,7 @@ class Copier {
   LedgerState reported_state_;
   std::vector<CopyLink> reported_links_;
   Timer report_;
+  Timer gather_;
   Timer listen_;
 };
 
