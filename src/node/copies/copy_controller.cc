@@ -54,7 +54,7 @@ void CopyController::handle(const CopierFacts& facts) {
     if (const auto job = jobs_.extract(end.id)) job.mapped()(end);
   if (!facts.up)
     for (const auto& [id, done] : std::exchange(jobs_, {})) done({id, "its copier has stopped"});
-  ctx_.pass.request();
+  if (!facts.routine || steady_until_ == Instant::min()) ctx_.pass.request();
 }
 
 void CopyController::document_changed(const std::string& key, const ServiceDoc*, Now) {
@@ -140,6 +140,7 @@ LocalFacts CopyController::facts_of(const CopySet& set, const Part& part) const 
 // --- Each pass ---------------------------------------------------------------------------------
 
 void CopyController::reconcile(Now now) {
+  steady_until_ = Instant::min();
   const std::vector<CopySet>& sets = ctx_.work.storage().copy_sets;
   if (sets.empty() && record_.written() == nullptr && !orders_ && ctx_.catalog.transfers().empty())
     return;
@@ -180,12 +181,31 @@ void CopyController::reconcile(Now now) {
   if (!checks_.empty()) tasks_.each_task([&](const TaskRecord& task) { ids.insert(task.id); });
   std::erase_if(checks_, [&](const auto& check) { return !ids.contains(check.first); });
   tick_at_ = mine.empty() && orphaned_.empty() ? kNever : now.mono + kTick;
+  if (facts_.up && ctx_.engine.up() && record_.settled() && !ctx_.life.handover &&
+      std::ranges::all_of(ctx_.work.nodes(), is_reachable) &&
+      std::ranges::all_of(mine,
+                          [&](const CopySet* set) { return steady(*set, parts_[set->name()]); }))
+    steady_until_ = Fitness::next_probe(now.mono);
+}
+
+/// Nothing about the set waits for a time, or for a standby to catch up.
+bool CopyController::steady(const CopySet& set, const Part& part) const {
+  const auto current = [](const auto& standby) { return standby.second == StandbyState::kCurrent; };
+  return set.phase == CopySet::Phase::kServing && set.rival.none() && !set.record.absent &&
+         std::ranges::all_of(set.record.standbys, current) && !part.failover &&
+         !part.fitness.unfit() && part.stale_since == kNever && ctx_.now.mono >= part.retry_at &&
+         trouble(set, part).empty() &&
+         (!part.role ||
+          (part.role->may_start() && (tasks_of(set).running || part.role->sent_all())));
 }
 
 void CopyController::advance(Now now) {
   if (now.mono >= tick_at_) {
     tick_at_ = now.mono + kTick;
-    ctx_.pass.request();
+    if (now.mono < steady_until_ && !parts_.empty() && !ctx_.pass.requested())
+      attendance_.update(ctx_.work.nodes(), now.mono);
+    else
+      ctx_.pass.request();
   }
   record_.advance(now);
   if (std::vector<Unfit> current = unfit(); current != unfit_) {

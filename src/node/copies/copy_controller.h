@@ -79,6 +79,7 @@ class CopyController final : public Controller {
   void time_failover(const CopySet& set, Part& part);
   void watch_fitness(const CopySet& set, Part& part);
   [[nodiscard]] std::vector<Unfit> unfit() const;
+  [[nodiscard]] bool steady(const CopySet& set, const Part& part) const;
   [[nodiscard]] bool holds_leave(const CopySet& set, const Part& part) const;
   void follow(const CopySet& set, Part& part, CopyOrders& orders);
   void add_to_record(const CopySet& set, Part& part, CopiesDoc& doc) const;
@@ -111,6 +112,8 @@ class CopyController final : public Controller {
   std::set<StorageItem> still_there_;        ///< although the host's storage does not list them
   std::map<std::string, Instant> orphaned_;  ///< transfers without a service, and since when
   Instant tick_at_ = kNever;
+  /// While all sets are steady, ticks and routine facts need no pass before this.
+  Instant steady_until_ = Instant::min();
 };
 
 }  // namespace kith

@@ -9,7 +9,7 @@ namespace kith {
 
 void Fitness::probe_ended(const CopyJobEnd* end, Instant now) {
   asked_at_.reset();
-  next_probe_ = now + kProbeEvery;
+  next_probe_ = next_probe(now);
   if (end != nullptr) probed_ = *end;
 }
 

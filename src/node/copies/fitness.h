@@ -23,6 +23,11 @@ class Fitness {
     bool heir_at_work = false;  ///< a standby is taking over, and reports no trouble
   };
 
+  /// The same for all sets, so that one pass sends all probes.
+  [[nodiscard]] static Instant next_probe(Instant now) {
+    return now + kProbeEvery - now.time_since_epoch() % kProbeEvery;
+  }
+
   [[nodiscard]] bool probe_due(Instant now) const { return !asked_at_ && now >= next_probe_; }
   void probe_sent(Instant now) { asked_at_ = now; }
   /// `end`: null if the copier has stopped, which says nothing about the disk.
