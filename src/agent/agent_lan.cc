@@ -9,6 +9,8 @@
 namespace kith {
 namespace {
 
+constexpr Duration kArpTime = std::chrono::seconds(1);
+
 /// A host behind a public one must route a reply before it can hand it back.
 void report_route_to_clients(const Catalog& catalog, StatusReport& report) {
   const auto is_public = [&](const NodeId& node) {
@@ -36,11 +38,17 @@ void report_route_to_clients(const Catalog& catalog, StatusReport& report) {
 }  // namespace
 
 AgentLan::AgentLan(Loop& loop, const Catalog& catalog, const std::string& engine_socket,
-                   FloatingDriver::OnFacts on_facts)
-    : catalog_(catalog), floating_(loop, std::move(on_facts)), networks_(loop, engine_socket) {}
+                   std::function<void(const OverlayEvent&)> tell)
+    : catalog_(catalog),
+      tell_(std::move(tell)),
+      floating_(loop, tell_),
+      networks_(loop, engine_socket) {}
 
 void AgentLan::carry_out(NodeEffects& effects) {
   if (effects.floating) floating_.want(std::move(*effects.floating));
+  if (!effects.arp.empty())
+    floating_.search(std::move(effects.arp), kArpTime, kArpTime / 2,
+                     [this](const FloatingDriver::Found& found) { tell_(ArpAnswers{found}); });
   if (effects.lans) networks_.want(std::move(*effects.lans));
   if (effects.traffic && effects.traffic->ports6 != ports6_) serve_ipv6(effects.traffic->ports6);
 }
@@ -66,7 +74,7 @@ void AgentLan::check_floating(const std::string& spec_json, std::function<void(S
   for (const auto& [name, service] : catalog_.services())
     for (const Ipv4 address : service->spec.floating) std::erase(fresh, address);
   if (fresh.empty()) return done({});
-  floating_.search(std::move(fresh), [this, then = std::move(done)](FloatingDriver::Found found) {
+  auto judge = [this, then = std::move(done)](FloatingDriver::Found found) {
     // A member may not have given the address of a removed service up yet.
     for (const auto& [node, entry] : catalog_.roster())
       if (const NodeInfo* info = catalog_.info(node))
@@ -78,7 +86,9 @@ void AgentLan::check_floating(const std::string& spec_json, std::function<void(S
                                        found.begin()->second.text() + ") answers for " +
                                        found.begin()->first.text() +
                                        "; choose an unused address, outside the DHCP range"));
-  });
+  };
+  floating_.search(std::move(fresh), FloatingClaim::kFirstProbing, FloatingClaim::kProbeEvery,
+                   std::move(judge));
 }
 
 void AgentLan::report(StatusReport& report) const {

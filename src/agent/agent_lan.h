@@ -19,7 +19,7 @@ class AgentLan {
  public:
   /// `catalog` must outlive it.
   AgentLan(Loop& loop, const Catalog& catalog, const std::string& engine_socket,
-           FloatingDriver::OnFacts on_facts);
+           std::function<void(const OverlayEvent&)> tell);
 
   void engine_up(const std::string& api_version) { networks_.engine_up(api_version); }
   /// Takes the effects that are its own, and reads the traffic rules.
@@ -36,6 +36,7 @@ class AgentLan {
   void serve_ipv6(const std::set<Ipv6Port>& ports);
 
   const Catalog& catalog_;
+  std::function<void(const OverlayEvent&)> tell_;
   FloatingDriver floating_;
   LanNetworks networks_;
   std::set<Ipv6Port> ports6_;

@@ -80,6 +80,7 @@ void Node::drain(NodeEffects& out) {
   move_to(core_.out.commands, out.commands);
   move_to(core_.out.images, out.images);
   move_to(core_.out.copier, out.copier);
+  move_to(core_.out.arp, out.arp);
   if (core_.out.overlay) out.overlay = std::exchange(core_.out.overlay, std::nullopt);
   if (core_.out.names) out.names = std::exchange(core_.out.names, std::nullopt);
   if (core_.out.traffic) out.traffic = std::exchange(core_.out.traffic, std::nullopt);

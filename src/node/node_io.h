@@ -142,6 +142,7 @@ struct NodeEffects {
   std::optional<PathPlan> paths;   ///< to be tested from now on
   LostAddresses lost;              ///< whose connections are to be reset
   std::optional<FloatingPlan> floating;
+  std::vector<Ipv4> arp;  ///< to ask the LAN for; answered by ArpAnswers
   std::optional<std::vector<LanNetwork>> lans;
   std::optional<MeshPlan> mesh;
   std::vector<EditDone> edits;

@@ -37,7 +37,8 @@ void EffectsDigest::mix(const char* kind, uint64_t hash, Instant now) {
 void EffectsDigest::add(const NodeEffects& effects, Instant now) {
   // A new kind of effect fails to compile here.
   const auto& [datagrams, streams, persists, tunnels, commands, images, copier, overlay, names,
-               traffic, paths, lost, floating, lans, mesh, edits, attached, events, stop] = effects;
+               traffic, paths, lost, floating, arp, lans, mesh, edits, attached, events, stop] =
+      effects;
   for (const auto& one : datagrams) mix("datagram", hash_all(one.to, one.bytes.size()), now);
   for (const auto& one : streams) mix("stream", hash_stream(one), now);
   for (const auto& one : persists) mix("disk write", hash_persist(one), now);
@@ -48,6 +49,7 @@ void EffectsDigest::add(const NodeEffects& effects, Instant now) {
   if (overlay) mix("overlay", hash_of(overlay), now);
   if (names) mix("DNS addresses", hash_of(names), now);
   if (floating) mix("floating addresses", hash_of(floating), now);
+  if (!arp.empty()) mix("ARP probes", hash_of(arp), now);
   if (lans) mix("LAN networks", hash_of(lans), now);
   if (mesh) mix("tunnels", hash_of(mesh), now);
   if (traffic) mix("traffic rules", hash_of(traffic), now);

@@ -44,9 +44,10 @@ void FloatingDriver::want(FloatingPlan plan) {
   timer_.start(Duration::zero());
 }
 
-void FloatingDriver::search(std::vector<Ipv4> addresses, std::function<void(const Found&)> done) {
-  searches_.push_back(
-      {std::move(addresses), std::move(done), read_now().mono + FloatingClaim::kFirstProbing, {}});
+void FloatingDriver::search(std::vector<Ipv4> addresses, Duration time, Duration every,
+                            std::function<void(const Found&)> done) {
+  searches_.push_back({std::move(addresses), std::move(done), read_now().mono + time, every});
+  searches_.sort([](const Search& a, const Search& b) { return a.until < b.until; });
   timer_.start(Duration::zero());
 }
 
@@ -108,7 +109,7 @@ void FloatingDriver::advance() {
   }
   update_forwarding();
   advance_searches(now);
-  if (!searches_.empty()) next = std::min(next, now + FloatingClaim::kProbeEvery);
+  for (const Search& search : searches_) next = std::min({next, search.probe_at, search.until});
   if (next != kNever) timer_.start(next - now);
   report();
 }
@@ -146,9 +147,12 @@ void FloatingDriver::advance_searches(Instant now) {
     searches_.pop_front();
     over.done(over.found);
   }
-  for (const Search& search : searches_)
+  for (Search& search : searches_) {
+    if (now < search.probe_at) continue;
+    search.probe_at = now + search.every;
     for (const Ipv4 address : search.addresses)
       if (const LanLink* link = links_.carrying(address)) arp_->probe(*link, address);
+  }
 }
 
 void FloatingDriver::heard(Ipv4 address, Mac from, int link) {
@@ -165,7 +169,7 @@ void FloatingDriver::heard(Ipv4 address, Mac from, int link) {
 }
 
 void FloatingDriver::report() {
-  LanFacts facts{links_.addresses(), {}, links_.unplugged()};
+  LanFacts facts{links_.addresses(), {}, links_.unplugged(), links_.router};
   // Without ARP this host is no candidate, and another one takes over.
   if (arp_ && !arp_->fault().empty())
     for (LanAddress& own : facts.addresses) own.mac = {};

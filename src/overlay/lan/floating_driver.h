@@ -35,7 +35,8 @@ class FloatingDriver {
 
   /// Asks the LANs of this host who has these addresses. `done` gets those that were answered for.
   using Found = std::map<Ipv4, Mac>;
-  void search(std::vector<Ipv4> addresses, std::function<void(const Found&)> done);
+  void search(std::vector<Ipv4> addresses, Duration time, Duration every,
+              std::function<void(const Found&)> done);
 
   /// Why addresses cannot be held here; empty if they can.
   [[nodiscard]] std::string fault() const;
@@ -50,7 +51,9 @@ class FloatingDriver {
     std::vector<Ipv4> addresses;
     std::function<void(const Found&)> done;
     Instant until;
-    Found found;
+    Duration every;
+    Instant probe_at = Instant::min();
+    Found found = {};
   };
 
   void read_news();

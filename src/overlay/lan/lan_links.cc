@@ -19,6 +19,7 @@
 
 #include "overlay/nat/nft_batch.h"
 #include "overlay/nat/nft_socket.h"
+#include "overlay/netlink/default_route.h"
 #include "overlay/netlink/netlink_socket.h"
 #include "overlay/plan/floating.h"
 #include "overlay/plan/forwarding.h"
@@ -133,6 +134,7 @@ Result<LanLinks> read_lan_links() {
   }
   freeifaddrs(list);
   disable_shadowed(out.links, out.floating);
+  out.router = default_router();
   return out;
 }
 

@@ -30,6 +30,7 @@ struct LanLink {
 struct LanLinks {
   std::vector<LanLink> links;  ///< at most kMaxLanAddresses; none of container networks
   std::set<Ipv4> floating;     ///< that are assigned
+  Ipv4 router = {};
 
   [[nodiscard]] std::vector<LanAddress> addresses() const;
   [[nodiscard]] bool unplugged() const;

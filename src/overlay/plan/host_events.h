@@ -97,11 +97,18 @@ struct LanFacts {
   std::vector<LanAddress> addresses;
   std::vector<FloatingState> floating;
   bool unplugged = false;  ///< none of its links has a carrier
+  Ipv4 router = {};
 
   bool operator==(const LanFacts&) const = default;
 };
 
-using OverlayEvent = std::variant<NetworkUp, NetworkDown, NetworkTrouble, HostContainers,
-                                  HostRoutes, AddressesLead, RulesWritten, Reachability, LanFacts>;
+/// Who has answered within a second for the addresses of NodeEffects::arp.
+struct ArpAnswers {
+  std::map<Ipv4, Mac> found;
+};
+
+using OverlayEvent =
+    std::variant<NetworkUp, NetworkDown, NetworkTrouble, HostContainers, HostRoutes, AddressesLead,
+                 RulesWritten, Reachability, LanFacts, ArpAnswers>;
 
 }  // namespace kith
