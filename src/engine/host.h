@@ -112,14 +112,21 @@ struct KeepVolumes {
   std::string service_id;
 };
 
+/// `docker pause` or `unpause` of a running task. It is not answered, and may be repeated.
+struct PauseTask {
+  std::string task_id;
+  bool paused = true;
+};
+
 /// Answered by StorageFound, unless the engine goes down first. Answers may overtake each other.
 struct ProbeStorage {
   uint64_t id = 0;
   StorageQuestion question;
 };
 
-using HostCommand = std::variant<StartTask, PrepareImage, StopTask, RemoveTask, ListTasks, KeepTask,
-                                 RemoveVolumes, KeepVolumes, MarkCompleted, ProbeStorage>;
+using HostCommand =
+    std::variant<StartTask, PrepareImage, StopTask, RemoveTask, ListTasks, KeepTask, RemoveVolumes,
+                 KeepVolumes, MarkCompleted, ProbeStorage, PauseTask>;
 
 /// See engine/anonymous_volumes.h.
 struct AnonymousVolume {

@@ -44,7 +44,8 @@ Step promotion(const CopySet& set, const LocalFacts& facts) {
 
 Step step_of_heir(const CopySet& set, const LocalFacts& facts) {
   if (set.phase == Phase::kAwaitingLease) return {};
-  const bool due = set.relieved || (facts.owner_down >= set.policy.delay && !facts.awaits_owner);
+  const bool waited = facts.owner_off || facts.owner_down >= set.policy.delay;
+  const bool due = set.relieved || (waited && !facts.awaits_owner);
   if (set.phase == Phase::kAwaitingDelay &&
       (!due || !may_fail_over(facts.quorum) || facts.too_old(set)))
     return {};

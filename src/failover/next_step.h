@@ -28,6 +28,7 @@ struct LocalFacts {
   bool vouched_for = false;
   /// This host has no link, or it has just rejoined the others and the owner may be about to.
   bool awaits_owner = false;
+  bool owner_off = false;  ///< by the LAN's evidence, which makes the policy's delay needless
   OwnWrites writes = OwnWrites::kUnchecked;
   uint64_t claimed_for = 0;  ///< the decisions of the move for which it has claimed the data
   const CopiesDoc* primary = nullptr;  ///< null while that host is down

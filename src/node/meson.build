@@ -2,7 +2,7 @@
 node_lib = static_library('node',
   files('core.cc', 'engine_state.cc', 'event_log.cc', 'node.cc', 'queries.cc', 'self_record.cc',
         'copies/attendance.cc', 'copies/copies_record.cc', 'copies/copy_controller.cc', 'copies/copy_report.cc', 'copies/fitness.cc',
-        'copies/failover_report.cc', 'copies/primary_role.cc',
+        'copies/failover_report.cc', 'copies/peer_check.cc', 'copies/primary_role.cc', 'copies/two_hosts.cc',
         'edits/drafts.cc', 'edits/edit.cc', 'edits/edit_addresses.cc', 'edits/edit_copies.cc', 'edits/edit_ports.cc', 'edits/edit_queue.cc', 'edits/edit_rollout.cc',
         'edits/receipts.cc', 'edits/restore.cc', 'edits/restore_job.cc', 'edits/restored_data.cc',
         'images/image_controller.cc', 'images/image_stock.cc', 'images/standby_plan.cc',

@@ -150,8 +150,11 @@ void Node::host(const HostEvent& told, Now now, NodeEffects& out) {
 
 void Node::overlay(const OverlayEvent& event, Now now, NodeEffects& out) {
   core_.now = now;
-  networks_->handle(event, now);
-  if (const auto* lan = std::get_if<LanFacts>(&event)) copies_->set_unplugged(lan->unplugged);
+  if (const auto* answers = std::get_if<ArpAnswers>(&event))
+    copies_->handle(*answers);
+  else
+    networks_->handle(event, now);
+  if (const auto* lan = std::get_if<LanFacts>(&event)) copies_->handle(*lan);
   drain(out);
 }
 

@@ -157,6 +157,50 @@ def an_unplugged_host_does_not_win(lab):
     assert inside(second, "cat /data/rows") == ["years", "served"]
 
 
+@case(hosts=2, agents=False, seconds=360)
+def two_hosts_ask_the_router_who_is_cut_off(lab):
+    first, second = lab
+    lab.on_switch("ip", "link", "set", "br0", "address", "02:00:00:00:00:fe")
+    lab.on_switch("ip", "address", "add", f"{lab.subnet}.254/24", "dev", "br0")
+    lab.each(lambda host: host.run("ip", "route", "add", "default", "via", f"{lab.subnet}.254"))
+    lab.start_agents()
+    assert protect(first, "volume-copies=2", "failover=eager", "volume-interval=1s") is second
+    container = first.engine.containers("db")[0]["Id"]
+
+    def connect(host, connected):
+        """Its link stays up."""
+        lab.on_switch("ip", "link", "set", host.port, *(("master", "br0") if connected else ("nomaster",)))
+
+    def state():
+        return first.engine.get(f"/containers/{container}/json")["State"]["Status"]
+
+    def standby_waits(reason):
+        wait_for(lambda: reason in warnings(second), 40, reason, every=0.3)
+        wait_for(lambda: metric(second, "kith_volume_copy_lag_seconds") > 16, 30, "the short delay is over", every=0.3)
+        assert not second.engine.running("db")
+
+    first.kill_agent()
+    standby_waits("h1 answers on the LAN")
+    first.start_agent()
+    wait_standby(second)
+
+    lab.each(lambda host: connect(host, False))
+    standby_waits("reaches neither h1 nor the router")
+    assert state() == "paused" and "has paused db.1" in warnings(first)
+    first.kill_agent()
+    lab.each(lambda host: connect(host, True))
+    first.start_agent()
+    wait_for(lambda: state() == "running", 40, "the next agent resumes the same container")
+    wait_standby(second)
+
+    connect(first, False)
+    assert rows_after_takeover(second, 40) == ["years"] and state() == "paused"
+    write(second, "served")
+    connect(first, True)
+    assert wait_standby(second) is first and inside(second, "cat /data/rows") == ["years", "served"]
+    assert not first.engine.containers("db") and kept(second) == []
+
+
 @case(hosts=3, agents=False, seconds=300, needs=IMAGES, disk_mb=1000)
 def a_disk_that_turns_read_only_loses_no_commit(lab):
     start_with_witness(lab)

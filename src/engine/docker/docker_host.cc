@@ -371,6 +371,15 @@ void DockerHost::mark(const MarkCompleted& completed) {
                   "", patience_.answer, [](const Result<HttpResponse>&) {});
 }
 
+void DockerHost::set_paused(const PauseTask& command) {
+  const auto at = tasks_.find(command.task_id);
+  if (at == tasks_.end() || at->second->phase != Task::Phase::kRunning) return;
+  Task& task = *at->second;
+  task.pausing =
+      ask("POST", "/containers/" + task.container + (command.paused ? "/pause" : "/unpause"), "",
+          patience_.answer, [](const Result<HttpResponse>&) {});
+}
+
 void DockerHost::run(HostCommand command) {
   if (auto* start = std::get_if<StartTask>(&command)) {
     Task& task = task_of(start->task_id);
@@ -389,6 +398,8 @@ void DockerHost::run(HostCommand command) {
     remover_.add(*removal);
   } else if (const auto* retained = std::get_if<KeepVolumes>(&command)) {
     remover_.cancel(retained->service_id);
+  } else if (const auto* pause = std::get_if<PauseTask>(&command)) {
+    set_paused(*pause);
   } else if (std::holds_alternative<ListTasks>(command)) {
     list();
   }

@@ -102,6 +102,7 @@ class DockerHost {
   void event_line(std::string_view line);
   void on_end_of(Task& task, int32_t exit_code);
   void mark(const MarkCompleted& completed);
+  void set_paused(const PauseTask& command);
   void lost(const std::string& reason);
   void come_up(const EngineUp& up);
   void check_pulse();

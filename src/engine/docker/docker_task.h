@@ -50,6 +50,7 @@ struct DockerHost::Task {
   GenericResources generic;  ///< that it holds: none once its process has ended
   Instant supplied_by;       ///< else it is not started
   HttpCall call;
+  HttpCall pausing;
   Timer retry;
   std::unique_ptr<Timer> restart;      ///< see await_restart
   std::unique_ptr<Timer> client_poll;  ///< of a one-off, until its client starts it

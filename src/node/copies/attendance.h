@@ -11,6 +11,8 @@ class Attendance {
   static constexpr Duration kGrace = std::chrono::seconds(30);
 
   void set_unplugged(bool unplugged) { no_carrier_ = unplugged; }
+  /// Its link is up, but leads nowhere. That counts as unplugged.
+  void set_isolated(bool isolated) { isolated_ = isolated; }
 
   /// At least every second while the agent runs and has a part in a set.
   void update(std::span<const NodeView> nodes, Instant now);
@@ -25,6 +27,7 @@ class Attendance {
 
  private:
   bool no_carrier_ = false;
+  bool isolated_ = false;
   bool unplugged_ = false;
   std::optional<Quorum> quorum_;
   Instant rejoined_at_ = Instant::min();

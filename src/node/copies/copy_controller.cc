@@ -57,6 +57,16 @@ void CopyController::handle(const CopierFacts& facts) {
   if (!facts.routine || steady_until_ == Instant::min()) ctx_.pass.request();
 }
 
+void CopyController::handle(const LanFacts& lan) {
+  attendance_.set_unplugged(lan.unplugged);
+  two_hosts_.check().set_router(lan.router);
+}
+
+void CopyController::handle(const ArpAnswers& answers) {
+  two_hosts_.check().handle(answers);
+  ctx_.pass.request();
+}
+
 void CopyController::document_changed(const std::string& key, const ServiceDoc*, Now) {
   if (!still_there_.empty() && key == storage_key(ctx_.self())) still_there_.clear();
 }
@@ -125,6 +135,8 @@ LocalFacts CopyController::facts_of(const CopySet& set, const Part& part) const 
       set.leased() ? Attendance::kGrace : std::min(Attendance::kGrace, set.policy.delay);
   out.awaits_owner = attendance_.unplugged() || (part.owner_seen < attendance_.rejoined_at() &&
                                                  ctx_.now.mono < attendance_.rejoined_at() + grace);
+  out.awaits_owner = out.awaits_owner || two_hosts_.holds_back(set);
+  out.owner_off = out.lag && out.owner_down && two_hosts_.hurries(set, *out.lag, *out.owner_down);
   out.writes = part.writes;
   out.claimed_for = part.claimed_for;
   if (const auto doc = ctx_.catalog.copies().find(set.primary);
@@ -155,6 +167,8 @@ void CopyController::reconcile(Now now) {
     return std::ranges::count(mine, part.first, &CopySet::name) == 0;
   });
 
+  two_hosts_.reconcile(mine);
+  attendance_.set_isolated(two_hosts_.isolated());
   mine.empty() ? attendance_.pause() : attendance_.update(ctx_.work.nodes(), now.mono);
 
   CopyOrders orders;
@@ -270,7 +284,8 @@ void CopyController::watch_others(const CopySet& set, Part& part) {
     return link != nullptr && link->current_at > part.absent_at;
   };
   if (set.fails_over() && !set.leased() &&
-      attendance_.away() >= std::max(set.policy.delay / 2, kShortestAbsence)) {
+      (two_hosts_.isolated() ||
+       attendance_.away() >= std::max(two_hosts_.least_delay(set) / 2, kShortestAbsence))) {
     part.absent = true;
     part.absent_at = now;
   } else if (set.primary == ctx_.self() && std::ranges::any_of(set.record.standbys, follows)) {
@@ -643,7 +658,8 @@ bool CopyController::holds_leave(const CopySet& set, const Part& part) const {
 
 void CopyController::report(StatusReport& report) const {
   report_copies(ctx_, facts_, report);
-  if (attendance_.unplugged() && !parts_.empty())
+  two_hosts_.report(report);
+  if (attendance_.unplugged() && !two_hosts_.isolated() && !parts_.empty())
     report.warnings.emplace_back(
         "this host has no network link, so none of its standby copies takes over. Check its cable");
 }

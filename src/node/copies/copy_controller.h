@@ -13,6 +13,7 @@
 #include "node/copies/failover_report.h"
 #include "node/copies/fitness.h"
 #include "node/copies/primary_role.h"
+#include "node/copies/two_hosts.h"
 #include "node/edits/edit.h"
 
 namespace kith {
@@ -28,7 +29,8 @@ class CopyController final : public Controller {
   CopyController(Context& ctx, const LocalTasks& tasks) : ctx_(ctx), tasks_(tasks), record_(ctx) {}
 
   void handle(const CopierFacts& facts);
-  void set_unplugged(bool unplugged) { attendance_.set_unplugged(unplugged); }
+  void handle(const LanFacts& lan);
+  void handle(const ArpAnswers& answers);
 
   void document_changed(const std::string& key, const ServiceDoc* before, Now now) override;
   void host_event(HostEvent& event, Now now) override;
@@ -102,6 +104,7 @@ class CopyController final : public Controller {
   CopiesRecord record_;
   CopierFacts facts_;
   Attendance attendance_;
+  TwoHosts two_hosts_{ctx_, tasks_};
   std::vector<Unfit> unfit_;           ///< as its info says
   std::optional<CopyOrders> orders_;   ///< that the copier has
   std::map<std::string, Part> parts_;  ///< by CopySet::name
