@@ -6,19 +6,18 @@
 
 #include <fcntl.h>
 #include <poll.h>
-#include <spawn.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
-#include <sys/un.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include <array>
 #include <cerrno>
 #include <csignal>
 #include <cstring>
 #include <utility>
+
+#include "io/keeper_link.h"
 
 namespace kith {
 namespace {
@@ -28,7 +27,6 @@ constexpr const char* kKeeperName = "/keeper.sock";
 // The keeper's descriptors.
 constexpr int kKeptFd = STDIN_FILENO;
 constexpr int kControlFd = STDOUT_FILENO;
-constexpr int kKeeperAnswerMs = 2'000;
 /// How often a keeper without an agent checks that the socket's file is still there.
 constexpr int kOrphanCheckMs = 60'000;
 constexpr Duration kKeeperRetry = std::chrono::seconds(1);
@@ -45,72 +43,11 @@ std::string incarnation_of(const std::string& path) {
          std::to_string(file.st_mtim.tv_nsec);
 }
 
-/// `call` is bind or connect. The path goes through /proc, since `folder` may be longer than a
-/// socket's address.
-Result<BoundSocket> socket_in(const std::string& folder, const char* name, int type,
-                              int (*call)(int, const sockaddr*, socklen_t)) {
-  const BoundSocket directory(::open(folder.c_str(), O_PATH | O_DIRECTORY | O_CLOEXEC));
-  if (directory.fd() < 0) return system_failure(folder);
-  BoundSocket out(socket(AF_UNIX, type | SOCK_CLOEXEC | SOCK_NONBLOCK, 0));
-  sockaddr_un address{};
-  address.sun_family = AF_UNIX;
-  ("/proc/self/fd/" + std::to_string(directory.fd()) + name)
-      .copy(address.sun_path, sizeof address.sun_path - 1);
-  if (out.fd() < 0 || call(out.fd(), reinterpret_cast<sockaddr*>(&address), sizeof address) != 0)
-    return system_failure(folder + name);
-  return out;
-}
-
-Result<BoundSocket> listen_in(const std::string& folder, const char* name, int type) {
-  const std::string path = folder + name;
-  (void)unlink(path.c_str());
-  auto out = socket_in(folder, name, type, ::bind);
-  if (out && (chmod(path.c_str(), 0666) != 0 || ::listen(out->fd(), ListenOptions{}.backlog) != 0))
-    return system_failure(path);
-  return out;
-}
-
-/// A packet with room for one descriptor.
-struct KeeperPacket {
-  std::array<char, 128> text{};
-  alignas(cmsghdr) std::array<char, CMSG_SPACE(sizeof(int))> control{};
-  iovec data{text.data(), text.size()};
-  msghdr header{};
-
-  KeeperPacket() {
-    header.msg_iov = &data;
-    header.msg_iovlen = 1;
-    header.msg_control = control.data();
-    header.msg_controllen = control.size();
-  }
-  KeeperPacket(const KeeperPacket&) = delete;
-  KeeperPacket& operator=(const KeeperPacket&) = delete;
-};
-
-void send_kept(int link, const std::string& incarnation) {
-  KeeperPacket packet;
-  packet.data.iov_len = incarnation.copy(packet.text.data(), packet.text.size());
-  cmsghdr* rights = CMSG_FIRSTHDR(&packet.header);
-  rights->cmsg_level = SOL_SOCKET;
-  rights->cmsg_type = SCM_RIGHTS;
-  rights->cmsg_len = CMSG_LEN(sizeof(int));
-  std::memcpy(CMSG_DATA(rights), &kKeptFd, sizeof(int));
-  (void)sendmsg(link, &packet.header, MSG_NOSIGNAL);
-}
-
 /// No descriptor if the keeper is silent, or holds another incarnation.
 BoundSocket receive_kept(int link, const std::string& incarnation) {
-  pollfd answer{link, POLLIN, 0};
-  if (poll(&answer, 1, kKeeperAnswerMs) <= 0) return {};
-  KeeperPacket packet;
-  const ssize_t size = recvmsg(link, &packet.header, MSG_CMSG_CLOEXEC);
-  const cmsghdr* rights = size > 0 ? CMSG_FIRSTHDR(&packet.header) : nullptr;
-  if (rights == nullptr || rights->cmsg_type != SCM_RIGHTS) return {};
-  int fd = -1;
-  std::memcpy(&fd, CMSG_DATA(rights), sizeof fd);
-  BoundSocket kept(fd);
-  if (std::string_view(packet.text.data(), static_cast<size_t>(size)) != incarnation) return {};
-  return kept;
+  auto packet = receive_packet(link);
+  if (!packet || packet->text != incarnation || packet->descriptors.empty()) return {};
+  return std::move(packet->descriptors.front());
 }
 
 }  // namespace
@@ -123,7 +60,7 @@ int run_socket_keeper(const std::string& folder) {
     if (poll(&waiting, 1, kOrphanCheckMs) <= 0) continue;
     const BoundSocket link(accept(kControlFd, nullptr, nullptr));
     if (link.fd() < 0 && errno != EAGAIN) return 1;
-    send_kept(link.fd(), incarnation);
+    send_packet(link.fd(), incarnation, {&kKeptFd, 1});
     char dismissed = 0;
     if (recv(link.fd(), &dismissed, 1, 0) > 0) break;
   }
@@ -157,7 +94,7 @@ Result<std::unique_ptr<KeptSocket>> KeptSocket::open(Loop& loop, std::string fol
 }
 
 Status KeptSocket::bind_or_recover() {
-  if (const auto old = socket_in(folder_, kKeeperName, SOCK_SEQPACKET, ::connect)) {
+  if (const auto old = connect_in(folder_, kKeeperName, SOCK_SEQPACKET)) {
     incarnation_ = incarnation_of(path());
     socket_ = receive_kept(old->fd(), incarnation_);
     // The keeper is replaced, so that it does not hold the previous release's binary open.
@@ -165,7 +102,7 @@ Status KeptSocket::bind_or_recover() {
     (void)send(old->fd(), "q", 1, MSG_NOSIGNAL);
     if (socket_.fd() >= 0) return {};
   }
-  auto bound = listen_in(folder_, kServedName, SOCK_STREAM);
+  auto bound = listen_in(folder_, kServedName, SOCK_STREAM, 0666);
   if (!bound) return fail(bound.error());
   socket_ = std::move(*bound);
   incarnation_ = incarnation_of(path());
@@ -191,31 +128,14 @@ void KeptSocket::start_keeper() {
 }
 
 Status KeptSocket::spawn_keeper() {
-  const auto control = listen_in(folder_, kKeeperName, SOCK_SEQPACKET);
+  const auto control = listen_in(folder_, kKeeperName, SOCK_SEQPACKET, 0666);
   if (!control) return fail(control.error());
-  auto link = socket_in(folder_, kKeeperName, SOCK_SEQPACKET, ::connect);
+  auto link = connect_in(folder_, kKeeperName, SOCK_SEQPACKET);
   if (!link) return fail(link.error());
 
-  posix_spawn_file_actions_t files;
-  posix_spawn_file_actions_init(&files);
-  posix_spawn_file_actions_adddup2(&files, socket_.fd(), kKeptFd);
-  posix_spawn_file_actions_adddup2(&files, control->fd(), kControlFd);
-  posix_spawn_file_actions_addclose(&files, STDERR_FILENO);  // its reader may wait for the end
-  posix_spawnattr_t attributes;
-  posix_spawnattr_init(&attributes);
-  posix_spawnattr_setflags(&attributes, POSIX_SPAWN_SETSID);
-  std::array<std::string, 3> arguments = {"kith", kKeeperCommand, folder_};
-  const std::array<char*, 4> argv = {arguments[0].data(), arguments[1].data(), arguments[2].data(),
-                                     nullptr};
-  pid_t child = 0;
-  const int error =
-      posix_spawn(&child, "/proc/self/exe", &files, &attributes, argv.data(), environ);
-  posix_spawnattr_destroy(&attributes);
-  posix_spawn_file_actions_destroy(&files);
-  errno = error;
-  if (error != 0) return system_failure(std::string("kith ") + kKeeperCommand);
-
-  keeper_ = child;
+  const auto child = kith::spawn_keeper(kKeeperCommand, folder_, socket_.fd(), control->fd());
+  if (!child) return fail(child.error());
+  keeper_ = *child;
   link_ = std::move(*link);
   link_watch_.emplace(loop_, link_.fd(), [this] { read_keeper(); });
   return {};
