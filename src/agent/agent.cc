@@ -245,7 +245,8 @@ Status Agent::start() {
                                       AgentMesh::Handlers{on_mesh, on_datagram, on_stream});
   std::vector<BoundSocket> inherited = inherited_sockets();
   const BoundSocket api_socket = take_unix_socket(inherited);
-  names_ = std::make_unique<AgentNames>(loop_, node_->names(), Rng(draw()), std::move(inherited));
+  names_ = std::make_unique<AgentNames>(loop_, config_, node_->names(), Rng(draw()),
+                                        std::move(inherited));
   const auto tell_node = [this](const OverlayEvent& event) {
     node_->overlay(event, wake(), effects_);
     soon();
@@ -489,6 +490,7 @@ void Agent::carry_out() {
   if (effects.paths) paths_->set(std::move(*effects.paths));
   if (lan_) lan_->carry_out(effects);
   if (effects.names) names_->serve(*effects.names);
+  names_->refresh_keeper();
   if (effects.names) others_known_ = effects.names->known;
   if (cluster_socket_) cluster_socket_->records_at({node_->observed().root(), others_known_});
   if (traffic_ && effects.traffic && !stopping_) traffic_->want(std::move(*effects.traffic));
@@ -513,6 +515,7 @@ void Agent::carry_out() {
   stop_reason_ = *effects.stop;
   if (traffic_ && tidies()) traffic_->want({});  // it left: nobody keeps it right
   if (cluster_socket_ && tidies()) cluster_socket_->abandon();
+  if (tidies()) names_->abandon();
   tidy_until_ = read_now().mono + (tidies() ? kTidy : Duration{});
   finish();
 }

@@ -7,8 +7,18 @@
 
 namespace kith {
 
-AgentNames::AgentNames(Loop& loop, const DnsZone& zone, Rng rng, std::vector<BoundSocket> inherited)
-    : loop_(loop), zone_(zone), rng_(rng), relay_(loop, zone) {
+AgentNames::AgentNames(Loop& loop, const Config& config, const DnsZone& zone, Rng rng,
+                       std::vector<BoundSocket> inherited)
+    : loop_(loop),
+      zone_(zone),
+      rng_(rng),
+      relay_(loop, zone),
+      keeper_(loop, zone, config.api.socket + ".dns", config.data_dir,
+              [this] { return serving(); }) {
+  for (BoundSocket& socket : keeper_.take_over()) {
+    inherited.push_back(std::move(socket));
+    has_clients_ = true;
+  }
   DnsServer::Options redirected{.port = kResolverUdpPort, .tcp_port = kResolverTcpPort};
   DnsServer::Options direct;
   for (BoundSocket& socket : inherited) {
@@ -42,7 +52,24 @@ void AgentNames::traffic_changed(const TrafficDriver::State& state) {
 
 void AgentNames::containers_listed(std::vector<HostContainer> containers) {
   containers_ = std::move(containers);
+  has_clients_ = !containers_.empty();
   if (served_.known) relay_.update(containers_, served_.addresses);
+}
+
+DnsKeeperLink::Serving AgentNames::serving() const {
+  DnsKeeperLink::Serving out{{}, engine_servers_};
+  for (const DnsServer* server : {redirected_.get(), on_port_53_.get()})
+    if (server != nullptr && has_clients_ && !abandoned_) server->add_sockets(out.sockets);
+  return out;
+}
+
+void AgentNames::refresh_keeper() {
+  if (served_.known) keeper_.refresh();
+}
+
+void AgentNames::abandon() {
+  abandoned_ = true;
+  keeper_.dismiss();
 }
 
 void AgentNames::engine_down() {
@@ -81,6 +108,9 @@ void AgentNames::report(StatusReport& report) const {
                                 ". Tell the program that has this port on all addresses to listen "
                                 "only on the host's own");
   }
+  if (!keeper_.fault().empty())
+    report.warnings.push_back("containers would not resolve names if this agent stopped: " +
+                              keeper_.fault());
   report.warnings.insert(report.warnings.end(), relay_.faults().begin(), relay_.faults().end());
 }
 

@@ -5,6 +5,8 @@
 #include <string>
 #include <vector>
 
+#include "agent/config.h"
+#include "agent/dns_keeper.h"
 #include "io/handover.h"
 #include "node/node_io.h"
 #include "overlay/dns/dns_relay.h"
@@ -17,18 +19,25 @@ namespace kith {
 class AgentNames {
  public:
   /// `zone` must outlive it. `inherited`: the sockets of the agent before.
-  AgentNames(Loop& loop, const DnsZone& zone, Rng rng, std::vector<BoundSocket> inherited);
+  AgentNames(Loop& loop, const Config& config, const DnsZone& zone, Rng rng,
+             std::vector<BoundSocket> inherited);
 
   void serve(NamesServed served);
   void traffic_changed(const TrafficDriver::State& state);
   void containers_listed(std::vector<HostContainer> containers);
   void engine_up(const std::string& socket);
   void engine_down();
+  /// After each wake-up of the node, which may have changed the zone.
+  void refresh_keeper();
+  /// The host leaves with its containers, so no keeper stays.
+  void abandon();
 
   [[nodiscard]] std::vector<std::string> upstream_servers() const;
   void report(StatusReport& report) const;
 
  private:
+  [[nodiscard]] DnsKeeperLink::Serving serving() const;
+
   Loop& loop_;
   const DnsZone& zone_;
   Rng rng_;
@@ -41,6 +50,9 @@ class AgentNames {
   /// and on a kernel without nftables.
   std::unique_ptr<DnsServer> on_port_53_;
   DnsRelay relay_;
+  DnsKeeperLink keeper_;
+  bool has_clients_ = false;  ///< until Docker lists them, by whether the last agent had any
+  bool abandoned_ = false;
 };
 
 }  // namespace kith

@@ -9,6 +9,7 @@
 
 #include "agent/agent.h"
 #include "agent/config.h"
+#include "agent/dns_keeper.h"
 #include "agent/host_address.h"
 #include "agent/host_tuning.h"
 #include "agent/identity_file.h"
@@ -102,6 +103,8 @@ int main(int argc, char** argv) {
   }
   if (argc == 3 && std::string_view(argv[1]) == kith::volumes::kCopierCommand)
     return kith::volumes::run_copier(argv[2]);
+  if (argc == 3 && std::string_view(argv[1]) == kith::kDnsKeeperCommand)
+    return kith::run_dns_keeper(argv[2]);
   namespace setup = kith::setup;
   const kith::SetupHooks setup_hooks{setup::install, setup::uninstall, setup::invite,
                                      setup::hand_over};

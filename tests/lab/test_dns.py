@@ -6,6 +6,7 @@ import os
 import signal
 import subprocess
 import sys
+import time
 
 from cases import case, create, wait_each_once
 from lab import HERE, wait_for
@@ -193,6 +194,37 @@ def a_restart_of_the_agent_denies_nothing(lab):
     lost = f"{len(silent)} of {len(asked)} questions lost" + (f", from {silent[0]:.2f} to {silent[-1]:.2f} s" if silent else "")
     waited = max(entry[1] - entry[0] for entry in answered)
     print(f"        {lost}; the longest wait of the others {waited:.2f} s", flush=True)
+
+
+@case(hosts=2, systemd=("h1",), seconds=300, patient=True)
+def names_resolve_while_the_agent_is_stopped(lab):
+    knows_elsewhere(lab["h2"], nas_lan="192.0.2.7")
+    lab[0].kith_docker("network", "create", "-d", "overlay", "--attachable", "app")
+    for host in lab:
+        def reaches(name):
+            return host.docker("exec", "box", "timeout", "5", "wget", "-qO-", f"http://{name}/", check=False).returncode == 0
+
+        def keepers():
+            return host.run("pgrep", "-f", "^kith dns-keeper", check=False).split()
+
+        wait_for(lambda: host.kith.get("/networks/app"), 30, "the network is known")
+        box(host, "box", "app")
+        killed, = wait_for(keepers, 30, "a keeper runs")
+        host.run("sh", "-c", f"kill -9 {killed}")
+        for name in (f"{host.name}-first", f"{host.name}-later"):
+            create(host, name, 1, "/lab/web", options=("--network", "app", "--constraint", f"node.hostname=={host.name}"))
+            wait_for(lambda: reaches(name) and len(keepers()) == 1, 60, f"{name} answers, and one keeper runs", every=0.3)
+            if host.name in lab.systemd:
+                assert host.stop_agent() == 0
+            else:
+                host.kill_agent()
+                assert look_up(host, "box", "nas.lan") == ["192.0.2.7"]
+            until = time.monotonic() + (12 if name == "h1-first" else 0)  # the keeper checks twice whether it is needed
+            wait_for(lambda: not keepers() or time.monotonic() > until, 30, every=1)
+            assert reaches(name)
+            host.start_agent()
+    lab["h2"].cli("leave", timeout=120)
+    wait_for(lambda: not keepers(), 30, "no keeper stays on a host that has left")
 
 
 @case(hosts=1, seconds=180)

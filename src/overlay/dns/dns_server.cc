@@ -96,6 +96,7 @@ Result<DnsServer::Bound> DnsServer::bind(Ipv4 address) {
 }
 
 Result<DnsServer::Site> DnsServer::open(Ipv4 address, Bound bound) {
+  const std::array descriptors = {bound.udp.fd(), bound.tcp.fd()};
   auto udp = UdpSocket::adopt(loop_, bound.udp.release(),
                               [this, address](const Endpoint& from, ByteView bytes) {
                                 ask({address.value, from, false}, bytes);
@@ -104,7 +105,7 @@ Result<DnsServer::Site> DnsServer::open(Ipv4 address, Bound bound) {
   auto tcp = Listener::adopt(loop_, bound.tcp.release(),
                              [this](ByteStream stream) { accept(std::move(stream)); });
   if (!tcp) return fail(tcp.error());
-  return Site{std::move(*udp), std::move(*tcp)};
+  return Site{std::move(*udp), std::move(*tcp), descriptors};
 }
 
 void DnsServer::serve(std::set<Ipv4> addresses, bool known) {
@@ -155,6 +156,11 @@ std::vector<Ipv4> DnsServer::addresses() const {
   std::vector<Ipv4> out;
   for (const auto& [address, site] : sites_) out.push_back(address);
   return out;
+}
+
+void DnsServer::add_sockets(std::vector<int>& out) const {
+  for (const auto& [address, site] : sites_)
+    out.insert(out.end(), site.descriptors.begin(), site.descriptors.end());
 }
 
 uint64_t DnsServer::unsent() const {

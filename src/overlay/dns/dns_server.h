@@ -1,5 +1,6 @@
 #pragma once
 
+#include <array>
 #include <cstdint>
 #include <map>
 #include <memory>
@@ -49,6 +50,8 @@ class DnsServer {
 
   [[nodiscard]] const std::map<Ipv4, std::string>& faults() const { return faults_; }
   [[nodiscard]] std::vector<Ipv4> addresses() const;
+  /// Adds the descriptors of the sockets at which it answers.
+  void add_sockets(std::vector<int>& out) const;
   [[nodiscard]] const DnsResponder& responder() const { return responder_; }
   [[nodiscard]] uint64_t unsent() const;
 
@@ -60,6 +63,7 @@ class DnsServer {
   struct Site {
     UdpSocket udp;
     Listener tcp;
+    std::array<int, 2> descriptors;
   };
   struct Connection {
     ByteStream stream;

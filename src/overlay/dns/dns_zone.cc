@@ -46,6 +46,28 @@ const DnsEndpoint* dns_endpoint_on(const std::vector<DnsEndpoint>& endpoints,
 
 // --- Records in, indexes kept ------------------------------------------------------------------
 
+DnsZone::DnsZone(DnsRecords records)
+    : hosts_(std::move(records.hosts)),
+      answering_(std::move(records.answering)),
+      with_own_dns_(std::move(records.with_own_dns)) {
+  for (DnsNetwork& network : records.networks) put(std::move(network));
+  for (DnsService& service : records.services) put(std::move(service));
+  for (DnsContainer& container : records.containers) put(std::move(container));
+}
+
+DnsRecords DnsZone::records() const {
+  DnsRecords out{{}, {}, {}, hosts_, answering_, with_own_dns_};
+  for (const auto& [id, network] : networks_) out.networks.push_back(network);
+  for (const auto& [key, service] : services_) out.services.push_back(service);
+  for (const auto& [id, container] : containers_) out.containers.push_back(container);
+  return out;
+}
+
+void DnsZone::replace(std::set<Ipv4>& addresses, std::set<Ipv4> with) {
+  if (addresses != with) ++changes_;
+  addresses = std::move(with);
+}
+
 void DnsZone::name(const std::string& network, std::string_view name,
                    std::set<std::string> Holders::*as, const std::string& key, bool add) {
   auto& names = names_[network];
@@ -59,6 +81,7 @@ void DnsZone::name(const std::string& network, std::string_view name,
 }
 
 void DnsZone::index(const std::string& key, const DnsService& service, bool add) {
+  ++changes_;
   for (const DnsEndpoint& on : service.endpoints) {
     name(on.network, service.name, &Holders::services, key, add);
     for (const std::string& alias : on.aliases)
@@ -68,6 +91,7 @@ void DnsZone::index(const std::string& key, const DnsService& service, bool add)
 }
 
 void DnsZone::index(const DnsContainer& container, bool add) {
+  ++changes_;
   for (const DnsEndpoint& on : container.endpoints) {
     name(on.network, container.name, &Holders::containers, container.id, add);
     for (const std::string& alias : on.aliases)
@@ -78,6 +102,7 @@ void DnsZone::index(const DnsContainer& container, bool add) {
 }
 
 void DnsZone::put(DnsNetwork network) {
+  ++changes_;
   std::string id = network.id;
   networks_[std::move(id)] = std::move(network);
 }
@@ -95,6 +120,7 @@ void DnsZone::put(DnsContainer container) {
 }
 
 void DnsZone::drop_network(const std::string& id) {
+  ++changes_;
   networks_.erase(id);
 }
 
@@ -113,6 +139,7 @@ void DnsZone::drop_container(const std::string& id) {
 }
 
 void DnsZone::set_host(const NodeId& node, DnsHost state) {
+  ++changes_;
   if (state == DnsHost::kPresent)
     hosts_.erase(node);
   else

@@ -55,6 +55,16 @@ struct DnsContainer {
   bool unconfirmed = false;  ///< see HostRecords::unconfirmed
 };
 
+/// All that was put into a zone.
+struct DnsRecords {
+  std::vector<DnsNetwork> networks;
+  std::vector<DnsService> services;
+  std::vector<DnsContainer> containers;
+  std::map<NodeId, DnsHost> hosts;
+  std::set<Ipv4> answering;
+  std::set<Ipv4> with_own_dns;
+};
+
 /// What becomes of one question.
 struct DnsFinding {
   enum What : uint8_t {
@@ -89,6 +99,9 @@ struct DnsStory {
 /// in, whatever their order. What is answered is worked out when it is asked.
 class DnsZone {
  public:
+  DnsZone() = default;
+  explicit DnsZone(DnsRecords records);
+
   // Each replaces what was there under the same id or name. Names count without regard to case.
   void put(DnsNetwork network);
   void put(DnsService service);
@@ -100,9 +113,9 @@ class DnsZone {
   /// where no other is left; of one that is gone, only if they are `answering` too.
   void set_host(const NodeId& node, DnsHost state);
   /// As in Reachability.
-  void set_answering(std::set<Ipv4> addresses) { answering_ = std::move(addresses); }
+  void set_answering(std::set<Ipv4> addresses) { replace(answering_, std::move(addresses)); }
   /// The addresses of this host's containers of no service that have DNS servers of their own.
-  void set_with_own_dns(std::set<Ipv4> addresses) { with_own_dns_ = std::move(addresses); }
+  void set_with_own_dns(std::set<Ipv4> addresses) { replace(with_own_dns_, std::move(addresses)); }
 
   /// `name`: text, small letters, without a last dot. `pointer`: a PTR record is asked for.
   [[nodiscard]] DnsFinding find(Ipv4 client, std::string_view name, bool pointer) const;
@@ -113,6 +126,9 @@ class DnsZone {
   [[nodiscard]] const std::map<std::string, DnsNetwork>& networks() const { return networks_; }
   [[nodiscard]] size_t services() const { return services_.size(); }
   [[nodiscard]] size_t containers() const { return containers_.size(); }
+  [[nodiscard]] DnsRecords records() const;
+  /// Grows whenever they may have changed.
+  [[nodiscard]] uint64_t changes() const { return changes_; }
 
  private:
   template <class T>
@@ -140,6 +156,7 @@ class DnsZone {
     const DnsContainer* task = nullptr;  ///< set with `service`
   };
 
+  void replace(std::set<Ipv4>& addresses, std::set<Ipv4> with);
   void index(const std::string& key, const DnsService& service, bool add);
   void index(const DnsContainer& container, bool add);
   void name(const std::string& network, std::string_view name, std::set<std::string> Holders::*as,
@@ -176,6 +193,7 @@ class DnsZone {
   ById<std::set<std::string>> tasks_;  // containers of a service
   std::map<Ipv4, std::set<std::string>> containers_at_;
   std::map<Ipv4, std::set<std::string>> services_at_;
+  uint64_t changes_ = 0;
 };
 
 /// Null if there is none on that network.
