@@ -35,6 +35,8 @@ SINGLE = {("engine", '#include "placement/view.h"'), ("overlay", '#include "plac
 SINGLE |= {(folder, '#include "engine/api_version.h"') for folder in ("overlay", "cli")}
 # The commands write the setting that the agents read.
 SINGLE |= {("cli", f'#include "state/{name}.h"') for name in ("daily_labels", "service_spec", "protection", "host_paths", "file_bundle", "image_pin", "network_options")}
+# The fencing watchdog drops a container's packets.
+SINGLE |= {("engine", f'#include "overlay/nat/{name}.h"') for name in ("nft_batch", "nft_socket")}
 
 # A core takes (input, now) and returns effects: no sockets, clocks, files, threads, chance of its own.
 # Subfolders count by themselves: engine/docker is a driver.

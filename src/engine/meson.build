@@ -13,9 +13,9 @@ engine_docker_lib = static_library('engine_docker',
         'docker/docker_task.cc', 'guard/guard.cc', 'guard/guard_link.cc', 'guard/guard_process.cc', 'docker/image_fetch.cc', 'docker/task_files.cc',
         'docker/docker_images.cc', 'docker/image_disk.cc', 'docker/image_pull.cc', 'docker/image_search.cc', 'docker/image_supply.cc',
         'docker/anonymous_volumes.cc', 'docker/docker_volumes.cc', 'docker/json_fields.cc', 'docker/volume_links.cc', 'docker/volume_remover.cc',
-        'docker/early_check.cc', 'docker/path_pool.cc', 'docker/path_survey.cc', 'docker/storage_probe.cc',
+        'docker/early_check.cc', 'docker/path_pool.cc', 'docker/path_survey.cc', 'docker/storage_probe.cc', 'guard/fence.cc',
         'docker/docker_one_off.cc'),
   include_directories: inc, implicit_include_directories: false, override_options: light + unoptimized,
   dependencies: [base, io, state, plan, json])
 engine_docker = declare_dependency(link_with: engine_docker_lib, include_directories: inc,
-  dependencies: [base, io, state, plan])
+  dependencies: [base, io, state, plan, overlay_nft])

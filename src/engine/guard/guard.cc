@@ -15,6 +15,8 @@
 #include <cstdlib>
 #include <cstring>
 
+#include "engine/guard/fence.h"
+
 namespace kith {
 namespace {
 
@@ -44,6 +46,11 @@ bool read_number(std::string_view word, Number& out) {
   return error == std::errc() && end == word.data() + word.size();
 }
 
+/// Where the gate of a frozen container is.
+std::string shut_gate(const Guarded& one) {
+  return one.gate + ".shut";
+}
+
 }  // namespace
 
 std::string guard_line(std::string_view verb, const Guarded& one) {
@@ -53,8 +60,8 @@ std::string guard_line(std::string_view verb, const Guarded& one) {
 }
 
 std::optional<Guarded> guarded_of(std::string_view line) {
-  (void)next_word(line);
   Guarded out;
+  out.freezes = next_word(line) == "hold";
   out.task = next_word(line);
   int64_t deadline = 0;
   const bool good = read_number(next_word(line), deadline) && read_number(next_word(line), out.pid);
@@ -96,17 +103,42 @@ bool runs_in(uint32_t pid, const std::string& container) {
 // The gate first: a start that has passed it has processes by now.
 bool end_without_engine(const Guarded& one) {
   (void)unlink(one.gate.c_str());
+  if (!one.gate.empty()) (void)unlink(shut_gate(one).c_str());
   DIR* all = opendir("/proc");
   if (all == nullptr) return false;
   bool left = false;
+  std::optional<Fence> fence;
   while (const dirent* entry = readdir(all)) {
     if (entry->d_name[0] < '1' || entry->d_name[0] > '9' || !is_of(entry->d_name, one.container))
       continue;
     left = true;
-    kill(static_cast<pid_t>(std::strtol(entry->d_name, nullptr, 10)), SIGKILL);
+    const auto pid = static_cast<pid_t>(std::strtol(entry->d_name, nullptr, 10));
+    if (!fence) fence = Fence::of(pid, one.container);
+    kill(pid, SIGKILL);
   }
   closedir(all);
+  // Its packets stay dropped, since closing sockets would send what they still hold.
+  if (fence) fence->thaw();
   return !left;
+}
+
+bool freeze_without_engine(const Guarded& one) {
+  const auto fence = one.freezes ? Fence::of(one.pid, one.container) : std::nullopt;
+  if (!fence || fence->killed() || !fence->pause()) return false;
+  const bool open = access(one.gate.c_str(), F_OK) == 0;
+  if (open ? !fence->drop_packets() || rename(one.gate.c_str(), shut_gate(one).c_str()) != 0
+           : access(shut_gate(one).c_str(), F_OK) != 0)
+    return false;
+  return fence->confine();
+}
+
+bool thaw_without_engine(const Guarded& one) {
+  const auto fence = Fence::of(one.pid, one.container);
+  if (!fence || !fence->raised()) return true;
+  (void)rename(shut_gate(one).c_str(), one.gate.c_str());
+  if (access(one.gate.c_str(), F_OK) != 0 || !fence->pass_packets()) return false;
+  fence->thaw();
+  return true;
 }
 
 }  // namespace kith

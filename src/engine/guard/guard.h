@@ -15,19 +15,24 @@ struct Guarded {
   std::string container;  ///< the engine's id, which is in the name of its control group
   /// A file that the container is given a mount of: without it the engine cannot start it any more.
   std::string gate;
-  uint32_t pid = 0;    ///< of its first process; 0: not known yet
-  Instant deadline{};  ///< of CLOCK_BOOTTIME, which counts a suspend
+  uint32_t pid = 0;      ///< of its first process; 0: not known yet
+  Instant deadline{};    ///< of CLOCK_BOOTTIME, which counts a suspend
+  bool freezes = false;  ///< at the deadline, if it can be; a later deadline thaws it
 };
 
 // Between agent and guard: a SOCK_SEQPACKET socket in data_dir, a line a packet.
 //   watch TASK DEADLINE PID CONTAINER GATE    also instead of what it had; answered: ok TASK
 //   drop TASK
 //   list                                      answered: have ... as in watch, each; end
+// Since 0.3.0:
+//   hold TASK DEADLINE PID CONTAINER GATE     as watch, of one that freezes
+//   renew DEADLINE TASK...                    answered: unknown TASK, each; ok -
+//   list also answers, before its end: holds TASK, each; freezes, if this guard can
 constexpr std::string_view kGuardSocket = "guard.sock";
 constexpr size_t kMaxGuardLine = 4096 + 256;
 
 [[nodiscard]] std::string guard_line(std::string_view verb, const Guarded& one);
-/// Of a `watch` or `have`.
+/// Of a `watch`, `hold` or `have`.
 [[nodiscard]] std::optional<Guarded> guarded_of(std::string_view line);
 
 /// A socket bound to, or connected with, the one in `data_dir`, however long its path. -1, and
@@ -40,8 +45,14 @@ constexpr size_t kMaxGuardLine = 4096 + 256;
 /// process of it is left: call it again. Looks at every process of this host.
 bool end_without_engine(const Guarded& one);
 
-/// `kith guard`: ends what outlives its deadline. One for each data_dir; it goes on without the
-/// agent that started it, and until it guards nothing and nobody is connected. The exit status.
+/// Freezes it, drops its packets, and keeps it from being restarted. False: it has to be ended.
+[[nodiscard]] bool freeze_without_engine(const Guarded& one);
+/// Undoes that, if it was done. False: it has to be ended.
+[[nodiscard]] bool thaw_without_engine(const Guarded& one);
+
+/// `kith guard`: ends or freezes what outlives its deadline. One for each data_dir; it goes on
+/// without the agent that started it, and until it guards nothing and nobody is connected. The exit
+/// status.
 int run_guard(const std::string& data_dir);
 
 }  // namespace kith

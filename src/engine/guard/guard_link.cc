@@ -26,6 +26,17 @@ constexpr Duration kStartPause = std::chrono::seconds(1);
 constexpr Duration kMended = std::chrono::seconds(30);
 constexpr int kAnswerMs = 1'000;
 
+void kill_guard(int socket) {
+  ucred guard{};
+  socklen_t size = sizeof guard;
+  if (getsockopt(socket, SOL_SOCKET, SO_PEERCRED, &guard, &size) == 0 && guard.pid > 0)
+    kill(guard.pid, SIGKILL);
+}
+
+std::string order_for(const Guarded& one) {
+  return guard_line(one.freezes ? "hold" : "watch", one);
+}
+
 }  // namespace
 
 GuardLink::GuardLink(Loop& loop, std::string data_dir, std::function<void(const std::string&)> log,
@@ -42,17 +53,23 @@ GuardLink::~GuardLink() {
   close_words();
 }
 
-void GuardLink::take_over() {
+void GuardLink::take_over(bool freezes) {
   const int fd = guard_socket(data_dir_, false);
   if (fd < 0) return;
   constexpr std::string_view kList = "list";
   (void)!send(fd, kList.data(), kList.size(), MSG_NOSIGNAL);
   std::array<char, kMaxGuardLine> text;
   pollfd answer{fd, POLLIN, 0};
+  bool outdated = freezes;
   while (poll(&answer, 1, kAnswerMs) > 0) {
     const ssize_t size = recv(fd, text.data(), text.size(), 0);
     const std::string_view line(text.data(), static_cast<size_t>(std::max<ssize_t>(size, 0)));
-    if (!line.starts_with("have ")) break;
+    if (line == "freezes") outdated = false;
+    if (line.empty() || (line == "end" && !outdated)) break;
+    if (line == "end") kill_guard(fd);  // its end of the socket closes next
+    if (line.starts_with("holds "))
+      if (const auto at = guarded_.find(std::string(line.substr(6))); at != guarded_.end())
+        at->second.freezes = true;
     if (auto one = guarded_of(line)) guarded_[one->task] = std::move(*one);
   }
   close(fd);
@@ -65,10 +82,39 @@ void GuardLink::watch(const Guarded& one, Done done) {
   tell(one);
 }
 
-void GuardLink::renew(const std::string& task, Instant deadline) {
+void GuardLink::renew(const std::string& task, Instant deadline, bool freezes) {
   const auto at = guarded_.find(task);
   if (at == guarded_.end() || deadline <= at->second.deadline) return;
   at->second.deadline = deadline;
+  if (!std::exchange(at->second.freezes, freezes) || !freezes) return tell(at->second);
+  if (renewed_.empty())
+    loop_.post([this, here = std::weak_ptr(here_)] {
+      if (!here.expired()) send_renewals();
+    });
+  renewed_.push_back(task);
+}
+
+/// Short leases are renewed twice a second, so all of them share a few lines.
+void GuardLink::send_renewals() {
+  std::map<Instant, std::string> lines;
+  for (const std::string& task : std::exchange(renewed_, {})) {
+    const auto at = guarded_.find(task);
+    if (at == guarded_.end()) continue;
+    const Instant deadline = at->second.deadline;
+    std::string& line = lines[deadline];
+    if (line.size() + task.size() >= kMaxGuardLine) say(std::exchange(line, {}));
+    if (line.empty()) line = "renew " + std::to_string(deadline.time_since_epoch().count());
+    line.append(" ").append(task);
+  }
+  for (const auto& [deadline, line] : lines) say(line);
+  if (!lines.empty()) await_answer();
+}
+
+void GuardLink::end(const std::string& task) {
+  const auto at = guarded_.find(task);
+  if (at == guarded_.end()) return;
+  at->second.deadline = std::min(at->second.deadline, read_now().mono);
+  at->second.freezes = false;
   tell(at->second);
 }
 
@@ -114,10 +160,7 @@ void GuardLink::tick() {
   if (fd_ >= 0) {
     hear();  // after a stall of this agent its answer may have been there for long
     if (fd_ < 0 || since_ == kNever) return;
-    ucred guard{};
-    socklen_t size = sizeof guard;
-    if (getsockopt(fd_, SOL_SOCKET, SO_PEERCRED, &guard, &size) == 0 && guard.pid > 0)
-      kill(guard.pid, SIGKILL);
+    kill_guard(fd_);
     cause_ = "it does not answer";
     return lost();
   }
@@ -135,7 +178,7 @@ void GuardLink::reach() {
       return rest();
     }
     readable_ = std::make_unique<Readable>(loop_, fd_, [this] { hear(); });
-    for (const auto& [task, one] : guarded_) say(guard_line("watch", one));
+    for (const auto& [task, one] : guarded_) say(order_for(one));
     return timer_.start(kSilence);
   }
   if (child_ == 0 && now >= not_before_) {
@@ -193,7 +236,7 @@ void GuardLink::close_words() {
 void GuardLink::end_overdue(Instant now) {
   std::erase_if(guarded_, [&](const auto& item) {
     return item.second.deadline <= now && !waiting_.contains(item.first) &&
-           end_without_engine(item.second);
+           !freeze_without_engine(item.second) && end_without_engine(item.second);
   });
 }
 
@@ -209,7 +252,10 @@ void GuardLink::give_up(Instant now) {
     done(status);
   }
   // This agent may be gone the next moment, and nobody would end them then.
-  for (auto& [task, one] : guarded_) one.deadline = std::min(one.deadline, now);
+  for (auto& [task, one] : guarded_) {
+    one.deadline = std::min(one.deadline, now);
+    one.freezes = false;
+  }
   end_overdue(now);
   timer_.start(guarded_.empty() ? kMended : kRetry);
 }
@@ -217,7 +263,11 @@ void GuardLink::give_up(Instant now) {
 // --- Talking -----------------------------------------------------------------------------------
 
 void GuardLink::tell(const Guarded& one) {
-  say(guard_line("watch", one));
+  say(order_for(one));
+  await_answer();
+}
+
+void GuardLink::await_answer() {
   if (since_ != kNever) return;
   since_ = read_now().mono;
   timer_.start(fd_ >= 0 ? kSilence : Duration{});
@@ -238,6 +288,9 @@ void GuardLink::hear() {
 }
 
 void GuardLink::hear(std::string_view line) {
+  if (line.starts_with("unknown "))
+    if (const auto at = guarded_.find(std::string(line.substr(8))); at != guarded_.end())
+      say(order_for(at->second));
   if (!line.starts_with("ok ")) return;
   fault_.clear();
   cause_.clear();

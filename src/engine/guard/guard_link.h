@@ -6,6 +6,7 @@
 #include <memory>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "base/result.h"
 #include "engine/guard/guard.h"
@@ -35,13 +36,16 @@ class GuardLink {
   GuardLink& operator=(const GuardLink&) = delete;
 
   /// Knows from then on what the guard of an earlier agent guards. Waits for its answer, which
-  /// takes no disk: before the loop runs.
-  void take_over();
+  /// takes no disk: before the loop runs. `freezes`: this agent can freeze containers, and so
+  /// replaces a guard that cannot.
+  void take_over(bool freezes = false);
   /// Once the guard has it; kUnavailable, with the cause: there is none, or it was dropped. Never
   /// from inside a call.
   void watch(const Guarded& one, Done done);
   /// Of what is guarded; else nothing happens.
-  void renew(const std::string& task, Instant deadline);
+  void renew(const std::string& task, Instant deadline, bool freezes = false);
+  /// Has it killed now, frozen or not.
+  void end(const std::string& task);
   void found(const std::string& task, uint32_t pid);
   void drop(const std::string& task);
   /// Like `drop`, for a container that may run on or still start.
@@ -55,6 +59,8 @@ class GuardLink {
 
  private:
   void tell(const Guarded& one);
+  void await_answer();
+  void send_renewals();
   void say(std::string_view line);
   void tick();
   void reach();
@@ -74,6 +80,7 @@ class GuardLink {
   std::string program_;
   std::map<std::string, Guarded> guarded_;
   std::map<std::string, Done> waiting_;  ///< for the guard's word, by task
+  std::vector<std::string> renewed_;     ///< tasks whose deadline the guard is yet to be told
   int fd_ = -1;
   std::unique_ptr<Readable> readable_;
   Timer timer_;

@@ -13,6 +13,7 @@
 #include <algorithm>
 #include <array>
 #include <cerrno>
+#include <charconv>
 #include <csignal>
 #include <cstdio>
 #include <cstring>
@@ -21,6 +22,7 @@
 #include <utility>
 #include <vector>
 
+#include "engine/guard/fence.h"
 #include "engine/guard/guard.h"
 
 namespace kith {
@@ -30,6 +32,8 @@ constexpr Duration kFirstClient = std::chrono::seconds(10);
 /// What was killed may take a moment to be gone, and what hangs in the kernel much longer.
 constexpr Duration kAgain = std::chrono::milliseconds(20);
 constexpr Duration kLongestPause = std::chrono::seconds(1);
+/// How often a frozen container is checked for new processes, and for a kill.
+constexpr Duration kSweep = std::chrono::milliseconds(250);
 constexpr int kAnswerRoom = 4 * 1024 * 1024;  ///< for all that is guarded, while nobody reads
 constexpr int kMaxClients = 4;
 
@@ -58,10 +62,15 @@ class Guard {
     int process = -1;  ///< pidfd of the first process
     Instant next;      ///< when it is to be ended, or looked at again
     Duration pause = kAgain;
+    bool maybe_frozen = true;  ///< at first, by an earlier guard
+
+    [[nodiscard]] bool thaws(Instant now) const { return maybe_frozen && now < what.deadline; }
   };
 
   void arm(Instant at) {
-    for (const auto& [task, entry] : entries_) at = std::min(at, entry.next);
+    const Instant now = boot_time();
+    for (const auto& [task, entry] : entries_)
+      at = std::min(at, entry.thaws(now) ? now : entry.next);
     itimerspec when{};
     if (at != kNever) {
       const int64_t ns = std::max<int64_t>(at.time_since_epoch().count(), 1);
@@ -102,18 +111,24 @@ class Guard {
   }
 
   void obey(int client, std::string_view line) {
-    if (line.starts_with("watch ")) {
+    if (line.starts_with("watch ") || line.starts_with("hold ")) {
       if (const auto one = guarded_of(line)) {
         watch(*one);
         say(client, "ok " + one->task);
       }
+    } else if (line.starts_with("renew ")) {
+      renew(client, line.substr(6));
     } else if (line.starts_with("drop ")) {
       const auto at = entries_.find(std::string(line.substr(5)));
       if (at == entries_.end()) return;
+      if (at->second.maybe_frozen) (void)thaw_without_engine(at->second.what);
       if (at->second.process >= 0) close(at->second.process);
       entries_.erase(at);
     } else if (line == "list") {
       for (const auto& [task, entry] : entries_) say(client, guard_line("have", entry.what));
+      for (const auto& [task, entry] : entries_)
+        if (entry.what.freezes) say(client, "holds " + task);
+      if (can_freeze_) say(client, "freezes");
       say(client, "end");
     }
   }
@@ -132,18 +147,56 @@ class Guard {
     entry.pause = kAgain;
   }
 
+  void renew(int client, std::string_view rest) {
+    int64_t deadline = 0;
+    if (std::from_chars(rest.data(), rest.data() + rest.size(), deadline).ec != std::errc()) return;
+    while (rest.find(' ') != std::string_view::npos) {
+      rest.remove_prefix(rest.find(' ') + 1);
+      const std::string task(rest.substr(0, rest.find(' ')));
+      if (const auto at = entries_.find(task); at != entries_.end())
+        at->second.next = at->second.what.deadline = Instant(Duration(deadline));
+      else
+        say(client, "unknown " + task);
+    }
+    say(client, "ok -");
+  }
+
+  /// Takes one entry at most, so that no deadline of another waits for many.
+  void thaw_one(Instant now) {
+    for (auto& [task, entry] : entries_) {
+      if (!entry.thaws(now)) continue;
+      entry.maybe_frozen = false;
+      if (thaw_without_engine(entry.what)) return;
+      entry.what.freezes = false;
+      entry.next = entry.what.deadline = now;
+    }
+  }
+
+  /// The quick part of a fence.
+  static void halt(const Entry& entry) {
+    const auto fence =
+        entry.what.freezes ? Fence::of(entry.what.pid, entry.what.container) : std::nullopt;
+    if ((!fence || !fence->pause()) && entry.process >= 0)
+      (void)syscall(SYS_pidfd_send_signal, entry.process, SIGKILL, nullptr, 0);
+  }
+
   void fire() {
+    thaw_one(boot_time());
     const Instant now = boot_time();
     // All first processes at once: to look for the others takes time.
     for (const auto& [task, entry] : entries_)
-      if (now >= entry.next && entry.process >= 0)
-        (void)syscall(SYS_pidfd_send_signal, entry.process, SIGKILL, nullptr, 0);
+      if (now >= entry.next) halt(entry);
     for (auto at = entries_.begin(); at != entries_.end();) {
       Entry& entry = at->second;
+      if (now >= entry.next && freeze_without_engine(entry.what)) {
+        entry.maybe_frozen = true;
+        entry.next = now + kSweep;
+      }
       if (now < entry.next) {
         ++at;
         continue;
       }
+      entry.what.freezes = false;
       if (!end_without_engine(entry.what)) {
         entry.next = now + entry.pause;
         entry.pause = std::min(2 * entry.pause, kLongestPause);
@@ -155,6 +208,7 @@ class Guard {
     }
   }
 
+  bool can_freeze_ = fence_fault().empty();
   int listener_;
   int timer_;
   std::vector<int> clients_;
