@@ -62,6 +62,7 @@ struct StartTask {
   int64_t host_nano_cpus = 0;                  ///< 0: not known
   ListedVolumes listed_volumes = {};  ///< the names of these override what this host remembers
   bool takes_over = false;            ///< it continues on data that another host has used
+  bool freezes = false;               ///< at `run_until`, instead of being killed
 };
 
 /// Gets the image as StartTask would, and creates no container. Answered by TaskProgress while it
@@ -72,10 +73,11 @@ struct PrepareImage {
 };
 
 /// The lease was renewed: what was started with a `run_until` has another. kNever: it needs no
-/// lease any more.
+/// lease any more. Instant::min(): its term is over, and it is killed at once. A later time thaws.
 struct KeepTask {
   std::string task_id;
   Instant run_until;
+  bool freezes = false;
 };
 
 /// SIGTERM (or the spec's stop signal), `grace`, SIGKILL, then removal of the container. Answered
@@ -192,6 +194,7 @@ struct ContainerInfo {
   /// `health` is worked out from the probes, and the engine will send no event if they fail.
   bool health_inferred = false;
   bool marked_completed = false;  ///< by MarkCompleted
+  bool freezes = false;           ///< at `run_until`
 };
 
 struct TaskProgress {

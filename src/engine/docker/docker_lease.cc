@@ -30,7 +30,8 @@ void DockerHost::add_gate(StartTask& start) const {
 }
 
 void DockerHost::start_guarded(Task& task) {
-  const Guarded one{task.id, task.container, task.gate, 0, task.start.run_until};
+  const Guarded one{task.id, task.container,       task.gate,
+                    0,       task.start.run_until, task.start.freezes};
   guard_->watch(one, [this, id = task.id](const Status& guarded) {
     const auto at = tasks_.find(id);
     if (at == tasks_.end() || at->second->phase != Task::Phase::kStarting) return;
@@ -42,10 +43,13 @@ void DockerHost::start_guarded(Task& task) {
 
 void DockerHost::keep(const KeepTask& command) {
   if (guard_ == nullptr) return;
-  if (const auto at = tasks_.find(command.task_id); at != tasks_.end())
-    at->second->start.run_until = command.run_until;
+  if (const auto at = tasks_.find(command.task_id); at != tasks_.end()) {
+    at->second->start.run_until = std::max(command.run_until, Instant{});
+    at->second->start.freezes = command.freezes;
+  }
+  if (command.run_until == Instant::min()) return guard_->end(command.task_id);
   if (command.run_until == kNever) return guard_->release(command.task_id);
-  guard_->renew(command.task_id, command.run_until);
+  guard_->renew(command.task_id, command.run_until, command.freezes);
 }
 
 /// The end of a task takes its gate away, which would fail the second half of `docker restart`. The
@@ -55,6 +59,7 @@ void DockerHost::await_restart(Task& task, int32_t exit_code) {
     if (task.phase != Task::Phase::kRunning) return;
     const auto info = container_info(answer ? answer->body : std::string());
     if (!info || info->status != ContainerStatus::kRunning) return on_end_of(task, exit_code);
+    guard_->found(task.id, info->pid);
     task.signalled = false;
     task.health.reset();
     if (info->health == Health::kStarting) check_early(task, EarlyCheck::kPause);
@@ -103,6 +108,7 @@ bool DockerHost::tell_deadlines(std::vector<ContainerInfo>& containers) {
     const auto at = std::find_if(containers.begin(), containers.end(),
                                  [&](const ContainerInfo& c) { return c.task_id == one.task; });
     const bool runs = at != containers.end() && at->status != ContainerStatus::kExited;
+    if (runs) at->freezes = one.freezes;
     if (runs)
       at->run_until = one.deadline;
     else if (!tasks_.contains(id) || tasks_.at(id)->phase == Task::Phase::kKnown)

@@ -6,6 +6,7 @@
 #include <sstream>
 
 #include "engine/docker/json_fields.h"
+#include "engine/guard/fence.h"
 #include "engine/task_data.h"
 #include "io/http.h"
 
@@ -364,6 +365,9 @@ void DockerHost::begin_stop(Task& task, Duration grace) {
   if (!again) link_volumes(task);
   start_waiting();
   if (task.container.empty()) return unguard(task.id) ? gone(task.id) : retry_stop(task);
+  // The engine cannot kill what a watchdog has frozen, and that one may be gone.
+  if (const auto fence = Fence::of(task.pid, task.container); fence && fence->raised())
+    (void)end_without_engine({task.id, task.container, task.gate});
   if (ended || task.told_gone) return see_ended(task);
   if (grace <= Duration::zero()) return again ? see_ended(task) : remove(task);
   const auto seconds = std::chrono::ceil<std::chrono::seconds>(grace).count();

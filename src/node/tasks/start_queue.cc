@@ -112,7 +112,10 @@ std::vector<TaskProgress> StartQueue::take_progress(Now now) {
 void StartQueue::command_behind_starts(HostCommand command) {
   if (const auto* keep = std::get_if<KeepTask>(&command))
     for (Held& held : held_starts_)
-      if (held.start.task_id == keep->task_id) held.start.run_until = keep->run_until;
+      if (held.start.task_id == keep->task_id) {
+        held.start.run_until = keep->run_until;
+        held.start.freezes = keep->freezes;
+      }
   std::string id;
   if (const auto* stop = std::get_if<StopTask>(&command)) id = stop->task_id;
   if (const auto* remove = std::get_if<RemoveTask>(&command)) id = remove->task_id;
