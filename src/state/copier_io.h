@@ -27,6 +27,7 @@ struct SendOrder {
   uint64_t verify = 0;  ///< compare both copies whenever this changes
   /// No container of the services runs: send what they wrote at once, also without Docker.
   bool idle = false;
+  bool frozen = false;  ///< their lease has lapsed; like any change, this starts a round at once
   bool operator==(const SendOrder&) const = default;
 };
 

@@ -102,7 +102,7 @@ KITH_JSON(KeptCopy, item, id, path, since, diverged, form, bytes, files, names, 
 KITH_JSON(PublishedCopy, copy, since, standbys, stopping, unheard, stale, sent_all, absent, writes)
 KITH_JSON(CopiesDoc, node, name, port, copies, kept, troubles, files)
 KITH_JSON(TransferDoc, slot, service_id, from, to, mode, items, decisions, moves, refused)
-KITH_JSON(SendOrder, items, to, address, services, interval, hand_over, verify, idle)
+KITH_JSON(SendOrder, items, to, address, services, interval, hand_over, verify, idle, frozen)
 KITH_JSON(ReceiveOrder, items, from, note_every, from_name, project)
 KITH_JSON(CopyOrders, sends, receives)
 KITH_JSON(CopyJob, id, kind, items, rank, round, winner, kept)

@@ -85,6 +85,7 @@ PrimaryRole::Tasks CopyController::tasks_of(const CopySet& set) const {
   tasks_.each_task([&](const TaskRecord& task) {
     if (!set.has(task.slot)) return;
     out.any = true;
+    out.frozen = out.frozen || task.frozen;
     out.running = out.running || (task.state == TaskState::kRunning && present(task));
     out.writes =
         out.writes || (task.state >= TaskState::kStarting && task.state <= TaskState::kRunning);

@@ -46,6 +46,7 @@ void PrimaryRole::update(const CopySet& set, const CopierFacts& facts, const Tas
   std::erase_if(standbys_, [&](const auto& one) {
     return std::ranges::count(set.candidates, one.first) == 0;
   });
+  frozen_ = tasks.frozen;
   has_run_ = has_run_ || tasks.writes;
   idle_since_ = tasks.writes ? kNever : std::min(idle_since_, ctx_.now.mono);
   // Once it is fenced it sends and writes nothing, so its standbys stay as they are.
@@ -201,7 +202,8 @@ void PrimaryRole::add_orders(const CopySet& set, CopyOrders& orders) const {
          standbys_.contains(peer) ? set.policy.interval : Duration{},
          peer == successor_ ? hand_over_ : 0,
          0,
-         idle_since_ != kNever});
+         idle_since_ != kNever,
+         frozen_});
   }
 }
 

@@ -20,6 +20,7 @@ class PrimaryRole {
     bool running = false;
     bool any = false;     ///< that have not ended
     bool writes = false;  ///< a container may be running, even if it was told to stop
+    bool frozen = false;
   };
 
   /// `promoted`: by this agent, so nobody else can have been. `source`: the host that has just
@@ -65,6 +66,7 @@ class PrimaryRole {
   NodeId source_;
   Instant idle_since_ = kNever;
   bool has_run_ = false;
+  bool frozen_ = false;
   Instant in_company_since_ = kNever;
   NodeId successor_;        ///< its tasks stop for a handover to this host
   uint64_t hand_over_ = 0;  ///< see SendOrder
