@@ -83,6 +83,17 @@ bool FloatingAddresses::serves(const NodeId& node, const ServiceDoc& service) co
          });
 }
 
+/// The host has only frozen tasks behind the address, which would swallow its connections.
+bool FloatingAddresses::frozen(const NodeId& node, const Users::value_type& floating) const {
+  bool any = false;
+  for (const ServiceDoc* service : floating.second) {
+    const TaskRecord* task = running_task(ctx_.catalog, service->name, node);
+    if (task != nullptr && !task->frozen) return false;
+    any = any || task != nullptr;
+  }
+  return any;
+}
+
 std::vector<FloatingCandidate> FloatingAddresses::candidates(
     const Users::value_type& floating) const {
   std::vector<FloatingCandidate> out;
@@ -163,6 +174,7 @@ FloatingSide FloatingAddresses::side(const Users::value_type& floating) const {
 std::optional<FloatingWish> FloatingAddresses::wish_for(const Users::value_type& floating,
                                                         Now now) {
   const Ipv4 address = floating.first;
+  if (frozen(ctx_.self(), floating)) return std::nullopt;
   const std::vector<FloatingCandidate> all = candidates(floating);
   std::vector<FloatingCandidate> holders;
   std::ranges::copy_if(all, std::back_inserter(holders), &FloatingCandidate::term);
