@@ -82,7 +82,7 @@ class Planner {
     const size_t before = actions_.size();
     for (const OwnCopy& own : view_.own)
       if (own.record->desired == TaskState::kRunning && own.record->service_id == service_->id &&
-          (own.guarded || service_->policy_change == 0))
+          !own.record->frozen && (own.guarded || service_->policy_change == 0))
         add(ActionKind::kLapse, 0, own.record->id);
     return actions_.size() > before;
   }
@@ -404,7 +404,7 @@ bool present(const TaskRecord& task) {
 }
 
 bool healthy(const TaskRecord& task) {
-  return task.desired == TaskState::kRunning && task.state == TaskState::kRunning &&
+  return task.desired == TaskState::kRunning && task.state == TaskState::kRunning && !task.frozen &&
          (task.health == Health::kNone || task.health == Health::kHealthy);
 }
 

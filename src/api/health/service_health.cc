@@ -132,6 +132,9 @@ class ReplicaJudge {
   }
 
   void judge_coming(const TaskRecord& task) {
+    if (task.frozen)
+      return say(ServiceProblem::kWaiting, task,
+                 "is frozen" + on(task) + " until a majority of its voters confirms its lease");
     const bool unscheduled = task.message == kUnscheduledMessage;
     if (unscheduled && !task.error.empty())
       return say(ServiceProblem::kWaiting, task,
