@@ -19,7 +19,7 @@ std::string_view why_of(const Action& action) {
   if (action.kind == ActionKind::kYield) return "the task on another host stays";
   if (action.kind == ActionKind::kDrop) return "a healthy task runs elsewhere";
   if (action.kind == ActionKind::kReplace) return "updated";
-  if (action.kind == ActionKind::kLapse) return "no majority of its voters is reachable";
+  if (action.kind == ActionKind::kLapse) return "no majority of its voters confirms its lease";
   if (action.row == 4) return "it moves";
   return action.row == 7 ? "it is no longer needed here" : "replaced";
 }
@@ -102,6 +102,7 @@ Instant Reconciler::next_deadline() const {
       if (!task.record.stable && task.running_since != kNever)
         consider(task.running_since + task.monitor);
       consider(progress_deadline(task));
+      consider(excused_until(task));
     }
     consider(local.not_before);
     consider(local.retry_at);
@@ -115,8 +116,7 @@ Instant Reconciler::next_deadline() const {
       consider(turn);
       if (local.leased) consider(turn + kLeaseTime);
     }
-    if (local.leased && !local.tasks.empty() && local.contact != Instant::min())
-      consider(local.contact + kLeaseHold);
+    if (local.leased && !local.tasks.empty()) consider(local.holds_until());
     const ServiceDoc* service = service_of(slot);
     if (service && local.open_since) consider(*local.open_since + rollout_config(*service).delay);
   }
@@ -232,7 +232,8 @@ void Reconciler::look(const SlotKey& slot, Now now, ReconcileEffects& out) {
   if (now.mono >= engine_awaited_until_ && !local.tasks.empty() &&
       !awaits_engine(local.tasks.back().record, now.mono))
     end_waiting(local, now, out);
-  unguard(slot, local, out);
+  unguard(slot, local, now.mono, out);
+  follow_fence(local, now, out);
   fire(local, now, out);
   replace_unhealthy(slot, local, now, out);
   constexpr int kRounds = 4;  // an action may call for the next; none calls for itself
@@ -257,10 +258,11 @@ void Reconciler::look(const SlotKey& slot, Now now, ReconcileEffects& out) {
   }
   // The image that a postponed update has fetched stays known.
   if (!postponed) tend_image(slot, local, fetches, now, out);
+  follow_fence(local, now, out);
   record_sides(slot, local);
   start_waiting(slot, local, now, out);
   // It is given back: what is to run later asks anew.
-  if (!local.asks_lease && local.tasks.empty()) local.contact = Instant::min();
+  if (!local.asks_lease && local.tasks.empty()) local.until = Instant::min();
   publish_dirty(local, out);
   remove_outlived(slot, local, out);
   forget_if_done(slot, local, out);
@@ -561,16 +563,16 @@ void Reconciler::start_waiting(const SlotKey& slot, LocalSlot& local, Now now,
     task.record.message = "preparing";
     task.record.since = now.wall;
     task.dirty = true;
-    out.commands.push_back(
-        StartTask{.task_id = task.record.id,
-                  .slot = task.record.slot,
-                  .service_id = task.record.service_id,
-                  .generation = task.record.generation,
-                  .term = task.record.term,
-                  .spec_json = task.spec_json,
-                  .node_name = node_name_,
-                  .node = self_,
-                  .run_until = local.leased ? lease_end(local.contact) : kNever});
+    out.commands.push_back(StartTask{.task_id = task.record.id,
+                                     .slot = task.record.slot,
+                                     .service_id = task.record.service_id,
+                                     .generation = task.record.generation,
+                                     .term = task.record.term,
+                                     .spec_json = task.spec_json,
+                                     .node_name = node_name_,
+                                     .node = self_,
+                                     .run_until = local.leased ? local.until : kNever,
+                                     .freezes = local.leased && local.freezes});
     say(task.record, "start", "term " + std::to_string(task.record.term), out);
   }
 }

@@ -62,8 +62,9 @@ struct ReconcileEffects {
 /// A slot of a majority service that runs here, or is to start once its lease is here.
 struct LeaseWish {
   SlotKey slot;
-  Instant contact;         ///< as last told, or as its guard knew it; Instant::min(): none
+  Instant until;           ///< as last told, or as its guard knew it; Instant::min(): none
   bool unguarded = false;  ///< a task from before the change of policy is left
+  bool occupied = false;   ///< a task has been started under the lease
 };
 
 /// What this node has seen of one of its slots in the present rollout of its service.
@@ -119,10 +120,10 @@ class Reconciler {
 
   /// The slots whose leases this node is to have or to keep. Of any other nothing runs here.
   [[nodiscard]] std::vector<LeaseWish> lease_wishes() const;
-  /// The slot's lease was won or renewed; it is timed from `contact`.
-  void renewed(const SlotKey& slot, Instant contact, Now now, ReconcileEffects& out);
-  /// Its voters are others from now on: what the ones before granted does not count.
-  void lease_void(const SlotKey& slot);
+  /// The slot's lease was won or renewed; its tasks may run until `until`.
+  void renewed(const SlotKey& slot, Instant until, bool freezes, Now now, ReconcileEffects& out);
+  /// The term of its lease is over: its tasks are killed.
+  void lease_void(const SlotKey& slot, Now now, ReconcileEffects& out);
 
   /// Timers lagged longer than the suspicion time: what I believe is old. Starts and stops nothing
   /// until the next Situation that says `synced`; the caller passes none that does before it has
@@ -174,14 +175,16 @@ class Reconciler {
     std::optional<RefusedRecord> refused;
     uint32_t refusals = 0;  ///< in a row; paces the retries
     Instant retry_at = kNever;
-    Instant unready_since = kNever;    ///< a dependency has not been ready since then
-    Instant held_until = kNever;       ///< when the wait for it ends
-    bool leased = false;               ///< its service is a majority's
-    bool asks_lease = false;           ///< it would start if it had the lease
-    Instant contact = Instant::min();  ///< what the lease is timed from
+    Instant unready_since = kNever;  ///< a dependency has not been ready since then
+    Instant held_until = kNever;     ///< when the wait for it ends
+    bool leased = false;             ///< its service is a majority's
+    bool asks_lease = false;         ///< it would start if it had the lease
+    Instant until = Instant::min();  ///< the lease's deadline
+    bool freezes = false;            ///< its tasks then freeze, and need no time to stop before
+    [[nodiscard]] Instant holds_until() const;
     [[nodiscard]] bool holds(Instant now) const;
     /// `service`: null if it is not known.
-    void back_off(Instant until, const ServiceDoc* service);
+    void back_off(Instant end, const ServiceDoc* service);
   };
   using Slots = std::map<SlotKey, LocalSlot>;
 
@@ -220,7 +223,11 @@ class Reconciler {
              ReconcileEffects& out);
   void restart(Task& task, LocalSlot& local, Now now, ReconcileEffects& out);
   /// Lets the tasks of a service that has left `majority` run on without a lease.
-  void unguard(const SlotKey& slot, LocalSlot& local, ReconcileEffects& out) const;
+  void unguard(const SlotKey& slot, LocalSlot& local, Instant now, ReconcileEffects& out) const;
+  /// Notes what the watchdog does, and has it kill what may not thaw.
+  void follow_fence(LocalSlot& local, Now now, ReconcileEffects& out);
+  void excuse_health(Task& task, Instant now) const;
+  [[nodiscard]] Instant excused_until(const Task& task) const;
   /// What is left for a stop until the guard ends the task; `grace` if that is less.
   [[nodiscard]] static Duration grace_left(const LocalSlot& local, Duration grace, Instant now);
   void clear_refusal(const SlotKey& slot, LocalSlot& local, ReconcileEffects& out);

@@ -4,7 +4,6 @@
 #include <utility>
 
 #include "engine/reconcile.h"
-#include "lease/lease.h"
 
 namespace kith {
 namespace {
@@ -195,7 +194,8 @@ void Reconciler::adopt_unknown(const ContainerInfo& container, Now now, Reconcil
   task.grace = container.grace.value_or(task.grace);
   if (container.run_until != kNever) {
     local.leased = task.guarded = true;
-    local.contact = std::max(local.contact, container.run_until - kLeaseRun);
+    local.until = std::max(local.until, container.run_until);
+    local.freezes = container.freezes;
   }
   // Somebody started it again by hand.
   std::erase_if(local.kept, [&](const KeptTask& kept) { return kept.id == record.id; });

@@ -37,8 +37,8 @@ bool may_start_slowly(const ServiceSpec& spec, bool updating) {
 
 }  // namespace
 
-void Reconciler::LocalSlot::back_off(Instant until, const ServiceDoc* service) {
-  not_before = until;
+void Reconciler::LocalSlot::back_off(Instant end, const ServiceDoc* service) {
+  not_before = end;
   backed_off_in = service == nullptr ? RolloutId{} : service->rollout;
 }
 
@@ -195,7 +195,7 @@ void Reconciler::end(LocalSlot& local, const std::string& task_id, TaskState sta
   record.state = state;
   record.desired = TaskState::kShutdown;
   record.since = now.wall;
-  record.backing_off = record.moving = false;
+  record.backing_off = record.moving = record.frozen = false;
   record.ask = 0;
   record.pid = 0;
   record.confirmations.clear();
@@ -405,6 +405,7 @@ void Reconciler::on(const TaskExited& event, Now now, ReconcileEffects& out) {
 
 void Reconciler::on(const TaskHealth& event, Now now, ReconcileEffects& out) {
   const Found found = find(event.task_id);
+  if (found.task != nullptr && event.health == Health::kHealthy) found.task->excused = false;
   if (found.task == nullptr || found.task->record.health == event.health) return;
   const SlotKey slot = found.task->record.slot;
   found.task->record.health = event.health;

@@ -38,7 +38,10 @@ struct Task {
   Term term_before_boot = 0;  ///< of the stopped container that it replaces at the agent's start
   bool overlaps = false;      ///< start-first: does not wait for its predecessor
   bool guarded = false;       ///< it was started under a lease, which the watchdog enforces
-  bool again = false;         ///< in the place of one of the same generation
+  bool fenced = false;        ///< the watchdog was told to kill it
+  Instant thawed_at = Instant::min();
+  bool excused = false;  ///< Docker calls it unhealthy, which a freeze may have caused
+  bool again = false;    ///< in the place of one of the same generation
   /// kBackingOff after an exit whose service was not known yet: the policy is asked when it is.
   std::optional<bool> after_success;
   bool after_interruption = false;  ///< that exit may not have been the task's own doing

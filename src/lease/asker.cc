@@ -1,126 +1,190 @@
 #include "lease/asker.h"
 
 #include <algorithm>
+#include <utility>
+
+#include "base/hash.h"
 
 namespace kith {
 namespace {
 
 constexpr Duration kResend = std::chrono::milliseconds(300);
-constexpr Duration kShortestPause = std::chrono::seconds(1);  ///< between tries of who has it not
-constexpr uint64_t kSpreadMs = 2'000;
-/// A renewal that is due so soon goes with the others.
-constexpr Duration kTogether = std::chrono::milliseconds(500);
-/// A round of the holder's that does not get on is given up after this.
-constexpr Duration kPatience = kLeaseRenew;
-/// A renewal that is this late is losing packets, and the container stops if it does not succeed.
-constexpr Duration kLateRenewal = kLeaseRenew + 2 * kResend;
+/// Of a holder, whose containers are fenced if it gets no answer.
 constexpr Duration kUrgentResend = std::chrono::milliseconds(100);
+constexpr Duration kShortestPause = std::chrono::seconds(1);  ///< between two rounds
+constexpr uint64_t kSpreadMs = 2'000;
+/// Voters before 0.3.0 ignore renewals. A long lease that is this old takes a whole round too.
+constexpr Duration kLateRenewal = renewal_interval(kLeaseTime) + kUrgentResend;
 
-/// `contact`: what the lease is timed from.
-Instant resend_at(Instant sent, Instant contact) {
-  const bool urgent = sent >= contact + kLateRenewal && sent < contact + kLeaseHold;
-  return sent + (urgent ? kUrgentResend : kResend);
+Instant lease_end(Instant asked, Duration length) {
+  return asked + (defective(Defect::kLeaseNoClockMargin) ? length : lease_run(length));
 }
 
 }  // namespace
 
-bool LeaseAsker::Slot::held(Instant now) const {
-  return contact != Instant::min() && now < contact + kLeaseHold;
+// --- One slot ----------------------------------------------------------------------------------
+
+LeaseAsker::Standing LeaseAsker::Slot::standing(Instant now) const {
+  if (now < until) return Standing::kHeld;
+  if (!occupied) return Standing::kSeeking;
+  return until == Instant::min() ? Standing::kLost : Standing::kLapsed;
 }
 
-Instant LeaseAsker::Slot::due(Instant now) const {
-  return round && held(now) ? std::max(next_try, round->asked + kPatience) : next_try;
+Instant LeaseAsker::Slot::round_due(Instant now) const {
+  const Standing is = standing(now);
+  if (is == Standing::kLost) return kNever;
+  if (round && round->standing != is) return now;
+  if (is != Standing::kHeld) return next_try;
+  return kind.length < kLeaseTime ? until
+                                  : std::min(until, std::max(next_try, renewed + kLateRenewal));
 }
 
-void LeaseAsker::want(const std::map<LeaseKey, Instant>& slots, const VoterList& list,
-                      std::vector<Outgoing>& out) {
-  for (auto at = slots_.begin(); at != slots_.end();) {
-    if (slots.contains(at->first)) {
-      ++at;
-      continue;
-    }
+Instant LeaseAsker::Slot::resend_due() const {
+  if (!round) return kNever;
+  return round->sent + (round->standing == Standing::kHeld ? kUrgentResend : kResend);
+}
+
+void LeaseAsker::Slot::end_term() {
+  until = next_try = Instant::min();
+  round.reset();
+}
+
+void LeaseAsker::Slot::count(const Vote& vote, const VoterList& list) {
+  const auto known = std::ranges::find(votes, vote.voter, &Vote::voter);
+  (known == votes.end() ? votes.emplace_back() : *known) = vote;
+  if (votes.size() < list.majority()) return;
+  const auto refusals = std::ranges::count(votes, Instant::min(), &Vote::until);
+  if (std::cmp_greater_equal(refusals, list.majority())) return end_term();
+  const auto of_majority = [&](Instant Vote::*time) {
+    std::ranges::sort(votes, std::greater{}, time);
+    return votes[list.majority() - 1].*time;
+  };
+  until = std::max(until, of_majority(&Vote::until));
+  if (const Instant asked = of_majority(&Vote::asked); asked > renewed) {
+    renewed = asked;
+    next_try = Instant::min();
+    round.reset();
+  }
+}
+
+void LeaseAsker::want(const std::map<LeaseKey, LeaseWant>& slots, const VoterList& list,
+                      Outgoing& out) {
+  std::erase_if(slots_, [&](const auto& item) {
+    if (slots.contains(item.first)) return false;
     for (const NodeId& voter : list.voters)
-      out.push_back({voter, {LeaseSay::kRelease, at->first, at->second.counter, boot_, 0, 0}});
-    // Later ballots are to be higher than what was given back.
-    given_back_ = std::max(given_back_, at->second.counter);
-    at = slots_.erase(at);
-  }
-  for (const auto& [key, contact] : slots) {
+      out.words.push_back({voter, {LeaseSay::kRelease, item.first, counter_, boot_, 0, 0}});
+    return true;
+  });
+  for (const auto& [key, want] : slots) {
     const auto [at, fresh] = slots_.try_emplace(key);
-    if (!fresh) continue;
-    at->second.contact = contact;
-    at->second.counter = given_back_;
+    Slot& slot = at->second;
+    if (fresh) slot.until = want.until;
+    if (fresh || want.kind.length > slot.kind.length) {
+      slot.held_from = counter_;
+      slot.renewed = Instant::min();
+      slot.votes.clear();
+    }
+    slot.kind = want.kind;
+    slot.occupied = want.occupied;
   }
 }
 
-void LeaseAsker::ask(LeaseKey key, Slot& slot, const VoterList& list, Instant now,
-                     std::vector<Outgoing>& out) {
+// --- Rounds ------------------------------------------------------------------------------------
+
+Duration LeaseAsker::pause() {
+  return kShortestPause + std::chrono::milliseconds(rng_.below(kSpreadMs));
+}
+
+void LeaseAsker::ask(LeaseKey key, Slot& slot, const VoterList& list, Instant now, Outgoing& out) {
   slot.round = Round{};
-  slot.round->counter = ++slot.counter;
-  slot.round->asked = now;
+  slot.round->standing = slot.standing(now);
+  slot.round->counter = ++counter_;
+  slot.round->length = slot.kind.length;
+  slot.next_try = now + pause();
   send(key, slot, list, now, out);
 }
 
 /// To whoever has not answered yet.
 void LeaseAsker::send(LeaseKey key, Slot& slot, const VoterList& list, Instant now,
-                      std::vector<Outgoing>& out) {
+                      Outgoing& out) const {
   Round& round = *slot.round;
   round.sent = now;
+  const bool continues = round.standing != Standing::kSeeking;
   if (!round.proposed) {
-    const bool had = slot.contact != Instant::min();
+    const LeaseSay say = continues ? LeaseSay::kResume : LeaseSay::kPrepare;
     for (const NodeId& voter : list.voters)
       if (!round.promises.contains(voter))
-        out.push_back(
-            {voter,
-             {had ? LeaseSay::kResume : LeaseSay::kPrepare, key, round.counter, boot_, 0, 0}});
+        out.words.push_back({voter, {say, key, round.counter, boot_, 0, 0}});
     return;
   }
   for (const auto& [voter, start] : round.promises)
     if (!round.accepts.contains(voter))
-      out.push_back({voter, {LeaseSay::kPropose, key, round.counter, boot_, start, 0}});
+      out.words.push_back(
+          {voter,
+           {LeaseSay::kPropose, key, round.counter, boot_, start, 0, round.length, continues}});
 }
 
 void LeaseAsker::refused(Slot& slot, const LeaseWord& word, Instant now) {
-  slot.counter = std::max(slot.counter, word.highest);
-  if (defective(Defect::kLeaseAnyReplyIsContact) && slot.held(now)) slot.contact = now;
-  // The holder does not wait for its next renewal to come with a higher one.
-  const bool of_this = slot.round && word.counter == slot.round->counter;
-  if (!of_this || word.highest <= word.counter || !slot.held(now)) return;
-  slot.round.reset();
-  slot.next_try = now;
+  const Round& round = *slot.round;
+  if (round.standing != Standing::kSeeking) {
+    if (word.highest > word.counter) slot.next_try = now;
+  } else if (round.proposed) {
+    return;
+  } else if (word.span > Duration{}) {
+    // A freezing lease has one heir. Several rivals that ask at one moment would split the votes.
+    if (slot.kind.freezes) slot.next_try = std::min(slot.next_try, now + word.span);
+  } else if (word.highest >= word.counter && !std::exchange(slot.outbid, true)) {
+    slot.next_try = now;
+  }
 }
 
-/// Whoever grants it to another has seen the grant to this host run out.
-void LeaseAsker::hear_taken(Slot& slot, const NodeId& from, const LeaseWord& word,
-                            const VoterList& list) {
-  if (!slot.round || slot.round->counter != word.counter) return;
-  slot.round->taken.insert(from);
-  if (slot.round->taken.size() < list.majority()) return;
-  slot.taken = true;
-  slot.contact = Instant::min();
+void LeaseAsker::judge_doubts(Slot& slot, const VoterList& list, Instant now) {
+  const Round& round = *slot.round;
+  if (round.standing == Standing::kSeeking || round.proposed) return;
+  if (round.doubters.size() > list.voters.size() - list.majority()) return slot.end_term();
+  if (round.standing != Standing::kLapsed ||
+      round.doubters.size() + round.promises.size() < list.majority())
+    return;
+  slot.doubted_since = std::min(slot.doubted_since, now);
+  if (now >= slot.doubted_since + kDoubt) slot.end_term();
 }
 
-void LeaseAsker::won(Slot& slot, Instant proposed, Instant now) {
-  const Instant from = defective(Defect::kLeaseTimedFromReply) ? now : proposed;
-  if (now >= from + kLeaseHold) return;
-  slot.contact = std::max(slot.contact, from);
-  slot.taken = false;
-  slot.next_try = from + kLeaseRenew;
+void LeaseAsker::won(Slot& slot, Instant now) const {
+  const Round round = *std::exchange(slot.round, std::nullopt);
+  const Instant from = defective(Defect::kLeaseTimedFromReply) ? now : *round.proposed;
+  slot.next_try = Instant::min();
+  if (now >= lease_end(from, round.length)) return;
+  slot.until = std::max(slot.until, lease_end(from, round.length));
+  slot.renewed = round.length < slot.kind.length ? Instant::min() : from;
+  slot.held_from = counter_;
+  slot.votes.clear();
+  slot.outbid = false;
+  slot.doubted_since = kNever;
 }
 
 void LeaseAsker::hear(const NodeId& from, const LeaseWord& word, const VoterList& list, Instant now,
-                      std::vector<Outgoing>& out) {
+                      Outgoing& out) {
   const auto at = slots_.find(word.slot);
   if (at == slots_.end() || word.boot != boot_ || !list.has(from)) return;
   Slot& slot = at->second;
-  if (word.say == LeaseSay::kTaken) hear_taken(slot, from, word, list);
-  if (word.say == LeaseSay::kRefuse || word.say == LeaseSay::kTaken)
-    return refused(slot, word, now);
-  if (word.say != LeaseSay::kPromise && word.say != LeaseSay::kAccepted) return;
-  if (!slot.round) return;
+  counter_ = std::max(counter_, word.highest);
+  if (!slot.round || slot.round->standing != slot.standing(now)) return;
   Round& round = *slot.round;
+  if (defective(Defect::kLeaseAnyReplyIsContact) && round.standing == Standing::kHeld)
+    slot.until = lease_end(now, round.length);
   if (word.counter != round.counter && !defective(Defect::kLeaseAnyRoundsReply)) return;
-  if ((word.say == LeaseSay::kAccepted) != round.proposed.has_value()) return;
+  const bool refusal = word.say == LeaseSay::kRefuse || word.say == LeaseSay::kTaken;
+  if (refusal) refused(slot, word, now);
+  // Any other term began after `until`, and a majority has seen it begin.
+  const bool unconfirmed = word.say == LeaseSay::kPromise && round.standing == Standing::kLapsed &&
+                           word.span <= on_a_fast_clock(now - slot.until) &&
+                           !defective(Defect::kThawUnconfirmed);
+  if (word.say == LeaseSay::kTaken || unconfirmed) {
+    round.doubters.insert(from);
+    return judge_doubts(slot, list, now);
+  }
+  if (refusal || (word.say == LeaseSay::kAccepted) != round.proposed.has_value()) return;
+  round.doubters.erase(from);
   if (round.proposed)
     round.accepts.insert(from);
   else
@@ -129,54 +193,102 @@ void LeaseAsker::hear(const NodeId& from, const LeaseWord& word, const VoterList
   size_t count = round.proposed ? round.accepts.size() : round.promises.size();
   if (defective(Defect::kLeaseCountsReplies)) count = round.replies;
   if (count < list.majority()) return;
-  if (round.proposed) {
-    const Instant proposed = *round.proposed;
-    slot.round.reset();
-    return won(slot, proposed, now);
-  }
+  if (round.proposed) return won(slot, now);
   round.proposed = now;
   round.replies = 0;
+  slot.next_try = now + pause();
   send(word.slot, slot, list, now, out);
 }
 
-void LeaseAsker::advance(const VoterList& list, Instant now, std::vector<Outgoing>& out) {
-  seen_ = now;
-  const bool any = std::any_of(slots_.begin(), slots_.end(),
-                               [&](const auto& item) { return item.second.due(now) <= now; });
-  for (auto& [key, slot] : slots_) {
-    const bool held = slot.held(now);
-    if (slot.due(now) <= (any && held ? now + kTogether : now)) {
-      slot.next_try =
-          now +
-          (held ? kLeaseRenew : kShortestPause + std::chrono::milliseconds(rng_.below(kSpreadMs)));
-      ask(key, slot, list, now, out);
-    } else if (slot.round && now >= resend_at(slot.round->sent, slot.contact)) {
-      send(key, slot, list, now, out);
+// --- Renewals ----------------------------------------------------------------------------------
+
+Instant LeaseAsker::renewal_due(Instant now) const {
+  Instant due = kNever;
+  for (const auto& [key, slot] : slots_)
+    if (now < slot.until) due = std::min(due, slot.renewed + renewal_interval(slot.kind.length));
+  return sent_.empty() ? due : std::max(due, sent_.back().at + kUrgentResend);
+}
+
+void LeaseAsker::renew(const VoterList& list, Instant now, Outgoing& out) {
+  std::erase_if(sent_, [&](const Sent& one) { return now >= one.at + one.renewal.kind.length; });
+  std::map<LeaseKind, std::vector<Renewal>> by_kind;
+  for (const auto& [key, slot] : slots_) {
+    if (now >= slot.until) continue;
+    std::vector<Renewal>& all = by_kind[slot.kind];
+    if (all.empty() || all.back().slots.size() == kMaxRenewed)
+      all.push_back({Renewal::Say::kRenew, ++counter_, boot_, 0, slot.kind});
+    all.back().slots.push_back(key);
+    all.back().batch = hash_combine(all.back().batch, key);
+  }
+  for (auto& [kind, all] : by_kind)
+    for (Renewal& renewal : all) {
+      const bool known = std::ranges::any_of(
+          sent_, [&](const Sent& one) { return one.renewal.batch == renewal.batch; });
+      sent_.push_back({now, renewal});
+      if (known) renewal.slots.clear();
+      for (const NodeId& voter : list.voters) out.renewals.emplace_back(voter, renewal);
     }
+}
+
+void LeaseAsker::hear(const NodeId& from, const Renewal& answer, const VoterList& list, Instant now,
+                      Outgoing& out) {
+  const auto sent =
+      std::ranges::find(sent_, answer.counter, [](const Sent& one) { return one.renewal.counter; });
+  if (sent == sent_.end() || answer.boot != boot_ || !list.has(from)) return;
+  if (answer.say == Renewal::Say::kUnknown) {
+    out.renewals.emplace_back(from, sent->renewal);
+    return;
+  }
+  const Instant asked = defective(Defect::kLeaseTimedFromReply) ? now : sent->at;
+  const Vote granted{from, asked, lease_end(asked, sent->renewal.kind.length)};
+  const Vote denied{from, Instant::min(), Instant::min()};
+  for (const LeaseKey key : sent->renewal.slots) {
+    const auto at = slots_.find(key);
+    if (at == slots_.end() || answer.counter <= at->second.held_from) continue;
+    // Only a lease without a gap shows that nobody else has had it.
+    if (now < at->second.until || defective(Defect::kLeaseRenewsLapsed))
+      at->second.count(std::ranges::count(answer.slots, key) == 0 ? granted : denied, list);
+  }
+}
+
+// --- Time --------------------------------------------------------------------------------------
+
+void LeaseAsker::advance(const VoterList& list, Instant now, Outgoing& out) {
+  seen_ = now;
+  if (now >= renewal_due(now)) renew(list, now, out);
+  for (auto& [key, slot] : slots_) {
+    if (slot.standing(now) == Standing::kLost) slot.round.reset();
+    if (now >= slot.round_due(now))
+      ask(key, slot, list, now, out);
+    else if (now >= slot.resend_due())
+      send(key, slot, list, now, out);
   }
 }
 
 Instant LeaseAsker::next_deadline() const {
-  Instant next = kNever;
-  for (const auto& [key, slot] : slots_) {
-    next = std::min(next, slot.due(seen_));
-    if (slot.round) next = std::min(next, resend_at(slot.round->sent, slot.contact));
-  }
+  Instant next = renewal_due(seen_);
+  for (const auto& [key, slot] : slots_)
+    next = std::min({next, slot.round_due(seen_), slot.resend_due()});
   return next;
 }
 
 void LeaseAsker::begin_anew() {
-  for (auto& [key, slot] : slots_) slot.round.reset();
+  sent_.clear();
+  for (auto& [key, slot] : slots_) {
+    slot.round.reset();
+    slot.votes.clear();
+    if (slot.occupied) slot.next_try = Instant::min();
+  }
 }
 
-Instant LeaseAsker::contact(LeaseKey slot) const {
+Instant LeaseAsker::until(LeaseKey slot) const {
   const auto at = slots_.find(slot);
-  return at == slots_.end() ? Instant::min() : at->second.contact;
+  return at == slots_.end() ? Instant::min() : at->second.until;
 }
 
-bool LeaseAsker::taken(LeaseKey slot) const {
+bool LeaseAsker::lost(LeaseKey slot) const {
   const auto at = slots_.find(slot);
-  return at != slots_.end() && at->second.taken;
+  return at != slots_.end() && at->second.standing(seen_) == Standing::kLost;
 }
 
 }  // namespace kith

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <algorithm>
 #include <chrono>
 #include <compare>
 #include <cstdint>
@@ -15,21 +16,37 @@ namespace kith {
 // PaxosLease (Trencseni et al., arXiv 1209.4187) with what tests/models showed to be missing:
 // docs/design/leases.md. All times are of the clock of whoever measures them.
 
-constexpr Duration kLeaseTime = std::chrono::seconds(20);  ///< L: how long a voter's grant lasts
-/// Without contact to a majority for this long, the container is told to stop.
-constexpr Duration kLeaseHold = std::chrono::seconds(6);
+/// L: the longest grant, and the only one that agents before 0.3.0 give.
+constexpr Duration kLeaseTime = std::chrono::seconds(20);
+constexpr Duration kShortestLease = std::chrono::seconds(2);
 constexpr Duration kLeaseGrace = std::chrono::seconds(10);  ///< the longest from SIGTERM to SIGKILL
 constexpr Duration kLeaseKill = std::chrono::seconds(2);    ///< the engine has for that
+/// A container that cannot be frozen is told to stop this long before its deadline.
+constexpr Duration kLeaseStop = kLeaseGrace + kLeaseKill;
 constexpr Duration kLeaseStall = std::chrono::milliseconds(500);  ///< the guard is late by at most
-constexpr Duration kLeaseRun = kLeaseHold + kLeaseGrace + kLeaseKill;
-// Of two clocks one may be faster by a twentieth.
-static_assert((kLeaseRun + kLeaseStall) * 105 <= kLeaseTime * 100);
-constexpr Duration kLeaseRenew = std::chrono::seconds(2);
 
-/// Until when a container may run whose host had contact at `contact`: then the guard ends it.
-[[nodiscard]] inline Instant lease_end(Instant contact) {
-  return contact + (defective(Defect::kLeaseNoClockMargin) ? kLeaseTime : kLeaseRun);
+/// The most that another clock counts while this one counts `time`.
+[[nodiscard]] constexpr Duration on_a_fast_clock(Duration time) {
+  return time + time / 20;
 }
+/// From the request for a grant of `length` until the watchdog fences.
+[[nodiscard]] constexpr Duration lease_run(Duration length) {
+  return length * 37 / 40 - kLeaseStall;
+}
+constexpr Duration kLeaseRun = lease_run(kLeaseTime);
+static_assert(on_a_fast_clock(kLeaseRun + kLeaseStall) < kLeaseTime);
+static_assert(on_a_fast_clock(lease_run(kShortestLease) + kLeaseStall) < kShortestLease);
+
+[[nodiscard]] constexpr Duration renewal_interval(Duration length) {
+  return std::min<Duration>(length / 8, std::chrono::seconds(2));
+}
+
+/// How long a lease is, and what happens at its deadline.
+struct LeaseKind {
+  Duration length = kLeaseTime;
+  bool freezes = false;  ///< else its containers are stopped, and killed at the deadline
+  auto operator<=>(const LeaseKind&) const = default;
+};
 
 using LeaseKey = uint64_t;  ///< SlotKey::hash()
 
@@ -72,6 +89,28 @@ struct LeaseWord {
   uint64_t boot = 0;     ///< of the ballot
   uint64_t voter = 0;    ///< the start of the voter that promised, or that answers
   uint64_t highest = 0;  ///< counter of what the voter promised last
+  // Agents before 0.3.0 neither send nor read these.
+  /// Proposal: the length of the grant; zero is L. Promise: for how long the voter can say that it
+  /// has seen no term begin. Refusal: how long its cause lasts, if that is known.
+  Duration span{};
+  bool continues = false;  ///< of a proposal: it begins no new term
+};
+
+constexpr size_t kMaxRenewed = 120;  ///< slots of one renewal, so that it fits a datagram
+
+/// Renews many leases of one kind in one round trip.
+struct Renewal {
+  enum class Say : uint8_t {
+    kRenew,    ///< `slots` is empty if the voter should know them by `batch`
+    kRenewed,  ///< all but `slots`, which others have
+    kUnknown,  ///< the voter does not know `batch`
+  };
+  Say say = Say::kRenew;
+  uint64_t counter = 0;
+  uint64_t boot = 0;
+  uint64_t batch = 0;  ///< a hash of the slots
+  LeaseKind kind;
+  std::vector<LeaseKey> slots = {};
 };
 
 enum class SuccessionSay : uint8_t { kPrepare, kPromise, kRefuse, kAccept, kAccepted };
@@ -93,6 +132,8 @@ struct LeaseMessage {
   std::vector<LeaseWord> words;
   std::optional<SuccessionWord> succession;
   std::optional<VoterList> newer;  ///< for who holds an earlier one
+  uint64_t epoch = 0;              ///< of the sender; it orders the starts of its agent
+  std::optional<Renewal> renewal = {};
 };
 
 }  // namespace kith

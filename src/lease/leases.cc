@@ -14,11 +14,13 @@ constexpr Duration kAskAnew = std::chrono::seconds(12);
 Leases::Leases(const Voter& self, VoterList list, ByteView kept, Rng rng, Instant now)
     : group_(self.group),
       self_(self.self),
+      epoch_(self.epoch),
       list_(std::move(list)),
       list_since_(now),
       voter_(self.boot, self.started),
-      asker_(self.self, self.boot, rng.split()),
+      asker_(self.boot, rng.split()),
       succession_(self.self, self.boot, list_, rng.split()) {
+  voter_.vouch_from(now);
   if (kept.empty() || defective(Defect::kVotesForgotten)) return;
   const auto state = decode_succession_state(kept);
   if (!state) ask_anew_ = now;
@@ -29,17 +31,21 @@ Leases::Leases(const Voter& self, VoterList list, ByteView kept, Rng rng, Instan
 
 // --- Out ---------------------------------------------------------------------------------------
 
-void Leases::send(const std::vector<LeaseAsker::Outgoing>& words, LeaseEffects& out) const {
+void Leases::send(const LeaseAsker::Outgoing& asked, LeaseEffects& out) const {
+  for (const auto& [to, renewal] : asked.renewals) {
+    out.sends.push_back({to, message()});
+    out.sends.back().message.renewal = renewal;
+  }
   std::map<NodeId, std::vector<LeaseWord>> by_node;
   const auto flush = [&](const NodeId& to, std::vector<LeaseWord>& some) {
     LeaseSend sending{to, message()};
     sending.message.words = std::exchange(some, {});
     out.sends.push_back(std::move(sending));
   };
-  for (const LeaseAsker::Outgoing& one : words) {
-    std::vector<LeaseWord>& some = by_node[one.to];
-    some.push_back(one.word);
-    if (some.size() == kMaxLeaseWords) flush(one.to, some);
+  for (const auto& [to, word] : asked.words) {
+    std::vector<LeaseWord>& some = by_node[to];
+    some.push_back(word);
+    if (some.size() == kMaxLeaseWords) flush(to, some);
   }
   for (auto& [to, some] : by_node)
     if (!some.empty()) flush(to, some);
@@ -53,14 +59,14 @@ void Leases::send(const std::vector<Succession::Outgoing>& words, LeaseEffects& 
   }
 }
 
-void Leases::want(const std::map<LeaseKey, Instant>& slots, LeaseEffects& out) {
-  std::vector<LeaseAsker::Outgoing> words;
+void Leases::want(const std::map<LeaseKey, LeaseWant>& slots, LeaseEffects& out) {
+  LeaseAsker::Outgoing words;
   asker_.want(slots, list_, words);
   send(words, out);
 }
 
 void Leases::advance(Instant now, LeaseEffects& out) {
-  std::vector<LeaseAsker::Outgoing> words;
+  LeaseAsker::Outgoing words;
   asker_.advance(list_, now, words);
   send(words, out);
   std::vector<Succession::Outgoing> proposals;
@@ -119,16 +125,23 @@ void Leases::hear(const NodeId& from, const LeaseMessage& message, Instant now, 
 void Leases::hear_words(const NodeId& from, const LeaseMessage& message, Instant now,
                         LeaseEffects& out) {
   LeaseSend answer{from, this->message()};
-  std::vector<LeaseAsker::Outgoing> asked;
+  LeaseAsker::Outgoing asked;
+  const bool votes = list_.has(self_) && ask_anew_ == kNever;
+  const LeaseVoter::Sender sender{from, message.epoch};
+  if (message.renewal && message.renewal->say != Renewal::Say::kRenew)
+    asker_.hear(from, *message.renewal, list_, now, asked);
+  else if (message.renewal && votes)
+    answer.message.renewal = voter_.renew(sender, *message.renewal, now);
   for (const LeaseWord& word : message.words) {
     const bool of_voter = word.say == LeaseSay::kPromise || word.say == LeaseSay::kAccepted ||
                           word.say == LeaseSay::kRefuse || word.say == LeaseSay::kTaken;
     if (of_voter)
       asker_.hear(from, word, list_, now, asked);
-    else if (list_.has(self_) && ask_anew_ == kNever)
-      if (const auto said = voter_.hear(from, word, now)) answer.message.words.push_back(*said);
+    else if (votes)
+      if (const auto said = voter_.hear(sender, word, now)) answer.message.words.push_back(*said);
   }
-  if (!answer.message.words.empty()) out.sends.push_back(std::move(answer));
+  if (!answer.message.words.empty() || answer.message.renewal)
+    out.sends.push_back(std::move(answer));
   send(asked, out);
 }
 
@@ -177,6 +190,7 @@ void Leases::adopt(const VoterList& list, Instant now) {
   if (list.number <= list_.number) return;
   list_ = list;
   list_since_ = now;
+  voter_.vouch_from(now);
   asker_.begin_anew();
   succession_.begin(list);
 }

@@ -32,8 +32,9 @@ class Leases {
   struct Voter {
     uint64_t group = 0;
     NodeId self;
-    uint64_t boot = 0;  ///< drawn anew at each start
-    Instant started;    ///< since when nothing it granted was forgotten
+    uint64_t boot = 0;   ///< drawn anew at each start
+    Instant started;     ///< since when nothing it granted was forgotten
+    uint64_t epoch = 0;  ///< higher at each start
   };
   /// `kept`: the last `Keep::state`; empty: none. One that does not decode was lost: then this
   /// voter says nothing until the others have chosen their list anew.
@@ -41,11 +42,12 @@ class Leases {
 
   void hear(const NodeId& from, const LeaseMessage& message, Instant now, LeaseEffects& out);
   /// LeaseAsker::want.
-  void want(const std::map<LeaseKey, Instant>& slots, LeaseEffects& out);
+  void want(const std::map<LeaseKey, LeaseWant>& slots, LeaseEffects& out);
   void advance(Instant now, LeaseEffects& out);
   [[nodiscard]] Instant next_deadline() const;
-  [[nodiscard]] Instant contact(LeaseKey slot) const { return asker_.contact(slot); }
-  [[nodiscard]] bool taken(LeaseKey slot) const { return asker_.taken(slot); }
+  [[nodiscard]] Instant until(LeaseKey slot) const { return asker_.until(slot); }
+  [[nodiscard]] bool lost(LeaseKey slot) const { return asker_.lost(slot); }
+  void cut_off(Instant now) { voter_.cut_off(now); }
 
   /// Whether this node, if it is a voter, answers those who ask for a lease.
   [[nodiscard]] bool grants(Instant now) const {
@@ -66,12 +68,13 @@ class Leases {
   void settle(const VoterList& chosen, Instant now, LeaseEffects& out);
   void remember(Instant now, LeaseEffects& out);
   void conclude(LeaseEffects& out);
-  [[nodiscard]] LeaseMessage message() const { return {group_, list_.number, {}, {}, {}}; }
-  void send(const std::vector<LeaseAsker::Outgoing>& words, LeaseEffects& out) const;
+  [[nodiscard]] LeaseMessage message() const { return {group_, list_.number, {}, {}, {}, epoch_}; }
+  void send(const LeaseAsker::Outgoing& asked, LeaseEffects& out) const;
   void send(const std::vector<Succession::Outgoing>& words, LeaseEffects& out) const;
 
   uint64_t group_;
   NodeId self_;
+  uint64_t epoch_;
   VoterList list_;
   Instant list_since_;
   LeaseVoter voter_;

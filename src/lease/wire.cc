@@ -15,6 +15,19 @@ class Writer {
   void number(uint64_t value) {
     for (int shift = 56; shift >= 0; shift -= 8) byte(value >> shift & 0xFF);
   }
+  /// In milliseconds, up to 49 days.
+  void span(Duration time) {
+    const int64_t ms = std::clamp<int64_t>(time / std::chrono::milliseconds(1), 0, UINT32_MAX);
+    for (int shift = 24; shift >= 0; shift -= 8) byte(static_cast<size_t>(ms >> shift & 0xFF));
+  }
+  void renewal(const Renewal& one) {
+    byte(static_cast<size_t>(one.say));
+    for (const uint64_t value : {one.counter, one.boot, one.batch}) number(value);
+    span(one.kind.length);
+    byte(one.kind.freezes ? 1 : 0);
+    byte(one.slots.size());
+    for (const LeaseKey slot : one.slots) number(slot);
+  }
   void node(const NodeId& id) { out_.insert(out_.end(), id.key.begin(), id.key.end()); }
   void nodes(const std::vector<NodeId>& ids) {
     byte(ids.size());
@@ -65,6 +78,18 @@ class Reader {
     good_ = good_ && value <= kMostCounter;
     return value;
   }
+  Duration span() {
+    int64_t ms = 0;
+    for (int i = 0; i < 4; ++i) ms = ms << 8 | static_cast<int64_t>(byte(0xFF));
+    return std::chrono::milliseconds(ms);
+  }
+  Renewal renewal() {
+    const auto say = static_cast<Renewal::Say>(byte(static_cast<size_t>(Renewal::Say::kUnknown)));
+    Renewal out{say, counter(), number(), number(), {span(), byte(1) != 0}};
+    out.slots.resize(byte(kMaxRenewed));
+    for (LeaseKey& slot : out.slots) slot = number();
+    return out;
+  }
   NodeId node() {
     NodeId id;
     if (!has(id.key.size())) return id;
@@ -111,6 +136,8 @@ class Reader {
 
 constexpr size_t kHasSuccession = 1;
 constexpr size_t kHasNewer = 2;
+constexpr size_t kHasSpans = 4;
+constexpr size_t kHasRenewal = 8;
 
 }  // namespace
 
@@ -124,7 +151,8 @@ Bytes encode(const LeaseMessage& message) {
     for (const uint64_t number : {word.slot, word.counter, word.boot, word.voter, word.highest})
       out.number(number);
   }
-  out.byte((message.succession ? kHasSuccession : 0) | (message.newer ? kHasNewer : 0));
+  out.byte((message.succession ? kHasSuccession : 0) | (message.newer ? kHasNewer : 0) | kHasSpans |
+           (message.renewal ? kHasRenewal : 0));
   if (message.succession) {
     out.byte(static_cast<size_t>(message.succession->say));
     out.number(message.succession->counter);
@@ -133,6 +161,12 @@ Bytes encode(const LeaseMessage& message) {
     out.nodes(message.succession->next);
   }
   if (message.newer) out.list(*message.newer);
+  out.number(message.epoch);
+  for (const LeaseWord& word : message.words) {
+    out.span(word.span);
+    out.byte(word.continues ? 1 : 0);
+  }
+  if (message.renewal) out.renewal(*message.renewal);
   return out.take();
 }
 
@@ -162,6 +196,14 @@ Result<LeaseMessage> decode_lease_message(ByteView bytes) {
     word.next = in.nodes();
   }
   if ((parts & kHasNewer) != 0) out.newer = in.list();
+  if ((parts & kHasSpans) != 0) {
+    out.epoch = in.number();
+    for (LeaseWord& word : out.words) {
+      word.span = in.span();
+      word.continues = in.byte(1) != 0;
+    }
+  }
+  if ((parts & kHasRenewal) != 0) out.renewal = in.renewal();
   if (!in.good()) return fail(ErrorCode::kInvalid, "not a message about leases");
   return out;
 }

@@ -66,8 +66,8 @@ class LocalTasks {
  public:
   struct Lease {
     SlotKey slot;
-    Instant contact;
-    bool taken = false;  ///< by another host
+    Instant until;  ///< Instant::min(): it has none, and what runs under it is killed
+    bool freezes = false;
   };
 
   virtual ~LocalTasks() = default;
@@ -80,7 +80,6 @@ class LocalTasks {
   virtual void attached(const std::string& task_id, const std::vector<Attachment>& attachments) = 0;
   [[nodiscard]] virtual std::vector<LeaseWish> lease_wishes() const = 0;
   virtual void renewed(std::span<const Lease> leases, Now now) = 0;
-  virtual void lease_void(const SlotKey& slot) = 0;
 };
 
 }  // namespace kith

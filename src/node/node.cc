@@ -269,6 +269,7 @@ void Node::settle_boot(Now now) {
 
 void Node::stalled(Duration lag, Now now) {
   core_.swim.stalled(lag, now.mono);
+  leases_->stalled(lag, now);
   if (lag < core_.setup.swim.suspicion_min || core_.swim.present_count() <= 1) return;
   // Others may have taken over meanwhile: ask before acting on what I believe.
   tasks_->stalled();
@@ -299,7 +300,18 @@ void Node::leave(Leave how, Now now, NodeEffects& out) {
   drain(out);
 }
 
+void Node::stop(Now now, NodeEffects& out) {
+  core_.now = now;
+  stopping_ = true;
+  go_on_leaving(now);
+  drain(out);
+}
+
 void Node::go_on_leaving(Now now) {
+  if (stopping_) {
+    if (leases_->ready_to_stop(now)) core_.out.stop = "";
+    return;
+  }
   if (core_.life.handover) {
     const auto stays = [](const TaskRecord& task) {
       return present(task) || task.state == TaskState::kRunning;  // what stops still answers
@@ -312,7 +324,8 @@ void Node::go_on_leaving(Now now) {
     const bool alone = core_.life.booted && core_.swim.peers().empty();
     if (now.mono < core_.life.handover->until && !alone && busy) return;
     if (agent_only || core_.life.ends_by(Leave::kShutdown)) {
-      core_.out.stop = "";  // no goodbye: it is expected back, and keeps its standby copies
+      // No goodbye: it is expected back, and keeps its standby copies.
+      if (!agent_only || leases_->ready_to_stop(now)) core_.out.stop = "";
       return;
     }
     core_.life.leaving = core_.life.handover->then;

@@ -82,6 +82,8 @@ class Node final : private Peers::Listener {
   /// Unless kKeepRunning, hands its work over as a drained host does, and stops what is left after
   /// kMaxHandover. Then says goodbye, and asks the driver to stop.
   void leave(Leave how, Now now, NodeEffects& out);
+  /// Only the agent ends, as for a restart. NodeEffects::stop follows within about a second.
+  void stop(Now now, NodeEffects& out);
 
   // --- Tunnels ---------------------------------------------------------------------------------
   /// TunnelNews::kOpen follows. kUnavailable: the node is not here, or there are too many.
@@ -150,6 +152,7 @@ class Node final : private Peers::Listener {
   std::shared_ptr<CopyController> copies_;
   std::shared_ptr<FilesController> files_;
   Instant next_housekeeping_;
+  bool stopping_ = false;
 };
 
 }  // namespace kith

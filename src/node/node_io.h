@@ -69,6 +69,8 @@ struct NodeSetup {
   std::optional<WireguardKey> wireguard_key{};
   std::string advertise{};
   uint16_t copier_port = 7120;
+  bool new_identity = false;  ///< made at this start, so it has granted no lease before
+  std::string fence_fault{};  ///< why this host cannot freeze containers; empty: it can
 
   [[nodiscard]] OwnPorts own_ports() const {
     return {address.port, overlay.port, copier_port, overlay.wireguard_port};

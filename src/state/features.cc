@@ -11,6 +11,7 @@
 #include "state/engine_options.h"
 #include "state/image_pin.h"
 #include "state/json_read.h"
+#include "state/lease_label.h"
 #include "state/mesh_record.h"
 #include "state/network_doc.h"
 #include "state/network_options.h"
@@ -113,6 +114,8 @@ constexpr std::array kFeatures = {
     Feature{kNetworkFeature, "service/", sets_network_options},
     Feature{kNetworkFeature, kNetworkPrefix, [](const Value& doc) { return doc["lan"].present(); }},
     Feature{"failover-change", "service/", changes_policy},
+    Feature{kShortLeaseFeature, "service/",
+            [](const Value& doc) { return doc["spec"]["Labels"][kLeaseLabel].present(); }},
     Feature{"one-off", "service/",
             [](const Value& doc) { return doc["spec"]["Labels"][kOneOffLabel].present(); }},
     Feature{"small-subnets", kNetworkPrefix,

@@ -231,7 +231,7 @@ Status read_docker_socket(const std::string& value, RunOptions& out) {
   return {};
 }
 
-constexpr std::array<Known, 33> kKnown = {{{"container-name", nullptr},
+constexpr std::array<Known, 34> kKnown = {{{"container-name", nullptr},
                                            {"floating-ip", nullptr},
                                            {"links", nullptr},
                                            {"one-off", nullptr},
@@ -240,6 +240,7 @@ constexpr std::array<Known, 33> kKnown = {{{"container-name", nullptr},
                                            {"preserve-client-ip", nullptr},
                                            {"restart", nullptr},
                                            {"failover", nullptr},
+                                           {"lease", nullptr},
                                            {"volume-copies", nullptr},
                                            {"protected", nullptr},
                                            {"volume-interval", nullptr},

@@ -52,41 +52,61 @@ void LeaseWorld::tend(int at) {
   const Instant now = clock(at);
   const bool yields = now < host.yields_until;
   LeaseEffects effects;
-  std::map<LeaseKey, Instant> wanted;
-  if (!yields || host.copy != Container::kNone)
-    wanted[kSlot] = host.copy == Container::kNone ? Instant::min() : host.contact;
+  std::map<LeaseKey, LeaseWant> wanted;
+  const bool occupied = host.copy != Container::kNone;
+  if (!yields || occupied)
+    wanted[kSlot] = {occupied ? host.until : Instant::min(), occupied, host.kind};
   host.agent->want(wanted, effects);
   host.agent->advance(now, effects);
   carry_out(at, effects);
+  follow_lease(at);
+}
 
-  const Instant contact = host.agent->contact(kSlot);
-  const bool held = contact != Instant::min() && now < contact + kLeaseHold;
-  if (host.copy == Container::kRunning && (!held || yields)) {
+/// What the reconciler does.
+void LeaseWorld::follow_lease(int at) {
+  LeaseHost& host = hosts_[at];
+  const Instant now = clock(at);
+  const bool yields = now < host.yields_until;
+  const Instant until = host.agent->until(kSlot);
+  if (host.agent->lost(kSlot) || (yields && host.copy == Container::kFrozen))
+    host.copy = Container::kNone;
+  if (host.copy == Container::kNone ? until != host.until : until > host.until) {
+    host.freezes = host.kind.freezes || (host.freezes && until <= now + kLeaseStop);
+    host.until = until;
+    host.late = Duration(rng_.below(static_cast<uint64_t>(kLeaseStall.count())));
+    if (host.copy != Container::kNone) ++out_.renewals;
+  }
+  const bool held = now + (host.freezes ? Duration{} : kLeaseStop) < host.until;
+  if (host.copy == Container::kFrozen && now < host.until) {
+    if (host.term != out_.terms)
+      wrong("host " + std::to_string(at) + " thaws after another holder");
+    host.copy = Container::kRunning;
+    ++out_.thaws;
+  }
+  if (host.copy == Container::kRunning && (yields || (!held && !host.freezes))) {
     host.copy = Container::kStopping;
     const bool hangs = rng_.chance(1, 3);
-    host.ends = now + (hangs ? kLeaseGrace + kLeaseKill
+    host.ends = now + (hangs ? kLeaseStop
                              : Duration(rng_.below(static_cast<uint64_t>(kLeaseGrace.count()))));
   }
   if (host.copy == Container::kNone && held && !yields) {
     host.copy = Container::kRunning;
-    host.contact = contact;
-    ++out_.terms;
-  } else if (host.copy != Container::kNone && contact > host.contact) {
-    host.contact = contact;
-    ++out_.renewals;
+    host.term = ++out_.terms;
+    LeaseEffects none;
+    host.agent->want({{kSlot, {host.until, true, host.kind}}}, none);
   }
 }
 
 void LeaseWorld::guard(int at) {
   LeaseHost& host = hosts_[at];
-  if (host.copy == Container::kNone) return;
-  const bool ended = host.copy == Container::kStopping && clock(at) >= host.ends;
-  const Duration stall(rng_.below(static_cast<uint64_t>(kLeaseStall.count())));
-  const bool overdue =
-      clock(at) >= lease_end(host.contact) + stall && !defective(Defect::kLeaseUnguarded);
-  if (!ended && !overdue) return;
-  if (overdue) ++out_.kills;
-  host.copy = Container::kNone;
+  if (host.copy == Container::kNone || host.copy == Container::kFrozen) return;
+  if (host.copy == Container::kStopping && clock(at) >= host.ends) {
+    host.copy = Container::kNone;
+  } else if (clock(at) >= host.until + host.late && !defective(Defect::kLeaseUnguarded)) {
+    const bool freezes = host.freezes && !host.old_watchdog && host.copy == Container::kRunning;
+    ++(freezes ? out_.freezes : out_.kills);
+    host.copy = freezes ? Container::kFrozen : Container::kNone;
+  }
 }
 
 // --- The voters' list --------------------------------------------------------------------------

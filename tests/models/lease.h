@@ -8,10 +8,12 @@
 namespace kith::model {
 
 struct LeaseRun {
-  std::string wrong;        ///< of the first rule broken: what, and when; empty: none was
-  uint64_t terms = 0;       ///< containers started
-  uint64_t renewals = 0;    ///< rounds won by who ran it already
-  uint64_t kills = 0;       ///< by guards
+  std::string wrong;      ///< of the first rule broken: what, and when; empty: none was
+  uint64_t terms = 0;     ///< containers started
+  uint64_t renewals = 0;  ///< rounds won by who ran it already
+  uint64_t kills = 0;     ///< by guards
+  uint64_t freezes = 0;
+  uint64_t thaws = 0;
   uint64_t lists = 0;       ///< changes of the voters
   uint64_t restarts = 0;    ///< of voters
   int64_t regained_ms = 0;  ///< after the faults, until a majority had it again
@@ -31,5 +33,16 @@ struct LeaseRun {
 [[nodiscard]] LeaseRun late_release(Defect defect = Defect::kNone);
 /// The voters hear the holder no more, and what they once answered reaches it again and again.
 [[nodiscard]] LeaseRun old_replies(Defect defect = Defect::kNone);
+
+/// A renewal of a frozen holder arrives after another host's whole term.
+[[nodiscard]] LeaseRun late_renewal(Defect defect = Defect::kNone);
+/// A rival gets a promise from each voter in turn, while the holder renews with the other two.
+[[nodiscard]] LeaseRun collected_promises(Defect defect = Defect::kNone);
+/// Another host has a term while the holder is frozen, and then every voter restarts.
+[[nodiscard]] LeaseRun forgotten_term(Defect defect = Defect::kNone);
+/// A slow holder renews by whole rounds, as 0.2.0 does, while six rivals ask.
+[[nodiscard]] LeaseRun eager_rivals(Defect defect = Defect::kNone);
+/// The voters of a short lease restart, a second after each other.
+[[nodiscard]] LeaseRun restarting_voters();
 
 }  // namespace kith::model

@@ -102,6 +102,8 @@ LeaseRun LeaseWorld::play_lost_database(const std::optional<Bytes>& kept) {
   std::fill(group_.begin(), group_.end(), 0);
   until(now_ + 60'000);
   group_[2] = group_[4] = 1;
+  for (LeaseHost& host : hosts_)
+    host.yields_until = at_ms(now_ + 15'000);  // a new term needs its promise
   until(now_ + 60'000);
   if (hosts_[0].copy == Container::kNone && hosts_[1].copy == Container::kNone &&
       hosts_[3].copy == Container::kNone)
@@ -138,6 +140,102 @@ LeaseRun LeaseWorld::play_forgotten_of_three() {
   if (hosts_[0].copy == Container::kNone && hosts_[2].copy == Container::kNone)
     wrong("host 0 does not vote any more");
   return out_;
+}
+
+/// Three voters that ask for nothing. The first host has a short lease.
+void LeaseWorld::build_short() {
+  build(5, 3);
+  route_ = [this](const Letter&) { return now_; };
+  for (LeaseHost& host : hosts_) {
+    host.kind = {std::chrono::seconds(4), true};
+    host.yields_until = kForEver;
+  }
+  hosts_[kFirst].yields_until = Instant::min();
+  until(2'000);
+}
+
+LeaseRun LeaseWorld::play_late_renewal() {
+  build_short();
+  hosts_[kFirst].kind.length = kLeaseTime;
+  route_ = [this](const Letter& letter) {
+    if (letter.from != kFirst) return now_;
+    return letter.message.renewal ? Millis{15'000} : -1;
+  };
+  hosts_[kSecond].yields_until = Instant::min();
+  until(8'000);
+  lose_agent(kSecond, true);
+  hosts_[kSecond].back_at = 0;
+  until(20'000);
+  return out_;
+}
+
+LeaseRun LeaseWorld::play_collected_promises() {
+  build_short();
+  // The holder misses voter 0, and then voter 1. The rival stalls in between.
+  route_ = [this](const Letter& letter) -> Millis {
+    if (letter.from == kFirst && letter.to == (now_ < 8'000 ? 0 : 1)) return -1;
+    return letter.from == kSecond && letter.to == 1 ? std::max<Millis>(now_, 13'000) : now_;
+  };
+  hosts_[kSecond].yields_until = at_ms(7'000);
+  until(7'100);
+  hosts_[kSecond].frozen_until = 13'100;
+  until(20'000);
+  return out_;
+}
+
+LeaseRun LeaseWorld::play_forgotten_term() {
+  build_short();
+  group_[kFirst] = 1;
+  hosts_[kSecond].yields_until = Instant::min();
+  until(10'000);
+  hosts_[kSecond].yields_until = kForEver;
+  for (const int host : {0, 1, 2, kSecond}) lose_agent(host, true);
+  until(62'000);
+  group_[kFirst] = 0;
+  until(70'000);
+  return out_;
+}
+
+LeaseRun LeaseWorld::play_restarts() {
+  build_short();
+  for (const int host : {0, 1, 2, kFirst, 0, 1, 2}) {
+    lose_agent(host, false);
+    hosts_[host].back_at = now_ + 900;
+    until(now_ + 1'000);
+  }
+  until(40'000);
+  return out_;
+}
+
+LeaseRun LeaseWorld::play_eager_rivals() {
+  build(7, 3);
+  route_ = [this](const Letter& letter) { return now_ + (letter.from == kFirst ? 800 : 0); };
+  for (LeaseHost& host : hosts_) host.yields_until = at_ms(5'000);
+  hosts_[kFirst].yields_until = Instant::min();
+  hosts_[kFirst].old_agent = true;
+  until(120'000);
+  if (out_.terms != 1) wrong("the holder lost it though nothing is amiss");
+  return out_;
+}
+
+LeaseRun eager_rivals(Defect defect) {
+  return with(defect, &LeaseWorld::play_eager_rivals);
+}
+
+LeaseRun late_renewal(Defect defect) {
+  return with(defect, &LeaseWorld::play_late_renewal);
+}
+
+LeaseRun collected_promises(Defect defect) {
+  return with(defect, &LeaseWorld::play_collected_promises);
+}
+
+LeaseRun forgotten_term(Defect defect) {
+  return with(defect, &LeaseWorld::play_forgotten_term);
+}
+
+LeaseRun restarting_voters() {
+  return with(Defect::kNone, &LeaseWorld::play_restarts);
 }
 
 LeaseRun forgotten_of_three() {

@@ -31,6 +31,11 @@ constexpr std::array kDefects = {
     Found{Defect::kLeaseNeverExpires, "a grant never expires"},
     Found{Defect::kLeasePromisesWhileGranted, "promises while granted"},
     Found{Defect::kLeaseAnyRelease, "any release counts"},
+    Found{Defect::kThawUnconfirmed, "any new lease thaws"},
+    Found{Defect::kLeaseRenewsLapsed, "a lapsed lease is renewed"},
+    Found{Defect::kLeaseKeepsPromise, "a promise outlives a renewal"},
+    Found{Defect::kLeaseShortened, "a grant gets shorter"},
+    Found{Defect::kLeaseVouchesBeforeStart, "confirms what it has forgotten"},
     Found{Defect::kVotersByWriter, "voters by whoever writes them"},
     Found{Defect::kVotersTwoAtOnce, "two voters at once"},
     Found{Defect::kVotersAtOnce, "the next list at once"},
@@ -48,34 +53,82 @@ TEST_CASE("lease: never two at one instant, and a majority has it back within 50
     sum.terms += run.terms;
     sum.renewals += run.renewals;
     sum.kills += run.kills;
+    sum.thaws += run.thaws;
     sum.lists += run.lists;
     sum.restarts += run.restarts;
     sum.regained_ms = std::max(sum.regained_ms, run.regained_ms);
   }
   MESSAGE(seeds << " seeds: " << sum.terms << " terms, " << sum.renewals << " renewals, "
-                << sum.kills << " kills by guards, " << sum.lists << " changes of the voters, "
-                << sum.restarts << " restarts; back after at most " << sum.regained_ms << " ms");
+                << sum.kills << " kills by guards, " << sum.thaws << " thaws, " << sum.lists
+                << " changes of the voters, " << sum.restarts << " restarts; back after at most "
+                << sum.regained_ms << " ms");
   CHECK(sum.terms > 2 * seeds);
   CHECK(sum.renewals > 20 * seeds);
   CHECK(sum.kills > seeds / 4);
+  CHECK(sum.thaws > seeds / 5);
   CHECK(sum.lists > seeds);
   CHECK(sum.restarts > seeds);
 }
 
 TEST_CASE("lease: a late renewal is resent often enough to get through 10% packet loss") {
   CHECK(run_lease(1176).wrong == "");
-  LeaseAsker holder(NodeId{{1}}, 1, Rng(1));
+  LeaseAsker holder(1, Rng(1));
   const VoterList voters{0, {NodeId{{2}}}};
-  std::vector<LeaseAsker::Outgoing> sent;
-  holder.want({{1, Instant{}}}, voters, sent);
-  Instant now = Instant{} + kLeaseRenew;
-  for (; now < Instant{} + kLeaseHold; now = holder.next_deadline())
+  LeaseAsker::Outgoing sent;
+  const Instant until = Instant{} + kLeaseRun;
+  holder.want({{1, {until, true}}}, voters, sent);
+  Instant now = Instant{} + renewal_interval(kLeaseTime);
+  for (; now < until - kLeaseStop; now = holder.next_deadline()) holder.advance(voters, now, sent);
+  CHECK(sent.words.size() >= 30);
+  CHECK(sent.renewals.size() >= 30);
+  sent = {};  // once the lease has lapsed, nothing is urgent
+  for (now = until; now < until + std::chrono::seconds(6); now = holder.next_deadline())
     holder.advance(voters, now, sent);
-  CHECK(sent.size() >= 30);
-  sent.clear();  // once the lease is lost, nothing is urgent
-  for (; now < Instant{} + 2 * kLeaseHold; now = holder.next_deadline())
-    holder.advance(voters, now, sent);
-  CHECK(sent.size() < 30);
+  CHECK(sent.words.size() < 30);
+  CHECK(sent.renewals.empty());
+}
+
+TEST_CASE("lease: a renewal of a hundred slots is as small as that of one") {
+  const auto bytes_for = [](LeaseKey count) {
+    Leases holder({1, NodeId{{1}}, 1, Instant{}}, {0, {NodeId{{2}}}}, {}, Rng(1), Instant{});
+    std::map<LeaseKey, LeaseWant> slots;
+    for (LeaseKey key = 0; key < count; ++key)
+      slots[key] = {Instant{} + kLeaseRun, true, {kShortestLease, true}};
+    LeaseEffects first;
+    LeaseEffects second;
+    holder.want(slots, first);
+    holder.advance(Instant{}, first);
+    holder.advance(holder.next_deadline(), second);
+    REQUIRE(second.sends.size() == 1);
+    return encode(second.sends[0].message).size();
+  };
+  CHECK(bytes_for(100) == bytes_for(1));
+}
+
+TEST_CASE("lease: restarts of the voters and of the holder freeze nothing") {
+  const LeaseRun run = restarting_voters();
+  CHECK(run.wrong == "");
+  CHECK(run.terms == 1);
+  CHECK(run.freezes + run.kills == 0);
+}
+
+TEST_CASE("lease: nothing thaws after a term that is over or forgotten") {
+  for (const LeaseRun& run : {late_renewal(), forgotten_term()}) {
+    CHECK(run.wrong == "");
+    CHECK(run.terms >= 2);
+    CHECK(run.freezes == 1);
+    CHECK(run.thaws == 0);
+  }
+}
+
+TEST_CASE("lease: rivals do not outbid a holder") {
+  CHECK(eager_rivals().wrong == "");
+}
+
+TEST_CASE("lease: promises from between renewals win nothing") {
+  const LeaseRun run = collected_promises();
+  CHECK(run.wrong == "");
+  CHECK(run.terms == 1);
 }
 
 TEST_CASE("lease: a promise that was forgotten grants nothing") {
@@ -151,23 +204,24 @@ TEST_CASE("lease: who was paused, and its clock with it, hears that another has 
   };
   const auto want = [&](size_t i) {
     LeaseEffects effects;
-    hosts[i].want({{kKey, Instant::min()}}, effects);
+    hosts[i].want({{kKey, {.occupied = hosts[i].until(kKey) != Instant::min()}}}, effects);
   };
   want(kPaused);
   pass(std::chrono::seconds(5));
-  REQUIRE(hosts[kPaused].contact(kKey) != Instant::min());
+  REQUIRE(hosts[kPaused].until(kKey) != Instant::min());
+  want(kPaused);
   want(1);
   pass(std::chrono::seconds(30));
-  CHECK(hosts[1].contact(kKey) == Instant::min());
-  CHECK_FALSE(hosts[kPaused].taken(kKey));
+  CHECK(hosts[1].until(kKey) == Instant::min());
+  CHECK_FALSE(hosts[kPaused].lost(kKey));
   paused = true;
   pass(std::chrono::seconds(40));
-  REQUIRE(hosts[1].contact(kKey) != Instant::min());
-  CHECK(clock(kPaused) < hosts[kPaused].contact(kKey) + kLeaseHold);
+  REQUIRE(hosts[1].until(kKey) != Instant::min());
+  CHECK(clock(kPaused) < hosts[kPaused].until(kKey));
   paused = false;
-  pass(kLeaseRenew + std::chrono::milliseconds(500));
-  CHECK(hosts[kPaused].taken(kKey));
-  CHECK(hosts[kPaused].contact(kKey) == Instant::min());
+  pass(renewal_interval(kLeaseTime) + std::chrono::milliseconds(500));
+  CHECK(hosts[kPaused].lost(kKey));
+  CHECK(hosts[kPaused].until(kKey) == Instant::min());
 }
 
 TEST_CASE("lease: each seeded defect is found") {
@@ -176,6 +230,10 @@ TEST_CASE("lease: each seeded defect is found") {
       if (which == Defect::kLeaseAcceptsUnpromised) return forgotten_promise(which).wrong;
       if (which == Defect::kLeaseAnyRelease) return late_release(which).wrong;
       if (which == Defect::kLeaseAnyRoundsReply) return old_replies(which).wrong;
+      if (which == Defect::kLeaseRenewsLapsed) return late_renewal(which).wrong;
+      if (which == Defect::kLeaseKeepsPromise) return collected_promises(which).wrong;
+      if (which == Defect::kLeaseVouchesBeforeStart) return forgotten_term(which).wrong;
+      if (which == Defect::kLeasePromisesWhileGranted) return eager_rivals(which).wrong;
       if (which == Defect::kVotesForgotten) return forgotten_list(false, which).wrong;
       return run_lease(seed, which).wrong;
     });
@@ -183,7 +241,8 @@ TEST_CASE("lease: each seeded defect is found") {
 
 TEST_CASE("lease: messages survive the wire, and nothing else passes") {
   LeaseMessage message{7, 3, {}, {}, {}};
-  message.words.push_back({LeaseSay::kPropose, 11, 12, 13, 14, 15});
+  message.words.push_back({LeaseSay::kPropose, 11, 12, 13, 14, 15, kShortestLease, true});
+  message.renewal = {Renewal::Say::kRenewed, 1, 2, 3, {kShortestLease, true}, {4, 5}};
   NodeId a;
   NodeId b;
   a.key[0] = 1;
@@ -197,6 +256,8 @@ TEST_CASE("lease: messages survive the wire, and nothing else passes") {
   REQUIRE(back);
   CHECK(encode(*back) == bytes);
   CHECK(back->words.at(0).highest == 15);
+  CHECK(back->words.at(0).span == kShortestLease);
+  CHECK(back->renewal.value().slots == message.renewal->slots);
   CHECK(back->newer == message.newer);
   for (size_t size = 0; size < bytes.size(); ++size)
     CHECK_FALSE(decode_lease_message(ByteView(bytes).first(size)));

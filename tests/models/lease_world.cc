@@ -1,6 +1,7 @@
 #include "lease_world.h"
 
 #include <algorithm>
+#include <array>
 
 namespace kith::model {
 namespace {
@@ -32,6 +33,20 @@ LeaseWorld::LeaseWorld(uint64_t seed) : rng_(seed), disks_(~seed) {
   gossip_ = rng_.chance(1, 2) ? 1 : 400;
   restart_ = 4 + rng_.below(40);
   forget_ = disks_.chance(1, 4);
+  freezing_ = rng_.chance(2, 3);
+  const bool mixed = rng_.chance(1, 3);
+  for (LeaseHost& host : hosts_) {
+    host.old_agent = mixed && rng_.chance(1, 2);
+    host.old_watchdog = mixed && rng_.chance(1, 2);
+    change_kind(host);
+  }
+}
+
+void LeaseWorld::change_kind(LeaseHost& host) {
+  using std::chrono::seconds;
+  constexpr std::array<LeaseKind, 5> kKinds = {
+      {{}, {kLeaseTime, true}, {seconds(10), true}, {seconds(4), true}, {kShortestLease, true}}};
+  host.kind = freezing_ && !host.old_agent ? kKinds.at(rng_.below(kKinds.size())) : LeaseKind{};
 }
 
 /// All have been up for long: no voter is silent.
@@ -55,7 +70,16 @@ bool LeaseWorld::linked(int from, int to) const {
   return group_[from] == group_[to] && !cuts_.contains({from, to});
 }
 
-void LeaseWorld::post(const Letter& letter) {
+void LeaseWorld::post(Letter letter) {
+  if (hosts_[letter.from].old_agent || hosts_[letter.to].old_agent) {
+    letter.message.epoch = 0;
+    letter.message.renewal.reset();
+    for (LeaseWord& word : letter.message.words) word.span = {}, word.continues = false;
+  }
+  if (route_) {
+    if (const Millis due = route_(letter); due >= 0) mail_.emplace(due, letter);
+    return;
+  }
   const auto released = [](const LeaseWord& word) { return word.say == LeaseSay::kRelease; };
   const auto& words = letter.message.words;
   if (hold_releases_ != 0 && std::any_of(words.begin(), words.end(), released)) {
@@ -125,9 +149,9 @@ void LeaseWorld::come_back(int at) {
   host.frozen_until = 0;
   Rng rng = rng_.split();
   const uint64_t boot = rng_.next();
-  host.agent =
-      std::make_unique<Leases>(Leases::Voter{1, node_of(static_cast<size_t>(at)), boot, clock(at)},
-                               host.list_on_disk, host.kept, rng, clock(at));
+  host.agent = std::make_unique<Leases>(
+      Leases::Voter{1, node_of(static_cast<size_t>(at)), boot, clock(at), ++host.epoch},
+      host.list_on_disk, host.kept, rng, clock(at));
   ++out_.restarts;
 }
 
@@ -152,11 +176,13 @@ void LeaseWorld::injure() {
   if (rng_.chance(restart_, 10'000) && host.agent != nullptr) {
     lose_agent(at, rng_.chance(1, 2));
     if (disks_.chance(1, 4)) lose_database(at);
+    if (rng_.chance(1, 4)) host.old_agent = false;
   }
   if (rng_.chance(1, 300) && awake(host))
     host.frozen_until = now_ + static_cast<Millis>(rng_.below(rng_.chance(1, 2) ? 4'000 : 45'000));
   if (rng_.chance(1, 400))
     host.yields_until = clock(at) + std::chrono::milliseconds(rng_.below(20'000));
+  if (rng_.chance(1, 60)) change_kind(host);
   if (rng_.chance(1, 120)) change_voters();
 }
 
@@ -179,6 +205,10 @@ void LeaseWorld::begin_calm() {
     const auto at = static_cast<int>(i);
     group_[i] = kept_.contains(at) ? 0 : 1;
     hosts_[i].yields_until = Instant::min();
+    // A short lease needs voters that renew it, and a round trip that suits it.
+    const bool mixed = std::ranges::any_of(hosts_, &LeaseHost::old_agent);
+    hosts_[i].kind.length =
+        std::max<Duration>(hosts_[i].kind.length, mixed ? kLeaseTime : std::chrono::seconds(7));
     if (!kept_.contains(at)) continue;
     if (hosts_[i].back_at != 0) come_back(at);
     hosts_[i].frozen_until = 0;
@@ -198,13 +228,14 @@ void LeaseWorld::check() {
   size_t copies = 0;
   bool kept = false;
   for (size_t i = 0; i < hosts_.size(); ++i) {
-    if (hosts_[i].copy == Container::kNone) continue;
+    if (hosts_[i].copy == Container::kNone || hosts_[i].copy == Container::kFrozen) continue;
     ++copies;
     who += " " + std::to_string(i);
     const LeaseHost& host = hosts_[i];
     // What it won before the faults ended, it may yet lose: who granted it may be gone.
     const bool anew =
-        regained_ != 0 || host.contact >= Instant(std::chrono::microseconds(host.rate * calm_at_));
+        regained_ != 0 ||
+        host.until >= Instant(std::chrono::microseconds(host.rate * calm_at_)) + kLeaseRun;
     kept =
         kept || (kept_.contains(static_cast<int>(i)) && host.copy == Container::kRunning && anew);
   }

@@ -51,7 +51,6 @@ struct FakeTasks final : LocalTasks {
   void renewed(std::span<const Lease> leases, Now) override {
     renewals.assign(leases.begin(), leases.end());
   }
-  void lease_void(const SlotKey&) override {}
 };
 
 /// Runs controllers on a Core alone: one host that is in sync, whose Docker answers and whose disk

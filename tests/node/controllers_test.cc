@@ -123,7 +123,7 @@ TEST_CASE("lease controller: asks the voters, and grants no lease on its own vot
     CHECK((std::ranges::count(bench.peers.lease_messages, voter) > 0) ==
           (voter != bench.ctx.self()));
   REQUIRE(bench.tasks.renewals.size() == 1);
-  CHECK(bench.tasks.renewals[0].contact == Instant::min());
+  CHECK(bench.tasks.renewals[0].until == Instant::min());
   CHECK(leases.explain(bench.service("db"), true).starts_with("needs a lease from 2"));
 }
 

@@ -142,8 +142,7 @@ class StopChecker final : public Checker {
   }
 
   static bool lapsed(const SimHost& at, const ContainerInfo& container) {
-    return container.run_until != kNever &&
-           at.now().mono >= container.run_until - kLeaseRun + kLeaseHold;
+    return container.run_until != kNever && at.now().mono >= container.run_until - kLeaseStop;
   }
 
   static bool nowhere_else(const Node& node, const SlotKey& slot) {
@@ -180,8 +179,7 @@ class StopChecker final : public Checker {
     // What is not known is removed only if it would be known; a lease runs out all the same.
     if (service == node.catalog().services().end()) return node.synced() || lapsed(at, container);
     const ServiceDoc& doc = *service->second;
-    if (doc.spec.failover == Failover::kMajority)
-      return true;  // its lease decides: check_leases.cc
+    if (needs_lease(doc)) return true;  // its lease decides: check_leases.cc
     if (doc.id != container.service_id || doc.generation != container.generation) return true;
     const uint32_t first = is_job(doc.spec) ? 0 : 1;
     if (!is_global(doc.spec) && container.slot.index >= first + doc.spec.replicas) return true;

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "engine/plan.h"
+#include "lease/lease.h"
 #include "node/edits/edit_addresses.h"
 #include "node/edits/edit_copies.h"
 #include "node/edits/edit_files.h"
@@ -17,6 +18,7 @@
 #include "node/store/storage_needs.h"
 #include "overlay/plan/small_subnet.h"
 #include "state/ingress.h"
+#include "state/lease_label.h"
 #include "state/protection.h"
 
 namespace kith {
@@ -66,8 +68,27 @@ Status check_networks(const ServiceSpec& spec, const Catalog& catalog) {
   return {};
 }
 
+Status check_lease_label(const ServiceSpec& spec, const ServiceDoc* before, const Drafting& host) {
+  if (!spec.labels.contains(kLeaseLabel)) return {};
+  const auto refuse = [&](const std::string& why) {
+    return fail(ErrorCode::kInvalid, "label " + std::string(kLeaseLabel) + ": '" +
+                                         spec.labels.at(kLeaseLabel) + "' " + why);
+  };
+  const auto length = labelled_lease(spec);
+  if (!length || *length > kLeaseTime) return refuse("must be a time from 2s to 20s");
+  const Duration shortest = std::max(host.shortest_lease, kShortestLease);
+  if (*length >= shortest || (before != nullptr && labelled_lease(before->spec) == length))
+    return {};
+  return refuse(
+      "is too short: with a round trip of " +
+      std::to_string(std::chrono::ceil<std::chrono::milliseconds>(host.round_trip).count()) +
+      " ms to the voters, the shortest safe value is " +
+      std::to_string(shortest / std::chrono::seconds(1)) + "s");
+}
+
 /// `before`: null for a new service.
 Status give_voters(ServiceDoc& doc, const ServiceDoc* before, const Drafting& host) {
+  if (Status length = check_lease_label(doc.spec, before, host); !length) return length;
   if (!needs_lease(doc) || (before != nullptr && needs_lease(*before))) return {};
   if (host.voters == 0) return fail(ErrorCode::kInvalid, host.no_voters);
   doc.voters = host.voters;

@@ -186,6 +186,8 @@ struct Drafting {
   /// The homes that the last preview of each service has shown to the user.
   const PlannedHomes* planned = nullptr;
   const FormerAddresses* former = nullptr;
+  Duration round_trip{};      ///< to a majority of the voters
+  Duration shortest_lease{};  ///< that this round trip allows
 };
 
 /// Checks an edit of one document against what is known and drafts its document. Writes nothing.

@@ -4,6 +4,8 @@
 #include <utility>
 
 #include "base/advice.h"
+#include "base/listed.h"
+#include "base/size_text.h"
 #include "engine/plan.h"
 #include "failover/input.h"
 #include "lease/wire.h"
@@ -19,6 +21,9 @@ namespace {
 /// Beyond these, who asks about a list of voters gets no answer, and asks again.
 constexpr size_t kMaxVotesBeingSaved = 16;
 constexpr Duration kVotersPause = std::chrono::seconds(10);
+/// Without a majority for this long, a voter is cut off. A lost probe is over sooner.
+constexpr Duration kCutOff = std::chrono::seconds(1);
+constexpr Duration kLastRenewal = std::chrono::seconds(1);  ///< an agent that stops waits for it
 
 bool asks_for_majority(std::string_view json) {
   if (json.find("io.kith.failover") == std::string_view::npos) return false;
@@ -61,6 +66,7 @@ LeaseController::LeaseController(Context& ctx, LocalTasks& tasks, Now now)
 }
 
 Instant LeaseController::next_deadline() const {
+  if (!leases_.empty() && planned_at_ != tasks_.changes()) return ctx_.now.mono;
   Instant next = kNever;
   for (const auto& [group, leases] : leases_) next = std::min(next, leases.next_deadline());
   return next;
@@ -90,8 +96,42 @@ void LeaseController::describe_failover(FailoverInput& input) const {
 
 void LeaseController::describe_drafting(Drafting& host) const {
   host.voters = usable_voters();
-  if (host.voters != 0) return;
-  if (const auto voters = first_voters(ctx_); !voters) host.no_voters = voters.error().message;
+  if (host.voters != 0)
+    host.round_trip = round_trip_to(ctx_, leases_.at(host.voters).list());
+  else if (const auto voters = first_voters(ctx_))
+    host.round_trip = round_trip_to(ctx_, {0, *voters});
+  else
+    host.no_voters = voters.error().message;
+  host.shortest_lease = shortest_lease(host.round_trip);
+}
+
+LeaseChoice LeaseController::choice_for(const ServiceDoc& service) const {
+  const CopySet* set = ctx_.work.storage().copy_set_of({service.name, 1, {}});
+  const auto group = leases_.find(service.voters);
+  if (set == nullptr || group == leases_.end() || !needs_lease(service)) return {};
+  return choose_lease(ctx_, *set, group->second.list(), stalls_);
+}
+
+void LeaseController::report(StatusReport& report) const {
+  std::map<std::string, std::vector<std::string>> sets_by_text;
+  for (const CopySet& set : ctx_.work.storage().copy_sets) {
+    if (set.host != ctx_.self() && !set.record.standbys.contains(ctx_.self())) continue;
+    for (const SlotKey& member : set.members) {
+      const auto service = ctx_.catalog.services().find(member.service);
+      if (service == ctx_.catalog.services().end() || !needs_lease(*service->second)) continue;
+      if (const LeaseChoice choice = choice_for(*service->second); !choice.why_longer.empty())
+        sets_by_text[span_text(choice.kind.length) + ", because " + choice.why_longer].push_back(
+            set.name());
+      break;
+    }
+  }
+  for (const auto& [text, sets] : sets_by_text)
+    report.notes.push_back("a failover of " + listed(sets) +
+                           " from this host waits for a lease of " + text);
+}
+
+Instant LeaseController::remembers_since() const {
+  return ctx_.life.started - (ctx_.setup.new_identity ? kLeaseTime : Duration{});
 }
 
 /// For people; `waits`: no copy runs.
@@ -109,7 +149,11 @@ std::string LeaseController::explain(const ServiceDoc& service, bool waits) cons
   if (waits)
     return "waits for its lease from its voters (" + names +
            "): a previous holder may keep it for up to 20 s";
-  return "it has a lease from its voters (" + names + ")";
+  const std::string held = "it has a lease from its voters (" + names + ")";
+  if (running_task(ctx_.catalog, service.name, ctx_.self()) == nullptr) return held;
+  const LeaseKind kind = choice_for(service).kind;
+  return held + " for " + span_text(kind.length) + " at a time, and " +
+         (kind.freezes ? "freezes" : "stops") + " without it";
 }
 
 /// A new group, or the next list of one that is known.
@@ -117,13 +161,14 @@ void LeaseController::voters_changed(const std::string& key, Now now) {
   const Document* document = key.starts_with(kVotersPrefix) ? ctx_.store.docs().find(key) : nullptr;
   const auto doc = document == nullptr ? std::nullopt : voters_from(key, document->body);
   if (!doc) return;
-  leases_tended_.reset();
+  planned_at_.reset();
   voters_on_record_[doc->group] = doc->number;
   const VoterList list{doc->number, doc->voters};
   if (const auto at = leases_.find(doc->group); at != leases_.end())
     return at->second.adopt(list, now.mono);
   // It may have voted before its last crash, and the document not have been on disk then.
-  const Leases::Voter self{doc->group, ctx_.self(), ctx_.setup.boot, ctx_.life.started};
+  const Leases::Voter self{doc->group, ctx_.self(), ctx_.setup.boot, remembers_since(),
+                           ctx_.setup.epoch};
   leases_.try_emplace(doc->group, self, list, votes_kept_[doc->group], ctx_.rng.split(), now.mono);
 }
 
@@ -132,7 +177,7 @@ void LeaseController::voters_changed(const std::string& key, Now now) {
 void LeaseController::receive(const NodeId& from, ByteView bytes, Now now) {
   const auto message = decode_lease_message(bytes);
   if (!message) return;
-  leases_tended_.reset();
+  answered_ = true;
   hear_lease(from, *message, now);
 }
 
@@ -192,51 +237,50 @@ void LeaseController::lease_written(uint64_t persist, const Status& status, Now 
 
 void LeaseController::advance(Now now) {
   if (leases_.empty()) return;
-  const auto due = [&](const auto& one) { return one.second.next_deadline() <= now.mono; };
-  // Most wake-ups are for gossip, and change nothing of what is wanted or granted.
-  if (std::exchange(leases_tended_, tasks_.changes()) != tasks_.changes() ||
-      ctx_.pass.requested() || std::ranges::any_of(leases_, due))
-    renew_leases(now);
+  note_isolation(now);
+  renew_leases(now);
   if (silent_ != silent()) ctx_.self_record.publish(now);
   tend_voters(now);
 }
 
 void LeaseController::renew_leases(Now now) {
-  std::map<uint64_t, std::map<LeaseKey, Instant>> wanted;
-  std::map<SlotKey, uint64_t> leased;
-  for (const LeaseWish& wish : tasks_.lease_wishes()) {
-    const auto before = leased_.find(wish.slot);
-    uint64_t group = before == leased_.end() ? 0 : before->second;
-    // What still runs of a service that is no more keeps its lease until it has ended.
-    const auto service = ctx_.catalog.services().find(wish.slot.service);
-    if (service != ctx_.catalog.services().end() && needs_lease(*service->second))
-      group = service->second->voters;
-    if (const Document* unreadable =
-            group == 0 ? ctx_.store.docs().find(service_key(wish.slot.service)) : nullptr)
-      group = voter_group_of(unreadable->body);
-    if (!leases_.contains(group)) continue;
-    const bool moved = before != leased_.end() && before->second != group;
-    if (moved) tasks_.lease_void(wish.slot);
-    wanted[group][wish.slot.hash()] = moved ? Instant::min() : wish.contact;
-    leased[wish.slot] = group;
-  }
-  leased_ = std::move(leased);
+  const bool replans = std::exchange(planned_at_, tasks_.changes()) != tasks_.changes();
+  const auto due = [&](const auto& one) { return one.second.next_deadline() <= now.mono; };
+  // Most wake-ups are for gossip, and change nothing of what is wanted or granted.
+  if (!std::exchange(answered_, false) && !replans && std::ranges::none_of(leases_, due)) return;
+  Holdings::Wants wanted;
+  if (replans) wanted = holdings_.plan(tasks_.lease_wishes(), stalls_, stopping_since_ != kNever);
   for (auto& [group, leases] : leases_) {
     LeaseEffects effects;
-    leases.want(wanted[group], effects);
+    if (replans) leases.want(wanted[group], effects);
     leases.advance(now.mono, effects);
     carry_out(effects, group, now);
   }
-  std::vector<LocalTasks::Lease> renewed;
-  for (const auto& [slot, group] : leased_) {
-    // The watchdog then ends what Docker cannot stop. The lease is kept until that has happened.
-    if (const CopySet* set = ctx_.work.storage().copy_set_of(slot);
-        set != nullptr && set->phase == CopySet::Phase::kFencing)
-      continue;
-    const Leases& leases = leases_.at(group);
-    renewed.push_back({slot, leases.contact(slot.hash()), leases.taken(slot.hash())});
+  tasks_.renewed(holdings_.deadlines(), now);
+}
+
+void LeaseController::note_isolation(Now now) {
+  const auto answers = [&](const NodeId& node) {
+    const Member* member = ctx_.members.find(node);
+    return node == ctx_.self() || (member != nullptr && member->state == MemberState::kAlive);
+  };
+  for (auto& [group, leases] : leases_) {
+    const VoterList& list = leases.list();
+    if (std::cmp_greater_equal(std::ranges::count_if(list.voters, answers), list.majority()))
+      alone_since_.erase(group);
+    else if (now.mono >= alone_since_.try_emplace(group, now.mono).first->second + kCutOff)
+      leases.cut_off(now.mono);
   }
-  tasks_.renewed(renewed, now);
+}
+
+bool LeaseController::ready_to_stop(Now now) {
+  if (stopping_since_ == kNever) {
+    stopping_since_ = now.mono;
+    planned_at_.reset();
+    renew_leases(now);
+  }
+  return !holdings_.freezes_before(stopping_since_ + kLeaseStop) ||
+         now.mono >= stopping_since_ + kLastRenewal;
 }
 
 // --- Voters ------------------------------------------------------------------------------------

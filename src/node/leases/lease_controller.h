@@ -9,6 +9,7 @@
 #include "lease/leases.h"
 #include "node/controller.h"
 #include "node/edits/edit_queue.h"
+#include "node/leases/holdings.h"
 
 namespace kith {
 
@@ -21,6 +22,10 @@ class LeaseController final : public Controller, private EditGate {
 
   /// The body of a lease datagram that is fresh and authentic.
   void receive(const NodeId& from, ByteView bytes, Now now);
+  void stalled(Duration lag, Now now) { stalls_.note(lag, now.mono); }
+  /// Asks for the longest grants, so that nothing freezes before the next agent runs. True once it
+  /// has them, or has waited long enough.
+  [[nodiscard]] bool ready_to_stop(Now now);
 
   void document_changed(const std::string& key, const ServiceDoc*, Now now) override {
     voters_changed(key, now);
@@ -31,6 +36,7 @@ class LeaseController final : public Controller, private EditGate {
   void describe(NodeInfo& info) override;
   void describe_failover(FailoverInput& input) const override;
   void describe_drafting(Drafting& host) const override;
+  void report(StatusReport& report) const override;
 
  private:
   [[nodiscard]] bool blocks(const Edit& edit) const override;
@@ -42,6 +48,9 @@ class LeaseController final : public Controller, private EditGate {
   void voters_changed(const std::string& key, Now now);
   void hear_lease(const NodeId& from, const LeaseMessage& message, Now now);
   void renew_leases(Now now);
+  void note_isolation(Now now);
+  [[nodiscard]] LeaseChoice choice_for(const ServiceDoc& service) const;
+  [[nodiscard]] Instant remembers_since() const;
   void tend_voters(Now now);
   void carry_out(const LeaseEffects& effects, uint64_t group, Now now);
   void send_lease(const LeaseSend& sending, Now now);
@@ -53,10 +62,14 @@ class LeaseController final : public Controller, private EditGate {
 
   Context& ctx_;
   LocalTasks& tasks_;
-  std::map<uint64_t, Leases> leases_;      ///< by group of voters
-  std::map<uint64_t, Bytes> votes_kept_;   ///< by group or founding, as on disk
-  std::map<SlotKey, uint64_t> leased_;     ///< whose lease each slot is to have
-  std::optional<uint64_t> leases_tended_;  ///< the reconciler's changes then; none: news came
+  std::map<uint64_t, Leases> leases_;     ///< by group of voters
+  std::map<uint64_t, Bytes> votes_kept_;  ///< by group or founding, as on disk
+  Holdings holdings_{ctx_, leases_};
+  Stalls stalls_;
+  std::optional<uint64_t> planned_at_;       ///< the reconciler's changes then
+  bool answered_ = false;                    ///< a datagram has come since the tasks were told
+  std::map<uint64_t, Instant> alone_since_;  ///< by group of which it reaches no majority
+  Instant stopping_since_ = kNever;
   std::map<uint64_t, uint64_t> voters_on_record_;  ///< the number of each group's document
   struct VoteWrite {
     uint64_t group = 0;

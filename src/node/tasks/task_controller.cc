@@ -66,8 +66,8 @@ void TaskController::replace(std::span<const std::string> task_ids, std::string_
 void TaskController::renewed(std::span<const Lease> leases, Now now) {
   ReconcileEffects effects;
   for (const Lease& lease : leases) {
-    if (lease.taken) reconciler_.lease_void(lease.slot);
-    reconciler_.renewed(lease.slot, lease.contact, now, effects);
+    if (lease.until == Instant::min()) reconciler_.lease_void(lease.slot, now, effects);
+    reconciler_.renewed(lease.slot, lease.until, lease.freezes, now, effects);
   }
   carry_out(effects, now);
 }
@@ -92,8 +92,8 @@ void TaskController::carry_out(ReconcileEffects& effects, Now now) {
   }
   for (const SlotEvent& event : effects.events) {
     // Changes of state are told from the records, of every node alike.
-    constexpr std::array<std::string_view, 5> kSteps = {"ask", "claim", "stop", "refused",
-                                                        "adopted"};
+    constexpr std::array<std::string_view, 7> kSteps = {"frozen", "thawed",  "ask",    "claim",
+                                                        "stop",   "refused", "adopted"};
     if (std::find(kSteps.begin(), kSteps.end(), event.action) == kSteps.end()) continue;
     const std::string& host = ctx_.setup.name;
     std::string text = event.slot.text();

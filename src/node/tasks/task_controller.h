@@ -51,7 +51,6 @@ class TaskController final : public Controller, public LocalTasks {
     return reconciler_.lease_wishes();
   }
   void renewed(std::span<const Lease> leases, Now now) override;
-  void lease_void(const SlotKey& slot) override { reconciler_.lease_void(slot); }
 
  private:
   [[nodiscard]] std::string stays(const ServiceDoc& service, const SlotKey& slot) const;

@@ -1,0 +1,108 @@
+#include "node/leases/holdings.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "engine/plan.h"
+#include "node/store/replica.h"
+#include "node/store/work.h"
+
+namespace kith {
+
+uint64_t Holdings::group_of(const SlotKey& slot) const {
+  const auto service = ctx_.catalog.services().find(slot.service);
+  if (service != ctx_.catalog.services().end() && needs_lease(*service->second))
+    return service->second->voters;
+  // What still runs of a service that is no more keeps its lease until it has ended.
+  if (const auto before = group_by_slot_.find(slot); before != group_by_slot_.end())
+    return before->second;
+  const Document* unreadable = ctx_.store.docs().find(service_key(slot.service));
+  return unreadable == nullptr ? 0 : voter_group_of(unreadable->body);
+}
+
+/// The lease of a member that does not run is free, although the others may still write.
+void Holdings::add_members(const CopySet& set, Unit& unit) const {
+  const auto runs_apart = [&](const TaskIndex::Entry& task) {
+    const NodeId& node = task.record->node;
+    return present(*task.record) && node != set.owner() && !ctx_.work.hidden(node);
+  };
+  for (const SlotKey& member : set.members) {
+    const auto at = ctx_.catalog.services().find(member.service);
+    if (at == ctx_.catalog.services().end()) continue;
+    const ServiceDoc& service = *at->second;
+    if (!needs_lease(service) || !groups_.contains(service.voters)) continue;
+    const uint32_t last = member.index != 0 ? member.index : std::max(service.spec.replicas, 1U);
+    for (SlotKey slot{member.service, std::max(member.index, 1U), {}}; slot.index <= last;
+         ++slot.index)
+      if (std::ranges::count(unit.slots, slot, &Slot::key) == 0 &&
+          std::ranges::none_of(ctx_.catalog.tasks_by_slot()->of(slot), runs_apart))
+        unit.slots.push_back({slot, service.voters, {}, false});
+  }
+}
+
+Holdings::Wants Holdings::plan(const std::vector<LeaseWish>& wishes, const Stalls& stalls,
+                               bool longest) {
+  const std::map<SlotKey, Unit> before = std::exchange(units_, {});
+  std::map<SlotKey, uint64_t> groups;
+  std::map<SlotKey, const CopySet*> sets;
+  for (const LeaseWish& wish : wishes) {
+    const uint64_t group = group_of(wish.slot);
+    if (!groups_.contains(group)) continue;
+    groups[wish.slot] = group;
+    // What other voters have granted does not count, nor does a lease that was given back.
+    const auto known = group_by_slot_.find(wish.slot);
+    const bool counts = wish.occupied && (known == group_by_slot_.end() || known->second == group);
+    const CopySet* set = ctx_.work.storage().copy_set_of(wish.slot);
+    const SlotKey name = set == nullptr ? wish.slot : set->slot();
+    if (set != nullptr) sets[name] = set;
+    units_[name].slots.push_back(
+        {wish.slot, group, {counts ? wish.until : Instant::min(), wish.occupied}});
+  }
+  group_by_slot_ = std::move(groups);
+
+  for (const auto& [name, set] : sets) {
+    Unit& unit = units_.at(name);
+    unit.kind = choose_lease(ctx_, *set, groups_.at(unit.slots.front().group).list(), stalls).kind;
+    if (longest) unit.kind.length = kLeaseTime;
+    unit.takes_over = set->phase == CopySet::Phase::kAwaitingLease && set->heir == ctx_.self();
+    if (unit.takes_over) add_members(*set, unit);
+    // The watchdog then ends what Docker cannot stop. The lease is kept until that has happened.
+    if (set->phase == CopySet::Phase::kFencing)
+      unit.ends = std::min(ctx_.now.mono + kLeaseRun,
+                           before.contains(name) ? before.at(name).ends : kNever);
+  }
+  Wants out;
+  for (const auto& [name, unit] : units_)
+    for (const Slot& slot : unit.slots)
+      out[slot.group][slot.hash] = {slot.want.until, slot.want.occupied, unit.kind};
+  return out;
+}
+
+Instant Holdings::common_deadline(const Unit& unit) const {
+  Instant until = ctx_.now.mono < unit.ends ? unit.ends : Instant::min();
+  for (const Slot& slot : unit.slots)
+    if (unit.takes_over || (slot.want.occupied && unit.kind.freezes))
+      until = std::min(until, groups_.at(slot.group).until(slot.hash));
+  return until;
+}
+
+std::vector<LocalTasks::Lease> Holdings::deadlines() const {
+  std::vector<LocalTasks::Lease> out;
+  for (const auto& [name, unit] : units_) {
+    const Instant common = common_deadline(unit);
+    for (const Slot& slot : unit.slots)
+      if (slot.wished)
+        out.push_back({slot.key, std::min(common, groups_.at(slot.group).until(slot.hash)),
+                       unit.kind.freezes});
+  }
+  return out;
+}
+
+bool Holdings::freezes_before(Instant when) const {
+  return std::ranges::any_of(units_, [&](const auto& item) {
+    const Instant until = common_deadline(item.second);
+    return item.second.kind.freezes && ctx_.now.mono < until && until < when;
+  });
+}
+
+}  // namespace kith
