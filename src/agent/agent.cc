@@ -21,6 +21,7 @@
 #include "agent/log.h"
 #include "dashboard/dashboard.h"
 #include "engine/docker/task_files.h"
+#include "engine/guard/fence.h"
 #include "membership/knobs.h"
 #include "overlay/reset/reset_driver.h"
 
@@ -139,6 +140,7 @@ Result<NodeSetup> Agent::set_up() {
     log_line(LogLevel::kError, "the database was damaged and is kept as " + set_aside_ +
                                    ". The agent recovers its state from the other hosts. Remove "
                                    "that file once your services are listed again");
+  const bool new_identity = access((config_.data_dir + "/identity").c_str(), F_OK) != 0;
   auto identity = load_identity(config_.data_dir);
   if (!identity) return fail(identity.error());
   database_->seal_with(AtRest(keyed_hash(identity->seed(), "kith at rest", {})));
@@ -192,6 +194,8 @@ Result<NodeSetup> Agent::set_up() {
                   epoch,
                   draw(),
                   std::move(*loaded)};
+  setup.new_identity = new_identity;
+  if (setup.has_engine) setup.fence_fault = fence_fault();
   setup.overlay = config_.overlay;
   setup.images = config_.images;
   setup.copier_port = config_.volumes.port;
@@ -367,7 +371,10 @@ std::string Agent::run() {
     log_line(LogLevel::kInfo,
              std::string("stopping on ") + strsignal(number) +
                  "; containers keep running, and the agent adopts them at its next start");
-    loop_.stop();
+    if (stopping_ || !farewells_.empty()) return loop_.stop();
+    tasks_stay_ = true;
+    node_->stop(wake(), effects_);
+    soon();
   };
   Signals signals(loop_, {SIGTERM, SIGINT}, quit);
   log_line(LogLevel::kInfo, "kith " KITH_VERSION ", node " + name_ + " (" + self().docker_id() +
@@ -397,7 +404,7 @@ std::string Agent::run() {
     guard_ = std::make_unique<GuardLink>(loop_, config_.data_dir, [](const std::string& line) {
       log_line(LogLevel::kError, "majority services: " + line);
     });
-    guard_->take_over();
+    guard_->take_over(fence_fault().empty());
     docker_->guard_with(*guard_);
     // Two agents may have their sockets in one folder.
     docker_->keep_files_in(task_files_dir((std::filesystem::path(config_.api.socket).parent_path() /

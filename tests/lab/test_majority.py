@@ -52,7 +52,7 @@ def serve(lab, host):
     log = Log(lab)
     create(host, "db", 1, "sh", "-c", WRITER,
            options=("--env", "ON={{.Node.Hostname}}", "--label", "io.kith.failover=majority", "--mount", f"type=bind,source={log.folder},target=/shared", "--stop-grace-period", "3s"))
-    wait_for(lambda: log.last()[0], 45, "db writes")  # for 20 s after their start no agent votes
+    wait_for(lambda: log.last()[0], 45, "db writes")
     return log
 
 

@@ -99,7 +99,9 @@ def a_conflict_is_shown_and_ends_by_a_restore_a_dismissal_or_a_removal(lab):
 
 @case(hosts=3)
 def a_new_majority_service_starts_on_the_host_that_deploy_names(lab):
-    """The agents have just started, so for 20 s no voter grants a lease."""
+    """The agents have just restarted, so for 20 s no voter grants a lease."""
+    lab.each(lambda host: host.stop_agent())
+    lab.start_agents()
     first = lab["h1"]
     services = {name: {"image": lab.image, "restart": "always", "stop_grace_period": "3s",
                        "deploy": {"labels": {"io.kith.failover": "majority"}}} for name in "abcdef"}
