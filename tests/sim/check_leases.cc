@@ -1,6 +1,8 @@
-// Of a majority service no slot ever runs twice at one instant, whatever goes wrong.
+// Of a majority service no slot ever runs twice at one instant, whatever goes wrong, and no
+// container runs again after another has.
 
 #include <map>
+#include <set>
 #include <string>
 
 #include "checker.h"
@@ -27,12 +29,19 @@ class LeaseChecker final : public Checker {
         hosts += (alone ? "" : " and ") + world.host(i).name();
         expect(world, "leased copies", alone,
                [&] { return container->slot.text() + " runs at one instant on " + hosts; });
+        if (seen_.insert(container->task_id).second) newest_[container->slot] = container->task_id;
+        expect(world, "leased terms", newest_[container->slot] == container->task_id, [&] {
+          return container->slot.text() + " runs again on " + world.host(i).name() +
+                 " after another holder";
+        });
       }
     }
   }
 
  private:
   ByHost<uint64_t> looked_at_;
+  std::set<std::string> seen_;  ///< task ids
+  std::map<SlotKey, std::string> newest_;
 };
 
 }  // namespace

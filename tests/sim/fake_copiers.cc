@@ -104,7 +104,8 @@ void FakeCopiers::follow_docker(size_t host) {
   if (disk.read_only || idle.contains(host)) return;
   const bool burst = world_.now().time_since_epoch() / std::chrono::seconds(7) % 3 != 0;
   for (const auto& [id, container] : engine.containers()) {
-    if (container.info.status != ContainerStatus::kRunning || !burst || !rng_.chance(1, 4))
+    if (container.info.status != ContainerStatus::kRunning || container.fenced || !burst ||
+        !rng_.chance(1, 4))
       continue;
     ++last_write_;
     for (const StorageItem& item : container.writes) {

@@ -98,15 +98,41 @@ void FakeEngine::guard(const Container& container) {
   const Duration left = std::max<Duration>(when_(until) - queue_->now(), Duration{});
   queue_->after(left, [this, id, until] {
     const auto at = containers_.find(id);
-    if (at == containers_.end() || at->second.info.run_until != until) return;  // it was renewed
-    if (at->second.info.status == ContainerStatus::kRunning) return exit(id, 137);
-    if (at->second.info.status != ContainerStatus::kCreated) return;
-    at->second.shut = true;
-    if (frozen_) return;
-    containers_.erase(at);
-    tell(TaskFailed{id, TaskState::kStarting, kNoGate});
-    changed();
+    if (at != containers_.end() && at->second.info.run_until == until) fence(id);  // not renewed
   });
+}
+
+void FakeEngine::fence(const std::string& task_id) {
+  Container& container = containers_.at(task_id);
+  if (container.info.status == ContainerStatus::kRunning) {
+    if (!container.info.freezes || old_guard_) return exit(task_id, 137);
+    container.fenced = true;
+    ++fences_;
+    return changed();
+  }
+  if (container.info.status != ContainerStatus::kCreated) return;
+  container.shut = true;
+  if (frozen_) return;
+  containers_.erase(task_id);
+  tell(TaskFailed{task_id, TaskState::kStarting, kNoGate});
+  changed();
+}
+
+void FakeEngine::keep(const KeepTask& command) {
+  const auto at = containers_.find(command.task_id);
+  if (at == containers_.end() || at->second.info.run_until == kNever) return;
+  Container& container = at->second;
+  container.info.freezes = command.freezes;
+  if (command.run_until == Instant::min()) {
+    queue_->after(Duration{}, [this, id = command.task_id] {
+      if (containers_.contains(id)) fence(id);
+    });
+  } else if (command.run_until > container.info.run_until) {
+    container.info.run_until = command.run_until;
+    guard(container);
+    if (when_(command.run_until) > queue_->now() && std::exchange(container.fenced, false))
+      ++changes_;
+  }
 }
 
 void FakeEngine::lose_guard() {
@@ -114,12 +140,7 @@ void FakeEngine::lose_guard() {
 }
 
 void FakeEngine::run(const HostCommand& command) {
-  if (const auto* keep = std::get_if<KeepTask>(&command)) {
-    const auto at = containers_.find(keep->task_id);
-    if (at == containers_.end() || at->second.info.run_until == kNever) return;
-    at->second.info.run_until = std::max(at->second.info.run_until, keep->run_until);
-    return guard(at->second);
-  }
+  if (const auto* kept = std::get_if<KeepTask>(&command)) return keep(*kept);
   const bool for_volumes = std::holds_alternative<RemoveVolumes>(command) ||
                            std::holds_alternative<KeepVolumes>(command);
   if (!up_ || for_volumes) return;
@@ -230,6 +251,7 @@ void FakeEngine::start(const StartTask& command) {
   made.info.term = command.term;
   made.info.image = image;
   made.info.run_until = command.run_until;
+  made.info.freezes = command.freezes;
   made.info.generic = *given;
   made.partners = command.partners;
   if (spec) made.writes = FakeStorage::written_by(*spec);
@@ -414,7 +436,8 @@ void FakeEngine::set_health(const std::string& task_id, Health health) {
 std::vector<const ContainerInfo*> FakeEngine::running() const {
   std::vector<const ContainerInfo*> out;
   for (const auto& [id, container] : containers_)
-    if (container.info.status == ContainerStatus::kRunning) out.push_back(&container.info);
+    if (container.info.status == ContainerStatus::kRunning && !container.fenced)
+      out.push_back(&container.info);
   return out;
 }
 

@@ -36,6 +36,7 @@ class FakeEngine {
     bool stopping = false;
     uint64_t stopped_by = 0;  ///< the attachment that asked for it last
     bool guard_found = true;  ///< by an agent
+    bool fenced = false;      ///< frozen by the guard
     bool shut = false;        ///< its gate: it cannot be started any more
     std::vector<StorageItem> writes;
     std::map<std::string, std::string> partners;  ///< StartTask's
@@ -58,6 +59,9 @@ class FakeEngine {
   void clock(std::function<Instant(Instant)> when) { when_ = std::move(when); }
   /// The agent's data_dir is gone: its guard goes on, and no agent finds it.
   void lose_guard();
+  /// Its guard kills where it is asked to freeze.
+  void set_old_guard(bool old) { old_guard_ = old; }
+  [[nodiscard]] uint64_t fences() const { return fences_; }
 
   // --- Faults ----------------------------------------------------------------------------------
   /// The host's power goes: all that runs ends. What existed is still there, exited.
@@ -103,6 +107,8 @@ class FakeEngine {
   /// Does `action` after `wait` unless the container was begun anew or is gone by then.
   void later(const std::string& task_id, Duration wait, std::function<void(Container&)> action);
   void run_now(Container& container);
+  void keep(const KeepTask& command);
+  void fence(const std::string& task_id);
   void guard(const Container& container);
   [[nodiscard]] Duration between(Duration least, Duration spread);
 
@@ -114,6 +120,8 @@ class FakeEngine {
   EnginePace pace_;
   Listener listener_;
   uint64_t attachment_ = 0;
+  bool old_guard_ = false;
+  uint64_t fences_ = 0;
   bool up_ = true;
   bool frozen_ = false;
   bool lost_ = false;  ///< its agent has taken it for lost

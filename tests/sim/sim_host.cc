@@ -69,6 +69,7 @@ void SimHost::start_agent(const ClusterKey& key) {
   setup.rings = rings;
   setup.pool = pool;
   setup.capabilities = capabilities;
+  setup.fence_fault = fence_fault;
   setup.watcher = this;
   NodeEffects effects;
   node_ = std::make_unique<Node>(std::move(setup), rng_.split(), now(), effects);
