@@ -5,6 +5,7 @@
 
 #include "base/bytes.h"
 #include "base/listed.h"
+#include "base/size_text.h"
 #include "cli/adopted_volumes.h"
 #include "cli/json_path.h"
 #include "cli/terminal.h"
@@ -166,6 +167,21 @@ Status ComposeProject::keep_anonymous_volumes(compose::Stack& stack) const {
     }
   }
   return {};
+}
+
+std::vector<std::string> ComposeProject::unmounted_files() const {
+  constexpr int64_t kMoreThanScratch = 5'000'000;
+  std::vector<std::string> out;
+  for (const Container& container : containers_) {
+    if (!container.runs()) continue;
+    const Json sized =
+        ask_json(*agent_, "/containers/" + container.id + "/json?size=1").value_or(Json());
+    if (const Json& bytes = field(sized, {"SizeRw"}); bytes.is_number() && bytes > kMoreThanScratch)
+      out.push_back(container.name + " has written " + size_text(bytes.get<int64_t>()) +
+                    " outside its mounts, and its successor starts without that. `docker diff " +
+                    container.name + "` lists the files; put them in a volume if they are data");
+  }
+  return out;
 }
 
 std::set<std::string> ComposeProject::networks() const {

@@ -4,6 +4,7 @@
 #include <cstdio>
 #include <map>
 #include <set>
+#include <sstream>
 
 #include "cli/json_path.h"
 #include "cli/registry_login.h"
@@ -146,7 +147,8 @@ bool review_protection(const AgentClient& agent, const Stack& stack, const Resul
   const auto add = [&](const std::vector<std::string>& more) {
     reasons.insert(reasons.end(), more.begin(), more.end());
   };
-  if (!plan) add({plan.error().message});
+  std::istringstream faults(plan ? "" : plan.error().message);
+  for (std::string line; std::getline(faults, line);) reasons.push_back(line);
   if (const auto refusals = protection.assess(plan ? draft_specs(*plan) : unplanned_specs(stack))) {
     const bool deployed = !project_services(agent, stack.name).value_or(Json()).empty();
     protection.print_plan(project.runs() ? "Docker Compose" : deployed ? "kith" : "");
@@ -154,6 +156,7 @@ bool review_protection(const AgentClient& agent, const Stack& stack, const Resul
   } else if (plan) {
     add({refusals.error().message});
   }
+  warn(project.unmounted_files());
   add(protection.check_files());
   if (plan) {
     const auto placement = place_stack(agent, stack, *plan, project.successors());

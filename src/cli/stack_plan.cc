@@ -288,10 +288,13 @@ class Planner {
     const Json answers = Json::parse(*body, nullptr, false);
     if (!answers.is_array() || answers.size() != places_.size())
       return fail("the agent's answer is not a list; it may run another version");
+    std::set<std::string> said;
     for (size_t i = 0; i < places_.size(); ++i) {
       if (places_[i] == kNowhere) continue;
       Change& change = plan_.changes[places_[i]];
-      if (const std::string why = text(answers[i], "error"); !why.empty())
+      // A fault of the setting is one of each service.
+      if (const std::string why = text(answers[i], "error");
+          !why.empty() && (said.insert(why).second || options_.protection.empty()))
         wrong(change.at, plain(why));
       if (change.service != nullptr && !options_.protection.empty() && answers[i].contains("spec"))
         change.body["Labels"] = inside(answers[i], {"spec", "Labels"});

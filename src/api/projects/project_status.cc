@@ -19,8 +19,8 @@ namespace {
 
 bool ends_by_itself(const Reason& reason) {
   using enum ReasonCode;
-  constexpr std::array kCodes = {kNoStandby, kStandbyIncomplete, kStorageUnchecked,
-                                 kImageUnconfirmed, kVoterRestarted};
+  constexpr std::array kCodes = {kNoStandby,        kStandbyIncomplete, kStorageUnchecked,
+                                 kImageUnconfirmed, kVoterRestarted,    kPolicyChanging};
   return reason.passing() || std::ranges::count(kCodes, reason.code) != 0;
 }
 

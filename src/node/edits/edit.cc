@@ -110,9 +110,9 @@ Result<Drafted> make(const CreateService& edit, const Catalog& catalog, const Do
   if (is_job(doc.spec)) doc.rollout = fresh_rollout(doc.name, docs, host.self, now);
   if (auto free = check_ports(doc, nullptr, catalog, host.ports); !free) return fail(free.error());
   if (auto known = check_networks(doc.spec, catalog); !known) return fail(known.error());
-  if (auto voters = give_voters(doc, nullptr, host); !voters) return fail(voters.error());
   if (auto given = give_addresses(doc, nullptr, catalog, host.former); !given)
     return fail(given.error());
+  if (auto voters = give_voters(doc, nullptr, host); !voters) return fail(voters.error());
   if (auto fits = note_storage(doc, nullptr, host.self); !fits) return fail(fits.error());
   settle_homes(doc, catalog, work, host.planned);
   return drafted(doc);
