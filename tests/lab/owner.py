@@ -27,6 +27,22 @@ DISK_MB = 4000  # for Lab; background fetches of images leave a reserve free
 COMMAND_S = 400
 
 
+def project_state(host: Host, name: str) -> dict[str, Any]:
+    return next(one for one in host.kith.get("/kith/v1/projects") if one["name"] == name)
+
+
+def wait_protected(host: Host, name: str, timeout: float = 180) -> None:
+    """Until the project is protected and, by the lag that `host` shows, the standby has every write from before this call."""
+    begun = time.monotonic()
+
+    def caught_up() -> bool:
+        waited, state = time.monotonic() - begun, project_state(host, name)
+        assert state["protection"] == "protected" and state["lag_ms"] / 1000 < waited, (state["summary"], state["objections"])
+        return True
+
+    wait_for(caught_up, timeout, f"{host.name} calls {name} protected", every=0.5)
+
+
 class Owner:
     def __init__(self, lab: Lab, application: type[Visitor], compose: Path | None = None) -> None:
         self.lab, self.application = lab, application
@@ -49,6 +65,12 @@ class Owner:
         text = self.file(host, name).read_text()
         assert old in text, f"{name} on {host.name} lacks '{old}':\n{text}"
         self.file(host, name).write_text(text.replace(old, new))
+
+    def changed_files(self, host: Host) -> list[str]:
+        """Compared with projects/. An empty file there is a database."""
+        source = PROJECTS / self.application.project
+        originals = {str(path.relative_to(source)): path.read_bytes() for path in source.rglob("*") if path.is_file()}
+        return [name for name, content in originals.items() if content and self.file(host, name).read_bytes() != content]
 
     def run(self, host: Host, command: str, text: str = "") -> str:
         """What the terminal shows. `text` is the command's input. A host without the project's folder runs it at home."""
@@ -108,15 +130,7 @@ class Owner:
         return found[0]
 
     def state(self, host: Host) -> dict[str, Any]:
-        return next(one for one in host.kith.get("/kith/v1/projects") if one["name"] == self.application.project)
+        return project_state(host, self.application.project)
 
     def wait_protected(self, host: Host, timeout: float = 180) -> None:
-        """Until the project is protected and, by the lag that `host` shows, the standby has every write from before this call."""
-        begun = time.monotonic()
-
-        def caught_up() -> bool:
-            waited, state = time.monotonic() - begun, self.state(host)
-            assert state["protection"] == "protected" and state["lag_ms"] / 1000 < waited, state
-            return True
-
-        wait_for(caught_up, timeout, f"{host.name} calls the project protected", every=0.5)
+        wait_protected(host, self.application.project, timeout)
