@@ -91,7 +91,7 @@ class Writes(Check):
         together, apart = history(), history()
         together.stored["notes"].rows = apart.stored["db"].rows = ["key-1"]
         self.fails(together, "have no file")
-        self.is_exempt(apart, "separate-instants")
+        self.fails(apart, "have no file")
 
 
 class OneWriter(Check):

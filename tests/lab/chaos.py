@@ -18,7 +18,7 @@ import images
 import release
 from chaos_checks import CHECKS, EXEMPTIONS
 from chaos_client import Users
-from chaos_events import KINDS, Scene, Step, perform, plan
+from chaos_events import AFTER_UPGRADE, KINDS, Scene, Step, perform, plan
 from chaos_history import PROTECTED, Event, History, Usage
 from chaos_workload import DISK_MB, IMAGES, NO_ANSWER, Cluster
 from downloads import Unavailable
@@ -86,7 +86,7 @@ def record(cluster: Cluster, steps: list[Step]) -> None:
     if steps[0].kind == "upgrade":
         for host in cluster.hosts:
             host.binary = release.last_binary()
-    cluster.start()
+    cluster.start(with_labels=steps[0].kind == "upgrade")
     history.say("deployed")
     with users.at_work():
         if not recovers(history, users):
@@ -162,6 +162,8 @@ def main() -> int:
     if not chosen:
         parser.error("--skip leaves no kind of event")
     steps = plan(asked.seed, asked.events, [f"h{number + 1}" for number in range(asked.hosts)], chosen)
+    if steps[0].kind == "upgrade":
+        steps.insert(1, AFTER_UPGRADE)
     print(f"seed {asked.seed}, {asked.hosts} hosts, {len(steps)} events", flush=True)
     if asked.plan:
         print("\n".join(f"{number}. {describe(step)}" for number, step in enumerate(steps, 1)))

@@ -15,7 +15,6 @@ DISK_GROWTH_MB = 100
 
 # Faults that kith is known to have. A finding with one of these causes is printed, and fails nothing. Delete a row with its cause.
 EXEMPTIONS = {
-    "separate-instants": "services that share no volume are copied at different instants",
     "switch-stops-leases": "a lease that cannot be renewed stops its service, even if no other host can take over",
 }
 
@@ -93,8 +92,7 @@ def writes_are_kept(history: History) -> Verdict:
     for route in ROUTES.values():
         files, rows = history.stored[route.files], history.stored[route.rows]
         if not files.unreadable and (orphans := sorted(set(rows.rows) - set(files.files))):
-            findings.append(Finding(f"{len(orphans)} rows of {route.rows} have no file in {route.files}, such as {orphans[0]}",
-                                    "separate-instants" if route.files != route.rows else ""))
+            findings.append(Finding(f"{len(orphans)} rows of {route.rows} have no file in {route.files}, such as {orphans[0]}"))
     return Verdict(f"{len(history.writes)} writes", findings)
 
 

@@ -116,6 +116,7 @@ class Users:
         try:
             metrics = agent.raw("GET", "/metrics")[1].decode()
             services, own, nodes = (agent.get(f"/kith/v1/{name}") for name in ("health", "status", "nodes"))
+            projects = agent.get("/kith/v1/projects") if self.cluster.is_project else []
         except NO_ANSWER:
             self._latest.pop(host.name, None)
             return None
@@ -131,7 +132,9 @@ class Users:
         status.problems += [f"{node['name']} is {node['state']}" for node in nodes
                             if node["state"] != "ready" and self.cluster.lab[node["name"]] in self.cluster.data_hosts]
         current = dict(_samples(metrics, "kith_volume_copies_current", "slot"))
-        status.problems += [f"{name} has no current standby" for name in PROTECTED if current.get(f"{STACK}_{name}.1", 0) < 2]
+        slots = [project["slot"] for project in projects] or [f"{STACK}_{name}.1" for name in PROTECTED]
+        status.problems += [f"{slot} has no current standby" for slot in slots if current.get(slot, 0) < 2]
+        status.problems += [project["summary"] for project in projects if project["protection"] != "protected"]
         status.lags = {VOLUMES[volume]: lag for volume, lag in _samples(metrics, "kith_volume_copy_lag_seconds", "volume")
                        if volume in VOLUMES}
         if self._agents.get(host.name, ("", 0))[0] != own["started"]:

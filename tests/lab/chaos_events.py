@@ -271,6 +271,12 @@ def upgrade(scene: Scene) -> None:
 # The user
 
 
+def protect(scene: Scene) -> None:
+    """In place of the labels that the release needed."""
+    scene.event.changed = list(SERVICES)
+    scene.cluster.protect()
+
+
 def deploy_change(scene: Scene, add_volume: bool) -> None:
     service = scene.dice.choice(PROTECTED if add_volume else SERVICES)
     change, name = scene.cluster.changes["services"].setdefault(service, {}), f"added{len(scene.history.events)}"
@@ -280,9 +286,9 @@ def deploy_change(scene: Scene, add_volume: bool) -> None:
     else:
         change["environment"] = {"VERSION": name}
     scene.say(f"changes {service}")
+    command = scene.cluster.deploy(scene.host)
     scene.cluster.undeployed.add(service)
     scene.event.changed = sorted(scene.cluster.undeployed)
-    command = scene.cluster.deploy(scene.host)
     scene.follow(command)
     if command.returncode == 0:
         scene.cluster.undeployed.clear()
@@ -298,11 +304,10 @@ def rename_folder(scene: Scene) -> None:
 
 
 def move(scene: Scene) -> None:
-    service = scene.dice.choice(PROTECTED)
-    target = next((host for host in scene.cluster.data_hosts if f"{service} on {host.name}" not in scene.event.before), scene.host)
-    scene.say(f"moves {service} to {target.name}")
-    scene.event.changed = [service]
-    scene.follow(scene.cluster.type(scene.host, "kith", "move", f"{STACK}_{service}.1", target.name))
+    target = next((host for host in scene.cluster.data_hosts if f"db on {host.name}" not in scene.event.before), scene.host)
+    scene.say(f"moves the project to {target.name}")
+    scene.event.changed = list(SERVICES)
+    scene.follow(scene.cluster.type(scene.host, "kith", "move", "--stack", STACK, target.name))
 
 
 def drain(scene: Scene) -> None:
@@ -368,6 +373,7 @@ KINDS = {
     "drain": Kind(drain, (10, 30)),
     "prune": Kind(prune),
 }
+AFTER_UPGRADE = Step("protect", "h1", 0, 0, None)  # never drawn
 
 
 def plan(seed: int, count: int, hosts: Sequence[str], kinds: Sequence[str]) -> list[Step]:
@@ -384,7 +390,8 @@ def plan(seed: int, count: int, hosts: Sequence[str], kinds: Sequence[str]) -> l
 
 def perform(scene: Scene) -> None:
     """Runs the step, and completes its record."""
-    kind, event, history = KINDS[scene.step.kind], scene.event, scene.history
+    kind = Kind(protect, hits="none") if scene.step == AFTER_UPGRADE else KINDS[scene.step.kind]
+    event, history = scene.event, scene.history
     event.hit = [name for name in history.hosts if kind.hits == "all" or (kind.hits == "one" and name == event.host)]
     event.lost = [] if kind.loss is Loss.NONE else event.hit
     event.allowed_s = kind.allowed_s

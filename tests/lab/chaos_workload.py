@@ -5,12 +5,13 @@ import http.client
 import json
 import os
 import re
+import shutil
 import subprocess
 from pathlib import Path
 from typing import Any
 
 import bare_host
-from chaos_history import History, Stored, Usage
+from chaos_history import PROTECTED, SERVICES, History, Stored, Usage
 from docker_http import ApiError
 from host import CommandFailed
 from lab import Lab
@@ -18,11 +19,13 @@ from polling import wait_for
 from systemd_host import DATA_FOLDER, SystemdHost
 
 STACK = "chaos"
-COMPOSE_FILE = Path(__file__).parent / "chaos_stack" / "compose.yaml"
+SOURCE = Path(__file__).parent / "chaos_stack"
+FOLDER = f"{DATA_FOLDER}/{STACK}"
+OVERRIDE = "compose.override.yaml"
 IMAGES = ("nginx", "ledger", "postgres", "notes", "redis")
 DISK_MB = 4000  # background fetches of images leave a reserve free
 FLOATING, CLIENT = "10.77.0.80", "10.77.0.250"
-UPLOADS = f"{DATA_FOLDER}/{STACK}/uploads"
+UPLOADS = f"{FOLDER}/uploads"
 EAGER_DELAY_S = 20  # instead of 3 minutes, so that a takeover has the same time limit under both policies
 ALBUM_FILES = 40
 NO_ANSWER = (OSError, http.client.HTTPException, ApiError)
@@ -54,9 +57,11 @@ class Cluster:
         self.data_hosts = self.hosts[:2]
         self.changes: dict[str, Any] = {"services": {}, "volumes": {}}  # the user's edits, as an override file
         self.undeployed: set[str] = set()  # services with an edit that an interrupted deployment may not have applied
+        self.is_project = False  # `kith protect` has run
         self.command_log = Path(lab.dir, "commands.log")
 
-    def start(self) -> None:
+    def start(self, with_labels: bool) -> None:
+        """`with_labels`: for a release without `kith protect`."""
         self.lab.on_switch("sh", "-ec", f"ip link set br0 address 02:00:00:00:00:fa; ip address add {CLIENT}/24 dev br0")
         for host in self.hosts:
             (host.units / "docker.service.d").mkdir()
@@ -68,13 +73,36 @@ class Cluster:
         self.lab.start_agents(ready=False)
         wait_for(lambda: all(len(host.ready_nodes()) == len(self.hosts) and len(host.workers()) == 2 for host in self.hosts),
                  60, "the hosts are one cluster", every=0.5)
-        for host in self.data_hosts:
-            host.run("mkdir", os.path.dirname(UPLOADS))
-        if self.deploy(self.hosts[0]).wait(330):
-            raise RuntimeError(f"the first deployment failed:\n{self.command_log.read_text()}")
+        shutil.copytree(SOURCE, self.hosts[0].path(FOLDER))
+        if with_labels:
+            self._deploy_with_labels()
+        else:
+            self.protect()
         for service, script in SETUP.items():
             self.inside(service, script)
         self.lab.each(lambda host: host.drive.sync())
+
+    def _deploy_with_labels(self) -> None:
+        self.hosts[1].run("mkdir", FOLDER)
+        self._set_up(PROTECTED, f"FAILOVER={'majority' if self.history.majority else 'eager'}", f"ADDRESS={FLOATING}",
+                     "kith", "deploy", "-f", "compose.yaml", "-f", "labels.yaml", "-f", OVERRIDE)
+
+    def protect(self) -> None:
+        policy = [] if self.history.majority else ["--failover", "eager"]
+        self._set_up(SERVICES, "kith", "protect", "--yes", "--address", FLOATING, *policy)
+        self.is_project = True
+
+    def _set_up(self, copied: tuple[str, ...], *command: str) -> None:
+        if not self.history.majority:
+            self.changes["services"] = {name: {"deploy": {"labels": {"io.kith.volume-delay": f"{EAGER_DELAY_S}s"}}} for name in copied}
+        self._save_changes(self.hosts[0])
+        if self.type(self.hosts[0], *command).wait(330):
+            raise RuntimeError(f"`{' '.join(command)}` failed:\n{self.command_log.read_text()}")
+
+    def _save_changes(self, host: SystemdHost) -> None:
+        with open(host.path(f"{FOLDER}/{OVERRIDE}"), "w") as file:
+            print(json.dumps(self.changes, indent=1), file=file, flush=True)
+            os.fsync(file.fileno())
 
     def boot(self, host: SystemdHost) -> None:
         host.power_on()
@@ -84,21 +112,18 @@ class Cluster:
         self.lab.each(bare_host.shut_down, hosts)
 
     def type(self, host: SystemdHost, *argv: str) -> "subprocess.Popen[bytes]":
-        """Starts a user's command on the host. Its output goes to `command_log`."""
-        settings = {"DOCKER_HOST": f"unix://{host.api_socket}", "ADDRESS": FLOATING, "UPLOADS": UPLOADS,
-                    "FAILOVER": "majority" if self.history.majority else "eager",
-                    "DELAY": "3m" if self.history.majority else f"{EAGER_DELAY_S}s",
-                    "PATH": f"{self.lab.client.parent}:/usr/local/bin:/usr/sbin:/usr/bin"}
+        """Starts a user's command in the project's folder. Its output goes to `command_log`."""
+        settings = {"DOCKER_HOST": f"unix://{host.api_socket}", "PATH": f"{self.lab.client.parent}:/usr/local/bin:/usr/sbin:/usr/bin"}
         with open(self.command_log, "a") as log:
             print(f"{self.history.now():.1f} {host.name}$ {' '.join(argv)}", file=log, flush=True)
-            process: subprocess.Popen[bytes] = host.spawn("env", "-i", *(f"{key}={value}" for key, value in settings.items()), *argv,
-                                                          stdout=log, stderr=log)
+            process: subprocess.Popen[bytes] = host.spawn("env", "-i", "-C", FOLDER, *(f"{key}={value}" for key, value in settings.items()),
+                                                          *argv, stdout=log, stderr=log)
         return process
 
     def deploy(self, host: SystemdHost) -> "subprocess.Popen[bytes]":
-        override = Path(self.lab.dir, "changes.yaml")
-        override.write_text(json.dumps(self.changes))
-        return self.type(host, "kith", "deploy", "-f", str(COMPOSE_FILE), "-f", str(override))
+        """The changes include those of an interrupted deployment on the other host, so the user has merged them."""
+        self._save_changes(host)
+        return self.type(host, "kith", "deploy", *(["--force"] if self.undeployed else []))
 
     def containers(self) -> dict[str, str]:
         """What runs, by the engines that answer: "SERVICE on HOST": ID."""

@@ -1,11 +1,6 @@
 # The workload of `./run chaos`. Health checks run at Docker's default interval.
 name: chaos
 
-x-protected: &protected
-  io.kith.volume-copies: "2"
-  io.kith.failover: ${FAILOVER}
-  io.kith.volume-delay: ${DELAY}
-
 services:
   proxy:
     image: lab/nginx:1
@@ -13,18 +8,14 @@ services:
     ports: ["80:80"]
     configs: [{source: proxy, target: /etc/nginx/conf.d/default.conf}]
     healthcheck: {test: [CMD, wget, -qO-, "http://127.0.0.1/health"]}
-    deploy:
-      labels: {io.kith.floating-ip: "${ADDRESS}"}
 
   app:
     image: lab/ledger:1
     restart: always
     depends_on: {db: {condition: service_healthy}}
     environment: {NODE: "{{.Node.Hostname}}", PGHOST: db, PGUSER: postgres, PGPASSWORD: lab}
-    volumes: ["${UPLOADS}:/uploads"]
+    volumes: ["./uploads:/uploads"]
     healthcheck: {test: [CMD, wget, -qO-, "http://127.0.0.1:8000/health"]}
-    deploy:
-      labels: {<<: *protected, io.kith.volume-binds: /uploads}
 
   db:
     image: lab/postgres:1
@@ -33,8 +24,6 @@ services:
     environment: {NODE: "{{.Node.Hostname}}", POSTGRES_PASSWORD: lab}
     volumes: ["db:/var/lib/postgresql/data"]
     healthcheck: {test: [CMD, pg_isready, -h, 127.0.0.1, -U, postgres]}
-    deploy:
-      labels: *protected
 
   notes:
     image: lab/notes:1
@@ -43,8 +32,6 @@ services:
     environment: {NODE: "{{.Node.Hostname}}"}
     volumes: ["notes:/data"]
     healthcheck: {test: [CMD, wget, -qO-, "http://127.0.0.1:8000/health"]}
-    deploy:
-      labels: *protected
 
   cache:
     image: lab/redis:1
