@@ -85,8 +85,7 @@ class CopyPlanner {
     if (set_.items.empty() && policy.project.empty()) set_.fault = reason(Code::kNothingToCopy);
     const GroupFailover failover = group_failover(group_, set_.items);
     set_.failover = failover.policy;
-    if (view_.promoting && !policy.project.empty() && !set_.fails_over())
-      set_.failover = Failover::kEager;
+    if (view_.promoting && !set_.fails_over()) set_.failover = Failover::kEager;
     if (failover.mixed) set_.fault = reason(Code::kMixedPolicy);
   }
 
