@@ -1,0 +1,173 @@
+"""The daily commands in a project's folder do what Docker Compose's do, from any host."""
+
+import json
+import os
+import subprocess
+
+import versions
+from cases import case
+from folders import own_folders, put
+from lab import wait_for
+
+
+def service(name, **more):
+    """It notes each start and stop in /data/events, if it has that folder."""
+    script = (f"mkdir -p /data; trap 'echo stop {name} >> /data/events; exit' TERM; echo start {name} >> /data/events; "
+              f"echo hello from {name}; touch /tmp/up; sleep 9999 & wait")
+    return {"image": "lab:1", "restart": "unless-stopped", "command": ["sh", "-c", script]} | more
+
+
+def shop():
+    check = {"test": ["CMD", "test", "-e", "/tmp/up"], "interval": "2s", "retries": 60}
+    return {"db": service("db", volumes=["./data:/data", "/cache"], healthcheck=check),
+            "web": service("web", volumes=["./data:/data"], environment={"WHO": "web", "MODE": "file"}, secrets=["word"],
+                           depends_on={"db": {"condition": "service_healthy"}}),
+            "tool": {"image": "lab:1", "profiles": ["tools"], "entrypoint": ["echo", "tool"], "volumes": ["./data:/data"]}}
+
+
+class Terminal:
+    """A shell in the project's folder on one host. `compose` is Docker Compose on that host's own engine."""
+
+    def __init__(self, host):
+        self.host, self.folder = host, f"{host.lab.dir}/srv/shop"
+
+    def write(self, services):
+        put(self.host, f"{self.folder}/compose.yaml", json.dumps({"services": services, "secrets": {"word": {"file": "word"}}}))
+        put(self.host, f"{self.folder}/word", "sesame")
+
+    def begin(self, script):
+        host = self.host
+        return host.spawn("env", f"KITH_SOCKET={host.kith_socket}", f"DOCKER_HOST=unix://{host.docker_socket}",
+                          f"PATH={host.lab.client.parent}:{os.environ['PATH']}", f"KITH={os.path.abspath(host.binary)}", "sh", "-ec",
+                          f'kith() {{ $KITH "$@"; }}; compose() {{ {versions.compose()} "$@"; }}; cd {self.folder} 2>/dev/null || cd /; {script}',
+                          stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
+
+    def attempt(self, script):
+        process = self.begin(script)
+        out, errors = process.communicate(timeout=200)
+        return process.returncode, out, errors
+
+    def __call__(self, script, status=0):
+        """Standard output, and after a failure the errors too."""
+        code, out, errors = self.attempt(script)
+        assert code == status, f"`{script}` on {self.host.name} exited with {code}:\n{out}{errors}"
+        return out + (errors if status else "")
+
+
+# With the exit status and output of both tools. `@` stands for the tool.
+SAME = [
+    ("echo in | @ exec -T -e A=b web sh -c 'cat; echo $A $WHO; exit 3'", 3, "in\nb web\n"),
+    ("@ cp word db:/tmp/w; @ exec db cat /tmp/w", 0, "sesame"),
+    ("@ logs --no-log-prefix | sort", 0, "hello from db\nhello from web\n"),
+    ("@ logs --no-log-prefix -n 1 db", 0, "hello from db\n"),
+    ("echo in | @ run --rm -e MODE={{.x}} -w /data -v ./word:/w:ro web sh -c 'cat - /w /run/secrets/word; echo $WHO $MODE; ls; exit 7'",
+     7, "in\nsesamesesameweb {{.x}}\nevents\n"),
+    ("@ run --rm tool -v --help", 0, "tool -v --help\n"),
+    ("@ run --rm --no-deps web /nosuch", 1, ""),
+    ("@ stop web nosuch", 1, ""),
+    (": > data/events; @ stop; @ stop; cat data/events", 0, "stop web\nstop db\n"),
+    ("@ exec web true", 1, ""),
+    (": > data/events; @ start web; @ exec web cat /data/events", 0, "start db\nstart web\n"),
+    (": > data/events; @ restart db; @ exec web cat /data/events", 0, "stop db\nstart db\n"),
+    (": > data/events; @ stop db; @ run --rm --entrypoint cat web /data/events", 0, "stop db\nstart db\n"),
+]
+
+
+@case(hosts=1, patient=True, seconds=420)
+def the_commands_answer_as_those_of_compose_and_a_second_writer_is_a_fault(lab):
+    own_folders(lab)
+    sh = Terminal(lab[0])
+    sh.write(shop())
+    wrong = []
+    for tool, begin in (("compose", "compose up -d --wait"), ("kith", "compose down; kith deploy")):
+        sh(begin)
+        for script, *expected in SAME:
+            *found, errors = sh.attempt(script.replace("@", tool))
+            if found != expected:
+                wrong.append((tool, script, found, errors))
+    assert not wrong, wrong
+    assert "-run-" not in sh("kith service ls")
+
+    sh("docker tag lab:1 backup:1; docker run -d --name saver -v $PWD/data:/d backup:1")
+    assert "container saver on h1 writes to" in sh("kith doctor")
+    sh("docker run -d --name twin -v $PWD/data:/d lab:1; kith stop")
+    for command, status in (("status", 0), ("doctor", 1), ("start", 1)):
+        assert "container twin on h1 is a second instance of shop_" in sh(f"kith {command}", status)
+    assert not lab.running("shop_db")
+
+
+@case(hosts=2, patient=True, seconds=420)
+def another_host_stops_starts_and_enters_the_project(lab):
+    own_folders(lab)
+    home, away = map(Terminal, lab)
+    stubborn = {"image": "lab:1", "command": ["sh", "-c", "sleep 9999 & wait"], "stop_grace_period": "1h", "deploy": {"replicas": 2}}
+    services = {"db": service("db", volumes=["./data:/data"]), "pair": stubborn, "each": service("each", deploy={"mode": "global"}),
+                "cache": service("cache", volumes=["/data"])}
+    home.write(services)
+    assert home("kith run db sh -c 'echo early | tee /data/first'") == "early\n"
+    home("kith deploy")
+
+    def counts():
+        return [lab.running(f"shop_{name}") for name in services]
+
+    noise = f"{lab.dir}/srv/noise"
+    away(f"head -c 3000000 /dev/urandom > {noise}; kith run -p shop db tee /data/noise < {noise} > {noise}.back; cmp {noise} {noise}.back")
+    assert home("wc -c < data/noise") == "3000000\n"
+    assert "/dev/pts/" in away("script -qec \"$KITH run -p shop db sh -c 'ping -c1 tasks.cache && tty'\" /dev/null")
+    assert "runs on h1" in away(f"kith run -p shop -v {noise}:/n db touch /data/ran", 1)
+    home("test ! -e data/ran")
+    assert len(set(away("kith exec -p shop pair hostname; kith exec -p shop --index 2 pair hostname").split())) == 2
+
+    # The scheduler did not choose this host, so only the stop can bring the replica back to it.
+    other, = (host for host in lab if not host.engine.running("shop_cache"))
+    for flag in ("--constraint-add", "--constraint-rm"):
+        home(f"docker -H unix://$KITH_SOCKET service update -d {flag} node.hostname=={other.name} shop_cache")
+        wait_for(lambda: other.engine.running("shop_cache") and counts()[3] == 1, 60, "cache has moved")
+    follower = away.begin("exec $KITH logs -p shop -f db cache")
+    assert sorted(follower.stdout.readline().split()[-1] for _ in range(2)) == ["cache", "db"]
+    follower.terminate()
+    detached = away("kith run -p shop -d db").strip()
+    assert lab.running(detached) == 1
+    for turn, (terminal, start) in enumerate(((away, "kith start -p shop"), (home, "kith deploy")), 2):
+        away("kith stop -p shop -t 1")
+        assert counts() == [0, 0, 0, 0] and not lab.running(detached)
+        assert "4 stopped" in away("kith status")
+        assert away("kith run -p shop db cat /data/first") == "early\n"
+        terminal(start)
+        assert counts() == [1, 2, 2, 1]
+        assert home("kith exec cache cat /data/events").count("start") == turn
+
+    home("docker run --name newer lab:1 touch /newer; docker commit newer lab:1")
+    home("kith restart db; kith exec db test ! -e /newer; kith run db test ! -e /newer")
+
+    away.write({"db": services["db"] | {"network_mode": "none"}})
+    away("compose up -d")
+    assert "container shop-db-1 on h2 runs shop_db a second time" in home("kith doctor", 1)
+
+
+@case(hosts=3, seconds=420)
+def a_stopped_project_stays_protected_and_a_move_repeats_no_command(lab):
+    own_folders(lab)
+    home = Terminal(lab[0])
+    home.write(shop())
+    home("kith protect --yes; kith exec db sh -c 'echo kept > /cache/note'")
+
+    def state(host):
+        return host.kith.get("/kith/v1/projects")[0]
+
+    standby = lab[state(lab[0])["standbys"][0]]
+    job = home.begin("kith run db sh -c 'trap \"exit 0\" TERM; echo once >> /data/job; echo begun; sleep 999 & wait'")
+    assert job.stdout.readline() == "begun\n", job.communicate()
+    assert state(lab[0])["protection"] == "protected", state(lab[0])
+    home(f"kith move shop_db.1 {standby.name}")
+    errors = job.communicate(timeout=60)[1]
+    assert job.returncode == 1 and "interrupted on h1" in errors, errors
+
+    home("kith start; kith stop db; kith run --no-deps web sh -c 'echo last >> /data/job'")
+    assert "warning" not in home("kith stop 2>&1")
+    assert (state(lab[0])["protection"], state(lab[0])["standbys"]) == ("stopped", ["h1"]), state(lab[0])
+    home("kith doctor")
+    standby.power_off()
+    home("kith start")
+    assert home("kith exec db cat /data/job /cache/note") == "once\nlast\nkept\n"
+    assert home("tail -n 4 data/events") == "stop db\nstop web\nstart db\nstart web\n"
