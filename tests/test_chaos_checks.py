@@ -4,7 +4,6 @@
 import sys
 import unittest
 from pathlib import Path
-from unittest import mock
 
 sys.path.insert(0, str(Path(__file__).parent / "lab"))
 
@@ -42,14 +41,6 @@ class Check(unittest.TestCase):
         verdict = self.check(recorded)
         self.assertFalse(verdict.passed)
         self.assertIn(text, verdict.findings[0].text)
-
-    def is_exempt(self, recorded, cause):
-        """It is reported, and fails as soon as the table lacks its cause."""
-        self.assertEqual([finding.cause for finding in self.check(recorded).findings], [cause])
-        with mock.patch.dict(checks.EXEMPTIONS, {cause: ""}):
-            self.assertTrue(self.check(recorded).passed)
-            del checks.EXEMPTIONS[cause]
-            self.fails(recorded)
 
 
 class Writes(Check):
@@ -161,8 +152,8 @@ class NoHarm(Check):
         self.passes(history(event(before={"db on h2": "b"}, changed=["db"])))
         self.passes(history(event(before={"db on h2": "b"}, calm=False)))
 
-    def test_a_switch_reboot_is_exempt_only_for_leased_services(self):
-        self.is_exempt(history(event(hit=[], unplugged=HOSTS, before={"db on h2": "b"})), "switch-stops-leases")
+    def test_a_switch_reboot_may_stop_nothing(self):
+        self.fails(history(event(hit=[], unplugged=HOSTS, before={"db on h2": "b"})))
         self.fails(history(event(hit=[], unplugged=HOSTS, before={"cache on h2": "b"})))
         self.fails(history(event(hit=[], unplugged=HOSTS, before={"db on h2": "b"}), majority=False))
         self.fails(history(event(unplugged=["h1"], before={"db on h2": "b"})))

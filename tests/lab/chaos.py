@@ -16,7 +16,7 @@ from pathlib import Path
 
 import images
 import release
-from chaos_checks import CHECKS, EXEMPTIONS
+from chaos_checks import CHECKS
 from chaos_client import Users
 from chaos_events import AFTER_UPGRADE, KINDS, Scene, Step, perform, plan
 from chaos_history import PROTECTED, Event, History, Usage
@@ -102,7 +102,7 @@ def judge(history: History) -> list[bool]:
     for name, verdict in verdicts.items():
         print(f"{'ok' if verdict.passed else 'FAILED':7} {name} ({verdict.judged})")
         for finding in verdict.findings:
-            print(f"        {finding.text}" + (f" [exempt as {finding.cause}: {EXEMPTIONS[finding.cause]}]" if finding.exempt else ""))
+            print(f"        {finding.text}")
     return [verdict.passed for verdict in verdicts.values()]
 
 

@@ -5,7 +5,7 @@ import math
 from collections.abc import Callable, Iterator
 from typing import NamedTuple
 
-from chaos_history import PROTECTED, PROXY, ROUTES, Attempt, Event, History, Status, Write
+from chaos_history import PROXY, ROUTES, Attempt, Event, History, Status, Write
 
 FENCE_S = 20  # a lease; docs/design/leases.md
 STATUS_LATE_S = 30
@@ -13,19 +13,9 @@ CLIENT_NOTICES_S = 5  # after a service is up: a request's timeout, the proxy's 
 MEMORY_MB = 64  # of the agent, and of the copier
 DISK_GROWTH_MB = 100
 
-# Faults that kith is known to have. A finding with one of these causes is printed, and fails nothing. Delete a row with its cause.
-EXEMPTIONS = {
-    "switch-stops-leases": "a lease that cannot be renewed stops its service, even if no other host can take over",
-}
-
 
 class Finding(NamedTuple):
     text: str
-    cause: str = ""
-
-    @property
-    def exempt(self) -> bool:
-        return self.cause in EXEMPTIONS
 
 
 class Verdict(NamedTuple):
@@ -34,7 +24,7 @@ class Verdict(NamedTuple):
 
     @property
     def passed(self) -> bool:
-        return all(finding.exempt for finding in self.findings)
+        return not self.findings
 
 
 class Outage(NamedTuple):
@@ -159,8 +149,7 @@ def no_harm(history: History) -> Verdict:
                 continue
             judged += 1
             if event.after.get(place) != container:
-                no_majority = history.majority and service in PROTECTED and set(event.unplugged) == set(history.hosts)
-                findings.append(Finding(f"{_name(event)} stopped {place}", "switch-stops-leases" if no_majority else ""))
+                findings.append(Finding(f"{_name(event)} stopped {place}"))
     return Verdict(f"{judged} containers", findings)
 
 
