@@ -174,7 +174,7 @@ void LeaseAsker::hear(const NodeId& from, const LeaseWord& word, const VoterList
     slot.until = lease_end(now, round.length);
   if (word.counter != round.counter && !defective(Defect::kLeaseAnyRoundsReply)) return;
   const bool refusal = word.say == LeaseSay::kRefuse || word.say == LeaseSay::kTaken;
-  if (refusal) refused(slot, word, now);
+  if (refusal && (!round.proposed || round.promises.contains(from))) refused(slot, word, now);
   // Any other term began after `until`, and a majority has seen it begin.
   const bool unconfirmed = word.say == LeaseSay::kPromise && round.standing == Standing::kLapsed &&
                            word.span <= on_a_fast_clock(now - slot.until) &&
