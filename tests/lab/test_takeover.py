@@ -168,8 +168,8 @@ def two_hosts_ask_the_router_who_is_cut_off(lab):
     container = first.engine.containers("db")[0]["Id"]
 
     def connect(host, connected):
-        """Its link stays up."""
-        lab.on_switch("ip", "link", "set", host.port, *(("master", "br0") if connected else ("nomaster",)))
+        """Its link stays up. Without `arp off`, the bare port would answer for the router."""
+        lab.on_switch("ip", "link", "set", host.port, "arp", "off", *(("master", "br0") if connected else ("nomaster",)))
 
     def state():
         return first.engine.get(f"/containers/{container}/json")["State"]["Status"]
