@@ -78,13 +78,8 @@ Status accept_from_other_networks(const std::string& bridge) {
   return set_sysctl(bridge, "rp_filter", kLoose);
 }
 
-}  // namespace
-
-bool sees_bridged_packets() {
-  return access(kBridgeFilter, F_OK) == 0;
-}
-
-Result<std::vector<BridgePort>> bridge_ports(NetlinkSocket& socket) {
+/// `only_of`: a bridge; 0: all.
+Result<std::vector<BridgePort>> list_bridge_ports(NetlinkSocket& socket, int only_of) {
   std::vector<BridgePort> out;
   const auto look = [&](const nlmsghdr&, ByteView message) {
     if (message.size() < kLinkHeader) return;
@@ -99,9 +94,20 @@ Result<std::vector<BridgePort>> bridge_ports(NetlinkSocket& socket) {
     out.push_back({link.ifi_index, bridge, text_of(find_attribute(info, IFLA_INFO_KIND)),
                    !hairpin.empty() && hairpin[0] != 0});
   };
-  if (auto listed = socket.dump(link_request(RTM_GETLINK, AF_UNSPEC, 0), look); !listed)
-    return fail(listed.error());
+  NetlinkBytes request = link_request(RTM_GETLINK, AF_UNSPEC, 0);
+  if (only_of != 0) request.u32(IFLA_MASTER, static_cast<uint32_t>(only_of));
+  if (auto listed = socket.dump(request, look); !listed) return fail(listed.error());
   return out;
+}
+
+}  // namespace
+
+bool sees_bridged_packets() {
+  return access(kBridgeFilter, F_OK) == 0;
+}
+
+Result<std::vector<BridgePort>> bridge_ports(NetlinkSocket& socket) {
+  return list_bridge_ports(socket, 0);
 }
 
 Status set_bridge(const std::string& name) {
@@ -115,7 +121,7 @@ Status set_bridge(const std::string& name) {
   if (sees_bridged_packets())
     if (const int error = let_firewall_see(*socket, index); refused(error))
       return fail(name + ": nf_call_iptables: " + socket->describe(error));
-  const auto ports = bridge_ports(*socket);
+  const auto ports = list_bridge_ports(*socket, index);
   if (!ports) return fail(ports.error());
   for (const BridgePort& port : *ports) {
     if (port.bridge != index || port.kind == "vxlan" || port.sends_back)

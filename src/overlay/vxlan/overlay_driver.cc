@@ -1,5 +1,7 @@
 #include "overlay/vxlan/overlay_driver.h"
 
+#include <net/if.h>
+
 #include <linux/rtnetlink.h>
 
 #include <algorithm>
@@ -364,12 +366,20 @@ void OverlayDriver::create(const HostNetwork& network) {
 void OverlayDriver::settle(const HostNetwork& network, uint32_t mtu) {
   HostNetwork made = network;
   if (mtu != 0) made.mtu = mtu;
-  const auto links = kernel_.links();
-  if (!links) return tell_down(network.id, links.error().message);
-  links_ = *links;
+  // The pass has listed the links, and a change since then causes another pass.
+  const auto is_listed = [&](const std::string& name) {
+    return settled_.contains(network.id) && links_.contains(name) &&
+           std::cmp_equal(links_.at(name).index, if_nametoindex(name.c_str()));
+  };
+  if (!is_listed(network.bridge) || !is_listed(network.port)) {
+    auto links = kernel_.links();
+    if (!links) return tell_down(network.id, links.error().message);
+    links_ = std::move(*links);
+  }
   if (auto port = kernel_.make_port(made, *wanted_, links_); !port)
     return tell_down(network.id, port.error().message);
-  if (auto again = kernel_.links()) links_ = std::move(*again);
+  if (!is_listed(network.port))
+    if (auto again = kernel_.links()) links_ = std::move(*again);
   if (auto settled = kernel_.settle(made, links_); !settled)
     return tell_down(network.id, settled.error().message);
   // Containers that are on it stay: only some of them may be out of reach.
