@@ -4,7 +4,7 @@ import time
 
 from bare_host import shut_down
 from cases import case
-from copies import kept, metric, wait_commits_copied, wait_standby, warnings
+from copies import kept, metric, volume_path, wait_commits_copied, wait_standby, warnings
 from databases import Postgres, Sqlite
 from lab import wait_for
 from test_moves import IMAGES
@@ -63,6 +63,18 @@ def a_power_cut_of_the_primary_keeps_what_the_standby_had(lab):
     assert 0 < int(report["dead_ms"]) <= int(report["lease_ms"]) < int(report["promoted_ms"]) < int(report["duration_ms"]), report
     copied = (int(report["began_ms"]) - int(report["at_risk_ms"])) / 1000 - time.time() + time.monotonic()
     assert db.check() >= db.acknowledged(copied) > 0, "the event names all writes at risk"
+
+
+@case(hosts=3, agents=False, seconds=300)
+def a_dead_agent_loses_no_write(lab):
+    first, second, witness = lab
+    start_with_witness(lab)
+    assert protect(first, *MAJORITY, "volume-interval=1s") is second
+    wait_for(lambda: health(witness)["survival"] == "yes" and time.monotonic() - first.agent_started > 30, 90, "the lease is short", every=0.5)
+    first.docker("exec", "-d", first.engine.containers("db")[0]["Id"], "sh", "-c", "while sleep 0.1; do echo more >> /data/rows; done")
+    first.kill_agent()
+    rows = rows_after_takeover(second, 60)
+    assert len(rows) > 1 and rows == (volume_path(first, "db") / "rows").read_text().split()
 
 
 @case(hosts=3, agents=False, seconds=300, disk_mb=400)
@@ -176,7 +188,8 @@ def two_hosts_ask_the_router_who_is_cut_off(lab):
 
     def standby_waits(reason):
         wait_for(lambda: reason in warnings(second), 40, reason, every=0.3)
-        wait_for(lambda: metric(second, "kith_volume_copy_lag_seconds") > 16, 30, "the short delay is over", every=0.3)
+        until = time.monotonic() + 12
+        wait_for(lambda: second.engine.running("db") or time.monotonic() > until, 30, "the short delay is over", every=0.3)
         assert not second.engine.running("db")
 
     first.kill_agent()

@@ -15,6 +15,8 @@ namespace {
 
 /// After its own restart a standby learns within this that it is current.
 constexpr Duration kStaleSettles = std::chrono::seconds(20);
+/// How long an heir waits for one more round over a link that still works.
+constexpr Duration kLastRound = std::chrono::seconds(3);
 /// A move may be heard of before its service.
 constexpr Duration kOrphanStays = std::chrono::minutes(1);
 /// When all hosts shut down, a standby hears within this that its primary does too.
@@ -569,6 +571,12 @@ Result<Reason> CopyController::promote_for(const StartTask& start, const CopySet
     return facts.too_old(set)
                ? hold(kCopyTooOld)
                : Reason{kAwaitingPrimary, start.slot, ctx_.catalog.name_of(set.owner())};
+  // The primary's copier has outlived its agent. The lease shows that its containers have frozen.
+  if (const CopyLink* link = link_to(facts_, set, set.primary);
+      link != nullptr && !set.relieved && part.failover &&
+      link->current_at > part.failover->began().mono && link->current_at < part.leased_since &&
+      ctx_.now.mono - part.leased_since < kLastRound)
+    return hold(kSwitching);
   if (planned) promote(set, part, std::move(step.job));
   return hold(kSwitching);
 }

@@ -33,6 +33,8 @@ constexpr Duration kGatherTime = std::chrono::milliseconds(15);
 constexpr Duration kListenRetry = std::chrono::seconds(2);
 /// Longer than a failover's usual delay, so that a promotion needs no walk.
 constexpr Duration kTrackersStay = std::chrono::minutes(10);
+/// Longer than a short lease and the last round after it.
+constexpr Duration kOutlivesAgent = std::chrono::seconds(10);
 constexpr int kMaxReceivers = 128;
 
 void lower_priority() {
@@ -70,13 +72,29 @@ class Copier {
         agent_(std::move(agent)),
         report_(loop, [this] { report(true); }),
         gather_(loop, [this] { report(false); }),
-        listen_(loop, [this] { listen(); }) {
-    const auto end = [] { _exit(0); };
+        listen_(loop, [this] { listen(); }),
+        exit_(loop, [] { _exit(0); }) {
+    const auto end = [this] { agent_ended(); };
     agent_.start(
         {[this](ByteView bytes) { hear(bytes); }, end, [end](const Error&) { end(); }, {}});
   }
 
+  [[nodiscard]] bool has_agent() const { return !exit_.active(); }
+
  private:
+  /// Containers write on until their lease lapses, and the standby that then takes over needs those
+  /// writes. Nothing else goes on without an agent.
+  void agent_ended() {
+    if (!has_agent()) return;
+    orders_.receives.clear();
+    std::erase_if(orders_.sends, [](const SendOrder& order) {
+      return order.idle || order.hand_over != 0 || order.interval == Duration{};
+    });
+    if (orders_.sends.empty()) _exit(0);
+    exit_.start(kOutlivesAgent);
+    follow_orders(host_->links.credentials());
+  }
+
   void hear(ByteView bytes) {
     for (const std::string& text : take_lines(input_, bytes)) {
       const auto line = decode_control_line(text);
@@ -208,6 +226,7 @@ class Copier {
   }
 
   void report(bool in_full) {
+    if (!has_agent()) return;
     told_ = false;
     gather_.stop();
     LedgerState state = host_->ledger.state();
@@ -275,6 +294,7 @@ class Copier {
   Timer report_;
   Timer gather_;
   Timer listen_;
+  Timer exit_;
 };
 
 }  // namespace
@@ -287,6 +307,7 @@ int run_copier(const std::string& socket) {
   const auto listener =
       Listener::open(loop, StreamAddress::local(socket), {.mode = 0600}, [&](ByteStream agent) {
         if (!copier) copier.emplace(loop, freezer, std::move(agent));
+        if (!copier->has_agent()) _exit(0);  // the next agent starts its own
       });
   if (!listener) {
     (void)std::fprintf(stderr, "kith copier: %s\n", listener.error().message.c_str());

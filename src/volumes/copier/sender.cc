@@ -415,7 +415,7 @@ class Sender final : public OpSink, public InstantImager::Owner {
   Status send_image(Instant overdue, bool last) {
     const auto sources = open_sources();
     if (!sources) return fail(sources.error());
-    if (last || (order_.idle && !sent_idle_)) {
+    if (last || (order_.idle && !sent_idle_) || (order_.frozen && !sent_frozen_)) {
       for (const TrackerHold& tracker : trackers_) tracker->changes.confirm_all();
     } else if (const Instant now = read_now().mono;
                now >= confirm_at_ || order_.verify != verified_) {
@@ -440,6 +440,7 @@ class Sender final : public OpSink, public InstantImager::Owner {
       if (slowed.empty()) slowed = source.changes.slowed();
     }
     sent_idle_ = order_.idle;
+    sent_frozen_ = order_.frozen;
     worked_ = true;
     update([&](CopyLink& link) {
       link.current_at = marked_, link.error.clear(), link.flaw = flaw, link.slowed = slowed;
@@ -540,6 +541,7 @@ class Sender final : public OpSink, public InstantImager::Owner {
   bool first_round_ = true;
   bool changed_ = false;  ///< ops were sent since the last commit
   bool sent_idle_ = false;
+  bool sent_frozen_ = false;
   bool worked_ = false;
   bool handed_over_ = false;
   Instant marked_;
