@@ -138,7 +138,7 @@ LocalFacts CopyController::facts_of(const CopySet& set, const Part& part) const 
       set.leased() ? Attendance::kGrace : std::min(Attendance::kGrace, set.policy.delay);
   out.awaits_owner = attendance_.unplugged() || (part.owner_seen < attendance_.rejoined_at() &&
                                                  ctx_.now.mono < attendance_.rejoined_at() + grace);
-  out.awaits_owner = out.awaits_owner || two_hosts_.holds_back(set);
+  out.awaits_owner = out.awaits_owner || two_hosts_.holds_back(set, out.owner_down);
   out.owner_off = out.lag && out.owner_down && two_hosts_.hurries(set, *out.lag, *out.owner_down);
   out.writes = part.writes;
   out.claimed_for = part.claimed_for;

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "base/listed.h"
+#include "base/size_text.h"
 #include "node/copies/primary_role.h"
 #include "node/engine_state.h"
 #include "node/store/work.h"
@@ -60,16 +61,14 @@ void TwoHosts::pause_and_resume(std::span<const CopySet* const> sets) {
     });
   }
   paused_sets_ = std::move(held_sets);
-  for (const std::string& task : held)
-    if ((isolated() || first_pass) && std::exchange(paused_[task], kResumeTries) != kResumeTries &&
-        isolated())
-      ctx_.out.commands.emplace_back(PauseTask{task, true});
-  if (now < resume_at_) return;
-  for (auto& [task, tries] : paused_) {
-    if (held.contains(task)) continue;
-    ctx_.out.commands.emplace_back(PauseTask{task, false});
-    --tries;
-    resume_at_ = now + std::chrono::seconds(1);
+  for (const std::string& task : held) paused_.try_emplace(task, first_pass ? kTries : 0);
+  if (now < repeat_at_) return;
+  for (auto& [task, pauses] : paused_) {
+    const bool pause = held.contains(task);
+    if (pause ? pauses == kTries || !isolated() : pauses == 0) continue;
+    ctx_.out.commands.emplace_back(PauseTask{task, pause});
+    pauses += pause ? 1 : -1;
+    repeat_at_ = now + std::chrono::seconds(1);
   }
   std::erase_if(paused_, [](const auto& one) { return one.second == 0; });
 }
@@ -106,7 +105,9 @@ void TwoHosts::report(StatusReport& report) const {
   if (check_.verdict() != PeerCheck::Verdict::kPeerAnswers) return;
   for (const CopySet& set : ctx_.work.storage().copy_sets)
     if (concerns(set) && set.heir == ctx_.self())
-      report.warnings.push_back(set.name() + " does not fail over, because " + peer +
+      report.warnings.push_back(set.name() + " fails over only after " +
+                                span_text(std::max(kLongestHold, set.policy.delay)) + ", because " +
+                                peer +
                                 " answers on the LAN and may still run it. Start the agent there, "
                                 "or switch that host off");
 }

@@ -19,7 +19,9 @@ class TwoHosts {
   static constexpr Duration kShortDelay = std::chrono::seconds(10);
   /// With rarer rounds, the writes at risk are worth waiting for a reboot.
   static constexpr Duration kShortInterval = std::chrono::seconds(2);
-  static constexpr int kResumeTries = 5;
+  /// A kernel answers ARP even when its disk has died.
+  static constexpr Duration kLongestHold = std::chrono::minutes(5);
+  static constexpr int kTries = 5;  ///< of a pause, a second apart; Docker can fail one
 
   TwoHosts(Context& ctx, const LocalTasks& tasks) : ctx_(ctx), tasks_(tasks) {}
 
@@ -28,8 +30,8 @@ class TwoHosts {
   void reconcile(std::span<const CopySet* const> sets);
 
   [[nodiscard]] bool isolated() const { return check_.verdict() == PeerCheck::Verdict::kIsolated; }
-  [[nodiscard]] bool holds_back(const CopySet& set) const {
-    return concerns(set) && check_.forbids_promotion();
+  [[nodiscard]] bool holds_back(const CopySet& set, std::optional<Duration> owner_down) const {
+    return concerns(set) && check_.forbids_promotion() && owner_down < kLongestHold;
   }
   /// The shortest time after which the set's standby takes over.
   [[nodiscard]] Duration least_delay(const CopySet& set) const;
@@ -48,9 +50,9 @@ class TwoHosts {
   PeerCheck check_;
   NodeId peer_;
   std::set<std::string> paused_sets_;
-  std::map<std::string, int> paused_;   ///< by task: how often it is yet to be resumed
+  std::map<std::string, int> paused_;   ///< by task: pauses sent, less resumes sent
   std::optional<Instant> isolated_at_;  ///< the last time; none before the first pass
-  Instant resume_at_ = Instant::min();
+  Instant repeat_at_ = Instant::min();
 };
 
 }  // namespace kith
