@@ -70,7 +70,8 @@ def a_dead_agent_loses_no_write(lab):
     first, second, witness = lab
     start_with_witness(lab)
     assert protect(first, *MAJORITY, "volume-interval=1s") is second
-    wait_for(lambda: health(witness)["survival"] == "yes" and time.monotonic() - first.agent_started > 30, 90, "the lease is short", every=0.5)
+    wait_for(lambda: health(witness)["survival"] == "yes" and time.monotonic() - first.agent_started > 30,
+             90, "the lease is short", every=0.5)
     first.docker("exec", "-d", first.engine.containers("db")[0]["Id"], "sh", "-c", "while sleep 0.1; do echo more >> /data/rows; done")
     first.kill_agent()
     rows = rows_after_takeover(second, 60)
