@@ -50,6 +50,12 @@ constexpr auto kHostTrees = std::to_array<std::string_view>({"/etc/ca-certificat
                                                              "/var/lib/dbus",
                                                              "/var/lib/kith"});
 
+/// System paths in which users also keep data, such as /usr/share/hassio. Compose files often
+/// mount the packaged ones without `:ro`.
+constexpr auto kDataTrees = std::to_array<std::string_view>({"/usr/share", "/usr/src"});
+constexpr auto kPackagedTrees = std::to_array<std::string_view>(
+    {"/usr/share/ca-certificates", "/usr/share/fonts", "/usr/share/zoneinfo"});
+
 void read_texts(const json_read::Value& list, std::vector<std::string>& out) {
   list.for_each([&](const json_read::Value& one) { one.read(out.emplace_back()); });
 }
@@ -173,6 +179,11 @@ MountRole Coverage::role_of(const std::string& source, bool writes) const {
   };
   const auto above = [&](std::string_view tree) { return path_within(path, tree); };
   if (std::ranges::any_of(excluded, same)) return MountRole::kExcluded;
+  const auto below = [&](std::string_view tree) { return above(tree) && path != tree; };
+  const bool misplaced = below("/run/media") || (writes && std::ranges::any_of(kDataTrees, below) &&
+                                                 std::ranges::none_of(kPackagedTrees, above));
+  if (misplaced)
+    return std::ranges::any_of(files, same) ? MountRole::kProjectFile : MountRole::kData;
   if (system_path(path) || std::ranges::any_of(kHostTrees, above) || path.ends_with(".sock") ||
       path == "/etc/ssl" || (!writes && above("/var/log")))
     return MountRole::kHosts;

@@ -91,7 +91,10 @@ class NeedsReader {
     const bool path = need.item.kind == Kind::kPath;
     switch (coverage.role_of(need.item.name, need.writes)) {
       case MountRole::kData:
-        need.data = need.data || (path && coverage.member);
+        if (path && (coverage.member || need.writes)) {
+          need.data = true;
+          need.system = false;
+        }
         break;
       case MountRole::kProjectFile:
         return false;
@@ -107,7 +110,7 @@ class NeedsReader {
   }
 
   void add(StorageNeed need) {
-    if (coverage_ && !need.system && !apply(*coverage_, need)) return;
+    if (coverage_ && !apply(*coverage_, need)) return;
     const auto same = std::ranges::find_if(needs_, [&](const StorageNeed& other) {
       return other.slot == need.slot && other.item == need.item;
     });
