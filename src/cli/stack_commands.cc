@@ -159,6 +159,12 @@ bool review_protection(const AgentClient& agent, const Stack& stack, const Resul
   warn(project.unmounted_files());
   add(protection.check_files());
   if (plan) {
+    for (const Change& change : plan->changes)
+      if (change.kind == ChangeKind::kStray &&
+          !field(change.body, {"Labels"}).contains(kProtectedLabel))
+        reasons.push_back("service " + change.name +
+                          " is in the stack, but not in these files. Add its file or its "
+                          "--profile, or remove it with `kith deploy --prune`");
     const auto placement = place_stack(agent, stack, *plan, project.successors());
     add(placement ? placement->faults : std::vector{placement.error().message});
     if (placement) warn(placement->warnings);

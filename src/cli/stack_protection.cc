@@ -118,7 +118,7 @@ Status StackProtection::read_exclusions() {
         clean_path(name.starts_with('/') ? name : stack_->directory + "/" + name), "/");
     for (const std::string& meant : {path, name}) {
       if (names.contains(meant)) return names.at(meant);
-      if (excluded.contains(meant)) return meant;
+      if (excluded.contains(meant) || stack_->read_files.contains(meant)) return meant;
     }
     return unknown.emplace_back("'" + name + "'");
   };
@@ -183,6 +183,8 @@ Result<std::vector<std::string>> StackProtection::assess(const Json& specs) {
 std::vector<std::string> StackProtection::check_files() const {
   std::vector<std::string> hosts;
   if (!stored_ && !setting_.standby.empty()) hosts.push_back(setting_.standby);
+  if (!stored_ && field(plan_, {"primary_is_here"}) == false)
+    hosts.push_back(text_at(plan_, "primary"));
   return check_project_files(*agent_, files_, hosts, choice_->force);
 }
 

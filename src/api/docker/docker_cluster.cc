@@ -218,6 +218,12 @@ void DockerApi::update_service(const Call& call, const ServiceEntry& service) {
       return reply(call.exchange, there.error());
     if (auto kept = check_homes(previous, service.doc, cluster_.nodes()); !kept)
       return reply(call.exchange, kept.error());
+    if (const auto spec = parse_service_spec(previous);
+        spec &&
+        spec->labels.contains(kProtectedLabel) != service.doc.spec.labels.contains(kProtectedLabel))
+      return reply(call.exchange, {400, "the last update of " + service.doc.name +
+                                            " changed the protection of its project. Undo that "
+                                            "with `kith protect` or `kith protect --off`"});
   }
   const bool from_previous = call.query("registryAuthFrom") == "previous-spec";
   collect(call, [this, exchange = call.exchange, doc = service.doc, index = *index, rollback,
