@@ -5,6 +5,7 @@
 #include <optional>
 #include <set>
 #include <tuple>
+#include <utility>
 
 #include "api/service_view.h"
 #include "failover/policy.h"
@@ -111,6 +112,16 @@ class CauseFinder {
     return add_reason(*wait, doc.name + " " + wait->text());
   }
 
+  /// The members of a copy set stop and start together, in a failover as in a move.
+  Found of_copy_set(const ServiceDoc& doc) {
+    const CopySet* set = in_.plan.copy_set_of({doc.name, 1, {}});
+    if (set == nullptr) return {};
+    if (const Found host = failed(set->owner())) return host;
+    const auto [at, fresh] = sets_.try_emplace(set->slot());
+    if (fresh) at->second = add({});
+    return at->second;
+  }
+
   Found lost_dependency(const ServiceDoc& doc) {
     for (const Dependency& dependency : doc.spec.dependencies)
       if (const auto other = troubled_.find(dependency.service);
@@ -128,6 +139,7 @@ class CauseFinder {
     if (!cause) {
       if (waits) cause = host_behind(doc);
       if (!cause) cause = lost_dependency(doc);
+      if (!cause && waits) cause = of_copy_set(doc);
       if (!cause) cause = add({});
       out_[*cause].details.push_back(health.reason);
     }
@@ -150,6 +162,7 @@ class CauseFinder {
   std::map<NodeId, size_t> failed_;
   std::map<std::string, Troubled> troubled_;
   std::map<std::tuple<ReasonCode, std::string, std::string>, size_t> coded_;
+  std::map<SlotKey, size_t> sets_;
   std::set<std::pair<SlotKey, std::string>> said_;
 };
 

@@ -84,6 +84,19 @@ TEST_CASE("causes: a dead host is one, and hides no other") {
   CHECK(found[3].problems.at(0).code == ReasonCode::kCopierTrouble);
 }
 
+TEST_CASE("causes: the members of a copy set wait as one, and for their primary if it is dead") {
+  Trouble t;
+  for (const char* name : {"db", "web"}) t.ran_on_nas(name).target = t.nodes[1].view.id;
+  t.plan.copy_sets.push_back({.members = {{"db", 1, {}}, {"web", 1, {}}}, .primary = t.nas().id});
+  for (const Liveness liveness : {Liveness::kAlive, Liveness::kDead}) {
+    t.nas().liveness = liveness;
+    const auto found = t.found();
+    REQUIRE(found.size() == 1);
+    CHECK(found[0].services == Names{"db", "web"});
+    CHECK(found[0].host.none() == (liveness == Liveness::kAlive));
+  }
+}
+
 TEST_CASE("causes: a missing disk is one, and not the fault of its host's dead identity") {
   Trouble t;
   t.nas().liveness = Liveness::kDead;
