@@ -136,8 +136,12 @@ void add_anonymous_rows(const ServiceDoc& doc, std::span<const TaskRecord> tasks
     for (const auto& [target, name] : task.anonymous_names) add(name, task.slot.index, target);
 }
 
-Json newest_events(const Cluster& cluster, size_t most) {
-  const std::vector<ClusterEvent> events = cluster.recent_events();
+/// The first page has no room for these. kith keeps its own records in configs and secrets.
+bool is_minor_event(const ClusterEvent& event) {
+  return event.type == "config" || event.type == "secret" || event.action == "starting";
+}
+
+Json newest_events(const std::vector<ClusterEvent>& events, size_t most) {
   Json out = Json::array();
   for (auto one = events.rbegin(); one != events.rend() && out.size() < most; ++one)
     out.push_back(
@@ -191,11 +195,13 @@ std::string state_json(Cluster& cluster, WallTime now) {
       if (task.service_id == doc.id && (task.state <= TaskState::kRunning || present(task)))
         task_rows.add(task_row(task, doc));
   }
+  std::vector<ClusterEvent> events = cluster.recent_events();
+  std::erase_if(events, is_minor_event);
   std::string out = dump({{"build", dashboard_build()},
                           {"cluster", status.cluster},
                           {"self", status.node_name},
                           {"causes", cause_rows(symptoms)},
-                          {"events", newest_events(cluster, kEventsInState)}});
+                          {"events", newest_events(events, kEventsInState)}});
   out.pop_back();  // the long lists are never held as a tree
   return out + R"(,"hosts":)" + host_rows.finish() + R"(,"services":)" + service_rows.finish() +
          R"(,"tasks":)" + task_rows.finish() + R"(,"anonymous":)" + anonymous_rows.finish() + "}";
@@ -228,7 +234,7 @@ std::string usage_json(const HostLoad& load, Cluster& cluster) {
 }
 
 std::string events_json(const Cluster& cluster) {
-  return dump(newest_events(cluster, kMaxRecentEvents));
+  return dump(newest_events(cluster.recent_events(), kMaxRecentEvents));
 }
 
 Answer<std::string> service_detail_json(const Cluster& cluster, const std::string& service) {

@@ -102,6 +102,13 @@ test("a project at risk, a failed drill and a second writer show in the verdict"
     assert.deepEqual(verdict(state, [{ ...BLOG, ...change }]), { tone: "warn", word: "The service is up, but blog is at risk" });
 });
 
+test("a drill excuses the outage of its own project only", () => {
+  const drilled = [{ ...BLOG, services: ["blog_db"], drill: { result: "running" } }];
+  const without = (name) => verdict({ services: [{ name, state: "down" }], hosts: hostsWith({}), causes: [] }, drilled);
+  assert.deepEqual(without("blog_db"), { tone: "busy", word: "blog is in a drill" });
+  assert.equal(without("wiki_db").tone, "bad");
+});
+
 test("a dead host is blamed only for the risks that it causes", () => {
   const cause = { host: "nuc", services: [], problems: [{ code: "standby_down", service: "blog_db" }] };
   const blamed = (service, code) => isBehind(cause, { protection: "at_risk", services: [service], objections: [{ code }] });

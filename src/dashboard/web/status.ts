@@ -64,6 +64,10 @@ export function isBehind(cause: Cause, project: Project): boolean {
   return cause.problems.some(({ code, service }) => project.services.includes(service) && objected(code));
 }
 
+export function isDrilled(service: string, projects: Project[]): boolean {
+  return projects.some((project) => project.drill?.result === "running" && project.services.includes(service));
+}
+
 export function isGone(host: Host): boolean {
   return host.state === "dead" || host.state === "left";
 }
@@ -121,9 +125,13 @@ export function verdict(
 ): Status {
   const status = servicesVerdict(services);
   if (writers.some((writer) => writer.fault)) return { tone: "bad", word: "A service runs twice on the same data" };
-  if (status.tone !== "good") return status;
   const subject = (all: { name: string }[], noun: string) =>
     all.length === 1 ? `${all[0]?.name} is` : `${count(all.length, noun)} are`;
+  const drilled = projects.filter((project) => project.drill?.result === "running");
+  const others = servicesVerdict(services.filter((service) => !isDrilled(service.name, drilled)));
+  if (drilled.length && ["good", "idle"].includes(others.tone) && !hosts.some(isSilent))
+    return { tone: "busy", word: `${subject(drilled, "project")} in a drill` };
+  if (status.tone !== "good") return status;
   const suspect = hosts.filter((host) => host.state === "suspect");
   const failed = hosts.filter((host) => causes.some((cause) => cause.host === host.id));
   const exposed = projects.filter((project) => protectionStatus(project, hosts).tone === "warn");

@@ -54,10 +54,10 @@ export function Sentence({ text }: { text: string }) {
   return <>{parts.map((part, index) => (index % 2 ? <code key={part}>{part}</code> : readable(part)))}</>;
 }
 
-export function Folded({ label, sentences }: { label: string; sentences: string[] }) {
+export function Folded({ label, open, sentences }: { label: string; open: boolean; sentences: string[] }) {
   if (sentences.length === 0) return null;
   return (
-    <details>
+    <details open={open}>
       <summary>{label}</summary>
       <ul>
         {sentences.map((text) => (

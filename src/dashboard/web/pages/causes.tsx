@@ -1,11 +1,13 @@
 import { Fragment } from "preact";
 import { hostLink, serviceLink } from "../route";
-import { isBehind } from "../status";
+import { isBehind, isDrilled } from "../status";
 import { listed } from "../text";
 import type { Cause, Host, Project, Service, State } from "../types";
 import { Folded, Note, Sentence, useFirst } from "../widgets";
 
 const MAX_NAMED = 4;
+/** The detail has the command that starts the service on its standby. */
+const WITH_WAY_OUT = ["primary_down", "primary_down_partly_copied", "successor_down"];
 
 /** `a, b and 3 more are down.` */
 function Harmed({ services, state }: { services: Service[]; state: Service["state"] }) {
@@ -53,7 +55,11 @@ function Message({ cause, state, projects }: Props & { cause: Cause }) {
       <Harmed services={services} state="degraded" />
       {exposed.length > 0 && `${listed(exposed)} ${exposed.length === 1 ? "is" : "are"} at risk${host ? "." : ":"} `}
       <Sentence text={host ? remedy(host) : (cause.details[0] ?? "")} />
-      <Folded label="Details" sentences={cause.details.slice(host ? 0 : 1)} />
+      <Folded
+        label="Details"
+        open={cause.problems.some(({ code }) => WITH_WAY_OUT.includes(code))}
+        sentences={cause.details.slice(host ? 0 : 1)}
+      />
     </Note>
   );
 }
@@ -61,14 +67,13 @@ function Message({ cause, state, projects }: Props & { cause: Cause }) {
 /** A first copy, and every switch to a standby, pass through these. */
 const COPYING = ["no_standby", "standby_incomplete", "too_few_copies"];
 
-/** A project's card shows these as progress. */
+/** A project's card shows these as progress. A drill reports its own failure. */
 function isProgress(cause: Cause, projects: Project[]): boolean {
   const busy = projects.filter((project) => project.protection === "syncing" || project.drill?.result === "running");
-  return (
-    !cause.host &&
-    cause.problems.some(
-      ({ code, service }) => COPYING.includes(code) && busy.some((one) => one.services.includes(service)),
-    )
+  if (cause.host) return false;
+  if (cause.services.length > 0) return cause.services.every((name) => isDrilled(name, projects));
+  return cause.problems.some(
+    ({ code, service }) => COPYING.includes(code) && busy.some((one) => one.services.includes(service)),
   );
 }
 

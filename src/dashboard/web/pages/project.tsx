@@ -83,9 +83,9 @@ function DrillButton({ project, state }: Props) {
 function DrillSteps({ drill }: { drill: Drill }) {
   const steps = Object.entries({
     leaving: `Switch to ${drill.to}`,
-    checking_standby: `Check on ${drill.to}`,
+    checking_standby: "Check",
     returning: `Back to ${drill.from}`,
-    checking_home: `Check on ${drill.from}`,
+    checking_home: "Check",
   });
   const current = steps.findIndex(([step]) => step === drill.step);
   return (
