@@ -151,16 +151,18 @@ function HostSummary({ hosts }: { hosts: Host[] }) {
 }
 
 export function Overview({ state, stale }: { state: State; stale: boolean }) {
-  const polled = usePoll<Risks>("survival", 5000).data;
+  const survival = usePoll<Risks>("survival", 5000);
   const answer = useProjects(state);
   const writers = usePoll<{ writers: Writer[] }>("writers", 15_000).data?.writers ?? [];
+  // Without these the headline could be wrongly green, and the rows would move under the pointer.
+  if (!stale && [answer, survival].some((one) => !one.data && !one.failure)) return <Empty>Loading…</Empty>;
   const projects = (stale ? answer.data : fresh(answer)) ?? [];
   // A protected project's card speaks for its services.
   const guarded = new Set(projects.filter((project) => project.protection !== "off").map((project) => project.name));
   // Risks are older than the state, and say nothing about a service that has gone down since.
   const risks: Risks = {};
   for (const { id, running, stack } of state.services)
-    if (running > 0 && polled?.[id] && !guarded.has(stack)) risks[id] = polled[id];
+    if (running > 0 && survival.data?.[id] && !guarded.has(stack)) risks[id] = survival.data[id];
   return (
     <>
       <Verdict state={state} projects={projects} risks={risks} writers={writers} stale={stale} />

@@ -15,7 +15,7 @@ type Props = { project: Project; state: State };
 
 /** Those with services. This agent judges them, and each one's primary adds the figures that are not gossiped. */
 export function useProjects(state: State): Polled<Project[]> {
-  const own = usePoll<Project[]>(state.services.some((service) => service.stack) ? "projects" : null, 2000);
+  const own = usePoll<Project[]>("projects", 2000);
   const lacksFigures = ({ primary, lag_ms, protection }: Project) =>
     primary && primary !== state.self && (lag_ms === null || protection === "syncing");
   const primaries = fresh(usePoll<Primaries>(own.data?.some(lacksFigures) ? "primaries" : null, 3000));
