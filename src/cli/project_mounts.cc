@@ -77,8 +77,8 @@ class Gatherer {
         return coverage_.role_of(one.first, one.second.written) != MountRole::kData;
       });
     for (const std::string& name : setting.excluded)
-      if (name.starts_with('/') && !clean_path(name).empty())
-        out_.excluded.push_back(clean_path(name));
+      if (!clean_path(name).empty())
+        out_.excluded.push_back(name.starts_with('/') ? clean_path(name) : name);
   }
 
   Result<FileBundle> run() {

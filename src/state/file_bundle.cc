@@ -99,9 +99,12 @@ Status check_bundle(const FileBundle& bundle) {
       !std::ranges::all_of(bundle.project, in_name))
     return fail(ErrorCode::kInvalid, json_text(bundle.project) + " is not a project's name");
   if (Status fits = check_bundle_size(bundle); !fits) return fits;
-  for (const auto* paths : {&bundle.read, &bundle.mounted, &bundle.data, &bundle.excluded})
+  for (const auto* paths : {&bundle.read, &bundle.mounted, &bundle.data})
     for (const std::string& path : *paths)
       if (Status plain = check_plain_path(path); !plain) return plain;
+  for (const std::string& name : bundle.excluded)
+    if (Status plain = check_plain_path(name.starts_with('/') ? name : "/" + name); !plain)
+      return plain;
   const std::vector<std::string> roots = bundle.roots();
   for (const auto& [path, file] : bundle.files) {
     if (Status plain = check_plain_path(path); !plain) return plain;

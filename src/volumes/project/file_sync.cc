@@ -4,7 +4,6 @@
 #include <set>
 
 #include "base/listed.h"
-#include "io/standby_marker.h"
 #include "state/copies_json.h"
 #include "volumes/parents.h"
 #include "volumes/project/file_io.h"
@@ -299,7 +298,6 @@ class FileSync {
 }  // namespace
 
 FileReport sync_files(const std::string& folder, const NodeId& self, const FileOrder& order) {
-  for (const std::string& path : order.bundle.excluded) remove_standby_marker(path);
   return FileSync(folder, self, order.bundle).sync(order.runs);
 }
 

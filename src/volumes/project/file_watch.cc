@@ -8,7 +8,9 @@
 
 #include "base/hash.h"
 #include "io/loop.h"
+#include "io/standby_marker.h"
 #include "volumes/project/file_sync.h"
+#include "volumes/tree/files.h"
 
 namespace kith::volumes {
 namespace {
@@ -31,6 +33,15 @@ uint64_t stamps_of(const FileBundle& bundle) {
       hash = hash_combine(hash, static_cast<uint64_t>(part));
   }
   return hash;
+}
+
+/// A task must be able to start on a folder or volume that is no longer copied.
+void unmark_excluded(const FileBundle& bundle, const std::string& docker_root) {
+  for (const std::string& name : bundle.excluded) {
+    const bool volume = !name.starts_with('/');
+    const std::string path = volume ? docker_root + "/volumes/" + name + "/_data" : name;
+    if (remove_standby_marker(path) && volume) mkdir(path.c_str(), 0755);
+  }
 }
 
 }  // namespace
@@ -82,11 +93,14 @@ void FileWatch::run() {
       changed_(reports);
     for (auto& [name, project] : projects_) {
       if (!poll(project)) continue;
+      unmark_excluded(project.order.bundle, parent_of(folder_));
       FileReport report = sync_files(folder_, self_, project.order);
       // What was read may be half of a save. The next poll sees the change, and syncs again.
       if (stamps_of(project.order.bundle) != project.stamps) report.edits.clear();
       const bool well = report.state.trouble.empty() && report.state.note.empty();
-      project.due = well ? kNever : read_now().mono + kFileRetry;
+      // A link under its old order may mark an excluded path once more.
+      const bool fresh = project.due == Instant::min();
+      project.due = well && !fresh ? kNever : read_now().mono + kFileRetry;
       if (std::exchange(reports[name], report) != report) changed_(reports);
     }
   }
