@@ -82,11 +82,25 @@ class CopyPlanner {
     }
     if (set_.since.empty()) return;
     set_.items = copied_items(hosts_, group_, policy.binds, false);
+    if (!policy.project.empty() && !view_.drafting)
+      std::erase_if(set_.items, [&](const StorageItem& item) { return not_created(item); });
     if (set_.items.empty() && policy.project.empty()) set_.fault = reason(Code::kNothingToCopy);
     const GroupFailover failover = group_failover(group_, set_.items);
     set_.failover = failover.policy;
     if (view_.promoting && !set_.fails_over()) set_.failover = Failover::kEager;
     if (failover.mixed) set_.fault = reason(Code::kMixedPolicy);
+  }
+
+  /// An added service that cannot start must not hold up the rounds of the whole project.
+  bool not_created(const StorageItem& item) const {
+    const auto had_it = [&](uint32_t host) {
+      return record_on(hosts_[host], item) != nullptr || hosts_.used(item, host) != 0;
+    };
+    if (!hosts_.where(had_it).empty()) return false;
+    for (const StorageUnit& unit : group_)
+      for (const StorageNeed& need : unit.service->needs->items)
+        if (need.item == item) return hosts_.holders(*unit.service, need.item).empty();
+    return false;
   }
 
   void find_transfer() {

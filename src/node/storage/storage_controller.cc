@@ -116,9 +116,15 @@ void StorageController::note_primaries() {
     const bool carried = set.arrived && set.transfer->mode == TransferDoc::Mode::kCarry;
     const bool serves = set.phase == CopySet::Phase::kServing && !set.policy.project.empty();
     if (set.primary != ctx_.self() || (!carried && !serves)) continue;
+    // An added volume may not exist yet.
+    std::vector<StorageItem> claimed = set.all_items();
+    std::erase_if(claimed, [&](const StorageItem& item) {
+      const auto own = ctx_.catalog.copies().find(ctx_.self());
+      return own == ctx_.catalog.copies().end() || own->second->find(item) == nullptr;
+    });
     for (const SlotKey& member : set.members)
       for (const StorageNeed* need : needs_of(member.service))
-        if (need->data && covers(set.all_items(), need->item) &&
+        if (need->data && covers(claimed, need->item) &&
             !ctx_.work.storage().find(member.service)->own_copies)
           memory_.has_newest(need->item);
   }
