@@ -99,7 +99,9 @@ class CopyPlanner {
     if (!hosts_.where(had_it).empty()) return false;
     for (const StorageUnit& unit : group_)
       for (const StorageNeed& need : unit.service->needs->items)
-        if (need.item == item) return hosts_.holders(*unit.service, need.item).empty();
+        if (need.item == item)
+          return hosts_.holders(*unit.service, need.item).empty() &&
+                 hosts_.having(*unit.service, need.item, Presence::kEmpty).empty();
     return false;
   }
 
