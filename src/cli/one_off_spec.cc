@@ -139,6 +139,10 @@ class FileOneOff {
     }
     std::erase_if(stack_.services, [&](const auto& one) { return !keys.contains(one.key); });
     std::erase_if(stack_.builds, [&](const auto& one) { return !keys.contains(one.service); });
+    for (const std::string& key : deployed_)
+      if ((*project_.find(key))->has_label(kDownLabel))
+        return fail(choice_.service + " depends on " + key +
+                    ", which was taken down. Add --no-deps, or run `kith deploy` first");
     compose::StackService& own = stack_.services.back();
     auto spec = one_off_spec(own.spec, choice_, suffix);
     if (!spec) return fail(spec.error());
@@ -222,8 +226,13 @@ Result<Json> prepare_one_off(const AgentClient& agent, const StackChoice& stack,
   const auto found = project->find(choice.service);
   if (!found) return FileOneOff(agent, *project, choice).prepare(stack, suffix);
   const DeployedService& service = **found;
-  if (service.has_label(kDownLabel))
-    return fail(service.name + " was taken down. Run `kith deploy` first");
+  if (service.has_label(kDownLabel)) {  // only the file still has its networks
+    auto spec = FileOneOff(agent, *project, choice).prepare(stack, suffix);
+    const auto image = {"TaskTemplate", "ContainerSpec", "Image"};
+    if (spec && field(*spec, image) == field(service.spec, image))
+      if (Status kept = keep_image(agent, service, *spec); !kept) return fail(kept.error());
+    return spec;
+  }
   warn_if_edited(agent, stack, service);
   auto spec = one_off_spec(service.spec, choice, suffix);
   if (!spec) return spec;

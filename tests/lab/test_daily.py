@@ -95,6 +95,10 @@ def the_commands_answer_as_those_of_compose_and_a_second_writer_is_a_fault(lab):
         assert "container twin on h1 is a second instance of shop_" in sh(f"kith {command}", status)
     assert not lab.running("shop_db")
 
+    sh("docker rm -f twin saver; kith down")
+    assert "Add --no-deps" in sh("kith run web true", 1)
+    assert sh("kith run --no-deps web ls /data") == "events\n"
+
 
 @case(hosts=2, patient=True, seconds=420)
 def another_host_stops_starts_and_enters_the_project(lab):
