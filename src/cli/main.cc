@@ -699,7 +699,7 @@ class CommandLine {
 
   const CliHooks& hooks_;
   Options options_;
-  CLI::App app_{"kith: a Docker cluster without managers"};
+  CLI::App app_{"kith: a Docker cluster without managers", "kith"};
   std::function<int()> run_ = [] { return 2; };
 };
 
