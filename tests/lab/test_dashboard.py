@@ -1,11 +1,14 @@
 """The dashboard in Chromium. Screenshots of every page go to build/logs/dashboard; look at them after a change to the client."""
 
 import json
+import os
 import re
+import subprocess
 from pathlib import Path
 
 from browser import DESKTOP, PHONE, Browser, chromium
 from cases import case, containers, slots, wait_each_once, wait_known
+from folders import own_folders
 from host import REPO
 from lab import image_tar, wait_for
 
@@ -75,7 +78,9 @@ def deploy_apps(lab):
 
 def look_around(browser):
     browser.wait_text("h1", "All 5 services are up", 90)
-    browser.wait_text(".verdict", "2 services would not survive the loss of a host")
+    browser.wait_text(".verdict", "1 service would not survive the loss of a host")
+    browser.wait_text(".card > header", "manual failover", 60)
+    browser.wait_text(".protection code", "kith move")
     wait_for(lambda: [text.count("%") for text in browser.texts(".meters")] == [3, 3, 3], 30, "CPU, memory and disk of each host")
     browser.click("nav a", "Volumes")
     browser.wait_text(".copy", "primary")
@@ -101,8 +106,8 @@ def lose_a_host(lab, browser):
     browser.click("nav a", "Apps")
     lab["pi"].power_off()
     browser.wait_text("h1", "1 of 5 services is down")
-    browser.wait_text(".verdict", "2 of 3 hosts up (down: pi)")
-    browser.wait_text(".note", "home_hub is down")
+    browser.wait_text(".verdict", "2 of 3 hosts up")
+    browser.wait_text(".note", "pi is down. As a result, home_hub is down.")
     wait_each_once(lab, "photos_web", 3, 30, lab.others("pi"))
     placed = slots(lab, "photos_web", lab.others("pi"))
     assert all(placed[int(slot)] == [host] for slot, host in forecast.items()), (forecast, placed)
@@ -179,6 +184,89 @@ def a_user_watches_a_host_die_reads_logs_scales_and_drains(lab):
     act(lab, browser)
     assert not browser.errors, browser.errors
     assert all(url.startswith(SITE + "/") for url in browser.requests), browser.requests
+
+
+def write_project(host, folder, services):
+    host.path(folder).mkdir(parents=True, exist_ok=True)
+    host.path(f"{folder}/compose.yaml").write_text(json.dumps({"services": services}))
+    for service in services.values():
+        for worker in host.lab.others("pi"):
+            worker.import_image(image_tar(), service["image"])
+    return f"{folder}/compose.yaml"
+
+
+def protect_blog(lab, browser):
+    nas, root, address = lab["nas"], own_folders(lab), f"{lab.subnet}.50"
+    home = write_project(nas, f"{root}/home", {
+        "hub": {"image": "home/hub:7.1", "command": ["/lab/web"], "ports": ["8123:80"], "volumes": ["./config:/config"]},
+        "broker": {"image": "home/broker:2.0", "volumes": ["./config:/config"]}})
+    blog = write_project(nas, f"{root}/blog", {
+        "web": {"image": "blog/web:6.1", "command": ["/lab/web"], "ports": ["80:80"], "restart": "always"},
+        "db": {"image": "blog/db:10.11", "volumes": ["./db:/data"], "restart": "always"},
+        "redis": {"image": "blog/redis:7", "volumes": ["/data"], "restart": "always"}})
+    nas.path(f"{root}/blog/db").mkdir()
+    nas.path(f"{root}/blog/db/rows").write_bytes(os.urandom(24 << 20))
+    as_user = dict(env=os.environ | {"KITH_SOCKET": nas.kith_socket}, stdout=subprocess.DEVNULL)
+    assert nas.spawn(nas.binary, "deploy", "-f", home, **as_user).wait(120) == 0
+    protect = nas.spawn(nas.binary, "protect", "--yes", "--address", address, "-f", blog, **as_user)
+    wait_for(lambda: re.search(r"Copied [\d.]+ of 24 MiB", browser.texts("main")[0]), 120, "the first copy advances", every=0.5)
+    shoot(browser, "project-copying")
+    assert protect.wait(180) == 0
+    browser.wait_text(".verdict.good", "1 of 2 projects protected")
+    wait_for(lambda: re.match(r"Primary nas Standby nuc Lag \d+ s Last drill never", browser.texts(".protection")[0]), 30, "the figures")
+    links = browser.js("[...document.querySelectorAll('.address a')].map(link => link.href)")
+    assert links == [f"http://{address}/", f"http://{nas.address}:8123/"], links
+
+
+def drill_blog(lab, browser):
+    before = set(containers(lab, "blog_db"))
+    browser.click("button", "Run drill of blog")
+    browser.wait_text("dialog", "from nas to nuc")
+    shoot(browser, "project-confirm")
+    confirm(browser, "Run drill")
+    browser.wait_text(".steps [aria-current]", "nuc")
+    shoot(browser, "project-drill")
+    browser.wait_text(".protection", "passed just now", 180)
+    assert slots(lab, "blog_db") == {1: ["nas"]} and not before & set(containers(lab, "blog_db"))
+    browser.wait_text(".verdict.good", "1 of 2 projects protected", 60)
+    shoot(browser, "project")
+
+
+@case(agents=False, names=("pi", "nas", "nuc"), seconds=700, needs=(chromium,))
+def a_project_is_protected_drilled_and_loses_its_host(lab):
+    """Seen from the witness, which has to ask the primary for progress and lag."""
+    pi, nas, _ = lab
+    pi.write_config(api={"socket": pi.kith_socket, "names": ["nas.lan"]}, engine={"docker": "none"})
+    nas.write_config(volumes={"bandwidth_mbit": 10})
+    lab.start_agents(ready=False)
+    wait_for(lambda: all(len(host.ready_nodes()) == 3 and len(host.workers()) == 2 for host in lab), 60, "one cluster")
+    browser = Browser(pi)
+    log_in(browser, pi)
+    protect_blog(lab, browser)
+    drill_blog(lab, browser)
+
+    nas.power_off()
+    browser.wait_text(".note", "nas is down")
+    shoot(browser, "project-failing-over")
+    browser.wait_text(".protection", "Primary nuc", 90)
+    browser.wait_text(".note", "nas is down. As a result, home_broker and home_hub are down. blog is at risk.", 60)
+    wait_for(lambda: len(browser.texts(".service .good")) == 3, 60, "blog is up")
+    browser.wait_text(".card > header", "at risk")
+    shoot(browser, "project-host-down")
+    wait_for(lambda: len(browser.texts(".note, .protection p")) == 1, 30, "one message")
+    browser.click("summary", "Details")
+    browser.wait_text("details", "home_hub")
+    shoot(browser, "project-details")
+    pi.kith_docker("service", "rm", "home_hub", "home_broker")
+    browser.wait_text(".verdict.warn", "All 3 services are up, but nas is down")
+    assert not browser.texts(".card > header .good, .protection button:enabled")
+    shoot(browser, "project-failed-over")
+
+    browser.click("nav a", "Volumes")
+    wait_for(lambda: browser.texts(".volume b")[:2] == ["./db", "redis:/data"], 30, "the volumes' names")
+    assert {text.split()[0] for text in browser.texts(".copy") if "nas" in text.split()} == {"unreachable"}
+    shoot(browser, "project-volumes")
+    assert not browser.errors, browser.errors
 
 
 def shows_as_text(browser, selector):
