@@ -15,7 +15,7 @@ type Props = { project: Project; state: State };
 
 /** Those with services. This agent judges them, and each one's primary adds the figures that are not gossiped. */
 export function useProjects(state: State): Polled<Project[]> {
-  const own = usePoll<Project[]>(state.services.some((service) => service.stack) ? "projects" : null, 2000);
+  const own = usePoll<Project[]>("projects", 2000);
   const lacksFigures = ({ primary, lag_ms, protection }: Project) =>
     primary && primary !== state.self && (lag_ms === null || protection === "syncing");
   const primaries = fresh(usePoll<Primaries>(own.data?.some(lacksFigures) ? "primaries" : null, 3000));
@@ -83,9 +83,9 @@ function DrillButton({ project, state }: Props) {
 function DrillSteps({ drill }: { drill: Drill }) {
   const steps = Object.entries({
     leaving: `Switch to ${drill.to}`,
-    checking_standby: `Check on ${drill.to}`,
+    checking_standby: "Check",
     returning: `Back to ${drill.from}`,
-    checking_home: `Check on ${drill.from}`,
+    checking_home: "Check",
   });
   const current = steps.findIndex(([step]) => step === drill.step);
   return (
