@@ -109,6 +109,7 @@ void FakeCopiers::follow_docker(size_t host) {
       continue;
     ++last_write_;
     for (const StorageItem& item : container.writes) {
+      if (engine.storage().presence(item) == Presence::kShared) continue;
       events.written(host, item, last_write_);
       disk.volumes.at(item).writes.push_back(last_write_);
     }
