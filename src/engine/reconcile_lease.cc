@@ -35,8 +35,11 @@ std::vector<LeaseWish> Reconciler::lease_wishes() const {
 void Reconciler::renewed(const SlotKey& slot, Instant until, bool freezes, Now now,
                          ReconcileEffects& out) {
   const auto at = slots_.find(slot);
-  if (at == slots_.end() || until <= at->second.until) return;
+  if (at == slots_.end() || until == Instant::min()) return;
   LocalSlot& local = at->second;
+  // Short renewals do not move the deadline of a long grant, whose stop would come first.
+  if (until <= local.until && (local.freezes || !freezes)) return;
+  until = std::max(until, local.until);
   const bool held = local.holds(now.mono);
   local.until = until;
   // It goes on freezing until the lease is long enough for a stop.

@@ -76,6 +76,7 @@ void LeaseWorld::follow_lease(int at) {
     host.late = Duration(rng_.below(static_cast<uint64_t>(kLeaseStall.count())));
     if (host.copy != Container::kNone) ++out_.renewals;
   }
+  host.freezes = host.freezes || host.kind.freezes;
   const bool held = now + (host.freezes ? Duration{} : kLeaseStop) < host.until;
   if (host.copy == Container::kFrozen && now < host.until) {
     if (host.term != out_.terms)

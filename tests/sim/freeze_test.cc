@@ -189,6 +189,18 @@ TEST_CASE("sim: a short lease gets longer, and status says why") {
   CHECK((why.empty() ? !c.notes("lease") : c.notes(why)));
 }
 
+TEST_CASE("sim: a short lease follows a stopping one without a restart") {
+  Pair c(5165);
+  const uint64_t starts = c.engine().starts();
+  for (const bool freezes : {false, true}) {
+    c.world.host(c.first).fence_fault = freezes ? "" : "it has no freezer";
+    c.restart(c.first);
+    c.world.run_for(30s);
+    CHECK(c.leased_for(freezes ? 4s : kLeaseTime));
+  }
+  CHECK(c.engine().starts() == starts);
+}
+
 TEST_CASE("sim: a short lease under a watchdog that only kills restarts in place") {
   Pair c(5170);
   c.engine().set_old_guard(true);

@@ -84,7 +84,7 @@ void GuardLink::watch(const Guarded& one, Done done) {
 
 void GuardLink::renew(const std::string& task, Instant deadline, bool freezes) {
   const auto at = guarded_.find(task);
-  if (at == guarded_.end() || deadline <= at->second.deadline) return;
+  if (at == guarded_.end() || deadline < at->second.deadline) return;
   at->second.deadline = deadline;
   if (!std::exchange(at->second.freezes, freezes) || !freezes) return tell(at->second);
   if (renewed_.empty())
