@@ -62,7 +62,8 @@ class Guard {
     int process = -1;  ///< pidfd of the first process
     Instant next;      ///< when it is to be ended, or looked at again
     Duration pause = kAgain;
-    bool maybe_frozen = true;  ///< at first, by an earlier guard
+    Instant halted_for = kNever;  ///< a deadline
+    bool maybe_frozen = true;     ///< at first, by an earlier guard
 
     [[nodiscard]] bool thaws(Instant now) const { return maybe_frozen && now < what.deadline; }
   };
@@ -172,25 +173,33 @@ class Guard {
     }
   }
 
-  /// The quick part of a fence.
-  static void halt(const Entry& entry) {
-    const auto fence =
-        entry.what.freezes ? Fence::of(entry.what.pid, entry.what.container) : std::nullopt;
-    if ((!fence || !fence->pause()) && entry.process >= 0)
-      (void)syscall(SYS_pidfd_send_signal, entry.process, SIGKILL, nullptr, 0);
+  /// The quick parts of a fence, for all that are due: the rest takes time.
+  void halt_due() {
+    const Instant now = boot_time();
+    std::vector<Fence> paused;
+    for (auto& [task, entry] : entries_) {
+      const Guarded& one = entry.what;
+      if (now < one.deadline || std::exchange(entry.halted_for, one.deadline) == one.deadline)
+        continue;
+      const auto fence = one.freezes ? Fence::of(one.pid, one.container) : std::nullopt;
+      entry.maybe_frozen = true;
+      if (fence && fence->pause())
+        paused.push_back(*fence);
+      else if (entry.process >= 0)
+        (void)syscall(SYS_pidfd_send_signal, entry.process, SIGKILL, nullptr, 0);
+    }
+    // The copier may be about to thaw one. A failure shows when this is repeated.
+    for (const Fence& fence : paused) (void)fence.confine();
   }
 
   void fire() {
     thaw_one(boot_time());
     const Instant now = boot_time();
-    // All first processes at once: to look for the others takes time.
-    for (const auto& [task, entry] : entries_)
-      if (now >= entry.next) halt(entry);
     for (auto at = entries_.begin(); at != entries_.end();) {
       Entry& entry = at->second;
-      if (now >= entry.next && freeze_without_engine(entry.what)) {
-        entry.maybe_frozen = true;
-        entry.next = now + kSweep;
+      if (now >= entry.next) {
+        halt_due();
+        if (freeze_without_engine(entry.what)) entry.next = now + kSweep;
       }
       if (now < entry.next) {
         ++at;
