@@ -172,6 +172,7 @@ void Node::images(const ImageEvent& event, Now now, NodeEffects& out) {
 
 void Node::copier(const CopierFacts& facts, Now now, NodeEffects& out) {
   core_.now = now;
+  leases_->handle(facts);
   copies_->handle(facts);
   files_->handle(facts);
   drain(out);

@@ -117,8 +117,12 @@ TEST_CASE("sim: a short lease survives restarts of all agents without a freeze")
   c.world.host(c.first).kill_agent();
   c.world.run_for(1500ms);
   c.world.start(c.first);
-  c.world.run_for(5s);
+  c.world.run_for(25s);
   CHECK(c.leased_for(4s));
+  c.world.host(c.second).crash();
+  c.world.run_for(5s);
+  c.restart(3 - c.first - c.second, 10s);
+  c.world.run_for(25s);
   CHECK(c.engine().fences() == 0);
   CHECK(c.engine().starts() == starts);
 }
@@ -187,6 +191,15 @@ TEST_CASE("sim: a short lease gets longer, and status says why") {
   CHECK(c.leased_for(length));
   CHECK(c.engine().running().at(0)->freezes == (length < kLeaseTime));
   CHECK((why.empty() ? !c.notes("lease") : c.notes(why)));
+}
+
+TEST_CASE("sim: a short lease needs a short lag") {
+  Pair c(5164);
+  c.copiers.scan_time = 25s;
+  c.copiers.kill(c.second);
+  within(c.world, 20s, "the lease is long", [&] { return c.leased_for(kLeaseTime); });
+  CHECK(c.notes("its standby lags"));
+  within(c.world, 60s, "it is short again", [&] { return c.leased_for(4s); });
 }
 
 TEST_CASE("sim: a short lease follows a stopping one without a restart") {

@@ -40,7 +40,7 @@ void Holdings::add_members(const CopySet& set, Unit& unit) const {
   }
 }
 
-Holdings::Wants Holdings::plan(const std::vector<LeaseWish>& wishes, const Stalls& stalls,
+Holdings::Wants Holdings::plan(const std::vector<LeaseWish>& wishes, const LeaseFacts& facts,
                                bool longest) {
   const std::map<SlotKey, Unit> before = std::exchange(units_, {});
   std::map<SlotKey, uint64_t> groups;
@@ -62,7 +62,7 @@ Holdings::Wants Holdings::plan(const std::vector<LeaseWish>& wishes, const Stall
 
   for (const auto& [name, set] : sets) {
     Unit& unit = units_.at(name);
-    unit.kind = choose_lease(ctx_, *set, groups_.at(unit.slots.front().group).list(), stalls).kind;
+    unit.kind = choose_lease(ctx_, *set, groups_.at(unit.slots.front().group).list(), facts).kind;
     if (longest) unit.kind.length = kLeaseTime;
     unit.takes_over = set->phase == CopySet::Phase::kAwaitingLease && set->heir == ctx_.self();
     if (unit.takes_over) add_members(*set, unit);

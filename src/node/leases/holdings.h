@@ -20,7 +20,7 @@ class Holdings {
   Holdings(const Context& ctx, const Groups& groups) : ctx_(ctx), groups_(groups) {}
 
   /// `longest`: every lease is to be as long as any can be.
-  [[nodiscard]] Wants plan(const std::vector<LeaseWish>& wishes, const Stalls& stalls,
+  [[nodiscard]] Wants plan(const std::vector<LeaseWish>& wishes, const LeaseFacts& facts,
                            bool longest);
   /// For each slot of the last plan's wishes.
   [[nodiscard]] std::vector<LocalTasks::Lease> deadlines() const;

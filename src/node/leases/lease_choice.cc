@@ -1,9 +1,12 @@
 #include "node/leases/lease_choice.h"
 
 #include <algorithm>
+#include <utility>
 
 #include "base/size_text.h"
 #include "engine/plan.h"
+#include "node/leases/voters.h"
+#include "node/store/work.h"
 #include "state/lease_label.h"
 #include "state/run_options.h"
 
@@ -104,7 +107,7 @@ Duration shortest_lease(Duration round_trip) {
 }
 
 LeaseChoice choose_lease(const Context& ctx, const CopySet& set, const VoterList& voters,
-                         const Stalls& stalls) {
+                         const LeaseFacts& facts) {
   if (set.policy.count < 2) return {};
   if (std::string why = cannot_freeze(ctx, set, voters); !why.empty()) return {{}, std::move(why)};
   std::optional<Duration> labelled;
@@ -117,15 +120,23 @@ LeaseChoice choose_lease(const Context& ctx, const CopySet& set, const VoterList
   const auto at_least = [&](Duration length, const std::string& why) {
     if (length > out.kind.length) out = {{length, true}, why};
   };
+  // Nobody could take over, and a restart of one more voter would freeze it.
+  const auto present = [&](const NodeId& voter) { return present_voter(ctx, voter); };
+  if (set.primary == ctx.self() && voters.has(ctx.self()) &&
+      std::cmp_equal(std::ranges::count_if(voters.voters, present), voters.majority()))
+    at_least(kLeaseTime, {});
   const auto lags = [&](const auto& standby) {
-    return standby.second == StandbyState::kLagging && set.primary == ctx.self();
+    if (set.items.empty() || ctx.work.hidden(standby.first)) return false;
+    const auto at = facts.copied_at.find({set.items.front(), standby.first});
+    return at != facts.copied_at.end() &&
+           ctx.now.mono > at->second + set.policy.interval + kShortLag;
   };
   if (!labelled && set.policy.interval > kShortLag)
     at_least(kLeaseTime, "it is copied only every " + span_text(set.policy.interval));
   if (!labelled && std::ranges::any_of(set.record.standbys, lags))
     at_least(kLeaseTime, "its standby lags");
   at_least(shortest_lease(round_trip_to(ctx, voters)), "its voters are slow to reach");
-  const Duration stall = stalls.usual(ctx.now.mono);
+  const Duration stall = facts.stalls.usual(ctx.now.mono);
   at_least(as_lease(4 * stall), "this host has often stalled in the last hour, for up to " +
                                     span_text(stall) + "; check its load and its swap");
   return out;

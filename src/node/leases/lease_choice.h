@@ -3,6 +3,7 @@
 // Which kind of lease the services of a copy set get on this host.
 
 #include <deque>
+#include <map>
 #include <string>
 
 #include "failover/storage.h"
@@ -26,9 +27,16 @@ class Stalls {
   std::deque<Stall> recent_;
 };
 
+/// What only this host knows.
+struct LeaseFacts {
+  Stalls stalls;
+  /// CopyLink::current_at of the links that it sends on, by their first item and their peer.
+  std::map<std::pair<StorageItem, NodeId>, Instant> copied_at;
+};
+
 struct LeaseChoice {
   LeaseKind kind;
-  std::string why_longer = {};  ///< than its label or the gossip profile asks; empty if it is not
+  std::string why_longer = {};  ///< than usual; empty if nothing delays a failover
 };
 
 /// The measured round trip from this host to the slowest host of the nearest majority.
@@ -37,6 +45,6 @@ struct LeaseChoice {
 [[nodiscard]] Duration shortest_lease(Duration round_trip);
 
 [[nodiscard]] LeaseChoice choose_lease(const Context& ctx, const CopySet& set,
-                                       const VoterList& voters, const Stalls& stalls);
+                                       const VoterList& voters, const LeaseFacts& facts);
 
 }  // namespace kith

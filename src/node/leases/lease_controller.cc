@@ -109,7 +109,7 @@ LeaseChoice LeaseController::choice_for(const ServiceDoc& service) const {
   const CopySet* set = ctx_.work.storage().copy_set_of({service.name, 1, {}});
   const auto group = leases_.find(service.voters);
   if (set == nullptr || group == leases_.end() || !needs_lease(service)) return {};
-  return choose_lease(ctx_, *set, group->second.list(), stalls_);
+  return choose_lease(ctx_, *set, group->second.list(), facts_);
 }
 
 void LeaseController::report(StatusReport& report) const {
@@ -249,7 +249,7 @@ void LeaseController::renew_leases(Now now) {
   // Most wake-ups are for gossip, and change nothing of what is wanted or granted.
   if (!std::exchange(answered_, false) && !replans && std::ranges::none_of(leases_, due)) return;
   Holdings::Wants wanted;
-  if (replans) wanted = holdings_.plan(tasks_.lease_wishes(), stalls_, stopping_since_ != kNever);
+  if (replans) wanted = holdings_.plan(tasks_.lease_wishes(), facts_, stopping_since_ != kNever);
   for (auto& [group, leases] : leases_) {
     LeaseEffects effects;
     if (replans) leases.want(wanted[group], effects);
@@ -257,6 +257,13 @@ void LeaseController::renew_leases(Now now) {
     carry_out(effects, group, now);
   }
   tasks_.renewed(holdings_.deadlines(), now);
+}
+
+void LeaseController::handle(const CopierFacts& copier) {
+  facts_.copied_at.clear();
+  for (const CopyLink& link : copier.links)
+    if (link.sends && !link.items.empty() && link.current_at != Instant::min())
+      facts_.copied_at[{link.items.front(), link.peer}] = link.current_at;
 }
 
 void LeaseController::note_isolation(Now now) {

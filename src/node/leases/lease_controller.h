@@ -22,7 +22,8 @@ class LeaseController final : public Controller, private EditGate {
 
   /// The body of a lease datagram that is fresh and authentic.
   void receive(const NodeId& from, ByteView bytes, Now now);
-  void stalled(Duration lag, Now now) { stalls_.note(lag, now.mono); }
+  void stalled(Duration lag, Now now) { facts_.stalls.note(lag, now.mono); }
+  void handle(const CopierFacts& copier);
   /// Asks for the longest grants, so that nothing freezes before the next agent runs. True once it
   /// has them, or has waited long enough.
   [[nodiscard]] bool ready_to_stop(Now now);
@@ -65,7 +66,7 @@ class LeaseController final : public Controller, private EditGate {
   std::map<uint64_t, Leases> leases_;     ///< by group of voters
   std::map<uint64_t, Bytes> votes_kept_;  ///< by group or founding, as on disk
   Holdings holdings_{ctx_, leases_};
-  Stalls stalls_;
+  LeaseFacts facts_;
   std::optional<uint64_t> planned_at_;       ///< the reconciler's changes then
   bool answered_ = false;                    ///< a datagram has come since the tasks were told
   std::map<uint64_t, Instant> alone_since_;  ///< by group of which it reaches no majority
