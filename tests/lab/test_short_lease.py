@@ -106,6 +106,9 @@ def an_upgrade_under_systemd_freezes_nothing_and_then_a_switch_restarts_nothing(
         wait_for(lambda: len(host.ready_nodes()) == 3, 30, f"{host.name} is back")
     writers.wait_lease("for 4 s at a time, and freezes")
     time.sleep(20)  # until the long grant is over
+    first.kill_agent()
+    time.sleep(25)
+    writers.check_undisturbed()
     first.drop_in("[Service]\nExecStartPre=/bin/sleep 8\n")
     first.systemctl("restart", "kith")
     writers.check_undisturbed()
