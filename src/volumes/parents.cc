@@ -12,6 +12,7 @@
 #include <sstream>
 
 #include "volumes/tree/files.h"
+#include "volumes/trusted_path.h"
 
 namespace kith::volumes {
 namespace {
@@ -57,14 +58,16 @@ mode_t shut_out(const std::string& path, const ParentFolders& parents) {
 
 /// It gets its name last, so that a power cut leaves no folder with the wrong owner.
 Status make_parent(const std::string& folder, const ParentFolder& like) {
-  const std::string draft = split_path(folder).first + "/.kith-new-folder";
-  if (mkdir(draft.c_str(), 0700) != 0 && errno != EEXIST) return errno_fault("create", folder);
-  const Fd made = open_folder(AT_FDCWD, draft);
-  const bool set =
-      made && fchown(made.get(), like.uid, like.gid) == 0 && fchmod(made.get(), like.mode) == 0;
-  Status moved = set ? move_folder(draft, folder) : errno_fault("create", folder);
-  if (!moved) rmdir(draft.c_str());
-  return moved;
+  constexpr const char* kDraft = ".kith-new-folder";
+  const auto above = open_trusted_folder(parent_of(folder));
+  if (!above) return fail(above.error());
+  const int at = above->get();
+  unlinkat(at, kDraft, AT_REMOVEDIR);
+  const Fd made = mkdirat(at, kDraft, 0700) == 0 ? open_folder(at, kDraft) : Fd();
+  if (made && fchown(made.get(), like.uid, like.gid) == 0 && fchmod(made.get(), like.mode) == 0 &&
+      renameat(at, kDraft, at, split_path(folder).second.c_str()) == 0 && fsync(at) == 0)
+    return {};
+  return errno_fault("create", folder);
 }
 
 }  // namespace
@@ -152,7 +155,11 @@ Status guard_parents(const std::string& path, const ParentFolders& source) {
   const ParentFolders own = parents_of(path);
   const auto folder = own.find(parent_of(path));
   if (folder == own.end() || shut_out(path, own) != 0) return {};
-  return chmod(folder->first.c_str(), folder->second.mode & ~closed) == 0
+  const auto opened = open_trusted_folder(folder->first);
+  if (!opened) return fail(opened.error());
+  struct stat info {};
+  return fstat(opened->get(), &info) == 0 &&
+                 fchmod(opened->get(), info.st_mode & ALLPERMS & ~closed) == 0
              ? Status{}
              : errno_fault("keep other users out of", folder->first);
 }

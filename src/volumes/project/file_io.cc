@@ -9,8 +9,8 @@
 
 #include "base/size_text.h"
 #include "io/standby_marker.h"
-#include "volumes/parents.h"
 #include "volumes/tree/files.h"
+#include "volumes/trusted_path.h"
 
 namespace kith::volumes {
 namespace {
@@ -121,26 +121,22 @@ bool place_file(int parent, const std::string& name, const ProjectFile& file, In
          fsync(parent) == 0;
 }
 
-/// Writes `top` + `rest`, and follows no link from `top` on.
-Status write_below(const std::string& top, const std::string& rest, const ProjectFile& file,
-                   Inode inode, bool makes_folders) {
-  const auto above = open_root(parent_of(top));
-  if (!above) return fail(above.error());
-  const auto [folder, name] = split_path(split_path(top).second + rest);
-  const auto parent = makes_folders ? make_beneath(above->get(), folder)
-                                    : Result<Fd>(open_beneath(above->get(), folder));
-  if (!parent) return fail(parent.error());
-  return *parent && place_file(parent->get(), name, file, inode) ? Status{}
-                                                                 : errno_fault("write", top + rest);
+/// It follows no link at the last name.
+Result<PathEnd> name_itself(const std::string& path) {
+  auto folder = open_trusted_folder(parent_of(path));
+  if (!folder) return fail(folder.error());
+  return PathEnd{std::move(*folder), split_path(path).second};
 }
 
 }  // namespace
 
 Result<FileTree> read_root(const std::string& root) {
-  const auto real = resolved(root);
-  if (!real) return fail(real.error());
+  const auto top = walk_trusted(root);
+  if (!top && top.error().code == ErrorCode::kNotFound) return FileTree{};
+  if (!top) return fail(top.error());
   RootReader reader(root);
-  if (Status read = reader.read(AT_FDCWD, *real, root); !read) return fail(read.error());
+  if (Status read = reader.read(top->parent.get(), top->name, root); !read)
+    return fail(read.error());
   if (file_at(reader.tree, root).kind == FileKind::kLink)
     return fail(ErrorCode::kInvalid, root + " is a broken link. Remove it, or mount its disk");
   return std::move(reader.tree);
@@ -149,22 +145,30 @@ Result<FileTree> read_root(const std::string& root) {
 Status write_project_file(const std::string& root, const std::string& path, const ProjectFile& file,
                           Inode inode) {
   // Others may still use the target of a link that the project no longer has.
-  const auto real = file.absent() && path == root ? root : resolved(root);
-  return real ? write_below(*real, path.substr(root.size()), file, inode, false)
-              : fail(real.error());
+  const auto top = file.absent() && path == root ? name_itself(root) : walk_trusted(root);
+  if (!top) return fail(top.error());
+  const auto [folder, name] = split_path(top->name + path.substr(root.size()));
+  const Fd parent = open_beneath(top->parent.get(), folder);
+  return parent && place_file(parent.get(), name, file, inode) ? Status{}
+                                                               : errno_fault("write", path);
 }
 
 Status keep_project_file(const std::string& root, const std::string& path,
                          const ProjectFile& file) {
   // Named after its content, so that a retry makes no second copy.
   constexpr uint64_t kIds = 100'000'000;
-  return write_below(root + ".kith-kept-" + std::to_string(file.digest() % kIds),
-                     path.substr(root.size()), file, Inode::kNew, true);
+  const auto top = name_itself(root + ".kith-kept-" + std::to_string(file.digest() % kIds));
+  if (!top) return fail(top.error());
+  const auto [folder, name] = split_path(top->name + path.substr(root.size()));
+  const auto parent = make_beneath(top->parent.get(), folder);
+  if (!parent) return fail(parent.error());
+  return place_file(parent->get(), name, file, Inode::kNew) ? Status{}
+                                                            : errno_fault("set aside", path);
 }
 
 void sync_project_file(const std::string& path, const ProjectFile& file) {
-  if (file.kind == FileKind::kFile)
-    if (const Fd opened = open_file(AT_FDCWD, resolved(path).value_or(path))) fsync(opened.get());
+  if (const auto end = walk_trusted(path); end && file.kind == FileKind::kFile)
+    if (const Fd opened = open_file(end->parent.get(), end->name)) fsync(opened.get());
   (void)sync_folder(parent_of(path));
 }
 
