@@ -17,6 +17,7 @@
 #include "io/http.h"
 #include "io/loop.h"
 #include "state/host_paths.h"
+#include "volumes/sqlite_file.h"
 
 namespace kith {
 namespace {
@@ -48,15 +49,6 @@ std::optional<int64_t> whole_size(const std::string& folder) {
     if (std::error_code gone; !at->is_symlink(gone) && at->is_regular_file(gone))
       if (const uint64_t size = at->file_size(gone); !gone) bytes += size;
   return failed ? std::nullopt : std::optional(static_cast<int64_t>(bytes));
-}
-
-bool is_sqlite_with_wal(const std::string& path) {
-  constexpr size_t kWriteVersion = 18;
-  std::array<char, kWriteVersion + 1> head{};
-  if (std::error_code unknown; !std::filesystem::is_regular_file(path, unknown)) return false;
-  std::ifstream(path, std::ios::binary).read(head.data(), head.size());
-  return std::string_view(head.data(), head.size()).starts_with("SQLite format 3") &&
-         head[kWriteVersion] == 2;
 }
 
 std::string mount_size(const Json& mount) {
@@ -157,7 +149,8 @@ Result<std::vector<std::string>> StackProtection::assess(const Json& specs) {
   for (const Json& mount : plan_["mounts"]) {
     if (text_at(mount, "role") != "copied" || plan_["primary_is_here"] != true) continue;
     const std::string name = text_at(mount, "name");
-    if (name.starts_with('/') && is_sqlite_with_wal(name) && !names.contains(name + "-wal"))
+    if (name.starts_with('/') && volumes::is_sqlite_with_wal(name) &&
+        !names.contains(name + "-wal"))
       refusals.push_back(text_at(mount, "shown") +
                          " is an SQLite database in WAL mode, so its latest commits are in a file "
                          "beside it that is not mounted. Mount a folder that holds the database");

@@ -9,6 +9,7 @@
 #include "volumes/copier/scrubs.h"
 #include "volumes/copier/writers.h"
 #include "volumes/parents.h"
+#include "volumes/sqlite_file.h"
 #include "volumes/tree/file_moves.h"
 #include "volumes/tree/instant_image.h"
 
@@ -403,6 +404,12 @@ class Sender final : public OpSink, public InstantImager::Owner {
       source.changes.commit();
       if (const std::string own = source.changes.manifest().flaw(); !own.empty())
         flaw = items_[source.how.item].text() + ": " + own;
+      if (const std::string& name = items_[source.how.item].name;
+          !source.root.only.empty() && is_sqlite_with_wal(name) &&
+          std::ranges::count(items_, name + "-wal", &StorageItem::name) == 0)
+        flaw = name +
+               " is an SQLite database in WAL mode, so its latest commits are not copied. Mount a "
+               "folder that holds it";
       if (slowed.empty()) slowed = source.changes.slowed();
     }
     sent_idle_ = order_.idle;
