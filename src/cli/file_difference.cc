@@ -33,7 +33,7 @@ std::pair<size_t, size_t> next_match(std::span<const std::string> a,
 
 std::string file_difference(const ProjectFile& before, const ProjectFile& after) {
   if (after.absent()) return "\n    it is missing here";
-  if (before.absent()) return "\n    the cluster's version was deleted";
+  if (before.absent()) return "\n    the cluster has no such file";
   const std::vector<std::string> a = shown_lines(before);
   const std::vector<std::string> b = shown_lines(after);
   std::string out;

@@ -21,6 +21,12 @@ constexpr auto kConfigEndings = std::to_array<std::string_view>(
     {".cfg", ".cnf", ".conf", ".config", ".env", ".hcl", ".ini", ".php", ".properties", ".sh",
      ".sql", ".template", ".toml", ".yaml", ".yml", "/Caddyfile", "/Corefile"});
 
+/// Compose reads these wherever it finds them.
+constexpr auto kDefaultFiles = std::to_array<std::string_view>(
+    {"compose.yaml", "compose.yml", "docker-compose.yaml", "docker-compose.yml",
+     "compose.override.yaml", "compose.override.yml", "docker-compose.override.yaml",
+     "docker-compose.override.yml"});
+
 struct BindUse {
   bool written = false;
   bool only_deployed = true;  ///< the Compose file no longer has it
@@ -162,12 +168,24 @@ class Gatherer {
     return std::nullopt;
   }
 
+  /// The files that would change a deploy on a host that has them. The bundle lists their absence.
+  [[nodiscard]] std::set<std::string> implied_files(const std::set<std::string>& used) const {
+    std::set<std::string> out;
+    for (const std::string_view name : kDefaultFiles)
+      out.insert(volumes::join_path(stack_.directory, name));
+    if (std::ranges::find_first_of(out, used) == out.end()) out.clear();
+    out.insert(clean_path(stack_.directory + "/.env"));
+    return out;
+  }
+
   /// Those of earlier deploys stay, or a host would keep a `compose.override.yaml` that is deleted.
   Status add_read_files() {
     std::set<std::string> used;
     for (const std::string& path : stack_.read_files) used.insert(clean_path(path));
     std::set<std::string> paths = used;
     paths.insert(before_.read.begin(), before_.read.end());
+    const std::set<std::string> implied = implied_files(used);
+    paths.insert(implied.begin(), implied.end());
     for (const std::string& path : paths) {
       if (is_copied(path) || coverage_.role_of(path, false) != MountRole::kData) continue;
       auto tree = volumes::read_root(path);
@@ -175,7 +193,8 @@ class Gatherer {
         return fail(tree.error().message +
                     ". Copy it to the other hosts yourself, and run `kith protect --exclude " +
                     path + "`");
-      if (tree && tree->empty() && !before_.files.contains(path)) continue;
+      if (!before_.files.contains(path) && !(tree && tree->empty() ? implied : used).contains(path))
+        continue;
       out_.read.push_back(path);
       out_.files.merge(tree ? std::move(*tree) : published(path));
     }

@@ -65,6 +65,8 @@ class FileSync {
     for (const FileTree* tree : {&std::as_const(local_), &bundle_.files})
       for (const auto& [path, file] : *tree)
         if (!faults_.contains(root_of(path))) standings_[path] = judge(path);
+    for (const auto& [path, standing] : standings_)
+      if (standing == Standing::kConflict && !known(root_of(path))) foreign_.insert(root_of(path));
   }
 
   [[nodiscard]] FileCheck check() const {
@@ -90,9 +92,11 @@ class FileSync {
     const bool forced = bundle_.forced != 0 && bundle_.forced != memory_.forced &&
                         (joined_ || bundle_.forced == bundle_.version);
     // It may be another project's folder, which even an added `.env` would change.
-    if (!joined_ && !forced && !check().foreign.empty()) return report(false);
+    if (!joined_ && !forced && !foreign_.empty()) return report(false);
+    if (forced && bundle_.forced == bundle_.version) foreign_.clear();
     std::vector<std::string> due;
     for (const auto& [path, standing] : standings_) {
+      if (foreign_.contains(root_of(path))) continue;
       const bool yields = standing == Standing::kConflict && (forced || (runs && mounted(path)));
       // Deletions first, and a folder's after those in it.
       if (yields || standing == Standing::kOutdated)
@@ -104,8 +108,10 @@ class FileSync {
       if (const Status written = update(path); !written) failed(root_of(path), written.error());
     if (faults_.empty()) memory_.forced = bundle_.forced;
     for (const std::string& root : roots_)
-      if (!faults_.contains(root))
+      if (!faults_.contains(root) && !foreign_.contains(root)) {
+        memory_.files.try_emplace(root);
         memory_.mounts[root] = mount_above(resolved(root).value_or(root));
+      }
     if (const Status saved = save(); !saved)
       for (const std::string& root : roots_) failed(root, saved.error());
     joined_ = !memory_.files.empty();
@@ -124,6 +130,10 @@ class FileSync {
   }
   [[nodiscard]] SeenFile seen(const std::string& path) const {
     return memory_.files.contains(path) ? memory_.files.at(path) : SeenFile{};
+  }
+  /// What is there belongs to the project.
+  [[nodiscard]] bool known(const std::string& root) const {
+    return memory_.files.contains(root) || file_at(bundle_.files, root).author == self_;
   }
   void failed(const std::string& root, const Error& error) {
     faults_.try_emplace(root, error.message);
@@ -155,7 +165,7 @@ class FileSync {
     // Nobody means to deploy the loss of a mount's source, or of the whole project.
     const bool lost = local_.empty() || (mounted(path) && !local_.contains(root_of(path)));
     if (last.writing || lost) return kOutdated;
-    if (joined_ && last.published == wanted.digest())
+    if (known(root_of(path)) && last.published == wanted.digest())
       return local.digest() == last.found ? kCurrent : kEdited;
     // It was edited again before this host heard of its own version.
     if (wanted.author == self_) return kEdited;
@@ -176,6 +186,8 @@ class FileSync {
   [[nodiscard]] bool superseded(const std::string& path) const {
     const ProjectFile& wanted = file_at(bundle_.files, path);
     const ProjectFile& local = file_at(local_, path);
+    // It may be the only copy of a password, and is deleted only because another host lacks it.
+    if (wanted.absent() && !mounted(path)) return local.content.empty();
     return local.content.empty() || local.same_content(wanted) ||
            (local.digest() == seen(path).found &&
             std::ranges::count(wanted.history, seen(path).published) != 0);
@@ -221,7 +233,9 @@ class FileSync {
 
   Status save() {
     if (memory_.files.size() > kMaxSeenFiles) {
-      const auto gone = [&](const auto& one) { return !bundle_.files.contains(one.first); };
+      const auto gone = [&](const auto& one) {
+        return !bundle_.files.contains(one.first) && std::ranges::count(roots_, one.first) == 0;
+      };
       std::erase_if(memory_.files, gone);
       std::erase_if(memory_.mounts, gone);
     }
@@ -244,7 +258,11 @@ class FileSync {
       if (mounted(root) == of_mounts) return fault;
     const std::string names = listed(paths(Standing::kConflict, of_mounts));
     if (names.empty()) return {};
-    if (!joined_) return "it has other content in " + names + ". Move that away";
+    const auto concerned = [&](const std::string& root) {
+      return !joined_ || mounted(root) == of_mounts;
+    };
+    if (std::ranges::any_of(foreign_, concerned))
+      return "it has other content in " + names + ". Move that away";
     return "an outdated version of " + names +
            " was edited there. `kith deploy` there shows the difference";
   }
@@ -265,13 +283,14 @@ class FileSync {
     out.state.ready = std::ranges::all_of(bundle_.files, [&](const auto& one) {
       const auto& [path, file] = one;
       if (!mounted(path)) return true;
+      if (foreign_.contains(root_of(path))) return false;
       if (standings_.contains(path)) return joined_ && standings_.at(path) < Standing::kOutdated;
       // It cannot be read, as after it has outgrown the limits.
       return seen(path).published == file.digest() && has_entries(root_of(path));
     });
     std::string trouble = bundle_.mounted.empty() ? "" : hindrance(true);
     const std::string edited = listed(paths(Standing::kEdited, true));
-    if (const auto found = runs ? edits() : FileTree{})
+    if (const auto found = edits())
       out.edits = *found;
     else
       trouble = found.error().message;
@@ -293,6 +312,7 @@ class FileSync {
   FileTree local_;
   std::map<std::string, Standing> standings_;  ///< of the paths whose roots could be read
   std::map<std::string, std::string> faults_;  ///< by root
+  std::set<std::string> foreign_;              ///< roots that hold something of this host's own
 };
 
 }  // namespace
