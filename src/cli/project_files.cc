@@ -187,8 +187,11 @@ Status await_project_files(const AgentClient& agent, const std::string& name) {
   const auto own = [](const Json& host) {
     return field(host, {"self"}) == true && has_answered(host);
   };
-  if (const auto hosts =
-          hosts_when(agent, name, [&](const Json& all) { return std::ranges::any_of(all, own); });
+  if (const auto hosts = hosts_when(agent, name,
+                                    [&](const Json& all) {
+                                      return std::ranges::any_of(all, own) &&
+                                             std::ranges::all_of(all, has_answered);
+                                    });
       !hosts)
     return fail(hosts.error());
   const auto latest = cluster_files(agent, name);

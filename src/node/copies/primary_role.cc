@@ -21,6 +21,17 @@ bool carries(const CopySet& set) {
   return set.transfer && set.transfer->mode == TransferDoc::Mode::kCarry && !set.arrived;
 }
 
+/// The copier has looked at the project files since the tasks stopped, and no edit is unpublished.
+bool files_handed_over(const Context& ctx, const CopySet& set, const CopierFacts& facts) {
+  return std::ranges::all_of(set.members, [&](const SlotKey& member) {
+    const auto needs = ctx.catalog.storage_needs().find(member.service);
+    if (needs == ctx.catalog.storage_needs().end()) return true;
+    const auto report = facts.files.find(needs->second->copies.project);
+    return report == facts.files.end() ||
+           (!report->second.state.runs && report->second.edits.empty());
+  });
+}
+
 const NodeView* view_of(const Context& ctx, const NodeId& node) {
   const auto at = find_node(ctx.work.view(), node);
   return at ? &ctx.work.nodes()[*at] : nullptr;
@@ -176,7 +187,8 @@ void PrimaryRole::plan_handover(const CopySet& set, const CopierFacts& facts, co
     successor_ = to;
   }
   hand_over_ = 0;
-  if (!successor_.none() && set.phase == CopySet::Phase::kHandingOver && !tasks.any)
+  if (!successor_.none() && set.phase == CopySet::Phase::kHandingOver && !tasks.any &&
+      (files_handed_over(ctx_, set, facts) || idle_since_ <= ctx_.now.mono - kLastWritesRetried))
     hand_over_ = carries(set) ? set.transfer->decisions : set.record.copy.rank.decisions + 1;
 }
 

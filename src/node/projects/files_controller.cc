@@ -12,6 +12,9 @@
 namespace kith {
 namespace {
 
+/// What a task saves as it stops is found within this, and a version reaches the other hosts.
+constexpr Duration kFilesSpread = std::chrono::seconds(10);
+constexpr size_t kMaxVersionsHeard = 16;
 constexpr const char* kFilesUnpublished =
     "the cluster does not have them. Run `kith deploy` in the project's folder";
 
@@ -34,7 +37,27 @@ void FilesController::handle(const CopierFacts& facts) {
 void FilesController::document_changed(const std::string& key, const ServiceDoc*, Now) {
   if (const std::string prefix = service_key({}); key.starts_with(prefix))
     load_mounts(key.substr(prefix.size()));
+  if (!projects_.empty() && key.starts_with(kCopiesPrefix))
+    for (const auto& [host, doc] : ctx_.catalog.copies())
+      if (copies_key(host) == key && host != ctx_.self()) hear_versions(*doc);
   load(key);
+}
+
+bool FilesController::Project::hear(uint64_t version) {
+  if (std::ranges::count(heard, version) != 0) return false;
+  if (heard.size() == kMaxVersionsHeard) heard.erase(heard.begin());
+  heard.push_back(version);
+  return true;
+}
+
+/// The record of a handover can arrive before the files that were published for it.
+void FilesController::hear_versions(const CopiesDoc& doc) {
+  for (const auto& [name, state] : doc.files)
+    if (const auto at = projects_.find(name);
+        at != projects_.end() && at->second.hear(state.version)) {
+      at->second.ahead = doc.node;
+      at->second.ahead_until = ctx_.now.mono + kFilesSpread;
+    }
 }
 
 void FilesController::load_mounts(const std::string& service) {
@@ -51,6 +74,7 @@ void FilesController::load(const std::string& key) {
   const std::string name = key.substr(kPrefix.size());
   const auto secret = ctx_.catalog.data().find(key);
   auto bundle = secret == ctx_.catalog.data().end() ? fail("removed") : bundle_in(*secret->second);
+  if (bundle) projects_[name].hear(bundle->version);
   if (bundle)
     projects_[name].bundle = std::move(*bundle);
   else
@@ -97,14 +121,20 @@ FilesController::Parts FilesController::parts() const {
         (own != nullptr && own->joined) || project.bundle.authored_by(self))
       add(&project.bundle, Part::kKeeps);
   for (const CopySet& set : ctx_.work.storage().copy_sets) {
-    const bool serves = set.primary == self && set.phase == CopySet::Phase::kServing;
+    using enum CopySet::Phase;
+    const bool serves = set.primary == self && (set.phase == kServing || set.phase == kCopying ||
+                                                set.phase == kHandingOver);
+    Part part = !serves ? Part::kKeeps : set.phase == kHandingOver ? Part::kHandsOver : Part::kRuns;
+    if (part == Part::kHandsOver)
+      tasks_.each_task([&](const TaskRecord& task) {
+        if (set.has(task.slot)) part = Part::kRuns;
+      });
     if (set.host == self || set.record.standbys.contains(self) ||
         (set.transfer && set.transfer->to == self))
-      for (const SlotKey& member : set.members)
-        add(bundle_of(member.service), serves ? Part::kRuns : Part::kKeeps);
+      for (const SlotKey& member : set.members) add(bundle_of(member.service), part);
   }
   tasks_.each_task([&](const TaskRecord& task) {
-    if (!present(task)) return;
+    if (!present(task) && task.state != TaskState::kRunning) return;
     const std::string& service = task.slot.service;
     if (ctx_.work.storage().copy_set_of(task.slot) != nullptr)
       add(bundle_of(service), Part::kKeeps);
@@ -114,18 +144,25 @@ FilesController::Parts FilesController::parts() const {
   return out;
 }
 
-void FilesController::reconcile(Now) {
+void FilesController::reconcile(Now now) {
   if (!ctx_.setup.has_engine || !ctx_.life.synced) return;
   const Parts current = parts();
   if (ordered_ != current) {
     ordered_ = current;
     FileOrders orders;
     for (const auto& [name, part] : current)
-      orders.projects.push_back({projects_.at(name).bundle, part != Part::kKeeps});
+      orders.projects.push_back(
+          {projects_.at(name).bundle, part == Part::kStarts || part == Part::kRuns});
     ctx_.out.copier.emplace_back(std::move(orders));
   }
-  for (const auto& [name, part] : current)
-    if (part == Part::kRuns) publish_edits(projects_.at(name));
+  for (const auto& [name, part] : current) {
+    Project& project = projects_.at(name);
+    // A project without data has no handover, so only this covers its last save.
+    const Duration lingers = part == Part::kHandsOver ? Duration{} : kFilesSpread;
+    project.publishes_until =
+        part == Part::kRuns ? kNever : std::min(project.publishes_until, now.mono + lingers);
+    if (part == Part::kHandsOver || now.mono < project.publishes_until) publish_edits(project);
+  }
 }
 
 /// In a minority its version could overwrite one that a user deploys on the other side.
@@ -159,6 +196,13 @@ Result<Reason> FilesController::hold_start(StartTask& start) {
   };
   if (lacks_mounts(start.slot.service)) return hold(kFilesUnpublished);
   const FileBundle* bundle = bundle_of(start.slot.service);
+  if (const Project& project = projects_.at(bundle->project);
+      ctx_.now.mono < project.ahead_until && !ctx_.work.hidden(project.ahead))
+    if (const ProjectFilesState* theirs = state_on(project.ahead, bundle->project);
+        theirs != nullptr && theirs->version != bundle->version) {
+      wake_at_ = std::min(wake_at_, project.ahead_until);
+      return hold({});
+    }
   const auto report = reports_.find(bundle->project);
   if (report == reports_.end() || report->second.state.version != bundle->version)
     return hold(copier_fault_);
@@ -185,12 +229,13 @@ void FilesController::describe_failover(FailoverInput& input) const {
   input.files_doubt = [this](const SlotKey& slot, const NodeId& host) { return doubt(slot, host); };
 }
 
+/// Warnings are public, and a note names the paths of secrets.
 void FilesController::report(StatusReport& report) const {
   for (const auto& [host, doc] : ctx_.catalog.copies())
     for (const auto& [name, state] : doc->files)
       if (!state.note.empty() && projects_.contains(name) && !ctx_.work.hidden(host))
         report.warnings.push_back("the project files of " + name + " are not current on " +
-                                  doc->name + ": " + state.note);
+                                  doc->name + ". `kith deploy` says why");
 }
 
 }  // namespace kith

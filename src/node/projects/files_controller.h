@@ -28,15 +28,30 @@ class FilesController final : public Controller {
   void report(StatusReport& report) const override;
 
  private:
-  /// This host's part in a project. Each includes those before it.
-  enum class Part : uint8_t { kKeeps, kStarts, kRuns };
+  /// This host's part in a project. A later one takes precedence.
+  enum class Part : uint8_t {
+    kKeeps,
+    kStarts,
+    kRuns,
+    /// Its tasks have stopped for a handover. The changed order makes the copier look once more,
+    /// and PrimaryRole waits until what that finds is published.
+    kHandsOver,
+  };
   using Parts = std::map<std::string, Part>;
   struct Project {
     FileBundle bundle;
     Instant publish_at = Instant::min();
+    Instant publishes_until = Instant::min();
+    std::vector<uint64_t> heard;  ///< the latest versions that it has had or heard of
+    NodeId ahead;                 ///< that reports a version which has not arrived here
+    Instant ahead_until = Instant::min();
+
+    /// False if it was known.
+    bool hear(uint64_t version);
   };
 
   void load(const std::string& key);
+  void hear_versions(const CopiesDoc& doc);
   void load_mounts(const std::string& service);
   /// Null unless the service's stack has project files.
   [[nodiscard]] const FileBundle* bundle_of(const std::string& service) const;
