@@ -12,6 +12,7 @@
 #include "base/listed.h"
 #include "base/size_text.h"
 #include "cli/json_path.h"
+#include "cli/report.h"
 #include "cli/terminal.h"
 #include "io/http.h"
 
@@ -212,13 +213,17 @@ void report_start(const Arrival& now, const std::string& slot, const std::string
                 (now.other_host.empty() ? "" : "; it still runs on " + now.other_host));
 }
 
-void announce(const std::string& slot, const std::string& node, const Json& data) {
+void announce(const std::string& slot, const std::string& node, const Json& data,
+              const std::string& stack) {
   const std::string from = text_of(member(data, "from"));
   const auto uncopied = data.value("uncopied", std::vector<std::string>{});
   auto names = data.value("items", std::vector<std::string>{});
   for (const std::string& name : uncopied) std::erase(names, name);
-  const std::string items = listed(names);
-  if (data["mode"] == "copy")
+  const std::string items = stack.empty() ? listed(names) : stack + "'s data";
+  if (data["mode"] == "copy" && !stack.empty())
+    print_out("Copying %s of %s from %s to %s\n", counted(names.size(), "mount").c_str(),
+              stack.c_str(), from.c_str(), node.c_str());
+  else if (data["mode"] == "copy")
     print_out(
         "Copying %s from %s to %s while %s runs. The move goes on without this command; `kith move "
         "%s %s` cancels it.\n",
@@ -254,8 +259,8 @@ Result<std::string> request_move(const AgentClient& agent, const std::string& ro
 }
 
 Status follow_transfer(const AgentClient& agent, const std::string& slot, const std::string& node,
-                       const Json& data) {
-  announce(slot, node, data);
+                       const Json& data, const std::string& stack) {
+  announce(slot, node, data, stack);
   const auto move = data.value("move", uint64_t{0});
   WaitReport report;
   const auto give_up = [&](const std::string& why) {
@@ -282,6 +287,9 @@ Status follow_transfer(const AgentClient& agent, const std::string& slot, const 
     if (state == "ended" && (!error.empty() || silent > kToAgree))
       return give_up(slot +
                      " was not moved: " + (error.empty() ? "the move was cancelled" : error));
+    if (!stack.empty() && text_at(*progress, "reason_code") == "primary_down")
+      return give_up(error + ". The move goes on when it is back. `kith move --stack " + stack +
+                     " " + node + "` now takes the standby's copy, without the last writes");
     if (state != "ended") going = read_now().mono;
     report_transfer(*progress, slot, report);
   }

@@ -14,9 +14,10 @@ namespace kith {
                                                const std::string& node);
 
 /// Says what happens to the slot's data, and waits until that is on its new host. `data`: that part
-/// of the answer to the move.
+/// of the answer to the move. `stack`: the one that moves as a whole, if any.
 [[nodiscard]] Status follow_transfer(const AgentClient& agent, const std::string& slot,
-                                     const std::string& node, const Json& data);
+                                     const std::string& node, const Json& data,
+                                     const std::string& stack = {});
 
 /// Waits until the slot runs on `node` and nowhere else. Fails after 10 minutes, or once `node` is
 /// down and another host runs the slot.

@@ -29,8 +29,7 @@ class StackMove {
 
   /// Returns once its data is there. It may have come with an earlier service.
   Status bring(const std::string& service) const {
-    const auto place =
-        await_place(service, [](const Json& now) { return text_at(now, "state") != "switching"; });
+    const auto place = await_place(service, [this](const Json& now) { return source_known(now); });
     if (!place) return fail(place.error());
     if (Status known = lossless_ ? check_in_reach(*place, name_) : Status{}; !known) return known;
     if (arrived(*place) && text_at(*place, "doubt").empty()) return {};
@@ -43,7 +42,7 @@ class StackMove {
     const Json answer = Json::parse(*asked, nullptr, false);
     const Json& data = field(answer, {"data"});
     if (data.is_null()) return {};
-    if (Status there = follow_transfer(agent_, slot, to_, data); !there) return there;
+    if (Status there = follow_transfer(agent_, slot, to_, data, name_); !there) return there;
     if (lossless_ && text_at(data, "mode") != "copy" && text_at(data, "from") != to_)
       return fail(text_at(data, "from") +
                   " failed just then, and may have later writes. Run the "
@@ -58,7 +57,29 @@ class StackMove {
     return place ? Status{} : fail(place.error());
   }
 
+  /// A task without data runs on its old host until the new one is up.
+  Status await_replacement(const std::string& service) const {
+    const auto tasks = ask_list(agent_, "/kith/v1/tasks");
+    if (!tasks) return fail(tasks.error());
+    for (const Json& task : *tasks)
+      if (task["service"] == service && task["state"] == "running" &&
+          task["desired"] == "running" && task["node"] != to_)
+        return follow_start(agent_, text_at(task, "slot"), to_);
+    return {};
+  }
+
  private:
+  /// A host that has just lost its power still counts as up, and a move would wait for its data.
+  bool source_known(const Json& place) const {
+    constexpr Duration kHostAnswers = std::chrono::seconds(3);
+    const std::string host = text_at(place, "host");
+    if (text_at(place, "state") == "switching") return false;
+    if (host.empty() || !text_at(place, "doubt").empty()) return true;
+    const auto answer = agent_.ask("GET", "/kith/v1/projects/places?node=" + percent_encode(host),
+                                   {}, kHostAnswers);
+    return answer || unknown_route(answer.error());
+  }
+
   bool arrived(const Json& place) const {
     return text_at(place, "host") == to_ && text_at(place, "state") == "steady";
   }
@@ -111,6 +132,7 @@ Status move_services(const AgentClient& agent, const std::string& name, const Js
   const StackMove move(agent, name, places, false);
   for (const std::string& service : *services) {
     if (Status there = move.bring(service); !there) return there;
+    if (Status known = move.await_replacement(service); !known) return known;
     if (Status known = move.await_arrival(service); !known) return known;
   }
   const Deadline deadline = std::chrono::steady_clock::now() + kStackMoveStep;
