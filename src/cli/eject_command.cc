@@ -67,7 +67,9 @@ class Ejection {
 
   Status deploy() {
     if (!plan_.needs_deploy) return {};
-    return deploy_stack(agent_, choice_) == 0 ? plan_again() : fail("the deployment has failed");
+    StackChoice choice = choice_;
+    choice.adopt = true;  // Compose may have been tried here, and have left its network
+    return deploy_stack(agent_, choice) == 0 ? plan_again() : fail("the deployment has failed");
   }
 
   /// As the file has it: `docker stack deploy` adds a digest to the name in the spec.
@@ -79,10 +81,16 @@ class Ejection {
   }
 
   Status tag_images() {
+    // A service that the files no longer have may be pinned to an older image of the same name.
+    std::map<std::string, Json> pins;
     for (const EjectedService& service : plan_.services)
-      if (Status tagged = tag_for_compose(agent_, image_of(service), field(service.place, {"pin"}));
-          !tagged)
-        return tagged;
+      if (Json& pin = pins[image_of(service)];
+          !service.id.empty() &&
+          (pin.is_null() ||
+           std::ranges::count(stack_.services, service.name, &compose::StackService::name) != 0))
+        pin = service.place["pin"];
+    for (const auto& [image, pin] : pins)
+      if (Status tagged = tag_for_compose(agent_, image, pin); !tagged) return tagged;
     return {};
   }
 
@@ -98,7 +106,9 @@ class Ejection {
     if (Status current = plan_.setting ? await_project_files(agent_, name_) : Status{}; !current)
       return current;
     if (Status stopped = stop_project(agent_, name_); !stopped) return stopped;
-    return fetch_data();
+    if (Status here = fetch_data(); !here) return here;
+    // A service may have saved its configuration as it stopped.
+    return plan_.setting ? await_project_files(agent_, name_) : Status{};
   }
 
   Status fetch_data() {

@@ -20,6 +20,13 @@ bool is_live_copy(const Json& row) {
   return (role.empty() || role == "primary" || role == "old") && state != "missing";
 }
 
+/// Such as a migration, whose image may well declare a VOLUME.
+bool may_end(const Json& spec) {
+  const Json& restart = field(spec, {"TaskTemplate", "RestartPolicy", "Condition"});
+  return restart == "none" || restart == "on-failure" ||
+         field(spec, {"Labels"}).contains(compose::kRestartLabel);
+}
+
 class EjectPlanner {
  public:
   EjectPlanner(const AgentClient& agent, const compose::Stack& stack)
@@ -27,23 +34,13 @@ class EjectPlanner {
 
   Result<EjectPlan> run() {
     if (Status read = read_state(); !read) return fail(read.error());
-    const auto running = std::ranges::find_if(plan_.containers, [&](const ComposeContainer& one) {
-      return one.runs && std::ranges::any_of(plan_.services, [&](const EjectedService& service) {
-               return service.key == one.key && (!service.id.empty() || !plan_.deployed());
-             });
-    });
-    if (running != plan_.containers.end()) {
-      // Without services, Compose has the project already, and the data here is the newest.
-      if (!plan_.deployed()) return std::move(plan_);
-      plan_.refusals.push_back("Compose runs " + running->name +
-                               " here beside kith. Run `docker compose stop` first");
-    }
     for (EjectedService& service : plan_.services) {
       if (!service.id.empty()) check_deployed(service);
       if (Status found = find_unlisted_volumes(service); !found) return fail(found.error());
       for (const std::string& source : data_sources(service.spec)) locate(source, service);
       for (const auto& [path, volume] : service.anonymous) locate(volume, service);
     }
+    check_compose();
     if (Status checked = check_neighbours(); !checked) return fail(checked.error());
     for (const std::string& path : coverage_.excluded)
       plan_.notes.push_back(path + " is excluded, so Compose gets what this host has there");
@@ -154,6 +151,7 @@ class EjectPlanner {
   /// Only a running task shows a service's anonymous volumes. Removing the service deletes them.
   Status find_unlisted_volumes(EjectedService& service) {
     if (service.id.empty() || !service.place["anonymous"].empty()) return {};
+    const VolumesByPath adopted = service.anonymous;
     const Json filter = {{"label", Json::array({"io.kith.service_id=" + service.id})}};
     const auto here = ask_json(agent_, "/volumes?filters=" + percent_encode(dump(filter)));
     if (!here) return fail(here.error());
@@ -166,13 +164,18 @@ class EjectPlanner {
     for (const Json& row : copies_) {
       const std::string name = text_at(row, "name");
       const std::string node = text_at(row, "node");
-      if (name.starts_with(kOwnVolumePrefix + service.name + ".") && is_live_copy(row) &&
-          node != plan_.host && row["orphan"] == true && service.place["spread"] != true)
-        plan_.refusals.push_back(service.name + " has the anonymous volume " + name + " on " +
-                                 node +
-                                 ", which no task uses. Start the service there, or delete it with "
-                                 "`kith volume rm --node " +
-                                 node + " " + name + "`");
+      if (!name.starts_with(kOwnVolumePrefix + service.name + ".") || !is_live_copy(row) ||
+          node == plan_.host || service.place["spread"] == true ||
+          std::ranges::count(adopted, name, &VolumesByPath::value_type::second) != 0)
+        continue;
+      const std::string what = "the anonymous volume " + name + " on " + node;
+      if (plan_.setting || may_end(service.spec))
+        plan_.notes.push_back(what + " is deleted, because no running task has it");
+      else
+        plan_.refusals.push_back(
+            what + " moves only while " + service.name +
+            " runs. Start that, or delete the volume with `kith volume rm --force --node " + node +
+            " " + name + "`");
     }
     return {};
   }
@@ -207,6 +210,20 @@ class EjectPlanner {
     plan_.elsewhere.insert(std::move(what));
     if (field(service.place, {"movable"}) != true && field(service.place, {"job"}) != true)
       plan_.needs_deploy = true;
+  }
+
+  /// It may run what kith no longer has, unless it does so on outdated data.
+  void check_compose() {
+    for (const ComposeContainer& container : plan_.containers) {
+      const auto service = std::ranges::find(plan_.services, container.key, &EjectedService::key);
+      if (!container.runs || service == plan_.services.end() ||
+          (service->id.empty() && plan_.elsewhere.empty()))
+        continue;
+      return plan_.refusals.push_back(
+          "Compose runs " + container.name + " here" +
+          (plan_.elsewhere.empty() ? " beside kith" : ", but " + *plan_.elsewhere.begin()) +
+          ". Run `docker compose stop` first");
+    }
   }
 
   /// What other stacks need of this one.

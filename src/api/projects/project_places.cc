@@ -98,12 +98,10 @@ class PlaceFinder {
                                                                 const SlotKey& slot) const {
     std::map<std::string, std::string> out;
     for (const auto& [path, volume] : listed_volumes(doc, slot.index)) out[path] = volume.name;
-    // The newest task comes first. One that has ended, as in a crash loop, counts only on its host.
-    const NodeId host = host_of(doc, slot);
-    for (const TaskRecord& task : tasks_)
-      if (task.service_id == doc.id && task.slot == slot && !task.anonymous_names.empty() &&
-          task.node == (host.none() ? to_ : host) && (present(task) || out.empty()))
-        return task.anonymous_names;
+    // A move takes those of no other task.
+    if (const TaskRecord* task = task_of(doc, slot);
+        task != nullptr && task->state == TaskState::kRunning)
+      return task->anonymous_names;
     return out;
   }
 

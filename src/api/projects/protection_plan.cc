@@ -18,7 +18,8 @@ namespace {
 /// An adopted one is mounted by Docker's name for it.
 bool anonymous_source(const std::string& source) {
   constexpr size_t kDockersName = 64;
-  return source.empty() || (source.size() == kDockersName && from_hex(source));
+  return source.empty() || source.starts_with("kith-volume-") ||
+         (source.size() == kDockersName && from_hex(source));
 }
 
 bool is_project_member(const ServiceSpec& spec) {
