@@ -253,8 +253,11 @@ Status renew_services(const AgentClient& agent, const std::string& name,
   using enum DeployedProject::Dependencies;
   const auto project = DeployedProject::read(agent, name);
   if (!project) return fail(project.error());
-  const auto services = project->select(keys, renew == Renew::kAll ? kWithout : kWith);
+  auto services = project->select(keys, renew == Renew::kAll ? kWithout : kWith);
   if (!services) return fail(services.error());
+  // The deployment after `kith down` may have left a profile out.
+  const auto down = [](const DeployedService& service) { return service.has_label(kDownLabel); };
+  if (keys.empty() && !std::ranges::all_of(*services, down)) std::erase_if(*services, down);
   for (const std::string& key : renew == Renew::kStopped ? std::vector<std::string>{} : keys) {
     const DeployedService& named = **project->find(key);
     if (named.is_job())
