@@ -68,9 +68,8 @@ class Notebook:
         return process
 
     def run(self, host: Host, command: str, status: int = 0) -> str:
-        process, begun = self.start(host, command), time.monotonic()
+        process = self.start(host, command)
         output = process.communicate(timeout=400)[0]
-        print(f"{host.name}# {command}\n{output}[{time.monotonic() - begun:.1f} s]", flush=True)
         assert process.returncode == status, output
         return output
 
