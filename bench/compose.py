@@ -1,11 +1,12 @@
 #!/usr/bin/env python3
-"""How many of the Compose projects below a folder `kith deploy` accepts, of those that Docker Compose accepts.
+"""How many projects below a folder `kith deploy` accepts and `kith protect` can protect, of those that Docker Compose accepts.
 
     ./run bench compose FOLDER [--verbose]
 
 Each project gets a dry run at a real agent, and its values are compared with `docker compose config`. The projects are
 copied and completed first, as their users would: `.env` from its example, a value for each unset variable, and missing
-env, secret and config files. Nothing of them is built or run.
+env, secret and config files. Nothing of them is built or run. Each accepted project also gets `kith protect --dry-run`, in a
+cluster of two data hosts and a witness.
 """
 
 import collections
@@ -23,8 +24,8 @@ from typing import Any
 ROOT = Path(__file__).resolve().parent.parent
 sys.path[:0] = [str(ROOT / "tests" / "lab"), str(ROOT / "tests" / "compose")]
 import versions  # noqa: E402
-from host import kith_binary  # noqa: E402
-from lab import Lab  # noqa: E402
+from host import CommandFailed, Host, kith_binary  # noqa: E402
+from lab import Lab, wait_for  # noqa: E402
 from readers import read_with_compose, read_with_kith  # noqa: E402
 
 Json = dict[str, Any]
@@ -40,6 +41,7 @@ REASONS = (
     (r"""["'](service|container):""", "shared namespaces"),
     (r"", "other"),
 )
+USER_FOLDERS = ("/home", "/media", "/mnt", "/opt", "/root", "/srv")
 
 
 def guess(variable: str) -> str:
@@ -110,12 +112,16 @@ def differences(theirs: Json, spec: Json) -> Iterator[str]:
     return (f"{key}: Compose {expected}, kith {got}" for key, (expected, got) in pairs.items() if expected != got)
 
 
+def complaints(stderr: str) -> list[str]:
+    return [line for line in stderr.splitlines() if not line.startswith("warning: ") and not re.fullmatch(r"and \d+ more", line)]
+
+
 def judge(folder: Path, config: Json, environment: dict[str, str]) -> tuple[str, list[str]]:
     """The verdict, and the lines that explain it."""
     done = subprocess.run([kith_binary(), "deploy", "--dry-run", "--no-build"], cwd=folder, env=environment, capture_output=True, text=True,
                           errors="replace")
     assert done.returncode in (0, 1), done
-    lines = [line for line in done.stderr.splitlines() if not line.startswith("warning: ") and not re.fullmatch(r"and \d+ more", line)]
+    lines = complaints(done.stderr)
     reasons = {line: next(reason for pattern, reason in REASONS if re.search(pattern, line)) for line in lines}
     for _, reason in reversed(REASONS[1:]):
         if reason in reasons.values():
@@ -129,24 +135,61 @@ def judge(folder: Path, config: Json, environment: dict[str, str]) -> tuple[str,
     return ("accepted, values differ", wrong) if wrong else ("accepted, same values", stack["warnings"])
 
 
+def start_cluster(lab: Lab, scratch: str) -> None:
+    """Only the first host has the projects. None has this machine's own data, which a project may mount and a plan would read."""
+    binary = shutil.copy(kith_binary(), lab.dir)
+    for host in lab:
+        host.binary = binary
+    lab[2].write_config(engine={"docker": "none"})
+    lab.start_agents(ready=False)
+    wait_for(lambda: len(lab[0].ready_nodes()) == 3 and len(lab[0].workers()) == 2, 60, "the hosts are one cluster")
+    for host in lab:
+        for folder in filter(os.path.isdir, USER_FOLDERS if host is lab[0] else (*USER_FOLDERS, scratch)):
+            os.makedirs(empty := f"{host.dir}/empty{folder}")
+            host.run("mount", "--bind", empty, folder)
+
+
+def plan_protection(host: Host, folder: Path, environment: dict[str, str]) -> tuple[str, list[str]]:
+    """The verdict, and the reasons of a refusal."""
+    try:
+        host.run("env", "-i", "-C", str(folder), *(f"{name}={value}" for name, value in environment.items()),
+                 host.binary, "protect", "--dry-run", timeout=120)
+    except CommandFailed as refusal:
+        lines = complaints(refusal.error)
+        assert refusal.status == 1 and lines, refusal
+        return "refused", lines
+    return "planned with no edit or flag", []
+
+
+def print_shares(title: str, counts: collections.Counter[str]) -> None:
+    print(title)
+    for verdict, count in sorted(counts.items()):
+        print(f"{count:5}  {100 * count / counts.total():5.1f}%  {verdict}")
+
+
 def main() -> None:
     if len(sys.argv) < 2 or not Path(sys.argv[1]).is_dir():
         sys.exit(__doc__)
     compose = versions.compose()
     counts: collections.Counter[str] = collections.Counter()
-    with tempfile.TemporaryDirectory() as scratch, Lab(1) as lab:
-        lab.start_agents()
+    plans: collections.Counter[str] = collections.Counter()
+    with tempfile.TemporaryDirectory() as scratch, Lab(3, patient=True) as lab:
+        start_cluster(lab, scratch)
         copy = shutil.copytree(sys.argv[1], Path(scratch) / "projects", symlinks=True)
         for folder in sorted({path.parent for name in NAMES for path in copy.rglob(name)}):
             environment = {"HOME": scratch, "PWD": str(folder), "KITH_SOCKET": lab[0].kith_socket}
             config = complete(compose, folder, environment)
             verdict, lines = judge(folder, config, environment) if config.get("services") else ("", [])
             counts[verdict] += 1
+            if verdict.startswith("accepted"):
+                plan, reasons = plan_protection(lab[0], folder, environment)
+                plans[plan] += 1
+                lines += [f"protect: {line}" for line in (plan, *reasons)]
             if verdict and "--verbose" in sys.argv:
                 print(f"{folder.relative_to(copy)}: {verdict}", *lines, sep="\n    ", flush=True)
     print(f"{counts.pop('', 0):5}  Compose refuses, or finds no service")
-    for verdict, count in sorted(counts.items()):
-        print(f"{count:5}  {100 * count / counts.total():5.1f}%  {verdict}")
+    print_shares("kith deploy", counts)
+    print_shares("kith protect, of those accepted", plans)
 
 
 if __name__ == "__main__":
