@@ -272,8 +272,9 @@ def upgrade(scene: Scene) -> None:
 
 
 def protect(scene: Scene) -> None:
-    """In place of the labels that the release needed."""
+    """In place of the labels that the release needed, under which the services may have spread."""
     scene.event.changed = list(SERVICES)
+    scene.cluster.must_run("kith", "move", "--stack", STACK, scene.host.name)
     scene.cluster.protect()
 
 

@@ -96,6 +96,9 @@ class Cluster:
         if not self.history.majority:
             self.changes["services"] = {name: {"deploy": {"labels": {"io.kith.volume-delay": f"{EAGER_DELAY_S}s"}}} for name in copied}
         self._save_changes(self.hosts[0])
+        self.must_run(*command)
+
+    def must_run(self, *command: str) -> None:
         if self.type(self.hosts[0], *command).wait(330):
             raise RuntimeError(f"`{' '.join(command)}` failed:\n{self.command_log.read_text()}")
 
