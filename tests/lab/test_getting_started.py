@@ -1,19 +1,22 @@
 """Runs the commands of docs/getting-started.md on hosts with systemd. The test does only what the page describes in prose."""
 
+import contextlib
+import os
 import re
 import shutil
+import subprocess
 from pathlib import Path
 
-from bare_host import HOME, strip
-from cases import case, down, slots
+import versions
+from bare_host import HOME, link_socket, shell, strip
+from cases import case
 from host import REPO
 from lab import wait_for
-
-WELCOME = "<title>Welcome to nginx!</title>"
+from owner import DISK_MB, wait_protected
 
 
 class Page:
-    """The page's code blocks, in order. The first line of each names its hosts: `# on h1 and h2`."""
+    """The page's code blocks, in order. The first line of each names its host: `# on nas`."""
 
     def __init__(self, lab):
         self.lab = lab
@@ -26,58 +29,54 @@ class Page:
         assert found == heading, f"the page's next commands are under '{found}', not '{heading}'"
         return script
 
-    def run(self, script):
-        """The standard output. Exported variables carry over to the host's next block, as in one terminal."""
+    def run(self, script, typed=None):
+        """The standard output. The folder carries over to the host's next block. `typed` is a line of input at a terminal."""
         path = f"PATH={self.lab.client.parent}:/usr/local/bin:/usr/bin:/bin"
-        session = f"cd {HOME}; . ./exports\n{script}\nexport -p > exports"
-        names = re.match(r"# on (.+)", script)[1].split(" and ")
-        return "".join(self.lab[name].run("env", "-i", path, f"HOME={HOME}", "bash", "-ec", session, timeout=120) for name in names)
-
-    def repeat_until(self, heading, expected):
-        script = self.take(heading)
-
-        def as_described():
-            output = self.run(script)
-            assert expected(output), output
-            return True
-
-        wait_for(as_described, 60, f"the output under '{heading}' is as described", every=0.5)
+        session = f'cd "$(cat ~/folder)"\n{script}\npwd > ~/folder'
+        host = self.lab[re.match(r"# on (.+)", script)[1]]
+        with contextlib.ExitStack() as opened:
+            keyboard, terminal = (opened.enter_context(open(end, "r+b", buffering=0)) for end in os.openpty())
+            keyboard.write(f"{typed}\n".encode())
+            process = host.spawn("env", "-i", path, f"HOME={HOME}", "bash", "-ec", session, text=True,
+                                 stdin=terminal if typed else subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.PIPE)
+            output, error = process.communicate(timeout=180)
+        assert process.returncode == 0, f"{script}{output}{error}"
+        return output
 
 
 def prepare(host):
-    """A host without kith, with wget, and with the image that a user's host would pull."""
+    """A host without kith, with wget and Compose."""
     strip(host)
     host.run("ln", "-sf", shutil.which("busybox"), "/usr/local/bin/wget")
-    host.docker("tag", "lab/nginx:1", "nginx")
-    host.path(f"{HOME}/exports").touch()
+    shell(host, f"pwd > folder; mkdir -p .docker/cli-plugins; ln -s {versions.compose()} .docker/cli-plugins/")
 
 
-def one_replica_each(lab):
-    return sorted(slots(lab, "web").values()) == [["h1"], ["h2"]]
-
-
-@case(hosts=2, agents=False, systemd=True, images=("nginx",), subnet="10.0.0", seconds=300)
+@case(names=("nas", "nuc", "pi"), agents=False, systemd=True, disk_mb=DISK_MB, images=("nginx",), subnet="10.0.0", seconds=400,
+      needs=(versions.compose,))
 def the_commands_of_the_page_work(lab):
-    h1, h2 = lab
+    nas, nuc, pi = lab
     page = Page(lab)
     lab.each(prepare)
+    pi.stop_docker()
+    nas.docker("tag", "lab/nginx:1", "nginx")  # a user's host would pull it
 
-    page.run(page.take("Start the cluster"))
-    invitation = page.run(page.take("Add the second host"))
-    page.run(page.take("Add the second host").rstrip() + f" <<< {invitation}")
-    page.repeat_until("Check the cluster", lambda output: len(re.findall(r"h[12] +Ready", output)) == 2)
+    page.run(page.take("Start with a Compose project"))
+    invitation = page.run(page.take("Make a cluster")).split()[-1]
+    for _ in (nuc, pi):
+        page.run(page.take("Make a cluster").rstrip() + f" <<< {invitation}")
+    assert "Hello from Compose" in page.run(page.take("Protect the project"), typed="y")
+    assert "site is protected" in page.run(page.take("Rehearse"))
 
-    page.run(page.take("Run a service"))
-    wait_for(lambda: one_replica_each(lab), 60, "each host runs one replica")
-    page.repeat_until("Send a request", lambda output: output.count(WELCOME) == 2)
+    wait_protected(nuc, "site")
+    nas.power_off()
+    request = page.take("Pull the plug")
+    assert wait_for(lambda: page.run(request), 60, "the address answers again", every=0.5) == "Hello from kith\n"
+    nas.power_on()
+    link_socket(nas)
+    wait_protected(nas, "site")
+    assert (nas.engine.running(), nuc.engine.running()) == (0, 1)
 
-    lab.cut("h1")
-    wait_for(lambda: down(h2, "h1"), 60, "h2 detects the loss of h1")
-    page.repeat_until("Unplug a host", lambda output: (
-        re.search(r"h1 +Down", output) and len(re.findall(r"h2 +Running +Running", output)) == 2 and WELCOME in output))
-    lab.heal("h1")
-    wait_for(lambda: one_replica_each(lab), 120, "each host runs one replica again")
-
-    page.run(page.take("Remove the service"))
-    lab.wait_running("web", 0, 60)
+    page.run(page.take("Go back to Compose"), typed="y")
+    assert wait_for(lambda: shell(pi, f"wget -qO- http://{nas.address}:8080"), 30, "Compose serves the site") == "Hello from kith\n"
+    assert not nas.services()
     assert not page.blocks, f"commands that were not run: {page.blocks}"
