@@ -141,6 +141,7 @@ class Host:
             for process in self.spawned:  # process 1 is not gone before its namespace is empty, of our zombies too
                 process.wait()
             self.spawned.clear()
+            self.lab.cgroups.thaw_all(self.name)
             self.init.wait()
             for pipe in (self.init.stdin, self.init.stdout, self.init.stderr):
                 pipe.close()

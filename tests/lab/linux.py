@@ -176,6 +176,12 @@ class Cgroups:
                 raise TimeoutError(f"{host} could not be {'frozen' if frozen else 'thawed'} in {timeout} s")
             time.sleep(0.002)
 
+    def thaw_all(self, host):
+        """In version 1 a frozen process does not die of SIGKILL."""
+        for folder, _, _ in () if self.v2 else os.walk(f"{self.freezer}/{self.name}/{host}"):
+            with contextlib.suppress(OSError), open(f"{folder}/freezer.state", "w") as file:
+                file.write("THAWED")
+
     def roots(self):
         roots = [self.ROOT] if self.v2 else [entry.path for entry in os.scandir(self.ROOT) if entry.is_dir(follow_symlinks=False)]
         return [path for root in roots if os.path.isdir(path := f"{root}/{self.name}")]
