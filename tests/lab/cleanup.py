@@ -94,6 +94,7 @@ def reap():
         inits = (read_owner(folder) or {"inits": []})["inits"]
         for pid, started in inits:
             kill_if_same(pid, started)
+        Cgroups(name).thaw_all()
         deadline = time.monotonic() + 10
         while any(start_time(pid) == started for pid, started in inits) and time.monotonic() < deadline:
             time.sleep(0.01)

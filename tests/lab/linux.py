@@ -176,7 +176,7 @@ class Cgroups:
                 raise TimeoutError(f"{host} could not be {'frozen' if frozen else 'thawed'} in {timeout} s")
             time.sleep(0.002)
 
-    def thaw_all(self, host):
+    def thaw_all(self, host=""):
         """In version 1 a frozen process does not die of SIGKILL."""
         for folder, _, _ in () if self.v2 else os.walk(f"{self.freezer}/{self.name}/{host}"):
             with contextlib.suppress(OSError), open(f"{folder}/freezer.state", "w") as file:
