@@ -1,28 +1,23 @@
-"""The demo: three Docker hosts on this machine become a cluster, serve a web application, and lose a host under traffic."""
+"""The demo: on three hosts on this machine, a Compose project is protected and survives a power cut of its database's host."""
 
-import itertools
 import json
 import math
-import os
 import sys
 import threading
 import time
 
-import shop_stack as shop
+import versions
 from downloads import Unavailable
-from lab import Lab
+from lab import Lab, wait_for
+from owner import DISK_MB, Owner
+from visitors import Outage, WordPress
 
-NAMES = ("alder", "birch", "cedar")
-SHOWN_SECONDS = 2  # of traffic before and after the failover
+NAMES = ("nas", "nuc", "pi")
 BOLD, GREY, PLAIN = ("\033[1m", "\033[2m", "\033[0m") if sys.stdout.isatty() else ("", "", "")
 
 
 def title(text):
     print(f"\n{BOLD}{text}{PLAIN}", flush=True)
-
-
-def shown(command, output):
-    print(f"{GREY}$ {command}{PLAIN}\n" + "\n".join("  " + line for line in output.rstrip().splitlines()), flush=True)
 
 
 class Events:
@@ -34,20 +29,19 @@ class Events:
         self.host = host.name
         self.process = host.events()
         self.zero = 0.0
-        self.muted = True
+        self.since_ms = math.inf
         self.reader = threading.Thread(target=self._read, daemon=True)
         self.reader.start()
 
     def mark(self):
         self.zero = time.monotonic()
-        self.muted = False
+        self.since_ms = time.time() * 1000
 
     def _read(self):
         for line in self.process.stdout:
             seconds = time.monotonic() - self.zero
-            if self.muted or not line.strip():
+            if not line.strip() or (event := json.loads(line))["at_ms"] < self.since_ms:
                 continue
-            event = json.loads(line)
             text = event["text"] if event["type"] == "node" else None
             if event["type"] == "task" and event["action"] in self.WORDS:
                 text = f"{event['name']} {self.WORDS[event['action']]} {event['attributes'].get('node', self.host)}"
@@ -61,81 +55,78 @@ class Events:
         self.process.stdout.close()
 
 
-def show_replicas(host):
-    command = ("stack", "ps", "shop", "--filter", "desired-state=running", "--format", "table {{.Name}}\t{{.Image}}\t{{.Node}}\t{{.CurrentState}}")
-    shown(f"docker -H {host.name} stack ps shop", host.kith_docker(*command))
+def type_in(owner, host, command):
+    print(f"{GREY}{host.name}# {command}{PLAIN}", flush=True)
+    print("\n".join("  " + line for line in owner.run(host, command).rstrip().splitlines()), flush=True)
 
 
-def show_answers(hosts):
-    for index, host in enumerate(hosts):
-        shown(f"wget -qO- http://{host.address}:{shop.PORT}/   # {host.name}", shop.get(hosts[index - 1], host))
+def show_posts(visitor):
+    visitor.wait_served()
+    print(f"  http://{visitor.address}:{visitor.port}/ has these posts, each with its upload: {', '.join(visitor.entries)}", flush=True)
 
 
-def show_requests(clients, zero):
-    """One line for each second since `zero`, by when the request was sent."""
-    attempts = sorted(one for client in clients for one in client.attempts)
-    for second, group in itertools.groupby(attempts, lambda one: math.floor(one.begun - zero)):
-        sent = list(group)
-        nodes = [shop.fields(one.answer)["node"] for one in sent if not one.fault]
-        print(f"  {second:3} s  {len(nodes):2} of {len(sent):2} answered   {' '.join(sorted(set(nodes)))}")
-
-
-def lose_host(lab, victim):
-    """Powers the host off under traffic, and returns the clients that sent it."""
-    survivors = lab.others(victim.name)
-    events = Events(survivors[0])
+def pull_plug(victim, survivor, visitor):
+    events = Events(survivor)
     try:
-        with shop.traffic(survivors) as clients:
-            time.sleep(SHOWN_SECONDS)
+        with Outage(visitor):
             events.mark()
             victim.power_off()
-            shop.wait_ready(lab, survivors)
-            print(f"  {time.monotonic() - events.zero:6.2f} s  {BOLD}every replica is healthy again{PLAIN}", flush=True)
-            time.sleep(SHOWN_SECONDS)
+        print(f"  {time.monotonic() - events.zero:6.2f} s  {BOLD}WordPress answers again, at the same address{PLAIN}", flush=True)
     finally:
         events.close()
-    title("HTTP requests to the other two hosts meanwhile, without retries, and where the app answered them")
-    show_requests(clients, events.zero)
-    return clients
 
 
-def play(lab):
-    hosts = list(lab)
-    database = hosts[0]
-    title(f"{len(NAMES)} hosts, each with its own Docker engine and the same agent; there is no manager")
-    lab.start_agents()
-    shown(f"docker -H {NAMES[0]} node ls", hosts[0].kith_docker("node", "ls"))
+def play(lab, compose):
+    nas, nuc, pi = lab
+    owner = Owner(lab, WordPress, compose)
+    title("WordPress, MariaDB, Redis and nginx run on nas under Docker Compose")
+    visitor = owner.start_under_compose(nas)
+    type_in(owner, nas, "ls -A")
+    show_posts(visitor)
 
-    title("nginx, a web app and PostgreSQL, with two networks, a secret and a published port")
-    shown(f"docker -H {NAMES[1]} stack deploy -c {os.path.relpath(shop.COMPOSE_FILE)} shop", shop.deploy(hosts[1], database))
-    shop.wait_ready(lab, hosts)
-    show_replicas(hosts[2])
+    title("nas, nuc and pi run the same agent; pi has no Docker, and there is no manager")
+    pi.stop_docker()
+    pi.write_config(engine={"docker": "none"})
+    lab.start_agents(ready=False)
+    wait_for(lambda: all(len(host.ready_nodes()) == 3 and len(host.workers()) == 2 for host in lab), 60, "the hosts are one cluster")
+    type_in(owner, nas, "kith node ls")
 
-    title("every host answers on the port, and each request writes a row")
-    show_answers(hosts)
+    title("one command protects the project, with no edit of its files")
+    type_in(owner, nas, f"kith protect --yes --address {owner.floating}")
+    visitor.address = owner.floating
+    visitor.store("under-kith")
+    owner.wait_protected(nuc)
+    show_posts(visitor)
 
-    victim = shop.busiest(hosts[1:])
-    title(f"{victim.name} loses power; events at {NAMES[0]}")
-    visits = {answer["visit"] for answer in shop.answers(lose_host(lab, victim))}
-    assert visits and visits <= shop.stored_visits(database), "an answered request has no row in the database"
-    print(f"  {BOLD}PostgreSQL has a row for each of the {len(visits)} answered requests{PLAIN}")
-    show_replicas(database)
+    assert owner.database_host() is nas
+    title("nas, the database's host, loses power; events at nuc")
+    pull_plug(nas, nuc, visitor)
+    visitor.store("after-the-power-cut")
+    show_posts(visitor)
 
-    title(f"{victim.name} boots, rejoins and answers again")
-    victim.power_on()
-    lab.start_agents([victim])
-    shop.wait_ready(lab, hosts)
-    show_answers(hosts)
+    title("nas boots, and becomes the standby")
+    owner.boot(nas)
+    owner.wait_protected(nas)
+    type_in(owner, nas, "kith status")
+
+
+def find_compose():
+    try:
+        return versions.compose()
+    except Unavailable:
+        return versions.debian_compose()
 
 
 def main():
     begun = time.monotonic()
     try:
-        lab = Lab(names=NAMES, images=shop.IMAGES)
+        WordPress.build_images()
+        compose = find_compose()
+        lab = Lab(names=NAMES, disk_mb=DISK_MB)
     except Unavailable as error:
         raise SystemExit(f"the demo cannot start: {error}") from None
     with lab:
-        play(lab)
+        play(lab, compose)
     left = lab.leaks()
     title("everything is taken down")
     print("  left behind: " + ("; ".join(left) if left else "nothing"))

@@ -119,6 +119,14 @@ def compose() -> Path:
     return conda_program(f"docker-compose={COMPOSE}", "docker-compose")
 
 
+def debian_compose() -> Path:
+    """An older Compose that needs no micromamba, or Unavailable."""
+    root = cached("debian-compose", "trixie", lambda folder: unpack_debian("trixie", ("docker-compose",), folder))
+    program = root / "usr/libexec/docker/cli-plugins/docker-compose"
+    output_of(program, "version")
+    return program
+
+
 def buildx() -> Path:
     """The client's plugin for BuildKit, or Unavailable."""
     return conda_program("docker-buildx", "docker-buildx")

@@ -1,4 +1,4 @@
-# nginx in front of a web app that writes every request to PostgreSQL. Used by test_applications.py and demo.py.
+# nginx in front of a web app that writes every request to PostgreSQL. Used by test_applications.py.
 version: "3.8"
 
 services:
