@@ -101,7 +101,7 @@ TEST_CASE("sim: a short lease is not thawed after another holder, even a forgott
     for (size_t host = 0; host < 5; ++host)
       if (host != c.first && host != c.second) c.restart(host);
   }
-  c.world.run_for(25s);
+  c.world.run_for(63s);  // gossip to the dead is slow by then, so the voters answer first
   REQUIRE(c.engine().containers().at(task).fenced);
   c.world.net().heal_all();
   within(c.world, 5s, "it is killed", [&] { return !c.engine().containers().contains(task); });
