@@ -14,7 +14,7 @@ from test_takeover import start_with_witness
 
 ADDRESS = "10.77.0.53"
 WRITER = "trap exit TERM; echo >> /data/$0.starts; while :; do cat /proc/uptime >> /data/$0.log; usleep 100000; done"
-LOAD_S = float(os.environ.get("KITH_LOAD_SECONDS", 1200))
+LOAD_S = int(os.environ.get("KITH_LOAD_SECONDS", 1200))
 
 
 class Writers:
