@@ -296,8 +296,10 @@ class Planner {
       if (const std::string why = text(answers[i], "error");
           !why.empty() && (said.insert(why).second || options_.protection.empty()))
         wrong(change.at, plain(why));
-      if (change.service != nullptr && !options_.protection.empty() && answers[i].contains("spec"))
-        change.body["Labels"] = inside(answers[i], {"spec", "Labels"});
+      for (const char* set_by_protection : {"Labels", "UpdateConfig", "RollbackConfig"})
+        if (const Json& value = inside(answers[i], {"spec", set_by_protection});
+            !options_.protection.empty() && !value.is_null())
+          change.body[set_by_protection] = value;
       if (change.id.empty()) continue;
       const auto now = std::ranges::find_if(
           services_, [&](const Json& one) { return text(one, "ID") == change.id; });

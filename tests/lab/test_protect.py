@@ -104,7 +104,8 @@ def a_stack_restarts_once_and_later_deploys_keep_the_setting(lab):
 def two_hosts_need_one_command_until_a_witness_joins(lab):
     home, standby, witness = lab
     book = Notebook(lab, witness=False)
-    put(home, f"{book.folder}/compose.yaml", COMPOSE + f"x-kith: {{protect: true, address: {book.address}}}\n")
+    overlapping = COMPOSE.replace("  web:", "    deploy: {update_config: {order: start-first}}\n  web:")
+    put(home, f"{book.folder}/compose.yaml", overlapping + f"x-kith: {{protect: true, address: {book.address}}}\n")
     said = book.run(home, "kith deploy")
     assert "run `kith move --stack book h2`" in said and "kith install --witness" in said and "is protected" not in said
     book.check_and_write(home, "two")
@@ -112,6 +113,7 @@ def two_hosts_need_one_command_until_a_witness_joins(lab):
     witness.start_agent(engine={"docker": "none"})
     wait_for(lambda: book.state(home)["protection"] == "protected", 150, "the failover is automatic", every=1)
     assert book.runs(home) == ["start", "stop", "start"]
+    assert "Updating" not in book.run(home, "kith protect --yes")
     book.wait_protected(home)
     home.power_off()
     book.check_and_write(standby, "three")
