@@ -37,6 +37,12 @@ class ProjectJudge {
     health_ =
         service_health(services_, cluster.tasks(), nodes_, placement ? &*placement : nullptr, now);
     if (!placement || placement->plan.copy_sets.empty()) return;
+    // Each start waits a moment for the hosts to look at their storage.
+    for (ServiceHealth& service : health_)
+      if (const ServiceStorage* storage = placement->plan.find(service.name);
+          storage != nullptr && service.problem == ServiceProblem::kWaiting &&
+          service.running == 0 && storage->wait_of(1).code == ReasonCode::kChecking)
+        service.state = ServiceState::kStarting;
     sets_ = placement->plan.copy_sets;
     placement->storage.promoting = true;
     add_survival(health_, *placement);
