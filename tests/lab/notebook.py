@@ -44,7 +44,7 @@ class Notebook:
     def __init__(self, lab: Lab, witness: bool = True) -> None:
         self.lab, self.folder, self.address = lab, f"{own_folders(lab)}/book", f"{lab.subnet}.50"
         self.notes: list[str] = []
-        first, second, *witnesses = lab if witness else list(lab)[:2]
+        first, second, *witnesses = list(lab)[:None if witness else 2]
         self.build(first, "first")
         put(first, f"{self.folder}/compose.yaml", COMPOSE)
         put(first, f"{self.folder}/single.db", "")

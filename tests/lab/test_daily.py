@@ -39,7 +39,8 @@ class Terminal:
         host = self.host
         return host.spawn("env", f"KITH_SOCKET={host.kith_socket}", f"DOCKER_HOST=unix://{host.docker_socket}",
                           f"PATH={host.lab.client.parent}:{os.environ['PATH']}", f"KITH={os.path.abspath(host.binary)}", "sh", "-ec",
-                          f'kith() {{ $KITH "$@"; }}; compose() {{ {versions.compose()} "$@"; }}; cd {self.folder} 2>/dev/null || cd /; {script}',
+                          f'kith() {{ $KITH "$@"; }}; compose() {{ {versions.compose()} "$@"; }}; '
+                          f'cd {self.folder} 2>/dev/null || cd /; {script}',
                           stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
 
     def attempt(self, script):

@@ -15,7 +15,8 @@ class Project:
         self.folder = f"{self.home}/app"
 
     def create(self, host, services, files, **top):
-        services = {name: ({} if "build" in more else {"image": self.lab.image}) | {"restart": "always"} | more for name, more in services.items()}
+        services = {name: ({} if "build" in more else {"image": self.lab.image}) | {"restart": "always"} | more
+                    for name, more in services.items()}
         for name, text in {"compose.yaml": json.dumps({"services": services} | top, indent=1), **files}.items():
             put(host, f"{self.folder}/{name}", text)
 
@@ -50,7 +51,8 @@ def an_edit_on_either_host_reaches_the_other_and_none_is_overwritten(lab):
     app = Project(lab)
     mounts = ["./data:/data", "./web.conf:/web.conf:ro", "./sites:/sites:ro", "./app.ini:/app.ini"]
     app.create(primary, {"web": {"build": ".", "volumes": mounts}},
-               {"Dockerfile": f"FROM {lab.image}\nENV BUILT=yes", ".env": "PASSWORD=sesame\n", "web.conf": "one", "sites/a": "a", "app.ini": "x=1"})
+               {"Dockerfile": f"FROM {lab.image}\nENV BUILT=yes", ".env": "PASSWORD=sesame\n",
+                "web.conf": "one", "sites/a": "a", "app.ini": "x=1"})
     app.run(primary, "chown 1000:1001 .. .env; chmod 700 ..; chmod 600 .env")
     theirs = [f"{app.folder}/{name}" for name in ("compose.override.yaml", "web.conf")]
     for path in theirs:
@@ -58,7 +60,8 @@ def an_edit_on_either_host_reaches_the_other_and_none_is_overwritten(lab):
     assert f"h2 has other content in {' and '.join(theirs)}" in app.run(primary, "kith protect --yes", fails=True)
     standby.run("rm", "-r", app.home)
     app.run(primary, "kith protect --yes")
-    assert app.run(standby, "stat -c %u:%g:%a .. .env; cat .env sites/a").split() == ["1000:1001:700", "1000:1001:600", "PASSWORD=sesame", "a"]
+    found = app.run(standby, "stat -c %u:%g:%a .. .env; cat .env sites/a").split()
+    assert found == ["1000:1001:700", "1000:1001:600", "PASSWORD=sesame", "a"]
 
     task = primary.engine.containers("app_web")[0]["Id"]
     assert "the deployed image stays" in app.run(standby, "echo two > web.conf; mv sites/a sites/b; kith deploy")

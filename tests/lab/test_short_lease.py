@@ -155,8 +155,8 @@ def saturated_hosts_and_packet_loss_cause_no_failover(lab):
     writers.wait_lease("for 4 s")
     lab.lose(5)
     hogs = lab["h1"].busy(cores=2 * os.cpu_count(), nice=0)
-    hogs += [host.spawn("sh", "-c", 'while dd if=/dev/zero of="$0" bs=1M count=200 conv=fsync status=none; do :; done', f"{host.dir}/ballast")
-             for host in lab]
+    hogs += [host.spawn("sh", "-c", 'while dd if=/dev/zero of="$0" bs=1M count=200 conv=fsync status=none; do :; done',
+                        f"{host.dir}/ballast") for host in lab]
     end = time.monotonic() + LOAD_S
     while time.monotonic() < end:
         assert lab["h2"].engine.running() == 0 and all(hog.poll() is None for hog in hogs)
@@ -165,4 +165,5 @@ def saturated_hosts_and_packet_loss_cause_no_failover(lab):
         hog.kill()
     lab.heal_all()
     writers.check_undisturbed()
-    print(f"        {lab['h1'].log().count('db.1 on h1 is frozen')} freezes; longest gap between writes {writers.longest_gap():.1f} s", flush=True)
+    print(f"        {lab['h1'].log().count('db.1 on h1 is frozen')} freezes; "
+          f"longest gap between writes {writers.longest_gap():.1f} s", flush=True)
