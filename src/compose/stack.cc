@@ -198,13 +198,25 @@ class Loader {
     stack_.services = std::move(sorted);
   }
 
+  /// A migration does not run again after a failover or a boot, so those who wait for its end also
+  /// wait for its database.
+  std::map<std::string, Condition> awaited_by(const StackService& service) const {
+    std::map<std::string, Condition> out = service.depends_on;
+    for (auto other = stack_.services.rbegin(); other != stack_.services.rend(); ++other)
+      if (const auto on = out.find(other->key);
+          on != out.end() && on->second == Condition::kCompleted)
+        for (const auto& [key, condition] : other->depends_on)
+          out[key] = std::max(out[key], condition);
+    return out;
+  }
+
   /// The label lacks the prefix `io.kith.`, under which older agents refuse unknown names. A job
   /// gets none, because any change of its spec runs it again.
   void label_dependencies(StackService& service) const {
     const Json& mode = service.spec["Mode"];
     if (mode.contains("ReplicatedJob") || mode.contains("GlobalJob")) return;
     std::string list;
-    for (const auto& [key, condition] : service.depends_on) {
+    for (const auto& [key, condition] : awaited_by(service)) {
       const auto other = std::ranges::find(stack_.services, key, &StackService::key);
       if (other == stack_.services.end()) continue;
       list += (list.empty() ? "" : ",") + other->name;

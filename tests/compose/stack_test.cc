@@ -85,6 +85,15 @@ TEST_CASE("compose: profiles switch services on") {
   CHECK(names(folder.good()) == Names{"always", "debug", "web"});
 }
 
+TEST_CASE("compose: a service also waits for what its migration needs") {
+  const Stack stack = stack_of(
+      "services:\n"
+      "  app: {image: i, depends_on: {migrate: {condition: service_completed_successfully}}}\n"
+      "  migrate: {image: i, depends_on: {db: {condition: service_healthy}}}\n"
+      "  db: {image: i}\n");
+  CHECK(stack.services[2].spec["Labels"]["kith.depends-on"] == "s_db:healthy,s_migrate:completed");
+}
+
 TEST_CASE("compose: what one depends on stands before it") {
   const Stack stack = stack_of(
       "services:\n"
