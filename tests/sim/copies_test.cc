@@ -173,6 +173,36 @@ TEST_CASE("sim: a service keeps its data and its standby through a removal and a
   CHECK_FALSE(at.lists_a_conflict(0));
 }
 
+TEST_CASE("sim: a handover ends although its source is reinstalled before it can publish it") {
+  Copied at(914, 3, "kept");
+  at.copiers.events.handed_over = [&, check = at.copiers.events.handed_over](
+                                      const StorageItem& item, const Folder& folder) {
+    check(item, folder);
+    at.world.net().isolate(at.first, 3);
+  };
+  SUBCASE("a move") {
+    REQUIRE(at.move(at.second).result);
+  }
+  SUBCASE("a drain") {
+    people::set_availability(at.world, at.second, at.first, Availability::kDrain);
+  }
+  within(at.world, 20s, "the source has closed its copy",
+         [&] { return at.copiers.disk(at.first).ledger.at(at.item).role == CopyRole::kClosed; });
+  const Folder last = at.data(at.first);
+  at.world.host(at.first).crash();
+  at.world.host(at.first).lose_disk();
+  at.world.run_for(10s);
+  REQUIRE(at.where().empty());
+  at.world.net().heal_all();
+  at.reboot(at.first);
+  at.comes_to(at.second, 40s);
+  at.world.run_for(20s);
+  CHECK(last.within(at.data(at.second)));
+  CHECK(at.standbys() == std::vector{at.first});
+  CHECK_FALSE(status_says(at.world, at.second, "data of"));
+  CHECK_FALSE(at.lists_a_conflict(at.second));
+}
+
 TEST_CASE("sim: a primary whose volume is gone does not start empty, and its standby stays") {
   Copied at(910, 3, "kept");
   at.world.host(at.first).crash();

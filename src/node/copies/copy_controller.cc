@@ -41,6 +41,14 @@ bool would_be_taken_over(const Context& ctx, const CopySet& set) {
          });
 }
 
+/// Of the copy that the node has published; 0 if there is none.
+uint64_t branch_on(const Context& ctx, const NodeId& node, const StorageItem& item) {
+  const auto doc = ctx.catalog.copies().find(node);
+  const PublishedCopy* record =
+      doc == ctx.catalog.copies().end() ? nullptr : doc->second->find(item);
+  return record == nullptr ? 0 : record->copy.lineage.branch();
+}
+
 }  // namespace
 
 void CopyController::handle(const CopierFacts& facts) {
@@ -317,7 +325,11 @@ void CopyController::mark(const CopySet& set) {
     if (copy == nullptr) continue;
     const bool outranked =
         set.record.standbys.contains(ctx_.self()) && copy->rank.below(set.record.copy.rank);
-    if (copy->role == CopyRole::kStandby || set.primary == ctx_.self() || outranked)
+    // It handed the copy over under its old identity, and nobody has heard of that.
+    const bool handed_over = set.how == CopySet::Succession::kReinstall &&
+                             set.heir == ctx_.self() && copy->role == CopyRole::kClosed &&
+                             copy->lineage.branch() == branch_on(ctx_, set.primary, item);
+    if (copy->role == CopyRole::kStandby || set.primary == ctx_.self() || outranked || handed_over)
       record_.mark(item, set.since);
   }
 }
