@@ -21,14 +21,21 @@ uint32_t automatic_weight(int64_t nano_cpus, int64_t memory_bytes) {
   return static_cast<uint32_t>(std::min<int64_t>(1000, cpus + std::min(gib, cpus * 4)));
 }
 
+/// It has flapped, yet its record says that it is ready. That may be from before this start.
+bool hides_hold_down(const Context& ctx, Now now) {
+  if (ctx.members.ready_allowed(now.mono)) return false;
+  const NodeInfo* said = ctx.catalog.info(ctx.self());
+  return said != nullptr && said->ready;
+}
+
 }  // namespace
 
 void SelfRecord::publish(Now now) {
   // What was said before this start holds until the engine has answered or has had its time: an
   // agent that is started anew must not look like a host without an engine.
-  if (ctx_.setup.has_engine && !ctx_.engine.up() && ctx_.engine.fault().empty() &&
-      now.mono < ctx_.engine.grace_until())
-    return;
+  const bool awaits_engine = ctx_.setup.has_engine && !ctx_.engine.up() &&
+                             ctx_.engine.fault().empty() && now.mono < ctx_.engine.grace_until();
+  if (awaits_engine && !hides_hold_down(ctx_, now)) return;
   NodeInfo info;
   info.node = ctx_.self();
   info.name = ctx_.setup.name;
@@ -46,6 +53,14 @@ void SelfRecord::publish(Now now) {
   info.weight = ctx_.setup.weight != 0 ? ctx_.setup.weight
                                        : automatic_weight(ctx_.engine.facts().nano_cpus,
                                                           ctx_.engine.facts().memory_bytes);
+  if (awaits_engine) {
+    const NodeInfo& said = *ctx_.catalog.info(ctx_.self());
+    info.engine = said.engine;
+    info.nano_cpus = said.nano_cpus;
+    info.memory_bytes = said.memory_bytes;
+    info.generic = said.generic;
+    info.weight = said.weight;
+  }
   const auto has_listed = [&](const auto& controller) { return controller->inventory_listed(now); };
   const bool listed = !ctx_.setup.has_engine || std::ranges::all_of(ctx_.controllers, has_listed) ||
                       (!ctx_.engine.up() && now.mono >= ctx_.engine.grace_until());
@@ -79,7 +94,8 @@ void SelfRecord::publish_if_due(Now now) {
       ctx_.life.synced && listed_ && !ctx_.life.leaving && ctx_.members.ready_allowed(now.mono);
   const bool silent_engine =
       !listed_ && ctx_.setup.has_engine && now.mono >= ctx_.engine.grace_until();
-  if (ready != was_ready_ || silent_engine) publish(now);
+  if (ready != was_ready_ || silent_engine || (!listed_ && hides_hold_down(ctx_, now)))
+    publish(now);
 }
 
 void SelfRecord::housekeep(Now now) {

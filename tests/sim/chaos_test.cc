@@ -81,6 +81,21 @@ TEST_CASE("sim: three minutes of anything, then calm: all that must hold does") 
   }
 }
 
+// In this seed n1 boots with a hung Docker, and learns that it was declared dead twice.
+TEST_CASE("sim: a host that has flapped is held down before its Docker answers") {
+  using enum FaultKind;
+  RunShape shape;
+  shape.seed = 7;
+  shape.hosts = 4;
+  shape.length = 1min;
+  shape.calm = 10s;
+  shape.kinds = {kCopier, kKill, kCrash, kFreeze, kStall,  kPartition,
+                 kOneWay, kLoss, kClock, kExit,   kEngine, kDrain};
+  Judged judged;
+  run(shape, judged);
+  CHECK(judged["membership: hold-downs"] > 0);
+}
+
 // Half of them are others each time; the seed is printed first.
 TEST_CASE("sim: a minute of anything in a small cluster, of many seeds") {
   constexpr uint64_t kSeeds = 12;
