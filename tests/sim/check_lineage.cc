@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <set>
 
+#include "check_slots.h"
 #include "fake_copiers.h"
 #include "people.h"
 
@@ -157,6 +158,8 @@ class LineageChecker final : public Checker {
       return storage != nullptr && storage->wait_of(1).lasting();
     };
     if (!copied && hosts.empty() && waits(doc.name)) return count("services that wait");
+    if (hosts.empty() && outvoted(world_, viewer.node(), doc))
+      return count("services without voters");
     expect(world_, "services", hosts.size() == 1, [&] {
       return doc.name + " runs " + std::to_string(hosts.size()) + " times" + warnings;
     });

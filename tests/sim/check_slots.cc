@@ -1,6 +1,8 @@
 // Once faults have ended, every slot that can be placed runs exactly once, of the service and the
 // image that is asked for.
 
+#include "check_slots.h"
+
 #include <algorithm>
 #include <map>
 #include <set>
@@ -24,6 +26,11 @@ constexpr Duration kBackOffSlack = std::chrono::seconds(1);
 Duration longest_wait(Duration first, uint32_t from, uint32_t failures) {
   for (uint32_t n = from; n < failures && first < kMaxBackOff; ++n) first *= 2;
   return std::min(first, kMaxBackOff) * 11 / 10 + kBackOffSlack;
+}
+
+bool lives(const World& world, const NodeId& node) {
+  const auto host = world.index_of(node);
+  return host && world.host(*host).agent_up();
 }
 
 class SlotChecker final : public Checker {
@@ -148,18 +155,6 @@ class SlotChecker final : public Checker {
     return writers > 1;
   }
 
-  /// More than half of its voters have lost their disks, and their identities with them.
-  static bool outvoted(const World& world, const Node& node, const ServiceDoc& service) {
-    if (service.spec.failover != Failover::kMajority) return false;
-    const std::string key = voters_key(service.voters);
-    const Document* document = node.documents().find(key);
-    const auto doc = document == nullptr ? std::nullopt : voters_from(key, document->body);
-    if (!doc) return true;
-    const auto here = std::ranges::count_if(
-        doc->voters, [&](const NodeId& voter) { return lives(world, voter); });
-    return static_cast<size_t>(here) * 2 <= doc->voters.size();
-  }
-
   /// A lost host ran it, and nobody has said yet that another is to.
   static bool awaited(const World& world, const Node& node, const ServiceDoc& service,
                       const SlotKey& slot) {
@@ -173,11 +168,6 @@ class SlotChecker final : public Checker {
     const auto entry = node.catalog().roster().find(host);
     return entry != node.catalog().roster().end() &&
            entry->second.availability != Availability::kActive;
-  }
-
-  static bool lives(const World& world, const NodeId& node) {
-    const auto host = world.index_of(node);
-    return host && world.host(*host).agent_up();
   }
 
   // A wall clock may have jumped since a task began to wait, so its own time says nothing.
@@ -251,6 +241,17 @@ class SlotChecker final : public Checker {
 };
 
 }  // namespace
+
+bool outvoted(const World& world, const Node& node, const ServiceDoc& service) {
+  if (service.spec.failover != Failover::kMajority) return false;
+  const std::string key = voters_key(service.voters);
+  const Document* document = node.documents().find(key);
+  const auto doc = document == nullptr ? std::nullopt : voters_from(key, document->body);
+  if (!doc) return true;
+  const auto here =
+      std::ranges::count_if(doc->voters, [&](const NodeId& voter) { return lives(world, voter); });
+  return static_cast<size_t>(here) * 2 <= doc->voters.size();
+}
 
 std::unique_ptr<Checker> check_slots() {
   return std::make_unique<SlotChecker>();
