@@ -5,6 +5,7 @@
 #include "base/listed.h"
 #include "cli/json_path.h"
 #include "cli/table.h"
+#include "state/protection.h"
 
 namespace kith {
 namespace {
@@ -83,7 +84,11 @@ class PlacementReader {
                  placed ? after_loss(change, service) : ""});
       if (!check_external(change, service) || field(service, {"storage_fault"}) != true) continue;
       const std::string fault = text_at(service, "storage_fault_text");  // since 0.3.0
-      const std::string line = change.at + ": " + (fault.empty() ? waits : fault);
+      std::string line = change.at + ": " + (fault.empty() ? waits : fault);
+      if (text_at(service, "storage_fault_code") == "data_elsewhere" &&
+          field(change.body, {"Labels"}).contains(kProtectedLabel))
+        line += ". To keep that data, first bring the project to it with `kith move --stack " +
+                stack_.name + " HOST`";
       (change.kind == ChangeKind::kKeep ? out_.warnings : out_.faults).push_back(line);
     }
     for (const Json& container : answer_["containers"]) {
