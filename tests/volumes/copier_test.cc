@@ -1,8 +1,10 @@
 #include <doctest/doctest.h>
 #include <fcntl.h>
+#include <unistd.h>
 
 #include <algorithm>
 #include <filesystem>
+#include <future>
 
 #include "../skip.h"
 #include "base/listed.h"
@@ -349,6 +351,35 @@ TEST_CASE_FIXTURE(Pair,
   put_file(torn, std::string(kBlock, '\0'));
   fs::last_write_time(torn, time);
   copy();
+  CHECK(b->kept().empty());
+}
+
+TEST_CASE_FIXTURE(Pair, "copier: a task that starts during a round does not undo its image") {
+  if (!start()) return;
+  copy();
+  const Copy before = a->copy();
+  put_file(a->volume + "/rows", "the last round");
+  copy();
+  const Copy imaged = a->copy();
+  // Replays the sender's write to the ledger, and holds it until the job waits behind it.
+  must(a->copier->ledger.put(a->item, before));
+  std::promise<pid_t> thread;
+  std::future<CopyJobEnd> job;
+  must(a->copier->ledger.change([&](LedgerState& state) {
+    job = std::async(std::launch::async, [&] {
+      thread.set_value(gettid());
+      return answer_job(*a->copier, {.kind = Job::kResume, .items = {a->item}});
+    });
+    const std::string status =
+        "/proc/self/task/" + std::to_string(thread.get_future().get()) + "/status";
+    while (!has(read_file(status).value(), "S (sleeping)")) std::this_thread::sleep_for(1ms);
+    state.copies.at(a->item) = imaged;
+    return Status{};
+  }));
+  REQUIRE(job.get().error == "");
+  CHECK(a->copy().lineage.sequence == imaged.lineage.sequence);
+  const TestLink move(*a, *b, {});
+  move.wait_until([&] { return move.state().caught_up; });
   CHECK(b->kept().empty());
 }
 

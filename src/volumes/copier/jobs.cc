@@ -55,6 +55,13 @@ Status make_primaries(CopyHost& host, const Copies& copies, const CopyRank& rank
   Rng rng(random_number());
   return host.ledger.change([&](LedgerState& state) {
     for (auto [item, copy] : copies) {
+      // Senders hold no lock on the item, and may have noted an image since `copies` was read.
+      if (const Copy& latest = state.copies[item];
+          latest.role == CopyRole::kPrimary && latest.lineage.branch() == copy.lineage.branch()) {
+        copy.lineage = latest.lineage;
+        copy.digest = latest.digest;
+        copy.verified = latest.verified;
+      }
       make_primary(copy, copy.rank.below(rank) ? rank : copy.rank, rng);
       copy.boot = host.boot;
       state.copies[item] = std::move(copy);

@@ -215,7 +215,11 @@ Status Places::install(const StorageItem& item) {
     const auto volume = engine_.create(item.name, copy.labels);
     if (!volume) return fail(volume.error());
     copy.path = volume->mountpoint;
-    if (Status noted = ledger_.put(item, copy); !noted) return noted;
+    // A sender may have noted an image meanwhile.
+    if (Status noted = ledger_.change(
+            [&](LedgerState& state) { return state.copies.at(item).path = copy.path, Status{}; });
+        !noted)
+      return noted;
   }
   if (Status cleared = clear(item, copy, copy.path); !cleared) return cleared;
   remove_standby_marker(copy.path);
