@@ -146,6 +146,20 @@ class Planner {
   // What moves only for what it is updated to waits for its slot to open.
   bool has_turn() const { return view_.open || !view_.facts.outgrown; }
 
+  // A slot that waits for its host's Docker gets a new task there. That record can arrive after
+  // the one that ends the old task.
+  bool successor_may_follow() const {
+    const auto last = std::ranges::max_element(
+        view_.peers, {}, [](const PeerCopy& peer) { return peer.record->term; });
+    if (last == view_.peers.end() || last->hidden || !view_.facts.place ||
+        view_.absent_for >= kTakeoverStep)
+      return false;
+    const Failover policy = service_->spec.failover;
+    return last->record->state == TaskState::kOrphaned &&
+           (policy == Failover::kManual ||
+            (policy == Failover::kEager && last->record->exclusive_volumes));
+  }
+
   void consider_start() {
     if (!view_.can_start || view_.facts.unstartable || ends_elsewhere()) return;
     const bool target = view_.facts.target == view_.self;
@@ -160,6 +174,7 @@ class Planner {
       if (view_.facts.move_to == view_.self) start(1);
       return;
     }
+    if (successor_may_follow()) return;
     if (target) return start(1);
     if (!view_.facts.place || view_.facts.pinned) return;
     Duration wait = kTakeoverStep * std::max<uint32_t>(*view_.facts.place, 1);
