@@ -69,7 +69,8 @@ bool ComposeProject::Container::runs() const {
 }
 
 bool ComposeProject::Container::returns() const {
-  return field(inspected, {"HostConfig", "RestartPolicy", "Name"}) == "always";
+  return field(inspected, {"HostConfig", "RestartPolicy", "Name"}) == "always" &&
+         field(inspected, {"State", "Status"}) != "created";
 }
 
 Result<ComposeProject> ComposeProject::find(const AgentClient& agent, const compose::Stack& stack) {

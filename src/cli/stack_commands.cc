@@ -179,6 +179,10 @@ bool review_protection(const AgentClient& agent, const Stack& stack, const Resul
 bool review_update(const StackPlan& plan, StackProtection& protection) {
   const std::vector<std::string> outdated = protection.check_files();
   for (const std::string& line : outdated) print_err("%s\n", line.c_str());
+  for (const Change& change : plan.changes)
+    if (change.kind == ChangeKind::kStray)
+      warn({"service " + change.name +
+            " is not in the file, and stays. --prune removes it with its anonymous volumes"});
   if (outdated.empty() && std::ranges::any_of(plan.changes, &Change::new_mounts))
     warn(protection.assess(draft_specs(plan)).value_or(std::vector<std::string>{}));
   return outdated.empty();
