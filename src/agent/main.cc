@@ -8,6 +8,7 @@
 #include <string_view>
 
 #include "agent/agent.h"
+#include "agent/compose_twins.h"
 #include "agent/config.h"
 #include "agent/dns_keeper.h"
 #include "agent/host_address.h"
@@ -69,7 +70,10 @@ int run_agent(const std::string& path, bool check) {
   }
   for (const std::string& refused : kith::tune_host())
     kith::log_line(kith::LogLevel::kWarn, refused);
-  const std::string why = (*agent)->run();
+  const std::string why = [&] {
+    kith::ComposeTwins twins(loop, **agent);
+    return (*agent)->run();
+  }();
   const bool start_again = (*agent)->address_changed();
   if ((*agent)->left_clean()) {
     agent->reset();

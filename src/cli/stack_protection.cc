@@ -262,6 +262,8 @@ int StackProtection::finish() const {
           (setting_.failover == "auto" ? kWitnessAdvice : ""));
   else
     print(summary + ". Try it with `kith drill`.\n");
+  if (!stored_)
+    print("Use `kith deploy` from now on. kith removes the containers of `docker compose up`.\n");
   if (text_at(*project, "address").empty() && !field(*project, {"ports"}).empty())
     print("For an address that survives the host, run `kith protect --address IP`.\n");
   return 0;

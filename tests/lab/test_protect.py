@@ -72,6 +72,9 @@ def a_stack_restarts_once_and_later_deploys_keep_the_setting(lab):
     before = containers(home)
     assert f"protected at {book.address}" in book.run(standby, f"kith protect --yes --address {book.address}")
     book.run(home, "kith diff")
+    book.start(home, "compose up -d").communicate(timeout=60)
+    wait_for(lambda: not home.docker("ps", "-aq", "-f", "label=com.docker.compose.oneoff"), 10, "Compose's containers are removed")
+    assert "removing container book-keeper" in home.log() and book.runs(home) == ["start", "stop", "start"]
     setting = home.kith_docker("config", "ls", "-q", "-f", "label=io.kith.protection").strip()
     assert "in use" in home.kith_docker("config", "rm", setting, check=False).stderr
     refused = home.kith_docker("service", "update", "-d", "--label-add", "io.kith.failover=eager", "book_db", check=False)
