@@ -8,11 +8,13 @@ import subprocess
 import time
 from collections.abc import Iterator
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
-from databases import Database
 from host import Host
 from lab import wait_for
+
+if TYPE_CHECKING:
+    from databases import Database
 
 Json = dict[str, Any]
 
@@ -44,7 +46,7 @@ def wait_standby(viewer: Host, name: str = "db", lag: float = 5, timeout: float 
     return host
 
 
-def wait_commits_copied(db: Database, standby: Host) -> None:
+def wait_commits_copied(db: "Database", standby: Host) -> None:
     """Until the standby has the first second of `db.acks`."""
     def copied() -> bool:
         lag = metric(standby, "kith_volume_copy_lag_seconds")
@@ -83,6 +85,12 @@ def freezer_state(host: Host, container: str) -> Path:
 
 def is_frozen(state: Path) -> bool:
     return re.search("FROZEN|FREEZING|frozen 1", state.read_text()) is not None
+
+
+def unfenced(host: Host, service: str) -> list[str]:
+    """The IDs of its running containers, without those that the watchdog has frozen."""
+    fences = {one["Id"]: freezer_state(host, f"{one['Id']}/kith-fence") for one in host.engine.containers(service)}
+    return [container for container, fence in fences.items() if not (fence.exists() and is_frozen(fence))]
 
 
 def mount_small_disk(host: Host, path: str, megabytes: int, kind: str = "ext4") -> None:

@@ -6,6 +6,7 @@ import threading
 import time
 from collections.abc import Iterator
 
+from copies import unfenced
 from host import Host
 from lab import Lab, wait_for
 
@@ -33,7 +34,7 @@ class Database:
                                   "--mount", f"source=db,target={self.folder}", *(f"--label=io.kith.{one}" for one in labels), self.tag)
 
     def place(self) -> tuple[Host, str]:
-        (host, container), = [(host, one["Id"]) for host in self.hosts if host.dockerd for one in host.engine.containers("db")]
+        (host, container), = [(host, one) for host in self.hosts if host.dockerd for one in unfenced(host, "db")]
         return host, container
 
     def host(self) -> Host:

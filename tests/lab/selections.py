@@ -98,8 +98,9 @@ ON_EVERY_ENGINE = (
 )
 OTHER_ENGINES = {
     "20.10": (*ON_EVERY_ENGINE, "addresses: a fixed address", "addresses: macvlan", "names: a container that is connected",
-              "names: host names", "names: other names", "names: port 53", "published: replies leave"),
+              "names: host names", "names: other names", "names: port 53", "published: replies leave", "protect: it finishes after a kill"),
     "26": ON_EVERY_ENGINE,
     "28-containerd": (*ON_EVERY_ENGINE, "pull: an image that no registry gives", "images: only unneeded images",
-                      "images: a project that moves in", "clients: the stock client shows what happens"),
+                      "images: a project that moves in", "clients: the stock client shows what happens",
+                      "eject: a protected"),
 }

@@ -7,7 +7,7 @@ import time
 from pathlib import Path
 
 from cases import case, down
-from copies import copier_pid, copies_folder, kept, metric, on_host, rows, volume_path, wait_commits_copied, wait_standby, warnings
+from copies import copier_pid, copies_folder, kept, metric, on_host, rows, unfenced, volume_path, wait_commits_copied, wait_standby, warnings
 from databases import Postgres, Sqlite
 from folders import own_folders, put
 from lab import wait_for
@@ -87,7 +87,7 @@ def an_existing_service_gets_majority_and_fails_over_with_a_witness(lab):
         safe = time.monotonic() - metric(standby, "kith_volume_copy_lag_seconds")
         lab.cut(primary.name)
         wait_for(lambda: standby.engine.running("db"), 45, "the standby takes over", every=0.2)
-        assert not primary.engine.running("db"), "never two writers"
+        assert not unfenced(primary, "db"), "never two writers"
     assert db.check() >= db.acknowledged(safe) > 0
     lab.heal(primary.name)
     assert wait_standby(witness) is primary and db.host() is standby
