@@ -7,6 +7,7 @@
 #include "node/edits/edit_queue.h"
 #include "node/self_record.h"
 #include "node/store/storage_view.h"
+#include "state/protection.h"
 
 namespace kith {
 namespace {
@@ -89,10 +90,15 @@ void StorageMemory::task_runs(const ServiceDoc& service, uint32_t slot) {
                          service.spec.replicas != 0;
   if (slot != 0 && (is_pinned(service.spec) || sent_here))
     marks_.started[started_key(service.id, slot)] = sent_here ? moves->second + 1 : 1;
+  // It is data again when its exclusion or the protection ends.
+  const auto excluded = [coverage = coverage_of(service.spec.labels)](const StorageNeed& need) {
+    return coverage && need.writes &&
+           coverage->role_of(need.item.name, true) == MountRole::kExcluded;
+  };
   if (const auto needs = ctx_.catalog.storage_needs().find(service.name);
       needs != ctx_.catalog.storage_needs().end())
     for (const StorageNeed& need : needs->second->items)
-      if (need.data && (need.slot == 0 || need.slot == slot))
+      if ((need.data || excluded(need)) && (need.slot == 0 || need.slot == slot))
         marks_.used[need.item] = next_use(
             need.item, need.slot != 0 || !ctx_.work.storage().find(service.name)->own_copies);
   dirty_ = true;
