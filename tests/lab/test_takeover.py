@@ -193,10 +193,15 @@ def two_hosts_ask_the_router_who_is_cut_off(lab):
         wait_for(lambda: second.engine.running("db") or time.monotonic() > until, 30, "the short delay is over", every=0.3)
         assert not second.engine.running("db")
 
+    def wait_new_round():
+        """A new agent trusts the router's silence only after an answer, for which it asks as it resumes the rounds."""
+        begun = time.monotonic()
+        wait_for(lambda: (metric(first, "kith_volume_copy_lag_seconds") or 99) < time.monotonic() - begun - 1, 30, "a new round")
+
     first.kill_agent()
     standby_waits("h1 answers on the LAN")
     first.start_agent()
-    wait_standby(second)
+    wait_new_round()
 
     lab.each(lambda host: connect(host, False))
     standby_waits("reaches neither h1 nor the router")
@@ -205,7 +210,7 @@ def two_hosts_ask_the_router_who_is_cut_off(lab):
     lab.each(lambda host: connect(host, True))
     first.start_agent()
     wait_for(lambda: state() == "running", 40, "the next agent resumes the same container")
-    wait_standby(second)
+    wait_new_round()
 
     connect(first, False)
     assert rows_after_takeover(second, 40) == ["years"] and state() == "paused"
