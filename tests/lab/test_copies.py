@@ -7,7 +7,8 @@ import time
 from pathlib import Path
 
 from cases import case, down
-from copies import copier_pid, copies_folder, kept, metric, on_host, rows, unfenced, volume_path, wait_commits_copied, wait_standby, warnings
+from copies import (copier_pid, copies_folder, kept, metric, on_host, rows, unfenced, volume_path, wait_commits_copied,
+                    wait_standby, warnings)
 from databases import Postgres, Sqlite
 from folders import own_folders, put
 from lab import wait_for
