@@ -13,6 +13,13 @@ Json body_of(const Json& spec) {
   return Json::parse(made->body);
 }
 
+TEST_CASE("container spec: a probe that meets a copy round does not make it unhealthy") {
+  Json spec = service({"x"}, {{"Healthcheck", {{"Retries", 1}}}});
+  CHECK(body_of(spec)["Healthcheck"]["Retries"] == 1);
+  spec["Labels"]["io.kith.volume-copies"] = "2";
+  CHECK(body_of(spec)["Healthcheck"]["Retries"] == 3);
+}
+
 TEST_CASE("container spec: each field stands where Swarm's executor puts it") {
   struct Row {
     const char* in;  ///< of the ContainerSpec

@@ -18,7 +18,7 @@ LOAD_S = int(os.environ.get("KITH_LOAD_SECONDS", 1200))
 
 
 class Writers:
-    """Two services that write to one volume on h1, with h2 as their standby. One failed probe makes `db` unhealthy."""
+    """Two services that write to one volume on h1, with h2 as their standby. A freeze fails the health check of `db`."""
 
     def __init__(self, lab, *labels):
         self.lab, self.home = lab, lab["h1"]

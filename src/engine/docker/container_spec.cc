@@ -9,6 +9,7 @@
 #include "base/bytes.h"
 #include "engine/docker/json_fields.h"
 #include "engine/task_data.h"
+#include "state/copies.h"
 #include "state/daily_labels.h"
 #include "state/engine_options.h"
 #include "state/network_options.h"
@@ -366,6 +367,12 @@ Result<ContainerSpec> container_spec(const StartTask& task, const std::vector<Pl
   copy(container, "OpenStdin", body, "OpenStdin");
   copy(container, "StopSignal", body, "StopSignal");
   copy(container, "Healthcheck", body, "Healthcheck");
+  // A probe fails if it begins during the freeze of a copy round. 0 stands for the default.
+  constexpr int kFewestRetriesWithCopies = 3;
+  if (const Json& retries = at(at(container, "Healthcheck"), "Retries");
+      retries > 0 && retries < kFewestRetriesWithCopies &&
+      templates.scope.labels->contains(std::string(kCopiesLabel)))
+    body["Healthcheck"]["Retries"] = kFewestRetriesWithCopies;
   if (const Json& grace = at(container, "StopGracePeriod"); grace.is_number_integer())
     body["StopTimeout"] = (grace.get<int64_t>() + 999'999'999) / 1'000'000'000;
   body["HostConfig"] = host_config(spec, container, templates);
