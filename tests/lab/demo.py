@@ -10,7 +10,7 @@ import versions
 from downloads import Unavailable
 from lab import Lab, wait_for
 from owner import DISK_MB, Owner
-from visitors import Outage, WordPress
+from visitors import WordPress
 
 NAMES = ("nas", "nuc", "pi")
 BOLD, GREY, PLAIN = ("\033[1m", "\033[2m", "\033[0m") if sys.stdout.isatty() else ("", "", "")
@@ -68,9 +68,9 @@ def show_posts(visitor):
 def pull_plug(victim, survivor, visitor):
     events = Events(survivor)
     try:
-        with Outage(visitor):
-            events.mark()
-            victim.power_off()
+        events.mark()
+        victim.power_off()
+        visitor.wait_served()
         print(f"  {time.monotonic() - events.zero:6.2f} s  {BOLD}WordPress answers again, at the same address{PLAIN}", flush=True)
     finally:
         events.close()
