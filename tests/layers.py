@@ -7,7 +7,8 @@ import sys
 
 SRC = os.path.join(os.path.dirname(os.path.dirname(os.path.abspath(__file__))), "src")
 
-EVERYTHING = {"base", "io", "gossip", "lease", "membership", "state", "placement", "failover", "engine", "overlay", "report", "api"}
+UNATTENDED = {"alerts", "schedules", "snapshots"}
+EVERYTHING = {"base", "io", "gossip", "lease", "membership", "state", "placement", "failover", "engine", "overlay", "report", "api"} | UNATTENDED
 MAY_INCLUDE = {
     "base": set(),
     "io": {"base"},
@@ -20,12 +21,15 @@ MAY_INCLUDE = {
     "engine": {"base", "io", "lease", "state"},
     "overlay": {"base", "io", "state"},
     "report": {"base", "state", "placement", "failover"},
+    "schedules": {"base", "state", "placement", "failover", "report"},
+    "alerts": {"base", "state", "placement", "failover", "report"},
+    "snapshots": {"base", "state", "placement", "failover", "report", "schedules"},
     "node": EVERYTHING - {"io", "api"},
     "api": EVERYTHING - {"api"},
     "dashboard": {"base", "io", "gossip", "state", "placement", "failover", "engine", "report", "api"},
     "compose": {"base"},
     "volumes": {"base", "io", "gossip", "state"},
-    "cli": {"base", "io", "api", "compose", "volumes"},
+    "cli": {"base", "io", "api", "compose", "volumes"} | UNATTENDED,
     "agent": EVERYTHING | {"cli", "dashboard", "node", "volumes"},
 }
 
@@ -40,7 +44,7 @@ SINGLE |= {("engine", f'#include "overlay/nat/{name}.h"') for name in ("nft_batc
 
 # A core takes (input, now) and returns effects: no sockets, clocks, files, threads, chance of its own.
 # Subfolders count by themselves: engine/docker is a driver.
-CORES = ("gossip", "lease", "membership", "placement", "failover", "engine", "overlay/plan", "report", "state")
+CORES = ("gossip", "lease", "membership", "placement", "failover", "engine", "overlay/plan", "report", "state", *UNATTENDED)
 # All of node/ is a core too. The exception in state/ is the SQLite driver.
 DRIVERS = {"state/persist.cc", "state/persist.h"}
 WORLD = re.compile(r'#include <(uv\.h|thread|mutex|fstream|iostream|random|filesystem|spdlog/.*|sys/socket\.h|unistd\.h)>'

@@ -76,6 +76,9 @@ class Agent final : public Cluster {
   void update_data(DataKind kind, std::string_view id, uint64_t expected_index,
                    std::map<std::string, std::string> labels, Done done) override;
   void remove_data(DataKind kind, std::string_view id, Done done) override;
+  [[nodiscard]] std::vector<ActionRecord> actions(std::string_view prefix) const override;
+  void write_action(std::string name, std::string body, Done done) override;
+  void remove_action(std::string name, const NodeId& host, Done done) override;
   [[nodiscard]] OwnPorts own_ports() const override;
   [[nodiscard]] std::vector<NetworkEntry> networks() const override;
   void create_network(NewNetwork network, Created done) override;

@@ -158,6 +158,18 @@ void Agent::remove_data(DataKind kind, std::string_view id, Done done) {
   edit(RemoveData{kind, std::string(id)}, then_done(std::move(done)));
 }
 
+std::vector<ActionRecord> Agent::actions(std::string_view prefix) const {
+  return action_records(node_->documents(), prefix);
+}
+
+void Agent::write_action(std::string name, std::string body, Done done) {
+  edit(WriteAction{{std::move(name), self(), std::move(body)}}, then_done(std::move(done)));
+}
+
+void Agent::remove_action(std::string name, const NodeId& host, Done done) {
+  edit(WriteAction{{std::move(name), host, {}}}, then_done(std::move(done)));
+}
+
 OwnPorts Agent::own_ports() const {
   return node_->own_ports();
 }

@@ -15,6 +15,7 @@
 #include "io/stream.h"
 #include "placement/view.h"
 #include "report/entries.h"
+#include "state/action_record.h"
 #include "state/backup.h"
 #include "state/data_doc.h"
 #include "state/ingress.h"
@@ -88,6 +89,12 @@ class Cluster : public ClusterReader {
                            std::map<std::string, std::string> labels, Done done) = 0;
   /// kInvalid, with the names: services use it.
   virtual void remove_data(DataKind kind, std::string_view id, Done done) = 0;
+  /// See `action_records`. No event tells of a change.
+  [[nodiscard]] virtual std::vector<ActionRecord> actions(std::string_view prefix) const = 0;
+  /// Replaces this host's record.
+  virtual void write_action(std::string name, std::string body, Done done) = 0;
+  /// kNotFound: there is none.
+  virtual void remove_action(std::string name, const NodeId& host, Done done) = 0;
   [[nodiscard]] virtual OwnPorts own_ports() const = 0;
   /// Ordered by name.
   [[nodiscard]] virtual std::vector<NetworkEntry> networks() const = 0;

@@ -6,6 +6,7 @@
 #include "base/defects.h"
 #include "base/hash.h"
 #include "gossip/message.h"
+#include "state/kinds.h"
 #include "state/records.h"
 
 namespace kith {
@@ -305,7 +306,7 @@ bool DocStore::make_room(const Conflict& conflict, std::vector<uint64_t>& replac
 /// order of arrival, and a loser that travels is news only once.
 bool DocStore::add_conflict(Conflict conflict, DocEffects& out) {
   const uint64_t id = conflict.id();
-  if (conflicts_.count(id) != 0) return false;
+  if (conflicts_.count(id) != 0 || !kind_of(conflict.lost.key).keeps_conflicts) return false;
   std::vector<uint64_t> replaced;
   for (const auto& [other_id, other] : conflicts_) {
     if (other.lost.key != conflict.lost.key) continue;

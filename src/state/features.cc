@@ -5,6 +5,7 @@
 
 #include <nlohmann/json.hpp>
 
+#include "state/action_record.h"
 #include "state/cluster_socket.h"
 #include "state/copies.h"
 #include "state/daily_labels.h"
@@ -118,6 +119,7 @@ constexpr std::array kFeatures = {
             [](const Value& doc) { return doc["spec"]["Labels"][kLeaseLabel].present(); }},
     Feature{"one-off", "service/",
             [](const Value& doc) { return doc["spec"]["Labels"][kOneOffLabel].present(); }},
+    Feature{kUnattendedFeature, kActionPrefix, [](const Value&) { return false; }},
     Feature{"small-subnets", kNetworkPrefix,
             [](const Value& doc) { return doc["bridges"].present(); }},
     Feature{kEncryptionFeature, kNetworkPrefix,

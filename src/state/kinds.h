@@ -15,6 +15,7 @@ struct DocumentKind {
   size_t max_size = kMaxRecordSize;  ///< encoded
   bool in_backups = true;            ///< false: the agents derive it again
   bool encrypted_at_rest = false;
+  bool keeps_conflicts = true;  ///< false: nobody misses an overwritten version
 };
 
 inline constexpr std::array kDocumentKinds = {
@@ -29,6 +30,7 @@ inline constexpr std::array kDocumentKinds = {
     DocumentKind{.prefix = "copies/", .in_backups = false},
     DocumentKind{.prefix = "transfer/", .in_backups = false},
     DocumentKind{.prefix = "voters/", .in_backups = false},
+    DocumentKind{.prefix = "action/", .in_backups = false, .keeps_conflicts = false},
 };
 
 /// A kind that only a newer kith knows gets the defaults, so it is replicated and backed up.

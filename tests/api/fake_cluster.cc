@@ -370,6 +370,23 @@ void FakeCluster::remove_data(DataKind kind, std::string_view id, Done done) {
   loop_.post([done = std::move(done)] { done({}); });
 }
 
+std::vector<ActionRecord> FakeCluster::actions(std::string_view prefix) const {
+  std::vector<ActionRecord> found = stored_actions;
+  std::erase_if(found, [&](const ActionRecord& one) { return !one.name.starts_with(prefix); });
+  return found;
+}
+
+void FakeCluster::write_action(std::string name, std::string body, Done done) {
+  remove_action(name, self(), std::move(done));
+  stored_actions.push_back({std::move(name), self(), std::move(body)});
+}
+
+void FakeCluster::remove_action(std::string name, const NodeId& host, Done done) {
+  std::erase_if(stored_actions,
+                [&](const ActionRecord& one) { return one.name == name && one.host == host; });
+  loop_.post([done = std::move(done)] { done({}); });
+}
+
 void FakeCluster::update_node(const NodeId& node, uint64_t expected_index,
                               Availability availability, std::map<std::string, std::string> labels,
                               Done done) {

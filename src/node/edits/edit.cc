@@ -569,6 +569,13 @@ Drafted make(const Enrol& edit, const Catalog& catalog, const DocStore& docs, Wa
   return {roster_key(doc.node), false, to_json(doc), {}};
 }
 
+Result<Drafted> make(const ActionRecord& record) {
+  if (record.name.size() > kMaxActionName || record.body.size() > kMaxActionBody)
+    return fail(ErrorCode::kTooLarge, "the record of " + record.name + " is too large: " +
+                                          std::to_string(record.body.size()) + " bytes");
+  return Drafted{action_key(record.name, record.host), record.body.empty(), record.body, {}};
+}
+
 }  // namespace
 
 uint64_t index_of(const DocStore& docs, std::string_view key) {
@@ -616,6 +623,7 @@ Result<Drafted> draft(const Edit& edit, const Catalog& catalog, const DocStore& 
   if (const auto* forget = std::get_if<ForgetStorage>(&edit)) return make(*forget, catalog);
   if (const auto* group = std::get_if<WriteVoters>(&edit))
     return Drafted{voters_key(group->voters.group), false, to_json(group->voters), {}};
+  if (const auto* action = std::get_if<WriteAction>(&edit)) return make(action->record);
   return make(std::get<Enrol>(edit), catalog, docs, now);
 }
 

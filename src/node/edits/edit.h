@@ -14,6 +14,7 @@
 #include "node/store/homes.h"
 #include "node/store/work.h"
 #include "overlay/plan/address_plan.h"
+#include "state/action_record.h"
 #include "state/backup.h"
 #include "state/data_doc.h"
 #include "state/doc_store.h"
@@ -157,11 +158,15 @@ struct PublishFiles {
   FileBundle bundle;
   bool force = false;
 };
+/// An empty body removes the record, which may then be another host's.
+struct WriteAction {
+  ActionRecord record;
+};
 using Edit = std::variant<CreateService, UpdateService, RemoveService, CreateData, UpdateData,
                           RemoveData, CreateNetwork, RemoveNetwork, UpdateNode, RemoveNode, KeyEdit,
                           Enrol, ClaimIndex, MoveNetwork, WriteHomes, RestoreDocuments, MoveHome,
                           WriteVoters, PinImage, EndPolicyChange, WriteStorage, ForgetStorage,
-                          MoveSlot, WriteCopies, EndTransfer, PublishFiles>;
+                          MoveSlot, WriteCopies, EndTransfer, PublishFiles, WriteAction>;
 
 /// The document an edit comes to.
 struct Drafted {
