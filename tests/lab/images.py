@@ -75,10 +75,35 @@ RECIPES = {
         config={"Cmd": ["nc", "-ll", "-p", "8000", "-e", "/usr/bin/notes"], "ExposedPorts": {"8000/tcp": {}}},
         files={"usr/bin/notes": "notes.sh"}),
 }
-# Programs from conda-forge that need only the machine's dynamic loader, each with the configuration of its image.
-CONDA_IMAGES: dict[str, dict[str, object]] = {
-    "traefik": {"Entrypoint": ["/traefik", "--global.checknewversion=false", "--global.sendanonymoususage=false"],
-                "ExposedPorts": {"80/tcp": {}}},
+
+
+@dataclasses.dataclass(frozen=True)
+class CondaImage:
+    """busybox and a program from conda-forge that needs only the machine's dynamic loader."""
+
+    package: str
+    path: str  # of the program in the image
+    config: dict[str, object]
+    aliases: tuple[str, ...] = ()  # the official image's tags, where kith or an example names them
+    strip: bool = False  # saves time in loading; not every program of conda-forge can be stripped
+
+    def program(self) -> Path:
+        return conda_program(self.package, Path(self.path).name)
+
+
+CONDA_IMAGES = {
+    "traefik": CondaImage(
+        "traefik", "traefik",
+        {"Entrypoint": ["/traefik", "--global.checknewversion=false", "--global.sendanonymoususage=false"],
+         "ExposedPorts": {"80/tcp": {}}},
+        strip=True),
+    "restic": CondaImage("restic=0.18", "usr/bin/restic", {"Entrypoint": ["/usr/bin/restic"]}, ("restic/restic:0.18.1",)),
+    "caddy": CondaImage(
+        "caddy=2.11", "usr/bin/caddy",
+        {"Cmd": ["caddy", "run", "--config", "/etc/caddy/Caddyfile", "--adapter", "caddyfile"], "WorkingDir": "/srv",
+         "Env": ["PATH=/usr/bin:/bin", "XDG_CONFIG_HOME=/config", "XDG_DATA_HOME=/data"],
+         "ExposedPorts": {"80/tcp": {}, "443/tcp": {}, "443/udp": {}, "2019/tcp": {}}},
+        ("caddy:2",)),
 }
 
 
@@ -122,7 +147,7 @@ def _normalized(entry: tarfile.TarInfo) -> tarfile.TarInfo:
     return entry
 
 
-def _save(name: str, settings: dict[str, object], image: Path, target: Path) -> None:
+def _save(name: str, settings: dict[str, object], image: Path, target: Path, aliases: tuple[str, ...] = ()) -> None:
     """Writes the format of `docker save`. Unlike an import, it gives the image the same ID on every host."""
     layer = io.BytesIO()
     with tarfile.open(fileobj=layer, mode="w") as tar:
@@ -130,7 +155,7 @@ def _save(name: str, settings: dict[str, object], image: Path, target: Path) -> 
     config = {"architecture": output_of("dpkg", "--print-architecture").strip(), "os": "linux", "created": "2024-01-01T00:00:00Z",
               "config": settings,
               "rootfs": {"type": "layers", "diff_ids": [f"sha256:{hashlib.sha256(layer.getvalue()).hexdigest()}"]}}
-    manifest = [{"Config": "config.json", "RepoTags": [tag(name)], "Layers": ["layer.tar"]}]
+    manifest = [{"Config": "config.json", "RepoTags": [tag(name), *aliases], "Layers": ["layer.tar"]}]
     members = {"layer.tar": layer.getvalue(), "config.json": json.dumps(config).encode(), "manifest.json": json.dumps(manifest).encode()}
     with tarfile.open(target, "w") as tar:
         for path, content in members.items():
@@ -152,11 +177,15 @@ def _build_all(folder: Path) -> None:
 
 
 def _build_conda(name: str, folder: Path) -> None:
+    wanted = CONDA_IMAGES[name]
     with tempfile.TemporaryDirectory(dir=folder) as image:
-        output_of("strip", "-o", Path(image, name), conda_program(name, name))
-        loader = output_of("patchelf", "--print-interpreter", Path(image, name)).strip()
-        _copy(Path(loader), Path(image + loader))
-        _save(name, CONDA_IMAGES[name], Path(image), folder / f"{name}.tar")
+        _assemble(Recipe((), wanted.config, folders=("usr/bin",)), Path("/"), Path(image))
+        _copy(wanted.program(), Path(image, wanted.path))
+        if wanted.strip:
+            output_of("strip", Path(image, wanted.path))
+        for loader in re.findall(r"(/\S*ld-linux\S*)]", output_of("readelf", "--program-headers", wanted.program())):
+            _copy(Path(loader), Path(image + loader))
+        _save(name, wanted.config, Path(image), folder / f"{name}.tar", wanted.aliases)
 
 
 def archive(name: str) -> Path:
