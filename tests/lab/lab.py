@@ -123,6 +123,7 @@ class Lab(Faults):
         self.closed = False
         self.switch = None
         self.routers = []
+        self.servers = []  # of outside.py
         cleanup.reap()
         self.id = cleanup.PREFIX + secrets.token_hex(3)
         self.dir = os.path.join(cleanup.BASE, self.id)
@@ -161,15 +162,28 @@ class Lab(Faults):
             file.write("{}")
         if not os.path.isdir("/proc/sys/net/bridge") and shutil.which("modprobe"):
             subprocess.run(["modprobe", "-q", "br_netfilter"])  # each host hides it, and can then load it without affecting the others
-        image = image_tar()
+        image_tar()
         self.switch = self._init("switch")
         self.on_switch("ip", "link", "add", "br0", "type", "bridge", "forward_delay", "0", "mcast_snooping", "0")
         self.on_switch("ip", "link", "set", "br0", "up")
-        for index, name in enumerate(self.names, 1):
-            self.hosts[name] = (SystemdHost if name in self.systemd else Host)(self, name, index)
-        self.each(lambda host: host.power_on())
-        self.each(lambda host: host.import_image(image))
-        self.each(lambda host: [host.add_image(name) for name in self.images])
+        self._make_hosts(self.names)
+
+    def _make_hosts(self, names):
+        for name in names:
+            self.hosts[name] = (SystemdHost if name in self.systemd else Host)(self, name, self.names.index(name) + 1)
+        made = [self[name] for name in names]
+        self.each(lambda host: host.power_on(), made)
+        self.each(lambda host: host.import_image(image_tar()), made)
+        self.each(lambda host: [host.add_image(name) for name in self.images], made)
+        return made
+
+    def replace(self, *hosts):
+        """Destroys these hosts with their disks. Returns empty ones with the same names and addresses, and no agent."""
+        self.cut_power(*hosts)
+        for host in hosts:
+            shutil.rmtree(host.dir)
+        self.on_switch("ip", "neighbour", "flush", "all")
+        return self._make_hosts([host.name for host in hosts])
 
     def each(self, action, hosts=None):
         """Runs action(host) for all hosts side by side; the results in order, the first failure raised."""
@@ -242,8 +256,8 @@ class Lab(Faults):
         try:
             if self.hosts:
                 self.each(lambda host: host.halt())
-            for router in self.routers:
-                router.close()
+            for machine in (*self.routers, *self.servers):
+                machine.close()
             if self.switch:
                 self.switch.kill()
                 self.switch.wait()

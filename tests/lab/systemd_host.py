@@ -39,7 +39,7 @@ class SystemdHost(Host):
             raise Unavailable(f"a systemd host needs {SYSTEMD} and a cgroup2 mount on {unified}")
         self.procs = None
         self.cgroup = unified / lab.id / name
-        self.boots = 0
+        self.boots = len(list(self.cgroup.glob("boot*")))  # those of a host that this one replaces
         if self.drive:
             self.docker_root = DRIVE_FOLDERS["docker"]
         self.watchdog: subprocess.Popen[bytes] | None = None

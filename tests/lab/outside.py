@@ -1,0 +1,190 @@
+"""Real servers on the lab's LAN, each on a machine of its own that outlives every host and ends with the lab.
+
+    @case(images=("restic",), needs=(outside.programs,))
+    def example(lab):
+        ntfy, backups = Ntfy(lab), RestServer(lab)
+
+Their ports on the switch are untouched by `lab.cut_between`, so both sides of a partition reach them.
+"""
+
+import abc
+import base64
+import contextlib
+import hashlib
+import http.client
+import json
+import os
+import socket
+import subprocess
+from pathlib import Path
+from typing import Any
+
+import images
+from downloads import cached, unpack_debian
+from host import CommandFailed, Host
+from lab import Lab
+from linux import socket_in, spawn_in
+from polling import wait_for
+
+PACKAGES = ("ntfy", "restic-rest-server", "pebble")
+FIRST_ADDRESS = 230
+
+
+def programs() -> Path:
+    """The folder with the servers' programs, or Unavailable."""
+    return cached("outside", PACKAGES, lambda folder: unpack_debian("trixie", PACKAGES, folder)) / "usr/bin"
+
+
+class Server(abc.ABC):
+    port: int
+
+    def __init__(self, lab: Lab) -> None:
+        number = len(lab.servers)
+        self.lab, self.cable = lab, f"s{number}"
+        self.address = f"{lab.subnet}.{FIRST_ADDRESS + number}"
+        self.dir = Path(lab.dir, f"server{number}")
+        self.dir.mkdir()
+        self.processes: list[subprocess.Popen[bytes]] = []
+        self.init = lab._init(self.dir.name)
+        lab.servers.append(self)
+        lab.on_switch("ip", "link", "add", self.cable, "type", "veth", "peer", "name", "eth0", "netns", str(self.init.pid))
+        lab.on_switch("ip", "link", "set", self.cable, "master", "br0", "up")
+        self.run("ip", "-batch", "-", text=f"link set lo up\nlink set eth0 up\naddress add {self.address}/24 dev eth0\n")
+        self.start()
+
+    @abc.abstractmethod
+    def _commands(self) -> list[list[str]]: ...
+
+    def start(self) -> None:
+        assert not self.processes, "already started"
+        with open(self.dir / "log", "ab") as log:
+            self.processes = [spawn_in(self.init.pid, command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, start_new_session=True,
+                                       env={"PATH": f"{programs()}:{os.environ['PATH']}"}) for command in self._commands()]
+        wait_for(lambda: self.run("ss", "-Hltn", f"sport = {self.port}"), 30, f"{type(self).__name__} listens")
+
+    def stop(self) -> None:
+        """Connections are refused until `start`."""
+        while self.processes:
+            process = self.processes.pop()
+            process.kill()
+            process.wait()
+
+    def ignore(self, *hosts: Host) -> None:
+        """Drops the packets of these hosts, and from now on of no other."""
+        drops = "".join(f"add rule ip server input ip saddr {host.address} drop\n" for host in hosts)
+        self.run("nft", "-f", "-", text="table ip server { chain input { type filter hook input priority 0; }; }\n"
+                                        f"flush chain ip server input\n{drops}")
+
+    def slow(self, bytes_per_second: int | None) -> None:
+        """Limits each direction, also for open connections. None lifts the limit."""
+        queue = f"tbf rate {bytes_per_second}bps burst 128k latency 200ms" if bytes_per_second else "pfifo"
+        self.lab.on_switch("tc", "qdisc", "replace", "dev", self.cable, "root", *queue.split())
+        self.run("tc", "qdisc", "replace", "dev", "eth0", "root", *queue.split())
+
+    def received_bytes(self) -> int:
+        """From the LAN so far, with packet headers."""
+        return int(json.loads(self.run("ip", "-j", "-s", "link", "show", "eth0"))[0]["stats64"]["rx"]["bytes"])
+
+    def log(self) -> str:
+        return (self.dir / "log").read_text(errors="replace")
+
+    def run(self, *argv: str | Path, text: str = "", env: dict[str, str] | None = None, timeout: float = 300) -> str:
+        """Runs a program in this machine's network, with the files that the lab sees."""
+        done = subprocess.run(["nsenter", f"--net=/proc/{self.init.pid}/ns/net", *argv], input=text, capture_output=True, text=True,
+                              env={"PATH": os.environ["PATH"], **(env or {})}, timeout=timeout)
+        if done.returncode:
+            raise CommandFailed(list(map(str, argv)), done.returncode, done.stdout, done.stderr)
+        return done.stdout
+
+    def connect(self, address: str, port: int, timeout: float = 10) -> socket.socket:
+        peer: socket.socket = socket_in(self.init.pid)
+        peer.settimeout(timeout)
+        peer.connect((address, port))
+        return peer
+
+    def close(self) -> None:
+        self.stop()
+        self.init.kill()
+        self.init.communicate()
+
+
+class Ntfy(Server):
+    """Has ntfy's default limits for the hosts, and keeps its messages while it is stopped."""
+
+    port = 80
+
+    def _commands(self) -> list[list[str]]:
+        (self.dir / "server.yml").write_text("{}")
+        return [["ntfy", "serve", "--config", f"{self.dir}/server.yml", "--listen-http", f"0.0.0.0:{self.port}",
+                 "--cache-file", f"{self.dir}/cache.db", "--visitor-request-limit-exempt-hosts", "127.0.0.1"]]
+
+    def url(self, topic: str = "alerts") -> str:
+        return f"http://{self.address}/{topic}"
+
+    def messages(self, topic: str = "alerts") -> list[dict[str, Any]]:
+        """Oldest first, with `time` and `message`, and if they were set `title`, `priority` and `tags`."""
+        with contextlib.closing(http.client.HTTPConnection("127.0.0.1")) as connection:
+            connection.sock = self.connect("127.0.0.1", self.port)
+            connection.request("GET", f"/{topic}/json?poll=1")
+            answer = connection.getresponse()
+            assert answer.status == 200, answer.read()
+            return [json.loads(line) for line in answer.read().splitlines()]
+
+
+class RestServer(Server):
+    """restic's REST server. It starts without a repository. `login`: the user and password of HTTP basic authentication."""
+
+    port = 8000
+    password = "repository-password-5e1f"
+
+    def __init__(self, lab: Lab, login: tuple[str, str] | None = None, append_only: bool = False, quota: int = 0) -> None:
+        self.login, self.append_only, self.quota = login, append_only, quota
+        super().__init__(lab)
+
+    def _commands(self) -> list[list[str]]:
+        self.folder("").mkdir(exist_ok=True)
+        access = ["--no-auth"]
+        if self.login:
+            digest = base64.b64encode(hashlib.sha1(self.login[1].encode()).digest()).decode()
+            (self.dir / "htpasswd").write_text(f"{self.login[0]}:{{SHA}}{digest}\n")
+            access = ["--htpasswd-file", f"{self.dir}/htpasswd"]
+        return [["restic-rest-server", "--path", str(self.folder("")), "--listen", f"{self.address}:{self.port}", "--log", "-", *access,
+                 f"--append-only={self.append_only}", f"--max-size={self.quota}"]]
+
+    def restart(self, append_only: bool = False, quota: int = 0) -> None:
+        """`quota`: bytes for all repositories together, or 0 for no limit."""
+        self.stop()
+        self.append_only, self.quota = append_only, quota
+        self.start()
+
+    def folder(self, repository: str = "kith") -> Path:
+        return self.dir / "repositories" / repository
+
+    def url(self, repository: str = "kith") -> str:
+        login = f"{':'.join(self.login)}@" if self.login else ""
+        return f"rest:http://{login}{self.address}:{self.port}/{repository}"
+
+    def environment(self, repository: str = "kith") -> dict[str, str]:
+        return {"RESTIC_REPOSITORY": self.url(repository), "RESTIC_PASSWORD": self.password}
+
+    def env_file(self, repository: str = "kith", **overrides: str) -> str:
+        """A file for `kith snapshot setup --env-file`, at the same path in the lab and on every host."""
+        path = self.dir / f"{repository}.env"
+        path.write_text("".join(f"{key}={value}\n" for key, value in (self.environment(repository) | overrides).items()))
+        return str(path)
+
+    def stored_bytes(self, repository: str = "kith") -> int:
+        """With the uploads that are under way."""
+        total = 0
+        for folder, _, names in os.walk(self.folder(repository)):
+            for name in names:
+                with contextlib.suppress(FileNotFoundError):
+                    total += os.path.getsize(f"{folder}/{name}")
+        return total
+
+    def restic(self, *args: str | Path, repository: str = "kith") -> str:
+        """Plain restic, which `slow` and `ignore` do not affect. Its output, or CommandFailed."""
+        return self.run(images.CONDA_IMAGES["restic"].program(), "--no-cache", *args, env=self.environment(repository))
+
+    def snapshots(self, repository: str = "kith") -> list[dict[str, Any]]:
+        return list(json.loads(self.restic("snapshots", "--json", "--no-lock", repository=repository)))
