@@ -31,10 +31,11 @@ void Agent::report_paths(StatusReport& report) const {
     report.paths.push_back(
         {path.peer.name, path.peer.network, path.peer.mtu, path.tested, path.passes, path.testing});
     if (path.faulty())
-      report.warnings.push_back(path_fault_text(path, config_.overlay.port, address_));
+      report.warn_here("path_broken", path.peer.name,
+                       path_fault_text(path, config_.overlay.port, address_), path.peer.name);
   }
   for (const auto& [address, fault] : paths_->unheard())
-    report.warnings.push_back("paths to other hosts are not tested: " + fault);
+    report.warn_here("paths_untested", {}, "paths to other hosts are not tested: " + fault);
 }
 
 StatusReport Agent::status() const {
@@ -46,24 +47,28 @@ StatusReport Agent::status() const {
   report_paths(report);
   host_checks_.report(config_, read_now().mono, report);
   for (const DiskUse& disk : storage_->disks())
-    if (disk.full()) report.warnings.push_back(disk.text(name_));
+    if (disk.full()) report.warn_here("disk_full", {}, disk.text(name_));
   if (cluster_socket_) cluster_socket_->report(report);
   if (guard_) {
     report.counters["guards_lost"] = guard_->lost_guards();
     if (!guard_->fault().empty())
-      report.warnings.push_back("majority services do not run on this host: " + guard_->fault());
+      report.warn_here("watchdog_failed", {},
+                       "majority services do not run on this host: " + guard_->fault());
   }
   if (address_gone_)
-    report.warnings.push_back("this host is not at " + address_ +
-                              " any more, which is where the other hosts connect. Fix its network, "
-                              "or correct node.address and restart kith");
+    report.warn_here("address_changed", {},
+                     "this host is not at " + address_ +
+                         " any more, which is where the other hosts connect. Fix its network, "
+                         "or correct node.address and restart kith");
   if (!set_aside_.empty() && access(set_aside_.c_str(), F_OK) == 0)
-    report.warnings.push_back("the database was damaged and is kept as " + set_aside_ +
-                              ". Remove that file once your services are listed again");
+    report.warn_here("database_damaged", {},
+                     "the database was damaged and is kept as " + set_aside_ +
+                         ". Remove that file once your services are listed again");
   if (traffic_ && !traffic_->state().fault.empty())
-    report.warnings.push_back(traffic_fault(traffic_->state()));
+    report.warn_here("ports_failed", {}, traffic_fault(traffic_->state()));
   if (traffic_) traffic_->explain(report.warnings, report.notes);
-  for (const std::string& warning : config_.warnings) report.warnings.push_back(warning);
+  for (const std::string& warning : config_.warnings)
+    report.warn_here("configuration", {}, warning);
   return report;
 }
 
@@ -293,7 +298,7 @@ std::vector<ClusterKey> Agent::backup_keys() const {
 
 void Agent::restore(Backup contents, const RestoreChoice& choice, Created done) {
   edit(RestoreDocuments{std::make_shared<const Backup>(std::move(contents)), choice.force,
-                        choice.dry_run, choice.skip_unreadable},
+                        choice.dry_run, choice.skip_unreadable, choice.replace},
        std::move(done));
 }
 

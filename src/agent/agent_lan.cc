@@ -29,10 +29,11 @@ void report_route_to_clients(const Catalog& catalog, StatusReport& report) {
                            [&](const auto& one) { return is_public(one.first); }) ||
       std::ranges::none_of(tasks->second, is_relayed_to) || has_default_route())
     return;
-  report.warnings.push_back(
+  report.warn_here(
+      "no_default_route", {},
       std::string("this host has no default route, so its tasks cannot answer clients with public "
                   "addresses that connect to another host; add one. ") +
-      kHideClientsFix);
+          kHideClientsFix);
 }
 
 }  // namespace
@@ -94,9 +95,10 @@ void AgentLan::check_floating(const std::string& spec_json, std::function<void(S
 void AgentLan::report(StatusReport& report) const {
   report_route_to_clients(catalog_, report);
   if (const std::string fault = floating_.fault(); !fault.empty())
-    report.warnings.push_back("floating addresses: " + fault);
+    report.warn_here("floating_failed", {}, "floating addresses: " + fault);
   if (!proxy_fault_.empty())
-    report.warnings.push_back("published ports do not answer over IPv6: " + proxy_fault_);
+    report.warn_here("ipv6_ports_failed", {},
+                     "published ports do not answer over IPv6: " + proxy_fault_);
   for (const auto& [name, why] : networks_.refused())
     report.notes.push_back("no task on network " + name +
                            " can run on this host, because Docker cannot create it: " + why);

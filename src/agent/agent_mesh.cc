@@ -61,7 +61,8 @@ void AgentMesh::send(const Endpoint& to, ByteView datagram) {
 }
 
 void AgentMesh::report(StatusReport& report) const {
-  if (!fault_.empty()) report.warnings.push_back("no gossip through the tunnels: " + fault_);
+  if (!fault_.empty())
+    report.warn_here("tunnel_gossip_failed", {}, "no gossip through the tunnels: " + fault_);
   for (LinkEntry& link : report.links)
     if (link.encrypts != LinkEntry::Encrypts::kNothing)
       link.round_trip = driver_.round_trip(link.id);

@@ -104,14 +104,16 @@ void AgentNames::report(StatusReport& report) const {
     report.counters["dns_refused"] += count.refused;
     report.counters["dns_unsent"] += server->unsent();
     for (const auto& [address, fault] : server->faults())
-      report.warnings.push_back("containers cannot resolve names: " + fault +
-                                ". Tell the program that has this port on all addresses to listen "
-                                "only on the host's own");
+      report.warn_here("dns_port_taken", {},
+                       "containers cannot resolve names: " + fault +
+                           ". Tell the program that has this port on all addresses to listen "
+                           "only on the host's own");
   }
   if (!keeper_.fault().empty())
-    report.warnings.push_back("containers would not resolve names if this agent stopped: " +
-                              keeper_.fault());
-  report.warnings.insert(report.warnings.end(), relay_.faults().begin(), relay_.faults().end());
+    report.warn_here(
+        "dns_not_kept", {},
+        "containers would not resolve names if this agent stopped: " + keeper_.fault());
+  for (const std::string& fault : relay_.faults()) report.warn_here("dns_relay_failed", {}, fault);
 }
 
 }  // namespace kith

@@ -112,17 +112,21 @@ bool ClusterSocket::would_restart(const std::string& service_name) const {
 }
 
 void ClusterSocket::report(StatusReport& out) const {
-  if (!socket_) return out.warnings.push_back(unavailable_text(socket_.error()));
+  if (!socket_)
+    return out.warn_here("cluster_socket_failed", {}, unavailable_text(socket_.error()));
   if (const std::string& fault = (*socket_)->fault(); !fault.empty())
-    out.warnings.push_back("the cluster socket would not survive a restart of the agent: " + fault);
+    out.warn_here("cluster_socket_not_kept", {},
+                  "the cluster socket would not survive a restart of the agent: " + fault);
   for (const auto& [task_id, service] : stale_)
-    out.warnings.push_back("a task of service " + service +
-                           " mounts a cluster socket that no longer exists; run `docker service "
-                           "update --force " +
-                           service + "`");
+    out.warn_here("cluster_socket_stale", service,
+                  "a task of service " + service +
+                      " mounts a cluster socket that no longer exists; run `docker service "
+                      "update --force " +
+                      service + "`");
   if (const std::vector<std::string> omitted = api_.omissions(); !omitted.empty())
-    out.warnings.push_back("the cluster socket omits " + std::to_string(omitted.size()) +
-                           " of the running containers: " + omitted.front());
+    out.warn_here("cluster_socket_incomplete", {},
+                  "the cluster socket omits " + std::to_string(omitted.size()) +
+                      " of the running containers: " + omitted.front());
 }
 
 }  // namespace kith

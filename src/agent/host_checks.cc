@@ -37,8 +37,9 @@ void HostChecks::report_engine(StatusReport& out) const {
   const std::string tested = "the tested versions (" + std::string(kTestedEngines) + ")";
   const EngineSupport support = engine_support(engine_.info.version);
   if (support == EngineSupport::kOlder)
-    out.warnings.push_back(docker + " is older than " + tested +
-                           " and may ignore options of services; upgrade Docker on this host");
+    out.warn_here("docker_too_old", {},
+                  docker + " is older than " + tested +
+                      " and may ignore options of services; upgrade Docker on this host");
   else if (support != EngineSupport::kTested)
     out.notes.push_back(docker +
                         (support == EngineSupport::kNewer ? " is newer than " : " is not one of ") +
@@ -64,10 +65,11 @@ void HostChecks::report_firewall(const Config& config, Instant now, StatusReport
     docker_rules_missing_ = docker_rules_flushed(config);
   }
   if (docker_rules_missing_)
-    out.warnings.push_back(
+    out.warn_here(
+        "docker_rules_flushed", {},
         std::string("Docker's firewall rules were flushed on this host, so containers may not "
                     "reach the LAN or the Internet, and tasks may not start here; ") +
-        kDockerRulesFix);
+            kDockerRulesFix);
   const bool tunnels = if_nametoindex(kMeshDevice) != 0;
   const std::string tunnel_rule = std::string("`iifname \"") + kMeshDevice + "\" accept`";
   const std::string forward_fix =
@@ -87,7 +89,8 @@ void HostChecks::report_firewall(const Config& config, Instant now, StatusReport
           std::to_string(kPathPort) + ", " + std::to_string(kResolverTcpPort) + " } accept`" +
           tunnel_fix);
     else if (chain.blocks_ports && if_nametoindex(ingress.c_str()) != 0)
-      out.warnings.push_back(subject + " and blocks published ports" + forward_fix);
+      out.warn_here("firewall_blocks_ports", {},
+                    subject + " and blocks published ports" + forward_fix);
     else if (engine_.info.up)
       out.notes.push_back(subject + " and may block overlay networks and published ports" +
                           forward_fix);

@@ -194,50 +194,69 @@ StatusReport status(const Context& ctx, const Peers& peers, Now now) {
       {"records_skipped", ctx.store.compatibility().skipped_count()},
       {"records_unreadable", ctx.catalog.unreadable().size()},
   };
-  const auto warn = [&](std::string text) { report.warnings.push_back(std::move(text)); };
-  for (std::string& lost : lost_ports(ctx.catalog)) warn(std::move(lost));
-  for (std::string& text : ctx.store.compatibility().warnings()) warn(std::move(text));
+  for (std::string& lost : lost_ports(ctx.catalog)) report.warn("port_clash", {}, std::move(lost));
+  for (std::string& text : ctx.store.compatibility().warnings())
+    report.warn_here("records_unreadable", {}, std::move(text));
   if (!ctx.life.synced)
-    warn("this host has not synced with the cluster yet, and starts or stops no task until it has");
+    report.warn_here(
+        "not_synced", {},
+        "this host has not synced with the cluster yet, and starts or stops no task until it has",
+        ctx.setup.name);
   if (ctx.members.present_count() <= 1)
-    for (std::string& fault : peers.seed_faults()) warn(std::move(fault));
+    for (std::string& fault : peers.seed_faults())
+      report.warn_here("seed_silent", {}, std::move(fault));
   if (ctx.keys.configured().id() != ctx.keys.ring().primary_id())
-    warn("the key in this host's configuration is not the cluster's current key (" +
-         key_id_text(ctx.keys.ring().primary_id()) +
-         "). The keyring in data_dir takes precedence. Put the current key into the configuration, "
-         "because new hosts need it");
+    report.warn_here("key_outdated", {},
+                     "the key in this host's configuration is not the cluster's current key (" +
+                         key_id_text(ctx.keys.ring().primary_id()) +
+                         "). The keyring in data_dir takes precedence. Put the current key into "
+                         "the configuration, "
+                         "because new hosts need it");
   if (!ctx.keys.damage().empty())
-    warn("the keyring in data_dir was damaged (" + ctx.keys.damage() +
-         "): the configuration's key is used until another host sends the keyring");
+    report.warn_here("keyring_damaged", {},
+                     "the keyring in data_dir was damaged (" + ctx.keys.damage() +
+                         "): the configuration's key is used until another host sends the keyring");
   for (const auto& controller : ctx.controllers) controller->report(report);
   // Controllers know only the time of the last event.
   for (CopyEntry& copy : report.copies) copy.lag += now.mono - ctx.now.mono;
   if (!ctx.disk.fault().empty())
-    warn("changes are refused because data_dir cannot be written: " + ctx.disk.fault());
+    report.warn_here("data_dir_unwritable", {},
+                     "changes are refused because data_dir cannot be written: " + ctx.disk.fault());
   if (ctx.members.isolated())
-    warn("most hosts became unreachable at once: this host may be cut off from the network");
+    report.warn_here(
+        "cut_off", {},
+        "most hosts became unreachable at once: this host may be cut off from the network");
   peers.report(report);
   for (const auto& [id, member] : ctx.members.members()) {
     if (!member.present()) continue;
     if (is_ipv6(member.address.host) != is_ipv6(ctx.setup.address.host))
-      warn(member.name + " is at " + member.address.host + " and this host at " +
-           ctx.setup.address.host +
-           ": UDP and overlay networks do not work between them. Use node.address to give every "
-           "host an address of one family, IPv4 or IPv6");
+      report.warn_here(
+          "mixed_families", member.name,
+          member.name + " is at " + member.address.host + " and this host at " +
+              ctx.setup.address.host +
+              ": UDP and overlay networks do not work between them. Use node.address to give every "
+              "host an address of one family, IPv4 or IPv6");
     else if (member.stream_only)
-      warn("UDP between this host and " + member.name + " seems to be blocked: open port " +
-           std::to_string(member.address.port) + " for UDP too");
+      report.warn_here("udp_blocked", member.name,
+                       "UDP between this host and " + member.name +
+                           " seems to be blocked: open port " +
+                           std::to_string(member.address.port) + " for UDP too",
+                       member.name);
   }
   const auto lost = std::ranges::count_if(
       ctx.store.docs().conflicts(), [&](const Conflict* one) { return !removed_since(ctx, *one); });
   if (lost > 0)
-    warn(std::to_string(lost) + (lost == 1 ? " change was" : " changes were") +
-         " overwritten by concurrent changes on other nodes. Restore or dismiss each with `kith "
-         "conflicts`");
+    report.warn_here(
+        "changes_overwritten", {},
+        std::to_string(lost) + (lost == 1 ? " change was" : " changes were") +
+            " overwritten by concurrent changes on other nodes. Restore or dismiss each with `kith "
+            "conflicts`");
   if (!ctx.members.ready_allowed(now.mono))
-    warn(
+    report.warn_here(
+        "host_flapped", {},
         "this node flapped (it was declared dead repeatedly), so for now it gets only tasks that "
-        "no other node can run");
+        "no other node can run",
+        ctx.setup.name);
   return report;
 }
 

@@ -14,6 +14,7 @@
 #include "base/instant.h"
 #include "failover/reason.h"
 #include "placement/view.h"
+#include "report/symptom.h"
 #include "state/data_doc.h"
 #include "state/network_doc.h"
 #include "state/records.h"
@@ -243,12 +244,23 @@ struct StatusReport {
   std::map<std::string, std::vector<std::string>> ports_in_use = {};  ///< warnings, by service
   std::vector<std::string> shut_out = {};  ///< services with a port that is in use on every host
   std::vector<LinkEntry> links = {};
-  std::vector<Reason> problems = {};  ///< of the warnings about storage and copies
+  std::vector<Reason> problems = {};   ///< of the warnings about storage and copies
+  std::vector<Symptom> symptoms = {};  ///< of the other warnings
 
   /// `subject` begins the warning: `service db `.
   void warn(const std::string& subject, const Reason& reason) {
     warnings.push_back(subject + reason.text());
     problems.push_back(reason);
+  }
+  /// A warning that every host gives. The arguments are those of Symptom.
+  Symptom& warn(std::string code, std::string subject, std::string text, std::string host = {}) {
+    warnings.push_back(text);
+    return symptoms.emplace_back(
+        Symptom{std::move(code), std::move(subject), std::move(text), {}, std::move(host)});
+  }
+  /// One that only this host can give.
+  void warn_here(std::string code, std::string subject, std::string text, std::string host = {}) {
+    warn(std::move(code), std::move(subject), std::move(text), std::move(host)).local = true;
   }
 };
 

@@ -681,7 +681,8 @@ void CopyController::report(StatusReport& report) const {
   report_copies(ctx_, facts_, report);
   two_hosts_.report(report);
   if (attendance_.unplugged() && !two_hosts_.isolated() && !parts_.empty())
-    report.warnings.emplace_back(
+    report.warn_here(
+        "no_link", {},
         "this host has no network link, so none of its standby copies takes over. Check its cable");
 }
 

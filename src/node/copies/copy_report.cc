@@ -86,11 +86,18 @@ void report_set(const Context& ctx, const CopySet& set, const CopierFacts& facts
   const auto slowed = std::ranges::find_if(facts.links, [&](const CopyLink& link) {
     return link.items == set.items && !link.slowed.empty();
   });
-  if (slowed != facts.links.end())
-    warn({ReasonCode::kCopierTrouble,
-          set.slot(),
-          ctx.setup.name,
-          {"copying is slow, because " + slowed->slowed}});
+  if (slowed != facts.links.end()) {
+    const Reason slow{ReasonCode::kCopierTrouble,
+                      set.slot(),
+                      ctx.setup.name,
+                      {"copying is slow, because " + slowed->slowed}};
+    warn(slow);
+    report.symptoms.push_back({.code = std::string(slow.name()),
+                               .subject = set.name(),
+                               .text = report.warnings.back(),
+                               .service = slow.slot.service,
+                               .local = true});
+  }
   if (set.primary.none())
     warn({ReasonCode::kNoStandby, set.slot()});
   else if (set.record.standbys.size() + 1 < set.policy.count)
@@ -143,22 +150,27 @@ void report_copies(const Context& ctx, const CopierFacts& facts, StatusReport& r
   for (const auto& [node, doc] : ctx.catalog.copies())
     for (const KeptCopy& one : doc->kept) {
       if (!ctx.catalog.roster().contains(node)) break;
-      if (one.form != KeptCopy::Form::kGoodFiles)
+      if (one.form != KeptCopy::Form::kGoodFiles) {
         ++kept;
-      else
-        report.warnings.push_back(
-            "files of " + one.item.text() +
-            (one.diverged ? " changed in a power cut of its primary, by a last write or by damage"
-                          : " seem damaged on its primary") +
-            (one.names.empty() ? "" : ", such as " + one.names.front()) + ". " + doc->name +
-            " has kept their earlier versions, and `kith conflicts` shows "
-            "the command that restores them");
+        continue;
+      }
+      Symptom& damage = report.warn(
+          "files_damaged", one.item.name,
+          "files of " + one.item.text() +
+              (one.diverged ? " changed in a power cut of its primary, by a last write or by damage"
+                            : " seem damaged on its primary") +
+              (one.names.empty() ? "" : ", such as " + one.names.front()) + ". " + doc->name +
+              " has kept their earlier versions, and `kith conflicts` shows "
+              "the command that restores them");
+      if (one.diverged) damage.urgency = Urgency::kPassing;
     }
-  if (kept > 0)
-    report.warnings.push_back(std::to_string(kept) +
-                              (kept == 1 ? " copy of a volume was" : " copies of volumes were") +
-                              " set aside instead of being overwritten. Each may hold data that "
-                              "exists nowhere else; review them with `kith conflicts`");
+  if (kept == 0) return;
+  Symptom& review = report.warn(
+      "copies_kept", {},
+      std::to_string(kept) + (kept == 1 ? " copy of a volume was" : " copies of volumes were") +
+          " set aside instead of being overwritten. Each may hold data that "
+          "exists nowhere else; review them with `kith conflicts`");
+  review.urgency = Urgency::kPassing;
 }
 
 std::vector<ConflictEntry> kept_copies(const Context& ctx) {

@@ -96,20 +96,25 @@ bool TwoHosts::hurries(const CopySet& set, Duration lag, Duration owner_down) co
 void TwoHosts::report(StatusReport& report) const {
   const std::string peer = ctx_.catalog.name_of(peer_);
   if (isolated())
-    report.warnings.push_back(
+    report.warn_here(
+        "cut_off", {},
         "this host reaches neither " + peer + " nor the router " + check_.router().text() +
-        (paused_sets_.empty()
-             ? ", so none of its standby copies takes over. Check its network"
-             : ", so it has paused " + listed({paused_sets_.begin(), paused_sets_.end()}) +
-                   ". Check its network. If both are off, `docker unpause` resumes a container"));
+            (paused_sets_.empty()
+                 ? ", so none of its standby copies takes over. Check its network"
+                 : ", so it has paused " + listed({paused_sets_.begin(), paused_sets_.end()}) +
+                       ". Check its network. If both are off, `docker unpause` resumes a "
+                       "container"),
+        peer);
   if (check_.verdict() != PeerCheck::Verdict::kPeerAnswers) return;
   for (const CopySet& set : ctx_.work.storage().copy_sets)
     if (concerns(set) && set.heir == ctx_.self())
-      report.warnings.push_back(set.name() + " fails over only after " +
-                                span_text(std::max(kLongestHold, set.policy.delay)) + ", because " +
-                                peer +
-                                " answers on the LAN and may still run it. Start the agent there, "
-                                "or switch that host off");
+      report.warn_here("failover_held", set.name(),
+                       set.name() + " fails over only after " +
+                           span_text(std::max(kLongestHold, set.policy.delay)) + ", because " +
+                           peer +
+                           " answers on the LAN and may still run it. Start the agent there, "
+                           "or switch that host off",
+                       peer);
 }
 
 }  // namespace kith

@@ -350,7 +350,8 @@ void ImageController::report(StatusReport& report) const {
     const std::string what =
         "image " + request.pin.name + " is not ready for a failover to this host";
     if (attempt.failures >= kFailuresBeforeWarning)
-      report.warnings.push_back(what + ": it cannot be fetched. `kith events` shows why");
+      report.warn_here("image_unavailable", request.pin.name,
+                       what + ": it cannot be fetched. `kith events` shows why");
     else if (attempt.over_limit)
       report.notes.push_back(what + ": it does not fit into images.standby_mb (" +
                              std::to_string(ctx_.setup.images.standby_bytes >> 20) +

@@ -261,18 +261,21 @@ void FloatingAddresses::report_one(const Users::value_type& floating, StatusRepo
   }
   const std::string subject = "floating address " + address.text();
   if (!other.none() && !members.contains(other)) {
-    report.warnings.push_back(subject + " is used by another device (" + other.text() +
-                              "); choose an unused address outside the DHCP range");
+    report.warn("address_taken", address.text(),
+                subject + " is used by another device (" + other.text() +
+                    "); choose an unused address outside the DHCP range");
   } else if (entry.holders.empty() && !other.none()) {
     entry.holders.push_back(members[other]);
-    report.warnings.push_back(
-        subject + " stays on " + members[other] +
-        ", which answers on the LAN although its agent does not; start the agent there");
+    report.warn("address_stuck", address.text(),
+                subject + " stays on " + members[other] +
+                    ", which answers on the LAN although its agent does not; start the agent there",
+                members[other]);
   } else if (entry.holders.empty()) {
-    report.warnings.push_back(subject + " is held by no host" +
-                              (candidates(floating).empty()
-                                   ? ", because no live host has a working link in its subnet"
-                                   : " yet"));
+    report.warn("address_not_held", address.text(),
+                subject + " is held by no host" +
+                    (candidates(floating).empty()
+                         ? ", because no live host has a working link in its subnet"
+                         : " yet"));
   }
   const std::vector<FloatingCandidate> all = candidates(floating);
   const auto far = std::ranges::find_if(all, [&](const FloatingCandidate& one) {
@@ -282,9 +285,10 @@ void FloatingAddresses::report_one(const Users::value_type& floating, StatusRepo
            record != nullptr && record->advertise != kNoInbound;
   });
   if (far != all.end() && std::ranges::count(all, ctx_.self(), &FloatingCandidate::node) != 0)
-    report.warnings.push_back(
+    report.warn_here(
+        "subnet_at_two_sites", address.text(),
         subject + " can be taken by " + ctx_.catalog.name_of(far->node) +
-        ", which has the same subnet at another site; give the sites different subnets");
+            ", which has the same subnet at another site; give the sites different subnets");
   report.floating.push_back(std::move(entry));
 }
 

@@ -140,15 +140,17 @@ void NetworkController::describe_drafting(Drafting& host) const {
 
 void NetworkController::report(StatusReport& report) const {
   for (const auto& [id, fault] : host_.faults)
-    if (!id.empty()) report.warnings.push_back(fault);
+    if (!id.empty()) report.warn_here("network_failed", id, fault);
   floating_.report(report);
   traffic_.report(report);
-  std::ranges::move(address_warnings(ctx_.catalog), std::back_inserter(report.warnings));
+  for (std::string& text : address_warnings(ctx_.catalog))
+    report.warn("address_unusable", {}, std::move(text));
   if (addresses_.none_free())
-    report.warnings.push_back(
+    report.warn_here(
+        "no_node_index", {},
         "no node index is free for this host, so it has no part of any overlay network: "
         "`kith node rm` hosts that are gone for good; for up to " +
-        std::to_string(kMaxIndex) + " hosts, raise overlay.node_prefix on every host");
+            std::to_string(kMaxIndex) + " hosts, raise overlay.node_prefix on every host");
 }
 
 /// From the engine's names to ours; other networks are not told of.

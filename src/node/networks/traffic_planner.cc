@@ -65,10 +65,11 @@ void report_default_routes(const Context& ctx, const HostNetworks& host, StatusR
       networks[task->second.record->slot.service] = container.local->network;
   for (const auto& [name, service] : ctx.catalog.services())
     if (networks.contains(name) && shows_public_clients(service->spec))
-      report.warnings.push_back(
+      report.warn_here(
+          "default_route_elsewhere", name,
           "service " + name + ": its default route is on network " + networks.at(name) +
-          ", so its published ports may not answer clients with public addresses. " +
-          kHideClientsFix);
+              ", so its published ports may not answer clients with public addresses. " +
+              kHideClientsFix);
 }
 
 }  // namespace
@@ -184,7 +185,7 @@ void TrafficPlanner::report(StatusReport& report) const {
   std::set<std::string> shut_out;
   for (const auto& [key, names] : port_holders()) {
     const auto& [service, protocol, port] = key;
-    report.warnings.push_back(port_in_use_text(service, protocol, port, names));
+    report.warn("port_taken", service, port_in_use_text(service, protocol, port, names));
     report.ports_in_use[service].push_back(report.warnings.back());
     if (names.size() == engines && ctx_.catalog.services().at(service)->spec.floating.empty())
       shut_out.insert(service);

@@ -78,12 +78,14 @@ std::string Mesh::why_down(const Host& host) const {
 void Mesh::report_own(const std::vector<Host>& hosts, StatusReport& report) const {
   if (!facts_ || !told_ || !told_->wanted) return;
   if (!facts_->fault.empty())
-    report.warnings.push_back(
-        "this host cannot encrypt: " + facts_->fault +
-        ". It runs no task that needs encryption, and its containers reach no host behind NAT. See "
-        "docs/guides/encryption.md");
+    report.warn_here("cannot_encrypt", {},
+                     "this host cannot encrypt: " + facts_->fault +
+                         ". It runs no task that needs encryption, and its containers reach no "
+                         "host behind NAT. See "
+                         "docs/guides/encryption.md");
   if (!facts_->firewall.empty())
-    report.warnings.push_back("the firewall may block the tunnels: " + facts_->firewall);
+    report.warn_here("firewall_blocks_tunnels", {},
+                     "the firewall may block the tunnels: " + facts_->firewall);
   if (facts_->fault.empty() && facts_->userspace)
     report.notes.emplace_back(
         "the tunnels use wireguard-go, which is slow; a kernel with WireGuard (Linux 5.6 or "
@@ -92,9 +94,9 @@ void Mesh::report_own(const std::vector<Host>& hosts, StatusReport& report) cons
   for (const auto& [name, service] : ctx_.catalog.services())
     for (const PortSpec& one : service->spec.ports)
       if (one.protocol == "udp" && one.published <= port && port <= one.last())
-        report.warnings.push_back("service " + name + " publishes UDP port " +
-                                  std::to_string(port) +
-                                  ", which the tunnels use; change overlay.wireguard_port");
+        report.warn_here("tunnel_port_published", name,
+                         "service " + name + " publishes UDP port " + std::to_string(port) +
+                             ", which the tunnels use; change overlay.wireguard_port");
   const auto across_nat = [&](const Host& host) {
     return ways_.of(host.member->id) == Way::kApart;
   };
@@ -132,9 +134,10 @@ void Mesh::report(StatusReport& report) const {
     if (tunnel != nullptr && tunnel->up && sites_.blocks_inside(id)) {
       entry.route = LinkEntry::Route::kDown;
       entry.round_trip.reset();
-      report.warnings.push_back("the firewall of " + name +
-                                " drops what comes from its interface " + kMeshDevice +
-                                "; accept all input from that interface");
+      report.warn_here("tunnel_filtered", name,
+                       "the firewall of " + name + " drops what comes from its interface " +
+                           kMeshDevice + "; accept all input from that interface",
+                       name);
       continue;
     }
     if (tunnel != nullptr && tunnel->up) {
@@ -149,16 +152,18 @@ void Mesh::report(StatusReport& report) const {
                                  : host.record == nullptr && sites_.takes_part(id);
     entry.route = awaited ? LinkEntry::Route::kUntested : LinkEntry::Route::kDown;
     if (!awaited && ways_.fault.empty())
-      report.warnings.push_back("the WireGuard tunnel to " + name + " is down: " + why_down(host));
+      report.warn_here("tunnel_down", name,
+                       "the WireGuard tunnel to " + name + " is down: " + why_down(host), name);
   }
   report_only_relays(ctx_.catalog, present, report);
   std::ranges::sort(report.links, {}, &LinkEntry::node);
   for (std::vector<std::string>& names : by_setting) std::ranges::sort(names);
   if (!by_setting[0].empty() && !by_setting[1].empty())
-    report.warnings.push_back("overlay.encrypt is `all` on " + listed(by_setting[1]) +
-                              ", but not on " + listed(by_setting[0]) +
-                              ". Traffic is encrypted if either of its two hosts says `all`; use "
-                              "the same setting on every host");
+    report.warn("mixed_encryption", {},
+                "overlay.encrypt is `all` on " + listed(by_setting[1]) + ", but not on " +
+                    listed(by_setting[0]) +
+                    ". Traffic is encrypted if either of its two hosts says `all`; use "
+                    "the same setting on every host");
 }
 
 }  // namespace kith

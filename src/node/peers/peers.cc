@@ -73,8 +73,9 @@ void Peers::report(StatusReport& report) const {
     const Member* b = swim_.find(other);
     if (a == nullptr || b == nullptr || a->name != b->name || !a->present() || !b->present())
       continue;
-    report.warnings.push_back("two nodes are named " + a->name + ": " + node.docker_id() + " and " +
-                              other.docker_id() + "; change node.name on one of them");
+    report.warn_here("name_clash", a->name,
+                     "two nodes are named " + a->name + ": " + node.docker_id() + " and " +
+                         other.docker_id() + "; change node.name on one of them");
   }
 }
 

@@ -234,8 +234,10 @@ void FilesController::report(StatusReport& report) const {
   for (const auto& [host, doc] : ctx_.catalog.copies())
     for (const auto& [name, state] : doc->files)
       if (!state.note.empty() && projects_.contains(name) && !ctx_.work.hidden(host))
-        report.warnings.push_back("the project files of " + name + " are not current on " +
-                                  doc->name + ". `kith deploy` says why");
+        report.warn("files_outdated", name,
+                    "the project files of " + name + " are not current on " + doc->name +
+                        ". `kith deploy` says why",
+                    doc->name);
 }
 
 }  // namespace kith

@@ -410,13 +410,15 @@ void StorageController::report(StatusReport& report) const {
             !home.none() && hosts.insert(home).second)
           places.push_back(slot.text() + " on " + ctx_.catalog.name_of(home));
     if (hosts.size() > 1)
-      report.warnings.push_back(
-          "services that share storage have separate copies of it: " + listed(places) +
-          ". Merge the data on one host. `kith move --no-copy SLOT HOST` then starts them all on "
-          "that host's data, and what it lacks starts empty");
+      report.warn("group_data_split", group.front().text(),
+                  "services that share storage have separate copies of it: " + listed(places) +
+                      ". Merge the data on one host. `kith move --no-copy SLOT HOST` then starts "
+                      "them all on "
+                      "that host's data, and what it lacks starts empty");
   }
   if (memory_.truncated())
-    report.warnings.push_back(
+    report.warn_here(
+        "too_many_volumes", {},
         "this host has more volumes than the cluster can remember while it is down. Remove unused "
         "ones with `kith volume rm`");
 }

@@ -126,9 +126,11 @@ Instant TaskController::next_deadline() const {
 
 void TaskController::report(StatusReport& report) const {
   if (ctx_.setup.has_engine && !ctx_.engine.up())
-    report.warnings.push_back(
+    report.warn_here(
+        "docker_silent", {},
         "Docker does not answer on this host: " +
-        (ctx_.engine.fault().empty() ? std::string("not reached yet") : ctx_.engine.fault()));
+            (ctx_.engine.fault().empty() ? std::string("not reached yet") : ctx_.engine.fault()),
+        ctx_.setup.name);
   std::map<std::string, std::string> warned;  // slots by warning
   reconciler_.each_task([&](const TaskRecord& task) {
     if (task.warning.empty()) return;

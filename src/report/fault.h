@@ -1,0 +1,38 @@
+#pragma once
+
+// What is wrong. Each part of kith reports its symptoms, and api/health/faults.h groups them.
+
+#include <string>
+#include <vector>
+
+#include "report/symptom.h"
+
+namespace kith {
+
+/// One cause, with all of its consequences.
+struct Fault {
+  /// The same on every host, for as long as the cause lasts: `host/nas`, `service/web`,
+  /// `snapshot_failed/blog`. That of a local fault ends with `@` and the name of its host.
+  std::string key;
+  /// It can change under one key: `host_down`, then `standby_incomplete` once the host is back.
+  std::string code;
+  std::string title;                       ///< one sentence
+  std::vector<Symptom> symptoms = {};      ///< the first may be what the title says
+  std::string host = {};                   ///< the name of the host that is the cause, if any
+  std::vector<std::string> services = {};  ///< that are down or degraded by it
+  std::vector<std::string> projects = {};  ///< that are harmed or have lost their protection
+  bool local = false;                      ///< only this host can know that it lasts or has ended
+  Urgency urgency = Urgency::kLasting;
+  /// The keys that its symptoms would have without this cause. Those faults have not ended.
+  std::vector<std::string> absorbed = {};
+
+  /// The sentences that follow the title.
+  [[nodiscard]] std::vector<std::string> details() const {
+    std::vector<std::string> out;
+    for (const Symptom& symptom : symptoms)
+      if (symptom.text != title) out.push_back(symptom.text);
+    return out;
+  }
+};
+
+}  // namespace kith
