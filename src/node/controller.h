@@ -45,6 +45,7 @@ class Controller {
   /// task unless that arrives within a few seconds. An error fails it at once.
   [[nodiscard]] virtual Result<bool> prepare_start(StartTask&) { return true; }
   /// Why a slot waits or may run, for people; empty if this controller has no say in it.
+  /// With `waits`, it completes "The task ...".
   [[nodiscard]] virtual std::string explain(const ServiceDoc&, bool /*waits*/) const { return {}; }
 
   /// False until this controller has published all that the host had before this start.

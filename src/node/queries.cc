@@ -23,7 +23,7 @@ namespace {
 
 constexpr uint64_t kUnwrittenIndex = 1;
 
-TaskRecord pending_task(const ServiceDoc& doc, const SlotKey& slot, std::string error) {
+TaskRecord pending_task(const ServiceDoc& doc, const SlotKey& slot) {
   TaskRecord task;
   // The same id in every answer of every node, until the slot gets a copy.
   const std::string seed = doc.id + slot.text() + std::to_string(doc.generation);
@@ -35,7 +35,6 @@ TaskRecord pending_task(const ServiceDoc& doc, const SlotKey& slot, std::string 
   task.state = TaskState::kPending;
   task.image = doc.spec.image;
   task.message = kUnscheduledMessage;
-  task.error = std::move(error);
   task.created = doc.updated;
   task.since = doc.updated;
   return task;
@@ -54,7 +53,7 @@ void add_completed(const Catalog& catalog, std::vector<TaskRecord>& tasks) {
       if (!completed(*doc, slot) || !wants(*doc, slot) ||
           shown.contains({doc->id + std::to_string(doc->generation), slot}))
         return;
-      TaskRecord task = pending_task(*doc, slot, {});
+      TaskRecord task = pending_task(*doc, slot);
       task.state = TaskState::kComplete;
       task.desired = TaskState::kShutdown;
       task.message = "finished";
@@ -366,19 +365,24 @@ std::vector<TaskRecord> tasks(const Context& ctx, bool lost) {
     for (const SlotTarget& slot : targets.slots) {
       if (held.contains(slot.slot)) continue;
       if (ended_copy(ctx.catalog, service, slot.slot, hosts) != nullptr) continue;
-      std::string error;
+      TaskRecord& task = pending.emplace_back(pending_task(service, slot.slot));
       if (const TaskRecord* last = ctx.work.awaited(service, slot.slot, ctx.catalog)) {
-        error = waiting_words(ctx.catalog, slot, *last);
+        task.error = waiting_words(ctx.catalog, slot, *last);
+        task.waits = true;
       } else if (std::string wait = storage_wait(ctx, slot); !wait.empty()) {
-        error = std::move(wait);
+        const Reason& reason = ctx.work.storage().find(name)->wait_of(slot.slot.index);
+        task.error = std::move(wait);
+        task.waits = slot.target.none() &&
+                     (reason.lasting() || reason.code == ReasonCode::kGroupChoosingHost);
       } else if (slot.target.none() || slot.all_refused) {
         if (!explainer) explainer.emplace(ctx.work.view(), ctx.work.ring(), ctx.work.assignment());
-        if (auto why = explainer->explain(slot.slot)) error = std::move(why->error);
+        if (auto why = explainer->explain(slot.slot)) task.error = std::move(why->error);
+        task.waits = !slot.all_refused && slot.waiting == Waiting::kHomeAway;
       } else {
-        error = controllers_words(ctx, service, true);
-        if (error.empty()) error = unstarted_words(ctx, slot);
+        task.error = controllers_words(ctx, service, true);
+        task.waits = !task.error.empty();
+        if (!task.waits) task.error = unstarted_words(ctx, slot);
       }
-      pending.push_back(pending_task(*doc->second, slot.slot, std::move(error)));
     }
   }
   add_completed(ctx.catalog, out);

@@ -308,6 +308,8 @@ struct TaskRecord {
   WallTime held_since = {};  ///< its node has run the slot since then, restarts included
   uint32_t side = 0;         ///< nodes that its node reached while another task's was unreachable
   bool frozen = false;       ///< by the fencing watchdog, until its lease is confirmed
+  /// It stands for a slot without a task, and `error` completes "The task ...". Never stored.
+  bool waits = false;
 };
 
 /// `node/<node>/container/<container id>`: a container of no service on overlay networks.

@@ -259,6 +259,9 @@ TEST_CASE("health: a task that starts is no problem until its deadline, one that
   task.error = "no suitable node (3 nodes: drained)";
   CHECK(world.first().problem == ServiceProblem::kWaiting);
   CHECK(world.first().reason == "web.1 is pending: no suitable node (3 nodes: drained).");
+  task.error = "needs a lease";
+  task.waits = true;
+  CHECK(world.first().reason == "web.1 needs a lease.");
 }
 
 TEST_CASE("health: a task that failed stays a problem while the next host tries it") {

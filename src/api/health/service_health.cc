@@ -137,8 +137,7 @@ class ReplicaJudge {
                  "is frozen" + on(task) + " until a majority of its voters confirms its lease");
     const bool unscheduled = task.message == kUnscheduledMessage;
     if (unscheduled && !task.error.empty())
-      return say(ServiceProblem::kWaiting, task,
-                 (task.error.starts_with("waits") ? "" : "is pending: ") + task.error);
+      return say(ServiceProblem::kWaiting, task, (task.waits ? "" : "is pending: ") + task.error);
     if (task.backing_off && periodic()) {
       out_.completed = out_.serving == nullptr;
       return say(ServiceProblem::kNone, task, "has succeeded, and waits for its next run");

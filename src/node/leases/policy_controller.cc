@@ -85,10 +85,11 @@ void PolicyController::advance(Now now) {
   if (std::exchange(confirmed_, confirmed) != confirmed) ctx_.self_record.publish(now);
 }
 
-std::string PolicyController::explain(const ServiceDoc& service, bool) const {
+std::string PolicyController::explain(const ServiceDoc& service, bool waits) const {
   const auto hosts = service.policy_change == 0 ? std::vector<std::string>() : missing(service);
   if (hosts.empty()) return {};
-  return "its failover policy is changing, and it does not fail over until that is confirmed by " +
+  return std::string(waits ? "waits while " : "") +
+         "its failover policy is changing, and it does not fail over until that is confirmed by " +
          listed(hosts) + ". Remove a host that is gone for good with `kith node rm`";
 }
 
