@@ -18,4 +18,4 @@ api_lib = static_library('api',
   include_directories: inc, implicit_include_directories: false, override_options: light + unoptimized,
   dependencies: [base, io, state, json])
 api = declare_dependency(link_with: api_lib, include_directories: inc,
-  dependencies: [base, io, state, placement, failover, overlay_plan, plan])
+  dependencies: [base, io, state, placement, failover, schedules, overlay_plan, plan])

@@ -22,6 +22,6 @@ node_lib = static_library('node',
         'projects/witness_controller.cc',
         'edits/edit_files.cc', 'projects/files_controller.cc'),
   include_directories: inc, implicit_include_directories: false, override_options: light,
-  dependencies: [base, gossip, lease, membership, state, placement, failover, plan, overlay_plan, overlay_names])
+  dependencies: [base, gossip, lease, membership, state, placement, failover, plan, overlay_plan, overlay_names, schedules])
 node = declare_dependency(link_with: node_lib, include_directories: inc,
-  dependencies: [base, gossip, lease, membership, state, placement, failover, plan, overlay_plan, overlay_names])
+  dependencies: [base, gossip, lease, membership, state, placement, failover, plan, overlay_plan, overlay_names, schedules])
