@@ -22,6 +22,7 @@
 #include "dashboard/dashboard.h"
 #include "engine/docker/task_files.h"
 #include "engine/guard/fence.h"
+#include "io/time_zones.h"
 #include "membership/knobs.h"
 #include "overlay/reset/reset_driver.h"
 
@@ -195,6 +196,7 @@ Result<NodeSetup> Agent::set_up() {
                   draw(),
                   std::move(*loaded)};
   setup.new_identity = new_identity;
+  setup.zones = host_time_zone;
   if (setup.has_engine) setup.fence_fault = fence_fault();
   setup.overlay = config_.overlay;
   setup.images = config_.images;

@@ -41,6 +41,8 @@ class PeerPort {
   virtual void ring_committed(const SharedRing& ring, Now now) = 0;
   /// Up to date in each reconcile pass.
   [[nodiscard]] virtual const Ways& ways() const = 0;
+  /// See PeerClocks::skew.
+  [[nodiscard]] virtual std::chrono::milliseconds clock_skew() const = 0;
 };
 
 /// What the components of one node share. It has no way back to Node. A component can use only the

@@ -11,6 +11,7 @@
 
 #include "base/ids.h"
 #include "base/pool.h"
+#include "base/time_zone.h"
 #include "engine/host.h"
 #include "engine/images.h"
 #include "gossip/identity.h"
@@ -71,6 +72,7 @@ struct NodeSetup {
   uint16_t copier_port = 7120;
   bool new_identity = false;  ///< made at this start, so it has granted no lease before
   std::string fence_fault{};  ///< why this host cannot freeze containers; empty: it can
+  TimeZones zones{};
 
   [[nodiscard]] OwnPorts own_ports() const {
     return {address.port, overlay.port, copier_port, overlay.wireguard_port};

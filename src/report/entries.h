@@ -246,6 +246,8 @@ struct StatusReport {
   std::vector<LinkEntry> links = {};
   std::vector<Reason> problems = {};   ///< of the warnings about storage and copies
   std::vector<Symptom> symptoms = {};  ///< of the other warnings
+  /// How far this host's clock is ahead of most others'. Unless zero, it begins no scheduled work.
+  std::chrono::milliseconds clock_skew = {};
 
   /// `subject` begins the warning: `service db `.
   void warn(const std::string& subject, const Reason& reason) {

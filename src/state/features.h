@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "base/bytes.h"
+#include "base/instant.h"
 #include "base/result.h"
 
 namespace kith {
@@ -50,7 +51,8 @@ struct Capabilities {
 struct Greeting {
   std::string name;  ///< of the sender's node
   Capabilities capabilities;
-  Features in_use;  ///< by the sender's documents: it refuses a peer that lacks one
+  Features in_use;      ///< by the sender's documents: it refuses a peer that lacks one
+  WallTime clock = {};  ///< the sender's
 };
 [[nodiscard]] Bytes encode(const Greeting& greeting);
 [[nodiscard]] Result<Greeting> decode_greeting(ByteView bytes);

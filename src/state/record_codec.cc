@@ -202,6 +202,7 @@ constexpr auto kGreetingFields = [](auto& field, auto& greeting) {
   field("name", greeting.name);
   kCapabilityFields(field, greeting.capabilities);
   field("in_use", greeting.in_use);
+  field("clock", greeting.clock.ms);
 };
 
 constexpr auto kInfoFields = [](auto& field, auto& info) {

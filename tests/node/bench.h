@@ -14,6 +14,7 @@ namespace kith::test {
 
 /// Records what would go to other nodes.
 struct FakePeers final : PeerPort {
+  std::chrono::milliseconds clock_skew() const override { return {}; }
   std::vector<NodeId> lease_messages;
   Ways known_ways;
 

@@ -66,6 +66,7 @@ Instant Peers::next_deadline() const {
 }
 
 void Peers::report(StatusReport& report) const {
+  report.clock_skew = clock_skew();
   transport_.report(report);
   mesh_.report(report);
   for (const auto& [node, other] : name_clashes_) {
@@ -210,8 +211,9 @@ void Peers::link_established(uint64_t stream, Now now) {
     sites_.called(peer, streams_.source(stream), now);
   else if (streams_.expected(stream).none())
     sites_.joined_at(peer, streams_.links().address(stream));
-  streams_.send_frame(stream, kGreetingFrame,
-                      encode(ctx_.store.compatibility().greeting(ctx_.setup.name)));
+  Greeting greeting = ctx_.store.compatibility().greeting(ctx_.setup.name);
+  greeting.clock = now.wall;
+  streams_.send_frame(stream, kGreetingFrame, encode(greeting));
   if (purpose != LinkPurpose::kServe) key_manager_.stream_established(stream);
   switch (purpose) {
     case LinkPurpose::kServe:
@@ -234,6 +236,7 @@ bool Peers::screen_frame(uint64_t stream, ByteView frame, Now now) {
   // A peer that begins with any other frame is kith 0.1.0.
   std::optional<Greeting>& said = streams_.greeting(stream);
   if (!said) said = greeting ? decode_greeting(frame.subspan(1)).value_or(Greeting{}) : Greeting{};
+  if (greeting) clocks_.heard(peer, said->clock, now.mono);
   // For every frame: what the peer said on this stream outranks gossip about an earlier start.
   ctx_.store.compatibility().learn(peer, *said, now.mono);
   if (!ctx_.store.compatibility().refuses(peer)) return !greeting;

@@ -14,6 +14,7 @@
 #include "node/peers/streams.h"
 #include "node/peers/transport.h"
 #include "node/peers/tunnels.h"
+#include "schedules/peer_clocks.h"
 
 namespace kith {
 
@@ -72,6 +73,9 @@ class Peers final : public PeerPort, private LinkHandler, private Transport::Lis
     key_manager_.ring_committed(ring, now);
   }
   [[nodiscard]] const Ways& ways() const override { return mesh_.ways(); }
+  [[nodiscard]] std::chrono::milliseconds clock_skew() const override {
+    return clocks_.skew(ctx_.now);
+  }
 
  private:
   [[nodiscard]] bool admits(const NodeId& peer, uint64_t key_id) const override {
@@ -112,6 +116,7 @@ class Peers final : public PeerPort, private LinkHandler, private Transport::Lis
   Tunnels tunnels_;
   Sites sites_;
   Mesh mesh_;
+  PeerClocks clocks_;
   std::map<NodeId, NodeId> name_clashes_;
 };
 
