@@ -126,9 +126,32 @@ struct ProbeStorage {
   StorageQuestion question;
 };
 
-using HostCommand =
-    std::variant<StartTask, PrepareImage, StopTask, RemoveTask, ListTasks, KeepTask, RemoveVolumes,
-                 KeepVolumes, MarkCompleted, ProbeStorage, PauseTask>;
+/// Stops a running task as StopTask does, but keeps its container and so its log. TaskExited
+/// follows.
+struct HaltTask {
+  std::string task_id;
+  Duration grace{};
+};
+
+/// Creates a command in a running container, and does not start it. Answered by ExecNews.
+struct CreateExec {
+  std::string run;  ///< names it in the answer
+  std::string container_id;
+  std::vector<std::string> arguments;
+  std::string user;  ///< empty: the container's
+};
+
+/// Starts a created command unless that has happened, also under an earlier agent. Answered by
+/// ExecNews once it has ended. It may be repeated with a `signal` for the command's processes.
+struct RunExec {
+  std::string run;
+  std::string exec_id;
+  int signal = 0;
+};
+
+using HostCommand = std::variant<StartTask, PrepareImage, StopTask, RemoveTask, ListTasks, KeepTask,
+                                 RemoveVolumes, KeepVolumes, MarkCompleted, ProbeStorage, PauseTask,
+                                 HaltTask, CreateExec, RunExec>;
 
 /// See engine/anonymous_volumes.h.
 struct AnonymousVolume {
@@ -273,7 +296,23 @@ struct StorageFound {
 /// A volume or network was created or removed, or a slow file system has answered.
 struct StorageChanged {};
 
+constexpr size_t kMaxExecOutput = 4096;
+
+struct ExecNews {
+  enum class What : uint8_t {
+    kCreated,
+    kExited,
+    kNotStarted,  ///< no process of it has run, or will
+    kLost,        ///< the engine has forgotten it
+  };
+  std::string run;
+  What what = What::kLost;
+  std::string exec_id = {};
+  int32_t exit_code = 0;
+  std::string output = {};  ///< the end of it, or the engine's words
+};
+
 using HostEvent = std::variant<TaskProgress, TaskFailed, TaskExited, TaskHealth, TaskGone, EngineUp,
-                               EngineDown, Inventory, StorageFound, StorageChanged>;
+                               EngineDown, Inventory, StorageFound, StorageChanged, ExecNews>;
 
 }  // namespace kith

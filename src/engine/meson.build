@@ -14,7 +14,7 @@ engine_docker_lib = static_library('engine_docker',
         'docker/docker_images.cc', 'docker/image_disk.cc', 'docker/image_pull.cc', 'docker/image_search.cc', 'docker/image_supply.cc',
         'docker/anonymous_volumes.cc', 'docker/docker_volumes.cc', 'docker/json_fields.cc', 'docker/volume_links.cc', 'docker/volume_remover.cc',
         'docker/early_check.cc', 'docker/path_pool.cc', 'docker/path_survey.cc', 'docker/storage_probe.cc', 'guard/fence.cc',
-        'docker/docker_one_off.cc'),
+        'docker/docker_one_off.cc', 'docker/log_rotation.cc', 'docker/docker_execs.cc'),
   include_directories: inc, implicit_include_directories: false, override_options: light + unoptimized,
   dependencies: [base, io, state, plan, json])
 engine_docker = declare_dependency(link_with: engine_docker_lib, include_directories: inc,

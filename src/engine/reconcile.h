@@ -296,6 +296,7 @@ class Reconciler {
   void on(const Inventory& event, Now now, ReconcileEffects& out);
   void on(const StorageFound&, Now, ReconcileEffects&) {}
   void on(const StorageChanged&, Now, ReconcileEffects&) {}
+  void on(const ExecNews&, Now, ReconcileEffects&) {}
   void adopt(const ContainerInfo& container, Now now, ReconcileEffects& out);
   /// Whether this host keeps the task's slot while its engine is down.
   [[nodiscard]] bool awaits_engine(const TaskRecord& task, Instant now) const;

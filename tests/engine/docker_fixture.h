@@ -63,6 +63,7 @@ inline std::string text_of(const HostEvent& event) {
     }
     std::string operator()(const StorageFound&) const { return "storage found"; }
     std::string operator()(const StorageChanged&) const { return "storage changed"; }
+    std::string operator()(const ExecNews& news) const { return "exec " + news.run; }
     std::string operator()(const Inventory& e) const {
       return "inventory of " + std::to_string(e.containers.size());
     }

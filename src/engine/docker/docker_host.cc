@@ -4,6 +4,7 @@
 #include <charconv>
 #include <nlohmann/json.hpp>
 
+#include "engine/docker/docker_execs.h"
 #include "engine/docker/docker_task.h"
 #include "engine/docker/json_fields.h"
 #include "io/http.h"
@@ -95,7 +96,10 @@ DockerHost::DockerHost(Loop& loop, std::string socket, OnEvent on_event,
       remover_(
           loop, requester(),
           [this](const RemoveVolumes& removal) { return release_volumes(removal); },
-          patience.volume_retry) {}
+          patience.volume_retry),
+      log_rotation_(requester(), [this] { start_waiting(); }),
+      execs_(std::make_unique<DockerExecs>(loop, client_, api_, requester(),
+                                           [this](ExecNews news) { tell(std::move(news)); })) {}
 
 DockerHost::~DockerHost() {
   *here_ = false;
@@ -187,6 +191,7 @@ void DockerHost::take_info(const std::string& body) {
   up.info.selinux = file_access_.selinux;
   images_.engines().prefix = api_.path_prefix();
   images_.set_store(image_store_of(info));
+  log_rotation_.learn(string_at(info, "LoggingDriver"));
   ask_architecture(std::move(up));
 }
 
@@ -380,6 +385,15 @@ void DockerHost::set_paused(const PauseTask& command) {
           patience_.answer, [](const Result<HttpResponse>&) {});
 }
 
+void DockerHost::halt(const HaltTask& command) {
+  const auto at = tasks_.find(command.task_id);
+  if (at == tasks_.end() || at->second->phase != Task::Phase::kRunning) return;
+  Task& task = *at->second;
+  const auto seconds = std::chrono::ceil<std::chrono::seconds>(command.grace).count();
+  task.call = ask("POST", "/containers/" + task.container + "/stop?t=" + std::to_string(seconds),
+                  "", command.grace + patience_.stop_slack, [](const Result<HttpResponse>&) {});
+}
+
 void DockerHost::run(HostCommand command) {
   if (auto* start = std::get_if<StartTask>(&command)) {
     Task& task = task_of(start->task_id);
@@ -400,6 +414,12 @@ void DockerHost::run(HostCommand command) {
     remover_.cancel(retained->service_id);
   } else if (const auto* pause = std::get_if<PauseTask>(&command)) {
     set_paused(*pause);
+  } else if (const auto* halted = std::get_if<HaltTask>(&command)) {
+    halt(*halted);
+  } else if (const auto* exec = std::get_if<CreateExec>(&command)) {
+    execs_->create(*exec);
+  } else if (const auto* created_exec = std::get_if<RunExec>(&command)) {
+    execs_->run(*created_exec);
   } else if (std::holds_alternative<ListTasks>(command)) {
     list();
   }

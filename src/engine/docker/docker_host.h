@@ -13,6 +13,7 @@
 #include "engine/api_version.h"
 #include "engine/docker/docker_images.h"
 #include "engine/docker/image_fetch.h"
+#include "engine/docker/log_rotation.h"
 #include "engine/docker/task_files.h"
 #include "engine/docker/volume_remover.h"
 #include "engine/guard/guard_link.h"
@@ -22,6 +23,8 @@
 #include "io/timer.h"
 
 namespace kith {
+
+class DockerExecs;
 
 /// How long the engine may take.
 struct DockerPatience {
@@ -103,6 +106,7 @@ class DockerHost {
   void on_end_of(Task& task, int32_t exit_code);
   void mark(const MarkCompleted& completed);
   void set_paused(const PauseTask& command);
+  void halt(const HaltTask& command);
   void lost(const std::string& reason);
   void come_up(const EngineUp& up);
   void check_pulse();
@@ -225,6 +229,8 @@ class DockerHost {
   unsigned withheld_ = 0;  ///< inventories, one after the other
   VolumeLinks links_;
   VolumeRemover remover_;
+  LogRotation log_rotation_;
+  std::unique_ptr<DockerExecs> execs_;
   std::shared_ptr<bool> here_ = std::make_shared<bool>(true);
 };
 

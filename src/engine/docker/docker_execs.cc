@@ -1,0 +1,175 @@
+#include "engine/docker/docker_execs.h"
+
+#include <dirent.h>
+#include <unistd.h>
+
+#include <csignal>
+#include <cstdlib>
+#include <fstream>
+#include <nlohmann/json.hpp>
+#include <utility>
+
+#include "engine/docker/docker_task.h"
+#include "engine/docker/json_fields.h"
+
+namespace kith {
+namespace {
+
+constexpr Duration kExecPoll = std::chrono::seconds(1);
+
+bool in_container(pid_t pid, const std::string& container) {
+  std::ifstream groups("/proc/" + std::to_string(pid) + "/cgroup");
+  for (std::string line; std::getline(groups, line);)
+    if (line.find(container) != std::string::npos) return true;
+  return false;
+}
+
+/// Docker cannot signal an exec. The runtime makes its first process the leader of a session.
+void signal_session(pid_t leader, const std::string& container, int signal) {
+  DIR* const all = leader > 1 && !container.empty() ? opendir("/proc") : nullptr;
+  if (all == nullptr) return;
+  while (const dirent* entry = readdir(all))
+    if (const pid_t pid = std::atoi(entry->d_name);
+        pid > 1 && (pid == leader || getsid(pid) == leader) && in_container(pid, container))
+      kill(pid, signal);
+  closedir(all);
+}
+
+}  // namespace
+
+struct DockerExecs::Exec {
+  enum class Stream : uint8_t { kUnopened, kOpen, kEnded };
+
+  explicit Exec(DockerExecs& owner) : poll(owner.loop_, [this, &owner] { owner.inspect(*this); }) {}
+
+  /// A frame has a head of 8 bytes, of which the last 4 are its length.
+  void take(ByteView data) {
+    while (!data.empty()) {
+      const size_t count = head_bytes < 8 ? 1 : std::min<size_t>(frame_left, data.size());
+      if (head_bytes < 8) {
+        frame_left = frame_left << 8 | data[0];
+        ++head_bytes;
+      } else {
+        news.output += as_text(data.first(count));
+        frame_left -= static_cast<uint32_t>(count);
+      }
+      if (head_bytes == 8 && frame_left == 0) head_bytes = 0;
+      data = data.subspan(count);
+    }
+    news.output.erase(0, news.output.size() - std::min(news.output.size(), kMaxExecOutput));
+  }
+
+  [[nodiscard]] std::string path() const { return "/exec/" + percent_encode(news.exec_id); }
+
+  ExecNews news;
+  int signal = 0;
+  int signal_sent = 0;
+  Stream stream = Stream::kUnopened;
+  bool accepted = false;  ///< the stream is the command's output
+  unsigned head_bytes = 0;
+  uint32_t frame_left = 0;
+  HttpCall call;
+  HttpCall output;
+  Timer poll;
+};
+
+DockerExecs::DockerExecs(Loop& loop, HttpClient& client, const ApiVersion& api,
+                         EngineRequest request, std::function<void(ExecNews)> tell)
+    : loop_(loop),
+      client_(client),
+      api_(api),
+      request_(std::move(request)),
+      tell_(std::move(tell)) {}
+
+DockerExecs::~DockerExecs() = default;
+
+DockerExecs::Exec& DockerExecs::add(const std::string& run) {
+  std::unique_ptr<Exec>& exec = execs_[run];
+  if (!exec) exec = std::make_unique<Exec>(*this);
+  exec->news.run = run;
+  return *exec;
+}
+
+void DockerExecs::answer(Exec& exec, ExecNews::What what) {
+  ExecNews news = std::move(exec.news);
+  news.what = what;
+  execs_.erase(news.run);
+  tell_(std::move(news));
+}
+
+void DockerExecs::create(const CreateExec& command) {
+  Exec& exec = add(command.run);
+  const auto created = [this, &exec](const Result<HttpResponse>& reply) {
+    if (reply)
+      exec.news.exec_id = json_fields::text(
+          json_fields::at(nlohmann::json::parse(reply->body, nullptr, false), "Id"));
+    if (!exec.news.exec_id.empty()) return answer(exec, ExecNews::What::kCreated);
+    exec.news.output = reply ? engine_words(*reply) : one_line(reply.error().message);
+    answer(exec, ExecNews::What::kNotStarted);
+  };
+  exec.call = request_("POST", "/containers/" + percent_encode(command.container_id) + "/exec",
+                       json_fields::dump({{"Cmd", command.arguments},
+                                          {"User", command.user},
+                                          {"AttachStdout", true},
+                                          {"AttachStderr", true}}),
+                       created);
+}
+
+void DockerExecs::run(const RunExec& command) {
+  Exec& exec = add(command.run);
+  exec.news.exec_id = command.exec_id;
+  exec.signal = command.signal;
+  inspect(exec);
+}
+
+void DockerExecs::inspect(Exec& exec) {
+  exec.call =
+      request_("GET", exec.path() + "/json", "", [this, &exec](const Result<HttpResponse>& reply) {
+        // It may run on while the engine is away.
+        if (!reply || reply->status >= 500) return exec.poll.start(kExecPoll);
+        inspected(exec, *reply);
+      });
+}
+
+void DockerExecs::inspected(Exec& exec, const HttpResponse& reply) {
+  using json_fields::at;
+  const auto state = nlohmann::json::parse(reply.body, nullptr, false);
+  if (reply.status != 200 || !state.is_object()) return answer(exec, ExecNews::What::kLost);
+  const bool runs = at(state, "Running") == true;
+  const pid_t pid = at(state, "Pid").is_number_integer() ? at(state, "Pid").get<pid_t>() : 0;
+  // A shell may end at SIGTERM and leave its children.
+  if (exec.signal != 0 && !runs) exec.signal = SIGKILL;
+  if (std::exchange(exec.signal_sent, exec.signal) != exec.signal || exec.signal == SIGKILL)
+    signal_session(pid, json_fields::text(at(state, "ContainerID")), exec.signal);
+  if (runs) return exec.poll.start(kExecPoll);
+  if (const auto& code = at(state, "ExitCode"); code.is_number_integer()) {
+    constexpr int32_t kCannotInvoke = 126;
+    exec.news.exit_code = code.get<int32_t>();
+    const bool ran = pid != 0 || exec.news.exit_code < kCannotInvoke;
+    return answer(exec, ran ? ExecNews::What::kExited : ExecNews::What::kNotStarted);
+  }
+  if (exec.stream == Exec::Stream::kOpen) return exec.poll.start(kExecPoll);
+  if (exec.stream == Exec::Stream::kEnded || exec.signal != 0)
+    return answer(exec, ExecNews::What::kNotStarted);
+  start(exec);
+}
+
+void DockerExecs::start(Exec& exec) {
+  HttpRequest request{"POST", api_.path_prefix() + exec.path() + "/start", {}, "{}"};
+  request.headers.add("Host", "docker");
+  request.headers.add("Content-Type", "application/json");
+  HttpClient::StreamCallbacks callbacks;
+  callbacks.on_head = [&exec](const HttpResponseHead& head) { exec.accepted = head.status == 200; };
+  callbacks.on_data = [&exec](ByteView data) {
+    if (exec.accepted) return exec.take(data);
+    exec.news.output = one_line(std::string(as_text(data)));
+  };
+  callbacks.on_end = [this, &exec](const Status&) {
+    exec.stream = Exec::Stream::kEnded;
+    inspect(exec);
+  };
+  exec.stream = Exec::Stream::kOpen;
+  exec.output = client_.stream(std::move(request), {}, std::move(callbacks));
+}
+
+}  // namespace kith
