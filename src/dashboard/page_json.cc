@@ -1,11 +1,13 @@
 #include "dashboard/page_json.h"
 
 #include <algorithm>
-#include <optional>
+#include <map>
 #include <set>
 
 #include "api/cluster_storage.h"
+#include "api/health/causes.h"
 #include "api/health/disk_use.h"
+#include "api/health/faults.h"
 #include "api/health/service_health.h"
 #include "api/json.h"
 #include "api/lookup.h"
@@ -15,7 +17,6 @@
 #include "api/service_view.h"
 #include "api/words.h"
 #include "dashboard/assets.h"
-#include "dashboard/causes.h"
 #include "engine/plan.h"
 #include "failover/forecast.h"
 #include "failover/policy.h"
@@ -102,17 +103,13 @@ Json task_row(const TaskRecord& task, const ServiceDoc& service) {
           {"error", task.error}};
 }
 
-Json cause_rows(const Symptoms& symptoms) {
+Json cause_rows(std::span<const Fault> faults, std::span<const NodeEntry> nodes) {
+  std::map<std::string, NodeId> failed;
+  for (const NodeEntry& node : nodes)
+    if (has_failed(node.view)) failed[host_fault_key(node.view, nodes)] = node.view.id;
   Json out = Json::array();
-  for (const Cause& cause : find_causes(symptoms)) {
-    Json problems = Json::array();
-    for (const Reason& one : cause.problems)
-      problems.push_back({{"code", one.name()}, {"service", one.slot.service}});
-    out.push_back({{"host", id_or_empty(cause.host)},
-                   {"problems", std::move(problems)},
-                   {"services", cause.services},
-                   {"details", cause.details}});
-  }
+  for (const Fault& fault : faults)
+    out.emplace_back(to_json(fault))["host"] = id_or_empty(failed[fault.key]);
   return out;
 }
 
@@ -160,27 +157,11 @@ std::string shown_spec(const std::string& spec_json) {
 }  // namespace
 
 std::string state_json(Cluster& cluster, WallTime now) {
-  const StatusReport status = cluster.status();
-  const auto nodes = cluster.nodes();
-  const auto services = cluster.services();
-  const auto tasks = cluster.tasks();
-  std::optional<FailoverInput> placement;
-  if (cluster.storage() != nullptr) placement.emplace(cluster.storage()->placement());
-  const auto health =
-      service_health(services, tasks, nodes, placement ? &*placement : nullptr, now);
-  // Only the history has the tasks of a host that is down.
-  const bool all_up = std::ranges::all_of(nodes, is_reachable, &NodeEntry::view);
-  const auto history = all_up ? std::vector<TaskRecord>() : cluster.history();
-  const std::span<const TaskRecord> known = all_up ? tasks : history;
-  const Assignment unassigned;
-  const StoragePlan unplanned;
-  const Symptoms symptoms{nodes,
-                          services,
-                          health,
-                          known,
-                          status,
-                          placement ? placement->assignment : unassigned,
-                          placement ? placement->plan : unplanned};
+  const Examination seen(cluster, cluster.storage(), now);
+  const StatusReport& status = seen.status;
+  const auto& nodes = seen.nodes;
+  const auto& services = seen.services;
+  const auto& tasks = seen.tasks;
 
   JsonList host_rows;
   for (const NodeEntry& node : nodes) host_rows.add(host_row(node, status.links));
@@ -189,8 +170,8 @@ std::string state_json(Cluster& cluster, WallTime now) {
   JsonList anonymous_rows;
   for (size_t i = 0; i < services.size(); ++i) {
     const ServiceDoc& doc = services[i].doc;
-    service_rows.add(service_row(services[i], health[i], tasks, now));
-    add_anonymous_rows(doc, known, anonymous_rows);
+    service_rows.add(service_row(services[i], seen.health[i], tasks, now));
+    add_anonymous_rows(doc, seen.known_tasks(), anonymous_rows);
     for (const TaskRecord& task : tasks_of(doc, tasks))
       if (task.service_id == doc.id && (task.state <= TaskState::kRunning || present(task)))
         task_rows.add(task_row(task, doc));
@@ -200,7 +181,7 @@ std::string state_json(Cluster& cluster, WallTime now) {
   std::string out = dump({{"build", dashboard_build()},
                           {"cluster", status.cluster},
                           {"self", status.node_name},
-                          {"causes", cause_rows(symptoms)},
+                          {"causes", cause_rows(seen.faults({}), nodes)},
                           {"events", newest_events(events, kEventsInState)}});
   out.pop_back();  // the long lists are never held as a tree
   return out + R"(,"hosts":)" + host_rows.finish() + R"(,"services":)" + service_rows.finish() +

@@ -1,4 +1,4 @@
-test('dashboard', executable('test_dashboard', files('dashboard_test.cc', 'parts_test.cc', 'causes_test.cc'),
+test('dashboard', executable('test_dashboard', files('dashboard_test.cc', 'parts_test.cc'),
   link_with: fake_cluster, dependencies: [dashboard, state, json, test_deps], link_args: exe_link_args,
   override_options: quick), suite: 'unit')
 # ./run bench dashboard

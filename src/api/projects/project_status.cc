@@ -7,6 +7,7 @@
 
 #include "api/cluster_copies.h"
 #include "api/cluster_storage.h"
+#include "api/health/causes.h"
 #include "api/health/service_health.h"
 #include "api/json.h"
 #include "api/projects/drill_record.h"
@@ -16,13 +17,6 @@
 
 namespace kith {
 namespace {
-
-bool ends_by_itself(const Reason& reason) {
-  using enum ReasonCode;
-  constexpr std::array kCodes = {kNoStandby,        kStandbyIncomplete, kStorageUnchecked,
-                                 kImageUnconfirmed, kVoterRestarted,    kPolicyChanging};
-  return reason.passing() || std::ranges::count(kCodes, reason.code) != 0;
-}
 
 class ProjectJudge {
  public:

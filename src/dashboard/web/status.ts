@@ -61,7 +61,7 @@ export function isBehind(cause: Cause, project: Project): boolean {
   if (cause.services.some((name) => project.services.includes(name))) return true;
   const objected = (code: string) => project.objections.some((one) => one.code === code);
   if (cause.host && TOO_FEW_HOSTS.some(objected)) return true;
-  return cause.problems.some(({ code, service }) => project.services.includes(service) && objected(code));
+  return cause.symptoms.some(({ code, service }) => project.services.includes(service) && objected(code));
 }
 
 export function isDrilled(service: string, projects: Project[]): boolean {

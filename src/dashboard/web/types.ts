@@ -51,12 +51,16 @@ export type Task = {
 
 export type ClusterEvent = { at: number; type: string; action: string; text: string };
 
-/** See causes.h. `host` is an id, or empty. */
+export type Symptom = { code: string; text: string; output: string; service: string };
+
+/** See report/fault.h. `host` is the id of a host that has failed, or empty. */
 export type Cause = {
+  key: string;
+  code: string;
   host: string;
-  problems: { code: string; service: string }[];
+  local: boolean;
   services: string[];
-  details: string[];
+  symptoms: Symptom[];
 };
 
 export type AnonymousVolume = { name: string; owner: string; target: string };

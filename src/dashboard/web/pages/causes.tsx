@@ -33,11 +33,6 @@ function HostFault({ host }: { host: Host }) {
   return host.state === "left" ? <b>{link} has left the cluster.</b> : <b>Docker is down on {link}.</b>;
 }
 
-function remedy(host: Host): string {
-  if (host.state === "dead") return `Check the power, the network and the agent of ${host.name}.`;
-  return host.state === "left" ? `Start ${host.name} and its agent.` : `Start Docker on ${host.name}.`;
-}
-
 type Props = { state: State; projects: Project[] };
 
 function Message({ cause, state, projects }: Props & { cause: Cause }) {
@@ -46,19 +41,20 @@ function Message({ cause, state, projects }: Props & { cause: Cause }) {
   const exposed = projects
     .filter((project) => isBehind(cause, project) && !services.some((service) => service.stack === project.name))
     .map((project) => project.name);
+  const [first = "", ...details] = cause.symptoms.flatMap(({ text, output }) => (output ? [text, output] : text));
   return (
     <Note tone={services.some((service) => service.state === "down") ? "bad" : "warn"}>
       {host && <HostFault host={host} />}
       {host && (services.length + exposed.length > 0 ? " As a result, " : " ")}
-      {!host && cause.problems.length === 0 && services.length === 0 && <b>{state.self}: </b>}
+      {cause.local && <b>{state.self}: </b>}
       <Harmed services={services} state="down" />
       <Harmed services={services} state="degraded" />
       {exposed.length > 0 && `${listed(exposed)} ${exposed.length === 1 ? "is" : "are"} at risk${host ? "." : ":"} `}
-      <Sentence text={host ? remedy(host) : (cause.details[0] ?? "")} />
+      <Sentence text={first} />
       <Folded
         label="Details"
-        open={cause.problems.some(({ code }) => WITH_WAY_OUT.includes(code))}
-        sentences={cause.details.slice(host ? 0 : 1)}
+        open={cause.symptoms.some(({ code }) => WITH_WAY_OUT.includes(code))}
+        sentences={details}
       />
     </Note>
   );
@@ -72,20 +68,21 @@ function isProgress(cause: Cause, projects: Project[]): boolean {
   const busy = projects.filter((project) => project.protection === "syncing" || project.drill?.result === "running");
   if (cause.host) return false;
   if (cause.services.length > 0) return cause.services.every((name) => isDrilled(name, projects));
-  return cause.problems.some(
+  return cause.symptoms.every(
     ({ code, service }) => COPYING.includes(code) && busy.some((one) => one.services.includes(service)),
   );
 }
 
 /** One message for each, with its consequences folded away. */
 export function Causes({ state, projects }: Props) {
-  const causes = state.causes.filter((cause) => !isProgress(cause, projects));
+  // The headline names a host that does not answer.
+  const causes = state.causes.filter((cause) => cause.code !== "host_suspect" && !isProgress(cause, projects));
   const [shown, more] = useFirst(causes, 8);
   return (
     <>
       {shown.map((cause) => (
         <Message
-          key={cause.host || cause.services[0] || cause.details[0]}
+          key={cause.key}
           cause={cause}
           state={state}
           projects={projects}

@@ -1,0 +1,112 @@
+#include "api/health/faults.h"
+
+#include <algorithm>
+#include <array>
+
+#include "api/cluster_storage.h"
+#include "api/health/causes.h"
+#include "api/json.h"
+#include "api/native/public_view.h"
+#include "api/projects/stack_settings.h"
+#include "base/size_text.h"
+#include "failover/policy.h"
+#include "state/daily_labels.h"
+
+namespace kith {
+namespace {
+
+void add_spec_symptoms(const Cluster& cluster, std::span<const ServiceEntry> services,
+                       std::vector<Symptom>& out) {
+  const StackSettings settings(cluster);
+  for (const ServiceEntry& service : services) {
+    const ServiceDoc& doc = service.doc;
+    const std::string stack = stack_of(doc.spec);
+    if (settings.find(stack) != nullptr && !doc.spec.labels.contains(kProtectedLabel) &&
+        !doc.spec.labels.contains(kOneOffLabel))
+      out.push_back(
+          {.code = "service_uncovered",
+           .subject = stack,
+           .text = doc.name + " is not covered. Run `kith protect` in the folder of " + stack,
+           .service = doc.name});
+    if (doc.rolled_back && doc.rollout.step != 0)
+      out.push_back({.code = "rolled_back",
+                     .subject = doc.name,
+                     .text = "The last update of " + doc.name +
+                             " failed and was rolled back. `kith status` says why",
+                     .output = service.rollout ? service.rollout->cause.error : "",
+                     .service = doc.name,
+                     .urgency = Urgency::kAtOnce});
+  }
+}
+
+Symptom skew_symptom(const StatusReport& status) {
+  return {.code = "clock_skew",
+          .subject = {},
+          .text = "The clock of " + status.node_name + " is off by " +
+                  span_text(std::chrono::abs(status.clock_skew)) +
+                  ", so it starts nothing that is scheduled. Run `timedatectl set-ntp true` there",
+          .local = true};
+}
+
+}  // namespace
+
+Examination::Examination(const ClusterReader& view, const ClusterStorage* storage, WallTime now)
+    : status(view.status()), nodes(view.nodes()), services(view.services()), tasks(view.tasks()) {
+  if (!std::ranges::all_of(nodes, is_reachable, &NodeEntry::view)) history = view.history();
+  if (storage != nullptr) placement.emplace(storage->placement());
+  health = service_health(services, tasks, nodes, placement ? &*placement : nullptr, now);
+}
+
+std::vector<Fault> Examination::faults(std::span<const Symptom> others) const {
+  const Assignment unassigned;
+  const StoragePlan unplanned;
+  return find_causes({nodes, services, health, known_tasks(), status,
+                      placement ? placement->assignment : unassigned,
+                      placement ? placement->plan : unplanned, others});
+}
+
+std::vector<Fault> current_faults(Cluster& cluster, Audience audience, WallTime now,
+                                  std::span<const Symptom> probed) {
+  const PublicView filtered(cluster);
+  const ClusterReader& everything = cluster;
+  Examination seen(audience == Audience::kAdmin ? everything : filtered, cluster.storage(), now);
+  if (seen.placement && !seen.placement->plan.copy_sets.empty()) {
+    seen.placement->storage.promoting = true;  // a manual failover is a choice, not a fault
+    add_survival(seen.health, *seen.placement);
+  }
+  std::vector<Symptom> others;
+  others.insert(others.end(), probed.begin(), probed.end());
+  add_spec_symptoms(cluster, seen.services, others);
+  if (seen.status.clock_skew.count() != 0) others.push_back(skew_symptom(seen.status));
+
+  std::vector<Fault> faults = seen.faults(others);
+  if (audience == Audience::kPublic)
+    for (Fault& fault : faults)
+      for (Symptom& symptom : fault.symptoms) symptom.output.clear();
+  return faults;
+}
+
+Json to_json(const Symptom& symptom) {
+  return {{"code", symptom.code},
+          {"text", symptom.text},
+          {"output", symptom.output},
+          {"service", symptom.service},
+          {"project", symptom.project}};
+}
+
+Json to_json(const Fault& fault) {
+  constexpr std::array<std::string_view, 3> kWords = {"passing", "lasting", "at_once"};
+  Json symptoms = Json::array();
+  for (const Symptom& symptom : fault.symptoms) symptoms.push_back(to_json(symptom));
+  return {{"key", fault.key},
+          {"code", fault.code},
+          {"title", fault.title},
+          {"host", fault.host},
+          {"services", fault.services},
+          {"projects", fault.projects},
+          {"local", fault.local},
+          {"urgency", kWords.at(static_cast<size_t>(fault.urgency))},
+          {"symptoms", std::move(symptoms)}};
+}
+
+}  // namespace kith
