@@ -1,15 +1,20 @@
 """What five idle agents cost: resident and anonymous memory, share of a core, bytes to disk and on the wire.
 
-    ./run bench idle [--seconds N]
+    ./run bench idle [--seconds N] [--against BINARY]
+
+With --against, a second cluster runs that binary during the same seconds.
 """
 
+import contextlib
 import os
+import statistics
 import sys
 import time
+from pathlib import Path
 
 from sides import Kith, Lab, create, number
-from host import kith_binary
-from linux import cpu_seconds, io_counters
+from host import Host, kith_binary
+from linux import cpu_seconds, io_counters, wakeups
 from memory import memory_of
 
 
@@ -22,25 +27,38 @@ def sent_bytes(host):
     return 0
 
 
+def counters(host: Host) -> dict[str, float]:
+    pid = host.agent.pid
+    return {"% of a core": 100 * cpu_seconds(pid), "wake-ups/s": wakeups(pid), "bytes/s to disk": io_counters(pid)["write_bytes"],
+            "bytes/s sent": sent_bytes(host)}
+
+
+def gauges(host: Host) -> dict[str, float]:
+    memory, process = memory_of(host.agent.pid), Path(f"/proc/{host.agent.pid}")
+    return {"MB resident": memory.resident, "MB anonymous": memory.anonymous, "threads": len(os.listdir(process / "task")),
+            "open files": len(os.listdir(process / "fd")), "processes on the host": len(list(host.path("/proc").glob("[0-9]*")))}
+
+
 def main(argv):
-    seconds = number(argv, "seconds", 60)
-    with Lab(5) as lab:
-        side = Kith(lab)
-        create(side, "web", 10)
-        lab.wait_running("web", 10, 60)
+    binaries = [kith_binary(), *([os.path.abspath(argv[argv.index("--against") + 1])] if "--against" in argv else [])]
+    with contextlib.ExitStack() as stack:
+        labs = [stack.enter_context(Lab(5)) for _ in binaries]
+        for lab, binary in zip(labs, binaries):
+            for host in lab:
+                host.binary = binary
+            create(Kith(lab), "web", 10)
+            lab.wait_running("web", 10, 60)
         time.sleep(10)  # let the burst of starting settle: this is the idle state
-        before = {host.name: (cpu_seconds(host.agent.pid), io_counters(host.agent.pid), sent_bytes(host)) for host in lab}
+        before = {host: counters(host) for lab in labs for host in lab}
         begun = time.monotonic()
-        time.sleep(seconds)
+        time.sleep(number(argv, "seconds", 60))
         span = time.monotonic() - begun
-        print(f"idle: 5 agents, a service of 10 replicas, {span:.0f} s; the binary has {os.stat(kith_binary()).st_size / 1e6:.1f} MB")
-        for host in lab:
-            cpu, disk, sent = before[host.name]
-            now = io_counters(host.agent.pid)
-            memory = memory_of(host.agent.pid)
-            print(f"  {host.name}: {memory.resident:.1f} MB resident, {memory.anonymous:.1f} MB anonymous, "
-                  f"{100 * (cpu_seconds(host.agent.pid) - cpu) / span:.2f}% of a core, "
-                  f"{now['write_bytes'] - disk['write_bytes']} bytes to disk, {(sent_bytes(host) - sent) / span:.0f} bytes/s sent")
+        costs = {host: {name: (count - before[host][name]) / span for name, count in counters(host).items()} | gauges(host)
+                 for host in before}
+    print(f"idle: the mean of 5 agents, a service of 10 replicas, {span:.0f} s")
+    print(" against ".join(f"{binary} ({os.stat(binary).st_size / 1e6:.1f} MB)" for binary in binaries))
+    for name in costs[labs[0][0]]:
+        print(f"  {name:22}" + "".join(f"{statistics.mean(costs[host][name] for host in lab):12.2f}" for lab in labs))
 
 
 if __name__ == "__main__":
