@@ -1,0 +1,56 @@
+#pragma once
+
+// The words of an alert.
+
+#include <span>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "alerts/ledger.h"
+
+namespace kith::alerts {
+
+struct Message {
+  /// The most urgent is first.
+  enum class Status : uint8_t { kFiring, kEvent, kReminder, kResolved, kTest };
+  struct Item {
+    IncidentId id;
+    Incident incident;
+    Status status;
+  };
+  Status status = Status::kTest;
+  std::string cluster = {};
+  std::string sender = {};
+  std::string title = {};
+  std::string text = {};
+  std::vector<Item> items = {};
+};
+[[nodiscard]] std::string_view to_string(Message::Status status);
+
+/// The cluster as one host sees it.
+struct Site {
+  std::string cluster;
+  NodeId self;
+  std::vector<Host> hosts;  ///< with this one
+  std::vector<Receiver> receivers;
+
+  /// Null: it was removed.
+  [[nodiscard]] const Host* find(const NodeId& id) const;
+  [[nodiscard]] bool reaches(const NodeId& id) const;
+  [[nodiscard]] bool reaches(const std::string& name) const;
+  /// The number of reachable hosts.
+  [[nodiscard]] uint32_t reach() const;
+  [[nodiscard]] bool is_majority(size_t count) const { return count * 2 > hosts.size(); }
+  /// The shortest of the receivers' delays.
+  [[nodiscard]] Duration delay() const;
+};
+
+/// Of what the receiver is owed, which is not nothing, as much as fits one message.
+[[nodiscard]] Message compose(const Site& site, const Receiver& to, const Incidents& incidents);
+[[nodiscard]] Message test_message(const Site& site);
+
+/// One line of valid UTF-8 without control characters, of at most `bytes`.
+[[nodiscard]] std::string plain_line(std::string_view text, size_t bytes);
+
+}  // namespace kith::alerts
