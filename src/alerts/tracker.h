@@ -1,0 +1,71 @@
+#pragma once
+
+#include <map>
+#include <optional>
+#include <span>
+#include <string>
+#include <vector>
+
+#include "alerts/message.h"
+#include "report/fault.h"
+
+namespace kith::alerts {
+
+/// Something that is sent once, and has no recovery.
+struct Event {
+  std::string key;  ///< equal on every host, and never used again
+  std::string code;
+  std::string title;
+  std::string details = {};
+  std::string host = {};  ///< it waits for the alert about this host, if one is coming
+};
+
+/// Decides which faults and events become incidents, and when those end. It changes the merged
+/// incidents that it is given.
+class Tracker {
+ public:
+  static constexpr size_t kMaxFaults = 40;  ///< unfinished incidents that leave room for a fault
+  static constexpr size_t kMaxUnfinished = 64;  ///< and for an event or a host that is down
+  static constexpr Duration kReminder = std::chrono::hours(24);
+  static constexpr Duration kPassingDelay = std::chrono::hours(6);
+  static constexpr Duration kSettle = std::chrono::seconds(30);  ///< before a recovery
+  static constexpr Duration kMaxSettle = std::chrono::hours(1);
+
+  /// `elapsed`: since the last call.
+  void watch(const Site& site, std::span<const Fault> faults, Duration elapsed, Now now);
+  /// Does nothing if the event is known.
+  static void note(const Site& site, const Event& event, Incidents& incidents, Now now);
+  /// Takes back what this host has recorded while it was cut off, if the others have reported that.
+  void withdraw(const Site& site, Incidents& incidents);
+  /// Opens, revises and ends incidents. Call it only while this host's view is up to date.
+  void judge(const Site& site, Incidents& incidents, Now now);
+
+ private:
+  /// A fault that this host sees, or saw within the delay.
+  struct Watch {
+    Fault fault;
+    Instant seen;
+    WallTime began;
+    Duration present{};  ///< in sum, so that a fault that comes and goes is reported too
+    Duration serious{};  ///< the part of that in which it was not Urgency::kPassing
+  };
+  /// This host's timers for an incident that has not ended.
+  struct Timers {
+    uint32_t revision = 0;
+    Instant revised;
+    Instant seen;
+    std::optional<Instant> worse = {};
+  };
+
+  void follow(const Site& site, const IncidentId& id, Incident& incident, Now now);
+  void open_due(const Site& site, Incidents& incidents, Now now);
+  void release_events(const Site& site, Incidents& incidents, Now now);
+  /// Null unless this host sees it now.
+  [[nodiscard]] const Fault* current(const std::string& key, Instant now) const;
+
+  std::map<std::string, Watch> watches_;
+  std::set<std::string> absorbed_;
+  std::map<IncidentId, Timers> timers_;
+};
+
+}  // namespace kith::alerts
