@@ -1,0 +1,138 @@
+#include "api/restores/definitions.h"
+
+#include <algorithm>
+#include <set>
+
+#include "api/json.h"
+#include "snapshots/setting.h"
+#include "state/daily_labels.h"
+#include "state/ingress.h"
+#include "state/network_doc.h"
+#include "state/protection.h"
+#include "state/records.h"
+
+namespace kith {
+namespace {
+
+constexpr int kDefinitionsFormat = 1;
+
+/// They describe this cluster, and would be wrong in another or at a later time.
+bool stays_with_cluster(const std::string& name) {
+  return name.starts_with(kSnapshotSecretPrefix) || name.starts_with("kith-drill-");
+}
+
+class DefinitionPicker {
+ public:
+  explicit DefinitionPicker(const std::string& project) : project_(project) {}
+
+  /// Services come first, since they name what else belongs to the project.
+  Status add_service(const Document& document) {
+    const auto doc = service_from_json(document.body);
+    if (!doc) return unreadable(document, doc.error());
+    const ServiceSpec& spec = doc->spec;
+    projects_.insert(project_of(spec.labels));
+    if (project_of(spec.labels) != project_ || spec.labels.contains(kOneOffLabel)) return {};
+    services_.insert(doc->name);
+    for (const DataRef& ref : spec.data) used_.insert(ref.id);
+    for (const NetworkRef& ref : spec.networks) used_.insert(ref.target);
+    if (!spec.ports.empty()) used_.emplace(kIngressId);
+    if (const auto pin = image_pin_of(doc->spec_json);
+        pin && pin->built && std::ranges::count(out_.builds, pin->key, &ImagePin::key) == 0)
+      out_.builds.push_back(*pin);
+    return take(document);
+  }
+
+  Status add_other(const Document& document) {
+    if (document.key.starts_with(kNetworkPrefix)) {
+      const auto doc = network_from_json(document.body);
+      if (!doc) return unreadable(document, doc.error());
+      return belongs(doc->id, doc->labels) ? take(document) : Status{};
+    }
+    const auto data = data_of_key(document.key);
+    if (!data) return document.key.starts_with("roster/") ? take(document) : Status{};
+    const auto doc = data_from_json(data->first, document.body);
+    if (!doc) return unreadable(document, doc.error());
+    if (stays_with_cluster(doc->name) || !belongs(doc->id, doc->labels)) return {};
+    if (document.key == bundle_key(project_))
+      out_.files = bundle_in(*doc).value_or(FileBundle{}).files;
+    return take(document);
+  }
+
+  Definitions finish() {
+    std::erase_if(out_.files, [](const auto& file) { return file.second.absent(); });
+    out_.json = dump({{"kith_definitions", kDefinitionsFormat},
+                      {"projects", projects_},
+                      {"documents", documents_}}) +
+                "\n";
+    return std::move(out_);
+  }
+
+ private:
+  static Status unreadable(const Document& document, const Error& error) {
+    return fail(document.key + " cannot be read by this version: " + error.message +
+                ". Upgrade kith on this host");
+  }
+  bool belongs(const std::string& id, const std::map<std::string, std::string>& labels) const {
+    if (const auto adopter = labels.find("io.kith.adopted-by"); adopter != labels.end())
+      return services_.contains(adopter->second);
+    return used_.contains(id) || project_of(labels) == project_;
+  }
+  Status take(const Document& document) {
+    documents_.push_back({{"key", document.key}, {"body", document.body}});
+    return {};
+  }
+
+  const std::string& project_;
+  std::set<std::string> used_;  ///< IDs
+  std::set<std::string> services_;
+  std::set<std::string> projects_ = {kClusterProject};
+  Json documents_ = Json::array();
+  Definitions out_;
+};
+
+}  // namespace
+
+std::string project_of(const std::map<std::string, std::string>& labels) {
+  for (const char* label : {kStackNameLabel, kProtectedStackLabel, kBundleLabel})
+    if (const auto at = labels.find(label); at != labels.end() && !at->second.empty())
+      return at->second;
+  return kClusterProject;
+}
+
+bool is_stopped(const ServiceSpec& spec) {
+  return (spec.mode == ServiceMode::kReplicated && spec.replicas == 0) ||
+         std::ranges::count(spec.constraints, std::string(kStoppedConstraint)) != 0;
+}
+
+Result<Definitions> definitions_of(const BackupSnapshot& all, const std::string& project) {
+  if (!all.complete)
+    return fail("this agent lacks documents of a newer format. Upgrade kith on this host");
+  DefinitionPicker picker(project);
+  for (const bool services : {true, false})
+    for (const auto& document : all.documents) {
+      if (document->key.starts_with(service_key({})) != services) continue;
+      const Status added = services ? picker.add_service(*document) : picker.add_other(*document);
+      if (!added) return fail(added.error());
+    }
+  return picker.finish();
+}
+
+Result<StoredDefinitions> read_definitions(std::string_view json) {
+  const Json parsed = parse_json(json, json.size()).value_or(Json());
+  const Json* format = member(parsed, "kith_definitions");
+  const Json* documents = member(parsed, "documents");
+  if (format != nullptr && *format != kDefinitionsFormat)
+    return fail(ErrorCode::kInvalid, "the snapshot's definitions have format " + dump(*format) +
+                                         ", but this kith reads only format 1. Upgrade kith");
+  if (format == nullptr || documents == nullptr || !documents->is_array())
+    return fail(ErrorCode::kInvalid, "the snapshot's definitions are damaged. Choose another one");
+  StoredDefinitions out;
+  if (const Json* projects = member(parsed, "projects"))
+    for (const Json& name : *projects) out.projects.push_back(text_of(&name));
+  for (const Json& one : *documents)
+    out.documents.entries.push_back(
+        {text_of(member(one, "key")), {}, text_of(member(one, "body"))});
+  return out;
+}
+
+}  // namespace kith

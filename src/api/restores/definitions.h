@@ -1,0 +1,42 @@
+#pragma once
+
+// What a snapshot holds beside data: docs/design/restores.md.
+
+#include <map>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "state/backup.h"
+#include "state/file_bundle.h"
+#include "state/image_pin.h"
+#include "state/service_spec.h"
+
+namespace kith {
+
+/// Stands for all that is in no stack. No stack can have this name.
+constexpr const char* kClusterProject = "_cluster";
+
+/// Of a service, network, secret or config with these labels.
+[[nodiscard]] std::string project_of(const std::map<std::string, std::string>& labels);
+[[nodiscard]] bool is_stopped(const ServiceSpec& spec);
+
+struct Definitions {
+  /// The documents. It holds secrets in the clear, and relies on restic's encryption.
+  std::string json;
+  FileTree files;                ///< the project files again, for a reader without kith
+  std::vector<ImagePin> builds;  ///< the images that no registry is known to have
+};
+
+/// `all` is Cluster::backup at the instant of the data. Fails if that is incomplete.
+[[nodiscard]] Result<Definitions> definitions_of(const BackupSnapshot& all,
+                                                 const std::string& project);
+
+struct StoredDefinitions {
+  Backup documents;
+  std::vector<std::string> projects;  ///< all that the cluster had then
+};
+/// Reads Definitions::json.
+[[nodiscard]] Result<StoredDefinitions> read_definitions(std::string_view json);
+
+}  // namespace kith
