@@ -1,0 +1,90 @@
+#include "api/restores/restore_record.h"
+
+#include <algorithm>
+
+#include "api/cluster.h"
+#include "api/restores/definitions.h"
+#include "snapshots/layout.h"
+#include "state/copies_json.h"
+
+namespace kith {
+
+KITH_JSON_ENUM(RestoreRecord::Phase, kStarting)
+KITH_JSON(RestorePart, restic_id, from, host, decisions)
+KITH_JSON(RestoreRecord, project, serial, phase, id, snapshot, parts, renames, running, mixed)
+
+bool RestoreRecord::continues_as(const RestoreRecord& planned) const {
+  // The replacement is one decision. A further one may have promoted a copy of the old data.
+  const auto same = [](const RestorePart& before, const RestorePart& now) {
+    return before.host == now.host && now.decisions <= before.decisions + 1;
+  };
+  return phase != Phase::kOver && snapshot == planned.snapshot && renames == planned.renames &&
+         std::ranges::equal(parts, planned.parts, same);
+}
+
+std::string RestoreRecord::command() const {
+  return "kith snapshot restore " + project + " " + snapshot;
+}
+
+std::string to_json(const RestoreRecord& record) {
+  return json_text(record);
+}
+
+Result<RestoreRecord> restore_record_from_json(std::string_view json) {
+  auto record = from_json_text<RestoreRecord>(json, "a restore");
+  const auto named = [](const RestorePart& part) {
+    return !part.restic_id.empty() && from_hex(part.restic_id);
+  };
+  if (record &&
+      (record->project.empty() || record->parts.empty() ||
+       record->parts.size() > kMaxSnapshotParts || !std::ranges::all_of(record->parts, named)))
+    return fail(ErrorCode::kInvalid, "a restore needs a project, and 1 to " +
+                                         std::to_string(kMaxSnapshotParts) +
+                                         " parts with restic's IDs");
+  return record;
+}
+
+std::map<std::string, RestoreRecord> restore_records(const Cluster& cluster) {
+  std::map<std::string, RestoreRecord> out;
+  for (const ActionRecord& action : cluster.actions(kRestoreAction))
+    if (const auto record = restore_record_from_json(action.body))
+      if (RestoreRecord& latest = out[record->project]; record->serial > latest.serial)
+        latest = *record;
+  return out;
+}
+
+bool restoring(const Cluster& cluster, const std::string& project) {
+  return std::ranges::any_of(restore_records(cluster), [&](const auto& one) {
+    return one.second.phase != RestoreRecord::Phase::kOver &&
+           (project.empty() || one.first == project);
+  });
+}
+
+Status check_not_held(const Cluster& cluster, const std::string& spec_json) {
+  for (const auto& [project, record] : restore_records(cluster)) {
+    if (!record.holds()) continue;
+    if (const auto spec = parse_service_spec(spec_json);
+        spec && project_of(spec->labels) == project && !is_stopped(*spec))
+      return fail(ErrorCode::kConflict,
+                  project + " is being restored, so its data may not match its images. `" +
+                      record.command() + "` finishes that, and --abandon gives it up");
+  }
+  return {};
+}
+
+std::vector<Symptom> restore_symptoms(const Cluster& cluster, WallTime) {
+  std::vector<Symptom> out;
+  for (const auto& [project, record] : restore_records(cluster)) {
+    if (record.phase == RestoreRecord::Phase::kOver) continue;
+    out.push_back({.code = "restore_unfinished",
+                   .subject = project,
+                   .text = "The restore of " + project + " has not finished, so it " +
+                           (record.holds() ? "stays stopped" : "gets no snapshots") +
+                           ". If the command has ended, run `" + record.command() + "` again",
+                   .project = project,
+                   .urgency = record.holds() ? Urgency::kLasting : Urgency::kPassing});
+  }
+  return out;
+}
+
+}  // namespace kith

@@ -1,0 +1,67 @@
+#pragma once
+
+// How far the restore of a project has come: docs/design/restores.md.
+
+#include <cstdint>
+#include <map>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "base/instant.h"
+#include "base/result.h"
+#include "report/symptom.h"
+
+namespace kith {
+
+class Cluster;
+
+constexpr const char* kRestoreAction = "restore/";
+
+/// What one host had in a snapshot, and where it goes.
+struct RestorePart {
+  std::string restic_id;
+  std::string from;        ///< the name of the host that had it
+  std::string host = {};   ///< the ID of the one that gets it; empty: none does
+  uint64_t decisions = 0;  ///< CopyRank::decisions of its data before the restore
+};
+
+struct RestoreRecord {
+  enum class Phase : uint8_t {
+    kOver,         ///< finished or abandoned
+    kDownloading,  ///< this attempt has changed nothing
+    kStopping,     ///< all is staged, and on disk
+    kReplacing,    ///< the project is stopped, and its data may not match its definitions
+    kStarting,     ///< data and definitions are the snapshot's
+  };
+  std::string project;
+  uint64_t serial = 0;  ///< of all hosts' records, the highest counts
+  Phase phase = Phase::kOver;
+  std::string id = {};  ///< of this attempt, and of what it stages
+  std::string snapshot = {};
+  std::vector<RestorePart> parts = {};
+  std::map<std::string, std::string> renames = {};  ///< of hosts, by their names in the snapshot
+  std::vector<std::string> running = {};            ///< the services that it has stopped
+  bool mixed = false;  ///< an earlier attempt ended in kStopping or kReplacing
+
+  /// No service of the project may start.
+  [[nodiscard]] bool holds() const {
+    return phase == Phase::kStopping || phase == Phase::kReplacing ||
+           (phase == Phase::kDownloading && mixed);
+  }
+  /// Whether what it has staged or replaced still serves that new plan.
+  [[nodiscard]] bool continues_as(const RestoreRecord& planned) const;
+  [[nodiscard]] std::string command() const;
+};
+[[nodiscard]] std::string to_json(const RestoreRecord& record);
+[[nodiscard]] Result<RestoreRecord> restore_record_from_json(std::string_view json);
+
+/// The latest of each project that was ever restored.
+[[nodiscard]] std::map<std::string, RestoreRecord> restore_records(const Cluster& cluster);
+/// `project` empty: any.
+[[nodiscard]] bool restoring(const Cluster& cluster, const std::string& project);
+/// kConflict if a service with this spec would run while a restore holds its project.
+[[nodiscard]] Status check_not_held(const Cluster& cluster, const std::string& spec_json);
+[[nodiscard]] std::vector<Symptom> restore_symptoms(const Cluster& cluster, WallTime now);
+
+}  // namespace kith
