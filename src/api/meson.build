@@ -15,8 +15,12 @@ api_lib = static_library('api',
         'projects/stack_settings.cc', 'projects/project_status.cc', 'projects/standby_check.cc', 'projects/protection_plan.cc',
         'projects/files_api.cc',
         'projects/drill_driver.cc', 'projects/drill_record.cc', 'projects/moves_api.cc', 'projects/port_probe.cc', 'projects/project_places.cc',
-        'health/causes.cc', 'health/faults.cc', 'health/writer_watch.cc'),
+        'health/causes.cc', 'health/faults.cc', 'health/writer_watch.cc',
+        'alerts/alert_state.cc', 'alerts/alert_facts.cc', 'alerts/curl_runner.cc', 'alerts/alert_driver.cc', 'alerts/alerts_api.cc',
+        'restores/definitions.cc', 'restores/restore_record.cc', 'restores/restore_fit.cc', 'restores/restore_plan.cc',
+        'schedules/schedule_status.cc',
+        'schedules/schedules_api.cc'),
   include_directories: inc, implicit_include_directories: false, override_options: light + unoptimized,
   dependencies: [base, io, state, json])
 api = declare_dependency(link_with: api_lib, include_directories: inc,
-  dependencies: [base, io, state, placement, failover, schedules, overlay_plan, plan])
+  dependencies: [base, io, state, placement, failover, schedules, overlay_plan, plan, alerts])

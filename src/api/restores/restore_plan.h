@@ -1,0 +1,84 @@
+#pragma once
+
+// What a snapshot becomes in this cluster: docs/design/restores.md. Pure functions.
+
+#include <map>
+#include <memory>
+#include <set>
+#include <string>
+#include <vector>
+
+#include "api/restores/restore_record.h"
+#include "failover/storage.h"
+#include "snapshots/layout.h"
+#include "state/backup.h"
+#include "state/network_doc.h"
+
+namespace kith {
+
+/// The documents of a snapshot, or of the cluster.
+struct ParsedDefinitions {
+  std::map<std::string, ServiceDoc> services = {};  ///< by name
+  std::map<std::string, NetworkDoc> networks = {};  ///< by name
+  std::map<std::string, DataDoc> data = {};         ///< by key
+  std::map<NodeId, RosterDoc> roster = {};
+
+  /// kInvalid: this version cannot read one of them.
+  [[nodiscard]] static Result<ParsedDefinitions> parse(const Backup& documents);
+};
+
+/// All of a snapshot but its data and images.
+struct RestoreSource {
+  ParsedDefinitions definitions;
+  std::vector<PartContents> parts;         ///< as RestoreRecord::parts
+  std::vector<std::string> projects = {};  ///< see StoredDefinitions
+};
+
+/// The cluster that it goes into.
+struct RestoreSite {
+  NodeId self;
+  ParsedDefinitions definitions = {};
+  std::vector<NodeView> nodes = {};
+  std::vector<CopySet> sets = {};
+  std::map<NodeId, std::shared_ptr<const StorageDoc>> storage = {};
+  std::map<NodeId, std::shared_ptr<const CopiesDoc>> copies = {};
+  bool witnessed = false;  ///< see StackSettings
+
+  /// By name or ID, one that is up before one that is not. Null if there is none.
+  [[nodiscard]] const NodeView* node(const std::string& name) const;
+};
+
+struct RestorePlan {
+  RestoreRecord record;  ///< with the host of each part
+  /// The standby that has to take over first. A stopped project does not fail over by itself.
+  std::string promote = {};
+  std::vector<std::string> lines = {};  ///< for people
+};
+/// Fails with the reason and its fix if the snapshot cannot be restored here.
+[[nodiscard]] Result<RestorePlan> plan_project_restore(RestoreRecord record,
+                                                       const RestoreSource& source,
+                                                       const RestoreSite& site);
+
+/// Whether the definitions may follow the replaced data. kUnavailable: a standby could still be
+/// promoted with the old data. kConflict: one was.
+[[nodiscard]] Status check_replaced(const RestoreRecord& record, const RestoreSource& source,
+                                    const RestoreSite& site);
+
+/// Whether the service mounts any of the part's data.
+[[nodiscard]] bool mounts_part(const ServiceDoc& service, const PartContents& part);
+
+struct FittedDefinitions {
+  Backup groundwork;  ///< all that the services need, and the labels of nodes
+  /// HomeHistory::origin is the host of each one's data, and `homes` has the slots with data there.
+  std::vector<ServiceDoc> services;
+  std::vector<NodeView> nodes;  ///< with the labels that they get
+  std::set<std::string> notes;
+};
+/// The snapshot's documents with this cluster's hosts, IDs and protection. Parts may lack hosts.
+[[nodiscard]] Result<FittedDefinitions> fit_definitions(const RestoreRecord& record,
+                                                        const RestoreSource& source,
+                                                        const RestoreSite& site);
+/// By its constraints and platforms, as if it were started.
+[[nodiscard]] bool may_run_on(const ServiceSpec& spec, const NodeView& node);
+
+}  // namespace kith
