@@ -48,6 +48,27 @@ groups:
         annotations:
           summary: A standby copy of the data of {{ $labels.slot }} is missing or lags. Run `kith volume ls`.
 
+      - alert: KithUnattendedProblem
+        expr: max by (code, subject) (kith_unattended_problem) == 1
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: kith reports {{ $labels.code }} {{ $labels.subject }}. Run `kith status`.
+
+      # The next two do not rely on kith's own scheduler. Fit their ages to your schedules.
+      - alert: KithSnapshotOld
+        expr: time() - max by (project) (kith_snapshot_last_success_time_seconds) > 86400
+        for: 1d
+        labels: {severity: critical}
+        annotations:
+          summary: Project {{ $labels.project }} has no good snapshot of the last two days. Run `kith status`.
+
+      - alert: KithScheduledRunOld
+        expr: time() - max by (service) (kith_schedule_last_success_time_seconds > 0) > 32 * 86400
+        labels: {severity: warning}
+        annotations:
+          summary: No run of service {{ $labels.service }} has succeeded for a month. Run `kith status`.
+
       - alert: KithDiskNearlyFull
         expr: kith_disk_available_bytes / kith_disk_size_bytes < 0.1 and kith_disk_available_bytes < 10e9
         for: 10m

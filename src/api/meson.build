@@ -19,8 +19,13 @@ api_lib = static_library('api',
         'alerts/alert_state.cc', 'alerts/alert_facts.cc', 'alerts/curl_runner.cc', 'alerts/alert_driver.cc', 'alerts/alerts_api.cc',
         'restores/definitions.cc', 'restores/restore_record.cc', 'restores/restore_fit.cc', 'restores/restore_plan.cc',
         'schedules/schedule_status.cc',
-        'schedules/schedules_api.cc'),
+        'schedules/schedules_api.cc',
+        'snapshots/host_calls.cc', 'snapshots/restic.cc',
+        'snapshots/snapshot_state.cc', 'snapshots/build_export.cc', 'snapshots/part_upload.cc', 'snapshots/local_parts.cc', 'snapshots/snapshot_taker.cc',
+        'snapshots/repository_upkeep.cc', 'snapshots/snapshot_driver.cc', 'snapshots/setting_change.cc', 'snapshots/snapshots_api.cc',
+        'health/unattended.cc',
+        'restores/restore_download.cc', 'restores/restore_api.cc'),
   include_directories: inc, implicit_include_directories: false, override_options: light + unoptimized,
   dependencies: [base, io, state, json])
 api = declare_dependency(link_with: api_lib, include_directories: inc,
-  dependencies: [base, io, state, placement, failover, schedules, overlay_plan, plan, alerts])
+  dependencies: [base, io, state, placement, failover, schedules, overlay_plan, plan, alerts, snapshots, engine_docker])

@@ -77,3 +77,23 @@ tests:
           - exp_labels: {severity: warning, instance: a}
             exp_annotations:
               summary: The clock of a differs from that of Prometheus by more than 5 s.
+
+  - interval: 1m
+    input_series:
+      - {series: 'kith_snapshot_last_success_time_seconds{project="old"}', values: 1x3000}
+      - {series: 'kith_snapshot_last_success_time_seconds{project="fresh"}', values: 1+60x3000}
+      - {series: 'kith_unattended_problem{instance="a",code="run_failed",subject="dump"}', values: 1x5}
+      - {series: 'kith_unattended_problem{instance="b",code="run_failed",subject="dump"}', values: 1x5}
+    alert_rule_test:
+      - alertname: KithUnattendedProblem
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels: {severity: warning, code: run_failed, subject: dump}
+            exp_annotations:
+              summary: kith reports run_failed dump. Run `kith status`.
+      - alertname: KithSnapshotOld
+        eval_time: 49h
+        exp_alerts:
+          - exp_labels: {severity: critical, project: old}
+            exp_annotations:
+              summary: Project old has no good snapshot of the last two days. Run `kith status`.

@@ -5,10 +5,10 @@
 
 #include "api/cluster_storage.h"
 #include "api/health/causes.h"
+#include "api/health/unattended.h"
 #include "api/json.h"
 #include "api/native/public_view.h"
 #include "api/projects/stack_settings.h"
-#include "base/size_text.h"
 #include "failover/policy.h"
 #include "state/daily_labels.h"
 
@@ -39,15 +39,6 @@ void add_spec_symptoms(const Cluster& cluster, std::span<const ServiceEntry> ser
   }
 }
 
-Symptom skew_symptom(const StatusReport& status) {
-  return {.code = "clock_skew",
-          .subject = {},
-          .text = "The clock of " + status.node_name + " is off by " +
-                  span_text(std::chrono::abs(status.clock_skew)) +
-                  ", so it starts nothing that is scheduled. Run `timedatectl set-ntp true` there",
-          .local = true};
-}
-
 }  // namespace
 
 Examination::Examination(const ClusterReader& view, const ClusterStorage* storage, WallTime now)
@@ -74,10 +65,9 @@ std::vector<Fault> current_faults(Cluster& cluster, Audience audience, WallTime 
     seen.placement->storage.promoting = true;  // a manual failover is a choice, not a fault
     add_survival(seen.health, *seen.placement);
   }
-  std::vector<Symptom> others;
+  std::vector<Symptom> others = unattended_symptoms(cluster, now);
   others.insert(others.end(), probed.begin(), probed.end());
   add_spec_symptoms(cluster, seen.services, others);
-  if (seen.status.clock_skew.count() != 0) others.push_back(skew_symptom(seen.status));
 
   std::vector<Fault> faults = seen.faults(others);
   if (audience == Audience::kPublic)

@@ -9,6 +9,7 @@
 #include "api/cluster_storage.h"
 #include "api/health/disk_use.h"
 #include "api/health/service_health.h"
+#include "api/health/unattended.h"
 #include "api/native/native_json.h"
 #include "api/service_view.h"
 #include "failover/input.h"
@@ -102,7 +103,7 @@ void write_health(std::span<const ServiceHealth> services, Writer& out) {
        [](const ServiceHealth& one) { return one.problem == ServiceProblem::kCrashLoop; });
   out.head("kith_service_state", "gauge", "1 for the state that `kith status` shows, else 0.");
   for (const ServiceHealth& one : services)
-    for (uint8_t i = 0; i <= static_cast<uint8_t>(ServiceState::kCompleted); ++i) {
+    for (uint8_t i = 0; i <= static_cast<uint8_t>(ServiceState::kScheduled); ++i) {
       const auto state = static_cast<ServiceState>(i);
       out.value("kith_service_state",
                 label("service", one.name) + "," + label("state", to_string(state)),
@@ -137,6 +138,28 @@ void write_disks(std::span<const DiskUse> disks, Writer& out) {
   each("kith_disk_available_bytes", "Free space on that file system.", &DiskUse::available_bytes);
 }
 
+void write_unattended(const Unattended& state, Writer& out) {
+  const auto seconds = [](WallTime at) { return static_cast<uint64_t>(at.ms / 1000); };
+  out.one("kith_alert_receivers", "gauge", "Receivers of alerts and heartbeats.",
+          state.alert_receivers);
+  const std::string snapshot = "kith_snapshot_last_success_time_seconds";
+  out.head(snapshot, "gauge", "The time of a project's last good snapshot; 0 if it has none.");
+  for (const auto& [name, project] : state.snapshots.projects)
+    out.value(snapshot, label("project", name), seconds(project.last_at));
+  const std::string run = "kith_schedule_last_success_time_seconds";
+  out.head(run, "gauge", "When a scheduled run last succeeded; 0 if none has.");
+  for (const ScheduleStatus& schedule : state.schedules)
+    if (!schedule.stopped)
+      out.value(run, label("service", schedule.service),
+                seconds(schedule.last_success.value_or(WallTime{})));
+  std::set<std::string> problems;
+  for (const Symptom& one : state.symptoms)
+    problems.insert(label("code", one.code) + "," + label("subject", one.subject));
+  out.head("kith_unattended_problem", "gauge",
+           "1 while a run, a snapshot, a restore or an alert has failed or is overdue.");
+  for (const std::string& labels : problems) out.value("kith_unattended_problem", labels, 1);
+}
+
 /// StatusReport::counters also holds values that can fall, which 0.1.0 exported as counters.
 void write_counters(const StatusReport& status, Writer& out) {
   static const std::map<std::string, std::string> kGauges = {
@@ -160,7 +183,7 @@ void write_counters(const StatusReport& status, Writer& out) {
 }  // namespace
 
 std::string metrics_text(const ClusterReader& cluster, const ClusterStorage* storage,
-                         const Forecasts& forecasts, WallTime now) {
+                         const Forecasts& forecasts, const Unattended& unattended, WallTime now) {
   const StatusReport status = cluster.status();
   const std::vector<NodeEntry> nodes = cluster.nodes();
   const std::vector<ServiceEntry> services = cluster.services();
@@ -207,6 +230,7 @@ std::string metrics_text(const ClusterReader& cluster, const ClusterStorage* sto
               label("service", name) + "," + label("protected", one.promised ? "true" : "false"),
               one.survival == Survival::kYes || one.survival == Survival::kDegraded ? 1 : 0);
   write_nodes(nodes, out);
+  write_unattended(unattended, out);
   if (storage != nullptr) write_disks(storage->disks(), out);
   out.head("kith_time_seconds", "gauge", "This host's clock, in seconds since 1970.");
   out.seconds("kith_time_seconds", "", std::chrono::milliseconds(now.ms));

@@ -7,8 +7,11 @@
 
 namespace kith {
 
+struct Unattended;
+
 /// Prometheus text format, version 0.0.4. `storage` may be null.
 [[nodiscard]] std::string metrics_text(const ClusterReader& cluster, const ClusterStorage* storage,
-                                       const Forecasts& forecasts, WallTime now);
+                                       const Forecasts& forecasts, const Unattended& unattended,
+                                       WallTime now);
 
 }  // namespace kith

@@ -5,7 +5,9 @@
 
 #include "api/cluster_storage.h"
 #include "api/filters.h"
+#include "api/health/faults.h"
 #include "api/health/health_json.h"
+#include "api/health/unattended.h"
 #include "api/health/unsent_writes.h"
 #include "api/images/resolve_api.h"
 #include "api/json.h"
@@ -104,6 +106,9 @@ NativeApi::NativeApi(Loop& loop, Cluster& cluster)
       storage_(loop, cluster, std::bind_front(&NativeApi::forward, this)),
       copies_(cluster, std::bind_front(&NativeApi::forward, this)),
       moves_(loop, cluster, std::bind_front(&NativeApi::forward, this)),
+      alerts_(loop, cluster),
+      snapshots_(loop, cluster, images_, std::bind_front(&NativeApi::forward, this)),
+      restores_(loop, cluster),
       peers_(loop, {}) {}
 
 bool NativeApi::owns(std::string_view path) {
@@ -166,14 +171,27 @@ void NativeApi::metrics(const Call& call) {
     forecasts_ = forecast_services(cluster_.storage()->placement());
     forecasts_until_ = read_now().mono + kForecastAge;
   }
+  const WallTime now = read_now().wall;
   call.exchange->send(200, {{"Content-Type", "text/plain; version=0.0.4; charset=utf-8"}},
-                      metrics_text(call.view, cluster_.storage(), forecasts_, read_now().wall));
+                      metrics_text(call.view, cluster_.storage(), forecasts_,
+                                   unattended_state(cluster_, now), now));
 }
 
 void NativeApi::health(const Call& call) {
   const std::string survival = query_of(call.exchange, "survival");
   call.exchange->send_json(
       200, health_json(cluster_, survival.empty() || docker_bool(survival), read_now().wall));
+}
+
+void NativeApi::faults(const Call& call) {
+  JsonList out;
+  for (const Fault& fault : current_faults(cluster_, Audience::kAdmin, read_now().wall))
+    out.add(to_json(fault));
+  call.exchange->send_json(200, out.finish());
+}
+
+void NativeApi::unattended(const Call& call) {
+  call.exchange->send_json(200, dump(to_json(unattended_state(cluster_, read_now().wall))));
 }
 
 void NativeApi::host(const Call& call) {

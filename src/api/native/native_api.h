@@ -2,6 +2,7 @@
 
 #include <string_view>
 
+#include "api/alerts/alerts_api.h"
 #include "api/cluster.h"
 #include "api/error.h"
 #include "api/event_stream.h"
@@ -9,7 +10,10 @@
 #include "api/logs/log_stream.h"
 #include "api/native/backup_api.h"
 #include "api/projects/moves_api.h"
+#include "api/restores/restore_api.h"
 #include "api/route.h"
+#include "api/schedules/schedules_api.h"
+#include "api/snapshots/snapshots_api.h"
 #include "api/storage/copies_api.h"
 #include "api/storage/storage_api.h"
 #include "failover/forecast.h"
@@ -62,10 +66,12 @@ class NativeApi {
   static void name(const Call& call);
   /// Public too. It filters each event by `Call::access`.
   void events(const Call& call);
-  /// Public too. Beside `Call::view` it reads placement and disk sizes, and prints only numbers.
+  /// Public too. Beside `Call::view` it reads other state, of which it prints names and numbers.
   void metrics(const Call& call);
 
   void health(const Call& call);
+  void faults(const Call& call);
+  void unattended(const Call& call);
   void host(const Call& call);
   void conflict(const Call& call);
   void leave(const Call& call);
@@ -89,11 +95,26 @@ class NativeApi {
   void plan_storage(const Call& call) { storage_.plan(call.exchange); }
   void plan_protection(const Call& call) { storage_.plan_protection(call.exchange); }
   void projects(const Call& call);
+  void schedules(const Call& call) { send_schedules(cluster_, call.exchange); }
+  void run_schedule(const Call& call) {
+    request_scheduled_run(cluster_, call.argument, call.exchange);
+  }
   void drill(const Call& call) { moves_.drill(call.exchange); }
   void last_drill(const Call& call) { moves_.last_drill(call.exchange); }
   void places(const Call& call) {
     if (!forwarded(call)) moves_.places(call.exchange);
   }
+  void list_receivers(const Call& call) { alerts_.list(call.exchange); }
+  void put_receiver(const Call& call) { alerts_.put(call.exchange, call.argument); }
+  void remove_receiver(const Call& call) { alerts_.remove(call.exchange, call.argument); }
+  void test_receiver(const Call& call) {
+    if (!forwarded(call)) alerts_.test(call.exchange, call.argument);
+  }
+  void list_restores(const Call& call) { restores_.list(call.exchange); }
+  void restore_step(const Call& call) {
+    if (!forwarded(call)) restores_.step(call.exchange, call.argument);
+  }
+  void snapshots(const Call& call) { snapshots_.handle(call.exchange, call.argument); }
   void list_volumes(const Call& call);
   void remove_volume(const Call& call);
 
@@ -109,6 +130,9 @@ class NativeApi {
   StorageApi storage_;
   CopiesApi copies_;
   MovesApi moves_;
+  AlertsApi alerts_;
+  SnapshotsApi snapshots_;
+  RestoreApi restores_;
   HttpProxy peers_;      ///< to other nodes only
   Forecasts forecasts_;  ///< for the metrics
   Instant forecasts_until_ = Instant::min();

@@ -9,6 +9,7 @@
 #include "api/cluster_storage.h"
 #include "api/health/causes.h"
 #include "api/health/service_health.h"
+#include "api/health/unattended.h"
 #include "api/json.h"
 #include "api/projects/drill_record.h"
 #include "api/projects/stack_settings.h"
@@ -71,7 +72,9 @@ class ProjectJudge {
     const auto count = [&](ServiceState state) {
       return std::ranges::count(members, state, [&](size_t i) { return health_[i].state; });
     };
-    if (count(ServiceState::kStopped) + count(ServiceState::kCompleted) == std::ssize(members)) {
+    if (count(ServiceState::kStopped) + count(ServiceState::kCompleted) +
+            count(ServiceState::kScheduled) ==
+        std::ssize(members)) {
       out.state = ProjectState::kStopped;
       return out;
     }
@@ -252,11 +255,14 @@ Json projects_json(Cluster& cluster, WallTime now) {
   const auto drill_of = [&](const std::string& name) {
     return drills.contains(name) ? drill_json(drills.at(name), cluster) : Json();
   };
-  for (const ProjectStatus& project : project_statuses(cluster, now))
+  const Unattended unattended = unattended_state(cluster, now);
+  for (const ProjectStatus& project : project_statuses(cluster, now)) {
     out.emplace_back(to_json(project))
         .update({{"seen_from", self == nodes.end() ? "" : self->view.name},
                  {"drill", drill_of(project.name)},
                  {"voters_ready", voters_ready}});
+    out.back().update(unattended_project_json(unattended, project.name));
+  }
   return out;
 }
 

@@ -1,0 +1,63 @@
+#include "api/health/unattended.h"
+
+#include "api/alerts/alert_state.h"
+#include "api/health/faults.h"
+#include "api/json.h"
+#include "api/restores/restore_record.h"
+#include "api/time_text.h"
+
+namespace kith {
+namespace {
+
+Json last_snapshot_json(const ProjectSnapshots& project) {
+  const auto time = [](WallTime at) { return at == WallTime{} ? Json() : Json(rfc3339(at)); };
+  return {{"id", project.last_id},
+          {"last_success", time(project.last_at)},
+          {"next", time(project.next)},
+          {"failed", project.failed},
+          {"left_out", project.left_out}};
+}
+
+}  // namespace
+
+std::vector<Symptom> unattended_symptoms(const Cluster& cluster, WallTime now) {
+  std::vector<Symptom> out;
+  for (const auto& part : {restore_symptoms(cluster, now), snapshot_symptoms(cluster, now),
+                           schedule_symptoms(cluster, now), alert_symptoms(cluster)})
+    out.insert(out.end(), part.begin(), part.end());
+  return out;
+}
+
+Unattended unattended_state(const Cluster& cluster, WallTime now) {
+  return {alert_receiver_count(cluster), snapshot_status(cluster, now),
+          schedule_statuses(cluster, now), unattended_symptoms(cluster, now)};
+}
+
+Json to_json(const Unattended& state) {
+  Json out = {{"alert_receivers", state.alert_receivers},
+              {"snapshot_state", state.snapshots.state},
+              {"snapshots", Json::array()},
+              {"schedules", Json::array()},
+              {"problems", Json::array()}};
+  for (const auto& [name, project] : state.snapshots.projects)
+    out["snapshots"].emplace_back(last_snapshot_json(project))["project"] = name;
+  for (const ScheduleStatus& schedule : state.schedules)
+    out["schedules"].push_back(to_json(schedule));
+  for (const Symptom& symptom : state.symptoms) out["problems"].push_back(to_json(symptom));
+  return out;
+}
+
+Json unattended_project_json(const Unattended& state, const std::string& project) {
+  Json out = {{"alert_receivers", state.alert_receivers},
+              {"snapshot_state", state.snapshots.state},
+              {"snapshot", nullptr},
+              {"schedules", Json::array()}};
+  if (const auto own = state.snapshots.projects.find(project);
+      own != state.snapshots.projects.end())
+    out["snapshot"] = last_snapshot_json(own->second);
+  for (const ScheduleStatus& schedule : state.schedules)
+    if (schedule.project == project) out["schedules"].push_back(to_json(schedule));
+  return out;
+}
+
+}  // namespace kith
