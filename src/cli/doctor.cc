@@ -20,6 +20,7 @@
 #include "cli/json_path.h"
 #include "cli/report.h"
 #include "cli/terminal.h"
+#include "io/command.h"
 #include "io/loop.h"
 
 namespace kith {
@@ -196,6 +197,25 @@ void check_outside_writers(const AgentClient& agent, std::vector<Check>& out) {
         {"writer", true, "not checked: " + text(host, "node") + " " + text(host, "why"), true});
 }
 
+/// A fault only once alerts are set up.
+void check_curl(bool needed, std::vector<Check>& out) {
+  if (const auto curl = run_command({"curl", "-q", "--version"}); curl && curl->status == 0)
+    return out.push_back({"curl", true, "is installed"});
+  out.push_back(
+      {"curl", !needed,
+       "this host cannot send alerts without curl. Install it, for example with `apt install curl`",
+       !needed});
+}
+
+void check_unattended(const AgentClient& agent, std::vector<Check>& out) {
+  const auto state = ask_unattended(agent);
+  if (!state) return out.push_back({"agent", false, state.error().message});
+  if (state->is_null()) return;
+  for (const Json& problem : field(*state, {"problems"}))
+    out.push_back({"warning", false, problem_text(problem)});
+  check_curl(field(*state, {"alert_receivers"}) != 0, out);
+}
+
 bool is_reachable(const Json& node) {
   const std::string state = text(node, "state");
   return state != "dead" && state != "left" && state != "suspect";
@@ -290,6 +310,7 @@ std::vector<Check> checks(const AgentClient& agent) {
   if (!nodes) return {{"agent", false, nodes.error().message}};
   check_services(agent, out);
   check_outside_writers(agent, out);
+  check_unattended(agent, out);
   for (const Json& node : *nodes) check_node(node, out);
   check_versions(*status, *nodes, out);
   check_clocks_and_disks(agent, *nodes, text(*status, "node"), out);

@@ -17,6 +17,21 @@ int fail_with(const std::string& message) {
   return 1;
 }
 
+Result<Json> ask_unattended(const AgentClient& agent) {
+  auto state = ask_json(agent, "/kith/v1/unattended");
+  if (!state && unknown_route(state.error())) return Json();
+  return state;
+}
+
+std::string problem_text(const Json& problem) {
+  constexpr size_t kOutputWidth = 300;
+  std::string output = text_at(problem, "output");
+  output.erase(output.find_last_not_of(" \r\n") + 1);
+  output.erase(0, output.rfind('\n') + 1);
+  return text_at(problem, "text") +
+         (output.empty() ? "" : " (" + one_line(output, kOutputWidth, Format::kTable) + ")");
+}
+
 Result<Json> ask_outside_writers(const AgentClient& agent, const char* wait) {
   const auto found = ask_json(agent, std::string("/kith/v1/storage/writers?wait=") + wait);
   return !found && unknown_route(found.error()) ? Result<Json>(Json()) : found;

@@ -30,6 +30,11 @@ int report_json(const Json& json);
 /// `1/2`
 [[nodiscard]] std::string replicas_text(const Json& service);
 
+/// GET /kith/v1/unattended. Null from an agent before 0.3.0.
+[[nodiscard]] Result<Json> ask_unattended(const AgentClient& agent);
+/// One of its `problems`, with the end of what the program printed.
+[[nodiscard]] std::string problem_text(const Json& problem);
+
 /// How long a host may take to list its containers.
 constexpr const char* kQuickSurvey = "1s";
 constexpr const char* kThoroughSurvey = "5s";

@@ -266,6 +266,10 @@ int StackProtection::finish() const {
     print("Use `kith deploy` from now on. kith removes the containers of `docker compose up`.\n");
   if (text_at(*project, "address").empty() && !field(*project, {"ports"}).empty())
     print("For an address that survives the host, run `kith protect --address IP`.\n");
+  if (field(*project, {"alert_receivers"}) == 0)
+    print("To hear of a failover, run `kith alerts add`.\n");
+  if (text_at(*project, "snapshot_state") == "off")
+    print("A standby is no backup: it copies deletions too. Run `kith snapshot setup`.\n");
   return 0;
 }
 

@@ -1,14 +1,18 @@
 // kith status: services first, then hosts and warnings.
 
+#include <algorithm>
 #include <map>
 #include <string_view>
 #include <utility>
 
+#include "api/time_text.h"
 #include "base/listed.h"
+#include "base/size_text.h"
 #include "cli/json_path.h"
 #include "cli/report.h"
 #include "cli/table.h"
 #include "cli/terminal.h"
+#include "io/loop.h"
 
 namespace kith {
 namespace {
@@ -37,7 +41,7 @@ void print_services(const Json& services, bool verbose, Format format) {
   Table table({"SERVICE", "STATE", "REPLICAS", "REASON"});
   bool rows = false;
   for (const char* state :
-       {"down", "degraded", "updating", "starting", "up", "completed", "stopped"}) {
+       {"down", "degraded", "updating", "starting", "up", "scheduled", "completed", "stopped"}) {
     size_t count = 0;
     for (const Json& service : services) {
       if (text_at(service, "state") != state) continue;
@@ -107,6 +111,58 @@ void print_projects(const Json& projects, Format format) {
   }
 }
 
+/// `3 h ago`, `in 5 min`, or `otherwise` if `time` is null.
+std::string from_now(const Json& time, const char* otherwise) {
+  constexpr int64_t kCenturyMs = 100LL * 365 * 24 * 3600 * 1000;  // a wrong clock must not overflow
+  const auto at = parse_time(text_of(&time), {});
+  if (!at) return otherwise;
+  const std::chrono::milliseconds ahead(
+      std::clamp(at->ms - read_now().wall.ms, -kCenturyMs, kCenturyMs));
+  return ahead.count() > 0 ? "in " + span_text(ahead) : span_text(-ahead) + " ago";
+}
+
+void print_snapshots(const Json& unattended, Format format) {
+  const std::string state = text_at(unattended, "snapshot_state");
+  if (state == "off")
+    return print_field("Snapshots",
+                       "not set up. Run `kith snapshot setup` to back up your projects");
+  print_field("Snapshots", state);
+  Table table({"PROJECT", "LAST GOOD", "ID", "NEXT", "NOTE"});
+  for (const Json& one : field(unattended, {"snapshots"})) {
+    const auto left_out = strings_in(field(one, {"left_out"}));
+    const std::string note = field(one, {"failed"}) == true ? "the last attempt failed"
+                             : left_out.empty()             ? ""
+                                                            : "without " + listed(left_out);
+    table.add({one_line(text_at(one, "project"), kReasonWidth, format),
+               from_now(field(one, {"last_success"}), "never"), text_at(one, "id"),
+               from_now(field(one, {"next"}), "-"), one_line(note, kReasonWidth, format)});
+  }
+  print_indented(table);
+}
+
+void print_schedule_rows(const Json& schedules) {
+  if (schedules.empty()) return;
+  print_field("Schedules", counted(schedules.size(), "service"));
+  Table table({"SERVICE", "LAST RUN", "RESULT", "NEXT RUN"});
+  for (const Json& one : schedules) {
+    const Json& run = field(one, {field(one, {"running"}).is_null() ? "last" : "running"});
+    table.add(
+        {text_at(one, "service"), from_now(field(run, {"started"}), "never"),
+         text_at(run, "outcome"),
+         field(one, {"overdue"}).is_null() ? from_now(field(one, {"next"}), "-") : "overdue"});
+  }
+  print_indented(table);
+}
+
+void print_unattended(const Json& unattended, Format format) {
+  if (!unattended.is_object()) return;
+  print_schedule_rows(field(unattended, {"schedules"}));
+  print_snapshots(unattended, format);
+  const size_t receivers = unattended.value("alert_receivers", size_t{0});
+  print_field("Alerts", receivers == 0 ? "not set up. Run `kith alerts add` to hear of failures"
+                                       : counted(receivers, "receiver"));
+}
+
 /// `2 ready, 1 dead (pi)`
 std::string hosts_summary(const Json& nodes) {
   std::map<std::pair<bool, std::string>, std::vector<std::string>> by_state;
@@ -157,7 +213,13 @@ int show_status(const AgentClient& agent, bool verbose, Format format) {
   const Json outside = ask_outside_writers(agent, kQuickSurvey).value_or(Json());
   auto projects = ask_list(agent, "/kith/v1/projects");
   if (!projects && !unknown_route(projects.error())) return fail_with(projects.error());
+  const auto unattended = ask_unattended(agent);
+  if (!unattended) return fail_with(unattended.error());
   if (format == Format::kJson) {
+    const auto faults = ask_list(agent, "/kith/v1/faults");
+    if (!faults && !unknown_route(faults.error())) return fail_with(faults.error());
+    (*status)["faults"] = faults.value_or(Json());
+    (*status)["unattended"] = *unattended;
     (*status)["projects"] = projects.value_or(Json::array());
     (*status)["outside_writers"] = field(outside, {"writers"});
     (*status)["service_health"] = std::move(*services);
@@ -171,6 +233,7 @@ int show_status(const AgentClient& agent, bool verbose, Format format) {
   print_survival(*services, *nodes, verbose, format);
   print_field("Hosts", hosts_summary(*nodes));
   print_floating(field(*status, {"floating"}));
+  print_unattended(*unattended, format);
   print_field("Cluster", text_at(*status, "cluster") + ", as seen from " +
                              text_at(*status, "node") + " (kith " + text_at(*status, "version") +
                              ")");
@@ -180,6 +243,8 @@ int show_status(const AgentClient& agent, bool verbose, Format format) {
                     dump(score) + ")");
   for (const std::string& warning : strings_in(field(*status, {"warnings"})))
     print("WARNING: " + one_line(warning, kWarningWidth, format) + "\n");
+  for (const Json& problem : field(*unattended, {"problems"}))
+    print("WARNING: " + one_line(problem_text(problem), kWarningWidth, format) + "\n");
   for (const Json& writer : field(outside, {"writers"}))
     print((field(writer, {"fault"}) == true ? "WARNING: " : "Note: ") +
           one_line(text_at(writer, "text"), kWarningWidth, format) + "\n");

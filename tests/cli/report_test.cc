@@ -7,6 +7,7 @@
 
 #include "../io/fixture.h"
 #include "api/json.h"
+#include "api/time_text.h"
 #include "io/http_server.h"
 #include "run.h"
 
@@ -124,6 +125,34 @@ TEST_CASE("status: with an agent of 0.1.0, replica counts tell what is down") {
   const Said said = agent.run({"status"});
   CHECK(said.out.starts_with("Services:   1 degraded\n"));
   CHECK_FALSE(shows(said, "Failover"));
+}
+
+TEST_CASE("status: missing alerts and snapshots are no fault, but a failed run is") {
+  ScriptedAgent agent;
+  Json& state = agent.answers["/kith/v1/unattended"];
+  state = {{"alert_receivers", 0}, {"snapshot_state", "off"}};
+  CHECK(shows(agent.run({"status"}), "Snapshots:  not set up"));
+  CHECK(shows(agent.run({"status"}), "Alerts:     not set up"));
+  CHECK(agent.run({"doctor"}).status == 0);
+
+  const auto in_minutes = [](int64_t minutes) {
+    return rfc3339({read_now().wall.ms + minutes * 60'000});
+  };
+  state["snapshot_state"] = "active";
+  state["snapshots"].push_back(
+      {{"project", kHostile}, {"id", "1a2b3c4d"}, {"last_success", in_minutes(-170)}});
+  state["schedules"].push_back({{"service", "dump"}, {"next", in_minutes(290)}});
+  state["problems"].push_back({{"text", "dump failed"}, {"output", "first\nno \x1b[2J room\n"}});
+  const Said status = agent.run({"status"});
+  CHECK(status.status == 0);
+  for (const std::string part :
+       {"3 h ago", "1a2b3c4d", "never", "in 5 h", "WARNING: dump failed (no "})
+    CHECK_MESSAGE(shows(status, part), part);
+  CHECK_FALSE(shows(status, "\x1b"));
+  CHECK_FALSE(shows(status, "\nFORGED"));
+  const Said doctor = agent.run({"doctor"});
+  CHECK(doctor.status == 1);
+  CHECK(shows(doctor, "FAULT  warning  dump failed"));
 }
 
 TEST_CASE("doctor: each finding is named, and only a fault fails it") {
