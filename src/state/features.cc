@@ -18,6 +18,7 @@
 #include "state/network_options.h"
 #include "state/protection.h"
 #include "state/run_options.h"
+#include "state/schedule_labels.h"
 #include "state/storage.h"
 
 namespace kith {
@@ -94,6 +95,13 @@ bool changes_policy(const Value& service) {
          (service["previous"]["Name"].present() && leased("previous") != leased("spec"));
 }
 
+bool has_schedule(const Value& service) {
+  return std::ranges::any_of(std::array{"spec", "previous"}, [&](const char* spec) {
+    return service[spec]["Labels"][kScheduleLabel].present() ||
+           service[spec]["TaskTemplate"]["ContainerSpec"]["Labels"][kScheduleLabel].present();
+  });
+}
+
 // Add a row for every field, label, option or document kind that an older agent would ignore or
 // misread. Released names are never changed or removed.
 constexpr std::array kFeatures = {
@@ -120,6 +128,7 @@ constexpr std::array kFeatures = {
     Feature{"one-off", "service/",
             [](const Value& doc) { return doc["spec"]["Labels"][kOneOffLabel].present(); }},
     Feature{kUnattendedFeature, kActionPrefix, [](const Value&) { return false; }},
+    Feature{kUnattendedFeature, "service/", has_schedule},
     Feature{"small-subnets", kNetworkPrefix,
             [](const Value& doc) { return doc["bridges"].present(); }},
     Feature{kEncryptionFeature, kNetworkPrefix,

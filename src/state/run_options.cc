@@ -231,7 +231,7 @@ Status read_docker_socket(const std::string& value, RunOptions& out) {
   return {};
 }
 
-constexpr std::array<Known, 34> kKnown = {{{"container-name", nullptr},
+constexpr std::array<Known, 40> kKnown = {{{"container-name", nullptr},
                                            {"floating-ip", nullptr},
                                            {"links", nullptr},
                                            {"one-off", nullptr},
@@ -250,6 +250,11 @@ constexpr std::array<Known, 34> kKnown = {{{"container-name", nullptr},
                                            {"progress-deadline", nullptr},
                                            {"rebalance", nullptr},
                                            {"pull", nullptr},
+                                           {"schedule", nullptr},
+                                           {"schedule-exec", nullptr},
+                                           {"schedule-user", nullptr},
+                                           {"schedule-timeout", nullptr},
+                                           {"timezone", nullptr},
                                            {"privileged", read_privileged},
                                            {"devices", read_devices},
                                            {"device-cgroup-rules", read_rules},
@@ -264,6 +269,7 @@ constexpr std::array<Known, 34> kKnown = {{{"container-name", nullptr},
                                            {"ipc", read_ipc},
                                            {"runtime", read_runtime},
                                            {"docker-socket", read_docker_socket},
+                                           {"snapshot", nullptr},
                                            {"gpus", read_gpus}}};
 
 const Known* known(std::string_view label) {

@@ -14,6 +14,7 @@
 #include "state/json_read.h"
 #include "state/network_options.h"
 #include "state/run_options.h"
+#include "state/schedule_labels.h"
 
 namespace kith {
 namespace {
@@ -298,6 +299,16 @@ void read_stop_timeout(ServiceSpec& spec) {
     spec.stop_grace = duration_from(label->second).value_or(spec.stop_grace);
 }
 
+/// Older agents accept any label of a container, so none may make the spec unreadable.
+void read_schedule(const Value& container, ServiceSpec& spec) {
+  Fault ignored;
+  std::map<std::string, std::string> labels;
+  Value(container.json(), "", ignored)["Labels"].read(labels);
+  for (const auto& [name, field] : kScheduleLabels)
+    spec.schedule.*field = spec.labels.contains(name) ? spec.labels.at(name) : labels[name];
+  if (is_scheduled(spec)) spec.restart = {.condition = RestartCondition::kNone, .resumes = true};
+}
+
 /// Drops what says nothing: clients differ in whether they write it.
 void prune(Json& json) {
   if (!json.is_structured()) return;
@@ -397,6 +408,7 @@ Result<ServiceSpec> parse_service_spec(std::string_view json) {
   read_own_labels(labels, spec);
   read_dependencies(spec);
   read_stop_timeout(spec);
+  read_schedule(container, spec);
   read_network_options(root, spec);
   if (fault.any()) return fail(ErrorCode::kInvalid, fault.message);
   return spec;

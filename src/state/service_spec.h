@@ -118,6 +118,15 @@ constexpr size_t kMaxDependencies = 256;  ///< of one service; any more are not 
 /// The most demanding of a service's networks. Only the catalog knows which are encrypted.
 enum class OverlayUse : uint8_t { kNone, kPlain, kEncrypted };
 
+/// The labels of state/schedule_labels.h, as written. Empty: not set.
+struct ScheduleLabels {
+  std::string cron;
+  std::string zone;
+  std::string exec;
+  std::string user;
+  std::string timeout;
+};
+
 /// The part of Docker's ServiceSpec that kith acts upon. The JSON itself is stored whole beside
 /// it, so that what kith does not know survives.
 struct ServiceSpec {
@@ -156,6 +165,7 @@ struct ServiceSpec {
   std::vector<Ipv4> floating = {};
   bool preserves_client_ip = false;
   OverlayUse overlay = OverlayUse::kNone;
+  ScheduleLabels schedule = {};
 };
 
 constexpr uint32_t kMaxReplicas = 10'000;
@@ -163,6 +173,10 @@ constexpr uint32_t kMaxReplicas = 10'000;
 /// Its slots run until they have completed, once.
 [[nodiscard]] inline bool is_job(const ServiceSpec& spec) {
   return spec.mode == ServiceMode::kReplicatedJob || spec.mode == ServiceMode::kGlobalJob;
+}
+/// It has a task only at its due times. A service with a scheduled command runs all the time.
+[[nodiscard]] inline bool is_scheduled(const ServiceSpec& spec) {
+  return !spec.schedule.cron.empty() && spec.schedule.exec.empty();
 }
 /// A slot a node; else numbered ones.
 [[nodiscard]] inline bool is_global(const ServiceSpec& spec) {

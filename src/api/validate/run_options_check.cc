@@ -6,10 +6,14 @@
 #include "api/validate/posted_json.h"
 #include "base/bytes.h"
 #include "base/suggest.h"
+#include "io/time_zones.h"
+#include "schedules/service_schedule.h"
+#include "snapshots/label.h"
 #include "state/cluster_socket.h"
 #include "state/copies.h"
 #include "state/network_options.h"
 #include "state/run_options.h"
+#include "state/schedule_labels.h"
 
 namespace kith {
 namespace {
@@ -29,7 +33,7 @@ Answer<void> check_word(const std::string& field, const Json& value,
   return no_good(field, value.dump() + " is not one of " + all);
 }
 
-/// The one label of kith's that may also be a container label. A misspelling is refused, because
+/// This label may also be a container label. A misspelling is refused, because
 /// it would leave the container with the host's own socket.
 Status check_socket_label(const Json& spec) {
   const Json& labels = at(at(at(spec, "TaskTemplate"), "ContainerSpec"), "Labels");
@@ -45,6 +49,31 @@ Status check_socket_label(const Json& spec) {
       return fail(ErrorCode::kInvalid, "ContainerSpec." + options.error().message);
   }
   return {};
+}
+
+/// These too. After a misspelling, the service would run at once, or its command never.
+Status check_schedule_labels(const Json& posted) {
+  std::vector<std::string> names;
+  for (const auto& [name, field] : kScheduleLabels) names.emplace_back(name);
+  const Json& labels = at(at(at(posted, "TaskTemplate"), "ContainerSpec"), "Labels");
+  for (const auto& [name, value] : labels.items())
+    if (name.starts_with("io.kith.") &&
+        (name.starts_with(kScheduleLabel) || !nearest(name, names).empty()))
+      if (Status known = check_label_names({{name, ""}}); !known) return known;
+  const auto spec = parse_service_spec(dump(posted));
+  if (!spec) return {};  // another check says why
+  const auto given = [&](const std::string& name) {
+    return spec->labels.contains(name) || labels.contains(name);
+  };
+  for (const auto& [name, field] : kScheduleLabels) {
+    if (given(name) && !given(kScheduleLabel))
+      return fail(std::string("label ") + name + " has no effect without " + kScheduleLabel);
+    if (given(name) && (spec->schedule.*field).empty())
+      return fail(std::string("label ") + name + " is empty. Give it a value, or remove it");
+  }
+  if (!given(kScheduleLabel)) return {};
+  const auto schedule = service_schedule(*spec, host_time_zone);
+  return schedule ? Status{} : fail(schedule.error());
 }
 
 }  // namespace
@@ -92,6 +121,9 @@ Answer<void> check_kith_labels(const Json& spec) {
   const int64_t limit = memory.is_number_integer() ? memory.get<int64_t>() : 0;
   Status checked = check_label_names(all);
   if (checked) checked = check_socket_label(spec);
+  if (checked) checked = check_schedule_labels(spec);
+  if (const auto modes = snapshot_modes(dump(spec)); checked && !modes)
+    checked = fail(modes.error());
   if (const std::string copies(kCopiesLabel);
       checked && !all.contains(copies) &&
       !at(at(at(at(spec, "TaskTemplate"), "ContainerSpec"), "Labels"), copies.c_str()).is_null())
