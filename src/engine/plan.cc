@@ -68,8 +68,9 @@ class Planner {
            !view_.facts.evicted && !of_another;
   }
 
-  // Of another service that had the name, or of an earlier run of a job.
+  // Of another service that had the name, or of an earlier run.
   bool outlived(const TaskRecord& task) const {
+    if (is_scheduled(service_->spec) && task.id != view_.facts.run) return true;
     return task.service_id != service_->id ||
            (is_job(service_->spec) && task.generation != service_->generation);
   }
@@ -128,6 +129,7 @@ class Planner {
   }
 
   bool held_by_the_dead() const {
+    if (is_scheduled(service_->spec)) return false;  // the claim of the run has waited for them
     return std::ranges::any_of(view_.peers,
                                [&](const PeerCopy& peer) { return awaited(*service_, peer); });
   }
@@ -149,6 +151,7 @@ class Planner {
   // A slot that waits for its host's Docker gets a new task there. That record can arrive after
   // the one that ends the old task.
   bool successor_may_follow() const {
+    if (is_scheduled(service_->spec)) return false;
     const auto last = std::ranges::max_element(
         view_.peers, {}, [](const PeerCopy& peer) { return peer.record->term; });
     if (last == view_.peers.end() || last->hidden || !view_.facts.place ||
@@ -359,6 +362,7 @@ class Planner {
 
   // True if mine is being replaced by the open generation.
   bool update(const TaskRecord& mine) {
+    if (is_scheduled(service_->spec)) return false;  // its next run has the new spec
     const bool lacks_gate = service_->spec.failover == Failover::kMajority && !mine_->guarded &&
                             mine.state >= TaskState::kStarting;
     if (mine.generation == service_->generation && !lacks_gate) return false;

@@ -132,7 +132,7 @@ void Reconciler::replace(const std::string& task_id, std::string_view why, Now n
   touch();
   const TaskRecord before = found.task->record;
   stop(*found.local, task_id, true, why, now, out);
-  create(before.slot, *found.local, &before, now);
+  if (facts_of(before.slot).run.empty()) create(before.slot, *found.local, &before, now);
   look(before.slot, now, out);
 }
 
@@ -335,6 +335,9 @@ bool Reconciler::can_start(const SlotView& view, const LocalSlot& local, Instant
 }
 
 bool Reconciler::is_finished(const SlotView& view, LocalSlot& local, Instant now) {
+  if (const std::string& run = view.facts.run; is_scheduled(view.service->spec))
+    return run.empty() || index_.contains(run) ||
+           std::ranges::count(local.history, run, &TaskRecord::id) != 0;
   std::vector<const TaskRecord*> records;
   for (const OwnCopy& own : view.own) {
     // What is to be updated may run beside an update that has ended for good.
@@ -392,6 +395,9 @@ void Reconciler::apply(const Action& action, const SlotView& view, LocalSlot& lo
     }
     case ActionKind::kStop:
     case ActionKind::kYield:
+      // If the slot comes back, its failures before this run are no crash loop.
+      if (const Task* ends = find(action.task_id).task; ends && ends->phase == TaskPhase::kRunning)
+        local.restarts = {.attempts = local.restarts.attempts};
       return stop(local, action.task_id, true,
                   leaving_ ? "its host is leaving the cluster" : why_of(action), now, out);
     case ActionKind::kDrop:

@@ -10,7 +10,8 @@ namespace kith {
 Reconciler::Readiness Reconciler::readiness(const Dependency& dependency) const {
   const SlotKey first{dependency.service, 0, {}};
   const ServiceDoc* service = service_of(first);
-  if (service == nullptr || (!is_global(service->spec) && service->spec.replicas == 0))
+  if (service == nullptr || is_scheduled(service->spec) ||
+      (!is_global(service->spec) && service->spec.replicas == 0))
     return Readiness::kReady;
   bool serves = false;
   bool coming = false;

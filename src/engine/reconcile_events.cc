@@ -71,7 +71,8 @@ Task& Reconciler::create(const SlotKey& slot, LocalSlot& local, const TaskRecord
   std::string seed = self_.hex() + std::to_string(rng_.next()) + "." + std::to_string(rng_.next());
   Task task;
   TaskRecord& record = task.record;
-  record.id = docker_id_from(as_bytes(seed));
+  if (before == nullptr) record.id = facts_of(slot).run;
+  if (record.id.empty()) record.id = docker_id_from(as_bytes(seed));
   record.slot = slot;
   constexpr Term kMost = std::numeric_limits<Term>::max();  // whoever says it must not start over
   record.term = std::min(highest, kMost - 1) + 1;
@@ -124,8 +125,9 @@ void Reconciler::succeed(const TaskRecord& before, LocalSlot& local, Duration wa
                          Now now) {
   for (const Task& task : local.tasks)  // a newer one of mine is there already
     if (present(task.record) && outranks(task.record, before)) return;
-  if (const ServiceDoc* job = service_of(before.slot);
-      job && is_job(job->spec) &&
+  const ServiceDoc* job = service_of(before.slot);
+  if (job && is_scheduled(job->spec)) return;
+  if (job && is_job(job->spec) &&
       (before.generation != job->generation || completed(*job, before.slot)))
     return;
   Task& next = create(before.slot, local, &before, now);
@@ -272,6 +274,7 @@ void Reconciler::start_failed(LocalSlot& local, Task& task, const TaskFailed& ev
   if (!event.no_room) note_failure(local, task, now);
   const TaskRecord before = task.record;
   end(local, id, rejected ? TaskState::kRejected : TaskState::kFailed, now, out);
+  if (service && is_scheduled(service->spec)) return;  // its next run is the next attempt
   local.back_off(now.mono + wait, service);
   // A manual slot that was moved here would wait for its lost host again, were no copy left of it.
   const auto lost = [&](const TaskIndex::Entry& other) {
@@ -304,6 +307,8 @@ void Reconciler::replace_unhealthy(const SlotKey& slot, LocalSlot& local, Now no
   if (paused(slot) || !engine_up_ || !listed_ || leaving_) return;
   std::vector<std::pair<std::string, std::string>> sick;
   const ServiceDoc* service = service_of(slot);
+  // The image's health check is for its server, and not for the command of a run.
+  if (service != nullptr && is_scheduled(service->spec)) return;
   for (Task& task : local.tasks) {
     const bool updating = !task.record.failing_check && progress_deadline(task) != kNever;
     if (task.record.health == Health::kUnhealthy && task.running_since == kNever &&

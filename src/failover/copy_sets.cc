@@ -35,8 +35,10 @@ bool nothing_local(const StorageHosts& hosts, const StorageUnit& unit, const Sto
   const StorageView::Service& service = *unit.service;
   const auto recorded = [&](uint32_t host) { return record_on(hosts[host], item) != nullptr; };
   if (service.needs->copies.project.empty() || !hosts.where(recorded).empty()) return false;
-  const bool unused =
-      unit.doc().spec.replicas == 0 || !hosts.having(service, item, Presence::kUnmounted).empty();
+  const bool never_made = hosts.having(service, item, Presence::kEmpty).empty();
+  const bool unused = unit.doc().spec.replicas == 0 ||
+                      (is_scheduled(unit.doc().spec) && never_made) ||
+                      !hosts.having(service, item, Presence::kUnmounted).empty();
   return hosts.shared(service, item) || (unused && hosts.holders(service, item).empty());
 }
 
@@ -200,6 +202,18 @@ class CopyPlanner {
     return !hosts_.where(promoted).empty();
   }
 
+  /// A standby gets the rank of a restore only with its data. Until then it would undo the restore,
+  /// however recent its last round is.
+  void demote_unrestored() {
+    if (set_.record.copy.restored == 0 || set_.items.empty()) return;
+    for (auto& [node, state] : set_.record.standbys) {
+      const auto host = hosts_.find(node);
+      const PublishedCopy* record = host ? record_on(hosts_[*host], set_.items.front()) : nullptr;
+      if (record == nullptr || record->copy.rank.decisions < set_.record.copy.restored)
+        state = StandbyState::kCopying;
+    }
+  }
+
   void find_primary() {
     std::map<uint32_t, const PublishedCopy*> winners;
     std::map<uint32_t, const PublishedCopy*> losers;
@@ -225,6 +239,7 @@ class CopyPlanner {
     primary_ = winners.begin()->first;
     set_.primary = hosts_[*primary_].id;
     set_.record = *winners.begin()->second;
+    demote_unrestored();
     const Copy& own = set_.record.copy;
     set_.outranks = own.rank.decisions;
     for (const auto& [host, rival] : losers) {

@@ -217,7 +217,8 @@ Forecasts forecast_services(const FailoverInput& input) {
       slots[seat.slot.service].insert(seat.slot);
   std::vector<const ServiceDoc*> serving;
   for (const ServiceDoc& doc : input.view.services)
-    if ((is_job(doc.spec) && !input.storage.drafting) || doc.spec.labels.contains(kOneOffLabel))
+    if ((is_job(doc.spec) && !input.storage.drafting) || is_scheduled(doc.spec) ||
+        doc.spec.labels.contains(kOneOffLabel))
       slots.erase(doc.name);
     else if (slots.contains(doc.name))
       serving.push_back(&doc);

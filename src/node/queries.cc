@@ -363,7 +363,7 @@ std::vector<TaskRecord> tasks(const Context& ctx, bool lost) {
     const ServiceDoc& service = *doc->second;
     const std::set<NodeId> hosts = seen_nodes_of(service, ctx.catalog, ctx.work);
     for (const SlotTarget& slot : targets.slots) {
-      if (held.contains(slot.slot)) continue;
+      if (held.contains(slot.slot) || is_scheduled(service.spec)) continue;
       if (ended_copy(ctx.catalog, service, slot.slot, hosts) != nullptr) continue;
       TaskRecord& task = pending.emplace_back(pending_task(service, slot.slot));
       if (const TaskRecord* last = ctx.work.awaited(service, slot.slot, ctx.catalog)) {
@@ -414,7 +414,7 @@ Result<Explanation> explain(const Context& ctx, const SlotKey& slot) {
   out.slot = slot.text();
   const auto service = ctx.catalog.services().find(slot.service);
   const bool there = service != ctx.catalog.services().end();
-  const TaskRecord* ended = there
+  const TaskRecord* ended = there && !is_scheduled(service->second->spec)
                                 ? ended_copy(ctx.catalog, *service->second, slot,
                                              seen_nodes_of(*service->second, ctx.catalog, ctx.work))
                                 : nullptr;

@@ -84,7 +84,8 @@ Status Rolling::settle(const ServiceDoc& old, bool rollback, ServiceDoc& doc, Dr
   else
     doc.rollout = fresh;
   doc.rolled_back = rollback || (continues && !ended && old.rolled_back);
-  if (old.spec.mode == ServiceMode::kReplicated && old.spec.replicas == 0) {  // nothing to replace
+  if ((old.spec.mode == ServiceMode::kReplicated && old.spec.replicas == 0) ||
+      is_scheduled(doc.spec)) {  // nothing to replace
     doc.rollout = {};
     doc.rolled_back = false;
   }

@@ -13,6 +13,7 @@
 #include "node/store/failover_input.h"
 #include "node/store/replica.h"
 #include "node/store/work.h"
+#include "snapshots/setting.h"
 
 namespace kith {
 namespace {
@@ -33,6 +34,7 @@ bool runs_current_version(const TaskRecord& task, const ServiceDoc& service) {
 
 ImageController::ImageController(Context& ctx) : ctx_(ctx) {
   for (const auto& [name, service] : ctx.catalog.services()) read_service(name, ctx.now.mono);
+  read_snapshot_setting(ctx.now.mono);
   list_by(ctx.now.mono);
 }
 
@@ -55,6 +57,24 @@ uint64_t ImageController::room() const {
 void ImageController::document_changed(const std::string& key, const ServiceDoc*, Now now) {
   const std::string prefix = service_key({});
   if (key.starts_with(prefix)) read_service(key.substr(prefix.size()), now.mono);
+  if (key.starts_with(data_key(DataKind::kSecret, kSnapshotSecretPrefix)))
+    read_snapshot_setting(now.mono);
+}
+
+void ImageController::read_snapshot_setting(Instant now) {
+  std::map<uint64_t, const DataDoc*> secrets;
+  for (const auto& [key, doc] : ctx_.catalog.data())
+    if (const auto number = snapshot_secret_number(doc->name);
+        number && doc->kind == DataKind::kSecret)
+      secrets[*number] = doc.get();
+  std::optional<ImagePin> pin;
+  if (!secrets.empty())
+    if (const auto setting = snapshot_setting_in(*secrets.rbegin()->second);
+        setting && !setting->repository.image.pending())
+      pin = setting->repository.image;
+  if (std::exchange(restic_, pin) == pin) return;
+  plan_outdated_ = true;
+  list_by(now + kSettle);
 }
 
 void ImageController::read_service(const std::string& name, Instant now) {
@@ -89,6 +109,7 @@ void ImageController::reconcile(Now now) {
 }
 
 bool ImageController::runs_somewhere(const ServiceDoc& service) const {
+  if (is_scheduled(service.spec)) return true;  // its first run should not need the registry
   const auto targets = ctx_.work.assignment().services.find(service.name);
   if (targets == ctx_.work.assignment().services.end()) return false;
   for (const SlotTarget& slot : targets->second.slots)
@@ -141,6 +162,10 @@ void ImageController::want(const std::set<std::string>& services, Instant now) {
       wanted.insert(pin.built ? std::ranges::partition_point(wanted, is_built) : wanted.end(),
                     {pin, request->registry_auth});
   }
+  const EngineInfo& engine = ctx_.engine.facts().info;
+  if (restic_ && restic_->applies_to(platform_text(engine.os, engine.architecture)) &&
+      attempts.try_emplace(restic_->key, attempts_[restic_->key]).second)
+    wanted.push_back({*restic_});
   attempts_ = std::move(attempts);
   if (wanted == wanted_) return;
   wanted_ = std::move(wanted);
@@ -257,7 +282,9 @@ void ImageController::describe(NodeInfo& info) {
 void ImageController::on(const ImageList& list, Now now) {
   under_way_.reset();
   if (!list.images) return list_by(now.mono + kFirstRetry);
-  stock_.listed(*list.images, services_, now.mono);
+  ImagesByService needed = services_;
+  if (restic_) needed[""].current = ImageRequest{*restic_};  // under a name that no service has
+  stock_.listed(*list.images, needed, now.mono);
   act(now.mono);
 }
 
@@ -347,8 +374,9 @@ void ImageController::report(StatusReport& report) const {
       report.notes.push_back(usable.error().message);
   for (const ImageRequest& request : wanted_) {
     const Attempt& attempt = attempts_.at(request.pin.key);
-    const std::string what =
-        "image " + request.pin.name + " is not ready for a failover to this host";
+    const std::string what = "image " + request.pin.name + " is not ready for " +
+                             (request.pin == restic_ ? "snapshots on" : "a failover to") +
+                             " this host";
     if (attempt.failures >= kFailuresBeforeWarning)
       report.warn_here("image_unavailable", request.pin.name,
                        what + ": it cannot be fetched. `kith events` shows why");

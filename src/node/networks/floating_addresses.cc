@@ -162,7 +162,7 @@ FloatingSide FloatingAddresses::side(const Users::value_type& floating) const {
                    })};
   for (const auto& [name, service] : services_behind(floating.second, ctx_.catalog)) {
     const ServiceSpec& spec = service->spec;
-    if (spec.mode != ServiceMode::kReplicated || spec.replicas == 0) continue;
+    if (spec.mode != ServiceMode::kReplicated || spec.replicas == 0 || is_scheduled(spec)) continue;
     const bool fails_over = spec.failover == Failover::kMajority || with_standby.contains(name);
     if (fails_over || spec.failover != Failover::kEager)
       out.backends.push_back({fails_over, here.contains(service->id), there.contains(service->id)});

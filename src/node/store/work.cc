@@ -87,7 +87,7 @@ bool Work::hidden(const NodeId& node) const {
 
 const TaskRecord* Work::awaited(const ServiceDoc& service, const SlotKey& slot,
                                 const Catalog& catalog) const {
-  if (!waits_for_host(service)) return nullptr;
+  if (!waits_for_host(service) || is_scheduled(service.spec)) return nullptr;
   const TaskRecord* last = nullptr;
   for (const TaskIndex::Entry& entry : catalog.tasks_by_slot()->of(slot)) {
     const TaskRecord& copy = *entry.record;
