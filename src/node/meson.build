@@ -20,8 +20,9 @@ node_lib = static_library('node',
         'store/work.cc',
         'tasks/start_queue.cc', 'tasks/task_controller.cc',
         'projects/witness_controller.cc',
-        'edits/edit_files.cc', 'projects/files_controller.cc'),
+        'edits/edit_files.cc', 'projects/files_controller.cc',
+        'schedules/run_turns.cc', 'schedules/schedule_controller.cc', 'schedules/service_runner.cc'),
   include_directories: inc, implicit_include_directories: false, override_options: light,
-  dependencies: [base, gossip, lease, membership, state, placement, failover, plan, overlay_plan, overlay_names, schedules])
+  dependencies: [base, gossip, lease, membership, state, placement, failover, plan, overlay_plan, overlay_names, schedules, snapshots])
 node = declare_dependency(link_with: node_lib, include_directories: inc,
-  dependencies: [base, gossip, lease, membership, state, placement, failover, plan, overlay_plan, overlay_names, schedules])
+  dependencies: [base, gossip, lease, membership, state, placement, failover, plan, overlay_plan, overlay_names, schedules, snapshots])

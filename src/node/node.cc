@@ -16,6 +16,7 @@
 #include "node/projects/witness_controller.h"
 #include "node/queries.h"
 #include "node/rollouts/rollout_controller.h"
+#include "node/schedules/schedule_controller.h"
 #include "node/storage/home_controller.h"
 #include "node/storage/storage_controller.h"
 #include "node/store/failover_input.h"
@@ -52,6 +53,7 @@ Node::Node(NodeSetup setup, Rng rng, Now now, NodeEffects& out)
       files_,
       std::make_shared<NamespaceController>(ctx, *tasks_),
       std::make_shared<RolloutController>(ctx, *tasks_),
+      std::make_shared<ScheduleController>(ctx, *tasks_),
       tasks_,
       networks_,
       images_,
@@ -174,6 +176,7 @@ void Node::copier(const CopierFacts& facts, Now now, NodeEffects& out) {
   core_.now = now;
   leases_->handle(facts);
   copies_->handle(facts);
+  storage_->data_replaced(facts.replaced);
   files_->handle(facts);
   drain(out);
 }

@@ -1,0 +1,112 @@
+#include "node/schedules/run_turns.h"
+
+#include <algorithm>
+
+#include "engine/plan.h"
+#include "node/engine_state.h"
+#include "node/store/work.h"
+#include "placement/eligibility.h"
+#include "schedules/service_schedule.h"
+
+namespace kith {
+namespace {
+
+constexpr Duration kRunTurn = std::chrono::seconds(15);
+
+/// By slot.
+std::vector<const TaskRecord*> tasks_for_command(const Context& ctx, const ServiceDoc& service) {
+  std::vector<const TaskRecord*> out;
+  ctx.catalog.tasks_by_slot()->each_of(service.name, [&](const TaskIndex::Entry& entry) {
+    const TaskRecord& task = *entry.record;
+    const CopySet* set = ctx.work.storage().copy_set_of(task.slot);
+    const bool outdated = task.node == ctx.self() && entry.epoch != ctx.setup.epoch;
+    if (task.service_id == service.id && healthy(task) && !outdated &&
+        !ctx.work.hidden(task.node) &&
+        (set == nullptr || set->primary.none() || set->primary == task.node))
+      out.push_back(&task);
+  });
+  std::ranges::sort(out, {},
+                    [](const TaskRecord* task) { return std::tie(task->slot, task->node); });
+  return out;
+}
+
+/// The slot's target, and then those that stand in if its clock is wrong or it lacks the zone.
+std::vector<NodeId> hosts_for_task(const Context& ctx, const ServiceDoc& service) {
+  const SlotKey slot{service.name, 1, {}};
+  const SlotTarget* placed = ctx.work.assignment().find(slot);
+  if (placed == nullptr || placed->target.none() || !ctx.work.may_start(slot, ctx.catalog))
+    return {};
+  if (const CopySet* set = ctx.work.storage().copy_set_of(slot))
+    return set->evicts(ctx.self()) ? std::vector<NodeId>{} : std::vector{placed->target};
+  if (service.spec.failover == Failover::kPinned || waits_for_host(service))
+    return {placed->target};
+  std::vector<NodeId> hosts;
+  Eligibility eligibility(ctx.work.view());
+  const Candidates& candidates = eligibility.of(service.spec);
+  for (size_t i = 0; i < ctx.work.nodes().size(); ++i)
+    if (const NodeView& node = ctx.work.nodes()[i]; candidates.bar[i] == Bar::kNone &&
+                                                    node.id != placed->target &&
+                                                    !too_small(node, service.spec.reservations))
+      hosts.push_back(node.id);
+  hosts = rank_hosts(service.name, std::move(hosts));
+  hosts.insert(hosts.begin(), placed->target);
+  return hosts;
+}
+
+}  // namespace
+
+std::optional<Duration> turn_to_run(const Context& ctx, const ServiceDoc& service) {
+  if (schedule_stopped(service.spec) || !ctx.engine.up() || ctx.life.handover || ctx.life.leaving)
+    return std::nullopt;
+  std::vector<NodeId> hosts;
+  if (is_scheduled(service.spec))
+    hosts = hosts_for_task(ctx, service);
+  else
+    for (const TaskRecord* task : tasks_for_command(ctx, service))
+      if (std::ranges::count(hosts, task->node) == 0) hosts.push_back(task->node);
+  const auto own = std::ranges::find(hosts, ctx.self());
+  if (own == hosts.end()) return std::nullopt;
+  return kRunTurn * (own - hosts.begin());
+}
+
+const TaskRecord* task_for_command(const Context& ctx, const ServiceDoc& service) {
+  for (const TaskRecord* task : tasks_for_command(ctx, service))
+    if (task->node == ctx.self()) return task;
+  return nullptr;
+}
+
+bool would_overlap(const Context& ctx, const ServiceDoc& service, const ServiceRuns& runs) {
+  const SlotKey slot{service.name, 1, {}};
+  // A lease or a failover has already decided what becomes of the lost host's containers.
+  const bool fenced = needs_lease(service) || ctx.work.storage().copy_set_of(slot) != nullptr;
+  for (const auto& [host, of_host] : runs.hosts) {
+    const std::optional<ScheduledRun>& run = of_host.active;
+    if (!run || !ctx.catalog.roster().contains(host)) continue;
+    const NodeInfo* info = ctx.catalog.info(host);
+    const bool watched = !ctx.work.hidden(host) && info != nullptr && info->engine.up;
+    // A container outlives its agent. And a host with a dead disk cannot record the end.
+    const WallTime before_stop{ctx.now.wall.ms - kOverdueAfter.count()};
+    const bool in_time = run->time_left(watched ? before_stop : ctx.now.wall) > Duration{};
+    const bool believed = run->started.ms <= ctx.now.wall.ms + kFutureTolerance.count();
+    if (in_time && (watched || (believed && !fenced))) return true;
+  }
+  const auto at_work = [&](const TaskIndex::Entry& task) {
+    return task.record->state <= TaskState::kRunning && !ctx.work.hidden(task.record->node);
+  };
+  return is_scheduled(service.spec) &&
+         std::ranges::any_of(ctx.catalog.tasks_by_slot()->of(slot), at_work);
+}
+
+bool claim_lost(const ScheduledRun& claim, const ServiceRuns& runs) {
+  return std::ranges::any_of(runs.hosts, [&](const auto& entry) {
+    const auto& [host, theirs] = entry;
+    if (host == claim.host) return false;
+    const auto rivals = [&](const std::optional<ScheduledRun>& run) {
+      return run &&
+             (run->number >= claim.number || (run->due == claim.due && claim.due != WallTime{}));
+    };
+    return rivals(theirs.active) || rivals(theirs.last);
+  });
+}
+
+}  // namespace kith
