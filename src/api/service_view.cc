@@ -98,6 +98,7 @@ ServiceCounts count_tasks(const ServiceDoc& service, std::span<const TaskRecord>
   }
   out.running = running.size();
   out.total = out.desired = is_global(service.spec) ? places.size() : service.spec.replicas;
+  if (is_scheduled(service.spec)) out.total = out.desired = places.size();
   if (!is_job(service.spec)) return out;
   out.completed = completions(service);
   if (is_global(service.spec))
@@ -110,7 +111,9 @@ ServiceCounts count_tasks(const ServiceDoc& service, std::span<const TaskRecord>
 std::optional<SlotKey> unsettled_slot(const ServiceDoc& service,
                                       std::span<const TaskRecord> tasks) {
   const ServiceSpec& spec = service.spec;
-  if (spec.mode != ServiceMode::kReplicated || spec.failover != Failover::kEager) return {};
+  if (spec.mode != ServiceMode::kReplicated || spec.failover != Failover::kEager ||
+      is_scheduled(spec))
+    return {};
   std::map<uint32_t, bool> settled;
   bool serves = false;
   for (const TaskRecord& task : tasks_of(service, tasks)) {

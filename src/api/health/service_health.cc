@@ -281,6 +281,11 @@ ServiceHealth judge_service(const ServiceEntry& service, std::span<const TaskRec
   if (const auto stack = doc.spec.labels.find("com.docker.stack.namespace");
       stack != doc.spec.labels.end())
     out.stack = stack->second;
+  if (is_scheduled(doc.spec) && doc.spec.replicas != 0) {
+    out.state = ServiceState::kScheduled;
+    out.running = out.desired = count_tasks(doc, tasks).running;
+    return out;
+  }
 
   const auto slots = wanted_slots(doc, tasks, placement);
   std::set<std::string> hosts;
@@ -359,8 +364,8 @@ void judge_address(Ipv4 address, std::span<const NodeEntry> nodes, ServiceHealth
 }  // namespace
 
 std::string_view to_string(ServiceState state) {
-  constexpr std::array<std::string_view, 7> kWords = {"up",   "starting", "updating", "degraded",
-                                                      "down", "stopped",  "completed"};
+  constexpr std::array<std::string_view, 8> kWords = {"up",   "starting", "updating",  "degraded",
+                                                      "down", "stopped",  "completed", "scheduled"};
   return kWords.at(static_cast<size_t>(state));
 }
 

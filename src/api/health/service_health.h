@@ -28,6 +28,7 @@ enum class ServiceState : uint8_t {
   kDown,       ///< it has a problem, and no task runs
   kStopped,    ///< scaled to zero
   kCompleted,  ///< all of its tasks have exited successfully and are not to restart
+  kScheduled,  ///< it runs at its due times, which api/schedules judges
 };
 
 /// Ordered by how much it says: of several, the last is reported.
@@ -54,7 +55,7 @@ struct ServiceHealth {
   ServiceForecast forecast;
 };
 
-/// `up`, `starting`, `updating`, `degraded`, `down`, `stopped`, `completed`
+/// `up`, `starting`, `updating`, `degraded`, `down`, `stopped`, `completed`, `scheduled`
 [[nodiscard]] std::string_view to_string(ServiceState state);
 /// Empty, `waiting`, `update_paused`, `failed`, `crash_loop`
 [[nodiscard]] std::string_view to_string(ServiceProblem problem);

@@ -26,7 +26,7 @@ std::vector<DrillPort> drill_ports(const std::vector<ServiceEntry>& services) {
           !port.addresses.empty() && std::ranges::none_of(port.addresses, is_wildcard_address);
       // This host cannot reach what another has bound to an address of its own.
       if (port.protocol != "tcp" || port.published == 0 || spec.replicas == 0 ||
-          (bound && port.host_mode) || out.size() == kMaxDrillPorts)
+          is_scheduled(spec) || (bound && port.host_mode) || out.size() == kMaxDrillPorts)
         continue;
       out.push_back({bound                   ? port.addresses.front()
                      : spec.floating.empty() ? ""
@@ -47,6 +47,7 @@ void judge_drilled(Cluster& cluster, const std::vector<ServiceEntry>& services,
         !facts.set->has({service.name, 1, {}}) || service.hosts == std::vector{host};
     const bool loops = service.problem == ServiceProblem::kCrashLoop;
     if (service.state == ServiceState::kStopped || service.state == ServiceState::kCompleted ||
+        service.state == ServiceState::kScheduled ||
         (service.state == ServiceState::kUp && placed) || (!facts.unhealthy.empty() && !loops))
       continue;
     facts.crash_loop = loops;
@@ -58,7 +59,8 @@ void judge_drilled(Cluster& cluster, const std::vector<ServiceEntry>& services,
 
 bool any_member_runs(const CopySet& set, const std::vector<ServiceEntry>& services) {
   return std::ranges::any_of(services, [&](const ServiceEntry& service) {
-    return service.doc.spec.replicas != 0 && set.has({service.doc.name, 1, {}});
+    return service.doc.spec.replicas != 0 && !is_scheduled(service.doc.spec) &&
+           set.has({service.doc.name, 1, {}});
   });
 }
 

@@ -89,6 +89,7 @@ class PlaceFinder {
           storage->limits.bound && only && only->size() == 1)
         return only->front();
     }
+    if (is_scheduled(doc.spec) && !mounts_data(doc)) return {};  // each run is placed anew
     if (const TaskRecord* task = task_of(doc, slot)) return task->node;
     const bool kept = doc.spec.replicas == 0 && !mounts_data(doc) && doc.homes.contains(slot.index);
     return kept ? doc.homes.at(slot.index) : NodeId{};
