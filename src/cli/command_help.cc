@@ -11,6 +11,13 @@ const std::map<std::string, std::string>& examples() {
   static const std::map<std::string, std::string> kExamples = {
       {"kith", "kith install\nkith status"},
       {"kith agent", "kith agent --config /etc/kith/kith.yaml"},
+      {"kith alerts", "echo https://ntfy.sh/TOPIC | kith alerts add phone\nkith alerts ls"},
+      {"kith alerts add",
+       "echo https://ntfy.sh/TOPIC | kith alerts add phone\n"
+       "kith alerts add chat --format slack webhook.txt\nkith alerts add watch --heartbeat -"},
+      {"kith alerts ls", "kith alerts ls"},
+      {"kith alerts rm", "kith alerts rm phone"},
+      {"kith alerts test", "kith alerts test\nkith alerts test --node nas phone"},
       {"kith backup", "kith backup /srv/backup/kith.backup"},
       {"kith completions", "kith completions bash > /etc/bash_completion.d/kith"},
       {"kith conflicts", "kith conflicts --no-trunc"},
@@ -34,9 +41,8 @@ const std::map<std::string, std::string>& examples() {
       {"kith invite", "kith invite"},
       {"kith uninstall", "kith uninstall"},
       {"kith volume", "kith volume ls"},
-      {"kith volume export",
-       "kith volume export shop_db | restic backup --stdin --stdin-filename shop_db.tar"},
-      {"kith volume import", "restic dump latest shop_db.tar | kith volume import shop_db"},
+      {"kith volume export", "kith volume export shop_db > shop_db.tar"},
+      {"kith volume import", "kith volume import shop_db < shop_db.tar"},
       {"kith volume repair",
        "ssh nas kith volume export shop_db@1a2b3c4d | kith volume repair shop_db"},
       {"kith volume verify", "kith volume verify shop_db"},
@@ -68,9 +74,22 @@ const std::map<std::string, std::string>& examples() {
       {"kith run", "kith run --rm web ./manage.py migrate"},
       {"kith start", "kith start\nkith start -p shop db"},
       {"kith stop", "kith stop\nkith stop -t 60 db"},
+      {"kith schedule", "kith schedule ls"},
+      {"kith schedule logs", "kith schedule logs blog_dump"},
+      {"kith schedule ls", "kith schedule ls --format json"},
+      {"kith schedule run", "kith schedule run blog_dump"},
       {"kith service", "kith service ls"},
       {"kith service ls", "kith service ls"},
       {"kith service ps", "kith service ps web"},
+      {"kith snapshot", "kith snapshot setup --env-file restic.env\nkith snapshot create"},
+      {"kith snapshot create", "kith snapshot create\nkith snapshot create blog"},
+      {"kith snapshot ls", "kith snapshot ls blog"},
+      {"kith snapshot off", "kith snapshot off"},
+      {"kith snapshot pause", "kith snapshot pause"},
+      {"kith snapshot resume", "kith snapshot resume"},
+      {"kith snapshot setup",
+       "kith snapshot setup --env-file restic.env --at '0 3 * * *' --timezone Europe/Berlin\n"
+       "kith snapshot setup --keep daily=14,monthly=12"},
       {"kith status", "kith status\nkith status --verbose"},
       {"kith ui", "kith ui\nkith ui --url https://kith.example.org --expires 90d"},
       {"kith ui ls", "kith ui ls"},
@@ -87,15 +106,18 @@ struct HelpSection {
 };
 
 std::vector<HelpSection> help_sections() {
-  return {
-      {"Protect a project", {"protect", "drill", "eject"}, {"move", "volume", "backup", "restore"}},
-      {"Run a project",
-       {"deploy", "stop", "start", "restart", "down", "logs", "exec", "run"},
-       {"diff", "ps", "cp", "service", "images"}},
-      {"Check the cluster", {"status", "doctor", "ui"}, {"explain", "events", "conflicts", "dns"}},
-      {"Manage hosts",
-       {"install", "invite"},
-       {"node", "rebalance", "key", "leave", "uninstall", "agent", "init"}}};
+  return {{"Protect a project",
+           {"protect", "drill", "snapshot", "eject"},
+           {"move", "volume", "backup", "restore"}},
+          {"Run a project",
+           {"deploy", "stop", "start", "restart", "down", "logs", "exec", "run"},
+           {"diff", "ps", "cp", "service", "schedule", "images"}},
+          {"Check the cluster",
+           {"status", "doctor", "ui", "alerts"},
+           {"explain", "events", "conflicts", "dns"}},
+          {"Manage hosts",
+           {"install", "invite"},
+           {"node", "rebalance", "key", "leave", "uninstall", "agent", "init"}}};
 }
 
 std::string words_of(const CommandHelp& command) {

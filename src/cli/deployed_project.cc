@@ -52,6 +52,11 @@ bool DeployedService::is_job() const {
   return mode.contains("ReplicatedJob") || mode.contains("GlobalJob");
 }
 
+bool DeployedService::is_scheduled() const {
+  const auto parsed = parse_service_spec(dump(spec));
+  return parsed && kith::is_scheduled(*parsed);
+}
+
 Result<DeployedProject> DeployedProject::read(const AgentClient& agent, const std::string& name) {
   const auto all = project_services(agent, name);
   if (!all) return fail(all.error());

@@ -20,6 +20,7 @@ struct DeployedService {
 
   [[nodiscard]] bool has_label(const char* label) const;
   [[nodiscard]] bool is_job() const;
+  [[nodiscard]] bool is_scheduled() const;
 };
 
 struct DeployedProject {

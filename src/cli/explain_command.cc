@@ -57,6 +57,8 @@ void print_service(const Json& service) {
   const std::string state = text_at(service, "state");
   if (state == "stopped") return print_sentence(name + " is stopped: it has no replicas");
   if (state == "completed") return print_sentence(name + " has completed");
+  if (state == "scheduled")
+    return print_sentence(name + " runs at its due times, which `kith schedule ls` shows");
   const auto hosts = strings_in(field(service, {"hosts"}));
   print_sentence(name + " is " + state + ", with " + dump(field(service, {"running"})) + " of " +
                  counted(service.value("desired", 0U), "replica") + " running" +

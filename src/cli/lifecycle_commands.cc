@@ -200,7 +200,7 @@ class ServiceStarter {
 
   [[nodiscard]] Result<bool> is_due(const DeployedService& service) const {
     if (wants_no_tasks(service.spec)) return was_stopped(service.spec);
-    if (service.is_job() || renew_ == Renew::kStopped) return false;
+    if (service.is_job() || service.is_scheduled() || renew_ == Renew::kStopped) return false;
     if (renew_ == Renew::kAll) return true;
     const auto tasks = unended_tasks(agent_, service);
     if (!tasks) return fail(tasks.error());

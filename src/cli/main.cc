@@ -7,6 +7,7 @@
 #include <CLI/CLI.hpp>
 
 #include "base/suggest.h"
+#include "cli/alert_commands.h"
 #include "cli/command_help.h"
 #include "cli/commands.h"
 #include "cli/down_command.h"
@@ -14,7 +15,10 @@
 #include "cli/eject_command.h"
 #include "cli/lifecycle_commands.h"
 #include "cli/move_stack.h"
+#include "cli/restore_command.h"
 #include "cli/run_command.h"
+#include "cli/schedule_commands.h"
+#include "cli/snapshot_commands.h"
 #include "cli/stack_commands.h"
 #include "cli/terminal.h"
 #include "cli/ui_commands.h"
@@ -35,7 +39,10 @@ struct Options {
   std::vector<std::string> names;
   StackChoice stack;
   RestoreOptions restore;
+  SnapshotSetup snapshots;
+  SnapshotRestoreChoice snapshot_restore;
   UiOptions ui;
+  ReceiverOptions receiver;
   bool check = false;
   bool follow = false;
   bool all = false;
@@ -96,6 +103,7 @@ class CommandLine {
     host_commands();
     cluster_commands();
     ui_commands();
+    alert_commands();
     key_commands();
     protect_command();
     stack_commands();
@@ -106,8 +114,10 @@ class CommandLine {
     move_commands();
     volume_commands();
     table_commands();
+    schedule_commands();
     conflict_commands();
     backup_commands();
+    snapshot_commands();
     help_commands();
     add_examples(app_, "kith");
     app_.formatter(std::make_shared<CommandsByTask>());
@@ -313,6 +323,33 @@ class CommandLine {
     revoke->add_flag("-a,--all", o.all, "All logins, and unused links")->excludes(ids);
   }
 
+  void alert_commands() {
+    Options& o = options_;
+    CLI::App& alerts = group("alerts", "Send faults and failovers to a phone or a chat");
+    CLI::App* put = add(alerts, "add", "Test a receiver, then add or replace it",
+                        [&o] { return add_receiver(o.agent(), o.receiver); });
+    put->add_option("NAME", o.receiver.name, "A name of your choice")->required();
+    put->add_option("FILE", o.receiver.file, "The URL, then one header per line (default: stdin)");
+    CLI::Option* heartbeat = put->add_flag("--heartbeat", o.receiver.heartbeat,
+                                           "Request the URL regularly while alerts work");
+    put->add_option("--format", o.receiver.format, "ntfy (default), slack or json")
+        ->excludes(heartbeat);
+    put->add_option("--delay", o.receiver.delay, "How long a fault must last; default 2m")
+        ->excludes(heartbeat);
+    put->add_option("--every", o.receiver.every, "The time between heartbeats; default 1m")
+        ->needs(heartbeat);
+    put->add_flag("--no-test", o.receiver.no_test, "Do not send a test first");
+    add_table(alerts, "ls", "List the receivers, and whether delivery works",
+              [&o] { return list_receivers(o.agent(), o.shape()); });
+    add(alerts, "rm", "Remove receivers", [&o] { return remove_receivers(o.agent(), o.names); })
+        ->add_option("NAME", o.names, "As `kith alerts ls` shows them")
+        ->required();
+    CLI::App* test = add(alerts, "test", "Send a test message",
+                         [&o] { return test_receivers(o.agent(), o.names, o.node); });
+    test->add_option("NAME", o.names, "The receivers (default: all)");
+    test->add_option("--node", o.node, "The host that sends it (default: this one)");
+  }
+
   void key_commands() {
     Options& o = options_;
     CLI::App& key = group("key", "Manage the cluster's encryption keys");
@@ -392,6 +429,8 @@ class CommandLine {
         ->add_flag("--adopt", o.stack.adopt,
                    "Take over the Compose project of this name on this host, with its data")
         ->excludes(detach);
+    deploy->add_flag("--snapshot", o.stack.snapshot,
+                     "Take a snapshot first, to bring back images and data if the deploy fails");
     deploy->add_flag("--with-registry-auth", o.stack.with_registry_auth,
                      "Send registry credentials to the hosts");
     deploy
@@ -543,6 +582,67 @@ class CommandLine {
                         "A file with the key of the cluster that made the backup");
   }
 
+  void snapshot_restore_command(CLI::App& snapshot) {
+    Options& o = options_;
+    SnapshotRestoreChoice& choice = o.snapshot_restore;
+    CLI::App* restore = add(snapshot, "restore", "Bring back a project's data, images and files",
+                            [&o] { return restore_snapshot(o.agent(), o.snapshot_restore); });
+    CLI::Option* project =
+        restore->add_option("PROJECT", choice.project, "By default that of this folder");
+    restore->add_option("SNAPSHOT", choice.snapshot, "Its ID; by default the latest good one");
+    CLI::Option* all =
+        restore->add_flag("--all", choice.all, "Every project that this cluster lacks")
+            ->excludes(project);
+    CLI::Option* dry = restore->add_flag("--dry-run", choice.dry_run, "Only show the plan");
+    CLI::Option* into =
+        restore->add_option("--into", choice.into, "Write it to a new folder of this host instead")
+            ->check([](const std::string& name) { return name.empty() ? "name a folder" : ""; })
+            ->excludes(all, dry);
+    restore->add_option("--host", choice.hosts, "OLD=NEW: a host that takes another's place")
+        ->allow_extra_args(false);
+    CLI::Option* env = restore->add_option("--env-file", choice.setup.env_file,
+                                           "In a new cluster: set up this repository first");
+    restore->add_option("--image", choice.setup.image, "As for setup")->needs(env);
+    restore->add_option("--ssh-key", choice.setup.ssh_key, "As for setup")->needs(env);
+    restore->add_option("--known-hosts", choice.setup.known_hosts, "As for setup")->needs(env);
+    restore->add_flag("--abandon", choice.abandon, "Give up an unfinished restore")
+        ->excludes(all, dry, into);
+    restore->add_option("--timeout", choice.timeout_s, "Seconds for each wait but the download")
+        ->check(CLI::Range(10, 86400));
+    restore->add_flag("-y,--yes", choice.yes, "Do not ask");
+  }
+
+  void snapshot_commands() {
+    Options& o = options_;
+    CLI::App& snapshot = group("snapshot", "Back up projects and their data with restic");
+    CLI::App* setup = add(snapshot, "setup", "Set, change or show the repository and the schedule",
+                          [&o] { return set_up_snapshots(o.agent(), o.snapshots); });
+    setup->add_option("--env-file", o.snapshots.env_file, "restic's variables, or - for stdin");
+    setup->add_option("--at", o.snapshots.at, "Five cron fields; at first '0 3 * * *'");
+    setup->add_option("--timezone", o.snapshots.timezone, "Of the schedule; at first UTC");
+    setup->add_option("--keep", o.snapshots.keep,
+                      "all, or rules; at first last=3,daily=7,weekly=4,monthly=6,manual-days=30");
+    setup->add_option("--ssh-key", o.snapshots.ssh_key, "For sftp: a key without a passphrase");
+    setup->add_option("--known-hosts", o.snapshots.known_hosts,
+                      "For sftp: the server's key (default: ~/.ssh/known_hosts)");
+    setup->add_option("--image", o.snapshots.image, "Another image than restic/restic");
+    setup->add_flag("-f,--force", o.snapshots.force, "Even if other hosts cannot reach it now");
+    add(snapshot, "create", "Take snapshots now", [&o] {
+      return create_snapshots(o.agent(), o.names);
+    })->add_option("PROJECT", o.names, "The projects (default: all)");
+    CLI::App* ls = add_table(snapshot, "ls", "List the good snapshots in the repository",
+                             [&o] { return show_snapshots(o.agent(), o.slot, o.all, o.shape()); });
+    ls->add_option("PROJECT", o.slot, "Only those of this project");
+    ls->add_flag("-a,--all", o.all, "Also incomplete ones, which cannot be restored");
+    snapshot_restore_command(snapshot);
+    add(snapshot, "pause", "Stop scheduled snapshots and retention",
+        [&o] { return switch_snapshots(o.agent(), "pause"); });
+    add(snapshot, "resume", "Start them again, or confirm them in a restored cluster",
+        [&o] { return switch_snapshots(o.agent(), "resume"); });
+    add(snapshot, "off", "Remove the setting and the checkpoints, and keep the repository",
+        [&o] { return switch_snapshots(o.agent(), "off"); });
+  }
+
   void help_commands() {
     Options& o = options_;
     add(app_, "completions", "Print a shell completion script",
@@ -676,6 +776,22 @@ class CommandLine {
     });
     events->add_flag("-f,--follow", o.follow, "Follow new events");
     events->add_option("--since", o.since, "A timestamp, or a relative time such as 10m");
+  }
+
+  void schedule_commands() {
+    Options& o = options_;
+    CLI::App& schedule = group("schedule", "Show and run services that have a schedule");
+    add_table(schedule, "ls", "List the last and the next run of each",
+              [&o] { return list_schedules(o.agent(), o.shape()); });
+    CLI::App* logs = add(schedule, "logs", "Show the output of the last run",
+                         [&o] { return show_run_log(o.agent(), o.slot); });
+    CLI::App* run = add(schedule, "run", "Run it now, and wait for the result", [&o] {
+      return run_schedule_now(o.agent(), o.slot, o.one_off.process.detach);
+    });
+    run->add_flag("-d,--detach", o.one_off.process.detach, "Do not wait");
+    for (CLI::App* command : {logs, run})
+      command->add_option("SERVICE", o.slot, "A service with the label io.kith.schedule")
+          ->required();
   }
 
   void conflict_commands() {

@@ -9,7 +9,11 @@ cli_lib = static_library('cli',
         'stack_apply.cc', 'stack_protection.cc', 'protect_off.cc',
         'file_difference.cc', 'project_files.cc', 'project_mounts.cc',
         'down_command.cc', 'drill_command.cc', 'eject_containers.cc', 'eject_images.cc', 'eject_plan.cc', 'move_stack.cc',
-        'eject_command.cc'),
+        'eject_command.cc',
+        'alert_commands.cc',
+        'schedule_commands.cc',
+        'snapshot_commands.cc', 'snapshot_env.cc',
+        'restore_command.cc', 'restore_project.cc'),
   include_directories: inc, implicit_include_directories: false, override_options: light + unoptimized,
   dependencies: [base, io, api, compose, json, cli11])
 cli = declare_dependency(link_with: cli_lib, include_directories: inc, dependencies: [base, io, api, compose, volumes])

@@ -298,6 +298,9 @@ Status follow_transfer(const AgentClient& agent, const std::string& slot, const 
 }
 
 Status follow_start(const AgentClient& agent, const std::string& slot, const std::string& node) {
+  for (const Json& service : ask_health(agent, false).value_or(Json()))
+    if (text_at(service, "state") == "scheduled" && slot == text_at(service, "name") + ".1")
+      return {};
   WaitReport report;
   const Instant begun = read_now().mono;
   for (Instant answered = begun; read_now().mono - begun < kStartPatience;

@@ -34,6 +34,7 @@ Json one_off_labels(const Json& labels, const RunChoice& choice) {
   for (const auto& [name, value] : labels.items()) {
     // With `eager` it could start on a host without the data.
     if (kDropped.contains(name) || name.starts_with("io.kith.volume-") ||
+        name.starts_with("io.kith.schedule") || name == "io.kith.timezone" ||
         (name == "io.kith.failover" && value != "majority"))
       continue;
     if (name.starts_with("io.kith.") || name.starts_with("com.docker.stack.") ||

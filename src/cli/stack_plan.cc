@@ -13,6 +13,7 @@
 #include "cli/stack_data.h"
 #include "cli/stack_images.h"
 #include "io/http.h"
+#include "state/service_spec.h"
 
 namespace kith {
 namespace {
@@ -318,6 +319,8 @@ class Planner {
 
   /// Its restart policy has given up on every slot. `docker compose up` starts such a service.
   bool failed_for_good(const Change& change) const {
+    if (const auto spec = parse_service_spec(dump(change.body)); spec && is_scheduled(*spec))
+      return false;
     const Json& mode = inside(change.body, {"Mode"});
     if (mode.contains("ReplicatedJob") || mode.contains("GlobalJob") ||
         inside(mode, {"Replicated", "Replicas"}) == 0)

@@ -184,6 +184,7 @@ Result<std::string> wait_for_service(const AgentClient& agent, const std::string
     const bool last = std::chrono::steady_clock::now() >= wait.deadline;
     const auto now = look(agent, name, wait);
     if (!now) return fail(now.error());
+    if (now->verdict.state == "scheduled") return name + ": scheduled";
     if (!now->paused.empty()) return fail(name + ": " + now->paused);
     if (wait.updated && now->rolled_back)
       return fail(name + ": the update failed and is rolled back; `kith service ps " + name +
