@@ -1,5 +1,6 @@
 """What a service's containers say, from all hosts, by the stock client at any of them."""
 
+import json
 import os
 import re
 import subprocess
@@ -279,3 +280,28 @@ def a_host_that_is_down_is_named_in_logs_and_backups(lab):
     finally:
         reader.kill()
         reader.wait()
+
+
+@case(hosts=1, patient=True)
+def logs_are_rotated_unless_the_service_or_the_daemon_says_otherwise(lab):
+    host, ours = lab[0], {"max-size": "10m", "max-file": "5"}
+
+    def log_of(name, *flags):
+        host.kith_docker("service", "create", "--detach", "--name", name, *flags, lab.image)
+        task = wait_for(lambda: host.docker("ps", "-q", "--filter", f"label=io.kith.service={name}").strip(), 30, f"a task of {name}")
+        log = json.loads(host.docker("inspect", "-f", "{{json .HostConfig.LogConfig}}", task))
+        host.kith_docker("service", "rm", name)
+        return log["Type"], log["Config"]
+
+    assert log_of("plain") == ("json-file", ours)
+    assert log_of("tagged", "--log-driver=json-file", "--log-opt=tag=x") == ("json-file", ours | {"tag": "x"})
+    assert log_of("sized", "--log-driver=json-file", "--log-opt=max-size=2g") == ("json-file", {"max-size": "2g"})
+    assert log_of("local", "--log-driver=local") == ("local", {})
+    host.docker_options = ["--log-opt=max-size=1g"]
+    host.restart_docker()
+    assert log_of("daemons-size") == ("json-file", {"max-size": "1g"})
+    wait_for(lambda: not host.docker("ps", "-aq").strip(), 30, "no container to be left")
+    host.docker_options = ["--log-driver=local", "--log-opt=max-size=1g"]
+    host.restart_docker()
+    assert log_of("daemons-driver") == ("local", {"max-size": "1g"})
+    assert log_of("own-driver", "--log-driver=json-file") == ("json-file", ours)

@@ -157,6 +157,7 @@ void DockerHost::wait_for_place(Task& task) {
 }
 
 void DockerHost::start_waiting() {
+  if (!log_rotation_.ready()) return;
   auto starting = static_cast<size_t>(std::count_if(tasks_.begin(), tasks_.end(), [](auto& item) {
     return item.second->phase == Task::Phase::kStarting;
   }));
@@ -181,7 +182,8 @@ bool DockerHost::stop_instead(Task& task) {
 void DockerHost::create(Task& task, bool retried) {
   task.container = container_name(task.start);
   const std::string path = "/containers/create?name=" + percent_encode(task.container);
-  task.call = ask("POST", path, with_volumes(task.owner, task.spec.body, task.volumes),
+  task.call = ask("POST", path,
+                  log_rotation_.applied_to(with_volumes(task.owner, task.spec.body, task.volumes)),
                   patience_.answer, [this, &task, retried](Result<HttpResponse> answer) {
                     created(task, retried, std::move(answer));
                   });

@@ -1,0 +1,73 @@
+#include "engine/docker/log_rotation.h"
+
+#include <utility>
+
+#include <nlohmann/json.hpp>
+
+#include "engine/docker/json_fields.h"
+
+namespace kith {
+namespace {
+
+constexpr const char* kJsonFileDriver = "json-file";
+constexpr const char* kLogFileSize = "10m";
+constexpr const char* kLogFiles = "5";
+constexpr const char* kLogProbe = "kith-log-options";
+
+std::string log_probe_path() {
+  return std::string("/containers/") + kLogProbe;
+}
+
+}  // namespace
+
+LogRotation::LogRotation(EngineRequest request, std::function<void()> on_ready)
+    : request_(std::move(request)), on_ready_(std::move(on_ready)) {}
+
+void LogRotation::learn(std::string default_driver) {
+  default_driver_ = std::move(default_driver);
+  default_options_.clear();
+  call_.cancel();
+  const bool was_asking = std::exchange(asking_, default_driver_ == kJsonFileDriver);
+  if (asking_)  // an agent that was killed may have left one, with older options
+    call_ = request_("DELETE", log_probe_path(), "", [this](const auto&) { create_probe(); });
+  else if (was_asking)
+    on_ready_();
+}
+
+void LogRotation::create_probe() {
+  call_ = request_("POST", std::string("/containers/create?name=") + kLogProbe,
+                   R"({"Cmd":["none"],"HostConfig":{"NetworkMode":"none"}})", [this](const auto&) {
+                     call_ = request_("GET", log_probe_path() + "/json", "",
+                                      [this](const auto& answer) { probe_inspected(answer); });
+                   });
+}
+
+void LogRotation::probe_inspected(const Result<HttpResponse>& answer) {
+  using json_fields::at;
+  const auto probe = nlohmann::json::parse(answer ? answer->body : "", nullptr, false);
+  for (const auto& option : at(at(at(probe, "HostConfig"), "LogConfig"), "Config").items())
+    default_options_.insert(option.key());
+  asking_ = false;
+  call_ = request_("DELETE", log_probe_path(), "", [](const auto&) {});
+  on_ready_();
+}
+
+std::string LogRotation::applied_to(const std::string& body) const {
+  using json_fields::at;
+  auto container = nlohmann::json::parse(body, nullptr, false);
+  const nlohmann::json log = at(at(container, "HostConfig"), "LogConfig");
+  const std::string driver = json_fields::text(at(log, "Type"));
+  const auto is_set = [&](const char* option) {
+    return at(log, "Config").contains(option) || default_options_.contains(option);
+  };
+  if ((driver.empty() ? default_driver_ : driver) != kJsonFileDriver || is_set("max-size"))
+    return body;
+  auto options = at(log, "Config").is_object() ? at(log, "Config") : nlohmann::json::object();
+  options["max-size"] = kLogFileSize;
+  if (!is_set("max-file")) options["max-file"] = kLogFiles;
+  container["HostConfig"]["LogConfig"] = {{"Type", kJsonFileDriver},
+                                          {"Config", std::move(options)}};
+  return json_fields::dump(container);
+}
+
+}  // namespace kith

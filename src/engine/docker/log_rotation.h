@@ -1,0 +1,39 @@
+#pragma once
+
+#include <functional>
+#include <set>
+#include <string>
+
+#include "engine/docker/volume_links.h"
+
+namespace kith {
+
+/// Gives `json-file` logs a size limit where neither the service nor the daemon has one. Docker's
+/// other drivers rotate by themselves or keep no file.
+///
+/// No call reports the daemon's `log-opts`, and a container's options override them. So this
+/// creates a container without an image, reads the options that it got, and removes it.
+class LogRotation {
+ public:
+  LogRotation(EngineRequest request, std::function<void()> on_ready);
+
+  /// At each connection to the engine, with the `LoggingDriver` of its `/info`.
+  void learn(std::string default_driver);
+  /// False while it asks. A daemon that does not say counts as having no options.
+  [[nodiscard]] bool ready() const { return !asking_; }
+  /// `body` is that of POST /containers/create.
+  [[nodiscard]] std::string applied_to(const std::string& body) const;
+
+ private:
+  void create_probe();
+  void probe_inspected(const Result<HttpResponse>& answer);
+
+  EngineRequest request_;
+  std::function<void()> on_ready_;
+  std::string default_driver_;
+  std::set<std::string> default_options_;  ///< their names, if that driver is `json-file`
+  bool asking_ = false;
+  HttpCall call_;
+};
+
+}  // namespace kith
