@@ -3,6 +3,7 @@
 #include <dirent.h>
 #include <fcntl.h>
 #include <poll.h>
+#include <sys/file.h>
 #include <sys/resource.h>
 #include <unistd.h>
 
@@ -54,19 +55,43 @@ bool thaw_noted(const std::string& note) {
   return text && unlink(note.c_str()) == 0;
 }
 
-/// Gets a 1 before each freeze and a 0 after it.
-[[noreturn]] void watch(int pipe, const std::string& note, const std::string& lock) {
+void thaw_abandoned(const std::string& note) {
+  if (access(note.c_str(), F_OK) != 0) return;
+  const auto alone = lock_file(note + ".lock");
+  thaw_noted(note);
+}
+
+/// Against the other lane. A round that gives up here finds its files at rest.
+Result<std::vector<Fd>> lock_groups(const std::vector<std::string>& freezers, Duration patience) {
+  const Instant until = read_now().mono + patience;
+  std::vector<Fd> locks;
+  for (const std::string& freezer : freezers) {
+    const Fd& lock = locks.emplace_back(open(freezer.c_str(), O_RDONLY | O_CLOEXEC));
+    while (lock && flock(lock.get(), LOCK_EX | LOCK_NB) != 0 && errno == EWOULDBLOCK) {
+      if (read_now().mono > until)
+        return fail(ErrorCode::kUnavailable, "a container is frozen for another copy");
+      std::this_thread::sleep_for(std::chrono::milliseconds(1));
+    }
+  }
+  return locks;
+}
+
+/// Gets twice the lane, plus 1 before each freeze and plus 0 after it.
+[[noreturn]] void watch(int pipe, const std::array<std::string, 2>& notes) {
   setsid();  // out of reach of Ctrl-Z, and of a kill of the parent's process group
   for (const int number : {SIGTERM, SIGINT, SIGHUP}) (void)std::signal(number, SIG_IGN);
-  constexpr int kLongestMs = static_cast<int>(Freezer::kLongest / std::chrono::milliseconds(1));
-  for (char frozen = 0;;) {
+  constexpr int kLookEveryMs = 250;
+  for (std::array<Instant, 2> due = {kNever, kNever};;) {
     pollfd waits{pipe, POLLIN, 0};
-    const int ready = poll(&waits, 1, frozen != 0 ? kLongestMs : -1);
-    if (ready == 0) thaw_noted(note), frozen = 0;
-    if (ready > 0 && read(pipe, &frozen, 1) == 0) break;
+    if (poll(&waits, 1, std::ranges::min(due) == kNever ? -1 : kLookEveryMs) > 0) {
+      uint8_t told = 0;
+      if (read(pipe, &told, 1) != 1) break;
+      due.at(told / 2U) = told % 2 != 0 ? read_now().mono + Freezer::kLongest : kNever;
+    }
+    for (size_t lane = 0; lane < due.size(); ++lane)
+      if (read_now().mono >= due[lane]) thaw_noted(notes[lane]), due[lane] = kNever;
   }
-  const auto alone = lock_file(lock);
-  thaw_noted(note);
+  std::ranges::for_each(notes, thaw_abandoned);
   _exit(0);
 }
 
@@ -123,9 +148,8 @@ std::vector<int> processes_of(const std::vector<std::string>& freezers) {
   return out;
 }
 
-Freezer::Freezer(const std::string& folder)
-    : note_(folder + "/frozen"), lock_(folder + "/frozen.lock") {
-  if (const auto alone = lock_file(lock_)) thaw_noted(note_);
+Freezer::Freezer(const std::string& folder) : notes_{folder + "/frozen", folder + "/frozen-local"} {
+  std::ranges::for_each(notes_, thaw_abandoned);
   std::array<int, 2> ends{};
   if (pipe2(ends.data(), O_CLOEXEC) != 0) return;
   const Fd from_parent(ends[0]);
@@ -140,21 +164,30 @@ Freezer::Freezer(const std::string& folder)
                     [&](const char* name) { return open.push_back(std::atoi(name)), Status{}; });
   for (const int fd : open)
     if (fd != from_parent.get()) close(fd);
-  watch(from_parent.get(), note_, lock_);
+  watch(from_parent.get(), notes_);
 }
 
 Status Freezer::while_frozen(const std::vector<std::string>& freezers, Duration patience,
-                             const std::function<Status()>& work, Duration& pause) const {
-  const auto alone = lock_file(lock_);
+                             const std::function<Status()>& work, Duration& pause,
+                             Lane lane) const {
+  constexpr Duration kUsualPause = std::chrono::milliseconds(100);
+  const std::string& path = notes_.at(static_cast<size_t>(lane));
+  const auto alone = lock_file(path + ".lock");
   if (!alone) return fail(alone.error());
-  thaw_noted(note_);
+  thaw_noted(path);
+  const auto groups =
+      lock_groups(freezers, lane == Lane::kRounds ? std::min(patience, kUsualPause) : patience);
+  if (!groups) return fail(groups.error());
   std::vector<std::string> ours;
   std::string note;
   for (const std::string& freezer : freezers)
     if (!asked_to_freeze(freezer)) note += ours.emplace_back(freezer) + "\n";
-  if (!write_text(note_, note, O_CREAT | O_TRUNC)) return errno_fault("write", note_);
+  if (!write_text(path, note, O_CREAT | O_TRUNC)) return errno_fault("write", path);
   // Without its watchdog, the note and the next process remain.
-  const auto tell = [&](char frozen) { return write(to_watchdog_.get(), &frozen, 1) == 1; };
+  const auto tell = [&](int frozen) {
+    const auto told = static_cast<uint8_t>(2 * static_cast<int>(lane) + frozen);
+    return write(to_watchdog_.get(), &told, 1) == 1;
+  };
   tell(1);
   const Hurry hurry;
   const Instant begun = read_now().mono;
@@ -175,7 +208,7 @@ Status Freezer::while_frozen(const std::vector<std::string>& freezers, Duration 
     done = fail(ErrorCode::kUnavailable, "a container was thawed before its files were read");
   for (const std::string& freezer : ours) set_frozen(freezer, false);
   pause = read_now().mono - begun;
-  unlink(note_.c_str());
+  unlink(path.c_str());
   tell(0);
   return done;
 }

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <array>
 #include <string>
 #include <vector>
 
@@ -16,10 +17,12 @@ namespace kith::volumes {
 
 /// Freezes control groups for a moment. What is frozen is noted in a file first, and a child
 /// process thaws it if this one dies or takes longer than kLongest. Processes that share the note's
-/// folder freeze one after the other.
+/// folder freeze one after the other in each lane, and a group is frozen by one at a time.
 class Freezer {
  public:
   static constexpr Duration kLongest = std::chrono::seconds(60);
+  /// A long pause for a checkpoint or an export must not hold up the rounds of other sets.
+  enum class Lane : uint8_t { kRounds, kLocal };
 
   /// Forks, so call it before any thread starts. Thaws what an earlier process has left frozen.
   explicit Freezer(const std::string& folder);
@@ -27,11 +30,11 @@ class Freezer {
   /// Runs `work` while all are frozen; `pause` becomes how long that was. kUnavailable: they did
   /// not freeze within `patience`, or were thawed early.
   [[nodiscard]] Status while_frozen(const std::vector<std::string>& freezers, Duration patience,
-                                    const std::function<Status()>& work, Duration& pause) const;
+                                    const std::function<Status()>& work, Duration& pause,
+                                    Lane lane = Lane::kRounds) const;
 
  private:
-  std::string note_;
-  std::string lock_;
+  std::array<std::string, 2> notes_;  ///< by lane
   Fd to_watchdog_;
 };
 
