@@ -216,6 +216,7 @@ void Changes::collect() {
   for (const auto& [path, flags] : notices.paths) note_event(path, flags);
   if (notices.lost || suspects_.size() > 2 * Notices::kMaxPaths) suspects_ = {{"", true}};
   missed_events_ = missed_events_ || notices.lost;
+  overflowed_ = overflowed_ || notices.lost;
   opened_.merge(notices.opened);
   opened_lost_ =
       opened_lost_ || notices.lost || notices.opened_lost || opened_.size() > Notices::kMaxOpened;
@@ -349,6 +350,14 @@ void Changes::doubt_after_crash() {
     if (row.known.is(Entry::Kind::kFile)) manifest_.set_trust(row.path, Trust::kDoubted);
     if ((bytes += row.known.stamp.size) >= kBytesAfterCrash) break;
   }
+}
+
+void Changes::doubt_open(const OpenFiles& files) {
+  collect();
+  if (!watch_ || overflowed_) return doubt_all();
+  for (const uint64_t inode : files.writable)
+    for (const Manifest::Row& row : manifest_.with_inode(inode))
+      manifest_.set_trust(row.path, Trust::kUnread);
 }
 
 void Changes::doubt_all() {

@@ -71,6 +71,9 @@ class Changes {
   /// A power cut can keep a write and lose its timestamp. This has the likeliest files read again.
   void doubt_after_crash();
   void doubt_all();
+  /// Has each file read again that may have got a store without an event since it was read.
+  /// `files`: of the frozen writers.
+  void doubt_open(const OpenFiles& files);
 
   // For a pass:
   /// What the last look has found.
@@ -105,7 +108,8 @@ class Changes {
   bool passed_ = false;            ///< since the last commit
   std::set<std::string> written_;  ///< by the events since then
   FileSystem file_system_ = FileSystem::kTested;
-  bool missed_events_;  ///< since a file in the manifest was read
+  bool missed_events_;       ///< since a file in the manifest was read
+  bool overflowed_ = false;  ///< the watch has ever lost events
 
   OpenFiles open_;
   Now listed_at_{Instant::min(), {}};

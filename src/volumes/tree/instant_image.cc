@@ -21,7 +21,10 @@ constexpr int64_t kEnoughToMeasure = 8 << 20;
 /// Nothing waits for the network while containers are frozen.
 class HeldOps final : public OpSink {
  public:
-  explicit HeldOps(const std::string& folder) : folder_(folder) {}
+  HeldOps(InstantImager::Owner& owner, const std::string& folder)
+      : owner_(owner), folder_(folder) {}
+
+  Status progress(int64_t) override { return owner_.may_stay_frozen(file_.get()); }
 
   Status put(const Op& op) override {
     encode(op, buffer_);
@@ -44,6 +47,7 @@ class HeldOps final : public OpSink {
   }
 
  private:
+  InstantImager::Owner& owner_;
   const std::string& folder_;
   Bytes buffer_;
   Fd file_;
@@ -151,7 +155,7 @@ Result<bool> InstantImager::frozen_pass(Sources sources, OpSink& sink, Duration 
                                                            : fail(writers.error());
   if (writers->empty()) return false;
   list_open_files(sources, false);
-  HeldOps held(spill_folder_);
+  HeldOps held(owner_, spill_folder_);
   Instant at;
   Duration pause{};
   const Status read = freezer_.while_frozen(
@@ -160,13 +164,14 @@ Result<bool> InstantImager::frozen_pass(Sources sources, OpSink& sink, Duration 
         at = read_now().mono;
         if (std::ranges::any_of(sources, is_committing))
           return fail(ErrorCode::kUnavailable, "a commit is under way");
+        owner_.frozen(*writers);
         const auto moved = look_at_all(sources, budget <= kPauseBudget);
         if (!moved) return fail(moved.error());
         if (moved->bytes > readable_in(budget))
           return fail(ErrorCode::kUnavailable, "too much has changed");
         return send_all(sources, held, true);
       },
-      pause);
+      pause, lane_);
   owner_.paused(pause);
   if (!read && read.error().code != ErrorCode::kUnavailable) return fail(read.error());
   // A container that started meanwhile was not frozen.
@@ -196,8 +201,8 @@ Status InstantImager::take(Sources sources, OpSink& sink, Instant overdue) {
     const Duration budget = patient         ? kShortPause
                             : at >= overdue ? Duration(std::chrono::hours(1))
                                             : kPauseBudget;
-    const Result<bool> taken = committing && !moved->any ? false
-                               : !moved->any             ? owner_.taken(at)
+    const Result<bool> taken = committing && !moved->any               ? false
+                               : !moved->any && !owner_.needs_freeze() ? owner_.taken(at)
                                : passes >= 2 && moved->bytes <= readable_in(budget)
                                    ? frozen_pass(sources, sink, budget)
                                    : false;

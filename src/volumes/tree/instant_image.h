@@ -41,11 +41,18 @@ class InstantImager {
     [[nodiscard]] virtual Result<bool> taken(Instant /*at*/) { return true; }
     [[nodiscard]] virtual Status sleep(Duration time) = 0;
     virtual void paused(Duration /*time*/) {}
+    /// A look that finds nothing does not show that nothing was written.
+    [[nodiscard]] virtual bool needs_freeze() { return false; }
+    /// Before the look of a frozen pass.
+    virtual void frozen(const std::vector<std::string>& /*writers*/) {}
+    /// Often during that pass. `spill`: the file for what it has read; negative if there is none.
+    [[nodiscard]] virtual Status may_stay_frozen(int /*spill*/) { return {}; }
   };
 
   /// What was read during a pause and does not fit in memory goes to a file in `spill_folder`.
-  InstantImager(Owner& owner, const Freezer& freezer, std::string spill_folder)
-      : owner_(owner), freezer_(freezer), spill_folder_(std::move(spill_folder)) {}
+  InstantImager(Owner& owner, const Freezer& freezer, std::string spill_folder,
+                Freezer::Lane lane = Freezer::Lane::kRounds)
+      : owner_(owner), freezer_(freezer), spill_folder_(std::move(spill_folder)), lane_(lane) {}
 
   /// Sends all but the manifests' pending entries. From `overdue` on it accepts a long pause.
   [[nodiscard]] Status take(Sources sources, OpSink& sink, Instant overdue);
@@ -63,6 +70,7 @@ class InstantImager {
   Owner& owner_;
   const Freezer& freezer_;
   std::string spill_folder_;
+  Freezer::Lane lane_;
   double bytes_per_second_ = 200e6;  ///< of reading and hashing; a small computer's until measured
 };
 

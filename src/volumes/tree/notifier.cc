@@ -42,7 +42,10 @@ Notifier::~Notifier() {
 }
 
 size_t Notifier::limit() const {
-  if (most_ != 0) return most_;
+  return most_ != 0 ? most_ : usual_limit();
+}
+
+size_t Notifier::usual_limit() {
   const std::string all = read_file("/proc/sys/fs/inotify/max_user_watches").value_or("8192");
   return std::min<size_t>(kMaxWatches, std::strtoul(all.c_str(), nullptr, 10) / 2);
 }

@@ -40,6 +40,8 @@ class Notifier {
   explicit Notifier(size_t most = 0);
   ~Notifier();
 
+  [[nodiscard]] static size_t usual_limit();
+
   /// As when the kernel's queue overflows.
   void lose_events();
 
