@@ -1,0 +1,137 @@
+#include "volumes/copier/local_image.h"
+
+#include <algorithm>
+#include <deque>
+
+#include "base/size_text.h"
+#include "io/loop.h"
+#include "volumes/tree/applier.h"
+#include "volumes/tree/instant_image.h"
+
+namespace kith::volumes {
+namespace {
+
+constexpr size_t kBytesPerRoomCheck = 1 << 20;
+constexpr Duration kLongestLocalPause = Freezer::kLongest - std::chrono::seconds(5);
+
+class LocalImager final : public InstantImager::Owner, public OpSink {
+ public:
+  LocalImager(const LocalImageSetup& setup, std::vector<LocalTree> trees, std::vector<int> roots)
+      : setup_(setup), trees_(std::move(trees)), applier_(std::move(roots)) {}
+
+  Result<LocalImage> run() {
+    for (LocalTree& tree : trees_) {
+      Changes& changes = changes_.emplace_back(tree.manifest, &notifier_);
+      changes.confirm_all();
+      if (file_system_of(tree.from.fd.get()) != FileSystem::kTested) {
+        changes.doubt_all();
+        untested_.push_back(&changes);
+      }
+      sources_.push_back({changes,
+                          std::move(tree.from),
+                          {.item = static_cast<uint8_t>(sources_.size()), .renames = false}});
+    }
+    InstantImager imager(*this, setup_.freezer, setup_.spill_folder, Freezer::Lane::kLocal);
+    if (Status taken = imager.take(sources_, *this, read_now().mono); !taken)
+      return fail(taken.error());
+    for (const Source& source : sources_) {
+      Manifest& manifest = source.changes.manifest();
+      if (Status sent = manifest.send_pending(source.how.item, *this); !sent)
+        return fail(sent.error());
+      if (!had_writers_) manifest.replace_trust(Trust::kRecent, Trust::kConfirmed);
+      if (Status healthy = manifest.health(); !healthy) return fail(healthy.error());
+    }
+    if (Status synced = applier_.sync(); !synced) return fail(synced.error());
+    return image_;
+  }
+
+  // OpSink
+  Status put(const Op& op) override {
+    const LocalTree& tree = trees_[op.item];
+    Status done = check_room(tree.into, std::max(op.bytes.size(), kBlock));
+    if (done) done = applier_.put(op);
+    return done ? done : fail(done.error().code, tree.item.text() + ": " + done.error().message);
+  }
+  Status progress(int64_t) override { return setup_.session.check(); }
+
+  // InstantImager::Owner
+  Result<std::vector<std::string>> writers() override {
+    const auto running = setup_.engine.running();
+    if (!running) return fail(running.error());
+    std::vector<std::string> freezers;
+    for (const Engine::Container& container : *running) {
+      if (std::ranges::none_of(trees_, [&](const LocalTree& tree) {
+            return container.mounts(tree.item, tree.path, true);
+          }))
+        continue;
+      had_writers_ = true;
+      const auto freezer = known_.contains(container.id) ? known_.at(container.id)
+                                                         : setup_.engine.freezer(container);
+      if (!freezer) return fail(freezer.error());
+      freezers.push_back(known_[container.id] = *freezer);
+    }
+    return freezers;
+  }
+  Result<OpenFiles> open_files() override {
+    const auto groups = writers();
+    had_writers_ = had_writers_ || !groups;
+    return groups ? open_files_of(processes_of(*groups)) : fail(groups.error().message);
+  }
+  bool needs_freeze() override {
+    if (untested_.empty()) return false;
+    const auto groups = writers();
+    return !groups || !groups->empty();
+  }
+  void frozen(const std::vector<std::string>& groups) override {
+    frozen_at_ = read_now().mono;
+    if (untested_.empty()) return;
+    const auto files = open_files_of(processes_of(groups));
+    for (Changes* changes : untested_) files ? changes->doubt_open(*files) : changes->doubt_all();
+  }
+  Status may_stay_frozen(int spill) override {
+    if (read_now().mono - frozen_at_ > kLongestLocalPause)
+      return fail("reading the files that keep changing needs a pause of more than " +
+                  span_text(kLongestLocalPause) + ". Stop the service first");
+    if (Status fits = spill < 0 ? Status{} : check_room(spill, kChunk); !fits) return fits;
+    return setup_.session.check();
+  }
+  Result<bool> taken(Instant) override {
+    image_.taken = read_now().wall;
+    const Status valid = setup_.at_instant ? setup_.at_instant() : Status{};
+    return valid ? Result<bool>(true) : fail(valid.error());
+  }
+  Status sleep(Duration time) override { return setup_.session.sleep(time); }
+  void paused(Duration time) override { image_.pause = std::max(image_.pause, time); }
+
+ private:
+  Status check_room(int fd, size_t bytes) {
+    if ((unchecked_ += bytes) < kBytesPerRoomCheck) return {};
+    unchecked_ = 0;
+    if (usable_bytes(fd) > 0) return {};
+    return fail(ErrorCode::kTooLarge, "the disk for the copy is nearly full. Free some space");
+  }
+
+  const LocalImageSetup& setup_;
+  std::vector<LocalTree> trees_;
+  Applier applier_;
+  /// Its own, so that the standbys' rounds never lack watches because of it.
+  Notifier notifier_{Notifier::usual_limit() / 4};
+  std::deque<Changes> changes_;
+  std::vector<Changes*> untested_;  ///< a store to a mapped page may move no stamp there
+  std::vector<Source> sources_;
+  std::map<std::string, std::string> known_;  ///< freezers, by container
+  bool had_writers_ = false;
+  size_t unchecked_ = 0;
+  Instant frozen_at_;
+  LocalImage image_;
+};
+
+}  // namespace
+
+Result<LocalImage> take_local_image(const LocalImageSetup& setup, std::vector<LocalTree> trees) {
+  std::vector<int> roots;
+  std::ranges::transform(trees, std::back_inserter(roots), &LocalTree::into);
+  return LocalImager(setup, std::move(trees), std::move(roots)).run();
+}
+
+}  // namespace kith::volumes

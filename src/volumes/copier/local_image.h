@@ -1,0 +1,44 @@
+#pragma once
+
+// Copies of one instant on the same host, for checkpoints and `kith volume export`.
+
+#include <functional>
+#include <string>
+#include <vector>
+
+#include "volumes/copier/engine.h"
+#include "volumes/copier/session.h"
+#include "volumes/tree/freezer.h"
+#include "volumes/tree/manifest.h"
+#include "volumes/tree/root.h"
+
+namespace kith::volumes {
+
+struct LocalTree {
+  StorageItem item;
+  std::string path;  ///< of `from`
+  Root from;
+  int into;
+  Manifest& manifest;  ///< of what `into` has
+};
+
+struct LocalImage {
+  WallTime taken = {};
+  Duration pause{};  ///< the longest
+};
+
+struct LocalImageSetup {
+  const Engine& engine;
+  const Freezer& freezer;
+  std::string spill_folder;
+  Session& session;
+  std::function<Status()> at_instant = {};  ///< may refuse the image
+};
+
+/// Makes each `into` what its tree was at one instant, durably. It may freeze every container that
+/// writes to one. kTooLarge: it has stopped short of filling a disk. After a failure, the manifests
+/// no longer describe the copies.
+[[nodiscard]] Result<LocalImage> take_local_image(const LocalImageSetup& setup,
+                                                  std::vector<LocalTree> trees);
+
+}  // namespace kith::volumes
