@@ -120,6 +120,7 @@ struct CopierFacts {
   std::vector<CopyJobEnd> done = {};             ///< since the facts before
   std::map<std::string, FileReport> files = {};  ///< by project
   std::vector<FileCheck> checked = {};           ///< since the facts before
+  std::vector<StorageItem> replaced = {};        ///< by a restore, since the facts before
   /// Only links have stayed current since then, and probes have passed. Not sent by the copier.
   bool routine = false;
 };

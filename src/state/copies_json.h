@@ -96,7 +96,7 @@ KITH_JSON(Branch, id, fork, digest)
 KITH_JSON(Lineage, seed, branches, sequence)
 KITH_JSON(CopyRank, decisions, generation, automatic)
 KITH_JSON(Copy, role, lineage, rank, digest, round, taken, successor, verified, file, root, path,
-          labels, above, boot, crash)
+          labels, above, boot, crash, restored)
 KITH_JSON(KeptCopy, item, id, path, since, diverged, form, bytes, files, names, partial, seed,
           branch)
 KITH_JSON(PublishedCopy, copy, since, standbys, stopping, unheard, stale, sent_all, absent, writes)
@@ -110,7 +110,7 @@ KITH_JSON(CopyLink, items, peer, sends, greeted, current_at, caught_up, total_by
           sent_bytes, pauses, last_pause, error, lasting, verified, difference, flaw, slowed,
           longest_pause)
 KITH_JSON(CopyJobEnd, id, error, lasting, differs)
-KITH_JSON(CopierFacts, up, fault, port, copies, kept, links, done, files, checked)
+KITH_JSON(CopierFacts, up, fault, port, copies, kept, links, done, files, checked, replaced)
 
 template <class T>
 [[nodiscard]] std::string json_text(const T& value) {

@@ -64,6 +64,12 @@ void make_primary(Copy& copy, const CopyRank& rank, Rng& rng) {
   copy.successor = {};
 }
 
+void note_restore(Copy& copy, const CopyRank& highest, Rng& rng) {
+  copy.role = CopyRole::kClosed;
+  make_primary(copy, {highest.decisions + 1, highest.generation + 1}, rng);
+  copy.restored = copy.rank.decisions;
+}
+
 void hand_over_to(Copy& copy, const NodeId& successor, uint64_t decisions, uint64_t round) {
   copy.role = CopyRole::kClosed;
   copy.successor = successor;

@@ -81,6 +81,8 @@ struct Copy {
   /// The boot in which it may have writes that are not on the disk yet; empty: it has none.
   std::string boot = {};
   std::string crash = {};  ///< the last `boot` that ended with such writes
+  /// Of a primary: the decisions of its last restore. A copy with fewer has the data from before.
+  uint64_t restored = 0;
   bool operator==(const Copy&) const = default;
 
   [[nodiscard]] bool whole() const { return role != CopyRole::kStandby || round != 0; }
@@ -130,6 +132,10 @@ struct KeptCopy {
 /// Makes it the primary. A copy that was none begins a branch, and one without a history begins
 /// that.
 void make_primary(Copy& copy, const CopyRank& rank, Rng& rng);
+
+/// A restore has replaced its files. It begins a branch, and outranks `highest` and every failover
+/// from there.
+void note_restore(Copy& copy, const CopyRank& highest, Rng& rng);
 
 /// The successor has acknowledged `round`, an image of the stopped primary.
 void hand_over_to(Copy& copy, const NodeId& successor, uint64_t decisions, uint64_t round);

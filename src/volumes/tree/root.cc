@@ -6,6 +6,8 @@
 #include <cerrno>
 
 #include "base/escape.h"
+#include "base/hash.h"
+#include "state/data_jobs.h"
 
 namespace kith::volumes {
 
@@ -61,7 +63,7 @@ Result<std::optional<Name>> Finder::find(const std::string& path) {
 
 Result<std::optional<Name>> Finder::child(int folder, const std::string& path) const {
   const bool single = !root_.only.empty();
-  if (single && path != kSingleName) return std::optional<Name>();
+  if (single ? path != kSingleName : path == kRestoreFolder) return std::optional<Name>();
   Name found{folder, single ? root_.only : split_path(path).second};
   const struct stat& info = found.info;
   const bool there =
@@ -108,7 +110,14 @@ Status Finder::walk(const Visit& visit) const {
 
 Result<TreeSize> measure(const Root& root) {
   TreeSize size;
-  if (Status walked = Finder(root).walk([&](const std::string&, const Name& name) {
+  if (Status walked = Finder(root).walk([&](const std::string& path, const Name& name) {
+        ++size.names;
+        size.files += S_ISDIR(name.info.st_mode) ? 0 : 1;
+        const timespec& ctime = name.info.st_ctim;
+        size.stamps += hash_of(
+            as_bytes(path),
+            hash_combine(hash_combine(name.info.st_ino, static_cast<uint64_t>(ctime.tv_sec)),
+                         static_cast<uint64_t>(ctime.tv_nsec)));
         if (!S_ISREG(name.info.st_mode)) return Status{};
         size.bytes += name.info.st_size;
         size.allocated +=

@@ -66,6 +66,9 @@ struct TreeSize {
   int64_t bytes = 0;
   int64_t allocated = 0;  ///< without holes, and counting linked files once
   WallTime written = {};  ///< the latest mtime of a file
+  int64_t names = 0;
+  int64_t files = 0;    ///< the names that are no folders
+  Hash128 stamps = {};  ///< changes with any name, inode or ctime
 };
 [[nodiscard]] Result<TreeSize> measure(const Root& root);
 [[nodiscard]] Result<TreeSize> measure(const std::string& path);
