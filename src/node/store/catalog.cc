@@ -7,6 +7,7 @@
 #include "engine/plan.h"
 #include "engine/rollout.h"
 #include "node/store/storage_needs.h"
+#include "state/action_record.h"
 #include "state/image_pin.h"
 #include "state/voters_doc.h"
 
@@ -93,6 +94,7 @@ Features Catalog::track_features(const std::string& key, const Document* documen
 void Catalog::document_changed(const DocStore& docs, const std::string& key) {
   const Document* document = docs.find(key);
   differences_.clear();
+  if (key.starts_with(kActionPrefix)) return;  // each action reads its own records
   if (service_of_rollout(key).empty() && !key.starts_with(kStoragePrefix) &&
       !key.starts_with(kCopiesPrefix))
     ++layout_changes_;
