@@ -46,7 +46,9 @@ void FloatingDriver::want(FloatingPlan plan) {
 
 void FloatingDriver::search(std::vector<Ipv4> addresses, Duration time, Duration every,
                             std::function<void(const Found&)> done) {
-  searches_.push_back({std::move(addresses), std::move(done), read_now().mono + time, every});
+  auto vacant = time >= FloatingClaim::kFirstProbing ? addresses : std::vector<Ipv4>();
+  searches_.push_back(
+      {std::move(addresses), std::move(done), read_now().mono + time, every, std::move(vacant)});
   searches_.sort([](const Search& a, const Search& b) { return a.until < b.until; });
   timer_.start(Duration::zero());
 }
@@ -83,7 +85,9 @@ void FloatingDriver::match_claims(Instant now) {
     if (!stays && one.second.state.held()) remove_floating(one.second.link, one.first);
     return !stays;
   });
-  for (const FloatingWish& wish : plan_.wishes) {
+  std::erase_if(vacant_until_, [&](const auto& one) { return now >= one.second; });
+  for (FloatingWish wish : plan_.wishes) {
+    wish.first = wish.first && !vacant_until_.contains(wish.address);
     const LanLink* link = links_.carrying(wish.address);
     if (link == nullptr || (wish.round == 0 && !claims_.contains(wish.address))) continue;
     Claim& claim =
@@ -145,13 +149,17 @@ void FloatingDriver::advance_searches(Instant now) {
   while (!searches_.empty() && now >= searches_.front().until) {
     const Search over = std::move(searches_.front());
     searches_.pop_front();
+    for (const Ipv4 address : over.vacant) vacant_until_[address] = now + kSearchCounts;
     over.done(over.found);
   }
   for (Search& search : searches_) {
     if (now < search.probe_at) continue;
     search.probe_at = now + search.every;
     for (const Ipv4 address : search.addresses)
-      if (const LanLink* link = links_.carrying(address)) arp_->probe(*link, address);
+      if (const LanLink* link = links_.carrying(address))
+        arp_->probe(*link, address);
+      else
+        std::erase(search.vacant, address);
   }
 }
 
@@ -160,8 +168,11 @@ void FloatingDriver::heard(Ipv4 address, Mac from, int link) {
   const LanLink* expected = links_.carrying(address);
   if (expected == nullptr || expected->index != link || std::ranges::any_of(links_.links, is_own))
     return;
-  for (Search& search : searches_)
+  vacant_until_.erase(address);
+  for (Search& search : searches_) {
     if (std::ranges::count(search.addresses, address) != 0) search.found[address] = from;
+    std::erase(search.vacant, address);
+  }
   const auto claim = claims_.find(address);
   if (claim == claims_.end()) return;
   claim->second.state.heard(from, std::ranges::count(plan_.members, from) != 0, read_now().mono);

@@ -23,6 +23,9 @@ class FloatingDriver {
   static constexpr Duration kAfterStopAlone = std::chrono::hours(1);
   /// Connections that began before a handover still reach the old holder for this long.
   static constexpr Duration kForwardFor = std::chrono::seconds(3);
+  /// For this long, a search that was as thorough and found nobody counts as the first probing. A
+  /// new service may need its address at once, as for the challenge of a certificate authority.
+  static constexpr Duration kSearchCounts = std::chrono::seconds(10);
 
   using OnFacts = std::function<void(const LanFacts&)>;
 
@@ -52,6 +55,7 @@ class FloatingDriver {
     std::function<void(const Found&)> done;
     Instant until;
     Duration every;
+    std::vector<Ipv4> vacant;  ///< if it lasts kFirstProbing: always probed, never answered for
     Instant probe_at = Instant::min();
     Found found = {};
   };
@@ -77,6 +81,7 @@ class FloatingDriver {
   FloatingPlan plan_;
   std::map<Ipv4, Claim> claims_;
   std::list<Search> searches_;
+  std::map<Ipv4, Instant> vacant_until_;
   std::vector<std::pair<Ipv4, Ipv4>> forwarded_;
   std::optional<LanFacts> reported_;
   std::string refused_;  ///< by the kernel, at the last renewal
