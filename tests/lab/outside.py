@@ -14,7 +14,9 @@ import hashlib
 import http.client
 import json
 import os
+import signal
 import socket
+import ssl
 import subprocess
 from pathlib import Path
 from typing import Any
@@ -33,6 +35,16 @@ FIRST_ADDRESS = 230
 def programs() -> Path:
     """The folder with the servers' programs, or Unavailable."""
     return cached("outside", PACKAGES, lambda folder: unpack_debian("trixie", PACKAGES, folder)) / "usr/bin"
+
+
+def _get(peer: socket.socket, name: str, path: str) -> str:
+    """Closes `peer`."""
+    with contextlib.closing(http.client.HTTPConnection(name)) as connection:
+        connection.sock = peer
+        connection.request("GET", path)
+        answer = connection.getresponse()
+        assert answer.status == 200, (answer.status, answer.read())
+        return answer.read().decode()
 
 
 class Server(abc.ABC):
@@ -68,6 +80,11 @@ class Server(abc.ABC):
             process = self.processes.pop()
             process.kill()
             process.wait()
+
+    def hang(self, hung: bool) -> None:
+        """The server answers nothing, and keeps what it has in memory."""
+        for process in self.processes:
+            process.send_signal(signal.SIGSTOP if hung else signal.SIGCONT)
 
     def ignore(self, *hosts: Host) -> None:
         """Drops the packets of these hosts, and from now on of no other."""
@@ -123,12 +140,8 @@ class Ntfy(Server):
 
     def messages(self, topic: str = "alerts") -> list[dict[str, Any]]:
         """Oldest first, with `time` and `message`, and if they were set `title`, `priority` and `tags`."""
-        with contextlib.closing(http.client.HTTPConnection("127.0.0.1")) as connection:
-            connection.sock = self.connect("127.0.0.1", self.port)
-            connection.request("GET", f"/{topic}/json?poll=1")
-            answer = connection.getresponse()
-            assert answer.status == 200, answer.read()
-            return [json.loads(line) for line in answer.read().splitlines()]
+        lines = _get(self.connect("127.0.0.1", self.port), self.address, f"/{topic}/json?poll=1").split("\n")
+        return [json.loads(line) for line in lines if line]
 
 
 class RestServer(Server):
@@ -188,3 +201,45 @@ class RestServer(Server):
 
     def snapshots(self, repository: str = "kith") -> list[dict[str, Any]]:
         return list(json.loads(self.restic("snapshots", "--json", "--no-lock", repository=repository)))
+
+
+class Pebble(Server):
+    """An ACME certificate authority, for which every name resolves to `site`. Each order has to pass a challenge there."""
+
+    port, management_port = 14000, 15000
+    validity_s = 90 * 86400  # pebble asks clients to renew a short-lived certificate at once
+
+    def __init__(self, lab: Lab, site: str) -> None:
+        self.site = site
+        super().__init__(lab)
+        self.directory = f"https://{self.address}:{self.port}/dir"
+
+    @property
+    def certificate(self) -> Path:
+        """Of its API, for ACME clients to trust."""
+        return self.dir / "pebble.pem"
+
+    def _commands(self) -> list[list[str]]:
+        key, config, dns = self.dir / "pebble.key", self.dir / "pebble.json", "127.0.0.1:8053"
+        self.run("openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-subj", "/CN=pebble",
+                 "-addext", f"subjectAltName=IP:{self.address}", "-keyout", key, "-out", self.certificate)
+        config.write_text(json.dumps({"pebble": {
+            "listenAddress": f"{self.address}:{self.port}", "managementListenAddress": f"{self.address}:{self.management_port}",
+            "certificate": str(self.certificate), "privateKey": str(key), "httpPort": 80, "tlsPort": 443,
+            "certificateValidityPeriod": self.validity_s}}))
+        return [["pebble-challtestsrv", f"-dns01={dns}", f"-defaultIPv4={self.site}", "-management=127.0.0.1:8055",
+                 "-defaultIPv6=", "-doh=", "-http01=", "-https01=", "-tlsalpn01="],
+                ["env", "PEBBLE_VA_NOSLEEP=1", "PEBBLE_WFE_NONCEREJECT=0", "PEBBLE_AUTHZREUSE=0",
+                 "pebble", f"-config={config}", f"-dnsserver={dns}"]]
+
+    def start(self) -> None:
+        """With new keys, and no accounts."""
+        super().start()
+        peer = wait_for(lambda: self.connect(self.address, self.management_port), 10, "pebble's management interface listens")
+        peer = ssl.create_default_context(cafile=self.certificate).wrap_socket(peer, server_hostname=self.address)
+        self._browser = ssl.create_default_context(cadata=_get(peer, self.address, "/roots/0"))
+
+    def visit(self, name: str) -> tuple[str, str]:
+        """As a browser that trusts only this authority. Returns the certificate's fingerprint and the page."""
+        peer = self._browser.wrap_socket(self.connect(self.site, 443, timeout=1), server_hostname=name)
+        return hashlib.sha256(peer.getpeercert(binary_form=True) or b"").hexdigest(), _get(peer, name, "/")
