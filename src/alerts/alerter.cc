@@ -44,6 +44,12 @@ std::vector<Request> Alerter::tick(Facts facts, Now now) {
   facts.records[site.self] = own_;
   const Incidents before = merged(facts.records);
   Incidents incidents = before;
+  std::set<std::string> failing;
+  for (const Receiver& to : site.receivers)
+    if (!to.is_heartbeat() && !delivery_to(to, facts.records, before, site.hosts).error.empty())
+      failing.insert(to.name);
+  Tracker::shed(site, failing, incidents);
+  Tracker::renumber(own_.incidents, incidents);
   tracker_.watch(site, facts.faults, elapsed, now);
   tracker_.withdraw(site, incidents);
   for (const Event& event : facts.events) Tracker::note(site, event, incidents, now);
@@ -52,10 +58,6 @@ std::vector<Request> Alerter::tick(Facts facts, Now now) {
   forget_old(facts);
   if (!facts.has_curl) return {};
 
-  const bool undelivered = std::ranges::any_of(site.receivers, [&](const Receiver& to) {
-    return !to.is_heartbeat() &&
-           !delivery_to(to, facts.records, incidents, site.hosts).error.empty();
-  });
   std::vector<Request> out;
   for (const Receiver& to : site.receivers) {
     const Delivery delivery = delivery_to(to, facts.records, incidents, site.hosts);
@@ -64,7 +66,7 @@ std::vector<Request> Alerter::tick(Facts facts, Now now) {
       turn.since.reset();
     if (turn.busy || now.mono < turn.not_before) continue;
     if (to.is_heartbeat()) {
-      if (undelivered || !beats(site.self, delivery)) continue;
+      if (!failing.empty() || !beats(site.self, delivery)) continue;
       turn.not_before = now.mono + to.every;
       out.push_back({Request::Kind::kHeartbeat, to});
     } else if (!message_due(site, delivery, turn, now.mono)) {
@@ -156,7 +158,11 @@ void Alerter::keep_changes(const Facts& facts, const Incidents& before, const In
       for (const auto& [id, one] : record.incidents) own_.incidents[id] = after.at(id);
   for (const auto& [id, one] : after) {
     const bool changed = !before.contains(id) || before.at(id) != one;
-    if (changed || (is_done(one) && own_.incidents.contains(id))) own_.incidents[id] = one;
+    const auto own = own_.incidents.find(id);
+    const bool outdated =
+        own != own_.incidents.end() &&
+        (is_done(one) || (one.state == Incident::State::kOpen && one.began != own->second.began));
+    if (changed || outdated) own_.incidents[id] = one;
   }
 }
 

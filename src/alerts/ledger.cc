@@ -17,11 +17,9 @@ constexpr int64_t kMaxCount = Incident::kEnd;
 constexpr int64_t kMaxTimeMs = int64_t{1} << 43;  // a difference fits a Duration
 
 json_read::Json incident_json(const IncidentId& id, const Incident& one) {
-  json_read::Json out = {{"key", id.key},
-                         {"episode", id.episode},
-                         {"state", one.state},
-                         {"flaps", one.flaps},
-                         {"changed", one.changed.ms}};
+  json_read::Json out = {{"key", id.key},         {"episode", id.episode},
+                         {"state", one.state},    {"flaps", one.flaps},
+                         {"began", one.began.ms}, {"changed", one.changed.ms}};
   if (one.state == Incident::State::kDone) return out;
   out.update({{"kind", one.kind},
               {"revision", one.revision},
@@ -33,8 +31,7 @@ json_read::Json incident_json(const IncidentId& id, const Incident& one) {
               {"title", one.title},
               {"details", one.details},
               {"harms", one.harms},
-              {"exempt", one.exempt},
-              {"began", one.began.ms}});
+              {"exempt", one.exempt}});
   for (const auto& [receiver, step] : one.told)
     out["told"].push_back({{"to", receiver}, {"step", step}});
   return out;

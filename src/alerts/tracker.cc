@@ -67,22 +67,21 @@ Incident witnessed(const Site& site, Kind kind, Now now) {
 }
 
 void finish(Incident& incident) {
-  incident = {.state = State::kDone, .flaps = incident.flaps, .changed = incident.changed};
+  incident = {.state = State::kDone,
+              .flaps = incident.flaps,
+              .began = incident.began,
+              .changed = incident.changed};
 }
 
-/// A receiver that stays broken must not block the others, so it loses the oldest of what they got.
-bool make_room(Incidents& incidents, size_t limit) {
-  size_t unfinished = 0;
-  std::multimap<WallTime, Incident*> spare;
-  for (auto& [id, one] : incidents) {
-    if (one.state != State::kDone) ++unfinished;
-    if (one.state == State::kEnded &&
-        std::ranges::any_of(one.told, [](const auto& to) { return to.second == Incident::kEnd; }))
-      spare.emplace(one.changed, &one);
-  }
-  for (auto at = spare.begin(); at != spare.end() && unfinished >= limit; ++at, --unfinished)
-    finish(*at->second);
-  return unfinished < limit;
+bool is_owed(const Site& site, const Incident& incident, const std::set<std::string>& except = {}) {
+  return std::ranges::any_of(site.receivers, [&](const Receiver& to) {
+    return !to.is_heartbeat() && !except.contains(to.name) && incident.owed_to(to.name);
+  });
+}
+
+size_t unfinished(const Incidents& incidents) {
+  return std::ranges::count_if(incidents,
+                               [](const auto& one) { return one.second.state != State::kDone; });
 }
 
 /// At most once a day.
@@ -139,10 +138,31 @@ void Tracker::note(const Site& site, const Event& event, Incidents& incidents, N
   if (const auto known = incidents.find({event.key}); known != incidents.end()) {
     if (known->second.state == State::kHeld && known->second.details.empty())
       known->second.details = one.details;
-  } else if (make_room(incidents, kMaxUnfinished)) {
+  } else if (unfinished(incidents) < kMaxUnfinished) {
     incidents[{event.key}] = std::move(one);
   } else {
     note_overflow(site, incidents, now);
+  }
+}
+
+void Tracker::shed(const Site& site, const std::set<std::string>& failing, Incidents& incidents) {
+  std::multimap<WallTime, Incident*> spare;
+  for (auto& [id, one] : incidents)
+    if (one.state == State::kEnded && !is_owed(site, one, failing) &&
+        std::ranges::any_of(one.told, [](const auto& to) { return to.second == Incident::kEnd; }))
+      spare.emplace(one.changed, &one);
+  for (auto at = spare.begin(); at != spare.end() && unfinished(incidents) > kMaxBacklog; ++at)
+    finish(*at->second);
+}
+
+void Tracker::renumber(const Incidents& own, Incidents& incidents) {
+  for (const auto& [id, one] : own) {
+    const Incident& common = incidents.at(id);
+    const bool unresolved = std::ranges::any_of(
+        one.told, [](const auto& to) { return to.second != 0 && to.second != Incident::kEnd; });
+    if (common.state == State::kDone && common.began != one.began && unresolved &&
+        !is_open(incidents, id.key))
+      incidents[{id.key, last_episode(incidents, id.key)->first.episode + 1}] = one;
   }
 }
 
@@ -168,10 +188,7 @@ void Tracker::withdraw(const Site& site, Incidents& incidents) {
 void Tracker::judge(const Site& site, Incidents& incidents, Now now) {
   for (auto& [id, one] : incidents) {
     if (one.state == State::kOpen) follow(site, id, one, now);
-    const auto is_owed = [&incident = one](const Receiver& to) {
-      return !to.is_heartbeat() && incident.owed_to(to.name);
-    };
-    if (one.state >= State::kEnded && std::ranges::none_of(site.receivers, is_owed)) finish(one);
+    if (one.state >= State::kEnded && !is_owed(site, one)) finish(one);
   }
   std::erase_if(timers_, [&](const auto& one) {
     const auto at = incidents.find(one.first);
@@ -236,7 +253,7 @@ void Tracker::open_due(const Site& site, Incidents& incidents, Now now) {
     // It could only get there once it is no longer true.
     if (fault.code == kUndelivered && !fault.symptoms.empty())
       incident.exempt = fault.symptoms.front().subject;
-    if (!make_room(incidents, fault.code == kHostDown ? kMaxUnfinished : kMaxFaults)) {
+    if (unfinished(incidents) >= (fault.code == kHostDown ? kMaxUnfinished : kMaxFaults)) {
       note_overflow(site, incidents, now);
       continue;
     }

@@ -26,6 +26,7 @@ class Tracker {
  public:
   static constexpr size_t kMaxFaults = 40;  ///< unfinished incidents that leave room for a fault
   static constexpr size_t kMaxUnfinished = 64;  ///< and for an event or a host that is down
+  static constexpr size_t kMaxBacklog = 32;     ///< see `shed`
   static constexpr Duration kReminder = std::chrono::hours(24);
   static constexpr Duration kPassingDelay = std::chrono::hours(6);
   static constexpr Duration kSettle = std::chrono::seconds(30);  ///< before a recovery
@@ -35,6 +36,11 @@ class Tracker {
   void watch(const Site& site, std::span<const Fault> faults, Duration elapsed, Now now);
   /// Does nothing if the event is known.
   static void note(const Site& site, const Event& event, Incidents& incidents, Now now);
+  /// Failing receivers must not block the others, so they lose the oldest of what those have got.
+  static void shed(const Site& site, const std::set<std::string>& failing, Incidents& incidents);
+  /// Two sides of a partition can give different episodes one number. If the other's is done, the
+  /// one that this host has sent gets a new number, so that it still gets its recovery.
+  static void renumber(const Incidents& own, Incidents& incidents);
   /// Takes back what this host has recorded while it was cut off, if the others have reported that.
   void withdraw(const Site& site, Incidents& incidents);
   /// Opens, revises and ends incidents. Call it only while this host's view is up to date.
