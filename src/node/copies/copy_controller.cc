@@ -165,7 +165,8 @@ LocalFacts CopyController::facts_of(const CopySet& set, const Part& part) const 
 void CopyController::reconcile(Now now) {
   steady_until_ = Instant::min();
   const std::vector<CopySet>& sets = ctx_.work.storage().copy_sets;
-  if (sets.empty() && record_.written() == nullptr && !orders_ && ctx_.catalog.transfers().empty())
+  if (sets.empty() && record_.written() == nullptr && !orders_ &&
+      ctx_.catalog.transfers().empty() && facts_.kept.empty())
     return;
   const bool engine_lost = !ctx_.engine.up() && now.mono >= ctx_.engine.grace_until();
   if (!ctx_.setup.has_engine || !ctx_.life.synced || !ctx_.life.booted ||
@@ -463,17 +464,23 @@ void CopyController::promote(const CopySet& set, Part& part, CopyJob job) {
   const NodeId source = set.how == CopySet::Succession::kHandover ? set.primary : NodeId{};
   if (set.how != CopySet::Succession::kFailover) part.failover.reset();
   const bool reported = part.failover.has_value();
+  const auto at_risk = reported ? own_lag(set, part.failover->began()) : std::nullopt;
   if (reported)
-    part.failover->promoting(part.owner_lost.value_or(ctx_.now).mono,
-                             own_lag(set, part.failover->began()).value_or(Duration{}),
+    part.failover->promoting(part.owner_lost.value_or(ctx_.now).mono, at_risk.value_or(Duration{}),
                              ctx_.now.mono);
+  std::map<std::string, std::string> about;
+  if (set.how == CopySet::Succession::kFailover)
+    about = {{"from", ctx_.catalog.name_of(set.owner())},
+             {"node", ctx_.setup.name},
+             {"generation", std::to_string(job.rank.generation)}};
+  if (at_risk > Duration{}) about["at_risk"] = span_text(*at_risk);
   const auto lag = source.none() && !reported ? facts_of(set, part).lag : std::nullopt;
   const std::string text =
       ctx_.setup.name + " has the primary copy of " + set.name() + " now" +
       (lag ? "; changes of the last " + span_text(*lag) + " on the old primary may be missing"
            : "");
   run(set, part, std::move(job),
-      [this, text, source, reported, name = set.name(), items = set.items,
+      [this, text, about, source, reported, name = set.name(), items = set.items,
        since = set.since](Part& done) {
         done.promoted_at = ctx_.now.mono;
         if (reported && done.failover) done.failover->promoted(ctx_.now.mono);
@@ -481,7 +488,7 @@ void CopyController::promote(const CopySet& set, Part& part, CopyJob job) {
         done.absent = false;
         done.role.reset();
         for (const StorageItem& item : items) record_.mark(item, since);
-        ctx_.events.note("cluster", "promoted", {}, name, text, ctx_.now);
+        ctx_.events.note("cluster", "promoted", {}, name, text, ctx_.now, about);
       });
 }
 
