@@ -27,7 +27,7 @@ Version: {version}
 Architecture: {architecture}
 Maintainer: The kith project
 Installed-Size: {size}
-Recommends: tzdata
+Recommends: ca-certificates, curl, tzdata
 Suggests: docker-ce | docker.io
 Built-Using: {sources}
 Section: admin

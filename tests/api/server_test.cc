@@ -496,30 +496,32 @@ TEST_CASE("api: garbage and bodies too large are refused, and the next client is
 
 TEST_CASE("api: events of the engine and of the cluster in one stream, as long as it is read") {
   Bench bench;
+  const size_t idle = bench.cluster.subscribers();
   {
     test::RawClient reader(bench.loop, StreamAddress::local(bench.dir.path("a")));
     reader.say("GET /v1.41/events HTTP/1.1\r\nHost: d\r\n\r\n");
     CHECK(reader.hears(R"({"Type":"container"})"));
     bench.create();
     CHECK(reader.hears(R"("Type":"service","Action":"create")"));
-    CHECK(bench.cluster.subscribers() == 1);
+    CHECK(bench.cluster.subscribers() == idle + 1);
     bench.engine.reset();
     bench.engine.emplace(bench.loop, bench.engine_path);
     CHECK(reader.hears(R"({"Type":"since"})"));  // what it has said since it was lost
   }
-  CHECK(bench.loop.run_until([&] { return bench.cluster.subscribers() == 0; }, kPatience));
+  CHECK(bench.loop.run_until([&] { return bench.cluster.subscribers() == idle; }, kPatience));
 }
 
 TEST_CASE("api: a reader that stops reading is cut off") {
   Bench bench;
+  const size_t idle = bench.cluster.subscribers();
   test::RawClient reader(bench.loop, StreamAddress::local(bench.dir.path("a")));
   reader.say("GET /kith/v1/events?follow=1 HTTP/1.1\r\nHost: d\r\n\r\n");
-  REQUIRE(bench.loop.run_until([&] { return bench.cluster.subscribers() == 1; }, kPatience));
+  REQUIRE(bench.loop.run_until([&] { return bench.cluster.subscribers() == idle + 1; }, kPatience));
   reader.stream.pause();
   const std::string long_text(10'000, 'x');
   for (int i = 0; i < 5'000; ++i)
     bench.cluster.emit({{1'700'000'000'000}, "node", "join", "id", "dog", long_text, {}});
-  CHECK(bench.loop.run_until([&] { return bench.cluster.subscribers() == 0; }, kPatience));
+  CHECK(bench.loop.run_until([&] { return bench.cluster.subscribers() == idle; }, kPatience));
 }
 
 TEST_CASE("native api: what the commands read") {

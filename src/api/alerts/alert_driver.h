@@ -1,0 +1,39 @@
+#pragma once
+
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "alerts/alerter.h"
+#include "api/alerts/curl_runner.h"
+#include "api/cluster.h"
+#include "api/health/writer_watch.h"
+
+namespace kith {
+
+/// Gathers the facts for an Alerter, performs its requests and stores its record. It exists only
+/// while there is a receiver.
+class AlertDriver : public std::enable_shared_from_this<AlertDriver> {
+ public:
+  AlertDriver(Loop& loop, Cluster& cluster);
+
+  void notice(const ClusterEvent& event);
+  void tested(const std::string& receiver);
+
+ private:
+  void tick();
+  void store();
+  void remove_orphans(const alerts::Site& site, const alerts::Records& records);
+
+  Cluster& cluster_;
+  std::string cluster_name_;
+  alerts::Record stored_;
+  bool storing_ = false;
+  alerts::Alerter alerter_;
+  std::vector<ClusterEvent> promotions_;  ///< since the last tick
+  WriterWatch writers_;
+  CurlRunner curl_;
+  Timer timer_;
+};
+
+}  // namespace kith

@@ -1,0 +1,147 @@
+#include "api/alerts/alerts_api.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "api/alerts/alert_driver.h"
+#include "api/alerts/alert_state.h"
+#include "api/error.h"
+#include "api/json.h"
+#include "state/action_record.h"
+
+namespace kith {
+namespace {
+
+constexpr size_t kMaxReceiverSetting = 8 * alerts::kMaxAddressBytes;
+
+void answer_alerts(const ExchangePtr& exchange, const Status& outcome) {
+  if (outcome) return exchange->send_json(200, "{}");
+  exchange->send_error(to_api_error(outcome.error()).status, outcome.error().message);
+}
+
+Status no_such_receiver(const std::string& name) {
+  if (Status valid = alerts::check_receiver_name(name); !valid) return valid;
+  return fail(ErrorCode::kNotFound,
+              "there is no receiver " + name + ". `kith alerts ls` lists them");
+}
+
+/// 0: there is none.
+uint32_t receiver_version(const Cluster& cluster, const std::string& name) {
+  uint32_t version = 0;
+  for (const ReceiverSecret& one : receiver_secrets(cluster))
+    if (one.name == name) version = one.version;
+  return version;
+}
+
+Status may_add_receiver(const Cluster& cluster, const std::string& name) {
+  if (!cluster.may_use(kUnattendedFeature))
+    return fail(ErrorCode::kConflict,
+                "a host's kith is too old for alerts. Upgrade every host first");
+  if (receiver_version(cluster, name) == 0 &&
+      alert_receiver_count(cluster) >= alerts::kMaxReceivers)
+    return fail(ErrorCode::kTooLarge, "there are " + std::to_string(alerts::kMaxReceivers) +
+                                          " receivers already. Remove one with `kith alerts rm`");
+  return {};
+}
+
+/// The oldest first, so that an interruption brings no old setting back.
+void remove_receiver_versions(Cluster& cluster, const ExchangePtr& exchange,
+                              const std::string& name, uint32_t up_to) {
+  for (const ReceiverSecret& one : receiver_secrets(cluster))
+    if (one.name == name && one.version <= up_to)
+      return cluster.remove_data(DataKind::kSecret, one.doc->id,
+                                 [&cluster, exchange, name, up_to](const Status& removed) {
+                                   if (!removed) return answer_alerts(exchange, removed);
+                                   remove_receiver_versions(cluster, exchange, name, up_to);
+                                 });
+  answer_alerts(exchange, {});
+}
+
+}  // namespace
+
+AlertsApi::AlertsApi(Loop& loop, Cluster& cluster)
+    : loop_(loop),
+      cluster_(cluster),
+      curl_(std::make_unique<CurlRunner>(loop)),
+      changed_(loop, [this] { start_or_stop(); }),
+      subscription_(cluster.subscribe([this](const ClusterEvent& event) {
+        if (event.type == "secret" && event.name.starts_with(kReceiverPrefix)) changed_.start({});
+        if (driver_) driver_->notice(event);
+      })) {
+  changed_.start({});
+}
+
+AlertsApi::~AlertsApi() = default;
+
+void AlertsApi::start_or_stop() {
+  if (!receiver_secrets(cluster_).empty()) {
+    if (!driver_) driver_ = std::make_shared<AlertDriver>(loop_, cluster_);
+  } else if (std::exchange(driver_, nullptr)) {
+    for (const ActionRecord& record : cluster_.actions(alerts::kRecordName))
+      cluster_.remove_action(record.name, record.host, [](const Status&) {});
+  }
+}
+
+void AlertsApi::list(const ExchangePtr& exchange) const {
+  exchange->send_json(200, dump(receivers_json(cluster_)));
+}
+
+void AlertsApi::put(const ExchangePtr& exchange, const std::string& name) {
+  exchange->collect(kMaxReceiverSetting, [this, exchange, name](const Bytes& setting) {
+    const auto receiver = alerts::parse_receiver(name, as_text(setting));
+    if (!receiver) return answer_alerts(exchange, fail(receiver.error()));
+    if (const Status allowed = may_add_receiver(cluster_, name); !allowed)
+      return answer_alerts(exchange, allowed);
+    if (const std::string* wanted = exchange->request().query_value("test");
+        wanted != nullptr && *wanted == "0")
+      return store(exchange, name, setting);
+    send_test(*receiver, [this, exchange, name, setting](Status outcome) {
+      if (outcome) return store(exchange, name, setting);
+      outcome.error().message += ". Nothing was changed. To add it anyway, use --no-test";
+      answer_alerts(exchange, outcome);
+    });
+  });
+}
+
+void AlertsApi::store(const ExchangePtr& exchange, const std::string& name, const Bytes& setting) {
+  const uint32_t old = receiver_version(cluster_, name);
+  cluster_.create_data(DataKind::kSecret,
+                       std::string(kReceiverPrefix) + name + "." + std::to_string(old + 1), {},
+                       to_base64(setting), {},
+                       [&cluster = cluster_, exchange, name, old](const Result<std::string>& id) {
+                         if (!id) return answer_alerts(exchange, fail(id.error()));
+                         remove_receiver_versions(cluster, exchange, name, old);
+                       });
+}
+
+void AlertsApi::remove(const ExchangePtr& exchange, const std::string& name) {
+  const uint32_t version = receiver_version(cluster_, name);
+  if (version == 0) return answer_alerts(exchange, no_such_receiver(name));
+  remove_receiver_versions(cluster_, exchange, name, version);
+}
+
+void AlertsApi::test(const ExchangePtr& exchange, const std::string& name) {
+  for (const alerts::Receiver& to : alert_site(cluster_).receivers)
+    if (to.name == name) return send_test(to, std::bind_front(answer_alerts, exchange));
+  answer_alerts(exchange, no_such_receiver(name));
+}
+
+void AlertsApi::send_test(const alerts::Receiver& to, Cluster::Done done) {
+  using enum alerts::Request::Kind;
+  const alerts::Site site = alert_site(cluster_, cluster_.status().cluster);
+  if (site.find(site.self) == nullptr)
+    return done(fail(ErrorCode::kUnavailable, "this host has not joined the cluster yet"));
+  if (curl_->full()) return done(fail(ErrorCode::kUnavailable, "too many tests are under way"));
+  const alerts::Request request{to.is_heartbeat() ? kHeartbeat : kMessage, to,
+                                alerts::test_message(site)};
+  curl_->run(request, [this, name = to.name, host = request.message.sender,
+                       done = std::move(done)](const Status& outcome) {
+    if (!outcome)
+      return done(fail(ErrorCode::kUnavailable,
+                       host + " could not deliver to " + name + ": " + outcome.error().message));
+    if (driver_) driver_->tested(name);
+    done({});
+  });
+}
+
+}  // namespace kith
