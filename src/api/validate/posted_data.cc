@@ -3,11 +3,13 @@
 #include <algorithm>
 #include <cctype>
 
+#include "api/alerts/alert_state.h"
 #include "api/json.h"
 #include "api/validate/posted_json.h"
 #include "api/validate/template_check.h"
 #include "base/bytes.h"
 #include "engine/task_data.h"
+#include "snapshots/setting.h"
 
 namespace kith {
 namespace {
@@ -70,6 +72,10 @@ Answer<void> check_data_of(const std::string& spec_json, KnownData& known,
                            const std::vector<DataDoc>& coming) {
   const auto spec = parse_service_spec(spec_json);
   if (!spec || spec->data.empty()) return {};
+  for (const DataRef& ref : spec->data)
+    if (ref.kind == DataKind::kSecret &&
+        (ref.name.starts_with(kReceiverPrefix) || ref.name.starts_with(kSnapshotSecretPrefix)))
+      return invalid("secret " + ref.name + " holds a setting of kith, so no service may mount it");
   StartTask task;
   task.slot.service = spec->name;
   task.spec_json = spec_json;
