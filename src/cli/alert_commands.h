@@ -1,0 +1,27 @@
+#pragma once
+
+#include <string>
+#include <vector>
+
+#include "cli/commands.h"
+
+namespace kith {
+
+struct ReceiverOptions {
+  std::string name;
+  std::string file = "-";  ///< with the URL and the headers
+  std::string format = "ntfy";
+  bool heartbeat = false;
+  std::string delay;  ///< empty: the default
+  std::string every;
+  bool no_test = false;
+};
+
+int add_receiver(const AgentClient& agent, const ReceiverOptions& options);
+int list_receivers(const AgentClient& agent, Format format);
+int remove_receivers(const AgentClient& agent, const std::vector<std::string>& names);
+/// Without names, all of them. `node` sends; empty: this host.
+int test_receivers(const AgentClient& agent, std::vector<std::string> names,
+                   const std::string& node);
+
+}  // namespace kith
