@@ -10,18 +10,15 @@
 #include <algorithm>
 #include <array>
 #include <cerrno>
-#include <thread>
 
 #include "base/listed.h"
 #include "base/size_text.h"
-#include "io/loop.h"
 #include "volumes/copier/kept.h"
+#include "volumes/copier/local_image.h"
 #include "volumes/copier/places.h"
 #include "volumes/copier/standby.h"
 #include "volumes/long_paths.h"
-#include "volumes/tree/applier.h"
 #include "volumes/tree/file_moves.h"
-#include "volumes/tree/instant_image.h"
 
 namespace kith::volumes {
 namespace {
@@ -115,37 +112,6 @@ Status pass_on_whole(int in, Fd out, LongPaths& paths) {
   return paths.reached_end() ? Status{} : fail("the tar stream is cut off before its end");
 }
 
-/// Freezes every container that writes to the item.
-class Writers final : public InstantImager::Owner {
- public:
-  Writers(const Engine& engine, StorageItem item, std::string path)
-      : engine_(engine), item_(std::move(item)), path_(std::move(path)) {}
-
-  Result<std::vector<std::string>> writers() override {
-    const auto running = engine_.running();
-    if (!running) return fail(running.error());
-    std::vector<std::string> freezers;
-    for (const Engine::Container& container : *running) {
-      if (!container.mounts(item_, path_, true)) continue;
-      auto freezer = engine_.freezer(container);
-      if (!freezer) return fail(freezer.error());
-      freezers.push_back(std::move(*freezer));
-    }
-    return freezers;
-  }
-  /// An export walks the tree.
-  Result<OpenFiles> open_files() override { return OpenFiles{}; }
-  Status sleep(Duration time) override {
-    std::this_thread::sleep_for(time);
-    return {};
-  }
-
- private:
-  const Engine& engine_;
-  StorageItem item_;
-  std::string path_;
-};
-
 /// This host's Docker and copies, without a copier.
 struct Site {
   Site(const std::string& socket, const std::string& folder, LedgerState state,
@@ -203,11 +169,11 @@ Status stage(const Site& site, const Freezer& freezer, const std::string& path,
   auto from = open_copy(path, own.value_or(Copy{}));
   const auto to = open_root(into);
   if (!from || !to) return fail(from ? to.error() : from.error());
-  Writers writers(site.engine, site.item, path);
-  const auto check_exact = [&, fd = from->fd.get()] {
-    if (file_system_of(fd) == FileSystem::kTested) return Status{};
-    const auto running = writers.writers();
-    return check_file_system(fd, path, !running || !running->empty());
+  const auto check_exact = [&, top = open_folder(from->fd.get(), ".")] {
+    if (file_system_of(top.get()) == FileSystem::kTested) return Status{};
+    const auto running = site.engine.running();
+    const auto writes = [&](const auto& one) { return one.mounts(site.item, path, true); };
+    return check_file_system(top.get(), path, !running || std::ranges::any_of(*running, writes));
   };
   if (Status exact = check_exact(); !exact) return exact;
   const bool standby = own && own->role == CopyRole::kStandby;
@@ -219,22 +185,21 @@ Status stage(const Site& site, const Freezer& freezer, const std::string& path,
     return fail("an export needs room for a temporary copy of " + size_text(all->allocated) +
                 ", and " + site.places.folder() + " has " + size_text(room) +
                 " to spare. Free some space");
-  Applier applier({to->get()});
   Manifest manifest(standby ? image->lineage.seed : random_number());
-  Changes changes(manifest);
-  const Source source{changes, std::move(*from), {.renames = false}};
-  if (Status taken = InstantImager(writers, freezer, site.places.folder())
-                         .take({&source, 1}, applier, read_now().mono);
+  Session session;
+  std::vector<LocalTree> trees;
+  trees.push_back({site.item, path, std::move(*from), to->get(), manifest});
+  if (const auto taken =
+          take_local_image({site.engine, freezer, site.places.folder(), session}, std::move(trees));
       !taken)
-    return taken;
-  if (Status sent = manifest.send_pending(0, applier); !sent) return sent;
+    return fail(taken.error());
   if (Status exact = check_exact(); !exact) return exact;
   if (standby && manifest.digest() != image->digest)
     return fail(
         "this host's copy is between two rounds, or damaged. Try again, or export it on its "
         "primary. `kith volume export " +
         path + "` exports its files unchecked");
-  return applier.sync();
+  return {};
 }
 
 /// Gives the files of its old tree that this host no longer has.

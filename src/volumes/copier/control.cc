@@ -2,11 +2,23 @@
 
 #include "state/copies_json.h"
 
+namespace kith {
+
+KITH_JSON(Error, code, message)
+KITH_JSON(DataTree, item, path, file, live, files, bytes, labels, parents)
+KITH_JSON(Checkpoint, trees, taken, pause)
+
+}  // namespace kith
+
 namespace kith::volumes {
 
+KITH_JSON(Expectation, exists, primary, unmounted, newer, lost)
+KITH_JSON_ENUM(DataJob::Kind, kUnstage)
+KITH_JSON(DataJob, id, kind, name, trees, expected, except, items, highest, refusal)
+KITH_JSON(DataJobEnd, id, error, checkpoint, staged, kept)
 KITH_JSON(CopierSetup, version, engine_socket, docker_root, port, bytes_per_second, cluster,
           identity, keys, scrub_bytes_per_second, scrub_interval)
-KITH_JSON(ControlLine, setup, orders, jobs, files, checks)
+KITH_JSON(ControlLine, setup, orders, jobs, files, checks, data)
 KITH_JSON(RoutineFacts, current, probed)
 
 std::string encode(const RoutineFacts& routine) {
@@ -22,6 +34,7 @@ Status apply_routine(std::string_view text, CopierFacts& facts) {
   facts.done.clear();
   for (const uint64_t id : routine->probed) facts.done.push_back({id, {}});
   facts.checked.clear();
+  facts.replaced.clear();
   facts.routine = true;
   return {};
 }
@@ -40,6 +53,14 @@ std::string encode(const CopierFacts& facts) {
 
 Result<CopierFacts> decode_facts(std::string_view text) {
   return from_json_text<CopierFacts>(text, "the copier's report");
+}
+
+std::string encode(const DataJobEnd& end) {
+  return DataJobEnd::kPrefix + json_text(end) + "\n";
+}
+
+Result<DataJobEnd> decode_data_job_end(std::string_view text) {
+  return from_json_text<DataJobEnd>(text.substr(1), "the copier's answer");
 }
 
 std::vector<std::string> take_lines(std::string& pending, ByteView bytes) {

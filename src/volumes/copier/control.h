@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "state/copier_io.h"
+#include "volumes/copier/data_job.h"
 
 namespace kith::volumes {
 
@@ -36,6 +37,7 @@ struct ControlLine {
   std::vector<CopyJob> jobs;
   std::vector<FileOrders> files = {};          ///< at most one
   std::map<uint64_t, FileBundle> checks = {};  ///< by FileCheck::id
+  std::vector<DataJob> data = {};
 };
 
 /// Stands for CopierFacts in which nothing else has changed.
@@ -52,6 +54,8 @@ struct RoutineFacts {
 [[nodiscard]] Result<ControlLine> decode_control_line(std::string_view text);
 [[nodiscard]] std::string encode(const CopierFacts& facts);
 [[nodiscard]] Result<CopierFacts> decode_facts(std::string_view text);
+[[nodiscard]] std::string encode(const DataJobEnd& end);
+[[nodiscard]] Result<DataJobEnd> decode_data_job_end(std::string_view text);
 
 /// Adds `bytes` to `pending`, and takes the whole lines off it.
 [[nodiscard]] std::vector<std::string> take_lines(std::string& pending, ByteView bytes);

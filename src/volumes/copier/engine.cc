@@ -4,6 +4,7 @@
 
 #include "io/http_client.h"
 #include "state/copies_json.h"
+#include "state/data_jobs.h"
 #include "volumes/tree/freezer.h"
 
 namespace kith::volumes {
@@ -48,6 +49,7 @@ Result<Engine::Volume> volume_in(const Result<std::string>& body, const std::str
 bool Engine::Container::mounts(const StorageItem& item, const std::string& path,
                                bool writable) const {
   const auto is_it = [&](const StorageItem& mount) {
+    if (within(mount.name, path + "/" + std::string(kRestoreFolder))) return false;
     return mount == item || (mount.kind == StorageItem::Kind::kPath &&
                              (within(mount.name, item.name) || within(mount.name, path)));
   };

@@ -5,10 +5,20 @@
 
 namespace kith::volumes {
 
-KITH_JSON(LedgerState, format, copies, kept, home)
+KITH_JSON(Swap, item, place, stage, aside, file, inside, has_files, labels)
+KITH_JSON_ENUM(Replacement::Phase, kAbandoned)
+KITH_JSON(Replacement, id, phase, boot, swaps, items, kept)
+KITH_JSON(LedgerState, format, copies, kept, home, replacements)
 
 namespace {
 constexpr const char* kFile = "/ledger.json";
+}
+
+Status LedgerState::check_settled(const StorageItem& item) const {
+  for (const Replacement& one : replacements)
+    if (one.under_way() && std::ranges::count(one.items, item) != 0)
+      return fail(ErrorCode::kUnavailable, "a restore is replacing " + item.text());
+  return {};
 }
 
 Result<LedgerState> Ledger::read(const std::string& folder) {

@@ -6,15 +6,42 @@
 #include <vector>
 
 #include "state/lineage.h"
+#include "volumes/copier/swap.h"
 
 namespace kith::volumes {
+
+/// One restore's items on this host.
+struct Replacement {
+  enum class Phase : uint8_t {
+    kStaged,
+    kClearing,  ///< the old content is leaving, and no new content is in place
+    kFilling,   ///< all old content has left
+    kDone,
+    kAbandoned,  ///< its stages are being deleted
+  };
+  std::string id;
+  Phase phase = Phase::kStaged;
+  std::string boot = {};  ///< in which the stages were filled; empty once they are on disk
+  std::vector<Swap> swaps = {};
+  std::vector<StorageItem> items = {};  ///< those of `swaps`, and all others of their sets
+  std::vector<std::string> kept = {};   ///< KeptCopy::id
+  bool operator==(const Replacement&) const = default;
+
+  [[nodiscard]] bool under_way() const {
+    return phase == Phase::kClearing || phase == Phase::kFilling;
+  }
+};
 
 struct LedgerState {
   int format = 1;
   Copies copies = {};
   std::vector<KeptCopy> kept = {};
   std::string home = {};  ///< the identity and the path of the folder that it was written in
+  std::vector<Replacement> replacements = {};
   bool operator==(const LedgerState&) const = default;
+
+  /// kUnavailable while the item's set may be part old and part restored.
+  [[nodiscard]] Status check_settled(const StorageItem& item) const;
 };
 
 /// The lineage of this host's copies, in a file beside them. Safe for any thread.

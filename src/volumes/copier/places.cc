@@ -13,6 +13,7 @@
 #include "io/loop.h"
 #include "io/standby_marker.h"
 #include "state/damaged_copy.h"
+#include "state/data_jobs.h"
 #include "volumes/parents.h"
 #include "volumes/tree/files.h"
 
@@ -56,6 +57,14 @@ std::string standby_path(const std::string& folder, const StorageItem& item,
 tl::unexpected<Error> gone(const StorageItem& item) {
   return fail(ErrorCode::kInvalid,
               item.text() + " was removed or replaced there, or its disk is not mounted");
+}
+
+Status check_mounted(const StorageItem& item, const std::string& path,
+                     const std::string& unmounted) {
+  if (unmounted.empty() || has_entries(path)) return {};
+  return fail(ErrorCode::kInvalid, item.text() + " was on the disk at " + unmounted +
+                                       ", which is not mounted. Mount it, or put a file in that "
+                                       "folder to use it without the disk");
 }
 
 Result<std::string> Places::real_path(const StorageItem& item) const {
@@ -254,11 +263,12 @@ Status Places::set_aside(const StorageItem& item, Why why) {
   if (const std::string from = locate(item, copy); !from.empty() && has_entries(from)) {
     if (from == copy.path)
       if (Status unused = check_unused(item, copy.path); !unused) return unused;
-    KeptCopy kept =
-        new_kept(item, copy.path,
-                 std::string(why != Why::kDiverged ? kDamagedCopyPrefix : "") + random_id());
+    const std::string_view prefix = why == Why::kDiverged   ? ""
+                                    : why == Why::kReplaced ? kReplacedCopyPrefix
+                                                            : kDamagedCopyPrefix;
+    KeptCopy kept = new_kept(item, copy.path, std::string(prefix) + random_id());
     kept.diverged = true;
-    if (copy.whole()) kept.seed = copy.lineage.seed;
+    if (copy.whole() && why != Why::kReplaced) kept.seed = copy.lineage.seed;
     if (why != Why::kDamaged) kept.branch = copy.lineage.branch();
     if (Status moved = keep(kept, from); !moved) return moved;
     if (from == copy.path) drop_volume(item, from);

@@ -57,8 +57,9 @@ class Places {
   [[nodiscard]] Status withdraw(const StorageItem& item);
   enum class Why : uint8_t {
     kDiverged,
-    kDamaged,  ///< it may also have rounds that the next primary lacks
-    kRepair,   ///< it is damaged, and the primary has all its rounds
+    kDamaged,   ///< it may also have rounds that the next primary lacks
+    kRepair,    ///< it is damaged, and the primary has all its rounds
+    kReplaced,  ///< by a restore
   };
   /// Keeps the copy's files for a user to look at, and forgets the copy.
   [[nodiscard]] Status set_aside(const StorageItem& item, Why why = Why::kDiverged);
@@ -83,6 +84,10 @@ class Places {
   Ledger& ledger_;
   const Engine& engine_;
 };
+
+/// Fails if nothing is at `path` because its disk is gone. `unmounted`: as in Expectation.
+[[nodiscard]] Status check_mounted(const StorageItem& item, const std::string& path,
+                                   const std::string& unmounted);
 
 /// Why a copy that the ledger knows cannot be used.
 [[nodiscard]] tl::unexpected<Error> gone(const StorageItem& item);

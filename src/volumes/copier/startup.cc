@@ -1,5 +1,7 @@
 #include "volumes/copier/startup.h"
 
+#include "volumes/copier/replacements.h"
+
 namespace kith::volumes {
 namespace {
 
@@ -28,6 +30,7 @@ bool find_again(CopyHost& host, const StorageItem& item, Copy& copy) {
 }  // namespace
 
 void review_ledger(CopyHost& host) {
+  undo_interrupted_replacements(host);
   const std::string& folder = host.places.folder();
   const std::string home = identity_of(folder) + " " + folder;
   const auto review = [&](LedgerState& state) {

@@ -1,0 +1,371 @@
+#include "volumes/copier/replacements.h"
+
+#include <fcntl.h>
+#include <unistd.h>
+
+#include <algorithm>
+
+#include "io/loop.h"
+#include "io/standby_marker.h"
+#include "volumes/copier/kept.h"
+#include "volumes/copier/room.h"
+#include "volumes/copier/standby.h"
+#include "volumes/parents.h"
+#include "volumes/tree/file_moves.h"
+
+namespace kith::volumes {
+namespace {
+
+using SwapPhase = Replacement::Phase;
+
+/// The oldest finished ones are forgotten.
+constexpr size_t kMaxReplacements = 64;
+
+bool lies_within(const std::string& path, const std::string& folder) {
+  return (path + "/").starts_with(folder + "/");
+}
+
+ItemLocks::Hold hold_replacement(CopyHost& host, const std::string& id) {
+  return host.locks.hold({{StorageItem::Kind::kPath, host.places.folder() + "/restore-" + id}},
+                         nullptr);
+}
+
+std::optional<Replacement> find_replacement(const CopyHost& host, const std::string& id) {
+  for (const Replacement& one : host.ledger.state().replacements)
+    if (one.id == id) return one;
+  return std::nullopt;
+}
+
+void put_replacement(LedgerState& state, const Replacement& one) {
+  const auto at = std::ranges::find(state.replacements, one.id, &Replacement::id);
+  (at == state.replacements.end() ? state.replacements.emplace_back() : *at) = one;
+}
+
+Status enter_phase(CopyHost& host, Replacement& one, SwapPhase phase) {
+  one.phase = phase;
+  return host.ledger.change([&](LedgerState& state) {
+    // A sender may have looked at the trees in between.
+    for (const StorageItem& item : one.items) host.imaged_at[item] = read_now().mono;
+    return put_replacement(state, one), Status{};
+  });
+}
+
+Status each_swap(const Replacement& one, Status (Swap::*step)() const) {
+  for (const Swap& swap : one.swaps)
+    if (Status done = (swap.*step)(); !done) return done;
+  return {};
+}
+
+/// Back to kStaged, by what the ledger says.
+Status undo_swaps(CopyHost& host, const std::string& id) {
+  auto one = find_replacement(host, id);
+  if (!one || !one->under_way()) return {};
+  Status done;
+  if (one->phase == SwapPhase::kFilling) done = each_swap(*one, &Swap::undo_fill);
+  if (done) done = enter_phase(host, *one, SwapPhase::kClearing);
+  if (done) done = each_swap(*one, &Swap::undo_clear);
+  if (done) done = enter_phase(host, *one, SwapPhase::kStaged);
+  if (done) return {};
+  return fail(ErrorCode::kUnavailable,
+              "the restore was interrupted, and the old data is not back in place yet: " +
+                  done.error().message);
+}
+
+Status remove_staged(CopyHost& host, const std::string& id) {
+  if (Status undone = undo_swaps(host, id); !undone) return undone;
+  auto one = find_replacement(host, id);
+  if (!one) return {};
+  if (one->phase == SwapPhase::kDone)
+    return fail(ErrorCode::kConflict, "the data of restore " + id + " is in place already");
+  // Half of a stage must not be put in place. But the stage may be what has filled the disk.
+  one->phase = SwapPhase::kAbandoned;
+  (void)host.ledger.change(
+      [&](LedgerState& state) { return put_replacement(state, *one), Status{}; },
+      Ledger::Write::kIfPossible);
+  if (Status removed = each_swap(*one, &Swap::remove_stage); !removed) return removed;
+  return host.ledger.change(
+      [&](LedgerState& state) { return std::erase(state.replacements, *one), Status{}; });
+}
+
+// --- Staging -----------------------------------------------------------------------------------
+
+/// Where containers find the item, or will.
+Result<std::string> place_of(const CopyHost& host, const StorageItem& item) {
+  auto real = host.places.real_path(item);
+  if (!real || item.kind == StorageItem::Kind::kPath) return real;
+  const auto volume = host.engine.volume(item.name);
+  if (volume) return volume->mountpoint;
+  if (volume.error().code == ErrorCode::kNotFound)
+    return parent_of(host.places.folder()) + "/volumes/" + item.name + "/_data";
+  return fail(
+      volume.error().code == ErrorCode::kInvalid ? ErrorCode::kInvalid : ErrorCode::kUnavailable,
+      volume.error().message);
+}
+
+/// Whether `place`, or what is created there, can be renamed into `folder`.
+bool renames_into(std::string place, const std::string& folder) {
+  struct stat from {};
+  struct stat to {};
+  while (stat(place.c_str(), &from) != 0 && place != "/") place = parent_of(place);
+  const auto mount_of = [](const std::string& path) {
+    return mount_above(resolved(path).value_or(path) + "/");
+  };
+  return stat(folder.c_str(), &to) == 0 && (!S_ISDIR(from.st_mode) || from.st_dev == to.st_dev) &&
+         mount_of(place) == mount_of(folder);
+}
+
+Status check_place(const StorageItem& item, const std::string& place) {
+  if (!name_exists(place) || is_standby_marker(place)) return {};
+  if (struct stat info{};
+      stat(place.c_str(), &info) != 0 || (!S_ISDIR(info.st_mode) && !S_ISREG(info.st_mode)))
+    return fail(ErrorCode::kInvalid,
+                place + " is a broken link, a socket or a device. Move it away, or mount its disk");
+  // A disk that is mounted inside would leave with the old data.
+  if (const auto size = measure(place); !size && size.error().code == ErrorCode::kInvalid)
+    return fail(ErrorCode::kInvalid, item.text() + ": " + size.error().message);
+  return {};
+}
+
+Result<Swap> plan_swap(const CopyHost& host, const DataJob& job, const DataTree& tree) {
+  const StorageItem& item = tree.item;
+  const bool volume = item.kind == StorageItem::Kind::kVolume;
+  const auto place = place_of(host, item);
+  if (!place) return fail(place.error());
+  Status ready = check_mounted(item, *place, job.expectation(item).unmounted);
+  if (ready && !volume) ready = make_parents(item.name, tree.parents);
+  if (ready && !volume && !name_exists(*place)) ready = guard_parents(item.name, tree.parents);
+  if (ready) ready = check_place(item, *place);
+  if (!ready) return fail(ready.error());
+  const std::string beside = volume ? host.places.folder() : parent_of(*place);
+  if (identity_of(beside).empty())
+    return fail(ErrorCode::kInvalid, beside + " does not exist. Create it, or mount its disk");
+  Swap swap{.item = item,
+            .place = *place,
+            .file = tree.file,
+            .inside = !renames_into(*place, beside),
+            .has_files = tree.files > 0 || tree.file,
+            .labels = tree.labels};
+  if (swap.file && (swap.inside || volume))
+    return fail(ErrorCode::kInvalid,
+                item.text() + " is a volume or a mount point, so a single file cannot replace it");
+  if (swap.inside && volume)
+    if (const auto made = host.engine.create(item.name, tree.labels); !made)
+      return fail(made.error());
+  swap.stage = (swap.inside ? *place : beside) + "/" + std::string(kRestoreFolder) +
+               (swap.inside ? "/" : "-") + job.name + "-" + std::to_string(item.hash());
+  return swap;
+}
+
+Status add_replacement(LedgerState& state, const Replacement& one) {
+  std::vector<Replacement>& all = state.replacements;
+  if (all.size() >= kMaxReplacements) {
+    const auto oldest = std::ranges::find(all, SwapPhase::kDone, &Replacement::phase);
+    if (oldest == all.end())
+      return fail(ErrorCode::kTooLarge, "a host can run " + std::to_string(kMaxReplacements) +
+                                            " restores at a time. Wait for the others");
+    all.erase(oldest);
+  }
+  all.push_back(one);
+  return {};
+}
+
+// --- Replacing ---------------------------------------------------------------------------------
+
+/// restic syncs nothing that it restores.
+Status sync_staged(CopyHost& host, Replacement& one) {
+  if (!one.boot.empty() && one.boot != host.boot)
+    return fail(ErrorCode::kInvalid,
+                "the host restarted before the restored files were on its disk. Restore again");
+  for (const Swap& swap : one.swaps) {
+    const Fd tree = open_folder(AT_FDCWD, swap.tree());
+    if (!tree || (swap.has_files && !has_entries(swap.tree())) ||
+        (swap.file && !open_file_beneath(tree.get(), kSingleName)))
+      return fail(ErrorCode::kInvalid, "the restored files of " + swap.item.text() +
+                                           " are missing in " + swap.tree() + ". Restore again");
+    if (!one.boot.empty() && syncfs(tree.get()) != 0) return errno_fault("sync", swap.tree());
+  }
+  one.boot.clear();
+  return enter_phase(host, one, SwapPhase::kStaged);
+}
+
+Status check_swappable(const CopyHost& host, const DataJob& job, const Swap& swap) {
+  if (Status settled = host.ledger.state().check_settled(swap.item); !settled) return settled;
+  if (job.expectation(swap.item).primary &&
+      host.ledger.find(swap.item).value_or(Copy{}).role != CopyRole::kPrimary)
+    return fail(ErrorCode::kUnavailable, swap.item.text() + " is moving to another host");
+  const auto place = place_of(host, swap.item);
+  if (!place) return fail(place.error());
+  if (*place != swap.place)
+    return fail(ErrorCode::kInvalid,
+                swap.item.text() + " now leads to " + *place + ". Restore again");
+  const Status unused = host.places.check_unused(swap.item, swap.place);
+  return unused ? unused : fail(ErrorCode::kUnavailable, unused.error().message);
+}
+
+/// Chooses `swap.aside`. Only a marker and an empty folder are not kept.
+Status prepare_swap(CopyHost& host, Swap& swap, std::vector<KeptCopy>& kept) {
+  const StorageItem& item = swap.item;
+  // The standby of a removed project may be all that is left of its data.
+  if (const auto own = host.ledger.find(item);
+      own && host.places.locate(item, *own) == host.places.standby(item, *own))
+    if (Status moved = host.places.set_aside(item, Places::Why::kReplaced); !moved) return moved;
+  if (item.kind == StorageItem::Kind::kVolume)
+    if (const auto made = host.engine.create(item.name, swap.labels); !made)
+      return fail(made.error());
+  swap.aside = name_exists(swap.place) ? swap.stage + "/old" : "";
+  if (const auto size = measure(swap.place);
+      size && swap.inside ? size->names != 0 : has_entries(swap.place)) {
+    KeptCopy& old = kept.emplace_back(
+        host.places.new_kept(item, swap.place, std::string(kReplacedCopyPrefix) + random_id()));
+    if (swap.inside) old.path = parent_of(swap.stage) + "/kept-" + old.id;
+    if (size) old.bytes = size->allocated;
+    swap.aside = old.path;
+  }
+  return swap.prepare();
+}
+
+/// Each copy begins a branch, with a rank that no failover reaches.
+void outrank_old_data(const CopyHost& host, const Replacement& one, CopyRank highest,
+                      Copies& copies) {
+  for (const StorageItem& item : one.items)
+    if (const auto own = copies.find(item); own != copies.end()) {
+      highest.decisions = std::max(highest.decisions, own->second.rank.decisions);
+      highest.generation = std::max(highest.generation, own->second.rank.generation);
+    }
+  Rng rng(random_number());
+  for (const StorageItem& item : one.items) {
+    const auto own = copies.find(item);
+    if (own == copies.end()) continue;
+    Copy& copy = own->second;
+    const auto swap = std::ranges::find_if(one.swaps, [&](const Swap& some) {
+      return some.item == item || lies_within(copy.path, some.place);
+    });
+    if (swap != one.swaps.end()) {
+      if (swap->item == item) copy.path = swap->place, copy.file = swap->file;
+      copy.root = copy.file ? kSingleName : identity_of(copy.path);
+      copy.above = identity_of(parent_of(copy.path));
+    } else if (copy.role != CopyRole::kPrimary) {
+      continue;
+    }
+    note_restore(copy, highest, rng);
+    copy.boot = host.boot;
+  }
+}
+
+Status swap_all(CopyHost& host, const DataJob& job, Replacement one) {
+  one.items = job.items;
+  for (const Swap& swap : one.swaps)
+    if (std::ranges::count(one.items, swap.item) == 0)
+      return fail(ErrorCode::kInvalid, swap.item.text() + " is staged, and was not named");
+  const ItemLocks::Hold hold = host.locks.hold(one.items, nullptr);
+  if (Status finished = finish_journals(host, one.items); !finished) return finished;
+  for (const Swap& swap : one.swaps)
+    if (Status possible = check_swappable(host, job, swap); !possible) return possible;
+  std::vector<KeptCopy> kept;
+  for (Swap& swap : one.swaps)
+    if (Status ready = prepare_swap(host, swap, kept); !ready) return ready;
+
+  Status done = enter_phase(host, one, SwapPhase::kClearing);
+  if (done) done = each_swap(one, &Swap::clear);
+  if (done) done = enter_phase(host, one, SwapPhase::kFilling);
+  if (done) done = each_swap(one, &Swap::fill);
+  if (done)
+    done = host.ledger.change([&](LedgerState& state) {
+      outrank_old_data(host, one, job.highest, state.copies);
+      state.kept.insert(state.kept.end(), kept.begin(), kept.end());
+      std::ranges::transform(kept, std::back_inserter(one.kept), &KeptCopy::id);
+      one.phase = SwapPhase::kDone;
+      return put_replacement(state, one), Status{};
+    });
+  if (Status undone = done ? Status{} : undo_swaps(host, one.id); !undone) return undone;
+  return done;
+}
+
+}  // namespace
+
+Result<std::vector<DataTree>> stage_replacement(CopyHost& host, const DataJob& job) {
+  // An agent that has lost its state never comes back for its stage.
+  const auto named = [&](const Swap& swap) {
+    return std::ranges::count(job.trees, swap.item, &DataTree::item) != 0;
+  };
+  for (const Replacement& other : host.ledger.state().replacements)
+    if (other.phase != SwapPhase::kDone && std::ranges::any_of(other.swaps, named))
+      if (Status removed = unstage_replacement(host, other.id); !removed)
+        return fail(ErrorCode::kUnavailable, removed.error().message);
+  const ItemLocks::Hold hold = hold_replacement(host, job.name);
+  if (Status removed = remove_staged(host, job.name); !removed) return fail(removed.error());
+
+  Replacement one{.id = job.name, .boot = host.boot};
+  std::vector<DataTree> trees = job.trees;
+  Room room;
+  for (DataTree& tree : trees) {
+    const auto swap = plan_swap(host, job, tree);
+    if (!swap) return fail(swap.error());
+    for (const Swap& other : one.swaps)
+      if (lies_within(swap->place, other.place) || lies_within(other.place, swap->place))
+        return fail(ErrorCode::kInvalid, tree.item.text() + " and " + other.item.text() +
+                                             " overlap on this host. Restore into a folder");
+    if (Status added =
+            room.add(swap->inside ? swap->place : parent_of(swap->stage), tree.bytes, tree.files);
+        !added)
+      return fail(added.error());
+    tree.path = one.swaps.emplace_back(*swap).tree();
+  }
+  if (Status fits = room.check("the restored data"); !fits) return fail(fits.error());
+  if (Status noted =
+          host.ledger.change([&](LedgerState& state) { return add_replacement(state, one); });
+      !noted)
+    return fail(noted.error());
+  for (const Swap& swap : one.swaps) {
+    if (const auto above = swap.inside ? private_folder(parent_of(swap.stage)) : Fd(); !above)
+      return fail(above.error());
+    if (mkdir(swap.stage.c_str(), 0700) != 0 || mkdir(swap.tree().c_str(), 0755) != 0)
+      return errno_fault("create", swap.stage);
+  }
+  return trees;
+}
+
+Result<std::vector<KeptCopy>> replace_items(CopyHost& host, const DataJob& job) {
+  const ItemLocks::Hold hold = hold_replacement(host, job.name);
+  if (Status undone = undo_swaps(host, job.name); !undone) return fail(undone.error());
+  auto one = find_replacement(host, job.name);
+  if (!one || one->phase == SwapPhase::kAbandoned)
+    return fail(ErrorCode::kNotFound, "the restored files were discarded. Restore again");
+  if (one->phase != SwapPhase::kDone) {
+    if (Status synced = sync_staged(host, *one); !synced) return fail(synced.error());
+    if (!job.refusal.message.empty()) return fail(job.refusal);
+    if (Status swapped = swap_all(host, job, *one); !swapped) return fail(swapped.error());
+    one = find_replacement(host, job.name).value_or(*one);
+  }
+  if (Replacement rest{.id = one->id, .kept = one->kept}; each_swap(*one, &Swap::remove_stage))
+    (void)enter_phase(host, rest, SwapPhase::kDone);
+  std::vector<KeptCopy> kept;
+  for (const std::string& id : one->kept)
+    if (const auto found = find_kept(host.ledger, id)) kept.push_back(*found);
+  return kept;
+}
+
+Status unstage_replacement(CopyHost& host, const std::string& id) {
+  const ItemLocks::Hold hold = hold_replacement(host, id);
+  return remove_staged(host, id);
+}
+
+void remove_useless_stages(CopyHost& host) {
+  const auto elsewhere = [&](const Swap& swap) {
+    return !host.links.source_of(swap.item).from.none();
+  };
+  for (const Replacement& listed : host.ledger.state().replacements) {
+    const ItemLocks::Hold hold = hold_replacement(host, listed.id);
+    const auto one = find_replacement(host, listed.id);
+    if (one &&
+        (one->phase == SwapPhase::kAbandoned || (!one->boot.empty() && one->boot != host.boot) ||
+         std::ranges::any_of(one->swaps, elsewhere)))
+      (void)remove_staged(host, one->id);
+  }
+}
+
+void undo_interrupted_replacements(CopyHost& host) {
+  for (const Replacement& one : host.ledger.state().replacements) (void)undo_swaps(host, one.id);
+}
+
+}  // namespace kith::volumes
