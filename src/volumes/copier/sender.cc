@@ -176,12 +176,19 @@ class Sender final : public OpSink, public InstantImager::Owner {
 
   /// That they are still the branches which the standby was offered.
   Status check_primary(const LedgerState& state) const {
+    for (const StorageItem& item : items_)
+      if (Status settled = state.check_settled(item); !settled) return settled;
     for (size_t i = 0; i < items_.size(); ++i)
       if (const auto copy = state.copies.find(items_[i]);
           copy == state.copies.end() || copy->second.role != CopyRole::kPrimary ||
           copy->second.lineage.branch() != image_[i].lineage.branch())
         return fail("this host is not the primary of " + items_[i].text());
     return {};
+  }
+
+  /// Since the connection began, so it has to offer a new branch.
+  [[nodiscard]] bool restored() const {
+    return host_.ledger.find(items_.front()).value_or(Copy{}).restored > image_.front().restored;
   }
 
   Result<std::vector<Source>> open_sources() {
@@ -219,7 +226,7 @@ class Sender final : public OpSink, public InstantImager::Owner {
     if (Status begun = begin(); !begun) return begun;
     for (first_round_ = true;; first_round_ = false) {
       if (Status ordered = read_order(); !ordered) return ordered;
-      if (exact_ != (order_.interval != Duration{})) return {};
+      if (exact_ != (order_.interval != Duration{}) || restored()) return {};
       if (order_.hand_over != 0) return hand_over();
       const auto wait = exact_ ? round() : loose_pass();
       if (!wait) return fail(wait.error());
@@ -313,7 +320,7 @@ class Sender final : public OpSink, public InstantImager::Owner {
   /// Scrubs until then, or until the order changes.
   Status rest(Instant until) {
     // A sleep within the round may have taken the wake-up of a new order.
-    while (host_.links.send_order(items_, to_) == order_) {
+    while (host_.links.send_order(items_, to_) == order_ && !restored()) {
       const auto wait = exact_ ? scrubs_.advance() : Duration(1s);
       if (!wait) return fail(wait.error());
       const Duration left = until - read_now().mono;

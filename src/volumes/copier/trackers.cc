@@ -12,6 +12,7 @@ namespace {
 constexpr const char* kPeerNote = "peer";
 constexpr const char* kRootNote = "root";
 constexpr const char* kCrashNote = "crash";
+constexpr const char* kRestoredNote = "restored";
 /// A link that was stopped gives its tracker back within this, unless its disk hangs.
 constexpr Duration kToReturn = std::chrono::seconds(10);
 
@@ -55,8 +56,19 @@ void Trackers::open(Slot& slot, const Copy& copy) {
     slot.tracker = std::make_unique<Tracker>(copy.lineage.seed, slot.path, notifier_);
   Tracker& tracker = *slot.tracker;
   Manifest& manifest = tracker.manifest;
-  if (manifest.note(kRootNote) != root)
+  const std::string restored = copy.restored == 0 ? "" : std::to_string(copy.restored);
+  if (copy.role == CopyRole::kPrimary && copy.restored != 0 &&
+      manifest.note(kRestoredNote) != restored) {
+    // What differs after a restore is neither damaged nor lost.
+    manifest.forget_stamps();
+    for (const Trust trust : {Trust::kRelocated, Trust::kLearned})
+      manifest.replace_trust(trust, Trust::kUnread);
+    tracker.changes.doubt_all();
+    tracker.changes.suspect_all();
+  } else if (manifest.note(kRootNote) != root) {
     copy.role == CopyRole::kPrimary ? relocate(manifest, copy.path) : manifest.clear();
+  }
+  manifest.set_note(kRestoredNote, restored);
   if (!copy.crash.empty() && manifest.note(kCrashNote) != copy.crash) {
     tracker.after_crash = true;
     copy.whole() ? tracker.changes.doubt_after_crash() : tracker.changes.doubt_all();
