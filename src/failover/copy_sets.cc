@@ -204,14 +204,10 @@ class CopyPlanner {
 
   /// A standby gets the rank of a restore only with its data. Until then it would undo the restore,
   /// however recent its last round is.
-  void demote_unrestored() {
-    if (set_.record.copy.restored == 0 || set_.items.empty()) return;
-    for (auto& [node, state] : set_.record.standbys) {
-      const auto host = hosts_.find(node);
-      const PublishedCopy* record = host ? record_on(hosts_[*host], set_.items.front()) : nullptr;
-      if (record == nullptr || record->copy.rank.decisions < set_.record.copy.restored)
-        state = StandbyState::kCopying;
-    }
+  bool lacks_restore(std::optional<uint32_t> host) const {
+    if (set_.record.copy.restored == 0 || set_.items.empty()) return false;
+    const PublishedCopy* record = host ? record_on(hosts_[*host], set_.items.front()) : nullptr;
+    return record == nullptr || record->copy.rank.decisions < set_.record.copy.restored;
   }
 
   void find_primary() {
@@ -239,7 +235,8 @@ class CopyPlanner {
     primary_ = winners.begin()->first;
     set_.primary = hosts_[*primary_].id;
     set_.record = *winners.begin()->second;
-    demote_unrestored();
+    for (auto& [node, state] : set_.record.standbys)
+      if (lacks_restore(hosts_.find(node))) state = StandbyState::kCopying;
     const Copy& own = set_.record.copy;
     set_.outranks = own.rank.decisions;
     for (const auto& [host, rival] : losers) {
@@ -426,7 +423,9 @@ class CopyPlanner {
   Reason waits_for_host(uint32_t host) const {
     const std::string down = hosts_.names({host});
     if (const auto standby = set_.items.empty() ? std::nullopt : newest_standby(false))
-      return reason(Code::kPrimaryDown, host, {down, hosts_.name(*standby)});
+      return reason(Code::kPrimaryDown, host,
+                    {down, hosts_.name(*standby),
+                     lacks_restore(standby) ? ". That copy is from before the last restore" : ""});
     if (primary_ && host != primary_ && hosts_.present(*primary_))
       return reason(Code::kSuccessorDown, host, {down, hosts_.name(*primary_)});
     for (const auto& [node, unfit] : set_.unfit)

@@ -135,7 +135,7 @@ constexpr std::array kWordings = {
     Wording{
         Code::kPrimaryDown, "primary_down",
         "{waits} for {0}, which has its data. `kith move {slot} {1}` starts it on the copy that "
-        "{1} has, without the writes since that was made"},
+        "{1} has, without the writes since that was made{2}"},
     Wording{Code::kPrimaryDownPartlyCopied, "primary_down_partly_copied",
             "{waits} for {0}, which has its data. `kith move --no-copy {slot} {1}` starts it {2}"},
     Wording{Code::kPrimaryDownStandbyUnfit, "primary_down_standby_unfit",

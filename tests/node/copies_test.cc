@@ -147,6 +147,28 @@ TEST_CASE("moves: a move ends when its volumes turn out to have different primar
   CHECK(step.move.refused == "its volumes have their primary copies on different hosts");
 }
 
+TEST_CASE("copies: no copy from before a restore takes over") {
+  Site site;
+  site.add(database(kTwoCopies + R"(,"io.kith.failover":"eager")"));
+  site.has(1, Kind::kVolume, "rows");
+  const std::vector<uint64_t> since = site.plan().copy_sets.at(0).since;
+  Copy& primary = (site.copies[1].copies[kRows] = {{CopyRole::kPrimary},
+                                                   since,
+                                                   {{node_id(2), StandbyState::kCurrent}}})
+                      .copy;
+  Copy& standby = (site.copies[2].copies[kRows] = {{.round = 1}, since}).copy;
+  site.nodes[0].liveness = Liveness::kDead;
+  REQUIRE(site.plan().copy_sets.at(0).heir == node_id(2));
+
+  Rng rng(1);
+  note_restore(primary, {}, rng);
+  CHECK(site.plan().copy_sets.at(0).phase == CopySet::Phase::kHostDown);
+  site.copies[3].copies[kRows] = {{.role = CopyRole::kPrimary, .rank = {0, 7}}, since};
+  CHECK(site.plan().copy_sets.at(0).host == node_id(1));
+  standby.rank = primary.rank;
+  CHECK(site.plan().copy_sets.at(0).heir == node_id(2));
+}
+
 TEST_CASE("copies: a leftover standby on the primary's host does not stand in for a volume") {
   PartedSite site;
   site.copies[1].copies[kLogs].copy = {.role = CopyRole::kStandby, .round = 1};

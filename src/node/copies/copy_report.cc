@@ -10,6 +10,7 @@
 #include "node/copies/primary_role.h"
 #include "node/store/work.h"
 #include "state/damaged_copy.h"
+#include "state/data_jobs.h"
 
 namespace kith {
 namespace {
@@ -113,6 +114,7 @@ const char* reason_of(const KeptCopy& kept) {
     return kept.diverged ? "files changed in a power cut of the primary"
                          : "files seem damaged on the primary";
   if (kept.id.starts_with(kDamagedCopyPrefix)) return "damaged standby copy";
+  if (kept.id.starts_with(kReplacedCopyPrefix)) return "replaced by a restore";
   return kept.diverged ? "written on both sides" : "in the way of a copy";
 }
 
@@ -151,7 +153,7 @@ void report_copies(const Context& ctx, const CopierFacts& facts, StatusReport& r
     for (const KeptCopy& one : doc->kept) {
       if (!ctx.catalog.roster().contains(node)) break;
       if (one.form != KeptCopy::Form::kGoodFiles) {
-        ++kept;
+        kept += one.id.starts_with(kReplacedCopyPrefix) ? 0 : 1;  // the user asked for those
         continue;
       }
       Symptom& damage = report.warn(

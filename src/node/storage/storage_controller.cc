@@ -130,6 +130,17 @@ void StorageController::note_primaries() {
   }
 }
 
+void StorageController::data_replaced(const std::vector<StorageItem>& items) {
+  if (items.empty()) return;
+  for (const auto& [node, doc] : ctx_.catalog.storage())
+    for (const auto& [item, kept] : doc->items)
+      if (kept.used != 0 && covers(items, item)) {
+        memory_.has_newest(item);
+        next_.items.insert(item);
+      }
+  storage_changed();
+}
+
 void StorageController::reconcile(Now now) {
   if (ctx_.work.storage().services.empty() && facts_.empty()) return;
   std::set<std::string> ids;

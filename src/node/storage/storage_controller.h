@@ -37,6 +37,9 @@ class StorageController final : public Controller {
   [[nodiscard]] Result<std::vector<ServicePreview>> preview(std::span<const std::string> specs,
                                                             const StorageSurvey& survey);
 
+  /// A restore has made this host's data the latest, although no task has used it yet.
+  void data_replaced(const std::vector<StorageItem>& items);
+
   void document_changed(const std::string& key, const ServiceDoc* before, Now now) override;
   void host_event(HostEvent& event, Now now) override;
   void reconcile(Now now) override;
