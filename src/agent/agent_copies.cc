@@ -2,6 +2,9 @@
 
 #include <utility>
 
+#include "api/restores/restore_record.h"
+#include "state/action_record.h"
+
 namespace kith {
 
 AgentCopies::AgentCopies(Loop& loop, Node& node, const Config& config, const Identity& identity,
@@ -19,7 +22,14 @@ AgentCopies::AgentCopies(Loop& loop, Node& node, const Config& config, const Ide
              static_cast<int64_t>(config.volumes.scrub_mbit) * 125'000,
              std::chrono::hours(config.volumes.scrub_hours)},
       link_(
-          loop, config.api.socket + ".cp", [this] { return setup(); }, std::move(tell)) {}
+          loop, config.api.socket + ".cp", [this] { return setup(); }, std::move(tell)),
+      data_(loop, node, link_) {}
+
+void AgentCopies::engine_up(const EngineUp& up) {
+  setup_.docker_root = up.root_dir;
+  // The copier puts the old data back if a power cut has interrupted a restore.
+  if (!action_records(node_.documents(), kRestoreAction).empty()) link_.want();
+}
 
 volumes::CopierSetup AgentCopies::setup() const {
   volumes::CopierSetup out = setup_;

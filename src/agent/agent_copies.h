@@ -5,6 +5,7 @@
 
 #include "agent/config.h"
 #include "agent/copier_link.h"
+#include "agent/data_jobs.h"
 #include "api/cluster_copies.h"
 #include "node/node.h"
 
@@ -19,7 +20,7 @@ class AgentCopies final : public ClusterCopies {
   AgentCopies(Loop& loop, Node& node, const Config& config, const Identity& identity,
               CopierLink::Told tell, Submit submit);
 
-  void engine_up(const EngineUp& up) { setup_.docker_root = up.root_dir; }
+  void engine_up(const EngineUp& up);
   [[nodiscard]] CopierLink& link() { return link_; }
 
   [[nodiscard]] const StoragePlan& plan() const override { return node_.work().storage(); }
@@ -41,6 +42,25 @@ class AgentCopies final : public ClusterCopies {
   void check_files(FileBundle bundle, std::function<void(Result<FileCheck>)> done) override {
     link_.check_files(std::move(bundle), std::move(done));
   }
+  void checkpoint(CheckpointOrder order, std::function<void(Result<Checkpoint>)> done) override {
+    data_.checkpoint(order, std::move(done));
+  }
+  void drop_checkpoints(std::vector<std::string> except,
+                        std::function<void(Status)> done) override {
+    data_.run({.kind = volumes::DataJob::Kind::kDrop, .except = std::move(except)},
+              std::move(done));
+  }
+  void stage(const std::string& id, std::vector<DataTree> trees,
+             std::function<void(Result<std::vector<DataTree>>)> done) override {
+    data_.stage(id, std::move(trees), std::move(done));
+  }
+  void replace(const std::string& id, std::vector<StorageItem> items,
+               std::function<void(Result<std::vector<KeptCopy>>)> done) override {
+    data_.replace({id, std::move(items), std::move(done)});
+  }
+  void unstage(const std::string& id, std::function<void(Status)> done) override {
+    data_.run({.kind = volumes::DataJob::Kind::kUnstage, .name = id}, std::move(done));
+  }
 
  private:
   [[nodiscard]] volumes::CopierSetup setup() const;
@@ -49,6 +69,7 @@ class AgentCopies final : public ClusterCopies {
   Submit submit_;
   volumes::CopierSetup setup_;  ///< without the keys
   CopierLink link_;
+  DataJobs data_;
 };
 
 }  // namespace kith

@@ -72,6 +72,14 @@ void CopierLink::check_files(FileBundle bundle, std::function<void(Result<FileCh
   send({});
 }
 
+void CopierLink::run_data_job(volumes::DataJob job, DataDone done) {
+  want();
+  job.id = ++last_own_job_;
+  data_jobs_[job.id] = std::move(done);
+  unsent_data_.push_back(std::move(job));
+  send({});
+}
+
 uint64_t CopierLink::verify(const StorageItem& item) {
   const auto sends = [&](const SendOrder& order) {
     return order.interval != Duration{} && std::ranges::binary_search(order.items, item);
@@ -131,6 +139,13 @@ void CopierLink::hear(ByteView bytes) {
       told_(facts_);
       continue;
     }
+    if (line.starts_with(volumes::DataJobEnd::kPrefix)) {
+      const auto end = volumes::decode_data_job_end(line);
+      if (!end) return lost(end.error().message);
+      if (const auto asked = data_jobs_.extract(end->id))
+        asked.mapped()(end->error.message.empty() ? end : fail(end->error));
+      continue;
+    }
     auto facts = volumes::decode_facts(line);
     if (!facts) return lost(facts.error().message);
     if (facts->up) failures_ = 0;
@@ -148,7 +163,9 @@ void CopierLink::lost(const std::string& why) {
   verifications_.clear();
   const bool lasts = ++failures_ > kQuickTries;
   retry_.start(lasts ? kSlowRetry : kQuickRetry);
-  if (facts_.up || lasts) tell({false, lasts ? why : ""});
+  // A copier can end before its first report, with jobs that it will never answer.
+  if (facts_.up || lasts || data_jobs_.size() > unsent_data_.size())
+    tell({false, lasts ? why : ""});
 }
 
 void CopierLink::send(std::vector<CopyJob> jobs) {
@@ -165,7 +182,8 @@ void CopierLink::send(std::vector<CopyJob> jobs) {
                                             {std::move(orders)},
                                             std::move(jobs),
                                             std::exchange(unsent_files_, {}),
-                                            std::exchange(unsent_checks_, {})}));
+                                            std::exchange(unsent_checks_, {}),
+                                            std::exchange(unsent_data_, {})}));
 }
 
 void CopierLink::send_probes() {
@@ -195,6 +213,8 @@ void CopierLink::tell(CopierFacts facts) {
   for (const auto& [id, own] : std::exchange(own_jobs_, {})) own.done(fail(down));
   unsent_checks_.clear();
   for (const auto& [id, done] : std::exchange(checks_, {})) done(fail(down));
+  unsent_data_.clear();
+  for (const auto& [id, done] : std::exchange(data_jobs_, {})) done(fail(down));
 }
 
 }  // namespace kith

@@ -20,6 +20,8 @@ class CopierLink {
   CopierLink(Loop& loop, std::string own_socket, std::function<volumes::CopierSetup()> setup,
              Told told);
 
+  /// Connects without a command.
+  void want();
   void run(const CopierCommand& command);
   /// Passes a changed setup on, such as a new cluster key.
   void refresh();
@@ -27,6 +29,9 @@ class CopierLink {
   void run_job(CopyJob job, std::function<void(Status)> done);
   /// `done` is never called from within this.
   void check_files(FileBundle bundle, std::function<void(Result<FileCheck>)> done);
+  using DataDone = std::function<void(Result<volumes::DataJobEnd>)>;
+  /// `done` is never called from within this. kUnavailable if the copier stops meanwhile.
+  void run_data_job(volumes::DataJob job, DataDone done);
   /// Asks every link that sends the item to compare its copies. Gives the number that
   /// CopyLink::verified will have; 0 if there is no such link.
   [[nodiscard]] uint64_t verify(const StorageItem& item);
@@ -42,7 +47,6 @@ class CopierLink {
     std::function<void(Status)> done;
   };
 
-  void want();
   void reach();
   void start_copier();
   void connected(ByteStream stream);
@@ -71,6 +75,8 @@ class CopierLink {
   std::vector<FileOrders> unsent_files_;
   std::map<uint64_t, FileBundle> unsent_checks_;
   std::map<uint64_t, std::function<void(Result<FileCheck>)>> checks_;
+  std::vector<volumes::DataJob> unsent_data_;
+  std::map<uint64_t, DataDone> data_jobs_;
   std::map<StorageItem, uint64_t> verifications_;
   uint64_t last_verification_ = 0;
   std::map<uint64_t, OwnJob> own_jobs_;

@@ -9,6 +9,7 @@
 
 #include "failover/storage.h"
 #include "state/copier_io.h"
+#include "state/data_jobs.h"
 
 namespace kith {
 
@@ -45,6 +46,26 @@ class ClusterCopies {
   virtual void publish_files(FileBundle bundle, bool force, std::function<void(Status)> done) = 0;
   /// Compares them with this host's.
   virtual void check_files(FileBundle bundle, std::function<void(Result<FileCheck>)> done) = 0;
+
+  // Snapshots and restores. kUnavailable: try again, as after a restart of the copier.
+
+  /// Brings this host's checkpoint of that name to one instant. Its trees stay as they are until
+  /// the next call with that name, which also cancels this one. kTooLarge: there is no room.
+  virtual void checkpoint(CheckpointOrder order, std::function<void(Result<Checkpoint>)> done) = 0;
+  /// Cancels and deletes all of this host's checkpoints but those named.
+  virtual void drop_checkpoints(std::vector<std::string> except,
+                                std::function<void(Status)> done) = 0;
+  /// Gives `trees` back, each with an empty `path` to fill, on its item's file system. Another call
+  /// with that ID empties them. kTooLarge: there is no room. kConflict: they are in place already.
+  virtual void stage(const std::string& id, std::vector<DataTree> trees,
+                     std::function<void(Result<std::vector<DataTree>>)> done) = 0;
+  /// Puts all staged trees in their items' places, or none, and gives what was there. Another call
+  /// with that ID gives the same answer. After any error but kUnavailable, nothing has changed.
+  /// `items`: those that were staged.
+  virtual void replace(const std::string& id, std::vector<StorageItem> items,
+                       std::function<void(Result<std::vector<KeptCopy>>)> done) = 0;
+  /// Deletes what is staged under that ID, if anything. kConflict: it is in place already.
+  virtual void unstage(const std::string& id, std::function<void(Status)> done) = 0;
 };
 
 }  // namespace kith

@@ -19,6 +19,7 @@
 #include "volumes/copier/control.h"
 #include "volumes/copier/jobs.h"
 #include "volumes/copier/receiver.h"
+#include "volumes/copier/replacements.h"
 #include "volumes/copier/sender.h"
 #include "volumes/copier/startup.h"
 #include "volumes/project/file_watch.h"
@@ -110,6 +111,7 @@ class Copier {
         report(true);
       }
       for (const CopyJob& job : line->jobs) start(job);
+      for (const DataJob& job : line->data) start(job);
       keep_files(*line, credentials->identity.id());
     }
   }
@@ -139,8 +141,10 @@ class Copier {
                   });
     review_ledger(*host_);
     std::thread([this] {
-      for (measure_kept(host_->ledger);; std::this_thread::sleep_for(kTrackersStay))
+      for (measure_kept(host_->ledger);; std::this_thread::sleep_for(kTrackersStay)) {
         host_->trackers.close_unused(read_now().mono - kTrackersStay);
+        remove_useless_stages(*host_);
+      }
     }).detach();
     port_ = setup.port;
     listen();
@@ -206,6 +210,19 @@ class Copier {
     }).detach();
   }
 
+  void start(const DataJob& job) {
+    std::thread([this, job] {
+      loop_.post([this, job, end = answer_data_job(*host_, job)] {
+        if (job.kind == DataJob::Kind::kReplace && end.error.message.empty()) {
+          for (const auto& [key, sending] : senders_) sending.session->wake();
+          if (job.refusal.message.empty()) replaced_ = job.items;
+          report(true);
+        }
+        if (has_agent()) agent_.write(encode(end));
+      });
+    }).detach();
+  }
+
   void keep_files(const ControlLine& line, const NodeId& self) {
     if (line.files.empty() && line.checks.empty()) return;
     if (!files_)
@@ -233,9 +250,9 @@ class Copier {
     std::vector<CopyLink> links = host_->links.all();
     if (!in_full && state == reported_state_ && report_routine(links)) return;
     report_.stop();
-    agent_.write(
-        encode(CopierFacts{true, fault_, port_, state.copies, state.kept, links,
-                           std::exchange(done_, {}), file_reports_, std::exchange(checked_, {})}));
+    agent_.write(encode(CopierFacts{true, fault_, port_, state.copies, state.kept, links,
+                                    std::exchange(done_, {}), file_reports_,
+                                    std::exchange(checked_, {}), std::exchange(replaced_, {})}));
     reported_state_ = std::move(state);
     reported_links_ = std::move(links);
   }
@@ -288,6 +305,7 @@ class Copier {
   std::optional<FileWatch> files_;
   FileWatch::Reports file_reports_;
   std::vector<FileCheck> checked_;
+  Items replaced_;
   std::atomic<bool> told_ = false;
   LedgerState reported_state_;
   std::vector<CopyLink> reported_links_;

@@ -9,7 +9,9 @@
 #include <cerrno>
 #include <cstring>
 
+#include "volumes/copier/checkpoints.h"
 #include "volumes/copier/kept.h"
+#include "volumes/copier/replacements.h"
 #include "volumes/copier/standby.h"
 #include "volumes/tree/imager.h"
 #include "volumes/tree/journal.h"
@@ -210,7 +212,7 @@ Status discard_kept(CopyHost& host, const KeptCopy& kept) {
     };
     (void)host.ledger.change(disown, Ledger::Write::kIfPossible);
   }
-  if (Status removed = remove_tree(kept.path); !removed) return removed;
+  if (Status removed = remove_set_aside(kept.path); !removed) return removed;
   if (Status removed = Journal::remove(list_path(host.places, kept)); !removed) return removed;
   Status noted = host.ledger.change(
       [&](LedgerState& state) { return std::erase_if(state.kept, is_it), Status{}; });
@@ -256,7 +258,9 @@ Status probe(const CopyHost& host, const Items& items) {
     // It may have been renamed just now, and a missing standby is made again.
     if (path.empty() && (copy->role != CopyRole::kPrimary || host.ledger.find(item) != copy))
       continue;
-    if (Status usable = path.empty() ? gone(item) : probe_folder(path, item.text()); !usable)
+    if (Status usable = path.empty() ? gone(item) : probe_folder(path, item.text());
+        !usable && host.ledger.state().check_settled(item) &&
+        host.ledger.find(item).value_or(Copy{}).restored == copy->restored)
       return usable;
   }
   const Status docker = probe_folder(host.places.folder(), "Docker's data");
@@ -285,6 +289,8 @@ Result<bool> has_own_writes(CopyHost& host, const CopyJob& job) {
 Status run_job(CopyHost& host, const CopyJob& job) {
   using enum CopyJob::Kind;
   const ItemLocks::Hold hold = host.locks.hold(job.items, nullptr);
+  for (const StorageItem& item : job.items)
+    if (Status settled = host.ledger.state().check_settled(item); !settled) return settled;
   // A copy that has no room for its journal can still be deleted.
   if (Status finished = finish_journals(host, job.items); !finished) {
     if (job.kind != kDiscard) return finished;
@@ -321,7 +327,61 @@ Status run_job(CopyHost& host, const CopyJob& job) {
   return {};
 }
 
+/// The names become parts of paths, and a restore's trees come from a repository.
+Status check_data_job(const DataJob& job) {
+  constexpr int64_t kMostFiles = int64_t{1} << 40;
+  const auto plain = [](unsigned char c) {
+    return std::isalnum(c) != 0 || c == '_' || c == '.' || c == '-';
+  };
+  if (job.name.empty() || job.name.size() > kMaxDataName || !std::ranges::all_of(job.name, plain))
+    return fail(ErrorCode::kInvalid, "the name " + job.name + " must have 1 to " +
+                                         std::to_string(kMaxDataName) +
+                                         " letters, digits, dots, dashes or underscores");
+  if (job.trees.size() > kMaxDataItems)
+    return fail(ErrorCode::kInvalid, "a project can have " + std::to_string(kMaxDataItems) +
+                                         " volumes, folders and files on one host, and this has " +
+                                         std::to_string(job.trees.size()));
+  for (const DataTree& tree : job.trees)
+    if (std::ranges::count(job.trees, tree.item, &DataTree::item) != 1 || tree.files < 0 ||
+        tree.files > kMostFiles || static_cast<uint64_t>(tree.bytes) > kMaxFileSize)
+      return fail(ErrorCode::kInvalid,
+                  tree.item.text() + " is named twice, or has an impossible size");
+  return {};
+}
+
+Status run_data_job(CopyHost& host, const DataJob& job, DataJobEnd& end) {
+  using enum DataJob::Kind;
+  const auto store = [](auto result, auto& into) -> Status {
+    if (!result) return fail(result.error());
+    into = std::move(*result);
+    return {};
+  };
+  if (Status valid = job.kind == kDrop ? Status{} : check_data_job(job); !valid) return valid;
+  switch (job.kind) {
+    case kCheckpoint:
+      return store(take_checkpoint(host, job), end.checkpoint);
+    case kCancel:
+      cancel_checkpoint(host, job.name);
+      break;
+    case kDrop:
+      return drop_checkpoints(host, job.except);
+    case kStage:
+      return store(stage_replacement(host, job), end.staged);
+    case kReplace:
+      return store(replace_items(host, job), end.kept);
+    case kUnstage:
+      return unstage_replacement(host, job.name);
+  }
+  return {};
+}
+
 }  // namespace
+
+DataJobEnd answer_data_job(CopyHost& host, const DataJob& job) {
+  DataJobEnd end{job.id};
+  if (Status done = run_data_job(host, job, end); !done) end.error = done.error();
+  return end;
+}
 
 CopyJobEnd answer_job(CopyHost& host, const CopyJob& job) {
   CopyJobEnd end{job.id, {}};
