@@ -57,8 +57,9 @@ void TestHost::serve_docker() const {
     if (request.starts_with("POST")) std::filesystem::create_directories(volume);
     if (request.starts_with("DELETE")) std::filesystem::remove_all(parent_of(volume));
     const bool containers = request.starts_with("GET /containers");
-    const std::string body =
-        containers ? "[]" : R"({"Driver":"local","Mountpoint":")" + volume + "\"}";
+    const std::string body = request.starts_with("GET /containers/json") ? "[" + container_ + "]"
+                             : containers                                ? container_
+                                          : R"({"Driver":"local","Mountpoint":")" + volume + "\"}";
     const std::string answer =
         std::string("HTTP/1.1 ") + (containers || std::filesystem::exists(volume) ? "200" : "404") +
         " X\r\nConnection: close\r\nContent-Length: " + std::to_string(body.size()) + "\r\n\r\n" +
@@ -79,6 +80,11 @@ void TestHost::restart() {
 void TestHost::run(CopyJob job) {
   if (job.kept.empty()) job.items = {item};
   REQUIRE(answer_job(*copier, job).error == "");
+}
+
+void TestHost::run_container(const std::string& id, int pid, const std::string& folder) {
+  container_ = R"({"Id":")" + id + R"(","State":{"Pid":)" + std::to_string(pid) +
+               R"(},"Mounts":[{"Source":")" + folder + R"("}]})";
 }
 
 TestLink::TestLink(TestHost& from, TestHost& to, Duration interval) : from_(from), to_(to) {

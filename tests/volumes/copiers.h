@@ -20,6 +20,9 @@ class TestHost {
   /// Starts its copier again. No link may be running.
   void restart();
   void run(CopyJob job);
+  /// Its Docker lists that process as a container that writes to the folder. No link may be
+  /// running.
+  void run_container(const std::string& id, int pid, const std::string& folder);
   [[nodiscard]] Copy copy() const { return copier->ledger.find(item).value_or(Copy{}); }
   [[nodiscard]] std::string path() const { return copier->places.locate(item, copy()); }
   [[nodiscard]] std::vector<KeptCopy> kept() const { return copier->ledger.state().kept; }
@@ -37,6 +40,7 @@ class TestHost {
   void serve_docker() const;
 
   const Freezer& freezer_;
+  std::string container_;  ///< as JSON
   Fd docker_;
   std::thread docker_thread_;
 };

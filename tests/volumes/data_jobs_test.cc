@@ -1,0 +1,429 @@
+// Checkpoints and replacements.
+
+#include <doctest/doctest.h>
+#include <fcntl.h>
+#include <sys/mman.h>
+#include <sys/prctl.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include <csignal>
+#include <cstring>
+#include <filesystem>
+#include <fstream>
+
+#include "../skip.h"
+#include "copiers.h"
+#include "volumes/copier/jobs.h"
+#include "volumes/copier/local_image.h"
+#include "volumes/tree/file_moves.h"
+
+namespace {
+int renames_until_kill = -1;
+}
+
+// The linker sends every `rename` of this program here.
+extern "C" int __real_rename(const char* from, const char* to);
+extern "C" int __wrap_rename(const char* from, const char* to) {
+  if (renames_until_kill >= 0 && renames_until_kill-- == 0) (void)raise(SIGKILL);
+  return __real_rename(from, to);
+}
+
+namespace kith::volumes::data_jobs_test {
+namespace {
+
+using namespace std::chrono_literals;
+namespace fs = std::filesystem;
+using enum DataJob::Kind;
+
+StorageItem path_item(const std::string& path) {
+  return {StorageItem::Kind::kPath, path};
+}
+
+Stamp stamp_at(const std::string& path) {
+  struct stat info {};
+  REQUIRE(lstat(path.c_str(), &info) == 0);
+  return stamp_of(info);
+}
+
+/// Runs `work` in a child process. False: it needed no more renames than that.
+bool killed_at_rename(int renames, const std::function<void()>& work) {
+  const pid_t child = fork();
+  if (child == 0) {
+    renames_until_kill = renames;
+    work();
+    _exit(0);
+  }
+  int status = 0;
+  REQUIRE(waitpid(child, &status, 0) == child);
+  REQUIRE((status == 0 || WTERMSIG(status) == SIGKILL));
+  return status != 0;
+}
+
+/// A host with a volume, a folder and a single file.
+struct Project {
+  Project() {
+    put_file(host.volume + "/rows", "old");
+    put_file(host.volume + "/later", "old");
+    put_file(trees.source + "/rows", "old");
+    put_file(single, "old");
+  }
+
+  DataJobEnd ask(DataJob::Kind kind) {
+    job.kind = kind;
+    job.items.clear();
+    for (const DataTree& tree : job.trees) job.items.push_back(tree.item);
+    return answer_data_job(*host.copier, job);
+  }
+  DataJobEnd run(DataJob::Kind kind) {
+    DataJobEnd end = ask(kind);
+    REQUIRE(end.error.message == "");
+    return end;
+  }
+  doctest::String refusal(DataJob::Kind kind) { return ask(kind).error.message.c_str(); }
+
+  std::vector<DataTree> checkpoint() {
+    std::vector<DataTree> made = run(kCheckpoint).checkpoint.trees;
+    REQUIRE(made.size() == job.trees.size());
+    for (const DataTree& tree : made)
+      if (tree.file)
+        CHECK(*read_file(tree.path + "/file") == *read_file(single));
+      else
+        REQUIRE(difference(describe(place(tree)), describe(tree.path)) == "");
+    return made;
+  }
+  void stage() {
+    for (const DataTree& tree : run(kStage).staged) {
+      put_file(tree.path + (tree.file ? "/file" : "/rows"), "new");
+      chmod(tree.path.c_str(), 0751);
+    }
+  }
+  [[nodiscard]] std::string place(const DataTree& tree) const {
+    return tree.item == host.item ? host.volume : tree.item.name;
+  }
+  void check_all(const std::string& text) const {
+    for (const DataTree& tree : job.trees) {
+      CHECK(read_file(place(tree) + (tree.file ? "" : "/rows")).value_or("missing") == text);
+      if (!tree.file)
+        CHECK((fs::status(place(tree)).permissions() == fs::perms(0751)) == (text == "new"));
+    }
+  }
+  /// Adds an item that is a mount point.
+  bool add_disk(int megabytes) {
+    if (!disk.emplace(mount, megabytes).mounted())
+      return test::skipped("this needs root and loop devices"), false;
+    put_file(mount + "/rows", "old");
+    job.trees.push_back({path_item(mount)});
+    return true;
+  }
+  [[nodiscard]] bool on_tested_disk() const {
+    return file_system_of(trees.source_fd.get()) == FileSystem::kTested ||
+           (test::skipped("this needs TMPDIR on ext4, XFS or Btrfs"), false);
+  }
+  [[nodiscard]] std::string leftovers() const {
+    std::string out;
+    for (const auto& one : fs::recursive_directory_iterator(trees.top))
+      for (const char* mark : {".kith-", "checkpoint-", "kept-"})
+        if (one.path().string().find(mark, trees.top.size()) != std::string::npos)
+          out += one.path().string() + " ";
+    return out;
+  }
+
+  Trees trees;
+  Freezer freezer{trees.top};
+  std::optional<TestDisk> disk;
+  TestHost host{trees.top + "/a", freezer};
+  std::string single = trees.top + "/single.db";
+  std::string mount = trees.top + "/disk";
+  DataJob job{.name = "shop",
+              .trees = {{.item = host.item, .files = 1},
+                        {path_item(trees.source)},
+                        {.item = path_item(single), .file = true}}};
+};
+
+/// A child process in a control group of its own. It stores a rising number to each file in turn,
+/// through mappings.
+class Counter {
+ public:
+  explicit Counter(const std::vector<std::string>& files) {
+    if (mkdir(group_.c_str(), 0755) != 0) return;
+    std::vector<volatile uint64_t*> places;
+    for (const std::string& file : files) {
+      put_file(file, std::string(8, '\0'));
+      const Fd fd(open(file.c_str(), O_RDWR));
+      places.push_back(static_cast<uint64_t*>(
+          mmap(nullptr, 8, PROT_READ | PROT_WRITE, MAP_SHARED, fd.get(), 0)));
+    }
+    if ((pid = fork()) == 0) {
+      prctl(PR_SET_PDEATHSIG, SIGKILL);
+      for (uint64_t number = 1;; ++number, usleep(20))
+        for (volatile uint64_t* place : places) *place = number;
+    }
+    std::ofstream(group_ + "/cgroup.procs") << pid;
+    for (volatile uint64_t* place : places) munmap(const_cast<uint64_t*>(place), 8);
+  }
+  ~Counter() {
+    if (pid > 0) kill(pid, SIGKILL), waitpid(pid, nullptr, 0);
+    rmdir(group_.c_str());
+  }
+  [[nodiscard]] bool runs() const {
+    return (pid > 0 && freezer_of(id, pid)) ||
+           (test::skipped("this needs root and a control group that can be frozen"), false);
+  }
+
+  const std::string id = "kith-test-" + random_id();
+  int pid = 0;
+
+ private:
+  std::string group_ =
+      (fs::exists("/sys/fs/cgroup/freezer") ? "/sys/fs/cgroup/freezer/" : "/sys/fs/cgroup/") + id;
+};
+
+}  // namespace
+
+TEST_CASE_FIXTURE(Project, "checkpoint: it follows random changes, damage and reboots") {
+  Rng rng(52);
+  for (int round = 0; round < 24; ++round) {
+    CAPTURE(round);
+    (void)change_randomly(trees, 25, rng);
+    put_file(single, std::to_string(round));
+    const std::vector<DataTree> made = checkpoint();
+    if (round % 4 == 1) put_file(made[1].path + "/stray/file", "x");
+    if (round % 4 == 2) fs::remove(made[0].path + "/rows");
+    if (round % 6 == 3) fs::remove(parent_of(made[1].path) + "/manifest");
+    if (round % 6 == 5) host.boot += "+", host.restart();
+  }
+  job.except = {"shop"};
+  (void)run(kDrop);
+  CHECK(leftovers() != "");
+  job.except.clear();
+  (void)run(kDrop);
+  CHECK(leftovers() == "");
+}
+
+TEST_CASE_FIXTURE(Project, "checkpoint: an unchanged file is neither read nor touched") {
+  if (!on_tested_disk()) return;
+  constexpr int64_t kSize = 8 << 20;
+  put_file(host.volume + "/album/photo", random_text(kSize, 1));
+  const DataTree first = checkpoint().front();
+  CHECK(first.files == 3);
+  CHECK(first.bytes == kSize + 6);
+  const Stamp before = stamp_at(first.path + "/album/photo");
+  put_file(host.volume + "/rows", "new");
+  host.restart();
+  const int64_t read = bytes_read();
+  (void)run(kCheckpoint);
+  CHECK(bytes_read() - read < kSize / 8);
+  CHECK(*read_file(first.path + "/rows") == "new");
+  host.boot += "+";
+  host.restart();
+  (void)checkpoint();
+  CHECK(stamp_at(first.path + "/album/photo") == before);
+
+  job.trees.front().live = true;
+  CHECK(checkpoint().front().path == host.volume);
+  CHECK_FALSE(fs::exists(first.path));
+}
+
+TEST_CASE_FIXTURE(Project, "checkpoint: a source that is not the data is an error") {
+  using doctest::Contains;
+  Expectation& folder = job.expected[path_item(trees.source)];
+  fs::remove_all(trees.source);
+  CHECK(run(kCheckpoint).checkpoint.trees.size() == 2);
+  folder = {.exists = true};
+  CHECK(refusal(kCheckpoint) == Contains("was removed or replaced"));
+  fs::create_directory(trees.source);
+  folder = {.unmounted = "/mnt/big"};
+  CHECK(refusal(kCheckpoint) == Contains("/mnt/big, which is not mounted"));
+  CHECK(refusal(kStage) == Contains("/mnt/big, which is not mounted"));
+  folder = {.newer = "h2"};
+  CHECK(refusal(kCheckpoint) == Contains("last used on h2"));
+  folder = {};
+  host.run({.kind = CopyJob::Kind::kClaim, .items = {}});
+  job.expected[host.item].primary = true;
+  (void)checkpoint();
+  fs::rename(host.volume, host.volume + "-moved");
+  fs::create_directory(host.volume);
+  CHECK(refusal(kCheckpoint) == Contains("volume db was removed or replaced"));
+  job.name = "../shop";
+  CHECK(refusal(kCheckpoint) == Contains("must have 1 to 100 letters"));
+}
+
+TEST_CASE_FIXTURE(Project, "checkpoint: it never fills a disk") {
+  if (!add_disk(32)) return;
+  TestHost small(mount + "/docker", freezer);
+  put_file(small.volume + "/rows", random_text(14 << 20, 1));
+  for (const DataJob::Kind kind : {kCheckpoint, kStage}) {
+    const Error error =
+        answer_data_job(*small.copier, {0, kind, "shop", {{.item = small.item, .bytes = 14 << 20}}})
+            .error;
+    CHECK(error.code == ErrorCode::kTooLarge);
+    CHECK(doctest::String(error.message.c_str()) == doctest::Contains("it needs 1"));
+  }
+  // As if it had grown after that check.
+  const Fd into = *private_folder(mount + "/into");
+  Manifest manifest(1);
+  Session session;
+  std::vector<LocalTree> one;
+  one.push_back({small.item, small.volume, *open_tree(small.volume), into.get(), manifest});
+  const auto taken =
+      take_local_image({small.copier->engine, freezer, mount, session}, std::move(one));
+  REQUIRE_FALSE(taken);
+  CHECK(doctest::String(taken.error().message.c_str()) == doctest::Contains("nearly full"));
+
+  // A folder on a larger disk has its checkpoint there.
+  put_file(trees.source + "/film", random_text(20 << 20, 1));
+  const DataJobEnd beside =
+      answer_data_job(*small.copier, {0, kCheckpoint, "shop", {job.trees[1]}});
+  REQUIRE(beside.error.message == "");
+  CHECK(difference(describe(trees.source), describe(beside.checkpoint.trees.at(0).path)) == "");
+  CHECK(answer_data_job(*small.copier, {0, kDrop}).error.message == "");
+  CHECK(leftovers() == "");
+}
+
+TEST_CASE_FIXTURE(Project, "checkpoint: it is one instant where stores move no timestamp") {
+  if (!add_disk(0)) return;
+  job.trees = {
+      {path_item(mount + "/a")}, {path_item(mount + "/between")}, {path_item(mount + "/b")}};
+  put_file(mount + "/between/ballast", random_text(8 << 20, 1));
+  const Counter counter({mount + "/a/count", mount + "/b/count"});
+  if (!counter.runs()) return;
+  host.run_container(counter.id, counter.pid, mount + "/a");
+  const auto count = [](const std::string& folder) {
+    uint64_t number = 0;
+    std::memcpy(&number, read_file(folder + "/count")->data(), sizeof number);
+    return number;
+  };
+  for (int round = 0; round < 5; ++round) {
+    const uint64_t before = count(mount + "/a");
+    const Checkpoint made = run(kCheckpoint).checkpoint;
+    CHECK(count(made.trees[0].path) >= before);
+    CHECK(count(made.trees[0].path) - count(made.trees[2].path) <= 1);
+  }
+  stage();
+  CHECK(ask(kReplace).error.code == ErrorCode::kUnavailable);
+}
+
+TEST_CASE_FIXTURE(Project, "checkpoint: a round neither waits for its pause nor ends it") {
+  const Counter ours({});
+  const Counter other({});
+  if (!ours.runs() || !other.runs()) return;
+  const auto round = [&](const Counter& counter) {
+    Duration pause{};
+    return freezer.while_frozen(
+        {*freezer_of(counter.id, counter.pid)}, 20s, [] { return Status{}; }, pause);
+  };
+  const auto meanwhile = [&] {
+    CHECK(round(other));
+    CHECK_FALSE(round(ours));
+    return Status{};
+  };
+  Duration pause{};
+  must(freezer.while_frozen({*freezer_of(ours.id, ours.pid)}, 20s, meanwhile, pause,
+                            Freezer::Lane::kLocal));
+  CHECK(round(ours));
+}
+
+TEST_CASE_FIXTURE(Project, "replacement: it happens once, and keeps what it replaces") {
+  if (!add_disk(0)) return;
+  const std::string absent = trees.top + "/new/cluster";
+  const std::string marked = trees.top + "/marked";
+  fs::create_symlink("/kith-standby/elsewhere", marked);
+  job.trees.push_back({.item = path_item(absent), .parents = {{parent_of(absent), {0755}}}});
+  job.trees.push_back({path_item(marked)});
+  stage();
+  const std::vector<KeptCopy> kept = run(kReplace).kept;
+  check_all("new");
+  CHECK_FALSE(fs::exists(host.volume + "/later"));
+  CHECK(measure(mount)->names == 1);
+  host.restart();
+  job.refusal = {ErrorCode::kInvalid, "another host has it"};
+  CHECK(run(kReplace).kept == kept);
+  CHECK(ask(kStage).error.code == ErrorCode::kConflict);
+  CHECK(ask(kUnstage).error.code == ErrorCode::kConflict);
+  REQUIRE(kept.size() == 4);
+  for (const KeptCopy& one : kept) {
+    CHECK(read_file(one.path + (one.item.name == single ? "" : "/rows")).value_or("") == "old");
+    host.run({.kind = CopyJob::Kind::kDiscard, .items = {}, .kept = one.id});
+  }
+  check_all("new");
+  CHECK(leftovers() == "");
+}
+
+TEST_CASE_FIXTURE(Project, "replacement: after a refusal or a failure, nothing has changed") {
+  stage();
+  std::optional<TestDisk> busy;
+  SUBCASE("nothing was restored") {
+    (void)run(kStage);
+  }
+  SUBCASE("a power cut may have torn the stage") {
+    host.boot += "+", host.restart();
+  }
+  SUBCASE("another host has the data") {
+    job.refusal = {ErrorCode::kInvalid, "it has moved"};
+  }
+  SUBCASE("the second item cannot be renamed") {
+    if (!busy.emplace(trees.source, 0).mounted()) return (void)test::skipped("this needs root");
+  }
+  CHECK(refusal(kReplace) != "");
+  busy.reset();
+  check_all("old");
+  CHECK(host.kept().empty());
+  (void)run(kUnstage);
+  CHECK(ask(kReplace).error.code == ErrorCode::kNotFound);
+  CHECK(leftovers() == "");
+}
+
+TEST_CASE("replacement: a kill before any rename leaves all old or all new") {
+  int renames = 0;
+  for (bool killed = true; killed; ++renames) {
+    CAPTURE(renames);
+    Project project;
+    if (!project.add_disk(0)) return;
+    project.stage();
+    killed = killed_at_rename(renames, [&] { (void)project.ask(kReplace); });
+    // The next copier dies too.
+    project.host.copier.reset();
+    (void)killed_at_rename(renames % 7, [&] { project.host.restart(); });
+    project.host.restart();
+    project.check_all(project.host.kept().empty() ? "old" : "new");
+    CHECK(project.run(kReplace).kept.size() == 4);
+    project.check_all("new");
+  }
+  CHECK(renames > 12);
+}
+
+TEST_CASE_FIXTURE(Project, "replacement: a standby gets the difference, and only then the rank") {
+  if (!on_tested_disk()) return;
+  const std::string photo = random_text(4 << 20, 1);
+  put_file(host.volume + "/photo", photo);
+  TestHost standby(trees.top + "/b", freezer);
+  TestHost away(trees.top + "/c", freezer);
+  host.run({.kind = CopyJob::Kind::kClaim, .items = {}});
+  TestLink(host, away).wait_equal();
+  {
+    const TestLink link(host, standby);
+    link.wait_equal();
+    stage();
+    const std::string staged = host.copier->ledger.state().replacements.at(0).swaps.at(0).tree();
+    put_file(staged + "/photo", photo);
+    // This would look like damage.
+    fs::last_write_time(staged + "/rows", fs::last_write_time(host.volume + "/rows"));
+    const int64_t sent = link.state().sent_bytes;
+    (void)run(kReplace);
+    link.wait_equal();
+    CHECK(link.state().sent_bytes - sent < 100'000);
+  }
+  CHECK(standby.kept().empty());
+  CHECK(standby.copy().rank.decisions == host.copy().restored);
+  CHECK(away.copy().rank.decisions < host.copy().restored);
+
+  away.run({.kind = CopyJob::Kind::kPromote, .items = {}, .rank = {0, 9}});
+  CHECK_FALSE(may_follow(host.copy(), away.copy().rank));
+  CHECK_FALSE(may_follow(standby.copy(), away.copy().rank));
+  away.run({.kind = CopyJob::Kind::kRetire, .items = {}, .winner = {host.copy().lineage}});
+  TestLink(host, away).wait_equal();
+  check_all("new");
+}
+
+}  // namespace kith::volumes::data_jobs_test
