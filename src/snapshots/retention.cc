@@ -1,0 +1,59 @@
+#include "snapshots/retention.h"
+
+#include <array>
+#include <set>
+
+namespace kith {
+namespace {
+
+/// Judges the snapshots of one project, the newest first.
+class RetentionWalk {
+ public:
+  bool keeps(const Snapshot& snapshot, const Retention& keep, WallTime now) {
+    using namespace std::chrono;
+    const milliseconds age(now.ms - snapshot.run.at.ms);
+    if (age.count() < 0) return true;  // a wrong clock's snapshots must displace no others
+    if (!snapshot.good) return good_ == 0;
+    const bool newest = good_++ == 0;
+    if (snapshot.run.kind != SnapshotKind::kScheduled && age < days(keep.manual_days)) return true;
+    const milliseconds at(snapshot.run.at.ms);
+    const year_month_day date{sys_days(floor<days>(at))};
+    const int64_t year = static_cast<int>(date.year());
+    constexpr days kSinceMonday(3);  // of 1970-01-01
+    const std::array<std::pair<uint32_t, int64_t>, kRules> rules = {
+        {{keep.last, good_},
+         {keep.hourly, floor<hours>(at).count()},
+         {keep.daily, floor<days>(at).count()},
+         {keep.weekly, floor<weeks>(at + kSinceMonday).count()},
+         {keep.monthly, year * 12 + static_cast<unsigned>(date.month())},
+         {keep.yearly, year}}};
+    bool kept = newest;
+    for (size_t i = 0; i < kRules; ++i)
+      if (periods_[i].size() < rules[i].first && periods_[i].insert(rules[i].second).second)
+        kept = true;
+    return kept;
+  }
+
+ private:
+  static constexpr size_t kRules = 6;
+  int64_t good_ = 0;
+  std::array<std::set<int64_t>, kRules> periods_;
+};
+
+}  // namespace
+
+std::vector<std::string> expired_snapshots(const std::vector<Snapshot>& snapshots,
+                                           const std::string& series, const Retention& keep,
+                                           WallTime now) {
+  std::vector<std::string> out;
+  std::map<std::string, RetentionWalk> projects;
+  for (auto one = snapshots.rbegin(); one != snapshots.rend() && out.size() < kMaxExpired; ++one) {
+    if (keep.all || one->run.series != series || projects[one->run.project].keeps(*one, keep, now))
+      continue;
+    out.insert(out.end(), one->markers.begin(), one->markers.end());
+    for (const SnapshotPart& part : one->parts) out.push_back(part.restic_id);
+  }
+  return out;
+}
+
+}  // namespace kith
