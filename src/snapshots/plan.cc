@@ -1,0 +1,290 @@
+#include "snapshots/plan.h"
+
+#include <set>
+
+#include "failover/storage_hosts.h"
+#include "snapshots/json.h"
+#include "snapshots/label.h"
+#include "state/host_paths.h"
+#include "state/protection.h"
+
+namespace kith {
+namespace {
+
+/// What the services that mount an item on one host ask for.
+struct Wish {
+  std::optional<SnapshotMode> mode;  ///< nothing: they only read it, and have no label for it
+  bool data = false;
+
+  [[nodiscard]] bool only_if_small() const { return !mode && !data; }
+};
+
+SnapshotModes modes_of(const ServiceDoc& doc) {
+  return snapshot_modes(doc.spec_json).value_or(SnapshotModes{});
+}
+
+SnapshotMode mode_of(const ServiceDoc& doc, const StorageNeed& need) {
+  const SnapshotModes modes = modes_of(doc);
+  std::optional<SnapshotMode> out;
+  for (const MountSpec& mount : doc.spec.mounts) {
+    const auto device = mount.driver_options.find("device");
+    const std::string& source =
+        device == mount.driver_options.end() ? mount.source : device->second;
+    const size_t variable = source.find("{{");
+    if (variable == std::string::npos ? clean_path(source) == clean_path(need.item.name)
+                                      : need.item.name.starts_with(source.substr(0, variable)))
+      out = std::max(out.value_or(SnapshotMode::kOff), modes.of(mount.target));
+  }
+  return out.value_or(modes.others);
+}
+
+class SnapshotPlanner {
+ public:
+  explicit SnapshotPlanner(const SnapshotView& view) : view_(view), hosts_(view.storage) {}
+
+  SnapshotPlan plan() {
+    for (const ServiceDoc* doc : view_.services) add_service(*doc);
+    for (const auto& [item, holders] : read_only_) add_read_only(item, holders);
+    for (const auto& [host, wishes] : wishes_) add_part(host, wishes);
+    if (out_.parts.size() > kMaxSnapshotParts)
+      object("it has data on more than " + std::to_string(kMaxSnapshotParts) +
+             " hosts. Leave some out with the label io.kith.snapshot=off");
+    if (out_.parts.empty()) add_empty_part();
+    if (!out_.parts.empty()) out_.actor = out_.parts.front().host;
+    for (const auto& [item, why] : left_out_) {
+      const auto has = [&, &one = item](const PlannedPart& part) {
+        return covers(part.items, one);
+      };
+      if (std::ranges::none_of(out_.parts, has)) out_.left_out.push_back(item.text() + ": " + why);
+    }
+    if (!out_.obstacle.empty()) out_.parts.clear();
+    return std::move(out_);
+  }
+
+ private:
+  void object(std::string why, std::string down = {}) {
+    if (!out_.obstacle.empty()) return;
+    out_.obstacle = std::move(why);
+    out_.down = std::move(down);
+  }
+
+  [[nodiscard]] bool up(const NodeId& id) const {
+    const auto host = hosts_.find(id);
+    return host && hosts_.present(*host) && hosts_[*host].node->runs_tasks;
+  }
+
+  [[nodiscard]] std::string name(const NodeId& id) const {
+    const auto host = hosts_.find(id);
+    return host ? hosts_.name(*host) : id.docker_id();
+  }
+
+  void add_service(const ServiceDoc& doc) {
+    for (const MountSpec& mount : doc.spec.mounts)
+      if (mount.type == "volume" && shared_volume(mount.driver, mount.driver_options))
+        left_out_[{StorageItem::Kind::kVolume, mount.source}] = "it is on a network share";
+    for (const StorageView::Service& service : view_.storage.services)
+      if (service.doc->id == doc.id)
+        for (const StorageNeed& need : service.needs->items) add_need(service, need);
+    add_anonymous(doc);
+  }
+
+  /// Empty if it is to be stored.
+  [[nodiscard]] std::string omission(const StorageView::Service& service, const StorageNeed& need,
+                                     MountRole role, SnapshotMode mode) const {
+    if (hosts_.shared(service, need.item)) return "it is on a network share";
+    if (role == MountRole::kTooBroad) return "it holds the files of many programs";
+    if (role == MountRole::kExcluded && mode != SnapshotMode::kLive)
+      return "`kith protect` excludes it, and it has no io.kith.snapshot=live";
+    const std::string& folder = view_.repository_folder;
+    return !folder.empty() && path_within(folder, need.item.name) ? "it holds the repository" : "";
+  }
+
+  void add_need(const StorageView::Service& service, const StorageNeed& need) {
+    const ServiceSpec& spec = service.doc->spec;
+    const StorageItem& item = need.item;
+    const MountRole role =
+        coverage_of(spec.labels).value_or(Coverage{}).role_of(item.name, need.writes);
+    const bool names_device =
+        item.kind == StorageItem::Kind::kVolume && !need.data && !need.options.empty();
+    if (item.kind == StorageItem::Kind::kNetwork || role == MountRole::kHosts || names_device)
+      return;
+    const SnapshotMode mode = mode_of(*service.doc, need);
+    if (std::string why = omission(service, need, role, mode); !why.empty()) {
+      left_out_[item] = std::move(why);
+      return;
+    }
+    const bool decides = need.writes || mode != SnapshotMode::kInstant;
+    const bool needed = mode != SnapshotMode::kOff && (need.data || decides);
+    const std::set<NodeId> holders = holders_of(service, need, needed);
+    if (!need.data && !decides) return read_only_[item].insert(holders.begin(), holders.end());
+    if (needed && hosts_.awaited(*service.doc, item))
+      object(item.text() + " has not been restored yet");
+    if (holders.empty()) left_out_.try_emplace(item, "no host has it");
+    for (const NodeId& host : holders) {
+      // A host that is gone for good must not end the snapshots of all others.
+      if (needed && is_global(spec) && !up(host))
+        out_.left_out.push_back(item.text() + " of " + name(host) + ": that host is down");
+      else
+        wish(host, item, {decides ? std::optional(mode) : std::nullopt, true});
+    }
+  }
+
+  void wish(const NodeId& host, const StorageItem& item, const Wish& added) {
+    Wish& known = wishes_[host][item];
+    known = {std::max(known.mode, added.mode), known.data || added.data};
+  }
+
+  /// One host's is enough, preferably of one that has a part anyway.
+  void add_read_only(const StorageItem& item, const std::set<NodeId>& holders) {
+    NodeId best;
+    for (const NodeId& host : holders)
+      if (up(host) && (best.none() || wishes_.contains(host))) best = host;
+    if (best.none())
+      left_out_.try_emplace(item, "no reachable host has it");
+    else
+      wish(best, item, {});
+  }
+
+  /// None unless the slot has a primary or a home. `needed`: a doubt about it is an obstacle.
+  NodeId home_of(const ServiceDoc& doc, uint32_t slot, bool needed) {
+    const CopySet* set = view_.plan.copy_set_of({doc.name, slot, {}});
+    if (set != nullptr && !set->primary.none()) {
+      if (!needed || !up(set->primary)) return set->primary;
+      if (set->phase != CopySet::Phase::kServing && set->phase != CopySet::Phase::kCopying)
+        object(doc.name + " " + (set->waits ? set->waits.text() : "is changing hosts"));
+      if (set->fails_over() && view_.quorum == Quorum::kMinority)
+        object("most hosts are unreachable, and a standby may have newer data");
+      return set->primary;
+    }
+    const ServiceStorage* storage = view_.plan.find(doc.name);
+    if (storage == nullptr || !storage->slots.contains(slot)) return {};
+    return storage->slots.at(slot).tentative ? NodeId{} : storage->slots.at(slot).home;
+  }
+
+  std::set<NodeId> holders_of(const StorageView::Service& service, const StorageNeed& need,
+                              bool needed) {
+    const ServiceDoc& doc = *service.doc;
+    const auto uses = [&](uint32_t slot) { return need.slot == 0 || need.slot == slot; };
+    std::set<NodeId> out;
+    std::set<uint32_t> homed;
+    for (uint32_t slot = 1; slot <= std::max(doc.spec.replicas, 1U); ++slot)
+      if (const NodeId home = uses(slot) ? home_of(doc, slot, needed) : NodeId{}; !home.none()) {
+        out.insert(home);
+        homed.insert(slot);
+      }
+    for (const StorageView::Task& task : service.tasks)
+      if (task.running && uses(task.slot) && !homed.contains(task.slot) && up(task.node))
+        out.insert(task.node);
+    if (!out.empty() && !is_global(doc.spec)) return out;
+    const StorageHosts::Set having = hosts_.holders(service, need.item);
+    const ServiceStorage* storage = view_.plan.find(doc.name);
+    const bool each = is_global(doc.spec) || (storage != nullptr && storage->own_copies);
+    for (const uint32_t host : each ? having : hosts_.last_home(need.item, having))
+      if (!each || hosts_[host].node != nullptr) out.insert(hosts_[host].id);
+    for (uint32_t host = 0; needed && out.empty() && host < hosts_.size(); ++host)
+      if (hosts_.lost(need.item, host))
+        object(need.item.text() + " is gone from " + hosts_.name(host));
+    return out;
+  }
+
+  void add_volume(const ServiceDoc& doc, const NodeId& host, const SlotVolume& volume) {
+    const StorageItem item{StorageItem::Kind::kVolume, volume.name};
+    if (!wishes_[host].contains(item)) anonymous_[host].push_back(volume);
+    wish(host, item, {modes_of(doc).of(volume.target), true});
+  }
+
+  void add_anonymous(const ServiceDoc& doc) {
+    const bool needed = !modes_of(doc).all_off();
+    std::set<uint32_t> known;
+    std::map<uint32_t, NodeId> last = doc.homes;
+    for (const auto& [slot, volumes] : doc.storage.anonymous)
+      if (const NodeId home = home_of(doc, slot, needed); !home.none()) {
+        known.insert(slot);
+        for (const auto& [target, volume] : volumes)
+          add_volume(doc, home, {volume.name, doc.name, slot, target});
+      }
+    for (const TaskRecord& task : view_.tasks) {
+      if (task.service_id != doc.id || task.node.none()) continue;
+      last.try_emplace(task.slot.index, task.node);
+      if (task.state != TaskState::kRunning) continue;
+      known.insert(task.slot.index);
+      for (const auto& [target, volume] : task.anonymous_names)
+        add_volume(doc, task.node, {volume, doc.name, task.slot.index, target});
+    }
+    for (const auto& [volume, service_id, host] : view_.found)
+      if (service_id == doc.id && !known.contains(volume.slot) &&
+          (is_global(doc.spec) || !last.contains(volume.slot) || last.at(volume.slot) == host))
+        add_volume(doc, host, volume);
+    for (const auto& [slot, host] : doc.homes)
+      if (needed && !known.contains(slot) && slot <= std::max(doc.spec.replicas, 1U) && !up(host) &&
+          view_.plan.copy_set_of({doc.name, slot, {}}) == nullptr)
+        out_.left_out.push_back("any anonymous volume of " + doc.name + ": " + name(host) +
+                                " is down");
+  }
+
+  void add_part(const NodeId& host, const std::map<StorageItem, Wish>& wishes) {
+    PlannedPart part{host, name(host)};
+    // A folder sorts before all that it holds.
+    for (const auto& [item, wish] : wishes) {
+      if (wish.mode == SnapshotMode::kOff) left_out_[item] = "io.kith.snapshot is off";
+      if (wish.mode == SnapshotMode::kOff || wish.only_if_small()) continue;
+      if (wish.mode == SnapshotMode::kInstant)
+        std::erase_if(part.live, [&, &inner = item](const StorageItem& outer) {
+          return covers({outer}, inner);
+        });
+      if (covers(part.items, item)) continue;
+      part.items.push_back(item);
+      if (wish.mode == SnapshotMode::kLive) part.live.push_back(item);
+    }
+    for (const auto& [item, wish] : wishes) {
+      if (!wish.only_if_small() || covers(part.items, item) || covers(part.if_small, item))
+        continue;
+      if (std::ranges::any_of(part.items, [&, &outer = item](const StorageItem& inner) {
+            return covers({outer}, inner);
+          }))
+        left_out_[item] = "it is read-only; the writable mounts in it are stored";
+      else
+        part.if_small.push_back(item);
+    }
+    for (const SlotVolume& volume : anonymous_[host])
+      if (covers(part.items, {StorageItem::Kind::kVolume, volume.name}))
+        part.anonymous.push_back(volume);
+    if (!part.items.empty() && !up(host))
+      object(part.items.front().text() + " is on " + part.host_name +
+                 ", which is down or has no running Docker",
+             part.host_name);
+    else if (!part.items.empty() || !part.if_small.empty())
+      out_.parts.push_back(std::move(part));
+  }
+
+  void add_empty_part() {
+    const auto able = hosts_.where([this](uint32_t host) { return up(hosts_[host].id); });
+    if (able.empty()) return object("no reachable host runs Docker");
+    const NodeId host = rank_hosts(view_.project, hosts_.ids(able)).front();
+    out_.parts.push_back({host, name(host)});
+  }
+
+  const SnapshotView& view_;
+  StorageHosts hosts_;
+  std::map<NodeId, std::map<StorageItem, Wish>> wishes_;
+  std::map<NodeId, std::vector<SlotVolume>> anonymous_;
+  std::map<StorageItem, std::set<NodeId>> read_only_;
+  std::map<StorageItem, std::string> left_out_;  ///< unless a part turns out to hold it
+  SnapshotPlan out_;
+};
+
+}  // namespace
+
+SnapshotPlan plan_snapshot(const SnapshotView& view) {
+  return SnapshotPlanner(view).plan();
+}
+
+std::string to_json(const PartOrder& order) {
+  return json_text(order);
+}
+
+Result<PartOrder> part_order_from_json(std::string_view json) {
+  return from_json_text<PartOrder>(json, "the order for a part of a snapshot");
+}
+
+}  // namespace kith
