@@ -1,0 +1,123 @@
+#pragma once
+
+// What the cluster has done about snapshots, and what is therefore due or wrong. Of the hosts'
+// records of one name, the highest `sequence` counts.
+
+#include <map>
+#include <string>
+#include <vector>
+
+#include "report/symptom.h"
+#include "schedules/schedule.h"
+#include "state/action_record.h"
+
+namespace kith {
+
+constexpr const char* kSnapshotActions = "snapshot";  ///< begins all of these names
+constexpr const char* kControlAction = "snapshots/control";
+constexpr const char* kUpkeepAction = "snapshots/upkeep";
+constexpr std::string_view kProjectActionPrefix = "snapshot/";
+constexpr size_t kMaxRecordedText = 1'000;
+constexpr size_t kMaxRecordedLeftOut = 16;
+
+/// It is in no backup, so a cluster that gets the setting from one is unconfirmed.
+struct SnapshotControl {
+  enum class State : uint8_t { kUnconfirmed, kActive, kPaused };
+  uint64_t sequence = 0;
+  std::string repository_id = {};  ///< that `state` is about
+  State state = State::kUnconfirmed;
+  std::string series = {};
+  WallTime since = {};  ///< nothing before it is due
+};
+[[nodiscard]] std::string_view to_string(SnapshotControl::State state);
+
+/// Failures in a row.
+struct Setback {
+  uint32_t count = 0;
+  WallTime at = {};
+  uint64_t control = 0;  ///< SnapshotControl::sequence: a user's change ends the wait
+  std::string error = {};
+  std::string host = {};  ///< the name of the one that is the cause, if it is down
+  bool locked = false;
+};
+
+struct GoodSnapshot {
+  std::string id = {};
+  WallTime at = {};
+  std::vector<std::string> left_out = {};
+};
+
+struct SnapshotRecord {
+  uint64_t sequence = 0;
+  std::string repository_id = {};
+  GoodSnapshot good = {};
+  WallTime scheduled_at = {};  ///< of the last good one that was scheduled
+  Setback setback = {};
+};
+
+struct UpkeepRecord {
+  uint64_t sequence = 0;
+  std::string repository_id = {};
+  WallTime expired_after = {};  ///< SnapshotLog::last_scheduled when retention was last applied
+  bool unpruned = false;        ///< snapshots were forgotten since `pruned_at`
+  WallTime pruned_at = {};
+  WallTime checked_at = {};
+  uint32_t checks = 0;  ///< that have passed; it selects the next part to read
+  Setback expiry = {};  ///< of forget and prune
+  Setback check = {};
+};
+enum class Upkeep : uint8_t { kNothing, kForget, kPrune, kCheck };
+
+[[nodiscard]] std::string to_json(const SnapshotControl& record);
+[[nodiscard]] std::string to_json(const SnapshotRecord& record);
+[[nodiscard]] std::string to_json(const UpkeepRecord& record);
+
+/// The merged records about one repository, at one time.
+class SnapshotLog {
+ public:
+  /// `projects`: those that get snapshots, and when each was created.
+  SnapshotLog(const std::vector<ActionRecord>& records, std::string repository_id,
+              Schedule schedule, std::map<std::string, WallTime> projects, WallTime now);
+
+  [[nodiscard]] const SnapshotControl& control() const { return control_; }
+  [[nodiscard]] const UpkeepRecord& upkeep() const { return upkeep_; }
+  [[nodiscard]] const std::map<std::string, WallTime>& projects() const { return projects_; }
+  [[nodiscard]] SnapshotRecord record(const std::string& project) const;
+  [[nodiscard]] WallTime last_scheduled() const;
+
+  /// Of the next attempt, which is due if that has passed. Zero while snapshots are not active.
+  [[nodiscard]] WallTime next(const std::string& project) const;
+  /// Nothing while a snapshot is due, since forget and prune lock the repository.
+  [[nodiscard]] Upkeep due_upkeep() const;
+  [[nodiscard]] std::vector<Symptom> symptoms() const;
+
+  // The records to write.
+  [[nodiscard]] SnapshotRecord succeeded(const std::string& project, GoodSnapshot good,
+                                         bool scheduled) const;
+  [[nodiscard]] SnapshotRecord failed(const std::string& project, const Error& error,
+                                      std::string host) const;
+  /// `outcome`: whether it has removed snapshots.
+  [[nodiscard]] UpkeepRecord after(Upkeep step, const Result<bool>& outcome) const;
+
+ private:
+  [[nodiscard]] bool active() const { return control_.state == SnapshotControl::State::kActive; }
+  [[nodiscard]] bool believable(WallTime time) const;
+  [[nodiscard]] bool passed(WallTime since, std::chrono::milliseconds span) const;
+  [[nodiscard]] Schedule::Standing standing(const std::string& project) const;
+  [[nodiscard]] bool overdue(const std::string& project) const;
+  [[nodiscard]] WallTime retry_at(const Setback& setback, std::chrono::milliseconds longest) const;
+  [[nodiscard]] Setback again(const Setback& before, const Error& error) const;
+
+  std::string repository_id_;
+  Schedule schedule_;
+  std::map<std::string, WallTime> projects_;
+  WallTime now_;
+  SnapshotControl control_;
+  UpkeepRecord upkeep_;
+  std::map<std::string, SnapshotRecord> records_;
+};
+
+/// Whichever repository it is about.
+[[nodiscard]] SnapshotControl snapshot_control(const std::vector<ActionRecord>& records);
+
+}  // namespace kith

@@ -1,0 +1,109 @@
+#include "snapshots/plan.h"
+
+#include <doctest/doctest.h>
+
+#include <deque>
+
+#include "snapshots/label.h"
+
+namespace kith::plan_test {
+namespace {
+
+/// Two hosts, and services whose home is the first.
+struct Project {
+  std::array<NodeView, 2> nodes;
+  std::deque<ServiceDoc> docs;
+  std::deque<StorageNeeds> needs;
+  StorageView storage;
+  StoragePlan places;
+  SnapshotView view{storage, places};
+
+  Project() {
+    for (uint8_t number = 1; NodeView & node : nodes) {
+      node.id.key[0] = number;
+      node.name = "h" + std::to_string(number++);
+      storage.hosts.push_back({node.id, &node});
+    }
+  }
+
+  /// Each path is mounted at itself.
+  ServiceDoc& add(const std::string& name, const std::vector<std::string>& paths,
+                  const std::string& label = {}, bool writes = true) {
+    ServiceDoc& doc = docs.emplace_back();
+    doc.id = doc.name = name;
+    doc.spec_json = R"({"Labels":{"io.kith.snapshot":")" + label + "\"}}";
+    storage.services.push_back({&doc, &needs.emplace_back()});
+    for (const std::string& path : paths) {
+      doc.spec.mounts.push_back({"bind", path, path, !writes, false, {}, {}});
+      needs.back().items.push_back({{StorageItem::Kind::kPath, path}, 0, writes, writes});
+    }
+    places.services[name].slots[1].home = nodes[0].id;
+    view.services.push_back(&doc);
+    return doc;
+  }
+
+  /// `~` marks what is live, and `?` what has to be small.
+  [[nodiscard]] std::string parts() const {
+    std::string out;
+    for (const PlannedPart& part : plan_snapshot(view).parts) {
+      out += part.host_name + ":";
+      for (const StorageItem& item : part.items)
+        out += (covers(part.live, item) ? " ~" : " ") + item.name;
+      for (const StorageItem& item : part.if_small) out += " ?" + item.name;
+    }
+    return out;
+  }
+};
+
+TEST_CASE_FIXTURE(Project, "plan: the strictest writer decides, and what is left out is named") {
+  view.repository_folder = "/nas/restic";
+  add("app", {"/a/db", "/a/cache", "/media/films", "/b", "/srv", "/nas", "/dev/dri"},
+      "live,off:/a/cache/,off:/a/db");
+  add("db", {"/a/db", "/b/db"});
+  add("web", {"/media/films", "/a/cache", "/conf", "/b/static"}, "", false);
+  CHECK(parts() == "h1: /a/db /b ~/media/films ?/conf");
+  CHECK(plan_snapshot(view).left_out ==
+        std::vector<std::string>{"/a/cache: io.kith.snapshot is off",
+                                 "/nas: it holds the repository",
+                                 "/srv: it holds the files of many programs"});
+  for (const char* bad : {"on", "live:media", "off,,lve", ":/x"})
+    CHECK_FALSE(snapshot_modes(add("bad", {}, bad).spec_json));
+}
+
+TEST_CASE_FIXTURE(Project, "plan: another host reports that the data's host is down") {
+  add("db", {"/db"});
+  nodes[0].liveness = Liveness::kDead;
+  const SnapshotPlan plan = plan_snapshot(view);
+  CHECK(plan.parts.empty());
+  CHECK(plan.down == "h1");
+  CHECK(plan.actor == nodes[1].id);
+}
+
+TEST_CASE_FIXTURE(Project, "plan: only an undisputed primary is read") {
+  ServiceDoc& doc = add("db", {"/db"});
+  CopySet& set = places.copy_sets.emplace_back(CopySet{CopySet::Phase::kServing, {{"db", 1, {}}}});
+  set.primary = nodes[1].id;
+  set.failover = Failover::kMajority;
+  CHECK(parts() == "h2: /db");
+  SUBCASE("after a reboot") {
+    set.phase = CopySet::Phase::kUnheard;
+  }
+  SUBCASE("in a minority") {
+    view.quorum = Quorum::kMinority;
+  }
+  SUBCASE("before its data is restored") {
+    doc.storage.had_data.emplace()["/db"];
+  }
+  CHECK(parts().empty());
+  CHECK_FALSE(plan_snapshot(view).obstacle.empty());
+}
+
+TEST_CASE_FIXTURE(Project, "plan: a stopped slot has the anonymous volume of its last host") {
+  add("db", {}).homes[1] = nodes[1].id;
+  for (const NodeView& node : nodes) view.found.push_back({{"v", "db", 1, "/data"}, "db", node.id});
+  view.found.push_back({{"earlier", "db", 1, "/data"}, "removed", nodes[1].id});
+  CHECK(parts() == "h2: v");
+}
+
+}  // namespace
+}  // namespace kith::plan_test

@@ -1,0 +1,129 @@
+#include "snapshots/records.h"
+
+#include <doctest/doctest.h>
+
+namespace kith::records_test {
+namespace {
+
+constexpr int64_t kHour = 3'600'000;
+constexpr int64_t kMidnight = 1'798'761'600'000;
+
+/// A cluster with one project, which was set up at midnight for 03:00.
+struct History {
+  WallTime now{kMidnight};
+  std::string repository = "repo";
+  std::vector<ActionRecord> records;
+
+  History() { control(SnapshotControl::State::kActive); }
+
+  [[nodiscard]] SnapshotLog log() const {
+    return {records, repository, Schedule::parse("0 3 * * *", "", {}).value(), {{"blog", {}}}, now};
+  }
+  void control(SnapshotControl::State state) {
+    records.push_back(
+        {kControlAction,
+         {},
+         to_json(SnapshotControl{records.size() + 1, "repo", state, "s", {kMidnight}})});
+  }
+  void write(const SnapshotRecord& record) {
+    records.push_back({"snapshot/blog", {}, to_json(record)});
+  }
+  void succeed() { write(log().succeeded("blog", {"id", now}, true)); }
+  void fail_once() { write(log().failed("blog", {{}, "full"}, "")); }
+  void perform(Upkeep step, const Result<bool>& outcome) {
+    REQUIRE(log().due_upkeep() == step);
+    records.push_back({kUpkeepAction, {}, to_json(log().after(step, outcome))});
+  }
+  void at_hour(int64_t hour) { now.ms = kMidnight + hour * kHour; }
+  [[nodiscard]] int64_t wait() const { return log().next("blog").ms - now.ms; }
+  [[nodiscard]] std::string faults() const {
+    std::string out;
+    for (const Symptom& one : log().symptoms()) out += one.code;
+    return out;
+  }
+};
+
+TEST_CASE_FIXTURE(History, "records: a failure is retried ever later, until one snapshot is good") {
+  CHECK(wait() == 3 * kHour);
+  at_hour(3);
+  for (const int64_t seconds : {30, 120, 480, 1920, 3600, 3600}) {
+    fail_once();
+    CHECK(faults() == "snapshot_failed");
+    CHECK(wait() == seconds * 1000);
+    now.ms += wait();
+  }
+  at_hour(24 * 5);
+  succeed();
+  CHECK(faults().empty());
+  CHECK(wait() == 3 * kHour);
+}
+
+TEST_CASE_FIXTURE(History, "records: silence is a fault, also while paused") {
+  at_hour(14);
+  CHECK(faults().empty());
+  at_hour(15);
+  CHECK(faults() == "snapshot_overdue");
+  control(SnapshotControl::State::kPaused);
+  CHECK(faults() == "snapshots_paused");
+  CHECK(log().next("blog") == WallTime{});
+}
+
+TEST_CASE_FIXTURE(History, "records: a setting that this cluster has not confirmed takes nothing") {
+  succeed();
+  SUBCASE("from a backup") {
+    records.clear();
+  }
+  SUBCASE("of another repository") {
+    repository = "other";
+  }
+  CHECK(faults() == "snapshots_paused");
+  CHECK(log().next("blog") == WallTime{});
+  CHECK(log().record("blog").good.id.empty());
+  CHECK(log().due_upkeep() == Upkeep::kNothing);
+}
+
+TEST_CASE_FIXTURE(History,
+                  "records: neither a wrong clock nor a partition hides the last good one") {
+  at_hour(24 * 999);
+  succeed();
+  at_hour(3);
+  CHECK(wait() == 0);
+  succeed();
+  CHECK(wait() == 24 * kHour);
+  at_hour(27);
+  const SnapshotRecord other_side = log().succeeded("blog", {"theirs", now}, true);
+  fail_once();
+  fail_once();
+  write(other_side);
+  CHECK(log().record("blog").good.id == "theirs");
+}
+
+TEST_CASE_FIXTURE(History,
+                  "records: upkeep follows a success, and removes nothing after a failed check") {
+  at_hour(3);
+  fail_once();
+  CHECK(log().due_upkeep() == Upkeep::kNothing);
+  succeed();
+  perform(Upkeep::kForget, fail(ErrorCode::kConflict, "locked"));
+  CHECK(faults().empty());
+  at_hour(4);
+  perform(Upkeep::kForget, true);
+  perform(Upkeep::kPrune, false);
+  perform(Upkeep::kCheck, false);
+  CHECK(log().due_upkeep() == Upkeep::kNothing);
+  at_hour(24 * 8);
+  CHECK(log().due_upkeep() == Upkeep::kNothing);
+  succeed();
+  perform(Upkeep::kForget, false);
+  perform(Upkeep::kCheck, fail("damaged"));
+  CHECK(faults() == "snapshot_check_failed");
+  at_hour(24 * 9);
+  succeed();
+  perform(Upkeep::kCheck, false);
+  CHECK(faults().empty());
+  CHECK(log().upkeep().checks == 2);
+  CHECK(log().due_upkeep() == Upkeep::kForget);
+}
+
+}  // namespace
+}  // namespace kith::records_test
