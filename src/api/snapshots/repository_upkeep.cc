@@ -1,0 +1,77 @@
+#include "api/snapshots/repository_upkeep.h"
+
+#include "api/snapshots/snapshot_state.h"
+#include "snapshots/retention.h"
+
+namespace kith {
+namespace {
+
+/// So that weekly checks read all data once a year.
+constexpr uint32_t kCheckSubsets = 52;
+/// It removes only stale locks: this job's own from before a power cut, and any of 30 minutes.
+constexpr std::string_view kUnlock = "restic unlock >/dev/null\n";
+
+}  // namespace
+
+RepositoryUpkeep::RepositoryUpkeep(Loop& loop, Cluster& cluster, SnapshotSetting setting,
+                                   const SnapshotLog& log, Upkeep step, std::function<void()> done)
+    : loop_(loop),
+      cluster_(cluster),
+      setting_(std::move(setting)),
+      step_(step),
+      done_(std::move(done)) {
+  const auto passes = [](const std::string&) { return false; };
+  if (step == Upkeep::kCheck) {
+    // Its lock would hold up every snapshot, and no host of this cluster prunes meanwhile.
+    run("restic check --no-lock --read-data-subset " +
+            std::to_string(log.upkeep().checks % kCheckSubsets + 1) + "/" +
+            std::to_string(kCheckSubsets),
+        passes);
+  } else if (setting_.keep.all) {
+    record(false);
+  } else if (step == Upkeep::kPrune) {
+    run(std::string(kUnlock) + "restic prune", passes);
+  } else {
+    run_ = list_snapshots(
+        loop, cluster, setting_.repository,
+        [this, series = log.control().series](const Result<std::vector<Snapshot>>& all) {
+          all ? forget(expired_snapshots(*all, series, setting_.keep, read_now().wall))
+              : record(fail(all.error()));
+        });
+  }
+}
+
+void RepositoryUpkeep::forget(const std::vector<std::string>& expired) {
+  if (expired.empty()) return record(false);
+  std::string script = std::string(kUnlock) + "restic forget --quiet";
+  for (const std::string& id : expired) script += " " + shell_word(id);
+  // It ends with status 0 even if the server refuses.
+  run(script + " >&2\nrestic list snapshots --no-lock",
+      [expired](const std::string& left) -> Result<bool> {
+        for (const std::string& id : expired)
+          if (left.find(id) != std::string::npos)
+            return fail("snapshot " + short_snapshot_id(id) +
+                        " is still there after `restic forget`");
+        return true;
+      });
+}
+
+void RepositoryUpkeep::run(std::string script,
+                           std::function<Result<bool>(const std::string&)> judge) {
+  run_ = {loop_,
+          cluster_,
+          setting_.repository,
+          {.name = "upkeep", .script = std::move(script), .stall = std::chrono::hours(1)},
+          [this, judge = std::move(judge)](const Result<std::string>& output) {
+            record(output ? judge(*output) : fail(output.error()));
+          }};
+}
+
+void RepositoryUpkeep::record(const Result<bool>& outcome) {
+  cluster_.write_action(
+      kUpkeepAction,
+      to_json(snapshot_log(cluster_, setting_, read_now().wall).after(step_, outcome)),
+      guard_([done = done_](const Status&) { done(); }));
+}
+
+}  // namespace kith

@@ -1,0 +1,29 @@
+#pragma once
+
+#include "api/snapshots/host_calls.h"
+#include "api/snapshots/restic.h"
+#include "snapshots/records.h"
+
+namespace kith {
+
+/// Performs and records one step: forget, prune or check. Destroying it cancels it.
+class RepositoryUpkeep {
+ public:
+  RepositoryUpkeep(Loop& loop, Cluster& cluster, SnapshotSetting setting, const SnapshotLog& log,
+                   Upkeep step, std::function<void()> done);
+
+ private:
+  void forget(const std::vector<std::string>& expired);
+  void run(std::string script, std::function<Result<bool>(const std::string&)> judge);
+  void record(const Result<bool>& outcome);
+
+  Loop& loop_;
+  Cluster& cluster_;
+  SnapshotSetting setting_;
+  Upkeep step_;
+  std::function<void()> done_;
+  ResticRun run_;
+  CallbackGuard guard_;
+};
+
+}  // namespace kith

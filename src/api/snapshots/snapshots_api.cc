@@ -1,0 +1,257 @@
+#include "api/snapshots/snapshots_api.h"
+
+#include "api/error.h"
+#include "api/json.h"
+#include "api/snapshots/setting_change.h"
+#include "api/snapshots/snapshot_driver.h"
+#include "api/snapshots/snapshot_state.h"
+#include "api/time_text.h"
+#include "io/time_zones.h"
+
+namespace kith {
+
+class SnapshotsApi::Impl {
+ public:
+  Impl(Loop& loop, Cluster& cluster, ImageResolver& images, Forward forward)
+      : loop_(loop),
+        cluster_(cluster),
+        images_(images),
+        forward_(std::move(forward)),
+        driver_(loop, cluster) {}
+
+  void handle(const ExchangePtr& exchange, const std::string& what) {
+    const std::string& method = exchange->request().method;
+    if (what.empty()) return method == "POST" ? create(exchange) : list(exchange);
+    if (method == "GET") return show(exchange, {});
+    if (method == "DELETE") return turn_off(exchange);
+    if (what == "pause" || what == "resume") return pause(exchange, what == "pause");
+    if (what == "setting" && passed_on(exchange)) return;
+    exchange->collect(kMaxSnapshotSetting, [this, exchange, what](const Bytes& body) {
+      if (what == "setting") return set_up(exchange, as_text(body));
+      what == "try" ? try_setting(exchange, as_text(body)) : take_part(exchange, as_text(body));
+    });
+  }
+
+ private:
+  static constexpr size_t kMaxRequests = 32;  ///< that wait for restic
+
+  static std::string parameter(const ExchangePtr& exchange, std::string_view key) {
+    const std::string* value = exchange->request().query_value(key);
+    return value == nullptr ? "" : *value;
+  }
+
+  static void refuse(const ExchangePtr& exchange, const Error& error) {
+    exchange->send_error(to_api_error(error).status, error.message);
+  }
+
+  /// A host without Docker cannot run restic.
+  bool passed_on(const ExchangePtr& exchange) {
+    const std::vector<NodeEntry> hosts = docker_hosts(cluster_);
+    if (!hosts.empty() && hosts.front().self) return false;
+    hosts.empty() ? exchange->send_error(503, "no reachable host runs Docker, which restic needs")
+                  : forward_(exchange, hosts.front().view.id);
+    return true;
+  }
+
+  /// Keeps `work` until `release`, or until the client goes away.
+  bool hold(const ExchangePtr& exchange, std::shared_ptr<void> work) {
+    if (requests_.size() >= kMaxRequests) {
+      exchange->send_error(503, "too many snapshot commands are under way. Try again later");
+      return false;
+    }
+    requests_[exchange.get()] = std::move(work);
+    exchange->on_abort(guard_([this, key = exchange.get()](bool) { requests_.erase(key); }));
+    return true;
+  }
+  void release(const ExchangePtr& exchange) { requests_.erase(exchange.get()); }
+
+  void show(const ExchangePtr& exchange, const std::vector<std::string>& notes) {
+    const auto setting = snapshot_setting(cluster_);
+    if (!setting) return refuse(exchange, setting.error());
+    const SnapshotLog log = snapshot_log(cluster_, *setting, read_now().wall);
+    const auto time = [](WallTime at) { return at == WallTime{} ? Json() : Json(rfc3339(at)); };
+    Json projects = Json::array();
+    for (const auto& [name, created] : log.projects()) {
+      const SnapshotRecord last = log.record(name);
+      const SnapshotPlan plan = snapshot_plan(cluster_, name, setting->repository);
+      projects.push_back({{"name", name},
+                          {"last_id", last.good.id},
+                          {"last", time(last.good.at)},
+                          {"next", time(log.next(name))},
+                          {"error", last.setback.error},
+                          {"left_out", last.good.id.empty() ? plan.left_out : last.good.left_out}});
+    }
+    exchange->send_json(200, dump({{"state", to_string(log.control().state)},
+                                   {"repository", setting->repository.location()},
+                                   {"image", setting->repository.image.name},
+                                   {"at", setting->at},
+                                   {"timezone", setting->timezone},
+                                   {"keep", to_string(setting->keep)},
+                                   {"pruned", time(log.upkeep().pruned_at)},
+                                   {"checked", time(log.upkeep().checked_at)},
+                                   {"projects", std::move(projects)},
+                                   {"notes", notes}}));
+  }
+
+  void set_up(const ExchangePtr& exchange, std::string_view body) {
+    if (!cluster_.may_use(kUnattendedFeature))
+      return exchange->send_error(
+          409,
+          "snapshots need kith 0.3.0 or later on every host. `kith node ls` shows the versions");
+    if (!change_.expired())
+      return exchange->send_error(409, "another `kith snapshot setup` is under way");
+    const auto setting =
+        snapshot_setting_from_json(body, snapshot_setting(cluster_).value_or(SnapshotSetting{}));
+    if (!setting) return refuse(exchange, setting.error());
+    if (const auto schedule = Schedule::parse(setting->at, setting->timezone, host_time_zone);
+        !schedule)
+      return exchange->send_error(400, schedule.error().message);
+    Json others = parse_json(body).value_or(Json::object());
+    for (const char* key : {"at", "timezone", "keep"}) others.erase(key);
+    const auto change = std::make_shared<SettingChange>(
+        loop_, cluster_, images_, *setting,
+        SettingChange::Choice{!others.empty(), parameter(exchange, "existing") == "1",
+                              parameter(exchange, "force") == "1"},
+        [this, exchange](const Result<std::vector<std::string>>& notes) {
+          notes ? show(exchange, *notes) : refuse(exchange, notes.error());
+          release(exchange);
+        });
+    change_ = change;
+    hold(exchange, change);
+  }
+
+  void try_setting(const ExchangePtr& exchange, std::string_view body) {
+    const auto setting = snapshot_setting_from_json(body);
+    if (!setting) return refuse(exchange, setting.error());
+    const auto opened = [this, exchange,
+                         wanted = setting->repository_id](const Result<std::string>& id) {
+      if (id && *id == wanted)
+        exchange->send_json(200, "{}");
+      else
+        refuse(exchange,
+               id ? Error{ErrorCode::kConflict, "it finds another repository in that place"}
+                  : id.error());
+      release(exchange);
+    };
+    hold(exchange, std::make_shared<ResticRun>(
+                       open_repository(loop_, cluster_, setting->repository, opened)));
+  }
+
+  void pause(const ExchangePtr& exchange, bool pauses) {
+    using enum SnapshotControl::State;
+    const auto setting = snapshot_setting(cluster_);
+    if (!setting) return refuse(exchange, setting.error());
+    SnapshotControl control = snapshot_log(cluster_, *setting, read_now().wall).control();
+    if (control.state == kUnconfirmed && pauses) return show(exchange, {});
+    if (control.state == kUnconfirmed) control.since = read_now().wall;
+    if (control.series.empty()) control.series = random_token();
+    control.repository_id = setting->repository_id;
+    control.state = pauses ? kPaused : kActive;
+    ++control.sequence;
+    cluster_.write_action(kControlAction, to_json(control),
+                          guard_([this, exchange](const Status& written) {
+                            driver_.wake();
+                            written ? show(exchange, {}) : refuse(exchange, written.error());
+                          }));
+  }
+
+  void turn_off(const ExchangePtr& exchange) {
+    if (snapshot_secrets(cluster_).empty()) return exchange->send_json(200, "{}");
+    // The series stays, so that a later setup knows this cluster's snapshots.
+    const SnapshotControl known = snapshot_control(cluster_.actions(kControlAction));
+    const auto reply = [exchange](const Status& done) {
+      done ? exchange->send_json(200, "{}") : refuse(exchange, done.error());
+    };
+    cluster_.write_action(
+        kControlAction,
+        to_json(SnapshotControl{.sequence = known.sequence + 1, .series = known.series}),
+        guard_([this, reply](const Status& written) {
+          written ? remove_snapshot_secrets(cluster_, UINT64_MAX, reply) : reply(written);
+        }));
+  }
+
+  static Json snapshot_json(const Snapshot& one, const std::string& series) {
+    Json parts = Json::array();
+    int64_t bytes = 0;
+    for (const SnapshotPart& part : one.parts) {
+      parts.push_back({{"restic_id", part.restic_id}, {"node", part.node}, {"bytes", part.bytes}});
+      bytes += part.bytes;
+    }
+    return {{"id", one.id},
+            {"project", one.run.project},
+            {"time", rfc3339(one.run.at)},
+            {"kind", to_string(one.run.kind)},
+            {"good", one.good},
+            {"own", one.run.series == series},
+            {"bytes", bytes},
+            {"parts", std::move(parts)}};
+  }
+
+  void list(const ExchangePtr& exchange) {
+    const auto setting = snapshot_setting(cluster_);
+    if (!setting) return refuse(exchange, setting.error());
+    if (passed_on(exchange)) return;
+    const auto reply = [this, exchange](const Result<std::vector<Snapshot>>& all) {
+      release(exchange);
+      if (!all) return refuse(exchange, all.error());
+      const std::string project = parameter(exchange, "project");
+      const std::string series = snapshot_control(cluster_.actions(kControlAction)).series;
+      JsonList out;
+      for (const Snapshot& one : *all)
+        if ((project.empty() || one.run.project == project) &&
+            (one.good || parameter(exchange, "all") == "1"))
+          out.add(snapshot_json(one, series));
+      exchange->send_json(200, out.finish());
+    };
+    hold(exchange,
+         std::make_shared<ResticRun>(list_snapshots(loop_, cluster_, setting->repository, reply)));
+  }
+
+  /// Progress is dropped while the client does not read.
+  SnapshotSink lines_to(const ExchangePtr& exchange) {
+    const auto reads = std::make_shared<bool>(true);
+    exchange->on_drain([reads] { *reads = true; });
+    return [this, exchange, reads](const SnapshotNews& news) {
+      if (*reads || news.ends()) *reads = exchange->write(news.line());
+      if (!news.ends()) return;
+      exchange->end();
+      release(exchange);
+    };
+  }
+
+  void create(const ExchangePtr& exchange) {
+    const SnapshotKind kind =
+        parameter(exchange, "kind") == "deploy" ? SnapshotKind::kDeploy : SnapshotKind::kManual;
+    const Status begun = driver_.take(parameter(exchange, "project"), kind, lines_to(exchange));
+    begun ? exchange->begin(200, {{"Content-Type", "application/json"}})
+          : refuse(exchange, begun.error());
+  }
+
+  void take_part(const ExchangePtr& exchange, std::string_view body) {
+    auto order = part_order_from_json(body);
+    if (!order) return refuse(exchange, order.error());
+    const auto upload = driver_.parts().start(std::move(*order), lines_to(exchange));
+    if (!upload) return exchange->send_json(200, SnapshotNews::refusal(upload.error()).line());
+    if (hold(exchange, *upload)) exchange->begin(200, {{"Content-Type", "application/json"}});
+  }
+
+  Loop& loop_;
+  Cluster& cluster_;
+  ImageResolver& images_;
+  Forward forward_;
+  SnapshotDriver driver_;
+  std::map<const HttpExchange*, std::shared_ptr<void>> requests_;
+  std::weak_ptr<SettingChange> change_;
+  CallbackGuard guard_;
+};
+
+SnapshotsApi::SnapshotsApi(Loop& loop, Cluster& cluster, ImageResolver& images, Forward forward)
+    : impl_(std::make_unique<Impl>(loop, cluster, images, std::move(forward))) {}
+
+SnapshotsApi::~SnapshotsApi() = default;
+
+void SnapshotsApi::handle(const ExchangePtr& exchange, const std::string& what) {
+  impl_->handle(exchange, what);
+}
+
+}  // namespace kith
