@@ -58,6 +58,7 @@ class ImageController final : public Controller {
   [[nodiscard]] std::optional<Unpinned> find_unpinned() const;
   [[nodiscard]] std::vector<uint64_t> present() const;
   void read_service(const std::string& name, Instant now);
+  void read_snapshot_setting(Instant now);
   void plan(Instant now);
   void want(const std::set<std::string>& services, Instant now);
   void list_by(Instant at) { list_at_ = std::min(list_at_, at); }
@@ -72,7 +73,8 @@ class ImageController final : public Controller {
   void on(const ImagesChanged& change, Now now);
 
   Context& ctx_;
-  ImagesByService services_;  ///< those with a pin
+  ImagesByService services_;        ///< those with a pin
+  std::optional<ImagePin> restic_;  ///< while snapshots are set up
   ImageStock stock_;
   std::optional<StandbyPlan> plan_;
   Instant plan_at_ = kNever;  ///< of the next step, or of the next plan
