@@ -1,0 +1,37 @@
+#pragma once
+
+#include <string>
+#include <vector>
+
+#include "cli/commands.h"
+
+namespace kith {
+
+/// What is empty stays as it is.
+struct SnapshotSetup {
+  std::string env_file = {};
+  std::string ssh_key = {};
+  std::string known_hosts = {};
+  std::string image = {};
+  std::string at = {};
+  std::string timezone = {};
+  std::string keep = {};
+  bool force = false;     ///< although some hosts cannot open the repository
+  bool existing = false;  ///< a missing repository is an error
+};
+/// Without any option, it shows the setting.
+int set_up_snapshots(const AgentClient& agent, const SnapshotSetup& setup);
+/// `word`: pause, resume or off.
+int switch_snapshots(const AgentClient& agent, const std::string& word);
+/// None: of every project.
+int create_snapshots(const AgentClient& agent, std::vector<std::string> projects);
+/// `all`: also those that are incomplete.
+int show_snapshots(const AgentClient& agent, const std::string& project, bool all, Format format);
+
+/// Waits for a good snapshot, prints its progress and result, and gives its ID. `kind`: `manual`
+/// or `deploy`.
+[[nodiscard]] Result<std::string> take_snapshot(const AgentClient& agent,
+                                                const std::string& project,
+                                                const std::string& kind);
+
+}  // namespace kith
