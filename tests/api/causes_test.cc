@@ -84,7 +84,7 @@ TEST_CASE("causes: a dead host is one, and hides no other") {
   t.nas().liveness = Liveness::kDead;
   t.status.warnings.emplace_back("a sentence that only mentions nas");
   for (const char* name : {"cache", "db"})
-    t.waits(name, {ReasonCode::kPrimaryDown, {"db", 1, {}}, "nas", {"nas", "nuc"}});
+    t.waits(name, {ReasonCode::kPrimaryDown, {"db", 1, {}}, "nas", {"nas", "nuc", ""}});
   t.down("app", ServiceProblem::kCrashLoop).spec.dependencies = {{"db"}};
   t.ran_on_nas("hub").waiting = Waiting::kNoSuitableNode;
   t.ran_on_nas("slow").target = t.nodes[1].view.id;
@@ -100,7 +100,7 @@ TEST_CASE("causes: a dead host is one, and hides no other") {
   CHECK(found[0].services == Names{"db", "app", "cache", "hub"});
   CHECK(found[0].symptoms.size() == 6);
   CHECK(found[1].services == Names{"slow"});
-  CHECK(found[2].title == "a sentence that only mentions nas");
+  CHECK(found[2].title == "pi: a sentence that only mentions nas");
   CHECK(found[3].code == "copier_trouble");
 }
 
@@ -198,6 +198,8 @@ TEST_CASE("causes: a lost voter is a fault, even if it has left in order or was 
   CHECK(t.found()[0].absorbed == Names{"at_risk/blog"});
   for (ServiceHealth& one : t.health) one.forecast.promised = false;
   CHECK(t.keys().empty());
+  t.status.warn_here("cut_off", {}, "this host reaches neither nas nor the router", "nas");
+  CHECK(t.keys() == Names{"host/nas@pi"});
 }
 
 TEST_CASE("causes: keys hold no figures, and name the host only if no other can know") {

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <array>
+#include <functional>
 #include <map>
 #include <optional>
 #include <set>
@@ -74,12 +75,15 @@ class CauseFinder {
     for (size_t i = 0; i < in_.health.size(); ++i)
       if (guarded(i)) add_risk(in_.health[i]);
     for (const Symptom& symptom : in_.others) add(symptom);
-    std::erase_if(out_, [](const Fault& one) {
-      return one.code == "host_left" &&
-             std::ranges::all_of(one.symptoms, [&](const Symptom& symptom) {
-               return symptom.code == one.code || symptom.local;
-             });
-    });
+    std::erase_if(
+        out_, [](const Fault& one) { return one.code == "host_left" && one.symptoms.size() == 1; });
+    // No other host may miss it.
+    for (Fault& one : out_)
+      if (one.code == "host_left" &&
+          std::all_of(one.symptoms.begin() + 1, one.symptoms.end(), std::mem_fn(&Symptom::local))) {
+        one.local = true;
+        one.key += "@" + in_.status.node_name;
+      }
     return std::move(out_);
   }
 
@@ -113,6 +117,7 @@ class CauseFinder {
   void attach(size_t cause, const std::string& own_key, Symptom symptom) {
     Fault& fault = out_[cause];
     if (own_key != fault.key) add_once(fault.absorbed, own_key);
+    if (symptom.local) symptom.text.insert(0, in_.status.node_name + ": ");  // it says "this host"
     if (symptom.project.empty()) symptom.project = project_of(symptom.service);
     add_once(fault.projects, symptom.project);
     const bool leads = fault.symptoms.empty() ||

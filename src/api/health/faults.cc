@@ -39,6 +39,19 @@ void add_spec_symptoms(const Cluster& cluster, std::span<const ServiceEntry> ser
   }
 }
 
+/// `kith status` warns of it only on a host that has schedules.
+void add_clock_skew(const StatusReport& status, std::vector<Symptom>& out) {
+  const std::string code = "clock_skewed";
+  if (status.clock_skew.count() == 0 ||
+      std::ranges::count(status.symptoms, code, &Symptom::code) != 0)
+    return;
+  out.push_back(
+      {.code = code,
+       .subject = {},
+       .text = "this host's clock differs from those of the others. Run `timedatectl set-ntp true`",
+       .local = true});
+}
+
 }  // namespace
 
 Examination::Examination(const ClusterReader& view, const ClusterStorage* storage, WallTime now)
@@ -68,6 +81,7 @@ std::vector<Fault> current_faults(Cluster& cluster, Audience audience, WallTime 
   std::vector<Symptom> others = unattended_symptoms(cluster, now);
   others.insert(others.end(), probed.begin(), probed.end());
   add_spec_symptoms(cluster, seen.services, others);
+  add_clock_skew(seen.status, others);
 
   std::vector<Fault> faults = seen.faults(others);
   if (audience == Audience::kPublic)

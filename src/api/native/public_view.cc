@@ -5,7 +5,7 @@
 namespace kith {
 namespace {
 
-constexpr std::string_view kHidden = "details are hidden on this port; see `kith service ps`";
+constexpr std::string_view kHidden = "details are hidden here; see `kith service ps`";
 
 void hide(std::string& text) {
   if (!text.empty()) text = kHidden;
