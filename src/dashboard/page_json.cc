@@ -9,6 +9,7 @@
 #include "api/health/disk_use.h"
 #include "api/health/faults.h"
 #include "api/health/service_health.h"
+#include "api/health/unattended.h"
 #include "api/json.h"
 #include "api/lookup.h"
 #include "api/native/link_json.h"
@@ -109,7 +110,8 @@ Json cause_rows(std::span<const Fault> faults, std::span<const NodeEntry> nodes)
     if (has_failed(node.view)) failed[host_fault_key(node.view, nodes)] = node.view.id;
   Json out = Json::array();
   for (const Fault& fault : faults)
-    out.emplace_back(to_json(fault))["host"] = id_or_empty(failed[fault.key]);
+    out.emplace_back(to_json(fault))["host"] =
+        id_or_empty(failed[fault.key.substr(0, fault.key.find('@'))]);
   return out;
 }
 
@@ -158,6 +160,7 @@ std::string shown_spec(const std::string& spec_json) {
 
 std::string state_json(Cluster& cluster, WallTime now) {
   const Examination seen(cluster, cluster.storage(), now);
+  const Unattended unattended = unattended_state(cluster, now);
   const StatusReport& status = seen.status;
   const auto& nodes = seen.nodes;
   const auto& services = seen.services;
@@ -181,7 +184,8 @@ std::string state_json(Cluster& cluster, WallTime now) {
   std::string out = dump({{"build", dashboard_build()},
                           {"cluster", status.cluster},
                           {"self", status.node_name},
-                          {"causes", cause_rows(seen.faults({}), nodes)},
+                          {"causes", cause_rows(seen.faults(unattended.symptoms), nodes)},
+                          {"unattended", to_json(unattended)},
                           {"events", newest_events(events, kEventsInState)}});
   out.pop_back();  // the long lists are never held as a tree
   return out + R"(,"hosts":)" + host_rows.finish() + R"(,"services":)" + service_rows.finish() +

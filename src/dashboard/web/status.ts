@@ -14,6 +14,7 @@ const SERVICE_TONES: Record<Service["state"], Tone> = {
   down: "bad",
   stopped: "idle",
   completed: "idle",
+  scheduled: "idle",
 };
 
 const PROTECTION: Record<Project["protection"], Status> = {
@@ -107,7 +108,7 @@ export function fateStatus(fate: Fate): Status {
 function servicesVerdict(services: Service[]): Status {
   const some = (state: Service["state"]) => services.filter((service) => service.state === state).length;
   const are = (number: number) => (number === 1 ? "is" : "are");
-  const expected = services.length - some("stopped") - some("completed");
+  const expected = services.length - some("stopped") - some("completed") - some("scheduled");
   const part = (number: number, word: string) => `${number} of ${count(expected, "service")} ${are(number)} ${word}`;
   if (some("down")) return { tone: "bad", word: part(some("down"), "down") };
   if (some("degraded")) return { tone: "warn", word: part(some("degraded"), "degraded") };
@@ -117,9 +118,19 @@ function servicesVerdict(services: Service[]): Status {
   return { tone: "good", word: expected === 1 ? "The service is up" : `All ${expected} services are up` };
 }
 
+const LAPSES: Record<string, string> = {
+  run_failed: "a scheduled run failed",
+  run_overdue: "a scheduled run is overdue",
+  snapshot_failed: "a snapshot failed",
+  snapshot_overdue: "a snapshot is overdue",
+  restore_unfinished: "a restore is unfinished",
+  alert_undelivered: "alerts are not delivered",
+  no_curl: "a host cannot send alerts",
+};
+
 /** The answer to "are my apps up?". It is green only if every service runs, on a whole cluster, as safely as asked. */
 export function verdict(
-  { services, hosts, causes }: Pick<State, "services" | "hosts" | "causes">,
+  { services, hosts, causes, unattended }: State,
   projects: Project[] = [],
   writers: Writer[] = [],
 ): Status {
@@ -131,6 +142,12 @@ export function verdict(
   const others = servicesVerdict(services.filter((service) => !isDrilled(service.name, drilled)));
   if (drilled.length && ["good", "idle"].includes(others.tone) && !hosts.some(isSilent))
     return { tone: "busy", word: `${subject(drilled, "project")} in a drill` };
+  const problem = unattended.problems[0];
+  const lapse: Status | undefined = problem && {
+    tone: "warn",
+    word: `${status.word}, but ${LAPSES[problem.code] ?? "snapshots need attention"}`,
+  };
+  if (status.tone === "idle" && lapse) return lapse;
   if (status.tone !== "good") return status;
   const suspect = hosts.filter((host) => host.state === "suspect");
   const failed = hosts.filter((host) => causes.some((cause) => cause.host === host.id));
@@ -138,5 +155,5 @@ export function verdict(
   if (suspect.length) return { tone: "warn", word: `${subject(suspect, "host")} not answering` };
   if (failed.length) return { tone: "warn", word: `${status.word}, but ${subject(failed, "host")} down` };
   if (exposed.length) return { tone: "warn", word: `${status.word}, but ${subject(exposed, "project")} at risk` };
-  return status;
+  return lapse ?? status;
 }

@@ -23,7 +23,7 @@ export type Service = {
   version: string;
   mode: "replicated" | "global" | "replicated-job" | "global-job";
   image: string;
-  state: "up" | "starting" | "updating" | "degraded" | "down" | "stopped" | "completed";
+  state: "up" | "starting" | "updating" | "degraded" | "down" | "stopped" | "completed" | "scheduled";
   reason: string;
   running: number;
   desired: number;
@@ -51,16 +51,44 @@ export type Task = {
 
 export type ClusterEvent = { at: number; type: string; action: string; text: string };
 
-export type Symptom = { code: string; text: string; output: string; service: string };
+export type Symptom = { code: string; text: string; output: string; service: string; project: string };
 
 /** See report/fault.h. `host` is the id of a host that has failed, or empty. */
 export type Cause = {
   key: string;
   code: string;
   host: string;
-  local: boolean;
   services: string[];
   symptoms: Symptom[];
+};
+
+/** Times are in RFC 3339. */
+export type Snapshot = {
+  project: string;
+  id: string;
+  last_success: string | null;
+  next: string | null;
+  failed: boolean;
+  left_out: string[];
+};
+export type Run = { started: string | null; ended: string | null; outcome: string; node: string };
+export type Schedule = {
+  service: string;
+  schedule: string;
+  timezone: string;
+  running: Run | null;
+  last: Run | null;
+  next: string | null;
+  overdue: string | null;
+};
+
+/** `GET /kith/v1/unattended` */
+export type Unattended = {
+  alert_receivers: number;
+  snapshot_state: "off" | "active" | "paused" | "unconfirmed";
+  snapshots: Snapshot[];
+  schedules: Schedule[];
+  problems: Symptom[];
 };
 
 export type AnonymousVolume = { name: string; owner: string; target: string };
@@ -70,6 +98,7 @@ export type State = {
   cluster: string;
   self: string;
   causes: Cause[];
+  unattended: Unattended;
   events: ClusterEvent[];
   hosts: Host[];
   services: Service[];

@@ -46,7 +46,6 @@ function Message({ cause, state, projects }: Props & { cause: Cause }) {
     <Note tone={services.some((service) => service.state === "down") ? "bad" : "warn"}>
       {host && <HostFault host={host} />}
       {host && (services.length + exposed.length > 0 ? " As a result, " : " ")}
-      {cause.local && <b>{state.self}: </b>}
       <Harmed services={services} state="down" />
       <Harmed services={services} state="degraded" />
       {exposed.length > 0 && `${listed(exposed)} ${exposed.length === 1 ? "is" : "are"} at risk${host ? "." : ":"} `}
@@ -81,12 +80,7 @@ export function Causes({ state, projects }: Props) {
   return (
     <>
       {shown.map((cause) => (
-        <Message
-          key={cause.key}
-          cause={cause}
-          state={state}
-          projects={projects}
-        />
+        <Message key={cause.key} cause={cause} state={state} projects={projects} />
       ))}
       {more}
     </>

@@ -7,6 +7,7 @@ import type { Host, Project, Risk, Risks, Service, State, Usage, Writer } from "
 import { Badge, Card, contains, Empty, EventList, Icon, Meters, Note, Rollout, Search, Sentence } from "../widgets";
 import { Causes } from "./causes";
 import { ProjectHeader, Protection, useProjects } from "./project";
+import { LastSnapshot, Runs, Safeguards } from "./unattended";
 
 const SEARCH_FROM = 12;
 const UNKNOWN: Status = { tone: "idle", word: "Status unknown" };
@@ -39,12 +40,13 @@ function Verdict({ state, projects, risks, writers, stale }: Known & { writers: 
   );
 }
 
-function ServiceRow({ service, hosts, risk }: { service: Service; hosts: Host[]; risk?: Risk }) {
+function ServiceRow({ service, state, risk }: { service: Service; state: State; risk?: Risk }) {
+  const schedule = state.unattended.schedules.find((one) => one.service === service.name);
   const published = service.ports.filter((port) => port.published).map((port) => `${port.published}`);
   const job = service.mode.endsWith("job");
   return (
     <li class="service">
-      <Badge status={serviceStatus(service, hosts)} />
+      <Badge status={serviceStatus(service, state.hosts)} />
       <div class="name">
         <a href={serviceLink(service.name)}>{shortName(service)}</a>
         <small>
@@ -62,9 +64,11 @@ function ServiceRow({ service, hosts, risk }: { service: Service; hosts: Host[];
         )}
       </div>
       <b class="replicas" title={job ? "Completed" : "Running replicas"}>
-        {job ? `${service.completed}/${service.total}` : `${service.running}/${service.desired}`}
+        {service.state !== "scheduled" &&
+          (job ? `${service.completed}/${service.total}` : `${service.running}/${service.desired}`)}
       </b>
       <Rollout service={service} />
+      {schedule && <Runs schedule={schedule} />}
     </li>
   );
 }
@@ -78,9 +82,10 @@ function Stack({ title, services, project, state, risks }: StackProps) {
       {guarded && <Protection project={project} state={state} />}
       <ul class="rows">
         {services.map((service) => (
-          <ServiceRow key={service.id} service={service} hosts={state.hosts} risk={risks[service.id]} />
+          <ServiceRow key={service.id} service={service} state={state} risk={risks[service.id]} />
         ))}
       </ul>
+      <LastSnapshot stack={services[0]?.stack ?? ""} unattended={state.unattended} />
       {project && !guarded && services.some((service) => risks[service.id]) && (
         <footer>
           <p class="muted">
@@ -179,6 +184,7 @@ export function Overview({ state, stale }: { state: State; stale: boolean }) {
         <Stacks state={state} projects={projects} risks={risks} />
         <div class="column">
           <HostSummary hosts={state.hosts} />
+          <Safeguards unattended={state.unattended} />
           <Card title="Latest events" aside={<a href="#/events">Show all</a>}>
             <div class="brief">
               <EventList events={state.events} />

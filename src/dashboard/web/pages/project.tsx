@@ -1,12 +1,13 @@
 // The parts of a stack's card that concern the whole project.
 
-import { useEffect, useState } from "preact/hooks";
+import { useState } from "preact/hooks";
 import { post } from "../api";
 import { appLink } from "../app_link";
 import { Confirm } from "../dialog";
 import { fresh, type Polled, usePoll } from "../poll";
 import { isBehind, isWell, protectionStatus } from "../status";
-import { clock, listed, sizeOf, span } from "../text";
+import { listed, sizeOf, span } from "../text";
+import { Ago } from "../times";
 import type { Drill, Primaries, Project, State } from "../types";
 import { volumeName } from "../volume_names";
 import { Badge, Bar, Icon, Sentence } from "../widgets";
@@ -98,16 +99,6 @@ function DrillSteps({ drill }: { drill: Drill }) {
       ))}
     </ol>
   );
-}
-
-/** An unchanged answer draws nothing, so this keeps its own time. */
-function Ago({ ms }: { ms: number }) {
-  const [now, setNow] = useState(Date.now);
-  useEffect(() => {
-    const timer = setInterval(() => setNow(Date.now()), 60_000);
-    return () => clearInterval(timer);
-  }, []);
-  return <time title={clock(ms)}>{now - ms < 120_000 ? "just now" : `${span(now - ms)} ago`}</time>;
 }
 
 function LastDrill({ drill }: { drill: Drill | null }) {

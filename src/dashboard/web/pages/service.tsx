@@ -7,6 +7,7 @@ import { clock, taskName, withoutDigest } from "../text";
 import type { Host, MoveBegun, Risks, Service, ServiceDetail, State, Task } from "../types";
 import { Badge, Card, Empty, Facts, Note, Progress, Rollout, Sentence, useFirst } from "../widgets";
 import { Logs } from "./logs";
+import { Runs } from "./unattended";
 
 const TABS = { "": "Tasks", logs: "Logs", spec: "Spec" };
 
@@ -81,6 +82,7 @@ export function ServicePage({ state, service, tab }: { state: State; service: Se
   const detail = usePoll<ServiceDetail>(`services/${service.id}`, 2000);
   const risk = usePoll<Risks>("survival", 5000).data?.[service.id];
   const status = serviceStatus(service, state.hosts);
+  const schedule = state.unattended.schedules.find((one) => one.service === service.name);
   return (
     <>
       <div class="title">
@@ -107,6 +109,8 @@ export function ServicePage({ state, service, tab }: { state: State; service: Se
             "Ports",
             service.ports.map((port) => `${port.published || "any"} → ${port.target}/${port.protocol}`).join(", "),
           ],
+          ["Schedule", schedule && `${schedule.schedule} (${schedule.timezone})`],
+          ["Runs", schedule && <Runs key="runs" schedule={schedule} />],
           ["Stack", service.stack],
           ["Last update", service.rollout?.message],
         ]}
