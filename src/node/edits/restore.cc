@@ -5,6 +5,7 @@
 #include <cstdio>
 #include <ctime>
 #include <map>
+#include <utility>
 
 #include "base/listed.h"
 #include "engine/plan.h"
@@ -13,6 +14,7 @@
 #include "node/edits/restored_data.h"
 #include "node/store/homes.h"
 #include "node/store/storage_draft.h"
+#include "node/store/storage_needs.h"
 #include "state/features.h"
 #include "state/ingress.h"
 #include "state/kinds.h"
@@ -38,6 +40,7 @@ class Plan {
        WallTime now, Rng& rng)
       : force_(request.force),
         skip_unreadable_(request.skip_unreadable),
+        replace_(request.replace),
         catalog_(catalog),
         docs_(docs),
         work_(work),
@@ -153,10 +156,84 @@ class Plan {
     });
   }
 
+  /// As `kith move --no-copy` does, since other hosts may still have other data of the slot.
+  void send_slot(ServiceDoc& doc, uint32_t slot, const NodeId& home) const {
+    doc.homes[slot] = home;
+    doc.storage.tentative.erase(slot);
+    uint64_t& moves = ++doc.storage.moves[slot];
+    for (const auto& [node, host] : catalog_.storage())
+      if (const auto at = host->started.find(started_key(doc.id, slot)); at != host->started.end())
+        moves = std::max(moves, at->second);
+  }
+
+  /// The ID stays, because the names of anonymous volumes derive from it.
+  Result<ServiceDoc> recreated(ServiceDoc doc) const {
+    doc.rollout = is_job(doc.spec) ? fresh_rollout(doc.name, docs_, host_.self, now_) : RolloutId{};
+    doc.rolled_back = false;
+    doc.previous_json.clear();
+    doc.previous_generation = doc.policy_change = 0;
+    doc.updated = now_;
+    // What hosts have recorded of its earlier copies has no say.
+    if (storage_needs(doc).copies.count > 1)
+      doc.storage.copies_since = static_cast<uint64_t>(now_.ms);
+    doc.voters = needs_lease(doc) ? host_.voters : 0;
+    if (needs_lease(doc) && doc.voters == 0)
+      return fail(ErrorCode::kInvalid,
+                  "service " + doc.name + " cannot be restored: " + host_.no_voters);
+    for (const auto& [slot, home] : std::exchange(doc.homes, {})) send_slot(doc, slot, home);
+    settle_homes(doc, catalog_, work_, nullptr);
+    return doc;
+  }
+
+  Result<ServiceDoc> reverted(const ServiceDoc& now, const ServiceDoc& wanted) {
+    Result<ServiceDoc> doc = now;
+    if (now.spec_json != wanted.spec_json) {
+      const auto drafted =
+          draft(UpdateService{now.id, index_of(docs_, service_key(now.name)), wanted.spec_json},
+                catalog_, docs_, work_, host_, now_, rng_);
+      doc = drafted ? service_from_json(drafted->body) : fail(drafted.error());
+    }
+    if (!doc) return doc;
+    for (const auto& [slot, home] : wanted.homes) {
+      const CopySet* set = work_.storage().copy_set_of({now.name, slot, {}});
+      const bool there = doc->homes.contains(slot) && doc->homes.at(slot) == home;
+      if (!there && (set == nullptr || set->primary.none())) send_slot(*doc, slot, home);
+    }
+    return doc;
+  }
+
+  /// Its data is in place at its `homes`, so it waits for none.
+  Result<RestoreStep> service_with_data(const Backup::Entry& entry, const ServiceDoc& wanted) {
+    const auto now = catalog_.services().find(wanted.name);
+    const bool exists = now != catalog_.services().end() && now->second->id == wanted.id;
+    const auto doc = exists ? reverted(*now->second, wanted) : recreated(wanted);
+    if (!doc) return fail(doc.error());
+    RestoreStep out = begin(entry);
+    const std::string before = exists ? docs_.find(entry.key)->body : "";
+    out.body = with_required_features(entry.key, to_json(*doc), before);
+    if (exists) out.what = out.body == before ? What::kSame : What::kUpdate;
+    return out;
+  }
+
+  /// Each host sets aside whatever else it has at these paths.
+  RestoreStep files_with_data(const Backup::Entry& entry, FileBundle bundle, DataDoc secret) const {
+    for (auto& [path, file] : bundle.files) {
+      file.author = {};
+      file.history.clear();
+    }
+    bundle.forced = bundle.version = 1 + rng_.below(uint64_t{1} << 52);
+    secret.data = to_base64(as_bytes(to_json(bundle)));
+    secret.updated = now_;
+    RestoreStep out = begin(entry);
+    out.body = to_json(secret);
+    return out;
+  }
+
   Result<RestoreStep> service(const Backup::Entry& entry) {
     RestoreStep out = begin(entry);
     auto doc = service_from_json(entry.body);
     if (!doc) return unreadable(entry, doc.error().message);
+    if (replace_) return service_with_data(entry, *doc);
     const auto found = catalog_.services().find(doc->name);
     if (found == catalog_.services().end()) {
       // What is known of its last rollout stays behind: it starts as it is, as one just created.
@@ -217,6 +294,8 @@ class Plan {
     RestoreStep out = begin(entry);
     const auto doc = data_from_json(kind, entry.body);
     if (!doc) return unreadable(entry, doc.error().message);
+    if (replace_ && doc->labels.contains(kBundleLabel))
+      if (auto bundle = bundle_in(*doc)) return files_with_data(entry, std::move(*bundle), *doc);
     const auto found = catalog_.data().find(entry.key);
     if (found == catalog_.data().end()) return out;
     if (auto bundle = bundle_in(*doc); bundle && found->second->labels.contains(kBundleLabel))
@@ -265,6 +344,7 @@ class Plan {
     const auto doc = roster_from_json(entry.body);
     if (!doc) return unreadable(entry, doc.error().message);
     out.name = "node " + doc->name;
+    if (replace_) return out;  // it names a node of this cluster
     const RosterDoc* found = node_named(doc->name);
     if (found == nullptr) {
       out.what = What::kSkip;
@@ -286,6 +366,7 @@ class Plan {
 
   bool force_;
   bool skip_unreadable_;
+  bool replace_;
   const Catalog& catalog_;
   const DocStore& docs_;
   const Work& work_;
