@@ -82,7 +82,7 @@ class RestorePlanner {
   }
 
   /// Null if the part's data has no standby copies.
-  Result<const NodeView*> primary_of(RestorePart& part, const PartContents& contents) {
+  Result<const NodeView*> primary_of(const PartContents& contents) {
     const std::string& project = out_.record.project;
     const std::string move = "`kith move --stack " + project + " HOST`";
     const NodeView* primary = nullptr;
@@ -100,7 +100,6 @@ class RestorePlanner {
             ErrorCode::kConflict,
             "the data of " + project + " is moving, or on several hosts. Run " + move + " first");
       if (fails_over) out_.promote = host->name;
-      part.decisions = std::max(part.decisions, set->highest.decisions);
       primary = host;
     }
     return primary;
@@ -162,7 +161,7 @@ class RestorePlanner {
   }
 
   Status place(RestorePart& part, const PartContents& contents) {
-    auto host = primary_of(part, contents);
+    auto host = primary_of(contents);
     if (host && *host == nullptr) host = free_choice(part, contents);
     if (!host) return fail(host.error());
     if (*host == nullptr) {
@@ -251,7 +250,8 @@ Result<RestorePlan> plan_project_restore(RestoreRecord record, const RestoreSour
       return fail(ErrorCode::kInvalid, "--host " + old + "=" + name +
                                            ": this cluster has no host " + name +
                                            ". `kith node ls` lists them");
-  for (RestorePart& part : record.parts) part = {part.restic_id, part.from};
+  for (RestorePart& part : record.parts) part.host.clear();
+  record.decisions = decisions_about(source, site);
   auto fitted = fit_definitions(record, source, site);
   if (!fitted) return fail(fitted.error());
   return RestorePlanner(std::move(record), source, site, std::move(*fitted)).run();
@@ -260,25 +260,20 @@ Result<RestorePlan> plan_project_restore(RestoreRecord record, const RestoreSour
 Status check_replaced(const RestoreRecord& record, const RestoreSource& source,
                       const RestoreSite& site) {
   for (size_t i = 0; i < source.parts.size(); ++i)
-    for (const CopySet* set : sets_of_part(source.parts[i], site)) {
+    for (const CopySet* set : sets_of_part(source.parts[i], site))
       if (set->host.docker_id() != record.parts[i].host)
         return fail(ErrorCode::kConflict, record.project + " has changed hosts during the restore");
-      const uint64_t decisions = set->record.copy.rank.decisions;
-      for (const auto& [id, state] : set->record.standbys) {
-        const NodeView* standby = site.node(id.docker_id());
-        if (standby == nullptr || standby->liveness != Liveness::kAlive ||
-            !site.copies.contains(id) || state == StandbyState::kCopying ||
-            state == StandbyState::kStale)
-          continue;
-        for (const DataTree& tree : source.parts[i].trees)
-          if (const PublishedCopy* copy = site.copies.at(id)->find(tree.item);
-              copy != nullptr && covers(set->items, tree.item) && copy->copy.whole() &&
-              copy->copy.rank.decisions < decisions)
-            return fail(ErrorCode::kUnavailable,
-                        "the standby " + standby->name + " still has the old data");
-      }
-    }
   return {};
+}
+
+uint64_t decisions_about(const RestoreSource& source, const RestoreSite& site) {
+  uint64_t highest = 0;
+  for (const PartContents& part : source.parts)
+    for (const DataTree& tree : part.trees)
+      for (const auto& [node, doc] : site.copies)
+        if (const PublishedCopy* record = doc->find(tree.item))
+          highest = std::max(highest, record->copy.rank.decisions);
+  return highest;
 }
 
 }  // namespace kith

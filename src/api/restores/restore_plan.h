@@ -59,8 +59,9 @@ struct RestorePlan {
                                                        const RestoreSource& source,
                                                        const RestoreSite& site);
 
-/// Whether the definitions may follow the replaced data. kUnavailable: a standby could still be
-/// promoted with the old data. kConflict: one was.
+/// The highest CopyRank::decisions of the snapshot's data. A restore or a user's move raises it.
+[[nodiscard]] uint64_t decisions_about(const RestoreSource& source, const RestoreSite& site);
+/// kConflict if the services would start on another host's data than the replaced one.
 [[nodiscard]] Status check_replaced(const RestoreRecord& record, const RestoreSource& source,
                                     const RestoreSite& site);
 

@@ -10,16 +10,16 @@
 namespace kith {
 
 KITH_JSON_ENUM(RestoreRecord::Phase, kStarting)
-KITH_JSON(RestorePart, restic_id, from, host, decisions)
-KITH_JSON(RestoreRecord, project, serial, phase, id, snapshot, parts, renames, running, mixed)
+KITH_JSON(RestorePart, restic_id, from, host)
+KITH_JSON(RestoreRecord, project, serial, phase, id, snapshot, parts, renames, running, mixed,
+          decisions)
 
 bool RestoreRecord::continues_as(const RestoreRecord& planned) const {
-  // The replacement is one decision. A further one may have promoted a copy of the old data.
-  const auto same = [](const RestorePart& before, const RestorePart& now) {
-    return before.host == now.host && now.decisions <= before.decisions + 1;
-  };
-  return phase != Phase::kOver && snapshot == planned.snapshot && renames == planned.renames &&
-         std::ranges::equal(parts, planned.parts, same);
+  if (phase == Phase::kOver || snapshot != planned.snapshot || renames != planned.renames)
+    return false;
+  if (phase == Phase::kStarting) return planned.decisions <= decisions;
+  return planned.decisions <= decisions + 1 &&
+         std::ranges::equal(parts, planned.parts, {}, &RestorePart::host, &RestorePart::host);
 }
 
 std::string RestoreRecord::command() const {

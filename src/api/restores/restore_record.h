@@ -21,9 +21,8 @@ constexpr const char* kRestoreAction = "restore/";
 /// What one host had in a snapshot, and where it goes.
 struct RestorePart {
   std::string restic_id;
-  std::string from;        ///< the name of the host that had it
-  std::string host = {};   ///< the ID of the one that gets it; empty: none does
-  uint64_t decisions = 0;  ///< CopyRank::decisions of its data before the restore
+  std::string from;       ///< the name of the host that had it
+  std::string host = {};  ///< the ID of the one that gets it; empty: none does
 };
 
 struct RestoreRecord {
@@ -43,6 +42,9 @@ struct RestoreRecord {
   std::map<std::string, std::string> renames = {};  ///< of hosts, by their names in the snapshot
   std::vector<std::string> running = {};            ///< the services that it has stopped
   bool mixed = false;  ///< an earlier attempt ended in kStopping or kReplacing
+  /// See `decisions_about`: before the replacement, and from kStarting on after it. A further
+  /// decision may have promoted a copy of the old data.
+  uint64_t decisions = 0;
 
   /// No service of the project may start.
   [[nodiscard]] bool holds() const {

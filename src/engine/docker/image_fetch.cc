@@ -52,7 +52,8 @@ std::string load_error(const HttpResponse& answer) {
   return {};
 }
 
-/// What the engine calls the image of an archive that had no tags; empty if it had some.
+}  // namespace
+
 std::string loaded_id(std::string_view answer) {
   constexpr std::string_view kLoaded = "Loaded image ID: ";
   const size_t at = answer.find(kLoaded);
@@ -60,8 +61,6 @@ std::string loaded_id(std::string_view answer) {
   answer.remove_prefix(at + kLoaded.size());
   return std::string(answer.substr(0, answer.find_first_of("\\\"")));
 }
-
-}  // namespace
 
 std::pair<std::string, std::string> image_parts(const std::string& image) {
   if (image.find('@') != std::string::npos) return {image, ""};

@@ -14,6 +14,9 @@ namespace kith {
 /// `name:tag` or `name@digest` as the two parts that a pull is asked for; no tag means `latest`.
 [[nodiscard]] std::pair<std::string, std::string> image_parts(const std::string& image);
 
+/// What the engine calls the image of an archive that had no tags; empty if it had some.
+[[nodiscard]] std::string loaded_id(std::string_view answer);
+
 /// Another host's engine.
 struct ImagePeer {
   std::string name;  ///< of its node

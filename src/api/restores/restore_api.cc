@@ -1,0 +1,374 @@
+#include "api/restores/restore_api.h"
+
+#include <algorithm>
+
+#include "api/cluster_copies.h"
+#include "api/cluster_storage.h"
+#include "api/json.h"
+#include "api/projects/stack_settings.h"
+#include "api/restores/definitions.h"
+#include "api/restores/restore_download.h"
+#include "api/snapshots/snapshot_state.h"
+#include "io/timer.h"
+
+namespace kith {
+namespace {
+
+/// Of the snapshots that are read or downloaded on one host at a time.
+constexpr size_t kMaxOpenRestores = 256;
+/// They are forgotten this long after the last step, unless a restore is unfinished.
+constexpr Duration kRestoreIdle = std::chrono::minutes(5);
+
+void answer_step(const ExchangePtr& exchange, const Result<Json>& result) {
+  if (result) return exchange->send_json(200, dump(*result));
+  const Error& error = result.error();
+  if (error.code == ErrorCode::kUnavailable)
+    return exchange->send_json(200, dump({{"wait", error.message}}));
+  exchange->send_error(to_api_error(error).status, error.message);
+}
+
+template <class T>
+void answer_done(const ExchangePtr& exchange, const Result<T>& done) {
+  answer_step(exchange, done ? Result<Json>(Json::object()) : fail(done.error()));
+}
+
+/// Prints the definitions and each part's contents, with a NUL after each.
+std::string source_script(const RestoreRecord& record) {
+  const auto print = [&](const RestorePart& part, const std::string& file) {
+    return "restic dump --no-lock " + part.restic_id + " " +
+           shell_word(snapshot_root(record.project) + "/" + file) + "\nprintf '\\0'\n";
+  };
+  std::string script = print(record.parts.front(), "definitions.json");
+  for (const RestorePart& part : record.parts) script += print(part, kContentsFile);
+  return script;
+}
+
+Result<RestoreSource> source_from(std::string_view output, size_t parts) {
+  const auto next = [&] {
+    const std::string_view file = output.substr(0, output.find('\0'));
+    output.remove_prefix(std::min(file.size() + 1, output.size()));
+    return file;
+  };
+  const auto stored = read_definitions(next());
+  auto parsed = stored ? ParsedDefinitions::parse(stored->documents) : fail(stored.error());
+  if (!parsed) return fail(parsed.error());
+  RestoreSource out{std::move(*parsed), {}, stored->projects};
+  while (out.parts.size() < parts) {
+    auto contents = part_contents_from_json(next());
+    if (!contents) return fail(contents.error());
+    out.parts.push_back(std::move(*contents));
+  }
+  return out;
+}
+
+Result<RestoreSite> restore_site(Cluster& cluster, const std::string& project) {
+  auto definitions = ParsedDefinitions::parse(cluster.backup().contents());
+  if (!definitions) return fail(definitions.error());
+  RestoreSite site{cluster.self(), std::move(*definitions)};
+  for (const NodeEntry& node : cluster.nodes()) site.nodes.push_back(node.view);
+  site.sets = cluster.storage()->copies().plan().copy_sets;
+  site.storage = cluster.storage()->remembered();
+  site.copies = cluster.storage()->copies().records();
+  site.witnessed = StackSettings(cluster).witnessed(project);
+  return site;
+}
+
+/// Other hosts copy a build from this one. A stopped service can pull its image later.
+std::vector<ImageRequest> images_for(const NodeView& host, const FittedDefinitions& fitted,
+                                     const RestoreSource& source) {
+  std::vector<ImageRequest> out;
+  for (const ServiceDoc& service : fitted.services) {
+    const auto request = image_request_of(service.spec_json);
+    if (!request || service.storage.origin != host.id ||
+        !request->pin.applies_to(platform_text(host.engine.os, host.engine.architecture)))
+      continue;
+    if (std::ranges::count(source.parts.front().images, request->pin.key) != 0 ||
+        (!is_stopped(service.spec) && may_run_on(service.spec, host)))
+      out.push_back(*request);
+  }
+  return out;
+}
+
+Backup::Entry service_entry_of(const ServiceDoc& service) {
+  return {service_key(service.name), {}, to_json(service)};
+}
+
+}  // namespace
+
+class RestoreApi::Steps {
+ public:
+  Steps(Loop& loop, Cluster& cluster)
+      : loop_(loop), cluster_(cluster), idle_(loop, [this] { forget(); }) {}
+
+  void take(const std::string& name, const ExchangePtr& exchange, const RestoreRecord& record) {
+    using Step = Status (Steps::*)(const Call&);
+    static const std::map<std::string, Step> kSteps = {
+        {"read", &Steps::read},         {"plan", &Steps::plan},       {"export", &Steps::into},
+        {"download", &Steps::download}, {"replace", &Steps::replace}, {"define", &Steps::define}};
+    idle_.start(kRestoreIdle);
+    if (name == "record") return write(exchange, record);
+    if (name == "cancel") return cancel(exchange, record);
+    if (!kSteps.contains(name)) return exchange->send_error(404, "page not found");
+    const auto source = source_of(record);
+    const Status begun =
+        source ? (this->*kSteps.at(name))({exchange, record, *source}) : fail(source.error());
+    if (!begun) answer_done(exchange, begun);
+  }
+
+ private:
+  using Phase = RestoreRecord::Phase;
+  using Source = std::shared_ptr<const RestoreSource>;
+  /// A step that succeeds answers it.
+  struct Call {
+    const ExchangePtr& exchange;
+    const RestoreRecord& record;
+    Source source;
+  };
+  struct Reading {
+    ResticRun run;
+    Result<Source> source = fail(ErrorCode::kUnavailable, "Reading the snapshot");
+  };
+
+  void forget() {
+    if (restoring(cluster_, {})) return idle_.start(kRestoreIdle);
+    readings_.clear();
+    downloads_.clear();
+    removals_.clear();
+  }
+
+  [[nodiscard]] Result<Repository> repository() const {
+    if (readings_.size() >= kMaxOpenRestores || downloads_.size() >= kMaxOpenRestores)
+      return fail(ErrorCode::kTooLarge,
+                  "this host has " + std::to_string(kMaxOpenRestores) +
+                      " snapshots open. Finish their restores, and wait 5 minutes");
+    const auto setting = snapshot_setting(cluster_);
+    if (!setting) return fail(setting.error());
+    return setting->repository;
+  }
+
+  /// It holds secrets, so each agent reads it by itself, and no client sees it.
+  Result<Source> source_of(const RestoreRecord& record) {
+    const std::string script = source_script(record);
+    if (!readings_.contains(script)) {
+      const auto from = repository();
+      if (!from) return fail(from.error());
+      Reading& reading = readings_[script];
+      reading.run = ResticRun(
+          loop_, cluster_, *from, {.script = script, .impatient = true},
+          [&reading, parts = record.parts.size()](const Result<std::string>& output) {
+            auto source = output ? source_from(*output, parts) : fail(output.error().message);
+            reading.source =
+                source ? Result<Source>(std::make_shared<const RestoreSource>(std::move(*source)))
+                       : fail(source.error());
+          });
+    }
+    Result<Source> source = readings_.at(script).source;
+    if (!source && source.error().code != ErrorCode::kUnavailable) readings_.erase(script);
+    return source;
+  }
+
+  static Error overtaken(const RestoreRecord& record) {
+    return {ErrorCode::kConflict,
+            "another command has taken over the restore of " + record.project};
+  }
+
+  /// Only the command that wrote the latest record changes anything, and only as that allows.
+  [[nodiscard]] Status check_current(const RestoreRecord& record, Phase from, Phase to) const {
+    const RestoreRecord latest = restore_records(cluster_)[record.project];
+    if (latest.serial < record.serial)
+      return fail(ErrorCode::kUnavailable, "the host has not heard of the restore yet");
+    if (to_json(latest) != to_json(record) || latest.phase < from || latest.phase > to)
+      return fail(overtaken(record));
+    return {};
+  }
+
+  void write(const ExchangePtr& exchange, const RestoreRecord& record) {
+    if (record.serial != restore_records(cluster_)[record.project].serial + 1)
+      return answer_step(exchange, fail(overtaken(record)));
+    cluster_.write_action(kRestoreAction + record.project, to_json(record),
+                          [exchange](const Status& done) {
+                            answer_done(exchange, done ? done : fail(done.error().message));
+                          });
+  }
+
+  Status read(const Call& call) {
+    const auto site = restore_site(cluster_, call.record.project);
+    if (!site) return fail(site.error());
+    Json services = Json::array();
+    Json running = Json::array();
+    for (const auto& [name, service] : call.source->definitions.services) {
+      services.push_back(name);
+      if (!is_stopped(service.spec)) running.push_back(name);
+    }
+    answer_step(call.exchange, Json{{"services", services},
+                                    {"running", running},
+                                    {"decisions", decisions_about(*call.source, *site)},
+                                    {"projects", call.source->projects}});
+    return {};
+  }
+
+  Status plan(const Call& call) {
+    const auto site = restore_site(cluster_, call.record.project);
+    const auto planned =
+        site ? plan_project_restore(call.record, *call.source, *site) : fail(site.error());
+    auto fitted =
+        planned ? fit_definitions(planned->record, *call.source, *site) : fail(planned.error());
+    if (!fitted) return fail(fitted.error());
+    // An update cannot be rehearsed before its networks exist.
+    for (const ServiceDoc& service : fitted->services)
+      if (!site->definitions.services.contains(service.name))
+        fitted->groundwork.entries.push_back(service_entry_of(service));
+    const Json answer = {{"record", Json::parse(to_json(planned->record))},
+                         {"promote", planned->promote},
+                         {"lines", planned->lines}};
+    cluster_.restore(
+        std::move(fitted->groundwork), {.dry_run = true, .force = true, .replace = true},
+        [exchange = call.exchange, text = dump(answer)](const Result<std::string>& steps) {
+          steps ? exchange->send_json(200, text) : answer_done(exchange, steps);
+        });
+    return {};
+  }
+
+  /// Starts the download unless it runs, and forgets it once it has answered with its outcome.
+  Status follow(const Call& call, const std::function<Status(RestoreDownload&)>& start) {
+    const std::string& id = call.record.id;
+    if (!downloads_.contains(id)) {
+      const auto from = repository();
+      if (!from) return fail(from.error());
+      auto begun =
+          std::make_shared<RestoreDownload>(loop_, cluster_, *from, call.record, call.source);
+      if (Status started = start(*begun); !started) return started;
+      downloads_[id] = std::move(begun);
+    }
+    const std::shared_ptr<RestoreDownload> job = downloads_.at(id);
+    if (job->outcome()) {
+      downloads_.erase(id);
+      answer_done(call.exchange, *job->outcome());
+    } else {
+      answer_step(call.exchange, Json{{"wait", job->progress()}, {"running", true}});
+    }
+    return {};
+  }
+
+  Status into(const Call& call) {
+    const std::string* folder = call.exchange->request().query_value("folder");
+    if (folder == nullptr || !folder->starts_with('/'))
+      return fail(ErrorCode::kInvalid, "folder: name an absolute path");
+    return follow(call, [&](RestoreDownload& job) { return job.start_into(*folder), Status{}; });
+  }
+
+  Status download(const Call& call) {
+    if (Status current = check_current(call.record, Phase::kDownloading, Phase::kReplacing);
+        !current)
+      return current;
+    return follow(call, [&](RestoreDownload& job) -> Status {
+      const auto site = restore_site(cluster_, call.record.project);
+      const auto fitted =
+          site ? fit_definitions(call.record, *call.source, *site) : fail(site.error());
+      if (!fitted) return fail(fitted.error());
+      job.start(images_for(*std::ranges::find(fitted->nodes, site->self, &NodeView::id), *fitted,
+                           *call.source));
+      return {};
+    });
+  }
+
+  Status replace(const Call& call) {
+    if (Status current = check_current(call.record, Phase::kReplacing, Phase::kReplacing); !current)
+      return current;
+    std::vector<StorageItem> items;
+    for (const DataTree& tree : trees_for(cluster_.self(), call.record, *call.source))
+      items.push_back(tree.item);
+    if (items.empty()) return answer_done(call.exchange, Status{}), Status{};
+    cluster_.storage()->copies().replace(
+        call.record.id, std::move(items),
+        [exchange = call.exchange,
+         node = cluster_.backup().node](const Result<std::vector<KeptCopy>>& kept) {
+          if (!kept) return answer_done(exchange, kept);
+          Json names = Json::array();
+          for (const KeptCopy& copy : *kept) names.push_back(copy.name());
+          answer_step(exchange, Json{{"kept", names}, {"node", node}});
+        });
+    return {};
+  }
+
+  /// All services change in one transaction, after what they refer to.
+  Status define(const Call& call) {
+    if (Status current = check_current(call.record, Phase::kReplacing, Phase::kReplacing); !current)
+      return current;
+    const auto site = restore_site(cluster_, call.record.project);
+    const Status safe =
+        site ? check_replaced(call.record, *call.source, *site) : fail(site.error());
+    auto fitted = safe ? fit_definitions(call.record, *call.source, *site) : fail(safe.error());
+    if (!fitted) return fail(fitted.error());
+    Backup services;
+    for (const ServiceDoc& service : fitted->services)
+      services.entries.push_back(service_entry_of(service));
+    static constexpr Cluster::RestoreChoice kChoice{.force = true, .replace = true};
+    cluster_.restore(
+        std::move(fitted->groundwork), kChoice,
+        [&cluster = cluster_, exchange = call.exchange, services](const Result<std::string>& laid) {
+          if (!laid) return answer_done(exchange, laid);
+          cluster.restore(services, kChoice, [exchange](const Result<std::string>& done) {
+            answer_done(exchange, done);
+          });
+        });
+    return {};
+  }
+
+  /// Answers whether the data was `replaced`. If not, it never will be by this attempt.
+  void cancel(const ExchangePtr& exchange, const RestoreRecord& record) {
+    downloads_.erase(record.id);
+    const auto unstaged = [exchange](const Status& done) {
+      if (!done && done.error().code != ErrorCode::kConflict) return answer_done(exchange, done);
+      answer_step(exchange, Json{{"replaced", !done}});
+    };
+    removals_[record.project] =
+        ResticRun::remove(loop_, cluster_, download_job_name(record),
+                          [this, exchange, unstaged, id = record.id](const Status& removed) {
+                            removed ? cluster_.storage()->copies().unstage(id, unstaged)
+                                    : answer_done(exchange, removed);
+                          });
+  }
+
+  Loop& loop_;
+  Cluster& cluster_;
+  Timer idle_;
+  std::map<std::string, Reading> readings_;                            ///< by script
+  std::map<std::string, std::shared_ptr<RestoreDownload>> downloads_;  ///< by attempt
+  std::map<std::string, ResticRun> removals_;                          ///< by project
+};
+
+RestoreApi::RestoreApi(Loop& loop, Cluster& cluster)
+    : cluster_(cluster), steps_(std::make_shared<Steps>(loop, cluster)) {}
+
+void RestoreApi::list(const ExchangePtr& exchange) const {
+  Json records = Json::object();
+  for (const auto& [project, record] : restore_records(cluster_))
+    records[project] = Json::parse(to_json(record));
+  // A witness has no Docker to run restic in.
+  std::string reader;
+  size_t data_hosts = 0;
+  for (const NodeEntry& node : cluster_.nodes()) {
+    if (!node.view.runs_tasks) continue;
+    ++data_hosts;
+    if (node.view.liveness == Liveness::kAlive && (node.self || reader.empty()))
+      reader = node.view.id.docker_id();
+  }
+  answer_step(exchange, Json{{"restores", records},
+                             {"snapshots", snapshot_status(cluster_, read_now().wall).state},
+                             {"reader", reader},
+                             {"data_hosts", data_hosts}});
+}
+
+void RestoreApi::step(const ExchangePtr& exchange, const std::string& name) {
+  if (name != "record" && (cluster_.storage() == nullptr || cluster_.engine_socket().empty()))
+    return exchange->send_error(409, "a witness cannot run restic. Use a host with Docker");
+  exchange->collect(kMaxActionBody,
+                    [weak = std::weak_ptr(steps_), exchange, name](const Bytes& body) {
+                      const auto record = restore_record_from_json(as_text(body));
+                      if (!record) return answer_done(exchange, record);
+                      if (const auto steps = weak.lock()) steps->take(name, exchange, *record);
+                    });
+}
+
+}  // namespace kith

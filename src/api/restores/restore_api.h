@@ -1,0 +1,27 @@
+#pragma once
+
+#include <memory>
+#include <string>
+
+#include "api/cluster.h"
+#include "io/http_server.h"
+
+namespace kith {
+
+/// The steps of `kith snapshot restore`: docs/design/restores.md. The body of each is a
+/// RestoreRecord. Each may be repeated, and answers `{"wait": WHY}` if it has to be.
+class RestoreApi {
+ public:
+  RestoreApi(Loop& loop, Cluster& cluster);
+
+  /// The latest record of each project, and what the command has to know of the cluster.
+  void list(const ExchangePtr& exchange) const;
+  void step(const ExchangePtr& exchange, const std::string& name);
+
+ private:
+  class Steps;
+  Cluster& cluster_;
+  std::shared_ptr<Steps> steps_;
+};
+
+}  // namespace kith
