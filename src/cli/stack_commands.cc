@@ -9,6 +9,7 @@
 #include "cli/json_path.h"
 #include "cli/registry_login.h"
 #include "cli/report.h"
+#include "cli/snapshot_commands.h"
 #include "cli/stack_adopt.h"
 #include "cli/stack_apply.h"
 #include "cli/stack_build.h"
@@ -198,6 +199,23 @@ bool confirm_protection(const Stack& stack, const StackChoice& choice, const Sta
   return confirm(stack.name + effect + " Continue?", choice.protect.yes);
 }
 
+/// Its ID. The cluster still has the files and image pins of the last deployment, whatever the user
+/// has edited or tagged since.
+Result<std::string> snapshot_before_deploy(const AgentClient& agent, const std::string& project) {
+  const auto services = project_services(agent, project);
+  if (!services) return fail(services.error());
+  if (services->empty())
+    return fail("kith does not run " + project + " yet. Deploy it without --snapshot");
+  return take_snapshot(agent, project, "deploy");
+}
+
+int apply_protected(const StackProtection& protection, const std::function<int()>& apply) {
+  const Status stored = protection.commit();
+  if (stored && apply() == 0) return protection.finish();
+  protection.undo();
+  return stored ? 1 : fail_with(stored.error());
+}
+
 }  // namespace
 
 int deploy_stack(const AgentClient& agent, const StackChoice& choice) {
@@ -263,12 +281,18 @@ int deploy_stack(const AgentClient& agent, const StackChoice& choice) {
     return in_the_way.empty() ? apply_plan(agent, choice, *stack, *plan)
                               : adopt_project(agent, choice, *stack, *plan, *project);
   };
-  if (!protection) return apply();
-  if (!confirm_protection(*stack, choice, *plan, *project)) return 1;
-  const Status stored = protection->commit();
-  if (stored && apply() == 0) return protection->finish();
-  protection->undo();
-  return stored ? 1 : fail_with(stored.error());
+  if (protection && !confirm_protection(*stack, choice, *plan, *project)) return 1;
+  const auto snapshot =
+      choice.snapshot ? snapshot_before_deploy(agent, stack->name) : std::string();
+  if (!snapshot)
+    return fail_with("there is no snapshot, so nothing was deployed: " + snapshot.error().message);
+  const int status = protection ? apply_protected(*protection, apply) : apply();
+  if (choice.snapshot && (status != 0 || choice.detach))
+    print_err(
+        "To bring back the images and data from before this deploy, run:\n  kith snapshot restore "
+        "%s %s\n",
+        stack->name.c_str(), snapshot->c_str());
+  return status;
 }
 
 int diff_stack(const AgentClient& agent, const StackChoice& choice) {
