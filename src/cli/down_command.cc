@@ -25,14 +25,14 @@ Status mark_down(Json& spec) {
   return {};
 }
 
+}  // namespace
+
 Status take_service_down(const AgentClient& agent, const DeployedService& service) {
   if (!service.is_job()) return change_spec(agent, service, mark_down);
   // An update would run it again.
   const auto removed = agent.ask("DELETE", "/services/" + service.id);
   return removed ? Status{} : fail(removed.error());
 }
-
-}  // namespace
 
 int take_down(const AgentClient& agent, const StackChoice& stack, const LifecycleChoice& choice) {
   // The terminal may depend on a container that is about to stop, such as a VPN's.

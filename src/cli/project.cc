@@ -6,6 +6,7 @@
 #include <cstdio>
 #include <thread>
 
+#include "api/restores/definitions.h"
 #include "base/bytes.h"
 #include "base/size_text.h"
 #include "cli/json_path.h"
@@ -81,7 +82,14 @@ Result<std::string> project_name(const AgentClient& agent, const StackChoice& ch
 }
 
 Result<Json> project_services(const AgentClient& agent, const std::string& name) {
-  return list_by_label(agent, "/services", kStackNameLabel + ("=" + name));
+  if (name != kClusterProject)
+    return list_by_label(agent, "/services", kStackNameLabel + ("=" + name));
+  auto all = ask_list(agent, "/services");
+  if (all)
+    std::erase_if(all->get_ref<Json::array_t&>(), [](const Json& service) {
+      return !text_of(&field(service, {"Spec", "Labels", kStackNameLabel})).empty();
+    });
+  return all;
 }
 
 Result<std::optional<Protection>> read_protection(const AgentClient& agent,
