@@ -27,8 +27,9 @@ void LogRotation::learn(std::string default_driver) {
   default_driver_ = std::move(default_driver);
   default_options_.clear();
   call_.cancel();
-  const bool was_asking = std::exchange(asking_, default_driver_ == kJsonFileDriver);
-  if (asking_)  // an agent that was killed may have left one, with older options
+  const bool was_asking = !ready();
+  state_ = default_driver_ == kJsonFileDriver ? State::kAsking : State::kKnown;
+  if (!ready())  // an agent that was killed may have left one, with older options
     call_ = request_("DELETE", log_probe_path(), "", [this](const auto&) { create_probe(); });
   else if (was_asking)
     on_ready_();
@@ -47,13 +48,14 @@ void LogRotation::probe_inspected(const Result<HttpResponse>& answer) {
   const auto probe = nlohmann::json::parse(answer ? answer->body : "", nullptr, false);
   for (const auto& option : at(at(at(probe, "HostConfig"), "LogConfig"), "Config").items())
     default_options_.insert(option.key());
-  asking_ = false;
+  state_ = answer && answer->status == 200 ? State::kKnown : State::kUnanswered;
   call_ = request_("DELETE", log_probe_path(), "", [](const auto&) {});
   on_ready_();
 }
 
-std::string LogRotation::applied_to(const std::string& body) const {
+std::string LogRotation::applied_to(const std::string& body) {
   using json_fields::at;
+  if (state_ == State::kUnanswered) learn(default_driver_);
   auto container = nlohmann::json::parse(body, nullptr, false);
   const nlohmann::json log = at(at(container, "HostConfig"), "LogConfig");
   const std::string driver = json_fields::text(at(log, "Type"));

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <cstdint>
 #include <functional>
 #include <set>
 #include <string>
@@ -19,12 +20,15 @@ class LogRotation {
 
   /// At each connection to the engine, with the `LoggingDriver` of its `/info`.
   void learn(std::string default_driver);
-  /// False while it asks. A daemon that does not say counts as having no options.
-  [[nodiscard]] bool ready() const { return !asking_; }
-  /// `body` is that of POST /containers/create.
-  [[nodiscard]] std::string applied_to(const std::string& body) const;
+  /// False while it asks.
+  [[nodiscard]] bool ready() const { return state_ != State::kAsking; }
+  /// `body` is that of POST /containers/create. A daemon that has not said, as with a full disk,
+  /// counts as having no options, and is asked again for the next container.
+  [[nodiscard]] std::string applied_to(const std::string& body);
 
  private:
+  enum class State : uint8_t { kKnown, kAsking, kUnanswered };
+
   void create_probe();
   void probe_inspected(const Result<HttpResponse>& answer);
 
@@ -32,7 +36,7 @@ class LogRotation {
   std::function<void()> on_ready_;
   std::string default_driver_;
   std::set<std::string> default_options_;  ///< their names, if that driver is `json-file`
-  bool asking_ = false;
+  State state_ = State::kKnown;
   HttpCall call_;
 };
 
