@@ -35,9 +35,9 @@ bool nothing_local(const StorageHosts& hosts, const StorageUnit& unit, const Sto
   const StorageView::Service& service = *unit.service;
   const auto recorded = [&](uint32_t host) { return record_on(hosts[host], item) != nullptr; };
   if (service.needs->copies.project.empty() || !hosts.where(recorded).empty()) return false;
-  const bool never_made = hosts.having(service, item, Presence::kEmpty).empty();
-  const bool unused = unit.doc().spec.replicas == 0 ||
-                      (is_scheduled(unit.doc().spec) && never_made) ||
+  const bool before_first_run =
+      is_scheduled(unit.doc().spec) && hosts.having(service, item, Presence::kEmpty).empty();
+  const bool unused = unit.doc().spec.replicas == 0 || before_first_run ||
                       !hosts.having(service, item, Presence::kUnmounted).empty();
   return hosts.shared(service, item) || (unused && hosts.holders(service, item).empty());
 }

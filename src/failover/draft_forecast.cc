@@ -79,7 +79,7 @@ class Deployed {
 Forecasts forecast_draft(const FailoverInput& draft, const std::set<std::string>& services) {
   Deployed deployed(draft);
   for (const ServiceDoc& doc : draft.view.services)
-    if (services.contains(doc.name)) deployed.start_tasks(doc);
+    if (services.contains(doc.name) && !is_scheduled(doc.spec)) deployed.start_tasks(doc);
   put_in_order(deployed.view);
   const auto drafted = [&](const SlotKey& member) { return services.contains(member.service); };
   for (const CopySet& set : draft.plan.copy_sets)

@@ -14,7 +14,6 @@ namespace {
 /// An older agent would plan other sets. Until the last one is upgraded, the rest is copied.
 bool may_list(const ServiceSpec& spec, const Catalog& catalog) {
   if (spec.labels.contains(kOneOffLabel)) return false;  // its volumes end with its container
-  if (is_scheduled(spec)) return false;  // such as the unused one of postgres, for pg_dump
   const auto has_feature = [](const Features& features) {
     return std::ranges::count(features, kAnonymousCopiesFeature) != 0;
   };
