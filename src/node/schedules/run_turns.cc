@@ -84,11 +84,10 @@ bool would_overlap(const Context& ctx, const ServiceDoc& service, const ServiceR
     if (!run || !ctx.catalog.roster().contains(host)) continue;
     const NodeInfo* info = ctx.catalog.info(host);
     const bool watched = !ctx.work.hidden(host) && info != nullptr && info->engine.up;
-    // A container outlives its agent. And a host with a dead disk cannot record the end.
-    const WallTime before_stop{ctx.now.wall.ms - kOverdueAfter.count()};
-    const bool in_time = run->time_left(watched ? before_stop : ctx.now.wall) > Duration{};
-    const bool believed = run->started.ms <= ctx.now.wall.ms + kFutureTolerance.count();
-    if (in_time && (watched || (believed && !fenced))) return true;
+    const bool in_time = run->time_left(ctx.now.wall) > Duration{} &&
+                         run->started.ms <= ctx.now.wall.ms + kFutureTolerance.count();
+    // A former primary with a dead disk cannot record the end. A container outlives its agent.
+    if (fenced ? watched && in_time : watched || in_time) return true;
   }
   const auto at_work = [&](const TaskIndex::Entry& task) {
     return task.record->state <= TaskState::kRunning && !ctx.work.hidden(task.record->node);
