@@ -20,6 +20,7 @@ bool missed(const Node& node, const SlotKey& slot) {
   const auto service = node.catalog().services().find(slot.service);
   if (service == node.catalog().services().end()) return false;
   const ServiceSpec& spec = service->second->spec;
+  if (is_scheduled(spec)) return false;  // check_schedules.cc
   if (spec.mode != ServiceMode::kReplicated || spec.failover != Failover::kEager) return false;
   return std::ranges::all_of(node.catalog().tasks_by_slot()->of(slot), [&](const auto& entry) {
     const TaskRecord& task = *entry.record;

@@ -151,6 +151,9 @@ void FakeEngine::run(const HostCommand& command) {
       if (const auto* image = std::get_if<PrepareImage>(&command)) prepare(*image);
       if (const auto* end = std::get_if<StopTask>(&command)) stop(*end);
       if (const auto* rest = std::get_if<RemoveTask>(&command)) remove(rest->task_id);
+      if (const auto* halt = std::get_if<HaltTask>(&command)) exit(halt->task_id, 0);
+      if (const auto* exec = std::get_if<CreateExec>(&command)) create_exec(*exec);
+      if (const auto* exec = std::get_if<RunExec>(&command)) run_exec(*exec);
       if (std::holds_alternative<ListTasks>(command)) list();
       if (const auto* probe = std::get_if<ProbeStorage>(&command))
         tell(StorageFound{probe->id, storage_.answer(probe->question)});
@@ -218,6 +221,7 @@ void FakeEngine::run_now(Container& container) {
   ++starts_;
   storage_.use(container.info, container.writes);
   changed();
+  if (began) began(container.info, false);
   if (container.info.image.starts_with("once"))
     later(container.info.task_id, between(kShortestJob, kJobSpread),
           [this, id = container.info.task_id](Container&) { exit(id, 0); });

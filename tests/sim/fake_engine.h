@@ -91,8 +91,21 @@ class FakeEngine {
   [[nodiscard]] uint64_t starts() const { return starts_; }
   /// Grows whenever what runs may have changed.
   [[nodiscard]] uint64_t changes() const { return changes_; }
+  /// A command takes a few seconds. `hang` ends only by SIGKILL.
+  [[nodiscard]] size_t commands_running() const;
+  /// Told when a container, or a command in it, has begun to run.
+  std::function<void(const ContainerInfo&, bool command)> began;
 
  private:
+  struct Exec {
+    std::string task_id;
+    bool hangs = false;
+    std::optional<Instant> ends = {};  ///< nothing: not started
+  };
+
+  void create_exec(const CreateExec& command);
+  void run_exec(const RunExec& command);
+  [[nodiscard]] bool container_runs(const std::string& task_id) const;
   /// At once, or when it wakes.
   void awake(std::function<void()> action);
   void lost();
@@ -128,6 +141,7 @@ class FakeEngine {
   uint64_t freezes_ = 0;
   std::vector<std::function<void()>> held_;
   std::map<std::string, Container> containers_;
+  std::map<std::string, Exec> execs_;
   uint64_t next_id_ = 1;
   uint64_t next_step_ = 1;
   uint64_t starts_ = 0;

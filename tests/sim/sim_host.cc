@@ -70,6 +70,7 @@ void SimHost::start_agent(const ClusterKey& key) {
   setup.pool = pool;
   setup.capabilities = capabilities;
   setup.fence_fault = fence_fault;
+  setup.zones = zones;
   setup.watcher = this;
   NodeEffects effects;
   node_ = std::make_unique<Node>(std::move(setup), rng_.split(), now(), effects);

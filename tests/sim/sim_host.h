@@ -95,6 +95,7 @@ class SimHost final : private NodeWatcher {
   std::map<std::string, std::string> labels;
   Capabilities capabilities = own_capabilities();  ///< of the binary that starts next
   std::string fence_fault;
+  TimeZones zones;
   /// Shared between all hosts of a world, for speed alone: NodeSetup.
   std::shared_ptr<VerifyCache> verified;
   std::shared_ptr<RingMemory> rings;
