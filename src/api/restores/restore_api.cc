@@ -266,6 +266,13 @@ class RestoreApi::Steps {
       const auto fitted =
           site ? fit_definitions(call.record, *call.source, *site) : fail(site.error());
       if (!fitted) return fail(fitted.error());
+      // Its anonymous volumes are deleted once it has ended, and the restored ones have their
+      // names.
+      for (const TaskRecord& task : cluster_.tasks())
+        if (const std::string& name = task.slot.service;
+            task.state == TaskState::kRunning && call.source->definitions.services.contains(name) &&
+            !site->definitions.services.contains(name))
+          return fail(ErrorCode::kUnavailable, "the removed " + name + " is still stopping");
       job.start(images_for(*std::ranges::find(fitted->nodes, site->self, &NodeView::id), *fitted,
                            *call.source));
       return {};

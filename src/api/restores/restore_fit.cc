@@ -213,9 +213,27 @@ class DefinitionFitter {
     }
   }
 
+  /// After an update, `always` would pull the very image that the restore is to undo. Without one,
+  /// the data may be of a newer image than the pin's.
+  std::string fit_pull_policy(const ServiceDoc& old) {
+    const auto request = image_request_of(old.spec_json);
+    if (!request || !request->always) return old.spec_json;
+    const auto present = now_.services.contains(old.name)
+                             ? image_request_of(now_.services.at(old.name).spec_json)
+                             : request;
+    if (present && present->always && present->pin.same_image(request->pin)) {
+      out_.notes.insert(old.name + " always pulls, so it starts the registry's newest image");
+      return old.spec_json;
+    }
+    out_.notes.insert(old.name + " no longer pulls at each start, until the next deploy");
+    Json spec = Json::parse(old.spec_json, nullptr, false);
+    spec["Labels"].erase("io.kith.pull");
+    return dump(spec);
+  }
+
   Status fit_service(const ServiceDoc& old) {
-    auto json = with_protection(fit_spec(old.spec_json), protection_ ? &*protection_ : nullptr,
-                                site_.witnessed);
+    auto json = with_protection(fit_spec(fit_pull_policy(old)),
+                                protection_ ? &*protection_ : nullptr, site_.witnessed);
     auto spec = json ? parse_service_spec(*json) : fail(json.error());
     if (!spec) return fail(spec.error());
     ServiceDoc& doc = out_.services.emplace_back(old);

@@ -170,6 +170,9 @@ class RestorePlanner {
       return {};
     }
     part.host = (*host)->id.docker_id();
+    if (const NodeView* old = site_.node(part.from);
+        old != nullptr && !takes_data(*old) && !contents.trees.empty())
+      fitted_.notes.insert(part.from + " is down, so the data goes to " + (*host)->name);
     for (const DataTree& tree : contents.trees) {
       const auto slot = std::ranges::find(contents.anonymous, tree.item.name, &SlotVolume::name);
       out_.lines.push_back("~ " +
