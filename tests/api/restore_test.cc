@@ -1,0 +1,228 @@
+#include <doctest/doctest.h>
+
+#include "api/json.h"
+#include "api/restores/definitions.h"
+#include "api/restores/restore_plan.h"
+#include "state/protection.h"
+
+namespace kith::restore_test {
+namespace {
+
+using Phase = RestoreRecord::Phase;
+
+NodeId host(char digit) {
+  return *NodeId::from_hex(std::string(64, digit));
+}
+
+std::string id_of(const std::string& text) {
+  return docker_id_from(as_bytes(text));
+}
+
+StorageItem volume() {
+  return {StorageItem::Kind::kVolume, "db"};
+}
+
+ServiceDoc service(const std::string& stack, const Json& patch = Json::object()) {
+  Json spec =
+      Json::parse(R"({"Mode": {"Replicated": {"Replicas": 1}}, "TaskTemplate": {"ContainerSpec":
+      {"Image": "db", "Mounts": [{"Type": "volume", "Source": "db", "Target": "/db"}]}}})");
+  spec["Name"] = stack + "_db";
+  spec["Labels"][kStackNameLabel] = stack;
+  spec["TaskTemplate"]["Networks"][0]["Target"] = id_of("old net");
+  spec["TaskTemplate"]["ContainerSpec"]["Secrets"][0] = {
+      {"SecretID", id_of("YQ==key")}, {"SecretName", "key"}, {"File", {{"Name", "key"}}}};
+  spec.merge_patch(patch);
+  ServiceDoc doc;
+  doc.name = stack + "_db";
+  doc.id = id_of(doc.name);
+  doc.spec_json = dump(spec);
+  doc.spec = parse_service_spec(doc.spec_json).value();
+  return doc;
+}
+
+DataDoc secret(const std::string& name, const std::string& base64 = "YQ==") {
+  DataDoc doc;
+  doc.id = id_of(base64 + name);
+  doc.name = name;
+  doc.data = base64;
+  return doc;
+}
+
+/// A snapshot of blog from the host `old`, and a cluster of nas and nuc.
+struct Scene {
+  RestoreRecord record{.project = "blog", .snapshot = "ab", .parts = {{"ab", "old"}}};
+  RestoreSource source{{.services = {{"blog_db", service("blog")}}}, {{.trees = {{volume()}}}}};
+  RestoreSite site{host('1')};
+
+  Scene() {
+    for (const auto& [digit, name] : {std::pair('1', "nas"), {'2', "nuc"}, {'9', "old"}}) {
+      RosterDoc& entry = (digit == '9' ? source.definitions : site.definitions).roster[host(digit)];
+      entry.node = host(digit);
+      entry.name = name;
+      if (digit == '9') continue;
+      site.nodes.emplace_back().id = entry.node;
+      site.nodes.back().name = name;
+    }
+  }
+  CopySet& copied_from_nuc() {
+    CopySet& set = site.sets.emplace_back();
+    set.items = {volume()};
+    set.primary = set.host = host('2');
+    return set;
+  }
+  /// The names of the parts' hosts, or the refusal.
+  std::string plan() {
+    const auto planned = plan_project_restore(record, source, site);
+    if (!planned) return planned.error().message;
+    record = planned->record;
+    std::string out;
+    for (const RestorePart& part : record.parts)
+      out += part.host.empty() ? "-" : site.node(part.host)->name;
+    return out + (planned->promote.empty() ? "" : " after a promotion");
+  }
+  ServiceDoc fitted() const { return fit_definitions(record, source, site).value().services.at(0); }
+};
+
+}  // namespace
+
+TEST_CASE("restore: a project's definitions have what it uses, and the cluster's have the rest") {
+  BackupSnapshot all;
+  const auto add = [&](const std::string& key, const std::string& body) {
+    all.documents.push_back(std::make_shared<Document>(Document{key, {}, {}, false, body}));
+  };
+  for (const std::string name : {"key", "kith-alert-phone", "kith-snapshots-1"})
+    add("secret/" + name, to_json(secret(name)));
+  for (const std::string stack : {"blog", "shop"})
+    add("service/" + stack + "_db", to_json(service(stack)));
+  const auto keys_of = [&](const std::string& project) {
+    const StoredDefinitions stored =
+        read_definitions(definitions_of(all, project).value().json).value();
+    CHECK(stored.projects == std::vector<std::string>{"_cluster", "blog", "shop"});
+    std::string keys;
+    for (const Backup::Entry& entry : stored.documents.entries) keys += entry.key + " ";
+    return keys;
+  };
+  CHECK(keys_of("blog") == "service/blog_db secret/key ");
+  CHECK(keys_of(kClusterProject) == "secret/key secret/kith-alert-phone ");
+  all.complete = false;
+  CHECK_FALSE(definitions_of(all, "blog"));
+  for (const char* bad :
+       {"", "[]", R"({"kith_definitions":1})", R"({"kith_definitions":2,"documents":[]})"})
+    CHECK_FALSE(read_definitions(bad));
+  CHECK_FALSE(ParsedDefinitions::parse({"", "", "", {{"service/x", {}, "{"}}}));
+}
+
+TEST_CASE_FIXTURE(Scene, "restore: data goes to its primary, or where it was last used") {
+  CHECK(plan() == "nas");
+  site.storage[host('2')] =
+      std::make_shared<StorageDoc>(StorageDoc{host('2'), "nuc", {{volume(), {.used = 1}}}, {}});
+  CHECK(plan() == "nuc");
+  CHECK(fitted().homes.at(1) == host('2'));
+  site.nodes[1].liveness = Liveness::kDead;
+  CHECK(plan() == "nas");
+  CopySet& set = copied_from_nuc();
+  CHECK(plan().starts_with("the data of blog is on nuc, which is down"));
+  set.how = CopySet::Succession::kFailover;
+  set.heir = host('1');
+  CHECK(plan() == "nas after a promotion");
+}
+
+TEST_CASE_FIXTURE(Scene, "restore: two hosts' data of one name never goes to one host") {
+  record.parts.push_back({"cd", "nas"});
+  source.parts.push_back(source.parts[0]);
+  CHECK(plan() == "nucnas");
+  site.nodes[1].runs_tasks = false;
+  CHECK(plan() == "-nas");
+}
+
+TEST_CASE_FIXTURE(Scene, "restore: --host passes on labels and constraints") {
+  source.definitions.roster[host('9')].labels["disk"] = "ssd";
+  source.definitions.services["blog_db"] =
+      service("blog", Json::parse(R"({"TaskTemplate": {"Placement":
+      {"Constraints": ["node.hostname == old", "node.labels.disk==ssd"]}}})"));
+  CHECK(plan().starts_with("no host that is up suits"));
+  record.renames["old"] = "typo";
+  CHECK(plan().starts_with("--host old=typo"));
+  record.renames["old"] = "nuc";
+  CHECK(plan() == "nuc");
+  CHECK(fitted().spec.constraints.front() == "node.hostname==nuc");
+}
+
+TEST_CASE_FIXTURE(Scene, "restore: another project on the same data has to stop first") {
+  site.definitions.services["shop_db"] = service("shop");
+  CHECK(plan().starts_with("service shop_db mounts data of blog"));
+  site.definitions.services["shop_db"].spec.replicas = 0;
+  CHECK(plan() == "nas");
+}
+
+TEST_CASE_FIXTURE(Scene, "restore: services get their old secret and the present network") {
+  source.definitions.networks["net"].name = "net";
+  source.definitions.networks["net"].id = id_of("old net");
+  site.definitions.networks["net"].id = id_of("new net");
+  CHECK(fitted().spec.networks.at(0).target == id_of("new net"));
+  source.definitions.data["secret/key"] = secret("key");
+  (site.definitions.data["secret/key"] = secret("key")).id = id_of("again");
+  CHECK(fitted().spec.data.at(0).id == id_of("again"));
+  site.definitions.data["secret/key"] = secret("key", "Yg==");
+  const DataDoc written =
+      data_from_json(DataKind::kSecret,
+                     fit_definitions(record, source, site)->groundwork.entries.at(0).body)
+          .value();
+  CHECK(written.data == "YQ==");
+  CHECK(written.name.starts_with("key.restored-"));
+  CHECK(fitted().spec.data.at(0).id == written.id);
+  CHECK(fitted().spec.data.at(0).name == written.name);
+}
+
+TEST_CASE_FIXTURE(Scene, "restore: a service that always pulls does not pull the update again") {
+  const auto deployed = [](char digit) {
+    ServiceDoc doc = service("blog", {{"Labels", {{"io.kith.pull", "always"}}}});
+    doc.spec_json =
+        with_image_pin(doc.spec_json, pin_to_digest("db", "sha256:" + std::string(64, digit)));
+    return doc;
+  };
+  source.definitions.services["blog_db"] = deployed('a');
+  CHECK(image_request_of(fitted().spec_json).value().always);
+  site.definitions.services["blog_db"] = deployed('b');
+  CHECK_FALSE(image_request_of(fitted().spec_json).value().always);
+  site.definitions.services["blog_db"] = fitted();
+  CHECK_FALSE(image_request_of(fitted().spec_json).value().always);
+}
+
+TEST_CASE_FIXTURE(Scene, "restore: the protection fits the hosts, and a present address stays") {
+  const std::string key = "config/" + protection_config_name("blog");
+  source.definitions.data[key].labels[kProtectionLabel] =
+      to_json(Protection{"/srv/blog", "majority", "10.0.0.1"});
+  CHECK(fitted().spec.failover == Failover::kManual);
+  site.witnessed = true;
+  CHECK(fitted().spec.failover == Failover::kMajority);
+  site.definitions.data[key].labels[kProtectionLabel] =
+      to_json(Protection{"/srv/blog", "auto", "10.0.0.2"});
+  CHECK(fitted().spec.floating.at(0).text() == "10.0.0.2");
+}
+
+TEST_CASE_FIXTURE(Scene, "restore: it goes on only with the data that it has replaced") {
+  CopySet& set = copied_from_nuc();
+  const auto copies = std::make_shared<CopiesDoc>();
+  site.copies[host('2')] = copies;
+  REQUIRE(plan() == "nuc");
+  RestoreRecord replacing = record;
+  replacing.phase = Phase::kReplacing;
+  RestoreRecord started = record;
+  started.phase = Phase::kStarting;
+  started.decisions = 1;
+  for (const uint64_t decisions : {2U, 0U, 1U}) {
+    copies->copies[volume()].copy.rank.decisions = decisions;
+    plan();
+    CHECK(replacing.continues_as(record) == (decisions < 2));
+    CHECK(started.continues_as(record) == (decisions < 2));
+  }
+  CHECK(check_replaced(replacing, source, site));
+  set.primary = set.host = host('1');
+  REQUIRE(plan() == "nas");
+  CHECK_FALSE(check_replaced(replacing, source, site));
+  CHECK_FALSE(replacing.continues_as(record));
+  CHECK(started.continues_as(record));
+}
+
+}  // namespace kith::restore_test
