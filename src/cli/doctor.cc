@@ -216,7 +216,7 @@ void check_unattended(const AgentClient& agent, std::vector<Check>& out) {
   check_curl(field(*state, {"alert_receivers"}) != 0, out);
 }
 
-bool is_reachable(const Json& node) {
+bool can_be_asked(const Json& node) {
   const std::string state = text(node, "state");
   return state != "dead" && state != "left" && state != "suspect";
 }
@@ -276,7 +276,7 @@ void check_clocks_and_disks(const AgentClient& agent, const Json& nodes, const s
   bool clocks_good = true;
   std::vector<std::string> unchecked;
   for (const Json& node : nodes) {
-    if (!is_reachable(node)) continue;
+    if (!can_be_asked(node)) continue;
     const WallTime asked = read_now().wall;
     const auto body = agent.ask("GET", "/kith/v1/nodes/" + text(node, "id") + "/host", {},
                                 std::chrono::seconds(3));

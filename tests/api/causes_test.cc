@@ -172,11 +172,18 @@ TEST_CASE("causes: a power cut keeps one key until the host's copy has caught up
   t.status.warn("", {ReasonCode::kStandbyDown, db, "nas"});
   t.status.warn("address_not_held", "10.0.0.5", "no host holds it yet");
   step("host_down", Urgency::kLasting);
+  t.nas().liveness = Liveness::kLeft;
+  t.plan.copy_sets.push_back({.members = {db}});
+  t.status.warn("", {ReasonCode::kTooFewCopies, db, {}, {"1", "2"}});
+  step("host_left", Urgency::kLasting);
   t.nas().liveness = Liveness::kAlive;
   t.nas().ready = false;
   t.status.warn("", {ReasonCode::kStandbyIncomplete, db, "nas"});
   step("host_not_ready", Urgency::kLasting);
   t.nas().ready = true;
+  t.plan.copy_sets[0].candidates = {t.nas().id};
+  t.status.warn("", {ReasonCode::kTooFewCopies, db, {}, {"1", "2"}});
+  step("too_few_copies", Urgency::kLasting);
   t.status.warn("", {ReasonCode::kStandbyIncomplete, db, "nas"});
   step("standby_incomplete", Urgency::kPassing);
   t.status.warn("", {ReasonCode::kStandbyIncomplete, db, "nas"});

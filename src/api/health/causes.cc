@@ -108,7 +108,6 @@ class CauseFinder {
       fault->key = host_fault_key(node.view, in_.nodes);
       const size_t at = fault_at(fault->key);
       out_[at] = std::move(*fault);
-      unwell_[node.view.id] = at;
       if (has_failed(node.view)) failed_[node.view.id] = at;
     }
   }
@@ -185,20 +184,31 @@ class CauseFinder {
     return {};
   }
 
-  [[nodiscard]] Found host_behind(const Reason& reason) const {
-    using enum ReasonCode;
+  Found host_behind(const Reason& reason) {
     if (const Found host = failed_named(reason.host)) return host;
     const CopySet* set = in_.plan.copy_set_of(reason.slot);
     if (set == nullptr) return {};
     if (const Found host = failed(set->owner())) return host;
+    if (reason.code == ReasonCode::kTooFewCopies) return missing_standby(*set);
     // A new standby replaces one that is lost.
-    if (reason.code == kTooFewCopies || reason.code == kStandbyIncomplete)
+    if (reason.code == ReasonCode::kStandbyIncomplete)
       for (const NodeId& candidate : set->candidates)
-        if (const auto host = unwell_.find(candidate);
-            host != unwell_.end() &&
-            (reason.code == kTooFewCopies || out_[host->second].code == "host_down"))
-          return host->second;
+        if (const Found host = failed(candidate); host && out_[*host].code == "host_down")
+          return host;
     return {};
+  }
+
+  /// It has failed, or is back and has not been made a standby again yet.
+  Found missing_standby(const CopySet& set) {
+    for (const NodeId& candidate : set.candidates)
+      if (const Found host = failed(candidate)) return host;
+    for (const NodeEntry& node : in_.nodes)
+      if (const NodeId& id = node.view.id; id != set.primary && !set.record.standbys.contains(id) &&
+                                           std::ranges::count(set.candidates, id) != 0)
+        return fault_at(host_fault_key(node.view, in_.nodes), node.view.name);
+    // A host that has left is no candidate.
+    const Found lost = lost_host();
+    return lost && out_[*lost].code == "host_left" ? lost : Found();
   }
 
   /// The failed host that a slot waits for, or the last one that could run it.
@@ -356,8 +366,7 @@ class CauseFinder {
   const Evidence& in_;
   std::vector<Fault> out_;
   std::map<std::string, size_t> keys_;
-  std::map<NodeId, size_t> unwell_;
-  std::map<NodeId, size_t> failed_;             ///< a part of `unwell_`
+  std::map<NodeId, size_t> failed_;
   std::map<std::string_view, size_t> indexes_;  ///< in `in_.health`
   std::map<std::string, Troubled> troubled_;
   std::set<std::pair<SlotKey, std::string>> said_;
