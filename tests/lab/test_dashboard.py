@@ -6,9 +6,10 @@ import re
 import subprocess
 from pathlib import Path
 
+import outside
 from browser import DESKTOP, PHONE, Browser, chromium
 from cases import case, containers, slots, wait_each_once, wait_known
-from folders import own_folders
+from folders import mount_own_folder, own_folders
 from host import REPO
 from lab import image_tar, wait_for
 
@@ -266,6 +267,69 @@ def a_project_is_protected_drilled_and_loses_its_host(lab):
     wait_for(lambda: browser.texts(".volume b")[:2] == ["./db", "redis:/data"], 30, "the volumes' names")
     assert {text.split()[0] for text in browser.texts(".copy") if "nas" in text.split()} == {"unreachable"}
     shoot(browser, "project-volumes")
+    assert not browser.errors, browser.errors
+    one_fault_until_it_is_back(lab, nas)
+
+
+def one_fault_until_it_is_back(lab, lost):
+    seen = {}
+
+    def faults():
+        found = [fault for host in lab.others(lost.name) for fault in host.kith.get("/kith/v1/faults")]
+        seen.update({(fault["key"], fault["code"]): fault["title"] for fault in found})
+        return [(fault["key"], fault["code"], fault["projects"]) for fault in found]
+
+    assert faults() == 2 * [(f"host/{lost.name}", "host_down", ["blog"])], seen
+    lost.power_on()
+    mount_own_folder(lost)
+    lost.start_agent()
+    wait_for(lambda: not faults(), 180, "no fault is left", every=0.2)
+    assert {key for key, _ in seen} == {f"host/{lost.name}"}, seen
+
+
+def metric(host, series):
+    return float(re.search(rf"^{re.escape(series)} (\S+)$", host.kith.raw("GET", "/metrics")[1].decode(), re.MULTILINE)[1])
+
+
+@case(agents=False, names=("nas",), seconds=500, images=("restic",), needs=(chromium, outside.programs), patient=True)
+def snapshots_and_runs_show_and_their_failures_are_faults(lab):
+    nas, browser, server = lab["nas"], start(lab), outside.RestServer(lab)
+    log_in(browser, nas)
+    deploy(nas, "blog_db", lab.image, "--mount=src=blog_db,dst=/data")
+    deploy(nas, "blog_dump", lab.image, "--mount=src=blog_db,dst=/data", "--label=io.kith.schedule=0 3 29 2 *",
+           command=("sh", "-c", "mkdir /data/once"))
+    browser.wait_text(".verdict.good", "The service is up", 90)
+    assert [text.split(" Run ")[0] for text in browser.texts(".safeguard")] == ["Alerts not set up", "Snapshots not set up"]
+    assert nas.cli("status").count("not set up") == 2 and re.search(r"ok +curl", nas.cli("doctor"))
+    shoot(browser, "unattended-off")
+
+    nas.cli("snapshot", "setup", "--env-file", server.env_file(), "--at", "0 3 29 2 *", timeout=120)
+    nas.cli("snapshot", "create", timeout=180)
+    nas.cli("schedule", "run", "blog_dump", timeout=90)
+    (good,) = json.loads(nas.cli("snapshot", "ls", "blog", "--format", "json", timeout=60))
+    browser.wait_text(".snapshot", good["id"])
+    browser.wait_text(".runs", "Last run succeeded just now · next in", 60)
+    assert re.search(rf"blog +\d+ \w+ ago +{good['id']} +in ", nas.cli("status"))
+    (blog,) = nas.kith.get("/kith/v1/projects")
+    assert blog["snapshot"]["id"] == good["id"] and blog["schedules"][0]["last"]["outcome"] == "succeeded", blog
+    for series in ('kith_snapshot_last_success_time_seconds{project="blog"}',
+                   'kith_schedule_last_success_time_seconds{service="blog_dump"}'):
+        assert metric(nas, "kith_start_time_seconds") <= metric(nas, series) <= metric(nas, "kith_time_seconds")
+    assert nas.kith.get("/kith/v1/faults") == []
+    shoot(browser, "unattended")
+
+    nas.cli("schedule", "run", "blog_dump", timeout=90, check=False)
+    browser.wait_text(".verdict.warn", "but a scheduled run failed", 60)
+    (server.folder() / "config").unlink()
+    assert nas.cli("snapshot", "create", "blog", timeout=180, check=False).returncode == 1
+    browser.wait_text(".snapshot", f"{good['id']} · the last attempt failed")
+    faults = json.loads(nas.cli("status", "--format", "json"))["faults"]
+    assert [fault["key"] for fault in faults] == ["snapshot_failed/blog", "run_failed/blog_dump"], faults
+    doctor = nas.cli("doctor", check=False)
+    assert (doctor.returncode, doctor.stdout.count("FAULT"), nas.cli("status").count("WARNING")) == (1, 2, 2), doctor
+    assert metric(nas, 'kith_unattended_problem{code="run_failed",subject="blog_dump"}') == 1
+    browser.click("summary", "Details")
+    shoot(browser, "unattended-failed")
     assert not browser.errors, browser.errors
 
 

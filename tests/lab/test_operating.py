@@ -5,9 +5,11 @@ import re
 import subprocess
 from pathlib import Path
 
+import outside
 from cases import case, create, down, wait_each_once
 from downloads import cached, unpack_debian
 from lab import wait_for
+from test_alerts import Phone
 from test_host_setup import mock_engine
 
 HERE = Path(__file__).resolve().parent
@@ -141,3 +143,20 @@ def promtool_accepts_the_metrics_and_the_alerts(lab):
     assert set(re.findall(r"kith_\w+", ALERTS.read_text())) <= set(types)
     for name in ("documents", "conflicts", "records_unreadable"):
         assert f"kith_{name}_total" in types and types[f"kith_current_{name}"] == "gauge"
+
+
+@case(hosts=1, patient=True, needs=(outside.programs,))
+def a_second_writer_is_alerted_and_doctor_misses_curl(lab):
+    (host,) = lab
+    create(host, "db", 1, options=("--mount", "source=db,target=/data"))
+    wait_each_once(lab, "db", 1, 60)
+    host.docker("run", "-d", "--name", "twin", "-v", "db:/data", lab.image)
+
+    def without_curl():
+        return host.run("unshare", "-m", "sh", "-c",
+                        'mount --bind /bin/false /usr/bin/curl; PATH=/usr/bin "$0" --socket "$1" doctor || true',
+                        host.binary, host.kith_socket)
+
+    assert re.search(r"note +curl", without_curl())
+    Phone(host, "10s").expect("container twin on h1 is a second instance of db")
+    assert re.search(r"FAULT +curl", without_curl())
