@@ -1,0 +1,290 @@
+"""No fault in a snapshot or a restore harms the live data or leaves a partial snapshot as good. No standby undoes a restore."""
+
+import json
+import os
+import signal
+import time
+
+from cases import case, down
+from copies import copier_pid, copies_folder, kept, on_host, volume_path, warnings
+from folders import mount_own_folder, own_folders, put
+from lab import wait_for
+from outside import RestServer
+from owner import project_state, wait_protected
+from test_snapshots import NEVER, WITH_RESTIC, finish, listed, restics, snapshot, start, unpack
+
+# It appends to three places in turn, so at any instant each has as many lines as the next, or one more.
+COMPOSE = """\
+services:
+  app:
+    image: lab:1
+    restart: always
+    stop_grace_period: 0s
+    command: [sh, -c, "for f in /c /b/log /a/log; do : > $$f; done; while :; do for f in /a/log /b/log /c; do echo >> $$f; usleep 20000; done; done"]
+    volumes: ["a:/a", "./b:/b", "./c.db:/c"]
+volumes: {a: {}}
+"""
+RESTORE = ("restore", "bank", "--yes")
+FAULTY = {"disk_mb": 1500, "seconds": 1200, **WITH_RESTIC}
+
+
+class Bank:
+    """`names`: how many small files its folder has. With any, the folder is a mount point."""
+
+    def __init__(self, lab, command, names=0):
+        self.lab, self.folder, self.server, self.names = lab, f"{own_folders(lab)}/bank", RestServer(lab), names
+        home = lab[0]
+        for name, text in {"compose.yaml": COMPOSE, "c.db": "", "b/log": ""}.items():
+            put(home, f"{self.folder}/{name}", text)
+        for number in range(names):
+            home.path(f"{self.folder}/b/{number}").touch()
+        self.mount(home)
+        done = on_host(home, f"cd {self.folder} && kith {command}")
+        assert done.returncode == 0, done
+        snapshot(home, "setup", "--env-file", self.server.env_file(), *NEVER)
+        snapshot(home, "pause")
+        self.write(home, "saved")
+        snapshot(home, "create", "bank")
+
+    def mount(self, host):
+        if self.names:
+            host.run("mount", "--bind", f"{self.folder}/b", f"{self.folder}/b")
+
+    def boot(self, host):
+        host.power_on()
+        mount_own_folder(host)
+        self.mount(host)
+        for other in self.lab.others(host.name):
+            if other.init:
+                other.run("ip", "neighbour", "flush", "to", host.address)  # a lab host boots with another MAC address
+        host.start_agent(timeout=60)
+
+    def places(self, host):
+        return host.path(volume_path(host, "bank_a")), host.path(f"{self.folder}/b")
+
+    def write(self, host, edition):
+        """Both places get the same bytes, which begin with `edition`."""
+        content = edition.encode() + b"\n" + os.urandom(2_000_000)
+        for place in self.places(host):
+            (place / "blob").write_bytes(content)
+        host.drive.sync()
+
+    def edition(self, volume, folder):
+        content = (volume / "blob").read_bytes()
+        assert content == (folder / "blob").read_bytes(), "the places differ"
+        assert sum(name.isdigit() for name in os.listdir(folder)) == self.names
+        return content.split(b"\n")[0].decode()
+
+    def check_serves(self, host, edition):
+        sizes = set()
+        log = self.places(host)[0] / "log"
+        wait_for(lambda: sizes.add(log.stat().st_size) or len(sizes) > 2, 120, f"bank writes on {host.name}", every=0.2)
+        assert self.edition(*self.places(host)) == edition
+
+    def good_editions(self, host):
+        """Of the snapshots that are listed as good, by plain restic. Each must be one instant."""
+        editions = []
+        for one in listed(host, "bank"):
+            top = unpack(self.server, "bank", one["parts"][0])
+            volume, folders = top / "volumes/bank_a", top / f"folders{self.folder}"
+            a, b, c = (path.stat().st_size for path in (volume / "log", folders / "b/log", folders / "c.db/file"))
+            assert one["good"] and a >= b >= c >= a - 1, (one, a, b, c)
+            editions.append(self.edition(volume, folders / "b"))
+        return editions
+
+    def uploading(self, host):
+        self.server.slow(50_000)
+        received, command = self.server.received_bytes(), start(host, "create", "bank")
+        wait_for(lambda: self.server.received_bytes() > received + 150_000, 120, "the upload is under way", every=0.2)
+        return command
+
+    def downloading(self, host, home):
+        self.server.slow(100_000)
+        stages = home.path(copies_folder(home))
+        before, command = set(stages.glob(".kith-restore-*")), start(host, *RESTORE)
+        wait_for(lambda: any(os.listdir(stage / "tree") for stage in set(stages.glob(".kith-restore-*")) - before) and restics(home), 120,
+                 "the download is under way", every=0.1)
+        return command
+
+    def ended(self, command):
+        """Whether it reports success."""
+        self.server.slow(None)
+        command.communicate(timeout=300)
+        return command.returncode == 0
+
+
+def stop_copier_when(host, condition):
+    pid = copier_pid(host)
+    wait_for(condition, 180, "the copier is at that step", every=0.002)
+    os.kill(pid, signal.SIGSTOP)
+    return pid
+
+
+def kill_restic(host, _command):
+    host.docker("kill", *restics(host))
+
+
+def restart_agent(host, command):
+    host.kill_agent()
+    command.wait(60)  # a restore goes on if the agent is back before its next request
+    host.start_agent(timeout=60)
+    wait_for(host.workers, 60, "the agent is back")
+
+
+@case(hosts=1, patient=True, **FAULTY)
+def only_whole_snapshots_are_good_after_kills_a_power_cut_and_a_full_repository(lab):
+    host, = lab
+    bank = Bank(lab, "deploy")
+
+    for fault in ("copier", "power"):
+        bank.write(host, fault)
+        (bank.places(host)[0] / fault).write_bytes(b"x" * 100_000_000)
+        command = start(host, "create", "bank")
+        copier = stop_copier_when(host, lambda: any(host.path(copies_folder(host)).glob(f"checkpoint-bank/*/tree/{fault}")))
+        if fault == "copier":
+            os.kill(copier, signal.SIGKILL)
+        else:
+            host.power_off()
+            bank.boot(host)
+        assert not bank.ended(command)
+        bank.check_serves(host, fault)
+        (bank.places(host)[0] / fault).unlink(missing_ok=True)
+
+    for fault in (kill_restic, restart_agent):
+        bank.write(host, fault.__name__)
+        command = bank.uploading(host)
+        fault(host, command)
+        wait_for(lambda: not restics(host), 90, "restic has ended", every=0.3)
+        assert not bank.ended(command)
+        bank.check_serves(host, fault.__name__)
+
+    bank.write(host, "full")
+    bank.server.restart(quota=bank.server.stored_bytes() + 2_000_000)
+    assert "507" in snapshot(host, "create", "bank", status=1)
+    bank.server.restart()
+
+    bank.write(host, "last")
+    command = bank.uploading(host)
+    os.killpg(command.pid, signal.SIGKILL)
+    assert not bank.ended(command)
+    snapshot(host, "create", "bank")
+    assert set(bank.good_editions(host)) == {"saved", "last"}
+    bank.check_serves(host, "last")
+
+
+@case(hosts=1, patient=True, **FAULTY)
+def a_restore_leaves_all_old_or_all_new_data_after_kills_and_a_power_cut(lab):
+    host, = lab
+    bank = Bank(lab, "deploy", names=5000)
+    bank.server.restart(quota=1)  # a restore writes nothing to the repository
+
+    bank.write(host, "live")
+    for fault in (kill_restic, restart_agent):
+        command = bank.downloading(host, host)
+        fault(host, command)
+        assert not bank.ended(command)
+        bank.check_serves(host, "live")
+        if fault is restart_agent:
+            snapshot(host, "restore", "bank", "--abandon")
+
+    def phases():
+        return [one["phase"] for one in json.loads(host.path(copies_folder(host) / "ledger.json").read_text())["replacements"]]
+
+    clearing, filling = 1, 2
+    for fault, phase in (("copier", clearing), ("power", filling)):
+        bank.write(host, fault)
+        before, command = kept(host), start(host, *RESTORE)
+        # The volume is renamed first, and the folder's names take longest.
+        copier = stop_copier_when(host, lambda: phase in phases() and bank.places(host)[0].exists() == (phase == filling))
+        assert phase in phases(), "the swap was over too soon"
+        os.killpg(command.pid, signal.SIGKILL)
+        if fault == "copier":
+            os.kill(copier, signal.SIGKILL)
+        else:
+            host.power_off()
+            bank.boot(host)
+        wait_for(lambda: bank.edition(*bank.places(host)) == fault and host.workers(), 60, "the old data is back", every=0.3)
+        if fault == "power":
+            assert "as it was before" in snapshot(host, "restore", "bank", "--abandon")
+            bank.check_serves(host, fault)
+        assert not bank.ended(command)
+        snapshot(host, *RESTORE)
+        bank.check_serves(host, "saved")
+        names = {name for name, _ in set(kept(host)) - set(before)}
+        assert len(names) == 3, names
+        for name in names:
+            done = on_host(host, 'kith volume export "$1" | tar -xO ./$2 | sed -n 1p', name, "file" if "c.db" in name else "blob")
+            assert (done.returncode, done.stdout.strip()) == (0, "" if "c.db" in name else fault), done
+
+    for name, _ in kept(host):
+        host.cli("volume", "rm", name)
+    assert not [*host.path(bank.folder).rglob("*.kith-*"), *host.path(copies_folder(host)).glob(".kith-*")]
+
+
+def protected_bank(lab):
+    home, standby, witness = lab
+    lab.start_agents([home, standby], timeout=60)
+    witness.stop_docker()
+    witness.start_agent(engine={"docker": "none"})
+    wait_for(lambda: len(home.nodes()) == 3, 60, "the hosts have met")
+    return Bank(lab, "protect --yes")
+
+
+@case(hosts=3, agents=False, **FAULTY)
+def a_failover_ends_a_snapshot_and_a_restore_and_keeps_the_live_data(lab):
+    home, standby, witness = lab
+    bank = protected_bank(lab)
+    bank.write(home, "live")
+    wait_protected(home, "bank")
+
+    command = bank.uploading(standby)
+    home.power_off()
+    bank.check_serves(standby, "live")
+    assert not bank.ended(command)
+    assert bank.good_editions(standby) == ["saved"]
+    bank.boot(home)
+    wait_protected(standby, "bank")
+
+    command = bank.downloading(witness, standby)
+    standby.power_off()
+    bank.check_serves(home, "live")
+    assert not bank.ended(command)
+
+    # The old primary is away during the restore, and returns with its own data in place.
+    command = start(home, *RESTORE)
+    wait_for(lambda: bank.edition(*bank.places(home)) == "saved", 180, "the data is restored", every=0.5)
+    bank.check_serves(home, "saved")
+    bank.boot(standby)
+    finish(command)
+    assert "damaged" not in warnings(home)
+    home.power_off()
+    bank.check_serves(standby, "saved")
+    assert not list(standby.path(copies_folder(standby)).glob(".kith-restore-*"))
+
+
+@case(hosts=3, agents=False, **FAULTY)
+def a_standby_that_missed_a_restore_does_not_take_over(lab):
+    home, standby, witness = lab
+    bank = protected_bank(lab)
+    bank.write(home, "unwanted")
+    wait_protected(home, "bank")
+
+    standby.kill_agent()
+    wait_for(lambda: down(home, "h2"), 60, "h2 is down")
+    assert "is not protected yet" in snapshot(home, *RESTORE, "--timeout", "30", status=1)
+    bank.check_serves(home, "saved")
+    home.power_off()
+    standby.start_agent(timeout=60)
+    wait_for(lambda: down(standby, "h1") and down(witness, "h1"), 90, "h1 is down")
+    end = time.monotonic() + 45  # a host that returns waits 30 s before it takes over
+    wait_for(lambda: standby.engine.running("bank_app") or time.monotonic() > end, 60, every=1)
+    assert not standby.engine.running("bank_app"), project_state(standby, "bank")
+    said = standby.cli("status", check=False).stdout
+    assert "from before the last restore" in " ".join(said.split()), said
+
+    bank.boot(home)
+    bank.check_serves(home, "saved")
+    snapshot(home, *RESTORE)
+    assert {host for _, host in kept(home)} == {"h1"}
+    home.power_off()
+    bank.check_serves(standby, "saved")
