@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <deque>
 
-#include "base/size_text.h"
 #include "io/loop.h"
 #include "volumes/tree/applier.h"
 #include "volumes/tree/instant_image.h"
@@ -12,7 +11,7 @@ namespace kith::volumes {
 namespace {
 
 constexpr size_t kBytesPerRoomCheck = 1 << 20;
-constexpr Duration kLongestLocalPause = Freezer::kLongest - std::chrono::seconds(5);
+constexpr Duration kLongestLocalPause = std::chrono::seconds(30);
 
 class LocalImager final : public InstantImager::Owner, public OpSink {
  public:
@@ -77,6 +76,7 @@ class LocalImager final : public InstantImager::Owner, public OpSink {
     had_writers_ = had_writers_ || !groups;
     return groups ? open_files_of(processes_of(*groups)) : fail(groups.error().message);
   }
+  [[nodiscard]] Duration longest_pause() const override { return kLongestLocalPause; }
   bool needs_freeze() override {
     if (untested_.empty()) return false;
     const auto groups = writers();
@@ -90,8 +90,7 @@ class LocalImager final : public InstantImager::Owner, public OpSink {
   }
   Status may_stay_frozen(int spill) override {
     if (read_now().mono - frozen_at_ > kLongestLocalPause)
-      return fail("reading the files that keep changing needs a pause of more than " +
-                  span_text(kLongestLocalPause) + ". Stop the service first");
+      return pause_too_long(kLongestLocalPause);
     if (Status fits = spill < 0 ? Status{} : check_room(spill, kChunk); !fits) return fits;
     return setup_.session.check();
   }

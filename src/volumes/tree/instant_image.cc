@@ -6,6 +6,7 @@
 #include <ctime>
 #include <limits>
 
+#include "base/size_text.h"
 #include "io/loop.h"
 #include "volumes/tree/op_file.h"
 
@@ -100,6 +101,12 @@ Duration thread_time() {
   return std::chrono::seconds(now.tv_sec) + Duration(now.tv_nsec);
 }
 
+tl::unexpected<Error> pause_too_long(Duration longest) {
+  return fail(ErrorCode::kRefused,
+              "reading the files that keep changing needs a pause of more than " +
+                  span_text(longest) + ". Stop the service first");
+}
+
 int64_t InstantImager::readable_in(Duration time) const {
   return static_cast<int64_t>(bytes_per_second_ * seconds(time));
 }
@@ -168,7 +175,9 @@ Result<bool> InstantImager::frozen_pass(Sources sources, OpSink& sink, Duration 
         const auto moved = look_at_all(sources, budget <= kPauseBudget);
         if (!moved) return fail(moved.error());
         if (moved->bytes > readable_in(budget))
-          return fail(ErrorCode::kUnavailable, "too much has changed");
+          return budget == owner_.longest_pause()
+                     ? pause_too_long(budget)
+                     : fail(ErrorCode::kUnavailable, "too much has changed");
         return send_all(sources, held, true);
       },
       pause, lane_);
@@ -199,8 +208,10 @@ Status InstantImager::take(Sources sources, OpSink& sink, Instant overdue) {
     if (!moved) return fail(moved.error());
     const bool patient = passes < kPassesForShortPause;
     const Duration budget = patient         ? kShortPause
-                            : at >= overdue ? Duration(std::chrono::hours(1))
+                            : at >= overdue ? owner_.longest_pause()
                                             : kPauseBudget;
+    if (budget == owner_.longest_pause() && moved->bytes > readable_in(budget))
+      return pause_too_long(budget);
     const Result<bool> taken = committing && !moved->any               ? false
                                : !moved->any && !owner_.needs_freeze() ? owner_.taken(at)
                                : passes >= 2 && moved->bytes <= readable_in(budget)

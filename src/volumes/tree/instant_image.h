@@ -11,6 +11,8 @@ namespace kith::volumes {
 /// How much processor time this thread has used.
 [[nodiscard]] Duration thread_time();
 
+[[nodiscard]] tl::unexpected<Error> pause_too_long(Duration longest);
+
 /// One tree of a set.
 struct Source {
   Changes& changes;
@@ -41,6 +43,8 @@ class InstantImager {
     [[nodiscard]] virtual Result<bool> taken(Instant /*at*/) { return true; }
     [[nodiscard]] virtual Status sleep(Duration time) = 0;
     virtual void paused(Duration /*time*/) {}
+    /// Even for an overdue image.
+    [[nodiscard]] virtual Duration longest_pause() const { return std::chrono::hours(1); }
     /// A look that finds nothing does not show that nothing was written.
     [[nodiscard]] virtual bool needs_freeze() { return false; }
     /// Before the look of a frozen pass.
@@ -55,6 +59,7 @@ class InstantImager {
       : owner_(owner), freezer_(freezer), spill_folder_(std::move(spill_folder)), lane_(lane) {}
 
   /// Sends all but the manifests' pending entries. From `overdue` on it accepts a long pause.
+  /// kRefused: the owner's longest pause would not be enough.
   [[nodiscard]] Status take(Sources sources, OpSink& sink, Instant overdue);
   /// The two steps of `take` that need no freeze.
   [[nodiscard]] Result<Changes::Moved> look(Sources sources);
