@@ -17,6 +17,7 @@
 #include "volumes/copier/jobs.h"
 #include "volumes/copier/local_image.h"
 #include "volumes/tree/file_moves.h"
+#include "volumes/tree/instant_image.h"
 
 namespace {
 int renames_until_kill = -1;
@@ -272,11 +273,18 @@ TEST_CASE_FIXTURE(Project, "checkpoint: it never fills a disk") {
   CHECK(doctest::String(taken.error().message.c_str()) == doctest::Contains("nearly full"));
 
   // A folder on a larger disk has its checkpoint there.
-  put_file(trees.source + "/film", random_text(20 << 20, 1));
-  const DataJobEnd beside =
-      answer_data_job(*small.copier, {0, kCheckpoint, "shop", {job.trees[1]}});
-  REQUIRE(beside.error.message == "");
-  CHECK(difference(describe(trees.source), describe(beside.checkpoint.trees.at(0).path)) == "");
+  const std::string large = trees.source + "/large";
+  const TestDisk larger(large, 64);
+  put_file(large + "/shop/films/one", random_text(20 << 20, 1));
+  const DataJobEnd there = answer_data_job(
+      *small.copier, {0, kCheckpoint, "shop", {{path_item(large + "/shop/films")}}});
+  REQUIRE(there.error.message == "");
+  CHECK(there.checkpoint.trees.at(0).path.starts_with(large + "/.kith-checkpoint-"));
+  // A live tree includes the disks below it, without their checkpoints: rows, large.ext4 and the
+  // film.
+  const DataJobEnd live = answer_data_job(
+      *small.copier, {0, kCheckpoint, "all", {{.item = path_item(trees.source), .live = true}}});
+  CHECK(live.checkpoint.trees.at(0).files == 3);
   CHECK(answer_data_job(*small.copier, {0, kDrop}).error.message == "");
   CHECK(leftovers() == "");
 }
@@ -302,6 +310,25 @@ TEST_CASE_FIXTURE(Project, "checkpoint: it is one instant where stores move no t
   }
   stage();
   CHECK(ask(kReplace).error.code == ErrorCode::kUnavailable);
+}
+
+TEST_CASE_FIXTURE(Trees, "checkpoint: a pause that would be too long is not begun") {
+  struct Busy final : InstantImager::Owner {
+    Result<std::vector<std::string>> writers() override { return fail("it was about to freeze"); }
+    Result<OpenFiles> open_files() override { return OpenFiles{}; }
+    Status sleep(Duration) override { return fail("it tries again"); }
+    [[nodiscard]] Duration longest_pause() const override { return 1ms; }
+  } busy;
+  put_file(source + "/disk", random_text(4 << 20, 1));
+  int writes = 0;
+  OpCallback writing(
+      [&](const Op&) { return put_file(source + "/disk", std::to_string(++writes)), Status{}; });
+  const Freezer freezer(outside);
+  const Source one{changes, *open_tree(source)};
+  const Status taken =
+      InstantImager(busy, freezer, outside).take({&one, 1}, writing, Instant::min());
+  REQUIRE_FALSE(taken);
+  CHECK(taken.error().code == ErrorCode::kRefused);
 }
 
 TEST_CASE_FIXTURE(Project, "checkpoint: a round neither waits for its pause nor ends it") {

@@ -17,7 +17,6 @@ namespace kith::volumes {
 namespace {
 
 constexpr std::string_view kCheckpointPrefix = "checkpoint-";
-constexpr const char* kBesideMark = ".kith-checkpoint-";
 constexpr const char* kSealNote = "seal";
 
 std::string checkpoint_folder(const CopyHost& host, const std::string& name) {
@@ -32,7 +31,7 @@ ItemLocks::Hold hold_checkpoint(CopyHost& host, const std::string& name, Session
 std::string folder_of_entry(const std::string& entry) {
   std::error_code none;
   const std::string target = std::filesystem::read_symlink(entry, none);
-  return split_path(target).second.starts_with(kBesideMark) ? target : entry;
+  return split_path(target).second.starts_with(kCheckpointMark) ? target : entry;
 }
 
 Status remove_entries(const std::string& folder, const std::set<std::string>& except) {
@@ -101,7 +100,9 @@ class Checkpointer {
       parts_.clear();
       // The services need the room more.
       if (image.error().code == ErrorCode::kTooLarge) (void)remove_entries(folder_, {});
-      return fail(image.error());
+      if (image.error().code != ErrorCode::kRefused) return fail(image.error());
+      return fail(ErrorCode::kRefused,
+                  image.error().message + ", or label it io.kith.snapshot=live");
     }
     Checkpoint out{{}, image->taken, image->pause};
     for (Part& part : parts_) {
@@ -144,7 +145,9 @@ class Checkpointer {
     if (Status removed = remove_entries(folder_, entries); !removed) return removed;
     Room room;
     for (Part& part : parts_) {
-      const auto size = measure(part.source);
+      auto root = open_tree(part.source);
+      if (root) root->crosses = part.tree.live;
+      const auto size = root ? measure(*root) : fail(root.error());
       if (!size)
         return fail(size.error().code, part.tree.item.text() + ": " + size.error().message);
       part.tree.files = size->files;
@@ -176,22 +179,22 @@ class Checkpointer {
   }
 
   /// Docker's data may be on an SD card, and the folder on a large disk.
-  [[nodiscard]] bool belongs_beside(const Part& part) const {
-    const auto above = open_root(parent_of(part.source));
+  [[nodiscard]] bool belongs_on(const Part& part, const std::string& disk) const {
+    const auto above = open_root(disk);
     const auto own = open_root(folder_);
     return part.tree.item.kind == StorageItem::Kind::kPath && !part.tree.file && above && own &&
            file_system_of(above->get()) <= FileSystem::kOther &&
-           disk_bytes(above->get()) > disk_bytes(own->get()) &&
-           access(parent_of(part.source).c_str(), W_OK) == 0;
+           disk_bytes(above->get()) > disk_bytes(own->get()) && access(disk.c_str(), W_OK) == 0;
   }
 
   Status open_part(Part& part) const {
     const std::string entry = entry_of(part);
     if (identity_of(entry).empty()) {
       unlink(entry.c_str());
-      const std::string beside = split_path(part.source).first + "/" + kBesideMark + job_.name +
-                                 "-" + split_path(entry).second;
-      if (belongs_beside(part) && symlink(beside.c_str(), entry.c_str()) != 0)
+      // Beside the folder it would be in a project's build context.
+      const std::string disk = mount_above(part.source) + "/";
+      const std::string there = disk + kCheckpointMark + job_.name + "-" + split_path(entry).second;
+      if (belongs_on(part, disk) && symlink(there.c_str(), entry.c_str()) != 0)
         return errno_fault("create", entry);
     }
     // The tree gets the owner and mode of its source, so it lies in a private folder.

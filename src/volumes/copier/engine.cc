@@ -4,8 +4,8 @@
 
 #include "io/http_client.h"
 #include "state/copies_json.h"
-#include "state/data_jobs.h"
 #include "volumes/tree/freezer.h"
+#include "volumes/tree/root.h"
 
 namespace kith::volumes {
 namespace {
@@ -30,6 +30,12 @@ bool within(std::string_view path, std::string_view folder) {
          (path.size() == folder.size() || path[folder.size()] == '/');
 }
 
+bool in_work_folder(std::string_view path) {
+  for (size_t slash = 0; (slash = path.find('/', slash)) != std::string_view::npos;)
+    if (is_work_folder(path.substr(++slash))) return true;
+  return false;
+}
+
 Result<Engine::Volume> volume_in(const Result<std::string>& body, const std::string& name) {
   if (!body) return fail(body.error());
   const Json json = parsed(*body);
@@ -49,7 +55,7 @@ Result<Engine::Volume> volume_in(const Result<std::string>& body, const std::str
 bool Engine::Container::mounts(const StorageItem& item, const std::string& path,
                                bool writable) const {
   const auto is_it = [&](const StorageItem& mount) {
-    if (within(mount.name, path + "/" + std::string(kRestoreFolder))) return false;
+    if (in_work_folder(mount.name)) return false;
     return mount == item || (mount.kind == StorageItem::Kind::kPath &&
                              (within(mount.name, item.name) || within(mount.name, path)));
   };

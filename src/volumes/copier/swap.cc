@@ -45,7 +45,7 @@ Status move_names(const std::string& from, const std::string& to) {
   // A listing may skip names while others leave the folder.
   for (bool any = true; std::exchange(any, false);) {
     const auto move = [&](const char* name) -> Status {
-      if (name == kRestoreFolder) return {};
+      if (is_work_folder(name)) return {};
       any = true;
       return rename_to_vacant(from + "/" + name, to + "/" + name);
     };

@@ -11,6 +11,10 @@
 
 namespace kith::volumes {
 
+bool is_work_folder(std::string_view name) {
+  return name.starts_with(kRestoreFolder) || name.starts_with(kCheckpointMark);
+}
+
 Result<Root> open_tree(const std::string& path) {
   struct stat info {};
   const bool file = stat(path.c_str(), &info) == 0 && S_ISREG(info.st_mode);
@@ -63,7 +67,7 @@ Result<std::optional<Name>> Finder::find(const std::string& path) {
 
 Result<std::optional<Name>> Finder::child(int folder, const std::string& path) const {
   const bool single = !root_.only.empty();
-  if (single ? path != kSingleName : path == kRestoreFolder) return std::optional<Name>();
+  if (single && path != kSingleName) return std::optional<Name>();
   Name found{folder, single ? root_.only : split_path(path).second};
   const struct stat& info = found.info;
   const bool there =
@@ -71,13 +75,14 @@ Result<std::optional<Name>> Finder::child(int folder, const std::string& path) c
   if (!there && !vanished()) return errno_fault("examine", "/" + path);
   if (root_.required && (!there || !S_ISREG(info.st_mode)))
     return fail("the file " + escape_controls(root_.only) + " was removed");
-  if (!there || S_ISSOCK(info.st_mode) || S_ISBLK(info.st_mode) || S_ISCHR(info.st_mode))
+  if (!there || S_ISSOCK(info.st_mode) || S_ISBLK(info.st_mode) || S_ISCHR(info.st_mode) ||
+      (S_ISDIR(info.st_mode) && is_work_folder(found.name)))
     return std::optional<Name>();
   if (path.size() > kMaxPath || std::cmp_greater_equal(std::ranges::count(path, '/'), kMaxDepth))
     return fail(ErrorCode::kInvalid,
                 escape_controls("/" + path.substr(0, 200)) +
                     "... is more than 256 folders deep, or longer than 16 KiB");
-  if (S_ISDIR(info.st_mode) && info.st_dev != top_.st_dev)
+  if (S_ISDIR(info.st_mode) && info.st_dev != top_.st_dev && !root_.crosses)
     return fail(ErrorCode::kInvalid,
                 escape_controls("/" + path) +
                     " is another file system, mounted inside it; kith copies only one");

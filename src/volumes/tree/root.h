@@ -12,11 +12,17 @@ namespace kith::volumes {
 /// tells it from a real folder, also in an export.
 constexpr const char* kSingleName = "file";
 
+/// Begins the name of a checkpoint's folder outside Docker's data.
+constexpr const char* kCheckpointMark = ".kith-checkpoint-";
+/// Of a checkpoint or a stage. It is no part of the tree that it lies in.
+[[nodiscard]] bool is_work_folder(std::string_view name);
+
 /// The top of a tree.
 struct Root {
   Fd fd;
   std::string only = {};  ///< of a single file: its real name in that folder
   bool required = false;  ///< it is an error if that file is missing
+  bool crosses = false;   ///< into other file systems; only for measuring
 };
 
 /// A folder or a single file.
