@@ -118,7 +118,7 @@ int run_schedule_now(const AgentClient& agent, const std::string& service, bool 
     if (!field(*schedule, {"running"}).is_null()) busy = read_now().mono;
   }
   return fail_with("no host has begun the run yet. It runs once one can; see `kith explain " +
-                   name + "`");
+                   name + (field(*schedule, {"exec"}) == true ? "`" : ".1`"));
 }
 
 }  // namespace kith

@@ -30,15 +30,21 @@ bool same_architecture(const StorageView::Host& a, const StorageView::Host& b) {
   return of(a).empty() || of(b).empty() || of(a) == of(b);
 }
 
+bool never_created(const StorageHosts& hosts, const StorageUnit& unit, const StorageItem& item) {
+  const auto had_it = [&](uint32_t host) {
+    return record_on(hosts[host], item) != nullptr || hosts.used(item, host) != 0;
+  };
+  return hosts.where(had_it).empty() && hosts.holders(*unit.service, item).empty() &&
+         hosts.having(*unit.service, item, Presence::kEmpty).empty();
+}
+
 /// A project names all of its mounts, also network shares and those of a service that never ran.
 bool nothing_local(const StorageHosts& hosts, const StorageUnit& unit, const StorageItem& item) {
   const StorageView::Service& service = *unit.service;
   const auto recorded = [&](uint32_t host) { return record_on(hosts[host], item) != nullptr; };
   if (service.needs->copies.project.empty() || !hosts.where(recorded).empty()) return false;
-  const bool before_first_run =
-      is_scheduled(unit.doc().spec) && hosts.having(service, item, Presence::kEmpty).empty();
-  const bool unused = unit.doc().spec.replicas == 0 || before_first_run ||
-                      !hosts.having(service, item, Presence::kUnmounted).empty();
+  const bool unused =
+      unit.doc().spec.replicas == 0 || !hosts.having(service, item, Presence::kUnmounted).empty();
   return hosts.shared(service, item) || (unused && hosts.holders(service, item).empty());
 }
 
@@ -95,15 +101,9 @@ class CopyPlanner {
 
   /// An added service that cannot start must not hold up the rounds of the whole project.
   bool not_created(const StorageItem& item) const {
-    const auto had_it = [&](uint32_t host) {
-      return record_on(hosts_[host], item) != nullptr || hosts_.used(item, host) != 0;
-    };
-    if (!hosts_.where(had_it).empty()) return false;
     for (const StorageUnit& unit : group_)
       for (const StorageNeed& need : unit.service->needs->items)
-        if (need.item == item)
-          return hosts_.holders(*unit.service, need.item).empty() &&
-                 hosts_.having(*unit.service, need.item, Presence::kEmpty).empty();
+        if (need.item == item) return never_created(hosts_, unit, item);
     return false;
   }
 
@@ -549,6 +549,7 @@ std::vector<StorageItem> copied_items(const StorageHosts& hosts, const StorageGr
     for (const StorageNeed& need : unit.service->needs->items) {
       if (!unit.uses(need) || (unit.own_copies && need.slot == 0 && !own_copies)) continue;
       if (nothing_local(hosts, unit, need.item)) continue;
+      if (is_scheduled(unit.doc().spec) && never_created(hosts, unit, need.item)) continue;
       // A named folder on a network mount stays, so that the copier refuses it.
       if (need.item.kind == StorageItem::Kind::kPath
               ? std::ranges::count(binds, need.item) != 0

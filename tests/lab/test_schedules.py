@@ -107,6 +107,8 @@ def a_protected_project_runs_them_on_its_primary(lab):
     home, standby, _ = lab
     book = Notebook(lab)
     put(home, f"{book.folder}/compose.yaml", COMPOSE)
+    for command in ("deploy", "move --stack book h2", "move --stack book h1"):  # the volumes of backup do not exist yet
+        book.run(home, f"kith {command}")
     assert "book is protected" in book.run(home, f"kith protect --yes --address {book.address}")
     book.run(home, "kith drill")
     assert not home.tasks("book_backup") and schedule(home, "book_backup")["next"].endswith("-02-28T23:00:00.000Z")

@@ -113,6 +113,7 @@ std::vector<Symptom> schedule_symptoms(const Cluster& cluster, WallTime now) {
       add("run_overdue", "the run of " + status.service + " that was due at " +
                              rfc3339(*status.overdue).substr(0, 16).replace(10, 1, " ") +
                              " UTC has not begun. `kith explain " + status.service +
+                             (status.exec ? "" : ".1") +
                              "` shows its host; run `kith doctor` there");
     if (status.stopped || !status.last || status.last->outcome == RunOutcome::kSucceeded) continue;
     Symptom& failed = add("run_failed", run_failure_text(status));
