@@ -138,10 +138,10 @@ class Host:
         self.agent = self.dockerd = None
         if self.init:
             self.init.kill()
+            self.lab.cgroups.thaw_all(self.name)
             for process in self.spawned:  # process 1 is not gone before its namespace is empty, of our zombies too
                 process.wait()
             self.spawned.clear()
-            self.lab.cgroups.thaw_all(self.name)
             self.init.wait()
             for pipe in (self.init.stdin, self.init.stdout, self.init.stderr):
                 pipe.close()
