@@ -9,7 +9,7 @@ sys.path.insert(0, str(Path(__file__).parent / "lab"))
 
 import chaos_checks as checks  # noqa: E402
 from chaos_events import KINDS, plan  # noqa: E402
-from chaos_history import PROTECTED, SERVICES, Attempt, Event, History, Status, Stored, Usage, Write  # noqa: E402
+from chaos_history import PROTECTED, SERVICES, Attempt, Event, History, Snapshot, Status, Stored, Usage, Write  # noqa: E402
 
 HOSTS = ["h1", "h2", "h3"]
 ALL_UP = dict.fromkeys(SERVICES, "up")
@@ -173,6 +173,67 @@ class Heals(Check):
         self.fails(self.ends_with(memory=65), "memory")
         self.fails(self.ends_with(disk=500, set_aside=100), "disk use")
         self.fails(self.ends_with(disk=500, set_aside=250), "250 MB are set aside")
+
+    def test_the_room_for_snapshots_has_its_own_limit_and_hides_no_growth(self):
+        def change(first, last):
+            return history(first_usage={"h1": first}, last_usage={"h1": last})
+
+        standby, primary = Usage(200, 0, {}), Usage(360, 0, {}, 160)
+        self.passes(change(standby, primary))
+        self.fails(change(standby, Usage(500, 0, {}, 300)), "snapshots use 300 MB")
+        self.fails(change(primary, Usage(360, 0, {})), "grew by 160 MB")
+
+
+class Snapshots(Check):
+    check = staticmethod(checks.snapshots_restore)
+
+    @staticmethod
+    def data(shop, notes):
+        shop, notes = ([f"key-{at}" for at in times] for times in (shop, notes))
+        return {"app": Stored(files=shop), "db": Stored(rows=shop), "notes": Stored(files=notes, rows=notes)}
+
+    def taken(self, at, shop, notes, kept=(10, 30, 120), **more):
+        """That snapshot of h1, and two whole ones after the event. h2 took the write of second 120."""
+        final = self.data(kept, [20])
+        snapshots = [Snapshot("a", at, True, {"h1": "a"}, self.data(shop, notes)),
+                     Snapshot("b", 180, True, {"h2": "b"}, final), Snapshot("c", 190, False, {"h2": "c"}, final)]
+        writes = [row(10), row(20, service="notes"), row(30), row(120, "h2")]
+        return history(event(), writes=writes, stored=final, snapshots=snapshots, **more)
+
+    def test_any_instant_from_the_listed_time_on_passes(self):
+        for shop, notes in (([10], []), ([10], [20]), ([10, 30], [20])):
+            self.passes(self.taken(20.05, shop, notes))
+
+    def test_volumes_of_different_instants_fail(self):
+        self.fails(self.taken(15, [10, 30], []), "snapshot a of 15 s: it lacks 1 writes from before 30.00 s")
+
+    def test_data_older_than_the_listed_time_fails(self):
+        self.fails(self.taken(40, [10], [20]), "key-30")
+        self.fails(self.taken(40, [], []), "lacks 3 writes")
+
+    def test_a_write_that_a_failover_lost_may_be_there_or_not(self):
+        for shop in ([10], [10, 30]):
+            self.passes(self.taken(40, shop, [20], kept=(10, 120)))
+
+    def test_only_a_parted_eager_host_may_lack_the_other_hosts_writes(self):
+        self.passes(self.taken(130, [10, 30], [20], majority=False))
+        self.fails(self.taken(130, [10, 30], [20]), "key-120")
+        self.fails(self.taken(185, [10, 30], [20], majority=False), "key-120")
+        self.fails(self.taken(130, [10], [20], majority=False), "key-30")
+
+    def test_damage_fails(self):
+        for stored, text in ((Stored(unreadable="no pack"), "no pack"), (Stored(damage="torn"), "torn"), (Stored(rows=["x"]), "no file")):
+            recorded = self.taken(5, [], [])
+            recorded.snapshots[0].stored["db"] = stored
+            self.fails(recorded, text)
+
+    def test_the_schedule_and_the_command_must_work_after_the_last_event(self):
+        self.fails(history(event()), "no scheduled snapshot")
+        self.fails(self.taken(5, [], [], snapshot_errors=["locked"]), "locked")
+        for index, text in ((1, "no scheduled snapshot"), (2, "no manual snapshot")):
+            recorded = self.taken(5, [], [])
+            del recorded.snapshots[index]
+            self.fails(recorded, text)
 
 
 class Plan(unittest.TestCase):

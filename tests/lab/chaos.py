@@ -15,11 +15,13 @@ import traceback
 from pathlib import Path
 
 import images
+import outside
 import release
 from chaos_checks import CHECKS
 from chaos_client import Users
 from chaos_events import AFTER_UPGRADE, KINDS, Scene, Step, perform, plan
 from chaos_history import PROTECTED, Event, History, Usage
+from chaos_snapshots import Snapshots
 from chaos_workload import DISK_MB, IMAGES, NO_ANSWER, Cluster
 from downloads import Unavailable
 from host import REPO
@@ -54,7 +56,7 @@ def recovers(history: History, users: Users) -> bool:
     return not history.unhealed
 
 
-def run_steps(cluster: Cluster, users: Users, steps: list[Step]) -> None:
+def run_steps(cluster: Cluster, users: Users, snapshots: Snapshots, steps: list[Step]) -> None:
     """Ends early if the cluster does not recover, because further events would show nothing."""
     history = cluster.history
     for number, (step, following) in enumerate(zip(steps, [*steps[1:], None]), 1):
@@ -65,6 +67,8 @@ def run_steps(cluster: Cluster, users: Users, steps: list[Step]) -> None:
         scene = Scene(cluster, users, step, event, next_is_hurried=pause is not None)
         try:
             perform(scene)
+            if step == AFTER_UPGRADE:
+                snapshots.set_up()
             if pause is not None:
                 scene.last(pause)
             elif not recovers(history, users):
@@ -82,19 +86,24 @@ def usage(cluster: Cluster) -> dict[str, Usage]:
 
 
 def record(cluster: Cluster, steps: list[Step]) -> None:
-    history, users = cluster.history, Users(cluster)
+    history, users, snapshots = cluster.history, Users(cluster), Snapshots(cluster)
     if steps[0].kind == "upgrade":
         for host in cluster.hosts:
             host.binary = release.last_binary()
     cluster.start(with_labels=steps[0].kind == "upgrade")
     history.say("deployed")
     with users.at_work():
+        if cluster.is_project:
+            snapshots.set_up()
         if not recovers(history, users):
             raise RuntimeError(f"before the first event: {'; '.join(history.unhealed)}")
         history.first_usage = {host.name: cluster.usage(host) for host in cluster.hosts}
-        run_steps(cluster, users, steps)
+        run_steps(cluster, users, snapshots, steps)
+        if not history.unhealed:
+            snapshots.take_last()
     history.last_usage = usage(cluster)
     history.stored = {service: cluster.stored(service) for service in PROTECTED}
+    snapshots.read_all()
 
 
 def judge(history: History) -> list[bool]:
@@ -121,6 +130,7 @@ def keep_logs(cluster: Cluster, folder: Path) -> None:
 
 def run(steps: list[Step], hosts: int, logs: Path) -> list[bool]:
     """Whether each check passed. A run that breaks off counts as one failure."""
+    outside.programs()
     for name in IMAGES:
         images.archive(name)
     if steps[0].kind == "upgrade":

@@ -1,17 +1,18 @@
-"""The six checks of a chaos run, as pure functions of its history. docs/design/chaos.md explains them."""
+"""The checks of a chaos run, as pure functions of its history. docs/design/chaos.md explains them."""
 
 import itertools
 import math
 from collections.abc import Callable, Iterator
 from typing import NamedTuple
 
-from chaos_history import PROXY, ROUTES, Attempt, Event, History, Status, Write
+from chaos_history import PROXY, ROUTES, Attempt, Event, History, Snapshot, Status, Stored, Write
 
 FENCE_S = 20  # a lease; docs/design/leases.md
 STATUS_LATE_S = 30
 CLIENT_NOTICES_S = 5  # after a service is up: a request's timeout, the proxy's DNS cache, and the next attempt
 MEMORY_MB = 64  # of the agent, and of the copier
 DISK_GROWTH_MB = 100
+FOR_SNAPSHOTS_MB = 220  # the workload has 132 MB of images that no registry has, and starts with 30 MB of data
 
 
 class Finding(NamedTuple):
@@ -60,29 +61,36 @@ def _may_be_lost(history: History, write: Write) -> bool:
     return False
 
 
+def _holds(data: dict[str, Stored]) -> Callable[[Write], bool]:
+    keys = {service: {"file": set(stored.files), "row": set(stored.rows)} for service, stored in data.items()}
+    return lambda write: write.key in keys[write.service][write.kind]
+
+
 def _missing_writes(history: History, service: str) -> Iterator[Finding]:
-    stored = history.stored[service]
-    present = {"file": set(stored.files), "row": set(stored.rows)}
-    wrong = [one for one in history.writes if one.service == service and one.key not in present[one.kind]
-             and not _may_be_lost(history, one)]
+    kept = _holds(history.stored)
+    wrong = [one for one in history.writes if one.service == service and not kept(one) and not _may_be_lost(history, one)]
     for host, container in dict.fromkeys((one.host, one.container) for one in wrong):
         times = [one.ended for one in wrong if (one.host, one.container) == (host, container)]
         yield Finding(f"{len(times)} writes are missing that {service} acknowledged on {host} from {min(times):.1f} to {max(times):.1f} s")
 
 
-def writes_are_kept(history: History) -> Verdict:
-    findings = []
-    for service, stored in history.stored.items():
+def _damage(data: dict[str, Stored]) -> Iterator[Finding]:
+    for service, stored in data.items():
         if stored.unreadable:
-            findings.append(Finding(f"the data of {service} cannot be read: {stored.unreadable}"))
-        else:
-            findings += _missing_writes(history, service)
+            yield Finding(f"the data of {service} cannot be read: {stored.unreadable}")
         if stored.damage:
-            findings.append(Finding(f"{service} fails its integrity check: {stored.damage}"))
+            yield Finding(f"{service} fails its integrity check: {stored.damage}")
     for route in ROUTES.values():
-        files, rows = history.stored[route.files], history.stored[route.rows]
+        files, rows = data[route.files], data[route.rows]
         if not files.unreadable and (orphans := sorted(set(rows.rows) - set(files.files))):
-            findings.append(Finding(f"{len(orphans)} rows of {route.rows} have no file in {route.files}, such as {orphans[0]}"))
+            yield Finding(f"{len(orphans)} rows of {route.rows} have no file in {route.files}, such as {orphans[0]}")
+
+
+def writes_are_kept(history: History) -> Verdict:
+    findings = list(_damage(history.stored))
+    for service, stored in history.stored.items():
+        if not stored.unreadable:
+            findings += _missing_writes(history, service)
     return Verdict(f"{len(history.writes)} writes", findings)
 
 
@@ -158,13 +166,43 @@ def it_heals(history: History) -> Verdict:
     for host, usage in history.last_usage.items():
         findings += [Finding(f"{unit} on {host} uses {size:.0f} MB of memory, more than {MEMORY_MB} MB")
                      for unit, size in usage.memory.items() if size > MEMORY_MB]
-        growth = usage.disk - history.first_usage[host].disk
+        if usage.for_snapshots > FOR_SNAPSHOTS_MB:
+            findings.append(Finding(f"snapshots use {usage.for_snapshots:.0f} MB of disk on {host}, more than {FOR_SNAPSHOTS_MB} MB"))
+        first = history.first_usage[host]
+        growth = (usage.disk - usage.for_snapshots) - (first.disk - first.for_snapshots)
         if growth > DISK_GROWTH_MB:
             findings.append(Finding(f"disk use on {host} grew by {growth:.0f} MB, more than {DISK_GROWTH_MB} MB; "
                                     f"{usage.set_aside:.0f} MB are set aside"))
     return Verdict(f"{len(history.last_usage)} hosts", findings)
 
 
+def _on_the_other_side(history: History, snapshot: Snapshot, write: Write) -> bool:
+    """Under `eager`, both hosts may run the project until shortly after they meet again."""
+    return (not history.majority and write.host not in snapshot.parts
+            and any(event.lost and event.start <= write.ended and snapshot.at <= event.end + FENCE_S for event in history.events))
+
+
+def _gaps(history: History, snapshot: Snapshot) -> Iterator[Finding]:
+    """Its instant is no earlier than its listed time, nor than any write in it. Writes that a failover lost are judged elsewhere."""
+    has, kept = _holds(snapshot.stored), _holds(history.stored)
+    instant = max([snapshot.at, *(one.begun for one in history.writes if has(one))])
+    if missing := [one for one in history.writes
+                   if one.ended < instant and kept(one) and not has(one) and not _on_the_other_side(history, snapshot, one)]:
+        yield Finding(f"it lacks {len(missing)} writes from before {instant:.2f} s, such as the {missing[0].kind} {missing[0].key} "
+                      f"that {missing[0].service} acknowledged at {missing[0].ended:.2f} s")
+
+
+def snapshots_restore(history: History) -> Verdict:
+    findings = [Finding(error) for error in history.snapshot_errors]
+    for snapshot in history.snapshots:
+        findings += [Finding(f"snapshot {snapshot.id} of {snapshot.at:.0f} s: {one.text}")
+                     for one in list(_damage(snapshot.stored)) or _gaps(history, snapshot)]
+    for scheduled, kind in ((True, "scheduled"), (False, "manual")):
+        if not any(one.scheduled == scheduled and one.at > history.events[-1].end for one in history.snapshots):
+            findings.append(Finding(f"no {kind} snapshot from after the last event is listed as good"))
+    return Verdict(f"{len(history.snapshots)} snapshots", findings)
+
+
 CHECKS: dict[str, Callable[[History], Verdict]] = {
     "writes": writes_are_kept, "one writer": one_writer, "the forecast is true": forecast_is_true,
-    "status is true": status_is_true, "no harm": no_harm, "it heals": it_heals}
+    "status is true": status_is_true, "no harm": no_harm, "it heals": it_heals, "snapshots restore": snapshots_restore}

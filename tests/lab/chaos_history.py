@@ -79,12 +79,23 @@ class Event:
 
 @dataclass
 class Stored:
-    """What a service holds after the last event."""
+    """What a service holds after the last event, or in a snapshot."""
 
     files: list[str] = field(default_factory=list)  # those with the right content
     rows: list[str] = field(default_factory=list)
     damage: str = ""  # what its integrity check found
     unreadable: str = ""  # why there is no list of files and rows
+
+
+@dataclass
+class Snapshot:
+    """One that kith lists as good."""
+
+    id: str
+    at: float
+    scheduled: bool
+    parts: dict[str, str]  # restic's IDs, by the host that had the data
+    stored: dict[str, Stored] = field(default_factory=dict)
 
 
 @dataclass
@@ -94,6 +105,7 @@ class Usage:
     disk: float
     set_aside: float  # the part of `disk` in copies that were set aside
     memory: dict[str, float]  # anonymous memory, by unit
+    for_snapshots: float = 0  # the part of `disk` in the checkpoint and the saved images, which follow the primary
 
 
 @dataclass
@@ -107,6 +119,8 @@ class History:
     attempts: list[Attempt] = field(default_factory=list)
     statuses: list[Status] = field(default_factory=list)
     stored: dict[str, Stored] = field(default_factory=dict)
+    snapshots: list[Snapshot] = field(default_factory=list)
+    snapshot_errors: list[str] = field(default_factory=list)  # of the commands after the last event
     unhealed: list[str] = field(default_factory=list)  # what was still wrong when the run stopped waiting
     first_usage: dict[str, Usage] = field(default_factory=dict)
     last_usage: dict[str, Usage] = field(default_factory=dict)

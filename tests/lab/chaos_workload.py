@@ -1,12 +1,14 @@
 """The cluster of a chaos run and the project in chaos_stack/: deploying it, running a user's commands, and reading its data."""
 
 import contextlib
+import functools
 import http.client
 import json
 import os
 import re
 import shutil
 import subprocess
+from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
@@ -22,7 +24,7 @@ STACK = "chaos"
 SOURCE = Path(__file__).parent / "chaos_stack"
 FOLDER = f"{DATA_FOLDER}/{STACK}"
 OVERRIDE = "compose.override.yaml"
-IMAGES = ("nginx", "ledger", "postgres", "notes", "redis")
+IMAGES = ("nginx", "ledger", "postgres", "notes", "redis", "restic")
 DISK_MB = 4000  # background fetches of images leave a reserve free
 FLOATING, CLIENT = "10.77.0.80", "10.77.0.250"
 UPLOADS = f"{FOLDER}/uploads"
@@ -46,6 +48,26 @@ INTEGRITY = {  # they print nothing if all is well
     "db": f"""{PSQL} "select msg from verify_heapam('entries'); select bt_index_check('entries_pkey', true)" """,
     "notes": f"{SQLITE} 'pragma integrity_check' | sed /^ok$/d",
 }
+
+
+def read_stored(service: str, inside: Callable[[str], str]) -> Stored:
+    """`inside` runs a script in a container with the service's data."""
+    found = Stored()
+    try:
+        if service in FILES:
+            lines = (line.rpartition("/")[2].partition(":") for line in inside(FILES[service]).splitlines())
+            found.files = [name for name, _, content in lines if content == name]
+        if service in ROWS:
+            found.rows = inside(ROWS[service]).split()
+    except AssertionError as failure:
+        return Stored(unreadable=str(failure))
+    found.damage = " ".join(inside(f"({INTEGRITY[service]}) 2>&1 || echo failed").split())[:300]
+    return found
+
+
+def _megabytes(host: SystemdHost, paths: list[str]) -> float:
+    sizes = host.run("du", "-sk", *paths, check=False).splitlines() if paths else []
+    return sum(int(line.split()[0]) for line in sizes) / 1024
 
 
 class Cluster:
@@ -134,7 +156,8 @@ class Cluster:
         for host in self.data_hosts:
             with contextlib.suppress(*NO_ANSWER):
                 for one in host.engine.containers():
-                    found[f"{one['Labels']['com.docker.swarm.service.name'].removeprefix(f'{STACK}_')} on {host.name}"] = one["Id"]
+                    if service := one["Labels"].get("com.docker.swarm.service.name"):  # restic's containers have none
+                        found[f"{service.removeprefix(f'{STACK}_')} on {host.name}"] = one["Id"]
         return dict(sorted(found.items()))
 
     def running(self, service: str) -> list[tuple[SystemdHost, str]]:
@@ -157,17 +180,7 @@ class Cluster:
     def stored(self, service: str) -> Stored:
         if not self.running(service):
             return Stored(unreadable="it runs on no host")
-        found = Stored()
-        try:
-            if service in FILES:
-                lines = (line.rpartition("/")[2].partition(":") for line in self.inside(service, FILES[service], 5).splitlines())
-                found.files = [name for name, _, content in lines if content == name]
-            if service in ROWS:
-                found.rows = self.inside(service, ROWS[service], 5).split()
-        except AssertionError as failure:
-            return Stored(unreadable=str(failure))
-        found.damage = " ".join(self.inside(service, f"({INTEGRITY[service]}) 2>&1 || echo failed").split())[:300]
-        return found
+        return read_stored(service, functools.partial(self.inside, service))
 
     def usage(self, host: SystemdHost) -> Usage:
         memory = {}
@@ -177,6 +190,7 @@ class Cluster:
                 memory[unit] = sum(int(size) for size in re.findall(r"RssAnon:\s+(\d+)", status)) / 1024
         set_aside = [one["path"] for one in host.kith.get("/kith/v1/volumes", sizes="0")["volumes"]
                      if one["node"] == host.name and "path" in one]
-        sizes = host.run("du", "-sk", *set_aside, check=False).splitlines() if set_aside else []
+        for_snapshots = [f"{host.docker_root}/kith-copies/checkpoint-{STACK}", f"{host.docker_root}/volumes/kith-restic-builds-{STACK}"]
         disk = os.statvfs(host.path(DATA_FOLDER))
-        return Usage((disk.f_blocks - disk.f_bfree) * disk.f_frsize / 2**20, sum(int(line.split()[0]) for line in sizes) / 1024, memory)
+        return Usage((disk.f_blocks - disk.f_bfree) * disk.f_frsize / 2**20, _megabytes(host, set_aside), memory,
+                     _megabytes(host, for_snapshots))
