@@ -9,7 +9,7 @@ import outside
 from cases import case, create, down, wait_each_once
 from downloads import cached, unpack_debian
 from lab import wait_for
-from test_alerts import Phone
+from test_alerts import Phone, add
 from test_host_setup import mock_engine
 
 HERE = Path(__file__).resolve().parent
@@ -158,5 +158,8 @@ def a_second_writer_is_alerted_and_doctor_misses_curl(lab):
                         host.binary, host.kith_socket)
 
     assert re.search(r"note +curl", without_curl())
-    Phone(host, "10s").expect("container twin on h1 is a second instance of db")
+    phone = Phone(host, "10s")
+    phone.expect("container twin on h1 is a second instance of db")
     assert re.search(r"FAULT +curl", without_curl())
+    add(host, "watch", phone.ntfy.url("beat"), "--heartbeat")
+    assert "Alerts:     1 receiver\n" in host.cli("status")

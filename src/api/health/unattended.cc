@@ -1,5 +1,7 @@
 #include "api/health/unattended.h"
 
+#include <algorithm>
+
 #include "api/alerts/alert_state.h"
 #include "api/health/faults.h"
 #include "api/json.h"
@@ -18,6 +20,13 @@ Json last_snapshot_json(const ProjectSnapshots& project) {
           {"left_out", project.left_out}};
 }
 
+/// A heartbeat reports no fault.
+size_t message_receivers(const Cluster& cluster) {
+  if (alert_receiver_count(cluster) == 0) return 0;
+  return static_cast<size_t>(
+      std::ranges::count(alert_site(cluster).receivers, false, &alerts::Receiver::is_heartbeat));
+}
+
 }  // namespace
 
 std::vector<Symptom> unattended_symptoms(const Cluster& cluster, WallTime now) {
@@ -29,7 +38,7 @@ std::vector<Symptom> unattended_symptoms(const Cluster& cluster, WallTime now) {
 }
 
 Unattended unattended_state(const Cluster& cluster, WallTime now) {
-  return {alert_receiver_count(cluster), snapshot_status(cluster, now),
+  return {message_receivers(cluster), snapshot_status(cluster, now),
           schedule_statuses(cluster, now), unattended_symptoms(cluster, now)};
 }
 

@@ -140,7 +140,7 @@ void write_disks(std::span<const DiskUse> disks, Writer& out) {
 
 void write_unattended(const Unattended& state, Writer& out) {
   const auto seconds = [](WallTime at) { return static_cast<uint64_t>(at.ms / 1000); };
-  out.one("kith_alert_receivers", "gauge", "Receivers of alerts and heartbeats.",
+  out.one("kith_alert_receivers", "gauge", "Receivers of alerts, without heartbeats.",
           state.alert_receivers);
   const std::string snapshot = "kith_snapshot_last_success_time_seconds";
   out.head(snapshot, "gauge", "The time of a project's last good snapshot; 0 if it has none.");
