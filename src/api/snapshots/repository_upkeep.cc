@@ -8,13 +8,25 @@ namespace {
 
 /// So that weekly checks read all data once a year.
 constexpr uint32_t kCheckSubsets = 52;
-/// It removes only stale locks: this job's own from before a power cut, and any of 30 minutes.
+constexpr const char* kUpkeepJob = "upkeep";
+/// A lock is stale after 30 minutes, or at once if it is from an earlier run of the same job.
 constexpr std::string_view kUnlock = "restic unlock >/dev/null\n";
 
 }  // namespace
 
+ResticRun unlock_repository(Loop& loop, Cluster& cluster, Repository repository,
+                            ResticRun::Done done) {
+  // Twice, because a thread of the first may have the process ID that the lock names.
+  return {loop,
+          cluster,
+          std::move(repository),
+          {.name = kUpkeepJob, .script = std::string(kUnlock).append(kUnlock), .impatient = true},
+          std::move(done)};
+}
+
 RepositoryUpkeep::RepositoryUpkeep(Loop& loop, Cluster& cluster, SnapshotSetting setting,
-                                   const SnapshotLog& log, Upkeep step, std::function<void()> done)
+                                   const SnapshotLog& log, Upkeep step,
+                                   std::function<void(bool worked)> done)
     : loop_(loop),
       cluster_(cluster),
       setting_(std::move(setting)),
@@ -61,7 +73,7 @@ void RepositoryUpkeep::run(std::string script,
   run_ = {loop_,
           cluster_,
           setting_.repository,
-          {.name = "upkeep", .script = std::move(script), .stall = std::chrono::hours(1)},
+          {.name = kUpkeepJob, .script = std::move(script), .stall = std::chrono::hours(1)},
           [this, judge = std::move(judge)](const Result<std::string>& output) {
             record(output ? judge(*output) : fail(output.error()));
           }};
@@ -71,7 +83,7 @@ void RepositoryUpkeep::record(const Result<bool>& outcome) {
   cluster_.write_action(
       kUpkeepAction,
       to_json(snapshot_log(cluster_, setting_, read_now().wall).after(step_, outcome)),
-      guard_([done = done_](const Status&) { done(); }));
+      guard_([done = done_, worked = outcome.has_value()](const Status&) { done(worked); }));
 }
 
 }  // namespace kith

@@ -6,11 +6,15 @@
 
 namespace kith {
 
+/// Removes stale locks, among them that of this host's last forget or prune. It ends one that runs.
+[[nodiscard]] ResticRun unlock_repository(Loop& loop, Cluster& cluster, Repository repository,
+                                          ResticRun::Done done);
+
 /// Performs and records one step: forget, prune or check. Destroying it cancels it.
 class RepositoryUpkeep {
  public:
   RepositoryUpkeep(Loop& loop, Cluster& cluster, SnapshotSetting setting, const SnapshotLog& log,
-                   Upkeep step, std::function<void()> done);
+                   Upkeep step, std::function<void(bool worked)> done);
 
  private:
   void forget(const std::vector<std::string>& expired);
@@ -21,7 +25,7 @@ class RepositoryUpkeep {
   Cluster& cluster_;
   SnapshotSetting setting_;
   Upkeep step_;
-  std::function<void()> done_;
+  std::function<void(bool)> done_;
   ResticRun run_;
   CallbackGuard guard_;
 };

@@ -249,6 +249,7 @@ class ResticRun::Impl {
           {"UsernsMode", "host"},
           {"SecurityOpt", Json::array({"label=disable"})},
           {"LogConfig", {{"Type", "none"}}},
+          {"CpuShares", 256},
           {"OomScoreAdj", 500},
           {"Tmpfs", {{"/kith", "mode=0700"}, {"/run/kith", "mode=0700"}}},
           {"Mounts", restic_mounts(repository_, job_.mounts)}}}};

@@ -12,6 +12,8 @@ constexpr Duration kBetweenTidying = std::chrono::hours(1);
 /// Scheduled snapshots take turns, but a first upload of days must not hold up the others.
 constexpr Duration kLongestTurn = std::chrono::minutes(5);
 constexpr size_t kMaxScheduledTakers = 3;
+/// While the repository is out of reach. Later, any host takes the lock for stale.
+constexpr uint32_t kUnlockTries = 30;
 /// After an attempt that has left no record, as on a full disk.
 constexpr Duration kAfterUnrecorded = std::chrono::minutes(10);
 
@@ -21,6 +23,7 @@ SnapshotDriver::SnapshotDriver(Loop& loop, Cluster& cluster)
     : loop_(loop),
       cluster_(cluster),
       parts_(loop, cluster),
+      unlocks_left_(kUnlockTries),
       synced_at_(read_now().mono + kSnapshotsAfterStart),
       timer_(loop, [this] { tick(); }),
       events_(cluster.subscribe([this](const ClusterEvent& event) {
@@ -86,6 +89,8 @@ void SnapshotDriver::tick() {
     tidy_at_ = now.mono + kBetweenTidying;
     tidy(log.projects());
   }
+  if (log.last_scheduled() == WallTime{} || setting->keep.all) unlocks_left_ = 0;
+  unlock(setting->repository);
   WallTime first{now.wall.ms + kClockPoll.count()};
   for (const auto& [project, created] : log.projects())
     if (active) first = std::min(first, log.next(project));
@@ -135,6 +140,16 @@ void SnapshotDriver::begin_snapshot(const SnapshotSetting& setting, const Snapsh
   }
 }
 
+/// The exclusive lock of a forget or prune would otherwise stop all snapshots for 30 minutes.
+void SnapshotDriver::unlock(const Repository& repository) {
+  if (unlocks_left_ == 0 || upkeep_ || unlock_ || cluster_.engine_socket().empty()) return;
+  unlock_ = unlock_repository(loop_, cluster_, repository, [this](const Result<std::string>& done) {
+    unlocks_left_ -= done ? unlocks_left_ : std::min(unlocks_left_, 1U);
+    unlock_.reset();
+    if (done) wake();
+  });
+}
+
 bool SnapshotDriver::keeps_repository() const {
   std::vector<NodeView> nodes;
   for (const NodeEntry& node : cluster_.nodes()) nodes.push_back(node.view);
@@ -146,14 +161,16 @@ bool SnapshotDriver::keeps_repository() const {
 
 void SnapshotDriver::begin_upkeep(const SnapshotSetting& setting, const SnapshotLog& log,
                                   Instant now) {
-  if (upkeep_ || !takers_.empty() || restoring(cluster_, {}) || !keeps_repository() ||
+  if (upkeep_ || unlock_ || !takers_.empty() || restoring(cluster_, {}) || !keeps_repository() ||
       !may_begin(kUpkeepAction, log.upkeep().sequence, now))
     return;
-  upkeep_ =
-      std::make_unique<RepositoryUpkeep>(loop_, cluster_, setting, log, log.due_upkeep(), [this] {
-        upkeep_.reset();
-        wake();
-      });
+  unlocks_left_ = kUnlockTries;
+  upkeep_ = std::make_unique<RepositoryUpkeep>(loop_, cluster_, setting, log, log.due_upkeep(),
+                                               [this](bool worked) {
+                                                 if (worked) unlocks_left_ = 0;
+                                                 upkeep_.reset();
+                                                 wake();
+                                               });
 }
 
 void SnapshotDriver::tidy(const std::map<std::string, WallTime>& projects) {

@@ -21,6 +21,7 @@ class SnapshotDriver {
   void tick();
   void cancel_unwanted(const std::string& repository_id, bool active);
   void begin_snapshot(const SnapshotSetting& setting, const SnapshotLog& log, Now now);
+  void unlock(const Repository& repository);
   void begin_upkeep(const SnapshotSetting& setting, const SnapshotLog& log, Instant now);
   [[nodiscard]] bool keeps_repository() const;
   [[nodiscard]] bool may_begin(const std::string& what, uint64_t sequence, Instant now);
@@ -32,6 +33,9 @@ class SnapshotDriver {
   LocalParts parts_;
   std::list<std::unique_ptr<SnapshotTaker>> takers_;
   std::unique_ptr<RepositoryUpkeep> upkeep_;
+  /// Of the tries to remove a lock that this host's upkeep may have left, also before a restart.
+  uint32_t unlocks_left_;
+  std::optional<ResticRun> unlock_;
   /// By action: the record's sequence at this host's last attempt, and the earliest next one with
   /// it.
   std::map<std::string, std::pair<uint64_t, Instant>> attempts_;
