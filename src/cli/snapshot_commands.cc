@@ -134,8 +134,8 @@ Result<std::string> take_snapshot(const AgentClient& agent, const std::string& p
       "/kith/v1/snapshots?project=" + percent_encode(project) + "&kind=" + kind,
       [&](std::string_view line) {
         const SnapshotNews before = std::exchange(last, SnapshotNews::read(line));
-        if (last.state == kWaiting && before.state != kWaiting)
-          print("Waiting for another snapshot of " + project + ".\n");
+        if (!last.ends() && !last.error.empty() && last.error != before.error)
+          print(project + " waits: " + last.error + ".\n");
         if (terminal) {
           const std::string read = last.total == 0
                                        ? "preparing"
@@ -152,6 +152,8 @@ Result<std::string> take_snapshot(const AgentClient& agent, const std::string& p
   print("Snapshot " + last.id + " of " + project + " holds " + size_text(last.total) + "; " +
         size_text(last.uploaded) + " uploaded.\n");
   for (const std::string& what : last.left_out) print("Left out: " + what + "\n");
+  if (last.gaps)
+    return fail("snapshot " + last.id + " lacks data or an image that is out of reach");
   return last.id;
 }
 
@@ -179,10 +181,13 @@ int show_snapshots(const AgentClient& agent, const std::string& project, bool al
   for (const Json& one : *list) {
     std::vector<std::string> hosts;
     for (const Json& part : field(one, {"parts"})) hosts.push_back(text_at(part, "node"));
-    const char* origin = field(one, {"own"}) == true ? "" : "from another cluster";
+    std::vector<std::string> notes;
+    if (field(one, {"good"}) != true) notes.emplace_back("incomplete");
+    if (field(one, {"gaps"}) == true) notes.emplace_back("with gaps");
+    if (field(one, {"own"}) != true) notes.emplace_back("from another cluster");
     table.add({text_at(one, "id"), text_at(one, "project"), snapshot_time(one, "time"),
                text_at(one, "kind"), size_text(count_at(one, "bytes")), listed(hosts),
-               field(one, {"good"}) == true ? origin : "incomplete"});
+               listed(notes)});
   }
   print(table.text());
   return 0;

@@ -13,13 +13,13 @@ KITH_JSON_ENUM(SnapshotKind, kDeploy)
 KITH_JSON_ENUM(SnapshotControl::State, kPaused)
 KITH_JSON(SlotVolume, name, service, slot, target)
 KITH_JSON(SnapshotRun, project, series, token, kind, at, parts)
-KITH_JSON(PlannedPart, host, host_name, items, live, if_small, anonymous)
-KITH_JSON(PartOrder, run, index, repository_id, part, left_out)
+KITH_JSON(PlannedPart, host, host_name, items, live, if_small, anonymous, read_only)
+KITH_JSON(PartOrder, run, index, repository_id, part, left_out, gaps)
 KITH_JSON(SnapshotControl, sequence, repository_id, state, series, since)
-KITH_JSON(Setback, count, at, control, error, host, locked)
-KITH_JSON(GoodSnapshot, id, at, left_out)
+KITH_JSON(Setback, count, at, control, error, host, locked, costly)
+KITH_JSON(GoodSnapshot, id, at, left_out, gaps)
 KITH_JSON(SnapshotRecord, sequence, repository_id, good, scheduled_at, setback)
-KITH_JSON(UpkeepRecord, sequence, repository_id, expired_after, unpruned, pruned_at, checked_at,
-          checks, expiry, check)
+KITH_JSON(UpkeepRecord, sequence, repository_id, expired_after, control, unpruned, pruned_at,
+          checked_at, checks, expiry, check)
 
 }  // namespace kith

@@ -18,8 +18,9 @@ struct StoredContents {
   std::vector<SlotVolume> anonymous;
   std::vector<std::string> images;
   std::vector<std::string> left_out;
+  std::vector<StorageItem> read_only;
 };
-KITH_JSON(StoredContents, format, trees, anonymous, images, left_out)
+KITH_JSON(StoredContents, format, trees, anonymous, images, left_out, read_only)
 
 /// A name as one tag or one path component.
 std::string escaped_name(std::string_view name) {
@@ -100,6 +101,7 @@ void gather(ResticSnapshot one, std::map<std::string, GatheredRun>& runs) {
     return;
   GatheredRun& known = runs[run_tags(run)];
   known.snapshot.run = run;
+  if (one.tags.contains("gaps")) known.snapshot.gaps = true;
   if (part != 0) {
     known.parts.try_emplace(part, SnapshotPart{part, one.id, one.tags["node"], one.bytes});
     return;
@@ -124,7 +126,8 @@ std::string snapshot_image_path(std::string_view key) {
 }
 
 std::string to_json(const PartContents& contents) {
-  StoredContents out{kSnapshotFormat, {}, contents.anonymous, contents.images, contents.left_out};
+  StoredContents out{kSnapshotFormat,   {}, contents.anonymous, contents.images, contents.left_out,
+                     contents.read_only};
   for (const DataTree& tree : contents.trees) out.trees.push_back({tree});
   return json_text(out);
 }
@@ -138,7 +141,8 @@ Result<PartContents> part_contents_from_json(std::string_view json) {
   return PartContents{{stored->trees.begin(), stored->trees.end()},
                       stored->anonymous,
                       stored->images,
-                      stored->left_out};
+                      stored->left_out,
+                      stored->read_only};
 }
 
 std::string_view to_string(SnapshotKind kind) {
@@ -151,8 +155,9 @@ SnapshotKind snapshot_kind_from(std::string_view word) {
   return word == "deploy" ? SnapshotKind::kDeploy : SnapshotKind::kManual;
 }
 
-std::string part_tags(const SnapshotRun& run, uint32_t index, std::string_view node) {
-  return run_tags(run) + ",part=" + std::to_string(index) + ",node=" + escaped_name(node);
+std::string part_tags(const SnapshotRun& run, uint32_t index, std::string_view node, bool gaps) {
+  return run_tags(run) + ",part=" + std::to_string(index) + ",node=" + escaped_name(node) +
+         (gaps ? ",gaps=1" : "");
 }
 
 std::string marker_tags(const SnapshotRun& run, uint32_t index) {

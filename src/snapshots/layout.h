@@ -40,8 +40,9 @@ struct SlotVolume {
 struct PartContents {
   std::vector<DataTree> trees = {};  ///< without `path`
   std::vector<SlotVolume> anonymous = {};
-  std::vector<std::string> images = {};    ///< keys
-  std::vector<std::string> left_out = {};  ///< what the project mounts and no part has, and why
+  std::vector<std::string> images = {};     ///< keys
+  std::vector<std::string> left_out = {};   ///< what the project mounts and no part has, and why
+  std::vector<StorageItem> read_only = {};  ///< of `trees`: no service of the project writes them
 };
 [[nodiscard]] std::string to_json(const PartContents& contents);
 [[nodiscard]] Result<PartContents> part_contents_from_json(std::string_view json);
@@ -62,7 +63,8 @@ struct SnapshotRun {
 };
 /// For `restic backup --tag`. `index` counts from 1. A marker is a second, tiny restic snapshot,
 /// which is written only once restic has ended the part with status 0.
-[[nodiscard]] std::string part_tags(const SnapshotRun& run, uint32_t index, std::string_view node);
+[[nodiscard]] std::string part_tags(const SnapshotRun& run, uint32_t index, std::string_view node,
+                                    bool gaps = false);
 [[nodiscard]] std::string marker_tags(const SnapshotRun& run, uint32_t index);
 
 struct SnapshotPart {
@@ -78,6 +80,7 @@ struct Snapshot {
   bool good = false;                      ///< every part is there, with its marker
   std::vector<SnapshotPart> parts = {};   ///< by index
   std::vector<std::string> markers = {};  ///< restic's IDs
+  bool gaps = false;                      ///< it lacks something that was out of reach
 };
 [[nodiscard]] std::string short_snapshot_id(std::string_view restic_id);
 /// From `restic snapshots --json`, oldest first. Leaves out what kith did not write in this format.

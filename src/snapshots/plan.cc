@@ -15,6 +15,7 @@ namespace {
 struct Wish {
   std::optional<SnapshotMode> mode;  ///< nothing: they only read it, and have no label for it
   bool data = false;
+  bool writes = false;
 
   [[nodiscard]] bool only_if_small() const { return !mode && !data; }
 };
@@ -66,6 +67,11 @@ class SnapshotPlanner {
     if (!out_.obstacle.empty()) return;
     out_.obstacle = std::move(why);
     out_.down = std::move(down);
+  }
+
+  void add_gap(std::string what) {
+    out_.left_out.push_back(std::move(what));
+    out_.gaps = true;
   }
 
   [[nodiscard]] bool up(const NodeId& id) const {
@@ -123,15 +129,16 @@ class SnapshotPlanner {
     for (const NodeId& host : holders) {
       // A host that is gone for good must not end the snapshots of all others.
       if (needed && is_global(spec) && !up(host))
-        out_.left_out.push_back(item.text() + " of " + name(host) + ": that host is down");
+        add_gap(item.text() + " of " + name(host) + ": that host is down");
       else
-        wish(host, item, {decides ? std::optional(mode) : std::nullopt, true});
+        wish(host, item, {decides ? std::optional(mode) : std::nullopt, true, need.writes});
     }
   }
 
   void wish(const NodeId& host, const StorageItem& item, const Wish& added) {
     Wish& known = wishes_[host][item];
-    known = {std::max(known.mode, added.mode), known.data || added.data};
+    known = {std::max(known.mode, added.mode), known.data || added.data,
+             known.writes || added.writes};
   }
 
   /// One host's is enough, preferably of one that has a part anyway.
@@ -190,7 +197,7 @@ class SnapshotPlanner {
   void add_volume(const ServiceDoc& doc, const NodeId& host, const SlotVolume& volume) {
     const StorageItem item{StorageItem::Kind::kVolume, volume.name};
     if (!wishes_[host].contains(item)) anonymous_[host].push_back(volume);
-    wish(host, item, {modes_of(doc).of(volume.target), true});
+    wish(host, item, {modes_of(doc).of(volume.target), true, true});
   }
 
   void add_anonymous(const ServiceDoc& doc) {
@@ -218,8 +225,7 @@ class SnapshotPlanner {
     for (const auto& [slot, host] : doc.homes)
       if (needed && !known.contains(slot) && slot <= std::max(doc.spec.replicas, 1U) && !up(host) &&
           view_.plan.copy_set_of({doc.name, slot, {}}) == nullptr)
-        out_.left_out.push_back("any anonymous volume of " + doc.name + ": " + name(host) +
-                                " is down");
+        add_gap("any anonymous volume of " + doc.name + ": " + name(host) + " is down");
   }
 
   void add_part(const NodeId& host, const std::map<StorageItem, Wish>& wishes) {
@@ -246,6 +252,12 @@ class SnapshotPlanner {
       else
         part.if_small.push_back(item);
     }
+    part.read_only = part.items;
+    part.read_only.insert(part.read_only.end(), part.if_small.begin(), part.if_small.end());
+    for (const auto& one : wishes)
+      if (one.second.writes)
+        std::erase_if(part.read_only,
+                      [&](const StorageItem& outer) { return covers({outer}, one.first); });
     for (const SlotVolume& volume : anonymous_[host])
       if (covers(part.items, {StorageItem::Kind::kVolume, volume.name}))
         part.anonymous.push_back(volume);

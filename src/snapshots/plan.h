@@ -18,9 +18,10 @@ struct PlannedPart {
   NodeId host = {};
   std::string host_name = {};
   std::vector<StorageItem> items = {};
-  std::vector<StorageItem> live = {};      ///< of `items`
-  std::vector<StorageItem> if_small = {};  ///< beside `items`: read-only mounts
-  std::vector<SlotVolume> anonymous = {};  ///< of `items`
+  std::vector<StorageItem> live = {};       ///< of `items`
+  std::vector<StorageItem> if_small = {};   ///< beside `items`: read-only mounts
+  std::vector<SlotVolume> anonymous = {};   ///< of `items`
+  std::vector<StorageItem> read_only = {};  ///< of `items` and `if_small`
 };
 
 /// An anonymous volume that a host's engine has.
@@ -45,6 +46,7 @@ struct SnapshotPlan {
   NodeId actor = {};                    ///< takes a scheduled snapshot, or records the obstacle
   std::vector<PlannedPart> parts = {};  ///< at least one, unless there is an obstacle
   std::vector<std::string> left_out = {};
+  bool gaps = false;          ///< some of that is only out of reach
   std::string obstacle = {};  ///< why no good snapshot can be taken now
   std::string down = {};      ///< the name of the host that is the obstacle
 };
@@ -57,6 +59,7 @@ struct PartOrder {
   std::string repository_id;
   PlannedPart part;
   std::vector<std::string> left_out;
+  bool gaps = false;
 };
 [[nodiscard]] std::string to_json(const PartOrder& order);
 [[nodiscard]] Result<PartOrder> part_order_from_json(std::string_view json);

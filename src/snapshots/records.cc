@@ -107,6 +107,13 @@ bool SnapshotLog::overdue(const std::string& project) const {
   return passed(*missed, std::clamp(period, kShortestGrace, kLongestGrace));
 }
 
+bool SnapshotLog::check_overdue() const {
+  const WallTime since =
+      upkeep_.checks != 0 ? upkeep_.checked_at : schedule_.next_after(control_.since);
+  return active() && last_scheduled() != WallTime{} &&
+         now_.ms - since.ms > 2 * kBetweenChecks.count();
+}
+
 WallTime SnapshotLog::retry_at(const Setback& setback, milliseconds longest) const {
   if (setback.count == 0 || setback.control != control_.sequence || !believable(setback.at))
     return now_;
@@ -117,7 +124,9 @@ WallTime SnapshotLog::retry_at(const Setback& setback, milliseconds longest) con
 WallTime SnapshotLog::next(const std::string& project) const {
   if (!active()) return {};
   if (const Setback setback = record(project).setback; setback.count != 0)
-    return std::min(retry_at(setback, kLongestRetry), schedule_.next_after(setback.at));
+    return setback.costly && believable(setback.at)
+               ? schedule_.next_after(setback.at)
+               : std::min(retry_at(setback, kLongestRetry), schedule_.next_after(setback.at));
   const Schedule::Standing times = standing(project);
   return times.missed.value_or(times.next);
 }
@@ -128,7 +137,8 @@ Upkeep SnapshotLog::due_upkeep() const {
     return Upkeep::kNothing;
   // Nothing is removed from a repository that may be damaged.
   if (upkeep_.check.count == 0 && retry_at(upkeep_.expiry, kLongestUpkeepRetry) <= now_) {
-    if (upkeep_.expired_after != last_scheduled()) return Upkeep::kForget;
+    if (upkeep_.expired_after != last_scheduled() || upkeep_.control != control_.sequence)
+      return Upkeep::kForget;
     if (upkeep_.unpruned && passed(upkeep_.pruned_at, kBetweenPrunes)) return Upkeep::kPrune;
   }
   const bool checks = upkeep_.check.count != 0
@@ -149,6 +159,14 @@ std::vector<Symptom> SnapshotLog::symptoms() const {
                "Snapshots are paused, and one is overdue. Run `kith snapshot resume`"}};
     const SnapshotRecord last = record(project);
     const bool failed = last.setback.count != 0;
+    if (active() && last.good.gaps)
+      out.push_back(
+          {.code = "snapshot_has_gaps",
+           .subject = project,
+           .text =
+               "The last snapshot of " + project +
+               " lacks data or an image that was out of reach. `kith snapshot setup` shows which",
+           .project = project});
     if (!active() || (!failed && !overdue(project))) continue;
     const milliseconds age(std::max<int64_t>(now_.ms - last.good.at.ms, 0));
     out.push_back(
@@ -173,6 +191,10 @@ std::vector<Symptom> SnapshotLog::symptoms() const {
          "The check of the snapshot repository has failed. Run `restic check --read-data`, "
          "and `kith snapshot resume` once that passes",
          upkeep_.check.error});
+  else if (check_overdue())
+    out.push_back({"snapshot_check_overdue", "",
+                   "The snapshot repository has not been checked for two weeks. Checks and "
+                   "retention need more than half of the hosts, and time between snapshots"});
   return out;
 }
 
@@ -182,7 +204,8 @@ Setback SnapshotLog::again(const Setback& before, const Error& error) const {
           control_.sequence,
           error.message.substr(0, kMaxRecordedText),
           {},
-          error.code == ErrorCode::kConflict};
+          error.code == ErrorCode::kConflict,
+          error.code == ErrorCode::kRefused};
 }
 
 SnapshotRecord SnapshotLog::succeeded(const std::string& project, GoodSnapshot good,
@@ -219,6 +242,12 @@ UpkeepRecord SnapshotLog::after(Upkeep step, const Result<bool>& outcome) const 
   if (step == Upkeep::kForget) {
     out.expired_after = last_scheduled();
     out.unpruned = out.unpruned || *outcome;
+    // A user who keeps less may need the room now, also that of uploads that have failed.
+    if (std::exchange(out.control, control_.sequence) != control_.sequence &&
+        upkeep_.control != 0) {
+      out.unpruned = true;
+      out.pruned_at = {};
+    }
   } else if (step == Upkeep::kPrune) {
     out.unpruned = false;
     out.pruned_at = now_;

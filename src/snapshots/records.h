@@ -39,12 +39,14 @@ struct Setback {
   std::string error = {};
   std::string host = {};  ///< the name of the one that is the cause, if it is down
   bool locked = false;
+  bool costly = false;  ///< an attempt may freeze the services, so the next waits for the schedule
 };
 
 struct GoodSnapshot {
   std::string id = {};
   WallTime at = {};
   std::vector<std::string> left_out = {};
+  bool gaps = false;  ///< as in Snapshot
 };
 
 struct SnapshotRecord {
@@ -59,6 +61,7 @@ struct UpkeepRecord {
   uint64_t sequence = 0;
   std::string repository_id = {};
   WallTime expired_after = {};  ///< SnapshotLog::last_scheduled when retention was last applied
+  uint64_t control = 0;         ///< SnapshotControl::sequence at that time
   bool unpruned = false;        ///< snapshots were forgotten since `pruned_at`
   WallTime pruned_at = {};
   WallTime checked_at = {};
@@ -94,6 +97,7 @@ class SnapshotLog {
   // The records to write.
   [[nodiscard]] SnapshotRecord succeeded(const std::string& project, GoodSnapshot good,
                                          bool scheduled) const;
+  /// kRefused: see Setback::costly.
   [[nodiscard]] SnapshotRecord failed(const std::string& project, const Error& error,
                                       std::string host) const;
   /// `outcome`: whether it has removed snapshots.
@@ -105,6 +109,7 @@ class SnapshotLog {
   [[nodiscard]] bool passed(WallTime since, std::chrono::milliseconds span) const;
   [[nodiscard]] Schedule::Standing standing(const std::string& project) const;
   [[nodiscard]] bool overdue(const std::string& project) const;
+  [[nodiscard]] bool check_overdue() const;
   [[nodiscard]] WallTime retry_at(const Setback& setback, std::chrono::milliseconds longest) const;
   [[nodiscard]] Setback again(const Setback& before, const Error& error) const;
 

@@ -47,9 +47,12 @@ std::vector<std::string> expired_snapshots(const std::vector<Snapshot>& snapshot
                                            WallTime now) {
   std::vector<std::string> out;
   std::map<std::string, RetentionWalk> projects;
+  std::map<std::string, RetentionWalk> without_gaps;
   for (auto one = snapshots.rbegin(); one != snapshots.rend() && out.size() < kMaxExpired; ++one) {
-    if (keep.all || one->run.series != series || projects[one->run.project].keeps(*one, keep, now))
-      continue;
+    if (keep.all || one->run.series != series) continue;
+    const std::string& project = one->run.project;
+    const bool whole = one->good && !one->gaps && without_gaps[project].keeps(*one, keep, now);
+    if (projects[project].keeps(*one, keep, now) || whole) continue;
     out.insert(out.end(), one->markers.begin(), one->markers.end());
     for (const SnapshotPart& part : one->parts) out.push_back(part.restic_id);
   }

@@ -62,6 +62,7 @@ TEST_CASE_FIXTURE(Project, "plan: the strictest writer decides, and what is left
   add("db", {"/a/db", "/b/db"});
   add("web", {"/media/films", "/a/cache", "/conf", "/b/static"}, "", false);
   CHECK(parts() == "h1: /a/db /b ~/media/films ?/conf");
+  CHECK(plan_snapshot(view).parts.at(0).read_only.size() == 1);
   CHECK(plan_snapshot(view).left_out ==
         std::vector<std::string>{"/a/cache: io.kith.snapshot is off",
                                  "/nas: it holds the repository",

@@ -125,5 +125,28 @@ TEST_CASE_FIXTURE(History,
   CHECK(log().due_upkeep() == Upkeep::kForget);
 }
 
+TEST_CASE_FIXTURE(History, "records: a new setting makes room in a full repository") {
+  at_hour(3);
+  succeed();
+  perform(Upkeep::kForget, true);
+  perform(Upkeep::kPrune, false);
+  control(SnapshotControl::State::kActive);
+  fail_once();
+  perform(Upkeep::kForget, true);
+  perform(Upkeep::kPrune, false);
+}
+
+TEST_CASE_FIXTURE(History,
+                  "records: gaps and a missing check are faults, and a long pause is not retried") {
+  at_hour(3);
+  write(log().failed("blog", {ErrorCode::kRefused, "it would pause too long"}, ""));
+  CHECK(wait() == 24 * kHour);
+  write(log().succeeded("blog", {"id", now, {"a volume"}, true}, true));
+  CHECK(faults() == "snapshot_has_gaps");
+  at_hour(24 * 15);
+  succeed();
+  CHECK(faults() == "snapshot_check_overdue");
+}
+
 }  // namespace
 }  // namespace kith::records_test

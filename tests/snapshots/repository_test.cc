@@ -102,6 +102,9 @@ TEST_CASE(
   SUBCASE("partial") {
     all[1].good = false;
   }
+  SUBCASE("with gaps") {
+    all[1].gaps = true;
+  }
   SUBCASE("manual") {
     all[1].run.kind = SnapshotKind::kManual;
   }

@@ -30,7 +30,7 @@ mkfifo /run/kith/gate
 exec 4<>/run/kith/gate
 { $overlap && mark -- head -n 1 /run/kith/gate; } 2>/dev/null & marker=$!
 restic backup --json --retry-lock "$patience" --host "$host" --time "$time" --tag "$tags" \
-  --exclude "$staging" "$root"
+  --exclude '.kith-restore*' --exclude '.kith-checkpoint-*' "$root"
 echo complete >&4
 wait $marker || mark --retry-lock 10m -- echo complete
 )sh";
@@ -49,7 +49,9 @@ std::string SnapshotNews::line() const {
                {"bytes", bytes},
                {"total", total},
                {"uploaded", uploaded},
-               {"left_out", left_out}}) +
+               {"left_out", left_out},
+               {"gaps", gaps},
+               {"costly", costly}}) +
          "\n";
 }
 
@@ -63,7 +65,9 @@ SnapshotNews SnapshotNews::read(std::string_view line) {
           count_at(json, "bytes"),
           count_at(json, "total"),
           count_at(json, "uploaded"),
-          texts_at(json, "left_out")};
+          texts_at(json, "left_out"),
+          json.value("gaps", Json()) == true,
+          json.value("costly", Json()) == true};
 }
 
 std::string snapshot_work_name(const std::string& project) {
@@ -155,7 +159,11 @@ void PartUpload::take_checkpoint() {
       {snapshot_work_name(order_.run.project), order_.part.items, order_.part.live},
       guard_([this](const Result<Checkpoint>& checkpoint) {
         checkpoint_by_ = kNever;
-        checkpoint ? describe(*checkpoint) : give_up(checkpoint.error().message);
+        if (checkpoint) return describe(*checkpoint);
+        const Error& why = checkpoint.error();
+        tell({.state = SnapshotNews::State::kFailed,
+              .error = why.message,
+              .costly = why.code == ErrorCode::kRefused});
       }));
 }
 
@@ -165,6 +173,8 @@ void PartUpload::describe(const Checkpoint& checkpoint) {
       !plan.obstacle.empty())
     return give_up(plan.obstacle);
   contents_.trees = checkpoint.trees;
+  for (const DataTree& tree : checkpoint.trees)
+    if (covers(order_.part.read_only, tree.item)) contents_.read_only.push_back(tree.item);
   for (const StorageItem& item : order_.part.items)
     if (std::ranges::count(checkpoint.trees, item, &DataTree::item) == 0)
       contents_.left_out.push_back(item.text() +
@@ -193,6 +203,7 @@ void PartUpload::export_builds() {
         const std::string why = "image " + builds.back().name + ": " + saved.error().message;
         if (saved.error().code != ErrorCode::kNotFound) return give_up("cannot save " + why);
         contents_.left_out.push_back(why);
+        order_.gaps = true;
         builds.pop_back();
         export_builds();
       });
@@ -205,11 +216,11 @@ std::string PartUpload::script(bool after_lock) const {
   // restic finds the unchanged files by host and path. A marker is older, so it is never `latest`.
   const std::map<std::string, std::string> variables = {
       {"root", root_},
-      {"staging", std::string(kRestoreFolder)},
+
       {"host", order_.index == 1 ? "kith" : "kith-" + std::to_string(order_.index)},
       {"time", restic_time(run.at)},
       {"before", restic_time({run.at.ms - 1000})},
-      {"tags", part_tags(run, order_.index, order_.part.host_name)},
+      {"tags", part_tags(run, order_.index, order_.part.host_name, order_.gaps)},
       {"marker_tags", marker_tags(run, order_.index)},
       {"patience", after_lock ? "10m" : "0s"},
       {"overlap", !after_lock && bytes <= kMaxOverlappedBytes ? "true" : "false"}};
@@ -244,8 +255,10 @@ void PartUpload::upload(bool after_lock) {
   run_ = {loop_, cluster_, repository_, std::move(job),
           [this, after_lock](const Result<std::string>& output) {
             if (output) return uploaded(*output);
-            if (output.error().code == ErrorCode::kConflict && !after_lock) return upload(true);
-            give_up(output.error().message);
+            if (output.error().code != ErrorCode::kConflict || after_lock)
+              return give_up(output.error().message);
+            upload(true);
+            tell({.error = "a forget, prune or check has locked the repository"});
           }};
 }
 
@@ -261,7 +274,8 @@ void PartUpload::uploaded(const std::string& output) {
         bytes,
         bytes,
         count_at(summary, "data_added_packed"),
-        contents_.left_out});
+        contents_.left_out,
+        order_.gaps});
 }
 
 }  // namespace kith

@@ -14,12 +14,14 @@ namespace kith {
 struct SnapshotNews {
   enum class State : uint8_t { kRunning, kWaiting, kGood, kFailed };
   State state = State::kRunning;  ///< kWaiting: for another snapshot of the project
-  std::string error = {};
+  std::string error = {};         ///< before the end: what it waits for
   std::string id = {};
   int64_t bytes = 0;  ///< read so far
   int64_t total = 0;
   int64_t uploaded = 0;
   std::vector<std::string> left_out = {};
+  bool gaps = false;    ///< as in Snapshot
+  bool costly = false;  ///< as in Setback
 
   [[nodiscard]] bool ends() const { return state == State::kGood || state == State::kFailed; }
   [[nodiscard]] std::string line() const;

@@ -44,8 +44,7 @@ struct SnapshotStatus {
 };
 [[nodiscard]] SnapshotStatus snapshot_status(const Cluster& cluster, WallTime now);
 
-/// snapshot_failed and snapshot_overdue, of a project; snapshots_paused, snapshot_prune_failed and
-/// snapshot_check_failed.
+/// docs/operations/monitoring.md lists their codes.
 [[nodiscard]] std::vector<Symptom> snapshot_symptoms(const Cluster& cluster, WallTime now);
 
 }  // namespace kith

@@ -87,7 +87,8 @@ void SnapshotTaker::begin() {
 void SnapshotTaker::ask(size_t index) {
   parts_[index].asked = true;
   PartOrder order{
-      run_, static_cast<uint32_t>(index + 1), setting_.repository_id, plan_.parts[index], {}};
+      run_,      static_cast<uint32_t>(index + 1), setting_.repository_id, plan_.parts[index], {},
+      plan_.gaps};
   if (index == 0) order.left_out = plan_.left_out;
   if (order.part.host != cluster_.self()) return ask_peer(index, order);
   const auto upload =
@@ -125,13 +126,16 @@ void SnapshotTaker::ask_peer(size_t index, const PartOrder& order) {
 void SnapshotTaker::heard(size_t index, const SnapshotNews& news) {
   using enum SnapshotNews::State;
   if (news.state == kFailed)
-    return finish({kFailed, "on " + plan_.parts[index].host_name + ", " + news.error});
+    return finish({.state = kFailed,
+                   .error = "on " + plan_.parts[index].host_name + ", " + news.error,
+                   .costly = news.costly});
   if (news.state == kWaiting) {
     // It is still due afterwards, unless the other snapshot has stood in for it.
     if (run_.kind == SnapshotKind::kScheduled) return cancel(news.error);
     parts_.clear();
     guard_ = {};
-    attempt_.start(std::chrono::seconds(2));
+    // Each attempt begins a checkpoint on the hosts that are not busy.
+    attempt_.start(std::chrono::seconds(index == 0 ? 2 : 30));
     return tell(news);
   }
   parts_[index].news = news;
@@ -140,6 +144,8 @@ void SnapshotTaker::heard(size_t index, const SnapshotNews& news) {
     if (!parts_[i].asked) ask(i);
     const SnapshotNews& one = parts_[i].news;
     if (one.state != kGood) sum.state = kRunning;
+    if (!one.error.empty()) sum.error = one.error;
+    sum.gaps = sum.gaps || one.gaps;
     sum.bytes += one.bytes;
     sum.total += one.total;
     sum.uploaded += one.uploaded;
@@ -155,9 +161,11 @@ void SnapshotTaker::finish(SnapshotNews news) {
   const SnapshotLog log = snapshot_log(cluster_, setting_, read_now().wall);
   const SnapshotRecord record =
       news.state == SnapshotNews::State::kGood
-          ? log.succeeded(run_.project, {news.id, run_.at, news.left_out},
+          ? log.succeeded(run_.project, {news.id, run_.at, news.left_out, news.gaps},
                           run_.kind == SnapshotKind::kScheduled)
-          : log.failed(run_.project, {ErrorCode::kFailed, news.error}, plan_.down);
+          : log.failed(run_.project,
+                       {news.costly ? ErrorCode::kRefused : ErrorCode::kFailed, news.error},
+                       plan_.down);
   // Without its record a snapshot is as good, but it stays due.
   cluster_.write_action(std::string(kProjectActionPrefix) + run_.project, to_json(record),
                         guard_([this, news = std::move(news)](const Status&) { tell(news); }));

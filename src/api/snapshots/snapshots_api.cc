@@ -182,6 +182,7 @@ class SnapshotsApi::Impl {
             {"time", rfc3339(one.run.at)},
             {"kind", to_string(one.run.kind)},
             {"good", one.good},
+            {"gaps", one.gaps},
             {"own", one.run.series == series},
             {"bytes", bytes},
             {"parts", std::move(parts)}};
