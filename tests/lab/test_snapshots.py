@@ -1,0 +1,247 @@
+"""`kith snapshot setup|create|ls` with real restic. Plain restic judges what the repository holds."""
+
+import contextlib
+import json
+import os
+import subprocess
+import tarfile
+from pathlib import Path
+
+import outside
+from cases import case, create, down
+from folders import own_folders, put
+from lab import wait_for
+from notebook import Notebook
+from outside import RestServer
+
+WITH_RESTIC = {"images": ("restic",), "needs": (outside.programs,)}
+NEVER = ("--at", "0 0 29 2 *")
+
+
+def start(host, *args):
+    """On the host, so that it sees the host's folders."""
+    return host.spawn(os.path.abspath(host.binary), "snapshot", *args, env=host.client_env(KITH_SOCKET=host.kith_socket), text=True,
+                      stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
+
+
+def finish(command, status=0):
+    said = command.communicate(timeout=240)[0]
+    assert command.returncode == status, said
+    return said
+
+
+def snapshot(host, *args, status=0):
+    return finish(start(host, *args), status)
+
+
+def listed(host, *args):
+    return json.loads(snapshot(host, "ls", "--format", "json", *args))
+
+
+def setting(host):
+    return host.kith.get("/kith/v1/snapshots/setting")
+
+
+def faults(host):
+    return {fault["code"] for fault in host.kith.get("/kith/v1/faults")}
+
+
+def restics(host):
+    return [one["Id"] for one in host.engine.get("/containers/json", all=1, filters={"label": ["io.kith.restic"]})]
+
+
+def unpack(server, project, part):
+    target = server.dir / part["restic_id"]
+    server.restic("restore", f"{part['restic_id']}:/kith/{project}", "--target", target)
+    return target
+
+
+def serve(host, name, *options):
+    """A service of the project `shop` on that host, which has written its name to /data."""
+    create(host, name, 1, "sh", "-c", f"echo {name} > /data/name; exec /lab/term",
+           options=("--label", "com.docker.stack.namespace=shop", "--constraint", f"node.hostname=={host.name}", *options))
+    wait_for(lambda: all(task["Status"]["State"] == "running" for one in host.lab for task in one.tasks(name) or [None]), 60, f"{name} runs")
+
+
+@case(hosts=3, agents=False, patient=True, seconds=500, **WITH_RESTIC)
+def plain_restic_reads_a_protected_project_that_runs_moves_and_stops(lab):
+    home, standby, witness = lab
+    standby.docker("rmi", "restic/restic:0.18.1", "lab/restic:1")
+    server, book = RestServer(lab), Notebook(lab)
+    book.run(home, "kith protect --yes")
+    book.check_and_write(home, "first")
+    assert "not set up" in snapshot(home, "create", status=1)
+    assert "Created a repository" in snapshot(witness, "setup", "--env-file", server.env_file(), *NEVER)
+
+    def take_and_check(host):
+        said = snapshot(witness, "create", "book")
+        last = listed(witness, "book")[-1]
+        assert f"Snapshot {last['id']} of book" in said and "Left out" not in said, said
+        part, = last["parts"]
+        assert part["node"] == host.name
+        root = unpack(server, "book", part)
+        notes = [*root.glob("volumes/*/notes"), root / f"folders{book.folder}/folder/notes", root / f"folders{book.folder}/single.db/file"]
+        assert [file.read_text().split() for file in notes] == [book.notes] * 6
+        assert "book-keeper" in (root / f"files{book.folder}/compose.yaml").read_text()
+        assert "book_web" in (root / "definitions.json").read_text()
+        image, = root.glob("images/*")
+        with tarfile.open(image) as archive:
+            assert "manifest.json" in archive.getnames()
+
+    take_and_check(home)
+    standby.docker("rmi", "restic/restic:0.18.1")
+    wait_for(lambda: "restic/restic" in standby.docker("images", "--format", "{{.Repository}}"), 90, "restic's image is fetched again", every=1)
+    book.run(home, "kith move --stack book h2")
+    book.check_and_write(standby, "moved")
+    book.run(home, "kith stop")
+    take_and_check(standby)
+    assert "/kith/book/contents.json" in server.restic("ls", "latest")
+
+    def left(host):
+        return [*host.path(host.docker_root).glob("kith-copies/**/checkpoint-*"), *host.path(host.docker_root).glob("volumes/kith-restic*")]
+
+    assert len(left(standby)) > 2, left(standby)
+    snapshot(home, "off")
+    wait_for(lambda: not left(home) + left(standby), 60, "checkpoints and caches are deleted", every=0.5)
+
+
+@case(hosts=2, patient=True, seconds=500, **WITH_RESTIC)
+def data_on_two_hosts_is_good_only_if_both_parts_are(lab):
+    first, second = lab
+    server, folder = RestServer(lab), own_folders(lab)
+    put(first, f"{folder}/conf/app.conf", "setting")
+    put(first, f"{folder}/films/one", "")
+    first.path(f"{folder}/films/one").write_bytes(b"x" * 10_100_000)
+    put(first, f"{folder}/it's, live/photo", "photo")
+    serve(first, "app", "--mount", "src=db,dst=/data", "--mount", "src=cache,dst=/cache",
+          "--mount", f"type=bind,src={folder}/conf,dst=/conf,ro", "--mount", f"type=bind,src={folder}/films,dst=/films,ro",
+          "--mount", f'type=bind,"src={folder}/it\'s, live",dst=/photos', "--container-label", "io.kith.snapshot=live:/photos, off:/cache")
+    serve(second, "worker", "--mount", "dst=/data")
+    assert "'lvie' is not off" in first.kith_docker("service", "update", "-d", "--label-add", "io.kith.snapshot=lvie", "app", check=False).stderr
+    first.cli("stop", "-p", "shop", "worker", timeout=90)
+
+    local = server.env_file("local", RESTIC_REPOSITORY=f"{folder}/repository")
+    assert "h2 cannot use the repository" in snapshot(first, "setup", "--env-file", local, status=1)
+    snapshot(first, "setup", "--env-file", server.env_file(), *NEVER)
+    said = snapshot(first, "create")
+    assert "volume cache: io.kith.snapshot is off" in said and "films: it is read-only, and larger" in said and "of _cluster" in said, said
+    good, = listed(second, "shop")
+    roots = {part["node"]: unpack(server, "shop", part) for part in good["parts"]}
+    assert {node: sorted(file.read_text() for top in ("volumes", "folders") for file in (root / top).rglob("*") if file.is_file())
+            for node, root in roots.items()} == {"h1": ["app\n", "photo", "setting"], "h2": ["worker\n"]}
+    assert json.loads((roots["h1"] / "contents.json").read_text())["read_only"] == [f"{folder}/conf"]
+
+    server.ignore(second)
+    stored = len(os.listdir(server.folder() / "snapshots"))
+    command = start(first, "create", "shop")
+    wait_for(lambda: len(os.listdir(server.folder() / "snapshots")) == stored + 2, 60, "h1 has stored its part")
+    second.kill_agent()
+    assert "on h2, the connection" in finish(command, 1)
+    assert [one["good"] for one in listed(first, "--all", "shop")] == [True, False]
+    assert setting(first)["projects"][1]["last_id"] == good["id"]
+    wait_for(lambda: not restics(second), 60, "restic has followed its agent")
+
+    wait_for(lambda: down(first, "h2"), 120, "h2 is down", every=0.5)
+    assert "worker: h2 is down" in snapshot(first, "create", "shop", status=1)
+    assert [one["gaps"] for one in listed(first, "shop")][:2] == [False, True]
+
+
+@case(hosts=1, patient=True, seconds=600, **WITH_RESTIC)
+def bad_settings_kills_and_a_full_repository_leave_no_good_snapshot_and_no_secret(lab):
+    host, = lab
+    server, folder = RestServer(lab, login=("kith", "login-7c1d")), own_folders(lab)
+    server.password = "it's $secret \"9b2e\" `id`"
+    put(host, f"{folder}/password", server.password + "\r\n")
+    put(host, env := f"{folder}/env", f'# restic\r\nexport RESTIC_REPOSITORY="{server.url()}"\r\nexport RESTIC_PASSWORD_FILE=password\r\n')
+    put(host, f"{folder}/data/name", "")
+    serve(host, "app", "--mount", f"type=bind,src={folder}/data,dst=/data")
+    seen = [snapshot(host, "setup", "--env-file", env, *NEVER), snapshot(host, "pause")]
+
+    def refused(cause, *args):
+        seen.append(snapshot(host, *args, status=1))
+        assert cause in seen[-1], seen[-1]
+
+    before = setting(host)
+    refused("wrong password", "setup", "--env-file", server.env_file(RESTIC_PASSWORD="other"))
+    refused("401", "setup", "--env-file", server.env_file(RESTIC_PASSWORD="other", RESTIC_REPOSITORY=server.url().replace("kith:", "x:")))
+    refused("is mounted", "setup", "--env-file", server.env_file(RESTIC_PASSWORD="other", RESTIC_REPOSITORY=f"{folder}/nas/restic"))
+    refused("25", "setup", "--at", "0 25 * * *")
+    refused("Mars/Olympus", "setup", "--timezone", "Mars/Olympus")
+    refused("does not run the project 'shpo'", "create", "shpo")
+    server.stop()
+    refused("connection refused", "setup", "--env-file", env)
+    server.start()
+    assert setting(host) == before
+    good = snapshot(host, "create", "shop").split()[1]
+
+    host.path(f"{folder}/data/new").write_bytes(os.urandom(4_000_000))
+    server.slow(50_000)
+    received, command = server.received_bytes(), start(host, "create", "shop")
+    wait_for(lambda: server.received_bytes() > received + 200_000, 90, "the upload is under way", every=0.3)
+    seen.append(host.docker("inspect", *restics(host)))
+    for process in host.path("/proc").glob("[0-9]*"):
+        with contextlib.suppress(OSError):
+            seen.append((process / "cmdline").read_text(errors="replace"))
+    assert any(text.startswith("restic\0backup") for text in seen) and os.listdir(server.folder() / "locks")
+    host.kill_agent()
+    finish(command, 1)
+    wait_for(lambda: not restics(host), 60, "restic has followed its agent")
+    assert not os.listdir(server.folder() / "locks")
+    server.slow(None)
+    host.start_agent()
+    wait_for(host.workers, 60, "the agent is back")
+
+    server.restart(quota=server.stored_bytes() + 2_500_000)
+    refused("507", "create", "shop")
+    server.restart()
+    # restic cannot open a path this long. It stores the rest, and ends with status 3.
+    host.kith_docker("service", "update", "-d", "--label-add", "io.kith.snapshot=live", "app")
+    host.run("bash", "-ec", f"cd {folder}/data; mkdir deep; cd deep; for i in $(seq 17); do mkdir {'d' * 250}; cd d*; done")
+    refused("only a part", "create", "shop")
+    assert [(one["id"] == good, one["good"]) for one in listed(host, "--all")] == [(True, True), (False, False)]
+    snapshot(host, "resume")
+    assert "snapshot_failed" in faults(host)
+    host.run("rm", "-r", f"{folder}/data/deep")
+    snapshot(host, "resume")
+    wait_for(lambda: "snapshot_failed" not in faults(host), 120, "the snapshot is retried", every=0.5)
+
+    seen += [host.log(), Path(host.dir, "docker.log").read_text(), json.dumps(host.kith.get("/secrets")), json.dumps(setting(host))]
+    assert not [text for text in seen if "9b2e" in text or "login-7c1d" in text]
+
+
+@case(hosts=1, patient=True, seconds=700, **WITH_RESTIC)
+def the_schedule_expires_only_its_own_and_a_new_cluster_waits(lab):
+    host, = lab
+    server = RestServer(lab, append_only=True)
+    snapshot(host, "setup", "--env-file", server.env_file(), *NEVER)
+    foreign = snapshot(host, "create").split()[1]
+    server.restic("backup", "--host", "kith", "--tag", "mine", server.env_file())
+
+    host, = lab.replace(host)
+    lab.start_agents()
+    assert "takes no snapshots yet" in snapshot(host, "setup", "--env-file", server.env_file(), "--keep", "last=1,manual-days=0", *NEVER)
+    assert "snapshots_paused" in faults(host) and "kith snapshot resume" in snapshot(host, "create", status=1)
+    snapshot(host, "resume")
+    both = [finish(command) for command in [start(host, "create"), start(host, "create")]]
+    assert "waits: another snapshot" in "".join(both), both
+    snapshot(host, "setup", "--at", "* * * * *")
+    wait_for(lambda: "snapshot_prune_failed" in faults(host), 150, "the server has refused to forget", every=1)
+    snapshot(host, "setup", *NEVER)
+    wait_for(lambda: setting(host)["checked"], 120, "the repository is checked", every=1)
+
+    server.restart()
+    snapshot(host, "resume")
+    wait_for(lambda: [name for name in os.listdir(server.folder() / "locks") if len(name) == 64], 90, "forget has its lock", every=0.005)
+    server.stop()
+    host.power_off()
+    assert os.listdir(server.folder() / "locks")
+    server.start()
+    host.power_on()
+    host.start_agent(timeout=60)
+    wait_for(host.workers, 60, "the agent is back")
+    assert "has locked the repository" in snapshot(host, "create")
+    wait_for(lambda: setting(host)["pruned"], 150, "the repository is pruned", every=1)
+    assert not {code for code in faults(host) if code.startswith("snapshot")}
+    assert [(one["id"] == foreign, one["own"], one["kind"]) for one in listed(host, "--all")] == [(True, False, "manual"), (False, True, "manual")]
+    assert ["mine"] in [one["tags"] for one in server.snapshots()]
+    assert len(host.kith.get("/secrets")) == 1
