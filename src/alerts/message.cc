@@ -46,7 +46,7 @@ std::string paragraph(const Site& site, const Receiver& to, const Message::Item&
   std::string out = headline(item) + "\n";
   if (!one.details.empty() && !resolved) out += one.details + "\n";
   if (!one.details.empty() && resolved && !one.known_to(to.name))
-    out += "It ended before this alert could be delivered:\n" + one.details + "\n";
+    out += "It ended before this alert could be delivered. The alert said:\n" + one.details + "\n";
   if ((event || (resolved && one.code == kHostDown)) && site.reaches(one.host))
     out += one.host + " is up now. ";
   out += (event ? "At " : resolved ? "From " : "Since ") + utc_minute(one.began);
@@ -133,6 +133,7 @@ Message compose(const Site& site, const Receiver& to, const Incidents& incidents
     if (more <= room) room -= more;
   }
   out.text += end;
+  if (!out.title.ends_with("...")) out.in_title = out.text.find('\n') + 1;
   return out;
 }
 

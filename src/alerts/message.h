@@ -24,6 +24,7 @@ struct Message {
   std::string sender = {};
   std::string title = {};
   std::string text = {};
+  size_t in_title = 0;  ///< bytes at the start of `text` that only repeat the title
   std::vector<Item> items = {};
 };
 [[nodiscard]] std::string_view to_string(Message::Status status);

@@ -42,11 +42,11 @@ std::string header_text(const std::string& text) {
 std::string ntfy_options(const Receiver& to, const Message& message) {
   const bool urgent = message.status <= Message::Status::kEvent;
   const bool good = message.status >= Message::Status::kResolved;
-  return default_header(to, "Content-Type", "text/plain; charset=utf-8") +
-         default_header(to, "Title", header_text(message.title)) +
+  const std::string title = default_header(to, "Title", header_text(message.title));
+  return default_header(to, "Content-Type", "text/plain; charset=utf-8") + title +
          default_header(to, "Priority", urgent ? "high" : "default") +
          default_header(to, "Tags", good ? "white_check_mark" : "warning") +
-         option("data-raw", message.text);
+         option("data-raw", message.text.substr(title.empty() ? 0 : message.in_title));
 }
 
 json_read::Json slack_body(const Message& message) {
