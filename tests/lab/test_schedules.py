@@ -75,14 +75,18 @@ def runs_have_a_deadline_keep_their_log_and_outlive_the_agent(lab):
     said = run_now(host, "app")
     assert "50000\nuser 33\n" in said and len(said) < 5000, said
 
-    script("touch /dev/shm/begun; until [ -e /go ]; do echo waiting; sleep 0.2; done; seq 90000 && exit 7")
+    script("until [ -e /go ]; do echo waiting | tee -a /dev/shm/log; sleep 0.2; done; seq 90000 && rm /dev/shm/log; exit 7")
     begin(host, "app")
     wait_for(lambda: host.docker("exec", app, "ls", "/dev/shm"), 30, "the command has begun")
     host.kill_agent()
     host.start_agent(timeout=60)
+    host.docker("exec", app, "rm", "/dev/shm/log")
+    wait_for(lambda: len(host.docker("exec", app, "cat", "/dev/shm/log").split()) > 25, 30, "the command goes on", every=1)
+    assert schedule(host, "app")["running"]["number"] == 2
     host.docker("exec", app, "touch", "/go")
     last = ending(host, "app")
-    assert (last["number"], last["outcome"], last["exit_code"]) == (2, "failed", 7), last
+    assert (last["outcome"], last["exit_code"]) in (("failed", 7), ("interrupted", 0)), last  # Docker may drop the status
+    assert not host.docker("exec", app, "ls", "/dev/shm").strip()
 
     script("(trap '' TERM; sleep 998) & " + polite)
     begin(host, "app")

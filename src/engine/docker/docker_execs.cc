@@ -16,6 +16,7 @@ namespace kith {
 namespace {
 
 constexpr Duration kExecPoll = std::chrono::seconds(1);
+constexpr int32_t kCannotInvoke = 126;
 
 bool in_container(pid_t pid, const std::string& container) {
   std::ifstream groups("/proc/" + std::to_string(pid) + "/cgroup");
@@ -135,15 +136,18 @@ void DockerExecs::inspected(Exec& exec, const HttpResponse& reply) {
   using json_fields::at;
   const auto state = nlohmann::json::parse(reply.body, nullptr, false);
   if (reply.status != 200 || !state.is_object()) return answer(exec, ExecNews::What::kLost);
-  const bool runs = at(state, "Running") == true;
   const pid_t pid = at(state, "Pid").is_number_integer() ? at(state, "Pid").get<pid_t>() : 0;
+  const std::string container = json_fields::text(at(state, "ContainerID"));
+  // Once the client of its output has gone, Docker may report this status for one that runs on.
+  const bool given_up = pid != 0 && at(state, "ExitCode") == kCannotInvoke;
+  const bool runs = at(state, "Running") == true || (given_up && in_container(pid, container));
   // A shell may end at SIGTERM and leave its children.
   if (exec.signal != 0 && !runs) exec.signal = SIGKILL;
   if (std::exchange(exec.signal_sent, exec.signal) != exec.signal || exec.signal == SIGKILL)
-    signal_session(pid, json_fields::text(at(state, "ContainerID")), exec.signal);
+    signal_session(pid, container, exec.signal);
   if (runs) return exec.poll.start(kExecPoll);
+  if (given_up && !exec.accepted) return answer(exec, ExecNews::What::kLost);
   if (const auto& code = at(state, "ExitCode"); code.is_number_integer()) {
-    constexpr int32_t kCannotInvoke = 126;
     exec.news.exit_code = code.get<int32_t>();
     const bool ran = pid != 0 || exec.news.exit_code < kCannotInvoke;
     return answer(exec, ran ? ExecNews::What::kExited : ExecNews::What::kNotStarted);
