@@ -146,6 +146,7 @@ std::string LeaseController::explain(const ServiceDoc& service, bool waits) cons
            "), and fewer are reachable. If they are gone for good, remove them with `kith node "
            "rm`, then recreate the service. " +
            kRemovalDeletes;
+  if (waits && is_scheduled(service.spec)) return {};
   if (waits)
     return "waits for its lease from its voters (" + names +
            "): a previous holder may keep it for up to 20 s";
