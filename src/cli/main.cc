@@ -605,6 +605,11 @@ class CommandLine {
     restore->add_option("--image", choice.setup.image, "As for setup")->needs(env);
     restore->add_option("--ssh-key", choice.setup.ssh_key, "As for setup")->needs(env);
     restore->add_option("--known-hosts", choice.setup.known_hosts, "As for setup")->needs(env);
+    restore->add_option("--keep", choice.keep, "Leave this volume or absolute path as it is")
+        ->allow_extra_args(false)
+        ->excludes(into);
+    restore->add_flag("--ignore-missing-images", choice.ignore_missing_images,
+                      "Restore the data even if an image cannot be had");
     restore->add_flag("--abandon", choice.abandon, "Give up an unfinished restore")
         ->excludes(all, dry, into);
     restore->add_option("--timeout", choice.timeout_s, "Seconds for each wait but the download")
@@ -626,7 +631,8 @@ class CommandLine {
     setup->add_option("--known-hosts", o.snapshots.known_hosts,
                       "For sftp: the server's key (default: ~/.ssh/known_hosts)");
     setup->add_option("--image", o.snapshots.image, "Another image than restic/restic");
-    setup->add_flag("-f,--force", o.snapshots.force, "Even if other hosts cannot reach it now");
+    setup->add_flag("-f,--force", o.snapshots.force,
+                    "Even if other hosts cannot reach it, or to create a lost repository again");
     add(snapshot, "create", "Take snapshots now", [&o] {
       return create_snapshots(o.agent(), o.names);
     })->add_option("PROJECT", o.names, "The projects (default: all)");

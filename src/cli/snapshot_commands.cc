@@ -38,7 +38,8 @@ Status prepare_repository_folder(const std::string& folder) {
   return {};
 }
 
-Result<Json> posted_snapshot_setting(SnapshotSetup setup) {
+/// Fills in what `setup` leaves open.
+Result<Json> posted_snapshot_setting(const AgentClient& agent, SnapshotSetup& setup) {
   compose::Values environment;
   for (char** entry = environ; *entry != nullptr; ++entry)
     if (const std::string one = *entry; one.find('=') != std::string::npos)
@@ -50,8 +51,13 @@ Result<Json> posted_snapshot_setting(SnapshotSetup setup) {
         content ? read_restic_env(setup.env_file, *content, environment) : fail(content.error());
     if (!env) return fail(env.error());
     out = {{"env", env->values}, {"files", env->files}};
-    if (const std::string folder = Repository{env->values}.folder();
-        !folder.empty() && !setup.existing)
+    const Repository repository{env->values};
+    // If the one in use is missing, its disk is more likely unmounted than lost.
+    if (!setup.force &&
+        repository.location() ==
+            text_at(ask_json(agent, kSnapshotSettingRoute).value_or(Json()), "repository"))
+      setup.existing = true;
+    if (const std::string folder = repository.folder(); !folder.empty() && !setup.existing)
       if (const Status ready = prepare_repository_folder(folder); !ready)
         return fail(ready.error());
   }
@@ -101,8 +107,9 @@ void print_snapshot_setting(const Json& setting) {
 
 }  // namespace
 
-int set_up_snapshots(const AgentClient& agent, const SnapshotSetup& setup) {
-  const auto posted = posted_snapshot_setting(setup);
+int set_up_snapshots(const AgentClient& agent, const SnapshotSetup& options) {
+  SnapshotSetup setup = options;
+  const auto posted = posted_snapshot_setting(agent, setup);
   if (!posted) return fail_with(posted.error());
   const std::string query =
       std::string("?force=") + (setup.force ? "1" : "0") + (setup.existing ? "&existing=1" : "");

@@ -15,6 +15,12 @@ constexpr const char* kOpenScript = R"sh(
 restic backup --help | grep -q stdin-from-command || { echo "the image needs restic 0.17.1 or later" >&2; exit 1; }
 restic cat config --no-lock)sh";
 
+/// `restic init` creates an S3 bucket, but restic has no exit status for a missing one.
+bool repository_is_missing(const Error& error) {
+  return error.code == ErrorCode::kNotFound ||
+         error.message.find("The specified bucket does not exist") != std::string::npos;
+}
+
 /// Both `cat config` and `init --json` print the ID.
 ResticRun ask_repository_id(Loop& loop, Cluster& cluster, Repository repository, const char* script,
                             Duration patience, ResticRun::Done done) {
@@ -82,9 +88,8 @@ void SettingChange::open() {
   run_ =
       open_repository(loop_, cluster_, setting_.repository, [this](const Result<std::string>& id) {
         if (!id)
-          return id.error().code == ErrorCode::kNotFound && !choice_.existing
-                     ? initialise()
-                     : end(fail(id.error()));
+          return repository_is_missing(id.error()) && !choice_.existing ? initialise()
+                                                                        : end(fail(id.error()));
         setting_.repository_id = *id;
         ask_others();
       });
