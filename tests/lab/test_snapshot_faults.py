@@ -20,7 +20,8 @@ services:
     image: lab:1
     restart: always
     stop_grace_period: 0s
-    command: [sh, -c, "for f in /c /b/log /a/log; do : > $$f; done; while :; do for f in /a/log /b/log /c; do echo >> $$f; usleep 20000; done; done"]
+    command: [sh, -c, "for f in /c /b/log /a/log; do : > $$f; done;
+      while :; do for f in /a/log /b/log /c; do echo >> $$f; usleep 20000; done; done"]
     volumes: ["a:/a", "./b:/b", "./c.db:/c"]
 volumes: {a: {}}
 """

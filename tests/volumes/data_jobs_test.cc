@@ -11,6 +11,7 @@
 #include <cstring>
 #include <filesystem>
 #include <fstream>
+#include <future>
 
 #include "../skip.h"
 #include "copiers.h"
@@ -204,6 +205,9 @@ TEST_CASE_FIXTURE(Project, "checkpoint: it follows random changes, damage and re
 
 TEST_CASE_FIXTURE(Project, "checkpoint: an unchanged file is neither read nor touched") {
   if (!on_tested_disk()) return;
+  const Counter idle({});
+  if (!idle.runs()) return;
+  host.run_container(idle.id, idle.pid, host.volume);
   constexpr int64_t kSize = 8 << 20;
   put_file(host.volume + "/album/photo", random_text(kSize, 1));
   const DataTree first = checkpoint().front();
@@ -302,6 +306,14 @@ TEST_CASE_FIXTURE(Project, "checkpoint: it is one instant where stores move no t
     std::memcpy(&number, read_file(folder + "/count")->data(), sizeof number);
     return number;
   };
+  {
+    // It cannot freeze, so it goes on until it is cancelled.
+    const auto frozen_by_another = lock_file(*freezer_of(counter.id, counter.pid));
+    auto stuck = std::async(std::launch::async, [&] { return refusal(kCheckpoint); });
+    while (stuck.wait_for(100ms) == std::future_status::timeout)
+      (void)answer_data_job(*host.copier, {0, kCancel, "shop"});
+    CHECK(stuck.get() == "the checkpoint was cancelled");
+  }
   for (int round = 0; round < 5; ++round) {
     const uint64_t before = count(mount + "/a");
     const Checkpoint made = run(kCheckpoint).checkpoint;
@@ -428,6 +440,13 @@ TEST_CASE_FIXTURE(Project, "replacement: a standby gets the difference, and only
   TestHost away(trees.top + "/c", freezer);
   host.run({.kind = CopyJob::Kind::kClaim, .items = {}});
   TestLink(host, away).wait_equal();
+  TestLink(host, standby).wait_equal();
+  {
+    // As if the files had been there for long.
+    const TrackerHold tracker = host.copier->trackers.borrow(host.item, host.copy());
+    tracker->manifest.replace_trust(Trust::kRecent, Trust::kConfirmed);
+    tracker->manifest.commit();
+  }
   {
     const TestLink link(host, standby);
     link.wait_equal();

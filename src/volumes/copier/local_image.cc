@@ -33,11 +33,12 @@ class LocalImager final : public InstantImager::Owner, public OpSink {
     InstantImager imager(*this, setup_.freezer, setup_.spill_folder, Freezer::Lane::kLocal);
     if (Status taken = imager.take(sources_, *this, read_now().mono); !taken)
       return fail(taken.error());
+    const auto files = open_files();
     for (const Source& source : sources_) {
       Manifest& manifest = source.changes.manifest();
       if (Status sent = manifest.send_pending(source.how.item, *this); !sent)
         return fail(sent.error());
-      if (!had_writers_) manifest.replace_trust(Trust::kRecent, Trust::kConfirmed);
+      if (files) source.changes.trust_unopened(*files);
       if (Status healthy = manifest.health(); !healthy) return fail(healthy.error());
     }
     if (Status synced = applier_.sync(); !synced) return fail(synced.error());
@@ -63,7 +64,6 @@ class LocalImager final : public InstantImager::Owner, public OpSink {
             return container.mounts(tree.item, tree.path, true);
           }))
         continue;
-      had_writers_ = true;
       const auto freezer = known_.contains(container.id) ? known_.at(container.id)
                                                          : setup_.engine.freezer(container);
       if (!freezer) return fail(freezer.error());
@@ -73,7 +73,6 @@ class LocalImager final : public InstantImager::Owner, public OpSink {
   }
   Result<OpenFiles> open_files() override {
     const auto groups = writers();
-    had_writers_ = had_writers_ || !groups;
     return groups ? open_files_of(processes_of(*groups)) : fail(groups.error().message);
   }
   [[nodiscard]] Duration longest_pause() const override { return kLongestLocalPause; }
@@ -119,7 +118,6 @@ class LocalImager final : public InstantImager::Owner, public OpSink {
   std::vector<Changes*> untested_;  ///< a store to a mapped page may move no stamp there
   std::vector<Source> sources_;
   std::map<std::string, std::string> known_;  ///< freezers, by container
-  bool had_writers_ = false;
   size_t unchecked_ = 0;
   Instant frozen_at_;
   LocalImage image_;

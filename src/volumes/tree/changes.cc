@@ -331,6 +331,15 @@ void Changes::confirm() {
   });
 }
 
+void Changes::trust_unopened(const OpenFiles& files) {
+  collect();
+  if (!watch_ || overflowed_) return;
+  for (const uint64_t inode : files.writable)
+    for (const Manifest::Row& row : manifest_.with_inode(inode))
+      if (row.known.trust == Trust::kRecent) manifest_.set_trust(row.path, Trust::kUnread);
+  manifest_.replace_trust(Trust::kRecent, Trust::kConfirmed);
+}
+
 void Changes::confirm_all() {
   collect();
   recheck([](const Manifest::Known&) { return true; });

@@ -66,6 +66,9 @@ class Changes {
   [[nodiscard]] bool has_unconfirmed();
   /// Has those read again whose stores are over, by the last list of open files.
   void confirm();
+  /// Trusts those that nobody has had open for writing since they were read. Only for a manifest
+  /// that had none when this was made. `files`: listed after the last pass.
+  void trust_unopened(const OpenFiles& files);
   /// Has them all read again: the writers have stopped.
   void confirm_all();
   /// A power cut can keep a write and lose its timestamp. This has the likeliest files read again.
