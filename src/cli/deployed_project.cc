@@ -110,6 +110,18 @@ Result<std::vector<DeployedService>> DeployedProject::select(const std::vector<s
   return out;
 }
 
+Result<std::vector<Json>> unended_tasks(const AgentClient& agent, const DeployedService& service) {
+  static const std::set<std::string> kEnded = {"complete", "shutdown", "failed",
+                                               "rejected", "remove",   "orphaned"};
+  const auto tasks = ask_list(agent, "/kith/v1/tasks");
+  if (!tasks) return fail(tasks.error());
+  std::vector<Json> out;
+  for (const Json& task : *tasks)
+    if (text(task, "service") == service.name && !kEnded.contains(text(task, "state")))
+      out.push_back(task);
+  return out;
+}
+
 Status keep_image(const AgentClient& agent, const DeployedService& service, Json& spec) {
   const std::string image = text(field(spec, {"TaskTemplate", "ContainerSpec"}), "Image");
   if (image.find('@') != std::string::npos) return {};

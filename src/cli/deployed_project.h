@@ -44,6 +44,10 @@ struct DeployedProject {
                                                             Dependencies dependencies) const;
 };
 
+/// The service's tasks on reachable hosts that have not ended.
+[[nodiscard]] Result<std::vector<Json>> unended_tasks(const AgentClient& agent,
+                                                      const DeployedService& service);
+
 /// Pins `spec` to the image that `service` runs. A forced update or a new service would otherwise
 /// get whatever its tag names by now.
 [[nodiscard]] Status keep_image(const AgentClient& agent, const DeployedService& service,

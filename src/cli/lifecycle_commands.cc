@@ -67,19 +67,6 @@ void mark_started(Json& spec) {
 
 // --- Stopping ----------------------------------------------------------------------------------
 
-/// The service's tasks on reachable hosts that have not ended.
-Result<std::vector<Json>> unended_tasks(const AgentClient& agent, const DeployedService& service) {
-  static const std::set<std::string> kEnded = {"complete", "shutdown", "failed",
-                                               "rejected", "remove",   "orphaned"};
-  const auto tasks = ask_list(agent, "/kith/v1/tasks");
-  if (!tasks) return fail(tasks.error());
-  std::vector<Json> out;
-  for (const Json& task : *tasks)
-    if (text(task, "service") == service.name && !kEnded.contains(text(task, "state")))
-      out.push_back(task);
-  return out;
-}
-
 Status await_stopped(const AgentClient& agent, const DeployedService& service,
                      std::optional<uint32_t> grace_s) {
   const Json& own = field(service.spec, {"TaskTemplate", "ContainerSpec", "StopGracePeriod"});

@@ -9,6 +9,7 @@
 #include <random>
 
 #include "api/restores/definitions.h"
+#include "api/restores/restore_plan.h"
 #include "base/listed.h"
 #include "cli/drill_command.h"
 #include "cli/json_path.h"
@@ -39,39 +40,48 @@ class RestoreCommand {
       : agent_(agent), choice_(choice), client_{agent, std::chrono::seconds(choice.timeout_s)} {}
 
   int run() {
-    std::vector<ProjectRestore> restores;
-    if (const Status planned = prepare(restores); !planned) return fail_with(planned.error());
-    if (restores.empty()) return 0;
-    if (choice_.dry_run) return print("Nothing was restored: this was a dry run.\n"), 0;
+    if (const Status planned = prepare(); !planned) return fail_with(planned.error());
+    if (choice_.dry_run) print("Nothing was restored: this was a dry run.\n");
+    if (restores_.empty() || choice_.dry_run) return failed_.empty() ? 0 : 1;
     if (!confirm("Services stop after the download. Replaced data and files are kept. Continue?",
                  choice_.yes))
       return 1;
     // The terminal may depend on a container that is about to stop, such as a VPN's.
     for (const int number : {SIGHUP, SIGPIPE}) (void)std::signal(number, SIG_IGN);
-    // Projects may share data, or need each other to become healthy. One that fails holds up no
-    // other.
-    std::set<const ProjectRestore*> failed;
-    for (const auto step : {&ProjectRestore::download, &ProjectRestore::replace,
-                            &ProjectRestore::define, &ProjectRestore::finish})
-      for (ProjectRestore& restore : restores)
-        if (const Status done = failed.contains(&restore) ? Status{} : (restore.*step)(); !done) {
-          fail_with(done.error());
-          restore.recover();
-          failed.insert(&restore);
-        }
+    // Projects may share data, or need each other to become healthy.
+    take(&ProjectRestore::download);
+    take(&ProjectRestore::replace);
+    for (const auto& [project, provider] : providers_)
+      if (failed_.contains(provider) && !failed_.contains(project))
+        give_up(project, project + " needs data of " + provider + ", which was not restored");
+    take(&ProjectRestore::define);
+    take(&ProjectRestore::finish);
     if (text_at(state_, "snapshots") == "unconfirmed")
       print(
           "This cluster takes no snapshots yet. Once the old one is gone for good, run `kith "
           "snapshot resume`.\n");
-    if (!failed.empty() && choice_.all)
-      fail_with(counted(failed.size(), "project") +
+    if (!failed_.empty() && choice_.all)
+      fail_with(listed({failed_.begin(), failed_.end()}) +
                 " could not be restored. Run the command again");
-    return failed.empty() ? 0 : 1;
+    return failed_.empty() ? 0 : 1;
   }
 
  private:
-  /// Leaves `restores` empty if nothing more is to be done.
-  Status prepare(std::vector<ProjectRestore>& restores) {
+  void take(Status (ProjectRestore::*step)()) {
+    for (auto& [name, restore] : restores_)
+      if (const Status done = failed_.contains(name) ? Status{} : (restore.*step)(); !done)
+        give_up(name, done.error().message);
+  }
+
+  /// The other projects go on.
+  void give_up(const std::string& project, const std::string& why) {
+    fail_with(why);
+    failed_.insert(project);
+    if (restores_.contains(project)) restores_.at(project).recover();
+  }
+
+  /// Leaves `restores_` empty if nothing more is to be done.
+  Status prepare() {
     for (const std::string& pair : choice_.hosts) {
       const size_t mark = pair.find('=');
       if (mark == 0 || mark >= pair.size() - 1)
@@ -84,20 +94,55 @@ class RestoreCommand {
     if (!project) return fail("name a project, or add --all. " + project.error().message);
     if (Status known = read_state(); !known) return known;
     if (choice_.abandon) return ProjectRestore(client_, latest_record(*project)).abandon();
-    if (Status listed = open_repository(); !listed) return listed;
+    if (Status open = open_repository(); !open) return open;
     const auto projects = choice_.all ? lacking_projects() : std::vector{*project};
     if (!projects) return fail(projects.error());
+    std::map<std::string, Json> chosen;
     for (const std::string& name : *projects) {
       const auto snapshot = choose_snapshot(name);
-      if (!snapshot) return fail(snapshot.error());
-      if (!choice_.into.empty()) return write_folder(*snapshot);
-      if (Status free = check_no_drill(agent_, name); !free) return free;
-      ProjectRestore& restore = restores.emplace_back(client_, latest_record(name));
-      if (Status planned = restore.plan(attempt_at(*snapshot), text_at(*snapshot, "time"));
-          !planned)
-        return planned;
+      if (snapshot && !choice_.into.empty()) return write_folder(*snapshot);
+      if (const Status read = snapshot ? read_items(*snapshot) : fail(snapshot.error()))
+        chosen[name] = *snapshot;
+      else
+        give_up(name, read.error().message);
     }
+    for (const std::string& name : choice_.keep)
+      if (!chosen.empty() && std::ranges::count(items_, name, &SnapshotItem::name) == 0)
+        return fail("--keep " + name +
+                    ": the snapshot has no such data. Name a volume or an absolute path, as "
+                    "--dry-run lists them");
+    for (const auto& [name, snapshot] : chosen)
+      if (const Status planned = plan(name, snapshot); !planned)
+        give_up(name, planned.error().message);
     return {};
+  }
+
+  Status read_items(const Json& snapshot) {
+    const RestoreRecord record = attempt_at(snapshot);
+    const auto read = client_.step("read", client_.reader, record);
+    if (!read) return fail(read.error());
+    for (const Json& item : field(*read, {"items"}))
+      items_.push_back({record.project, text_at(item, "from"), text_at(item, "name"),
+                        field(item, {"writes"}) == true});
+    return {};
+  }
+
+  Status plan(const std::string& project, const Json& snapshot) {
+    if (Status free = check_no_drill(agent_, project); !free) return free;
+    RestoreRecord wanted = attempt_at(snapshot);
+    wanted.needs_images = !choice_.ignore_missing_images;
+    if (unfinished(project) && choice_.keep.empty()) wanted.spared = latest_record(project).spared;
+    for (const SnapshotItem& item : items_) {
+      if (item.project != project) continue;
+      const std::string provider = provider_of(item, items_);
+      if (provider != project) providers_.emplace(project, provider);
+      if (provider != project || std::ranges::count(choice_.keep, item.name) != 0)
+        wanted.spared.insert(item.name);
+    }
+    ProjectRestore restore(client_, latest_record(project));
+    Status planned = restore.plan(wanted, text_at(snapshot, "time"));
+    if (planned) restores_.emplace(project, std::move(restore));
+    return planned;
   }
 
   Status read_state() {
@@ -154,6 +199,11 @@ class RestoreCommand {
                      : id == text_at(one, "id"))
         chosen = one;
     }
+    if (id.empty() && field(chosen, {"gaps"}) == true)
+      return fail("the latest snapshot of " + project +
+                  " lacks something that was out of reach. `kith snapshot restore " + project +
+                  " " + text_at(chosen, "id") +
+                  "` shows what, and `kith snapshot ls` lists older ones");
     if (field(chosen, {"good"}) == true) return chosen;
     return fail((!chosen.is_null() ? "snapshot " + id + " is incomplete"
                  : id.empty()      ? "the repository has no good snapshot of " + project
@@ -215,6 +265,11 @@ class RestoreCommand {
   std::map<std::string, std::string> renames_;
   Json state_;
   Json snapshots_;  ///< oldest first
+  std::vector<SnapshotItem> items_;
+  std::set<std::pair<std::string, std::string>>
+      providers_;  ///< a project, and one that brings its data
+  std::map<std::string, ProjectRestore> restores_;
+  std::set<std::string> failed_;
 };
 
 }  // namespace

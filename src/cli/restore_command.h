@@ -17,6 +17,8 @@ struct SnapshotRestoreChoice {
   std::string into;
   std::vector<std::string> hosts;  ///< OLD=NEW
   SnapshotSetup setup;             ///< for a cluster that has no repository yet
+  std::vector<std::string> keep;   ///< volumes and paths
+  bool ignore_missing_images = false;
   bool abandon = false;
   bool dry_run = false;
   bool yes = false;

@@ -26,6 +26,16 @@ bool wants_tasks(const DeployedService& service) {
   return !spec || !is_stopped(*spec);
 }
 
+/// A job cannot be stopped, and a migration that hangs may be the reason for the restore.
+Result<bool> remove_running_job(const AgentClient& agent, const DeployedService& job) {
+  const auto tasks = unended_tasks(agent, job);
+  if (!tasks) return fail(tasks.error());
+  if (tasks->empty()) return false;
+  print_err("Removing the running job %s\n", job.name.c_str());
+  const auto removed = agent.ask("DELETE", "/services/" + job.id);
+  return removed ? Result<bool>(true) : fail(removed.error());
+}
+
 void print_kept(const std::string& host, const std::vector<std::string>& kept) {
   if (kept.empty()) return;
   print("The replaced data is kept on " + host +
@@ -67,6 +77,7 @@ Status ProjectRestore::enter(Phase phase) {
   RestoreRecord next = record_;
   next.phase = phase;
   ++next.serial;
+  next.written = read_now().wall;
   const auto written = client_.step("record", {}, next);
   if (!written) return fail(written.error());
   record_ = std::move(next);
@@ -100,7 +111,8 @@ Status ProjectRestore::plan(const RestoreRecord& wanted, const std::string& take
   planned_.decisions = read->value("decisions", uint64_t{0});
   // It has run on the restored data since, so that must not be replaced again.
   if (record_.phase == Phase::kStarting && record_.continues_as(planned_)) {
-    print(record_.project + " was started on " + subject + ". Only the final checks are left.\n");
+    print(record_.project + " was started on " + subject +
+          ". Only the final checks are left, and no data is replaced again.\n");
     return {};
   }
   const auto answer = client_.step("plan", client_.reader, wanted);
@@ -138,6 +150,7 @@ Status ProjectRestore::begin() {
 }
 
 Status ProjectRestore::download() {
+  record_.needs_images = planned_.needs_images;
   // A new record also ends any other command that still runs.
   Status begun = record_.continues_as(planned_) ? enter(record_.phase) : begin();
   if (!begun || record_.phase == Phase::kStarting) return begun;
@@ -160,12 +173,18 @@ Status ProjectRestore::stop() {
   for (const DeployedService& service : project->services) {
     if (!whole && std::ranges::count(services_, service.name) == 0) continue;
     if (!whole) choice.services.push_back(service.name);
-    if (record_.phase == Phase::kDownloading && wants_tasks(service))
+    if (record_.phase == Phase::kDownloading && wants_tasks(service) && !service.is_job())
       record_.running.push_back(service.name);
   }
   if (Status held = enter(Phase::kStopping); !held) return held;
-  // If the download ended long ago, a host has removed its images again.
+  // During a long download, a host removes the images again.
   if (Status there = fetch(); !there) return there;
+  for (const DeployedService& service : project->services)
+    if (service.is_job() && (whole || std::ranges::count(services_, service.name) != 0)) {
+      const auto removed = remove_running_job(client_.agent, service);
+      if (!removed) return fail(removed.error());
+      if (*removed) std::erase(choice.services, service.name);
+    }
   if (whole || !choice.services.empty())
     if (Status stopped = stop_project(client_.agent, record_.project, choice); !stopped)
       return stopped;

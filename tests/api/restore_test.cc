@@ -155,6 +155,39 @@ TEST_CASE_FIXTURE(Scene, "restore: another project on the same data has to stop 
   CHECK(plan() == "nas");
 }
 
+TEST_CASE_FIXTURE(Scene, "restore: data that it only reads stays, unless the host lacks it") {
+  record.parts[0].from = "nuc";
+  const auto spares = [&](bool read_only, Presence there) {
+    source.parts[0].read_only.assign(read_only ? 1 : 0, volume());
+    site.storage[host('2')] =
+        std::make_shared<StorageDoc>(StorageDoc{host('2'), "nuc", {{volume(), {there}}}, {}});
+    return plan_project_restore(record, source, site).value().record.spared.contains("db");
+  };
+  CHECK(spares(true, Presence::kData));
+  CHECK_FALSE(spares(true, Presence::kEmpty));
+  CHECK_FALSE(spares(false, Presence::kData));
+}
+
+TEST_CASE("restore: one project brings the data that several share") {
+  const std::vector<SnapshotItem> all = {{"a", "nas", "/media/tv", true},
+                                         {"b", "nas", "/media", false},
+                                         {"c", "nas", "/media", true},
+                                         {"d", "nuc", "/media", false},
+                                         {"e", "nas", "db", false}};
+  std::string providers;
+  for (const SnapshotItem& item : all) providers += provider_of(item, all);
+  CHECK(providers == "cccde");
+}
+
+TEST_CASE("restore: a record lapses only if data and definitions match") {
+  constexpr WallTime kTwoHours{7'200'000};
+  constexpr WallTime kTwoDays{172'800'000};
+  CHECK(RestoreRecord{"blog", 1, Phase::kStarting}.lapsed(kTwoHours));
+  CHECK_FALSE(RestoreRecord{"blog", 1, Phase::kDownloading}.lapsed(kTwoHours));
+  CHECK(RestoreRecord{"blog", 1, Phase::kDownloading}.lapsed(kTwoDays));
+  CHECK_FALSE(RestoreRecord{"blog", 1, Phase::kReplacing}.lapsed(kTwoDays));
+}
+
 TEST_CASE_FIXTURE(Scene, "restore: services get their old secret and the present network") {
   source.definitions.networks["net"].name = "net";
   source.definitions.networks["net"].id = id_of("old net");

@@ -216,6 +216,45 @@ def one_command_undoes_a_bad_migration(lab):
     assert state(other) == ["1", "key-1"]
 
 
+@case(hosts=1, patient=True, **RESTIC)
+def projects_that_share_a_folder_come_back_together(lab):
+    server, host, top = RestServer(lab), lab[0], own_folders(lab)
+    media, inbox = f"{top}/films [4k]", f"{top}/inbox"
+
+    def create(project, name, *more):
+        host.kith_docker("service", "create", "-d", "--name", f"{project}_{name}", "--label", f"com.docker.stack.namespace={project}", *more)
+        lab.wait_running(f"{project}_{name}", 1, 90)
+
+    def restore(*arguments):
+        return host.cli("snapshot", "restore", "--yes", *arguments, timeout=300, check=False)
+
+    def films():
+        return [host.path(f"{folder}/film").read_text() for folder in (media, inbox)]
+
+    lab.start_agents(timeout=60)
+    put(host, f"{media}/film", "old")
+    host.run("cp", "-al", media, inbox)
+    create("player", "app", "--mount", f"type=bind,src={media},dst=/media,ro", "--mount", "src=seen,dst=/seen", "lab:1")
+    create("sorter", "app", "--mount", f"type=bind,src={media},dst=/media", "--mount", f"type=bind,src={inbox},dst=/inbox",
+           "--label", "io.kith.snapshot=live", "lab:1")
+    host.cli("snapshot", "setup", "--env-file", server.env_file(), "--at", "@yearly", timeout=200)
+    host.cli("snapshot", "create", timeout=300)
+
+    host, = lab.replace(host)
+    own_folders(lab)
+    lab.start_agents(timeout=60)
+    assert (done := restore("--all", "--env-file", server.env_file())).returncode == 0, done
+    assert films() == ["old", "old"] and host.engine.running("player_app") == 1
+
+    for folder in (media, inbox):
+        put(host, f"{folder}/film", "new")
+    assert (done := restore("player")).returncode == 0 and films() == ["new", "new"], done
+    assert "player_app mounts data of sorter too" in restore("sorter").stderr
+    assert "no such data" in restore("sorter", "--keep", "typo").stderr
+    create("sorter", "migrate", "--mode", "replicated-job", "--mount", f"type=bind,src={inbox},dst=/inbox", "lab:1")
+    assert (done := restore("sorter", "--keep", media)).returncode == 0 and films() == ["new", "old"], done
+
+
 @case(hosts=3, patient=True, **RESTIC | {"needs": (outside.programs, versions.compose, WordPress.build_images)})
 def a_busy_wordpress_comes_back_after_every_host_is_destroyed(lab):
     """The new cluster has another key, other names, one host fewer, and none of the images."""

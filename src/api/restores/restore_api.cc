@@ -164,7 +164,8 @@ class RestoreApi::Steps {
     }
     Result<Source> source = readings_.at(script).source;
     if (!source && source.error().code != ErrorCode::kUnavailable) readings_.erase(script);
-    return source;
+    if (!source || record.spared.empty()) return source;
+    return std::make_shared<const RestoreSource>((*source)->without_spared(record));
   }
 
   static Error overtaken(const RestoreRecord& record) {
@@ -200,7 +201,14 @@ class RestoreApi::Steps {
       services.push_back(name);
       if (!is_stopped(service.spec)) running.push_back(name);
     }
+    Json items = Json::array();
+    for (size_t i = 0; i < call.source->parts.size(); ++i)
+      for (const DataTree& tree : call.source->parts[i].trees)
+        items.push_back({{"from", call.record.parts[i].from},
+                         {"name", tree.item.name},
+                         {"writes", !call.source->only_reads(tree.item)}});
     answer_step(call.exchange, Json{{"services", services},
+                                    {"items", items},
                                     {"running", running},
                                     {"decisions", decisions_about(*call.source, *site)},
                                     {"projects", call.source->projects}});

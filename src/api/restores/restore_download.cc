@@ -26,6 +26,16 @@ std::vector<ImagePeer> like_hosts(Cluster& cluster) {
   return out;
 }
 
+/// restic takes a pattern.
+std::string include_option(const StorageItem& item) {
+  std::string pattern = "/";
+  for (const char c : snapshot_path(item)) {
+    if (std::string_view("\\[]*?").find(c) != std::string_view::npos) pattern += '\\';
+    pattern += c;
+  }
+  return " --include " + shell_word(pattern);
+}
+
 }  // namespace
 
 std::string download_job_name(const RestoreRecord& record) {
@@ -56,8 +66,12 @@ RestoreDownload::RestoreDownload(Loop& loop, Cluster& cluster, Repository reposi
 
 void RestoreDownload::start(std::vector<ImageRequest> images) {
   images_ = std::move(images);
+  next_image();
+}
+
+void RestoreDownload::begin_data() {
   std::vector<DataTree> trees = trees_for(cluster_.self(), record_, *source_);
-  if (trees.empty() || record_.phase != RestoreRecord::Phase::kDownloading) return next_image();
+  if (trees.empty() || record_.phase != RestoreRecord::Phase::kDownloading) return end({});
   // The restic of an agent that was killed may still write there.
   restic_ = ResticRun::remove(loop_, cluster_, download_job_name(record_),
                               [this, trees = std::move(trees)](const Status& removed) {
@@ -86,9 +100,17 @@ void RestoreDownload::fill(const std::vector<DataTree>& staged) {
   ResticJob job;
   for (const DataTree& tree : staged)
     job.mounts.push_back({tree.path, kRestoreTarget + ("/" + snapshot_path(tree.item)), true});
-  for (const RestorePart& part : record_.parts)
-    if (part.host == cluster_.self().docker_id())
-      job.script += restore_line(part, kRestoreTarget) + " --include /volumes --include /folders\n";
+  for (size_t i = 0; i < record_.parts.size(); ++i) {
+    if (record_.parts[i].host != cluster_.self().docker_id()) continue;
+    const std::string line = restore_line(record_.parts[i], kRestoreTarget);
+    std::string together;
+    for (const DataTree& tree : source_->parts[i].trees)
+      if (tree.live)  // it may have hard links to another, which cannot cross two mounts
+        job.script += line + include_option(tree.item) + "\n";
+      else
+        together += include_option(tree.item);
+    if (!together.empty()) job.script += line + together + "\n";
+  }
   run_restore(std::move(job));
 }
 
@@ -111,13 +133,12 @@ void RestoreDownload::run_restore(ResticJob job) {
   };
   restic_ = ResticRun(loop_, cluster_, repository_, std::move(job),
                       [this](const Result<std::string>& done) {
-                        done ? next_image() : end(fail(done.error().message));
+                        end(done ? Status{} : fail(done.error().message));
                       });
 }
 
-/// They come last, because a host soon removes an image that no service names.
 void RestoreDownload::next_image() {
-  if (images_.empty()) return end({});
+  if (images_.empty()) return begin_data();
   const ImageRequest request = std::move(images_.back());
   images_.pop_back();
   progress_ = "Getting image " + request.pin.name;
@@ -126,7 +147,9 @@ void RestoreDownload::next_image() {
       [this, pin = request.pin](const Result<std::string>& found) {
         if (found) return next_image();
         if (std::ranges::count(source_->parts.front().images, pin.key) != 0) return load_build(pin);
-        end(fail("cannot get image " + pin.name + ": " + found.error().message));
+        if (!record_.needs_images) return next_image();
+        end(fail("cannot get image " + pin.name + ": " + found.error().message +
+                 ". To restore without it, add --ignore-missing-images"));
       });
 }
 

@@ -23,7 +23,7 @@ class RestoreDownload : public std::enable_shared_from_this<RestoreDownload> {
   RestoreDownload(Loop& loop, Cluster& cluster, Repository repository, RestoreRecord record,
                   std::shared_ptr<const RestoreSource> source);
 
-  /// Stages this host's parts, unless the record is past that, and then gets the images.
+  /// Gets the images, and then stages this host's parts unless the record is past that.
   void start(std::vector<ImageRequest> images);
   /// Instead, writes all parts to a folder.
   void start_into(const std::string& folder);
@@ -33,6 +33,7 @@ class RestoreDownload : public std::enable_shared_from_this<RestoreDownload> {
   [[nodiscard]] const std::string& progress() const { return progress_; }
 
  private:
+  void begin_data();
   void stage(std::vector<DataTree> trees);
   void fill(const std::vector<DataTree>& staged);
   [[nodiscard]] std::string restore_line(const RestorePart& part, const std::string& target) const;

@@ -33,6 +33,26 @@ std::string pinned_image_text(const ServiceDoc& service) {
   return service.spec.image + (pin && !pin->pending() ? " (" + pin->key + ")" : "");
 }
 
+/// Something else fills a folder that an unprotected project only reads, such as certificates.
+void spare_foreign_folders(RestoreRecord& record, const RestoreSource& source,
+                           const RestoreSite& site) {
+  for (size_t i = 0; i < source.parts.size(); ++i) {
+    const std::string& from = record.parts[i].from;
+    const NodeView* host =
+        site.node(record.renames.contains(from) ? record.renames.at(from) : from);
+    if (host == nullptr || !takes_data(*host) || !site.storage.contains(host->id)) continue;
+    for (const DataTree& tree : source.parts[i].trees)
+      if (const StorageDoc::Kept* there = site.storage.at(host->id)->find(tree.item);
+          there != nullptr && there->presence == Presence::kData && source.only_reads(tree.item) &&
+          sets_of_part({{tree}}, site).empty())
+        record.spared.insert(tree.item.name);
+  }
+}
+
+bool name_within(const std::string& name, const std::string& outer) {
+  return name.starts_with('/') ? path_within(clean_path(name), outer) : name == outer;
+}
+
 class RestorePlanner {
  public:
   RestorePlanner(RestoreRecord record, const RestoreSource& source, const RestoreSite& site,
@@ -47,6 +67,8 @@ class RestorePlanner {
         return fail(placed.error());
     for (const ServiceDoc& service : fitted_.services) describe(service);
     describe_files();
+    for (const std::string& name : out_.record.spared)
+      out_.lines.push_back("= " + name + " is not taken from this snapshot");
     for (const PartContents& part : source_.parts)
       for (const std::string& what : part.left_out)
         fitted_.notes.insert("not in the snapshot: " + what);
@@ -68,7 +90,7 @@ class RestorePlanner {
     for (const PartContents& part : source_.parts)
       if (!is_stopped(other.spec) && !is_job(other.spec) && mounts_part(other, part))
         return refuse("mounts data of " + project +
-                      " too. Stop it first, or restore --into a folder");
+                      " too. Stop it first, or leave that data out with --keep");
     const auto clash = [](const PortSpec& a, const PortSpec& b) {
       return a.published != 0 && a.protocol == b.protocol && a.published <= b.last() &&
              b.published <= a.last() && !a.host_mode && !b.host_mode && a.addresses == b.addresses;
@@ -224,6 +246,30 @@ const NodeView* RestoreSite::node(const std::string& name) const {
   return found;
 }
 
+RestoreSource RestoreSource::without_spared(const RestoreRecord& record) const {
+  RestoreSource out = *this;
+  for (PartContents& part : out.parts)
+    std::erase_if(part.trees,
+                  [&](const DataTree& tree) { return record.spared.contains(tree.item.name); });
+  return out;
+}
+
+bool RestoreSource::only_reads(const StorageItem& item) const {
+  return std::ranges::any_of(parts, [&](const PartContents& part) {
+    return std::ranges::count(part.read_only, item) != 0;
+  });
+}
+
+std::string provider_of(const SnapshotItem& item, const std::vector<SnapshotItem>& all) {
+  return std::ranges::min(all, {},
+                          [&](const SnapshotItem& one) {
+                            return std::tuple(
+                                one.from != item.from || !name_within(item.name, one.name),
+                                one.name.size(), !one.writes);
+                          })
+      .project;
+}
+
 bool mounts_part(const ServiceDoc& service, const PartContents& part) {
   // The note of a backup has the names that templates and `device` options stand for.
   std::set<std::string> names;
@@ -232,9 +278,7 @@ bool mounts_part(const ServiceDoc& service, const PartContents& part) {
   for (const MountSpec& mount : service.spec.mounts) names.insert(mount.source);
   for (const std::string& name : names)
     for (const DataTree& tree : part.trees)
-      if (name.starts_with('/') ? path_within(clean_path(name), tree.item.name)
-                                : name == tree.item.name)
-        return true;
+      if (name_within(name, tree.item.name)) return true;
   return std::ranges::count(part.anonymous, service.name, &SlotVolume::service) != 0;
 }
 
@@ -254,10 +298,12 @@ Result<RestorePlan> plan_project_restore(RestoreRecord record, const RestoreSour
                                            ": this cluster has no host " + name +
                                            ". `kith node ls` lists them");
   for (RestorePart& part : record.parts) part.host.clear();
-  record.decisions = decisions_about(source, site);
-  auto fitted = fit_definitions(record, source, site);
+  spare_foreign_folders(record, source, site);
+  const RestoreSource rest = source.without_spared(record);
+  record.decisions = decisions_about(rest, site);
+  auto fitted = fit_definitions(record, rest, site);
   if (!fitted) return fail(fitted.error());
-  return RestorePlanner(std::move(record), source, site, std::move(*fitted)).run();
+  return RestorePlanner(std::move(record), rest, site, std::move(*fitted)).run();
 }
 
 Status check_replaced(const RestoreRecord& record, const RestoreSource& source,

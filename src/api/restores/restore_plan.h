@@ -32,6 +32,11 @@ struct RestoreSource {
   ParsedDefinitions definitions;
   std::vector<PartContents> parts;         ///< as RestoreRecord::parts
   std::vector<std::string> projects = {};  ///< see StoredDefinitions
+
+  /// Without the data that the record spares.
+  [[nodiscard]] RestoreSource without_spared(const RestoreRecord& record) const;
+  /// Whether each mount of the item, and of anything in it, is read-only.
+  [[nodiscard]] bool only_reads(const StorageItem& item) const;
 };
 
 /// The cluster that it goes into.
@@ -67,6 +72,18 @@ struct RestorePlan {
 
 /// Whether the service mounts any of the part's data.
 [[nodiscard]] bool mounts_part(const ServiceDoc& service, const PartContents& part);
+
+/// A volume or path in one project's snapshot.
+struct SnapshotItem {
+  std::string project;
+  std::string from;  ///< the host that had it
+  std::string name;
+  bool writes = false;
+};
+/// Of several projects that are restored together, the one that brings `item`, which is among
+/// `all`: one with the outermost folder, and then one that writes to it.
+[[nodiscard]] std::string provider_of(const SnapshotItem& item,
+                                      const std::vector<SnapshotItem>& all);
 
 struct FittedDefinitions {
   Backup groundwork;  ///< all that the services need, and the labels of nodes

@@ -4,6 +4,7 @@
 
 #include "api/cluster.h"
 #include "api/restores/definitions.h"
+#include "io/loop.h"
 #include "snapshots/layout.h"
 #include "state/copies_json.h"
 
@@ -12,10 +13,16 @@ namespace kith {
 KITH_JSON_ENUM(RestoreRecord::Phase, kStarting)
 KITH_JSON(RestorePart, restic_id, from, host)
 KITH_JSON(RestoreRecord, project, serial, phase, id, snapshot, parts, renames, running, mixed,
-          decisions)
+          decisions, spared, needs_images, written)
+
+bool RestoreRecord::lapsed(WallTime now) const {
+  constexpr int64_t kHourMs = 3'600'000;
+  return !holds() && written.ms < now.ms - (phase == Phase::kStarting ? 1 : 24) * kHourMs;
+}
 
 bool RestoreRecord::continues_as(const RestoreRecord& planned) const {
-  if (phase == Phase::kOver || snapshot != planned.snapshot || renames != planned.renames)
+  if (phase == Phase::kOver || snapshot != planned.snapshot || renames != planned.renames ||
+      spared != planned.spared)
     return false;
   if (phase == Phase::kStarting) return planned.decisions <= decisions;
   return planned.decisions <= decisions + 1 &&
@@ -50,13 +57,17 @@ std::map<std::string, RestoreRecord> restore_records(const Cluster& cluster) {
     if (const auto record = restore_record_from_json(action.body))
       if (RestoreRecord& latest = out[record->project]; record->serial > latest.serial)
         latest = *record;
+  for (auto& [project, record] : out)
+    if (record.phase == RestoreRecord::Phase::kStarting && record.lapsed(read_now().wall))
+      record.phase = RestoreRecord::Phase::kOver;
   return out;
 }
 
 bool restoring(const Cluster& cluster, const std::string& project) {
   return std::ranges::any_of(restore_records(cluster), [&](const auto& one) {
-    return one.second.phase != RestoreRecord::Phase::kOver &&
-           (project.empty() || one.first == project);
+    const RestoreRecord& record = one.second;
+    return (record.holds() || record.phase == RestoreRecord::Phase::kDownloading) &&
+           !record.lapsed(read_now().wall) && (project.empty() || one.first == project);
   });
 }
 
@@ -78,9 +89,10 @@ std::vector<Symptom> restore_symptoms(const Cluster& cluster, WallTime) {
     if (record.phase == RestoreRecord::Phase::kOver) continue;
     out.push_back({.code = "restore_unfinished",
                    .subject = project,
-                   .text = "The restore of " + project + " has not finished, so it " +
-                           (record.holds() ? "stays stopped" : "gets no snapshots") +
-                           ". If the command has ended, run `" + record.command() + "` again",
+                   .text = "The restore of " + project + " has not finished" +
+                           (record.holds() ? ", so it stays stopped" : "") +
+                           ". If the command has ended, run `" + record.command() +
+                           "` again, or add --abandon",
                    .project = project,
                    .urgency = record.holds() ? Urgency::kLasting : Urgency::kPassing});
   }

@@ -4,6 +4,7 @@
 
 #include <cstdint>
 #include <map>
+#include <set>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -45,12 +46,17 @@ struct RestoreRecord {
   /// See `decisions_about`: before the replacement, and from kStarting on after it. A further
   /// decision may have promoted a copy of the old data.
   uint64_t decisions = 0;
+  std::set<std::string> spared = {};  ///< volumes and paths of the snapshot that stay as they are
+  bool needs_images = true;           ///< false: one that cannot be had does not stop it
+  WallTime written = {};
 
   /// No service of the project may start.
   [[nodiscard]] bool holds() const {
     return phase == Phase::kStopping || phase == Phase::kReplacing ||
            (phase == Phase::kDownloading && mixed);
   }
+  /// Its command is long gone, and has left a project whose data matches its definitions.
+  [[nodiscard]] bool lapsed(WallTime now) const;
   /// Whether what it has staged or replaced still serves that new plan.
   [[nodiscard]] bool continues_as(const RestoreRecord& planned) const;
   [[nodiscard]] std::string command() const;
@@ -60,7 +66,7 @@ struct RestoreRecord {
 
 /// The latest of each project that was ever restored.
 [[nodiscard]] std::map<std::string, RestoreRecord> restore_records(const Cluster& cluster);
-/// `project` empty: any.
+/// Whether snapshots have to wait. `project` empty: any.
 [[nodiscard]] bool restoring(const Cluster& cluster, const std::string& project);
 /// kConflict if a service with this spec would run while a restore holds its project.
 [[nodiscard]] Status check_not_held(const Cluster& cluster, const std::string& spec_json);
