@@ -85,8 +85,8 @@ const HostRuns* ServiceRuns::latest() const {
   return found;
 }
 
-std::vector<WallTime> ServiceRuns::handled(const ServiceDoc& service) const {
-  std::vector<WallTime> times = {service.updated};
+std::vector<WallTime> ServiceRuns::handled() const {
+  std::vector<WallTime> times = {since};
   for (const auto& [host, runs] : hosts) {
     times.insert(times.end(), runs.handled.begin(), runs.handled.end());
     if (runs.active && runs.active->due != WallTime{}) times.push_back(runs.active->due);
@@ -101,6 +101,7 @@ std::string service_of_runs(std::string_view action) {
 
 ServiceRuns service_runs(const ServiceDoc& service, std::span<const ActionRecord> records) {
   ServiceRuns out;
+  out.since = service.updated;
   for (const ActionRecord& record : records) {
     if (service_of_runs(record.name) != service.name) continue;
     const auto json = json_read::parse_object(record.body);
@@ -109,6 +110,11 @@ ServiceRuns service_runs(const ServiceDoc& service, std::span<const ActionRecord
     if (std::string id; !top["service"].read(id) || id != service.id) continue;
     if (uint64_t number = 0; top["requested"].read_number(number, 0, kMaxRunNumber)) {
       out.requested = std::max(out.requested, number);
+      continue;
+    }
+    if (WallTime update; top["since"].present()) {
+      read_wall(top["update"], update);
+      if (update == service.updated) read_wall(top["since"], out.since);
       continue;
     }
     HostRuns runs{read_run(top["active"], record.host), read_run(top["last"], record.host)};
@@ -132,6 +138,18 @@ ActionRecord runs_record(const ServiceDoc& service, const NodeId& host, const Ho
 ActionRecord run_request(const ServiceDoc& service, const NodeId& host, uint64_t number) {
   return {std::string(kScheduleActions) + service.name + "/request", host,
           json_read::write({{"service", service.id}, {"requested", number}})};
+}
+
+std::optional<ActionRecord> since_record(const ServiceDoc& old, const ServiceDoc& updated,
+                                         const NodeId& host, const DocStore& docs) {
+  const ScheduleLabels& was = old.spec.schedule;
+  const ScheduleLabels& is = updated.spec.schedule;
+  if (is.cron.empty() || is.cron != was.cron || is.zone != was.zone || schedule_stopped(old.spec))
+    return std::nullopt;
+  const WallTime since = service_runs(old, action_records(docs, kScheduleActions)).since;
+  return ActionRecord{
+      std::string(kScheduleActions) + old.name + "/since", host,
+      json_read::write({{"service", old.id}, {"update", updated.updated.ms}, {"since", since.ms}})};
 }
 
 }  // namespace kith

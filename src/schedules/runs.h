@@ -1,6 +1,7 @@
 #pragma once
 
-// The runs of a service, in the action records `schedule/SERVICE` and `schedule/SERVICE/request`.
+// The runs of a service, in the action records `schedule/SERVICE`, `schedule/SERVICE/request` and
+// `schedule/SERVICE/since`.
 
 #include <cstdint>
 #include <map>
@@ -58,13 +59,14 @@ struct HostRuns {
 struct ServiceRuns {
   std::map<NodeId, HostRuns> hosts;
   uint64_t requested = 0;  ///< a user wants the run with this number now
+  WallTime since = {};     ///< its times were set, or it was started; no earlier time is due
 
   /// The number of the latest run; 0: there was none.
   [[nodiscard]] uint64_t count() const;
   /// The record with the latest run that has ended; null: none has.
   [[nodiscard]] const HostRuns* latest() const;
-  /// For Schedule::standing. No time before the service's last update is due.
-  [[nodiscard]] std::vector<WallTime> handled(const ServiceDoc& service) const;
+  /// For Schedule::standing.
+  [[nodiscard]] std::vector<WallTime> handled() const;
 };
 
 /// The service that an action's name is about.
@@ -76,5 +78,9 @@ struct ServiceRuns {
                                        const HostRuns& runs);
 [[nodiscard]] ActionRecord run_request(const ServiceDoc& service, const NodeId& host,
                                        uint64_t number);
+/// To store with an update that leaves the due times alone, so that a missed run stays due.
+[[nodiscard]] std::optional<ActionRecord> since_record(const ServiceDoc& old,
+                                                       const ServiceDoc& updated,
+                                                       const NodeId& host, const DocStore& docs);
 
 }  // namespace kith

@@ -212,6 +212,20 @@ TEST_CASE("schedules: an update lets a run finish, a stop ends it, and a start m
   CHECK(action_records(s.node().documents(), kScheduleActions).empty());
 }
 
+TEST_CASE("schedules: a missed run stays due after updates, unless they change its times") {
+  for (const bool same : {true, false}) {
+    Scheduled s(10, {.cron = "1 * * * *"});
+    for (size_t host = 0; host < 3; ++host) s.world.host(host).engine().stop_engine();
+    s.until(90s);
+    const std::string cron = same ? "1 * * * *" : "1,30 * * * *";
+    s.update({.hangs = true, .cron = cron});
+    s.update({.cron = cron});
+    for (size_t host = 0; host < 3; ++host) s.world.host(host).engine().start_engine();
+    s.until(150s);
+    CHECK(s.ran() == std::string(same ? "1" : ""));
+  }
+}
+
 TEST_CASE("schedules: runs follow their data through a failover in the middle of one") {
   for (const bool command : {false, true}) {
     Scheduled s(9, {.command = command, .with_data = true});

@@ -49,7 +49,7 @@ ScheduleStatus schedule_status(const ServiceDoc& service, const ServiceRuns& run
   describe_runs(runs, nodes, out);
   const auto schedule = service_schedule(spec, host_time_zone);
   if (!schedule || out.stopped) return out;
-  const Schedule::Standing standing = schedule->times.standing(runs.handled(service), now);
+  const Schedule::Standing standing = schedule->times.standing(runs.handled(), now);
   out.next = standing.next;
   // A run may take until its deadline, and the next one waits for it.
   const WallTime earlier{now.ms - kOverdueAfter.count()};

@@ -17,6 +17,7 @@
 #include "node/store/listed_volumes.h"
 #include "node/store/storage_needs.h"
 #include "overlay/plan/small_subnet.h"
+#include "schedules/runs.h"
 #include "state/ingress.h"
 #include "state/lease_label.h"
 #include "state/protection.h"
@@ -186,6 +187,8 @@ Result<Drafted> make(const UpdateService& edit, const Catalog& catalog, const Do
   keep_host_while_stopped(doc, *old, catalog, work);
   forget_arrived_data(doc, catalog, work);
   settle_homes(doc, catalog, work, host.planned);
+  if (const auto since = since_record(*old, doc, host.self, docs))
+    out.with.push_back({action_key(since->name, since->host), false, since->body, {}});
   return drafted(doc, std::move(out));
 }
 

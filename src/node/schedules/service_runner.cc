@@ -17,8 +17,10 @@ constexpr Duration kClaimSpreads = std::chrono::seconds(2);
 /// A host that boots before its network must not repeat what the others ran meanwhile.
 constexpr Duration kRunsAfterBoot = std::chrono::seconds(30);
 constexpr Duration kRunSaveRetry = std::chrono::seconds(5);
-/// Docker starts no command in a container that is frozen for a round of copying.
-constexpr unsigned kMaxFalseStarts = 5;
+/// Docker starts no command in a container that is frozen for a round of copying or a checkpoint.
+/// The waits between these attempts add up to a minute.
+constexpr unsigned kMaxFalseStarts = 8;
+constexpr int32_t kCommandNotFound = 127;
 
 }  // namespace
 
@@ -72,7 +74,7 @@ Instant ServiceRunner::step() {
 void ServiceRunner::consider_claim() {
   const Instant since = std::min(std::exchange(waits_since_, kNever), ctx_.now.mono);
   if (!schedule_ || !saved()) return;
-  auto standing = schedule_->times.standing(runs_.handled(*service_), ctx_.now.wall);
+  auto standing = schedule_->times.standing(runs_.handled(), ctx_.now.wall);
   wake_ = std::min(wake_, ctx_.now.mono + standing.wait);
   if (ctx_.peers->clock_skew().count() != 0) standing.due.reset();
   if (!standing.due && runs_.requested != runs_.count() + 1) return;
@@ -171,10 +173,14 @@ void ServiceRunner::handle(const ExecNews& news) {
       attempt_->stage = Stage::kCreated;
       return set_outcome(RunOutcome::kRunning);
     case ExecNews::What::kNotStarted:
-      if (attempt_->stops > 0 || ++attempt_->false_starts == kMaxFalseStarts)
+      if (attempt_->stops > 0 || news.exit_code == kCommandNotFound ||
+          ++attempt_->false_starts == kMaxFalseStarts)
         return finish(RunOutcome::kFailed, news.exit_code, news.output);
       // At random, since the rounds have a fixed interval.
-      attempt_->begins = ctx_.now.mono + std::chrono::milliseconds(500 + ctx_.rng.below(1000));
+      attempt_->begins =
+          ctx_.now.mono +
+          std::chrono::milliseconds((250U << attempt_->false_starts) + ctx_.rng.below(1000));
+      attempt_->deadline = kNever;
       attempt_->stage = Stage::kAnnouncing;
       return set_outcome(RunOutcome::kClaimed);
     case ExecNews::What::kExited:
