@@ -168,9 +168,7 @@ constexpr std::array kWordings = {
     Wording{Code::kCopierTrouble, "copier_trouble", "{host} reports: {0}"},
     Wording{Code::kPrimaryUnfit, "primary_unfit", "{host} cannot run it: {0}. {1}"},
     Wording{Code::kNoStandby, "no_standby", "it has no standby copy yet"},
-    Wording{Code::kTooFewCopies, "too_few_copies",
-            "it has {0} of {1} copies. A standby needs another host that is up, meets the "
-            "constraints and has the same architecture"},
+    Wording{Code::kTooFewCopies, "too_few_copies", "it has {0} of {1} copies. {2}"},
     Wording{Code::kStandbyDown, "standby_down", "its standby {host} is down"},
     Wording{Code::kStandbyIncomplete, "standby_incomplete",
             "its copy on {host} is not complete yet"},
@@ -178,7 +176,7 @@ constexpr std::array kWordings = {
     Wording{Code::kStandbyStale, "standby_stale",
             "its copy on {host} lags{0}, and is too old for an automatic failover. See `kith "
             "volume ls`"},
-    Wording{Code::kStandbyUnfit, "standby_unfit", "it could not start on its standby {host}: {0}"},
+    Wording{Code::kStandbyUnfit, "standby_unfit", "its standby {host} cannot take over: {0}"},
     Wording{Code::kStarts, "starts", "starts on {host}"},
     Wording{Code::kStartsOnStandby, "starts_on_standby", "starts on the standby copy on {host}{0}"},
     Wording{Code::kAlreadyRuns, "already_runs", "already runs on {host}"},
@@ -220,7 +218,7 @@ constexpr std::array kWordings = {
     Wording{Code::kCpusetTooWide, "cpuset_too_wide",
             "cannot start on {host}, which lacks the CPUs {0} of its cpuset"},
     Wording{Code::kFloatingAddressLost, "floating_address_lost",
-            "loses its floating address {0}, because no other host is in that subnet"},
+            "loses its floating address {0}, because no other host in that subnet is up"},
     Wording{Code::kPortInUse, "port_in_use",
             "loses its port {0}, which a program uses on every other host"},
     Wording{Code::kOutsideWriter, "outside_writer",

@@ -91,7 +91,7 @@ TEST_CASE("causes: a dead host is one, and hides no other") {
   const SlotKey wiki{"wiki", 1, {}};
   t.plan.copy_sets.push_back({.members = {wiki}, .candidates = {t.nas().id}});
   t.status.warn("", {ReasonCode::kStandbyDown, wiki, "nas"});
-  t.status.warn("", {ReasonCode::kTooFewCopies, wiki, {}, {"2", "3"}});
+  t.status.warn("", {ReasonCode::kTooFewCopies, wiki, {}, {"2", "3", ""}});
   t.status.warn("", {ReasonCode::kCopierTrouble, wiki, "nuc", {"the disk is full"}});
 
   const auto found = t.found();
@@ -174,7 +174,7 @@ TEST_CASE("causes: a power cut keeps one key until the host's copy has caught up
   step("host_down", Urgency::kLasting);
   t.nas().liveness = Liveness::kLeft;
   t.plan.copy_sets.push_back({.members = {db}});
-  t.status.warn("", {ReasonCode::kTooFewCopies, db, {}, {"1", "2"}});
+  t.status.warn("", {ReasonCode::kTooFewCopies, db, {}, {"1", "2", ""}});
   step("host_left", Urgency::kLasting);
   t.nas().liveness = Liveness::kAlive;
   t.nas().ready = false;
@@ -182,7 +182,7 @@ TEST_CASE("causes: a power cut keeps one key until the host's copy has caught up
   step("host_not_ready", Urgency::kLasting);
   t.nas().ready = true;
   t.plan.copy_sets[0].candidates = {t.nas().id};
-  t.status.warn("", {ReasonCode::kTooFewCopies, db, {}, {"1", "2"}});
+  t.status.warn("", {ReasonCode::kTooFewCopies, db, {}, {"1", "2", ""}});
   step("too_few_copies", Urgency::kLasting);
   t.status.warn("", {ReasonCode::kStandbyIncomplete, db, "nas"});
   step("standby_incomplete", Urgency::kPassing);

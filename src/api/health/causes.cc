@@ -51,7 +51,9 @@ std::optional<Fault> fault_of_host(const NodeView& host) {
   if (host.liveness == Liveness::kLeft)
     return fault("host_left", name + " has left the cluster", "Start " + name + " and its agent.");
   if (has_failed(host))
-    return fault("docker_down", "Docker is down on " + name, "Start Docker on " + name + ".");
+    return fault(
+        "docker_down", "Docker is down on " + name,
+        "Restart Docker on " + name + ". If it only hangs, its containers may still be serving.");
   if (host.engine.present && !host.ready)
     return fault("host_not_ready",
                  name + " takes no new tasks yet. If that lasts, run `kith doctor` there", {});

@@ -54,6 +54,15 @@ std::string way_out(const Context& ctx, const CopySet& set) {
   return "No standby can take over";
 }
 
+/// What a set with too few copies lacks.
+std::string standby_advice(const Context& ctx, const CopySet& set) {
+  for (const NodeId& node : set.candidates)
+    if (node != set.primary && !set.record.standbys.contains(node) && ctx.work.hidden(node))
+      return ctx.catalog.name_of(node) + " could hold another, but is down";
+  return "A standby needs another host that is up, meets the constraints and has the same "
+         "architecture";
+}
+
 void report_set(const Context& ctx, const CopySet& set, const CopierFacts& facts,
                 const std::vector<CopyLag>& lags, StatusReport& report) {
   const auto warn = [&](const Reason& reason) {
@@ -105,7 +114,8 @@ void report_set(const Context& ctx, const CopySet& set, const CopierFacts& facts
     warn({ReasonCode::kTooFewCopies,
           set.slot(),
           {},
-          {std::to_string(set.record.standbys.size() + 1), std::to_string(set.policy.count)}});
+          {std::to_string(set.record.standbys.size() + 1), std::to_string(set.policy.count),
+           standby_advice(ctx, set)}});
   report.copy_sets.push_back(std::move(entry));
 }
 
