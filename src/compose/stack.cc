@@ -58,6 +58,7 @@ class Loader {
     if (faults_.any()) return;  // what is broken cannot be looked into
     for (StackService& service : stack_.services) default_restart(service, top["services"]);
     for (const StackService& service : stack_.services) check_depends(service, top["services"]);
+    for (const StackService& service : stack_.services) check_schedule(service, top["services"]);
     check_names(top["services"]);
     if (faults_.any()) return;
     sort_services(top["services"]);
@@ -159,6 +160,27 @@ class Loader {
         refuse_undeclared(at, key, "services", {here_.begin(), here_.end()});
       }
     }
+  }
+
+  /// A forgotten `io.kith.schedule-exec` would stop a database until its next due time.
+  void check_schedule(const StackService& service, const Field& services) const {
+    const auto labelled = [&](const std::string& label) {
+      return service.spec.contains(Json::json_pointer("/Labels/" + label)) ||
+             service.spec.contains(
+                 Json::json_pointer("/TaskTemplate/ContainerSpec/Labels/" + label));
+    };
+    if (!labelled("io.kith.schedule") || labelled("io.kith.schedule-exec") || ends(service.key))
+      return;
+    std::string sign;
+    for (const char* key : {"healthcheck", "ports", "restart"})
+      if (services[service.key][key].present()) sign = std::string("it sets `") + key + "`";
+    for (const StackService& other : stack_.services)
+      if (other.depends_on.contains(service.key)) sign = other.key + " depends on it";
+    if (!sign.empty())
+      services[service.key].refuse("io.kith.schedule would stop this service between runs, but " +
+                                   sign +
+                                   ". To run a command inside it, add io.kith.schedule-exec. To "
+                                   "run it only on schedule, set `restart: \"no\"`");
   }
 
   bool ends(const std::string& key) const {

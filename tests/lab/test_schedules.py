@@ -22,7 +22,6 @@ services:
         io.kith.schedule-exec: "date >> /named/times"
   backup:
     image: notebook:1
-    restart: always
     depends_on: [db]
     command: [sh, -ec, "wget -qO /dev/null http://db; echo dump | tee -a /dumps/all >> /folder/all; sync; cat /dumps/all /folder/all"]
     volumes: ["dumps:/dumps", "./dumps:/folder"]
