@@ -54,7 +54,7 @@ struct Incident {
   std::string host = {};  ///< the name of the host that is the cause, if any
   std::string title = {};
   std::string details = {};       ///< lines
-  std::set<uint32_t> harms = {};  ///< hashes of the codes and services that it has reported
+  std::set<uint32_t> harms = {};  ///< hashes of the symptoms and services that it has reported
   std::string exempt = {};        ///< a receiver that is not to hear of it
   WallTime began = {};
   WallTime changed = {};

@@ -13,7 +13,7 @@ using Kind = Incident::Kind;
 
 constexpr size_t kMaxTitle = 300;
 constexpr size_t kMaxDetails = 1000;
-constexpr size_t kMaxHarms = 32;
+constexpr size_t kMaxHarms = 64;
 
 /// Only for what a wrong clock cannot harm.
 Duration wall_age(WallTime then, Now now) {
@@ -34,10 +34,20 @@ bool is_open(const Incidents& incidents, const std::string& key) {
   return last != nullptr && last->second.state == State::kOpen;
 }
 
+uint32_t harm(const std::string& code, const std::string& subject = {}) {
+  return static_cast<uint32_t>(stable_hash(code + "/" + subject));
+}
+
+/// Beyond kMaxHarms only codes are added, of which there are few.
 std::set<uint32_t> with_harms_of(const Fault& fault, std::set<uint32_t> harms) {
+  harms.insert(harm(fault.code));
   for (const std::string& service : fault.services)
-    if (harms.size() < kMaxHarms) harms.insert(static_cast<uint32_t>(stable_hash(service)));
-  harms.insert(static_cast<uint32_t>(stable_hash(fault.code)));
+    if (harms.size() < kMaxHarms) harms.insert(harm({}, service));
+  for (const Symptom& symptom : fault.symptoms) {
+    if (symptom.urgency == Urgency::kPassing) continue;
+    harms.insert(harm(symptom.code));
+    if (harms.size() < kMaxHarms) harms.insert(harm(symptom.code, symptom.subject));
+  }
   return harms;
 }
 
@@ -45,9 +55,13 @@ void describe(Incident& incident, const Fault& fault) {
   incident.code = fault.code;
   incident.host = fault.host;
   incident.title = plain_line(fault.title, kMaxTitle);
+  std::multimap<bool, std::string> details;  // what is new comes first
+  for (const Symptom& symptom : fault.symptoms)
+    if (symptom.text != fault.title)
+      details.emplace(incident.harms.contains(harm(symptom.code, symptom.subject)), symptom.text);
   incident.harms = with_harms_of(fault, incident.harms);
   std::string& text = incident.details = {};
-  for (const std::string& detail : fault.details()) {
+  for (const auto& [known, detail] : details) {
     const std::string line = plain_line(detail, kMaxDetails / 2);
     const bool fits = text.size() + line.size() <= kMaxDetails;
     text += (text.empty() ? "" : "\n") + (fits ? line : "`kith doctor` shows more.");

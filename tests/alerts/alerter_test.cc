@@ -175,13 +175,19 @@ TEST_CASE("alerts: a reminder comes after a day, despite clock steps and restart
   CHECK(world.titles() == "web is broken|Reminder: web is broken");
 }
 
-TEST_CASE("alerts: a fault that takes another service down is sent again") {
+TEST_CASE("alerts: a fault with a new consequence is sent again") {
   World world(2);
   world.faults = {fault_named("disk")};
   world.run(5min);
   world.faults[0].services = {"web"};
   world.run(20min);
   CHECK(world.titles() == "disk is broken|disk is broken");
+  for (const std::string project : {"blog", "wiki"}) {
+    world.faults[0].symptoms.push_back({"snapshot_failed", project, project});
+    world.run(5min);
+  }
+  REQUIRE(world.got["phone"].size() == 4);
+  CHECK(world.got["phone"][3].text.starts_with("disk is broken\nwiki\nblog\n"));
 }
 
 TEST_CASE("alerts: a flapping host is reported, but only a few times") {

@@ -36,9 +36,7 @@ void AlertDriver::notice(const ClusterEvent& event) {
   if (event.action == "promoted") promotions_.push_back(event);
   // The next update would erase the trace of a rollback.
   const auto update = event.attributes.find("updatestate.new");
-  if (!promotions_.empty() ||
-      (update != event.attributes.end() && update->second.starts_with("rollback")))
-    timer_.start({});
+  if (update != event.attributes.end() && update->second.starts_with("rollback")) timer_.start({});
 }
 
 void AlertDriver::tested(const std::string& receiver) {
