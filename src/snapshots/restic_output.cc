@@ -27,6 +27,8 @@ bool ResticOutput::take_output(std::string_view piece) {
                line.starts_with('[') && close != std::string::npos &&
                line.find_first_not_of("0123456789:", 1) == close) {
       status = line.substr(close);  // `[0:12] 40.00%  2 / 5 packs`
+    } else if (line == trailer_ + "0") {
+      succeeded_ = news = true;
     } else {
       line_ = end + 1;
       news = true;
@@ -79,7 +81,7 @@ Error ResticOutput::error(ErrorCode code, std::string what) const {
 
 Result<std::string> ResticOutput::finish() {
   const std::string where = repository_.location();
-  if (exit_status_ == "0") return std::move(output_);
+  if (succeeded_ || exit_status_ == "0") return std::move(output_);
   if (exit_status_ == "3")
     return fail(error(ErrorCode::kFailed, "restic could do only a part of its work"));
   if (exit_status_ == "10")

@@ -15,7 +15,8 @@ class ResticOutput {
   static constexpr size_t kMaxComplaint = 400;
   static constexpr size_t kMaxErrorLine = size_t{64} * 1024;
 
-  /// `trailer` and the exit status are the last line of standard error.
+  /// `trailer` and the exit status are the last line of standard error. Standard output may end
+  /// with them too.
   ResticOutput(Repository repository, std::string trailer)
       : repository_(std::move(repository)), trailer_(std::move(trailer)) {}
 
@@ -23,6 +24,8 @@ class ResticOutput {
   bool take_output(std::string_view piece);
   void take_errors(std::string_view piece);
 
+  /// All of standard output has come, and the status is 0.
+  [[nodiscard]] bool succeeded() const { return succeeded_; }
   [[nodiscard]] size_t size() const { return output_.size(); }
   [[nodiscard]] int64_t bytes() const { return bytes_; }
   [[nodiscard]] int64_t total() const { return total_; }
@@ -47,6 +50,7 @@ class ResticOutput {
   int64_t bytes_ = 0;
   int64_t total_ = 0;
   uint32_t retries_ = 0;
+  bool succeeded_ = false;
 };
 
 }  // namespace kith

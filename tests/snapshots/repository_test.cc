@@ -180,6 +180,7 @@ TEST_CASE("restic's output: a failure has its first and last causes, and no secr
     output.take_errors(json{{"error", {{"message", std::to_string(i)}}}}.dump() + "\n");
   output.take_errors(json{{"message", "Fatal:\nhunter\"2"}}.dump() + "\nexit-1\n");
   CHECK(output.retries() == 1);
+  CHECK_FALSE(output.succeeded());
   CHECK(output.finish().error().message ==
         "restic has ended with status 1: bad key ***; 98; 99; Fatal: ***");
 }

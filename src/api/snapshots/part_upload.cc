@@ -237,8 +237,11 @@ std::string PartUpload::script(bool after_lock) const {
 }
 
 void PartUpload::upload(bool after_lock) {
-  ResticJob job{
-      .name = name_, .script = script(after_lock), .stall = kUploadStall, .impatient = true};
+  ResticJob job{.name = name_,
+                .script = script(after_lock),
+                .stall = kUploadStall,
+                .impatient = true,
+                .hurried = true};
   job.on_progress = [this](int64_t bytes, int64_t total) {
     tell({.bytes = bytes, .total = total});
   };

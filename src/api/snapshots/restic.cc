@@ -46,7 +46,8 @@ ServerAliveInterval 60
 )sh";
 
 /// One group, so that the shell runs nothing of a text that was cut short.
-std::string restic_job_text(const Repository& repository, const ResticJob& job) {
+std::string restic_job_text(const Repository& repository, const ResticJob& job,
+                            const std::string& trailer) {
   std::map<std::string, std::string> env = repository.env;
   for (const char* of_host : {"PATH", "HOME", "TMPDIR", "SSH_AUTH_SOCK", "RESTIC_HOST"})
     env.erase(of_host);
@@ -72,7 +73,7 @@ std::string restic_job_text(const Repository& repository, const ResticJob& job) 
       out += "chown " + std::to_string(file.uid) + ":" + std::to_string(file.gid) + " \"$f\"\n";
   }
   for (const auto& [name, value] : env) out += "export " + name + "=" + shell_word(value) + "\n";
-  return out + job.script + "\n}\n";
+  return out + job.script + (job.hurried ? "\necho " + trailer + "$?" : "") + "\n}\n";
 }
 
 Json restic_mounts(const Repository& repository, std::vector<ResticMount> mounts) {
@@ -106,7 +107,7 @@ class ResticRun::Impl {
         job_(std::move(job)),
         done_(std::move(done)),
         name_("kith-restic-" + (job_.name.empty() ? random_token() : job_.name)),
-        text_(restic_job_text(repository_, job_)),
+        text_(restic_job_text(repository_, job_, trailer_)),
         output_(repository_, trailer_),
         cutter_(true,
                 [this](LogOutput which, std::string_view text) {
@@ -308,6 +309,7 @@ class ResticRun::Impl {
       return end(
           fail(ErrorCode::kTooLarge, "restic has printed more than " + size_text(kMaxOutput)));
     if (printed.empty() || (!job_.on_output && !output_.take_output(printed))) return;
+    if (output_.succeeded()) return end(output_.finish());
     stall_.start(job_.stall);
     // By a copy, since it may destroy this.
     if (job_.on_output) return std::function(job_.on_output)(printed);
@@ -322,8 +324,9 @@ class ResticRun::Impl {
   ResticJob job_;  ///< without a script, only the earlier container is removed
   Done done_;
   std::string name_;
-  std::string text_;
+
   std::string trailer_ = "exit-" + random_token() + "-";
+  std::string text_;
   ResticOutput output_;
   LogCutter cutter_;
   Timer again_;

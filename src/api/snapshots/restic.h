@@ -53,6 +53,8 @@ struct ResticJob {
   /// Takes standard output as it comes, instead of the result.
   std::function<void(std::string_view)> on_output = {};
   std::function<void()> on_drain = {};
+  /// Success is reported without waiting for the container to end.
+  bool hurried = false;
 };
 [[nodiscard]] std::string shell_word(std::string_view text);
 
