@@ -218,6 +218,10 @@ class SnapshotPlanner {
       for (const auto& [target, volume] : task.anonymous_names)
         add_volume(doc, task.node, {volume, doc.name, task.slot.index, target});
     }
+    // What a completed task has left on an earlier primary is not the project's data any more.
+    if (const CopySet* set = view_.plan.copy_set_of({doc.name, 1, {}});
+        set != nullptr && !set->primary.none())
+      last[1] = set->primary;
     for (const auto& [volume, service_id, host] : view_.found)
       if (service_id == doc.id && !known.contains(volume.slot) &&
           (is_global(doc.spec) || !last.contains(volume.slot) || last.at(volume.slot) == host))

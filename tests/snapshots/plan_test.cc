@@ -104,6 +104,9 @@ TEST_CASE_FIXTURE(Project, "plan: a stopped slot has the anonymous volume of its
   for (const NodeView& node : nodes) view.found.push_back({{"v", "db", 1, "/data"}, "db", node.id});
   view.found.push_back({{"earlier", "db", 1, "/data"}, "removed", nodes[1].id});
   CHECK(parts() == "h2: v");
+  places.copy_sets.emplace_back(CopySet{CopySet::Phase::kServing, {{"db", 1, {}}}}).primary =
+      nodes[0].id;
+  CHECK(parts() == "h1: v");
 }
 
 }  // namespace
