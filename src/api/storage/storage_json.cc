@@ -234,7 +234,8 @@ std::string volumes_json(const std::vector<VolumeCopy>& copies, const Cluster& c
          {"last_used", copy.last_used},
          {"services", copy.services},
          {"containers", copy.containers},
-         {"orphan", copy.services.empty() && copy.containers.empty() && !copy.kept},
+         {"orphan", copy.services.empty() && copy.containers.empty() && !copy.kept &&
+                        !copy.item.name.starts_with("kith-restic-")},
          {"role", copy.role.empty() ? Json() : Json(copy.role)},
          {"lag_ms", copy.lag ? Json(std::chrono::ceil<std::chrono::milliseconds>(*copy.lag).count())
                              : Json()}});
