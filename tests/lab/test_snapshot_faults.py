@@ -103,8 +103,14 @@ class Bank:
         self.server.slow(100_000)
         stages = home.path(copies_folder(home))
         before, command = set(stages.glob(".kith-restore-*")), start(host, *RESTORE)
-        wait_for(lambda: any(os.listdir(stage / "tree") for stage in set(stages.glob(".kith-restore-*")) - before) and restics(home), 120,
-                 "the download is under way", every=0.1)
+
+        def under_way():
+            """restic creates a file only when its first piece arrives, which can be at the very end."""
+            staged = set(stages.glob(".kith-restore-*")) - before
+            return staged and home.engine.get("/containers/json", filters={"name": ["kith-restic-restore-"]})
+
+        wait_for(lambda: command.poll() is not None or under_way(), 120, "the download is under way", every=0.1)
+        assert command.poll() is None, command.stdout.read()
         return command
 
     def ended(self, command):
