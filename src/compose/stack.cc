@@ -176,11 +176,13 @@ class Loader {
       if (services[service.key][key].present()) sign = std::string("it sets `") + key + "`";
     for (const StackService& other : stack_.services)
       if (other.depends_on.contains(service.key)) sign = other.key + " depends on it";
+    const Field from = services[service.key];
+    const bool of_service = service.spec.contains(Json::json_pointer("/Labels/io.kith.schedule"));
     if (!sign.empty())
-      services[service.key].refuse("io.kith.schedule would stop this service between runs, but " +
-                                   sign +
-                                   ". To run a command inside it, add io.kith.schedule-exec. To "
-                                   "run it only on schedule, set `restart: \"no\"`");
+      (of_service ? from["deploy"] : from)["labels"].refuse(
+          "io.kith.schedule would stop this service between runs, but " + sign +
+          ". To run a command inside it, add io.kith.schedule-exec. To "
+          "run it only on schedule, set `restart: \"no\"`");
   }
 
   bool ends(const std::string& key) const {

@@ -110,10 +110,11 @@ TEST_CASE("wrong: each value that cannot be") {
            "    restart: always\n",
            "depends_on: waits until web has completed, but that is started again"},
           {"    labels: {io.kith.schedule: '@daily'}\n    restart: unless-stopped\n",
-           "would stop this service between runs, but it sets `restart`"},
+           "labels: io.kith.schedule would stop this service between runs, but it sets `restart`"},
           {"    deploy: {labels: {io.kith.schedule: '@daily'}}\n  app: {image: a, depends_on: "
            "[web]}\n",
-           "would stop this service between runs, but app depends on it"},
+           "deploy.labels: io.kith.schedule would stop this service between runs, but app depends "
+           "on it"},
           {"    volumes_from: [x]\n", "volumes_from[0]: \"x\" is not declared under services"},
           {"    cpuset: all\n", "cpuset: \"all\" is not a list of CPUs; write it as 0-3 or 0,2"},
           {"    mem_swappiness: 101\n",
