@@ -79,7 +79,8 @@ std::vector<Request> Alerter::tick(Facts facts, Now now) {
       // When a cable is plugged in again, the receiver answers before the other hosts do.
       out.push_back({Request::Kind::kProbe, to});
     } else {
-      out.push_back({Request::Kind::kMessage, to, compose(site, to, incidents)});
+      out.push_back({Request::Kind::kMessage, to,
+                     compose(site, to, incidents, tracker_.easing(site, incidents, now.mono))});
     }
     turn.busy = true;
   }

@@ -14,7 +14,8 @@ namespace kith::alerts {
 namespace {
 
 constexpr size_t kMaxHeadline = 200;
-constexpr size_t kMaxSignature = 200;
+constexpr size_t kMaxContext = 140;
+constexpr size_t kMaxSignature = 160;
 constexpr size_t kMaxText = 3900;      // ntfy takes 4,096 bytes
 constexpr size_t kMaxChatText = 1900;  // Discord takes 2,000 characters
 
@@ -39,7 +40,7 @@ std::string headline(const Message::Item& item) {
   return item.incident.title;
 }
 
-std::string paragraph(const Site& site, const Receiver& to, const Message::Item& item) {
+std::string paragraph(const Receiver& to, const Message::Item& item, bool host_well) {
   const Incident& one = item.incident;
   const bool resolved = item.status == Message::Status::kResolved;
   const bool event = item.status == Message::Status::kEvent;
@@ -47,12 +48,15 @@ std::string paragraph(const Site& site, const Receiver& to, const Message::Item&
   if (!one.details.empty() && !resolved) out += one.details + "\n";
   if (!one.details.empty() && resolved && !one.known_to(to.name))
     out += "It ended before this alert could be delivered. The alert said:\n" + one.details + "\n";
-  if ((event || (resolved && one.code == kHostDown)) && site.reaches(one.host))
-    out += one.host + " is up now. ";
+  if ((event || (resolved && one.code == kHostDown)) && host_well) out += one.host + " is up now. ";
   out += (event ? "At " : resolved ? "From " : "Since ") + utc_minute(one.began);
   if (resolved && one.changed > one.began)
     out += ", for " + span_text(std::chrono::milliseconds(one.changed.ms - one.began.ms));
-  return out + (one.flaps > 1 && !resolved ? ". It keeps coming back.\n\n" : ".\n\n");
+  return out + (one.flaps > 1 && !resolved ? ". This has happened repeatedly.\n\n" : ".\n\n");
+}
+
+std::string context(const std::string& label, const std::string& titles) {
+  return titles.empty() ? "" : plain_line(label + titles, kMaxContext) + "\n";
 }
 
 /// In a partition each side sends, so the reader must be able to tell them apart.
@@ -105,21 +109,37 @@ Duration Site::delay() const {
   return out;
 }
 
-Message compose(const Site& site, const Receiver& to, const Incidents& incidents) {
+Message compose(const Site& site, const Receiver& to, const Incidents& incidents,
+                const std::set<IncidentId>& easing) {
   std::vector<Message::Item> owed;
-  for (const auto& [id, one] : incidents)
-    if (one.owed_to(to.name)) owed.push_back({id, one, status_for(to.name, one)});
+  std::string lasting;
+  std::string recovering;
+  std::set<std::string> unwell;  // hosts
+  for (const auto& [id, one] : incidents) {
+    const bool open = one.state == Incident::State::kOpen;
+    if (open && !easing.contains(id)) unwell.insert(one.host);
+    if (one.owed_to(to.name))
+      owed.push_back({id, one, status_for(to.name, one)});
+    else if (open && one.known_to(to.name))
+      (easing.contains(id) ? recovering : lasting) += " [" + one.title + "]";
+  }
   assert(!owed.empty());
   std::ranges::sort(owed, {}, [](const Message::Item& item) {
     return std::tuple(item.status, item.incident.code != kHostDown, item.id);
   });
 
   Message out = titled(site, owed.front().status, headline(owed.front()));
-  const std::string end = signature(site);
+  out.others_open = !lasting.empty();
+  const std::string end =
+      context("Still open:", lasting) + context("Recovering:", recovering) + signature(site);
+  const auto full = [&](const Message::Item& item) {
+    return paragraph(to, item,
+                     site.reaches(item.incident.host) && !unwell.contains(item.incident.host));
+  };
   size_t room = (to.format == Format::kSlack ? kMaxChatText : kMaxText) - end.size();
   // Headlines take precedence over all details but the first, so that one cause stays one message.
   const auto brief = [&](const Message::Item& item) {
-    return item.id == owed.front().id ? paragraph(site, to, item) : headline(item) + "\n\n";
+    return item.id == owed.front().id ? full(item) : headline(item) + "\n\n";
   };
   for (const Message::Item& item : owed) {
     if (!out.items.empty() && brief(item).size() > room) break;
@@ -127,7 +147,7 @@ Message compose(const Site& site, const Receiver& to, const Incidents& incidents
     out.items.push_back(item);
   }
   for (const Message::Item& item : out.items) {
-    const std::string whole = paragraph(site, to, item);
+    const std::string whole = full(item);
     const size_t more = whole.size() - brief(item).size();
     out.text += more <= room ? whole : brief(item);
     if (more <= room) room -= more;

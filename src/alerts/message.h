@@ -25,6 +25,7 @@ struct Message {
   std::string title = {};
   std::string text = {};
   size_t in_title = 0;  ///< bytes at the start of `text` that only repeat the title
+  bool others_open = false;
   std::vector<Item> items = {};
 };
 [[nodiscard]] std::string_view to_string(Message::Status status);
@@ -47,8 +48,10 @@ struct Site {
   [[nodiscard]] Duration delay() const;
 };
 
-/// Of what the receiver is owed, which is not nothing, as much as fits one message.
-[[nodiscard]] Message compose(const Site& site, const Receiver& to, const Incidents& incidents);
+/// Of what the receiver is owed, which is not nothing, as much as fits one message. It also
+/// names the other open incidents. `easing`: those that only wait for their recovery.
+[[nodiscard]] Message compose(const Site& site, const Receiver& to, const Incidents& incidents,
+                              const std::set<IncidentId>& easing);
 [[nodiscard]] Message test_message(const Site& site);
 
 /// One line of valid UTF-8 without control characters, of at most `bytes`.

@@ -41,7 +41,7 @@ std::string header_text(const std::string& text) {
 
 std::string ntfy_options(const Receiver& to, const Message& message) {
   const bool urgent = message.status <= Message::Status::kEvent;
-  const bool good = message.status >= Message::Status::kResolved;
+  const bool good = message.status >= Message::Status::kResolved && !message.others_open;
   const std::string title = default_header(to, "Title", header_text(message.title));
   return default_header(to, "Content-Type", "text/plain; charset=utf-8") + title +
          default_header(to, "Priority", urgent ? "high" : "default") +

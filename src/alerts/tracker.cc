@@ -11,7 +11,7 @@ namespace {
 using State = Incident::State;
 using Kind = Incident::Kind;
 
-constexpr size_t kMaxTitle = 300;
+constexpr size_t kMaxTitle = 240;
 constexpr size_t kMaxDetails = 1000;
 constexpr size_t kMaxHarms = 64;
 
@@ -212,6 +212,21 @@ void Tracker::judge(const Site& site, Incidents& incidents, Now now) {
   });
   open_due(site, incidents, now);
   release_events(site, incidents, now);
+}
+
+std::set<IncidentId> Tracker::easing(const Site& site, const Incidents& incidents,
+                                     Instant now) const {
+  std::set<IncidentId> out;
+  for (const auto& [id, one] : incidents) {
+    if (one.state != State::kOpen || (one.kind == Kind::kLocalFault && one.witness != site.self))
+      continue;
+    const Fault* fault = current(id.key, now);
+    if ((one.code == kHostDown && site.reaches(one.host)) ||
+        (fault == nullptr ? !absorbed_.contains(id.key)
+                          : fault->urgency == Urgency::kPassing && fault->code != one.code))
+      out.insert(id);
+  }
+  return out;
 }
 
 const Fault* Tracker::current(const std::string& key, Instant now) const {

@@ -45,6 +45,9 @@ class Tracker {
   void withdraw(const Site& site, Incidents& incidents);
   /// Opens, revises and ends incidents. Call it only while this host's view is up to date.
   void judge(const Site& site, Incidents& incidents, Now now);
+  /// The open incidents whose fault is gone or passing, as far as this host can know.
+  [[nodiscard]] std::set<IncidentId> easing(const Site& site, const Incidents& incidents,
+                                            Instant now) const;
 
  private:
   /// A fault that this host sees, or saw within the delay.

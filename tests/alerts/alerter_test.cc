@@ -190,6 +190,26 @@ TEST_CASE("alerts: a fault with a new consequence is sent again") {
   CHECK(world.got["phone"][3].text.starts_with("disk is broken\nwiki\nblog\n"));
 }
 
+TEST_CASE("alerts: a message says which other faults last, and which are recovering") {
+  World world(2);
+  world.faults = {fault_named("web")};
+  world.run(5min);
+  world.faults = {{.key = "host/h0",
+                   .code = "docker_down",
+                   .title = "no Docker",
+                   .host = "h0",
+                   .urgency = Urgency::kAtOnce}};
+  world.run(5s);
+  world.events = {kBlogFailover};
+  world.run(5min);
+  const std::vector<Message>& got = world.got["phone"];
+  REQUIRE(world.keys()["failover/1"] == 1);
+  CHECK(got[1].text.find("Recovering: [web is broken]") != std::string::npos);
+  CHECK(got.back().text.find("Still open: [no Docker]") != std::string::npos);
+  CHECK(got.back().others_open);
+  for (const Message& one : got) CHECK(one.text.find("is up now") == std::string::npos);
+}
+
 TEST_CASE("alerts: a flapping host is reported, but only a few times") {
   for (const auto period : {7s, 20s, 60s, 300s}) {
     CAPTURE(period.count());

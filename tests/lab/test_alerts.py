@@ -181,8 +181,11 @@ def bad_input_changes_nothing_and_rollbacks_and_crash_loops_are_sent(lab):
     lab.wait_running("web", 1, 60)
     host.kith_docker("service", "update", "-d", "--entrypoint", f"/{SECRET}", "web")
     phone.expect("] The update of web failed and was rolled back")
-    create(host, "loop", 1, f"/{SECRET}", options=("--restart-delay", "1s"))
-    assert phone.expect("] loop.1 keeps failing").count("keeps failing") == 1, "the text does not repeat the title"
+    create(host, "loop", 1, "sh", "-c", "exit 3", options=("--restart-delay", "1s"))
+    assert phone.expect("] loop keeps failing\n", "times in a row").count("loop keeps") == 1, "the text does not repeat the title"
+    add(host, "phone", url, "--delay", "5s", "--no-test")
+    create(host, "typo", 1, f"/{SECRET}")  # Docker's error quotes the command
+    phone.expect("] typo", "details are hidden", "Still open: [loop keeps failing]")
     assert not phone.ntfy.messages("old")
 
     host.cli("alerts", "rm", "phone", "chat")

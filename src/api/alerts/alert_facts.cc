@@ -29,6 +29,23 @@ std::vector<std::string> last_legs(Cluster& cluster) {
   return {names.begin(), names.end()};
 }
 
+/// Phones cut a long title, and the recovery repeats it. The rest stays in the symptoms.
+void shorten_title(Fault& fault) {
+  if (fault.code == "crash_loop" && !fault.services.empty()) {
+    const std::string& service = fault.services.front();
+    fault.title = service + " keeps failing";
+    fault.symptoms.push_back(
+        {fault.code, service, "`kith logs " + service + "` shows its output."});
+    return;
+  }
+  size_t end = fault.title.find(". ");
+  if (fault.key.starts_with("service/")) end = std::min(end, fault.title.find(": "));
+  if (end == std::string::npos) return;
+  for (Symptom& symptom : fault.symptoms)
+    if (symptom.text == fault.title) symptom.text.erase(0, end + 2);
+  fault.title.erase(end);
+}
+
 alerts::Event failover_event(const Cluster& cluster, const CopySet& set,
                              const std::string& generation, const std::string& from,
                              const std::string& to) {
@@ -65,9 +82,12 @@ std::vector<Fault> faults_to_send(Cluster& cluster, WallTime now, std::span<cons
   std::erase_if(faults, [](const Fault& one) { return one.code == alerts::kRolledBack; });
   std::optional<std::vector<std::string>> exposed;
   for (Fault& fault : faults) {
-    if (fault.code != alerts::kHostDown || cluster.storage() == nullptr) continue;
+    shorten_title(fault);
+    const bool host_failed =
+        fault.code == alerts::kHostDown || fault.code == "docker_down" || fault.code == "host_left";
+    if (!host_failed || cluster.storage() == nullptr) continue;
     if (!exposed) exposed = last_legs(cluster);
-    if (exposed->empty()) break;
+    if (exposed->empty()) continue;
     fault.symptoms.insert(fault.symptoms.begin(), {fault.code, fault.host,
                                                    "Until it is back, " + listed(*exposed) +
                                                        " would not survive the next failure."});
