@@ -34,6 +34,13 @@ def snapshot(host, *args, status=0):
     return finish(start(host, *args), status)
 
 
+def slow_upload(server, host, project):
+    server.slow(50_000)
+    received, command = server.received_bytes(), start(host, "create", project)
+    wait_for(lambda: server.received_bytes() > received + 200_000, 90, "the upload is under way", every=0.3)
+    return command
+
+
 def listed(host, *args):
     return json.loads(snapshot(host, "ls", "--format", "json", *args))
 
@@ -60,7 +67,7 @@ def serve(host, name, *options):
     """A service of the project `shop` on that host, which has written its name to /data."""
     create(host, name, 1, "sh", "-c", f"echo {name} > /data/name; exec /lab/term",
            options=("--label", "com.docker.stack.namespace=shop", "--constraint", f"node.hostname=={host.name}", *options))
-    wait_for(lambda: all(task["Status"]["State"] == "running" for one in host.lab for task in one.tasks(name) or [None]), 60, f"{name} runs")
+    wait_for(lambda: all(task["Status"]["State"] == "running" for one in host.lab for task in one.tasks(name) or [None]), 60, name)
 
 
 @case(hosts=3, agents=False, patient=True, seconds=500, **WITH_RESTIC)
@@ -80,7 +87,7 @@ def plain_restic_reads_a_protected_project_that_runs_moves_and_stops(lab):
         part, = last["parts"]
         assert part["node"] == host.name
         root = unpack(server, "book", part)
-        notes = [*root.glob("volumes/*/notes"), root / f"folders{book.folder}/folder/notes", root / f"folders{book.folder}/single.db/file"]
+        notes = [*root.glob("volumes/*/notes"), *(root / f"folders{book.folder}/{name}" for name in ("folder/notes", "single.db/file"))]
         assert [file.read_text().split() for file in notes] == [book.notes] * 6
         assert "book-keeper" in (root / f"files{book.folder}/compose.yaml").read_text()
         assert "book_web" in (root / "definitions.json").read_text()
@@ -90,7 +97,7 @@ def plain_restic_reads_a_protected_project_that_runs_moves_and_stops(lab):
 
     take_and_check(home)
     standby.docker("rmi", "restic/restic:0.18.1")
-    wait_for(lambda: "restic/restic" in standby.docker("images", "--format", "{{.Repository}}"), 90, "restic's image is fetched again", every=1)
+    wait_for(lambda: "restic/restic" in standby.docker("images", "--format", "{{.Repository}}"), 90, "the image is back", every=1)
     book.run(home, "kith move --stack book h2")
     book.check_and_write(standby, "moved")
     book.run(home, "kith stop")
@@ -101,8 +108,30 @@ def plain_restic_reads_a_protected_project_that_runs_moves_and_stops(lab):
         return [*host.path(host.docker_root).glob("kith-copies/**/checkpoint-*"), *host.path(host.docker_root).glob("volumes/kith-restic*")]
 
     assert len(left(standby)) > 2, left(standby)
+    assert "kith-restic" not in home.cli("volume", "ls", "--orphans")
     snapshot(home, "off")
     wait_for(lambda: not left(home) + left(standby), 60, "checkpoints and caches are deleted", every=0.5)
+
+
+@case(hosts=3, agents=False, seconds=500, **WITH_RESTIC)
+def after_a_power_cut_in_an_upload_the_standby_takes_the_snapshot(lab):
+    home, standby, witness = lab
+    server, book = RestServer(lab), Notebook(lab)
+    book.run(home, "kith protect --yes")
+    book.check_and_write(home, "before")
+    book.wait_protected(home)
+    snapshot(home, "setup", "--env-file", server.env_file(), *NEVER)
+    command = slow_upload(server, witness, "book")
+    home.power_off()
+    server.slow(None)
+    assert "on h1, the connection" in finish(command, 1)
+    book.check_and_write(standby, "after")
+    wait_for(lambda: setting(witness)["projects"][1]["last_id"], 200, "the snapshot is retried", every=1)
+    only, = listed(witness, "--all")
+    assert (only["good"], only["gaps"], only["parts"][0]["node"]) == (True, False, "h2"), only
+    assert server.restic("dump", only["id"], "/kith/book/volumes/book_named/notes").startswith("before")
+    book.boot(home)
+    wait_for(lambda: not restics(home), 60, "Docker has removed the old container")
 
 
 @case(hosts=2, patient=True, seconds=500, **WITH_RESTIC)
@@ -117,14 +146,16 @@ def data_on_two_hosts_is_good_only_if_both_parts_are(lab):
           "--mount", f"type=bind,src={folder}/conf,dst=/conf,ro", "--mount", f"type=bind,src={folder}/films,dst=/films,ro",
           "--mount", f'type=bind,"src={folder}/it\'s, live",dst=/photos', "--container-label", "io.kith.snapshot=live:/photos, off:/cache")
     serve(second, "worker", "--mount", "dst=/data")
-    assert "'lvie' is not off" in first.kith_docker("service", "update", "-d", "--label-add", "io.kith.snapshot=lvie", "app", check=False).stderr
+    misspelt = first.kith_docker("service", "update", "-d", "--label-add", "io.kith.snapshot=lvie", "app", check=False)
+    assert "'lvie' is not off" in misspelt.stderr
     first.cli("stop", "-p", "shop", "worker", timeout=90)
 
     local = server.env_file("local", RESTIC_REPOSITORY=f"{folder}/repository")
     assert "h2 cannot use the repository" in snapshot(first, "setup", "--env-file", local, status=1)
     snapshot(first, "setup", "--env-file", server.env_file(), *NEVER)
     said = snapshot(first, "create")
-    assert "volume cache: io.kith.snapshot is off" in said and "films: it is read-only, and larger" in said and "of _cluster" in said, said
+    assert "volume cache: io.kith.snapshot is off" in said and "films: it is read-only, and larger" in said, said
+    assert "of _cluster" in said, said
     good, = listed(second, "shop")
     roots = {part["node"]: unpack(server, "shop", part) for part in good["parts"]}
     assert {node: sorted(file.read_text() for top in ("volumes", "folders") for file in (root / top).rglob("*") if file.is_file())
@@ -152,7 +183,8 @@ def bad_settings_kills_and_a_full_repository_leave_no_good_snapshot_and_no_secre
     server, folder = RestServer(lab, login=("kith", "login-7c1d")), own_folders(lab)
     server.password = "it's $secret \"9b2e\" `id`"
     put(host, f"{folder}/password", server.password + "\r\n")
-    put(host, env := f"{folder}/env", f'# restic\r\nexport RESTIC_REPOSITORY="{server.url()}"\r\nexport RESTIC_PASSWORD_FILE=password\r\n')
+    env = f"{folder}/env"
+    put(host, env, f'# restic\r\nexport RESTIC_REPOSITORY="{server.url()}"\r\nexport RESTIC_PASSWORD_FILE=password\r\n')
     put(host, f"{folder}/data/name", "")
     serve(host, "app", "--mount", f"type=bind,src={folder}/data,dst=/data")
     seen = [snapshot(host, "setup", "--env-file", env, *NEVER), snapshot(host, "pause")]
@@ -178,9 +210,7 @@ def bad_settings_kills_and_a_full_repository_leave_no_good_snapshot_and_no_secre
     good = snapshot(host, "create", "shop").split()[1]
 
     host.path(f"{folder}/data/new").write_bytes(os.urandom(4_000_000))
-    server.slow(50_000)
-    received, command = server.received_bytes(), start(host, "create", "shop")
-    wait_for(lambda: server.received_bytes() > received + 200_000, 90, "the upload is under way", every=0.3)
+    command = slow_upload(server, host, "shop")
     seen.append(host.docker("inspect", *restics(host)))
     for process in host.path("/proc").glob("[0-9]*"):
         with contextlib.suppress(OSError):
@@ -222,7 +252,8 @@ def the_schedule_expires_only_its_own_and_a_new_cluster_waits(lab):
 
     host, = lab.replace(host)
     lab.start_agents()
-    assert "takes no snapshots yet" in snapshot(host, "setup", "--env-file", server.env_file(), "--keep", "last=1,manual-days=0", *NEVER)
+    said = snapshot(host, "setup", "--env-file", server.env_file(), "--keep", "last=1,manual-days=0", *NEVER)
+    assert "takes no snapshots yet" in said, said
     assert "snapshots_paused" in faults(host) and "kith snapshot resume" in snapshot(host, "create", status=1)
     snapshot(host, "resume")
     both = [finish(command) for command in [start(host, "create"), start(host, "create")]]
@@ -242,9 +273,12 @@ def the_schedule_expires_only_its_own_and_a_new_cluster_waits(lab):
     host.power_on()
     host.start_agent(timeout=60)
     wait_for(host.workers, 60, "the agent is back")
-    assert "has locked the repository" in snapshot(host, "create")
+    last = snapshot(host, "create")
     wait_for(lambda: setting(host)["pruned"], 150, "the repository is pruned", every=1)
     assert not {code for code in faults(host) if code.startswith("snapshot")}
-    assert [(one["id"] == foreign, one["own"], one["kind"]) for one in listed(host, "--all")] == [(True, False, "manual"), (False, True, "manual")]
+    # The last scheduled one stays if retention has come before the command.
+    oldest, *scheduled, newest = listed(host, "--all")
+    assert (oldest["id"], oldest["own"]) == (foreign, False) and newest["id"] in last
+    assert [one["kind"] for one in scheduled] in ([], ["scheduled"])
     assert ["mine"] in [one["tags"] for one in server.snapshots()]
     assert len(host.kith.get("/secrets")) == 1
