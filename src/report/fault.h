@@ -25,14 +25,6 @@ struct Fault {
   Urgency urgency = Urgency::kLasting;
   /// The keys that its symptoms would have without this cause. Those faults have not ended.
   std::vector<std::string> absorbed = {};
-
-  /// The sentences that follow the title.
-  [[nodiscard]] std::vector<std::string> details() const {
-    std::vector<std::string> out;
-    for (const Symptom& symptom : symptoms)
-      if (symptom.text != title) out.push_back(symptom.text);
-    return out;
-  }
 };
 
 }  // namespace kith
