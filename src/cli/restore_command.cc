@@ -60,6 +60,9 @@ class RestoreCommand {
       print(
           "This cluster takes no snapshots yet. Once the old one is gone for good, run `kith "
           "snapshot resume`.\n");
+    else if (failed_.empty() && !choice_.snapshot.empty())
+      print("Any later snapshot still counts as the latest, until you run `kith snapshot create " +
+            choice_.project + "`.\n");
     if (!failed_.empty() && choice_.all)
       fail_with(listed({failed_.begin(), failed_.end()}) +
                 " could not be restored. Run the command again");
@@ -193,6 +196,9 @@ class RestoreCommand {
     if (id == "latest") id.clear();
     Json chosen;
     for (const Json& one : snapshots_) {
+      if (text_at(one, "id") == project)
+        return fail("name the project first: `kith snapshot restore " + text_at(one, "project") +
+                    " " + project + "`");
       if (text_at(one, "project") != project) continue;
       if (id.empty() ? field(one, {"good"}) == true &&
                            (field(one, {"own"}) == true || field(chosen, {"own"}) != true)

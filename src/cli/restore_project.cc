@@ -258,7 +258,10 @@ Status ProjectRestore::await_standby() const {
     return {};
   }
   const auto ready = await_protected(client_.agent, record_.project, client_.patience);
-  if (!ready) return fail(ready.error());
+  if (!ready) {
+    const auto last = project_state(client_.agent, record_.project);
+    return fail(last ? text_at(*last, "summary") : last.error().message);
+  }
   print(text_at(*ready, "summary") + "\n");
   return {};
 }
@@ -309,6 +312,11 @@ Status ProjectRestore::give_up(bool intact) {
 
 void ProjectRestore::recover() {
   if (record_.phase == Phase::kOver) return;
+  if (record_.phase == Phase::kStarting)
+    return print_err(
+        "kith: %s has the snapshot's data and images, but has not passed its checks. For the next "
+        "hour, `%s` only repeats them\n",
+        record_.project.c_str(), record_.command().c_str());
   // With several hosts, one may have replaced its data, and the others then need what they staged.
   const bool may_be_intact =
       !record_.mixed && (record_.phase < Phase::kReplacing ||

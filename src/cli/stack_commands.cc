@@ -18,6 +18,7 @@
 #include "cli/stack_placement.h"
 #include "cli/stack_plan.h"
 #include "cli/stack_protection.h"
+#include "cli/stack_wait.h"
 #include "cli/terminal.h"
 #include "compose/stack.h"
 
@@ -199,14 +200,25 @@ bool confirm_protection(const Stack& stack, const StackChoice& choice, const Sta
   return confirm(stack.name + effect + " Continue?", choice.protect.yes);
 }
 
-/// Its ID. The cluster still has the files and image pins of the last deployment, whatever the user
-/// has edited or tagged since.
+/// Gives the way back to it. The cluster still has the files and image pins of the last deployment,
+/// whatever the user has edited or tagged since.
 Result<std::string> snapshot_before_deploy(const AgentClient& agent, const std::string& project) {
   const auto services = project_services(agent, project);
   if (!services) return fail(services.error());
   if (services->empty())
     return fail("kith does not run " + project + " yet. Deploy it without --snapshot");
-  return take_snapshot(agent, project, "deploy");
+  const auto troubled = troubled_services(agent);
+  const auto id = troubled ? take_snapshot(agent, project, "deploy") : fail(troubled.error());
+  if (!id) return fail(id.error());
+  const std::string command = "kith snapshot restore " + project + " ";
+  for (const Json& service : *services)
+    if (const std::string name = text_of(&field(service, {"Spec", "Name"}));
+        troubled->contains(name))
+      return name + " was failing before this deploy, so snapshot " + *id +
+             " may hold damaged data. Find the one from before the first failure with `kith "
+             "snapshot ls " +
+             project + "`, and run `" + command + "ID`.";
+  return "To bring back the images and data from before this deploy, run:\n  " + command + *id;
 }
 
 int apply_protected(const StackProtection& protection, const std::function<int()>& apply) {
@@ -282,16 +294,12 @@ int deploy_stack(const AgentClient& agent, const StackChoice& choice) {
                               : adopt_project(agent, choice, *stack, *plan, *project);
   };
   if (protection && !confirm_protection(*stack, choice, *plan, *project)) return 1;
-  const auto snapshot =
+  const auto way_back =
       choice.snapshot ? snapshot_before_deploy(agent, stack->name) : std::string();
-  if (!snapshot)
-    return fail_with("there is no snapshot, so nothing was deployed: " + snapshot.error().message);
+  if (!way_back)
+    return fail_with("there is no snapshot, so nothing was deployed: " + way_back.error().message);
   const int status = protection ? apply_protected(*protection, apply) : apply();
-  if (choice.snapshot && (status != 0 || choice.detach))
-    print_err(
-        "To bring back the images and data from before this deploy, run:\n  kith snapshot restore "
-        "%s %s\n",
-        stack->name.c_str(), snapshot->c_str());
+  if (choice.snapshot && (status != 0 || choice.detach)) print_err("%s\n", way_back->c_str());
   return status;
 }
 

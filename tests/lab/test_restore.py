@@ -59,7 +59,8 @@ def a_project_comes_back_in_place_in_a_folder_and_after_its_removal(lab):
     home, standby = lab
     book, server, first = protected_with_snapshot(lab)
     book.build(home, "second")
-    newer = COMPOSE.replace("volumes: {named", "  added: {image: 'lab:1', restart: always}\n  hoard: {image: 'lab:1', volumes: [/x]}\nvolumes: {named")
+    added = "  added: {image: 'lab:1', restart: always}\n  hoard: {image: 'lab:1', volumes: [/x]}\n"
+    newer = COMPOSE.replace("volumes: {named", added + "volumes: {named")
     put(home, f"{book.folder}/compose.yaml", newer)
     book.run(home, "kith deploy")
     book.check_and_write(home, "lost")
@@ -129,8 +130,9 @@ def a_restore_survives_kills_and_a_power_cut(lab):
     book.run(home, "kith deploy")
     book.check_and_write(home, "lost")
 
+    assert "name the project first" in book.run(home, f"kith snapshot restore {first}", 1)
     command = book.start(standby, RESTORE)
-    wait_for(lambda: "restore of book has not finished" in witness.cli("status", check=False).stdout, 120, "the restore has begun", every=0.3)
+    wait_for(lambda: "restore of book has not finished" in witness.cli("status", check=False).stdout, 120, "it has begun", every=0.3)
     os.killpg(command.pid, signal.SIGKILL)
     assert "restor" in book.run(home, "kith snapshot create book", 1)
     kill_agent_after(book, standby, rb"POST /services/\w+/update")
@@ -151,7 +153,7 @@ def a_restore_survives_kills_and_a_power_cut(lab):
     wait_for(lambda: down(witness, "h1") and down(standby, "h1"), 60, "h1 is down")
     assert standby.engine.running("book_db") == 0
     alone = witness.cli("snapshot", "restore", "book", "--yes", "--timeout", "40", check=False, timeout=400)
-    assert alone.returncode == 1 and "is not protected yet" in alone.stderr, alone
+    assert alone.returncode == 1 and "has not passed its checks" in alone.stderr, alone
     book.notes = ["old"]
     book.check_and_write(standby, "alone")
     book.boot(home)
@@ -166,9 +168,11 @@ services:
     image: shop:latest
     restart: always
     stop_grace_period: 0s
-    command: [sh, -c, "test $$(cat /db/schema || echo 1) -le $$SCHEMA && echo $$SCHEMA > /db/schema && test $$SCHEMA = 1 && exec sleep 9999"]
+    command: [sh, -c,
+      "test $$(cat /db/schema || echo 1) -le $$SCHEMA && echo $$SCHEMA > /db/schema && test $$SCHEMA = 1 && exec sleep 9999"]
     volumes: ["db:/db"]
     secrets: [key]
+    deploy: {placement: {constraints: [node.hostname==h1]}}
 volumes: {db: {}}
 secrets: {key: {file: key}}
 """
@@ -187,10 +191,10 @@ def one_command_undoes_a_bad_migration(lab):
     def state(host):
         return host.docker("exec", host.engine.containers("book_app")[0]["Id"], "cat", "/db/schema", "/run/secrets/key").split()
 
-    put(home, f"{shop.folder}/compose.yaml", SHOP.replace("    secrets: [key]", "    secrets: [key]\n    deploy: {placement: {constraints: [node.hostname==h1]}}"))
+    put(home, f"{shop.folder}/compose.yaml", SHOP)
     release(1)
     shop.run(home, "kith deploy")
-    home.kith_docker("service", "create", "-d", "--name", "lone", "--constraint", "node.hostname==h2", "--mount", "src=lone,dst=/x", "lab:1")
+    home.kith_docker("service", "create", "-d", "--name", "lone", "--constraint", "node.hostname==h2", "--mount", "src=own,dst=/x", "lab:1")
     release(2)
     assert "kith snapshot setup" in shop.run(home, "kith deploy --snapshot", 1)
     shop.run(home, f"kith snapshot setup --env-file {server.env_file()} --at @yearly")
@@ -201,6 +205,7 @@ def one_command_undoes_a_bad_migration(lab):
 
     failed = shop.run(home, "kith deploy --snapshot --timeout 30", 1)
     assert home.docker("run", "--rm", "-v", "book_db:/db", "lab:1", "cat", "/db/schema").strip() == "2"
+    assert "was failing before this deploy" in shop.run(home, "kith deploy --snapshot --timeout 10", 1)
     shop.run(home, failed.splitlines()[-1] + " --yes")
     assert state(home) == ["1", "key-1"]
 
@@ -212,7 +217,7 @@ def one_command_undoes_a_bad_migration(lab):
     home.power_off()
     wait_for(lambda: down(other, "h1"), 90, "h1 is down")
     assert "--host h1=HOST" in other.cli(*RESTORE.split()[1:], check=False, timeout=200).stderr
-    other.cli(*RESTORE.split()[1:], "--host", "h1=h2", timeout=400)
+    other.cli(*RESTORE.split()[1:], snapshot_id(failed), "--host", "h1=h2", timeout=400)
     assert state(other) == ["1", "key-1"]
 
 
@@ -222,7 +227,7 @@ def projects_that_share_a_folder_come_back_together(lab):
     media, inbox = f"{top}/films [4k]", f"{top}/inbox"
 
     def create(project, name, *more):
-        host.kith_docker("service", "create", "-d", "--name", f"{project}_{name}", "--label", f"com.docker.stack.namespace={project}", *more)
+        host.kith_docker("service", "create", "-d", "--name", f"{project}_{name}", "-l", f"com.docker.stack.namespace={project}", *more)
         lab.wait_running(f"{project}_{name}", 1, 90)
 
     def restore(*arguments):

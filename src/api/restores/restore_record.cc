@@ -87,10 +87,13 @@ std::vector<Symptom> restore_symptoms(const Cluster& cluster, WallTime) {
   std::vector<Symptom> out;
   for (const auto& [project, record] : restore_records(cluster)) {
     if (record.phase == RestoreRecord::Phase::kOver) continue;
+    const char* state = record.holds() ? ", so none of its services can be started"
+                        : record.phase == RestoreRecord::Phase::kStarting
+                            ? " its checks. The data is back, and is not replaced again"
+                            : "";
     out.push_back({.code = "restore_unfinished",
                    .subject = project,
-                   .text = "The restore of " + project + " has not finished" +
-                           (record.holds() ? ", so it stays stopped" : "") +
+                   .text = "The restore of " + project + " has not finished" + state +
                            ". If the command has ended, run `" + record.command() +
                            "` again, or add --abandon",
                    .project = project,
