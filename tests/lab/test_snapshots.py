@@ -238,6 +238,11 @@ def bad_settings_kills_and_a_full_repository_leave_no_good_snapshot_and_no_secre
     snapshot(host, "resume")
     wait_for(lambda: "snapshot_failed" not in faults(host), 120, "the snapshot is retried", every=0.5)
 
+    server.restic("forget", "--retry-lock", "1m", setting(host)["projects"][1]["last_id"])
+    listed(host)
+    wait_for(lambda: "snapshot_failed" in faults(host), 20, "the loss is a fault")
+    assert not setting(host)["projects"][1]["last"]
+
     seen += [host.log(), Path(host.dir, "docker.log").read_text(), json.dumps(host.kith.get("/secrets")), json.dumps(setting(host))]
     assert not [text for text in seen if "9b2e" in text or "login-7c1d" in text]
 

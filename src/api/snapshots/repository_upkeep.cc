@@ -24,6 +24,33 @@ ResticRun unlock_repository(Loop& loop, Cluster& cluster, Repository repository,
           std::move(done)};
 }
 
+ResticRun list_and_verify(Loop& loop, Cluster& cluster, const SnapshotSetting& setting,
+                          std::function<void(const Result<std::vector<Snapshot>>&)> done) {
+  const auto verify = [&cluster, setting, before = snapshot_log(cluster, setting, read_now().wall)](
+                          const std::vector<Snapshot>& all) {
+    const SnapshotLog log = snapshot_log(cluster, setting, read_now().wall);
+    for (const auto& [project, created] : log.projects()) {
+      const std::string id = log.record(project).good.id;
+      const auto is_it = [&](const Snapshot& one) { return one.good && one.id == id; };
+      if (id.empty() || id != before.record(project).good.id || std::ranges::any_of(all, is_it))
+        continue;
+      SnapshotRecord lost =
+          log.failed(project,
+                     {ErrorCode::kFailed,
+                      "snapshot " + id + " or its marker has been removed from the repository"},
+                     {});
+      lost.good = {.at = lost.good.at};  // so that no other host's record brings it back
+      cluster.write_action(std::string(kProjectActionPrefix) + project, to_json(lost),
+                           [](const Status&) {});
+    }
+  };
+  return list_snapshots(loop, cluster, setting.repository,
+                        [verify, done = std::move(done)](const Result<std::vector<Snapshot>>& all) {
+                          if (all) verify(*all);
+                          done(all);
+                        });
+}
+
 RepositoryUpkeep::RepositoryUpkeep(Loop& loop, Cluster& cluster, SnapshotSetting setting,
                                    const SnapshotLog& log, Upkeep step,
                                    std::function<void(bool worked)> done)
@@ -44,8 +71,8 @@ RepositoryUpkeep::RepositoryUpkeep(Loop& loop, Cluster& cluster, SnapshotSetting
   } else if (step == Upkeep::kPrune) {
     run(std::string(kUnlock) + "restic prune", passes);
   } else {
-    run_ = list_snapshots(
-        loop, cluster, setting_.repository,
+    run_ = list_and_verify(
+        loop, cluster, setting_,
         [this, series = log.control().series](const Result<std::vector<Snapshot>>& all) {
           all ? forget(expired_snapshots(*all, series, setting_.keep, read_now().wall))
               : record(fail(all.error()));

@@ -10,6 +10,12 @@ namespace kith {
 [[nodiscard]] ResticRun unlock_repository(Loop& loop, Cluster& cluster, Repository repository,
                                           ResticRun::Done done);
 
+/// As `list_snapshots`. A project whose last good snapshot is gone gets a failure, and so a new
+/// one.
+[[nodiscard]] ResticRun list_and_verify(
+    Loop& loop, Cluster& cluster, const SnapshotSetting& setting,
+    std::function<void(const Result<std::vector<Snapshot>>&)> done);
+
 /// Performs and records one step: forget, prune or check. Destroying it cancels it.
 class RepositoryUpkeep {
  public:

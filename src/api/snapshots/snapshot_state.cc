@@ -72,8 +72,8 @@ SnapshotStatus snapshot_status(const Cluster& cluster, WallTime now) {
   SnapshotStatus out{std::string(to_string(log.control().state))};
   for (const auto& [project, created] : log.projects()) {
     const SnapshotRecord last = log.record(project);
-    out.projects[project] = {last.good.id, last.good.at, log.next(project), last.setback.count != 0,
-                             last.good.left_out};
+    out.projects[project] = {last.good.id, last.good.id.empty() ? WallTime{} : last.good.at,
+                             log.next(project), last.setback.count != 0, last.good.left_out};
   }
   return out;
 }

@@ -76,7 +76,7 @@ class SnapshotsApi::Impl {
       const SnapshotPlan plan = snapshot_plan(cluster_, name, setting->repository);
       projects.push_back({{"name", name},
                           {"last_id", last.good.id},
-                          {"last", time(last.good.at)},
+                          {"last", last.good.id.empty() ? Json() : time(last.good.at)},
                           {"next", time(log.next(name))},
                           {"error", last.setback.error},
                           {"left_out", last.good.id.empty() ? plan.left_out : last.good.left_out}});
@@ -204,8 +204,7 @@ class SnapshotsApi::Impl {
           out.add(snapshot_json(one, series));
       exchange->send_json(200, out.finish());
     };
-    hold(exchange,
-         std::make_shared<ResticRun>(list_snapshots(loop_, cluster_, setting->repository, reply)));
+    hold(exchange, std::make_shared<ResticRun>(list_and_verify(loop_, cluster_, *setting, reply)));
   }
 
   /// Progress is dropped while the client does not read.
