@@ -134,6 +134,7 @@ class Cluster : public ClusterReader {
     bool dry_run = false;
     bool force = false;  ///< over what was edited since
     bool skip_unreadable = false;
+    bool replace = false;  ///< see RestoreDocuments
   };
   /// Puts a backup's documents back, all or none; gives what became of each, a line each.
   /// kConflict, a line each: what was edited since.

@@ -115,6 +115,8 @@ struct RestoreDocuments {
   bool force = false;  ///< over what was edited since
   bool dry_run = false;
   bool skip_unreadable = false;
+  /// For a stopped project whose data comes back too: what exists under another ID is replaced.
+  bool replace = false;
 };
 /// What the cluster remembers of this host's storage.
 struct WriteStorage {
