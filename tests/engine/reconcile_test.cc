@@ -111,6 +111,23 @@ TEST_CASE("reconciler: a loop of failures keeps five ended tasks, and no more") 
   CHECK(bench.reconciler.tasks().size() == 1);
 }
 
+TEST_CASE("reconciler: a slot that moves away and back has no failures from before") {
+  Bench bench;
+  bench.tell(
+      TaskExited{.task_id = bench.run(), .exit_code = 1, .out_of_memory = false, .error = {}});
+  const std::string id = bench.sent<StartTask>().at(0).task_id;
+  bench.running(id);
+  REQUIRE(bench.reconciler.tasks().at(0).failures == 1);
+  bench.facts = {.target = {}, .move_to = {}, .place = {}, .elsewhere = true, .evicted = true};
+  bench.update();
+  bench.pass(seconds(1));
+  REQUIRE(bench.sent<StopTask>().size() == 1);
+  bench.tell(TaskGone{.task_id = id});
+  bench.facts = {.target = Bench::me(), .move_to = {}, .place = {}};
+  bench.update();
+  CHECK(bench.reconciler.tasks().at(0).failures == 0);
+}
+
 TEST_CASE("reconciler: on-failure lets a success be") {
   Bench bench;
   bench.doc.spec.restart.condition = RestartCondition::kOnFailure;
