@@ -472,4 +472,18 @@ TEST_CASE_FIXTURE(Project, "replacement: a standby gets the difference, and only
   check_all("new");
 }
 
+TEST_CASE_FIXTURE(Project, "probe: a primary that is being set aside is not lost") {
+  CopyJob probe{};
+  probe.kind = CopyJob::Kind::kClaim;
+  probe.items = {host.item};
+  host.run(probe);
+  probe.kind = CopyJob::Kind::kProbe;
+  const Copy primary = host.copy();
+  REQUIRE(host.copier->places.set_aside(host.item, Places::Why::kDiverged));
+  REQUIRE(host.copier->ledger.put(host.item, primary));  // as before its last step
+  CHECK(answer_job(*host.copier, probe).error == "");
+  fs::remove_all(host.kept().at(0).path);
+  CHECK(answer_job(*host.copier, probe).lasting);
+}
+
 }  // namespace kith::volumes::data_jobs_test

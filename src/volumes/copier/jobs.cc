@@ -249,6 +249,13 @@ Status probe_folder(const std::string& path, const std::string& name) {
   return {};
 }
 
+/// Places::set_aside renames a copy before the ledger forgets it.
+bool being_set_aside(const CopyHost& host, const StorageItem& item, const Copy& copy) {
+  return std::ranges::any_of(host.ledger.state().kept, [&](const KeptCopy& kept) {
+    return kept.item == item && identity_of(kept.path) == copy.root;
+  });
+}
+
 /// The error is lasting if it concerns the data itself, which a running container cannot bear.
 Status probe(const CopyHost& host, const Items& items) {
   for (const StorageItem& item : items) {
@@ -256,7 +263,8 @@ Status probe(const CopyHost& host, const Items& items) {
     if (!copy) continue;
     const std::string path = host.places.locate(item, *copy);
     // It may have been renamed just now, and a missing standby is made again.
-    if (path.empty() && (copy->role != CopyRole::kPrimary || host.ledger.find(item) != copy))
+    if (path.empty() && (copy->role != CopyRole::kPrimary || being_set_aside(host, item, *copy) ||
+                         host.ledger.find(item) != copy))
       continue;
     if (Status usable = path.empty() ? gone(item) : probe_folder(path, item.text());
         !usable && host.ledger.state().check_settled(item) &&
