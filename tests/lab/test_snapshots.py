@@ -3,6 +3,7 @@
 import contextlib
 import json
 import os
+import re
 import subprocess
 import tarfile
 from pathlib import Path
@@ -111,6 +112,7 @@ def plain_restic_reads_a_protected_project_that_runs_moves_and_stops(lab):
     assert "kith-restic" not in home.cli("volume", "ls", "--orphans")
     snapshot(home, "off")
     wait_for(lambda: not left(home) + left(standby), 60, "checkpoints and caches are deleted", every=0.5)
+    assert re.search(r"Keep: +all", home.cli("snapshot", "setup", "--env-file", server.env_file(), timeout=200))
 
 
 @case(hosts=3, agents=False, seconds=500, **WITH_RESTIC)

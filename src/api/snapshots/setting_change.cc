@@ -140,14 +140,24 @@ void SettingChange::look_for_snapshots() {
       known.sequence, setting_.repository_id, SnapshotControl::State::kActive,
       known.series.empty() ? random_token() : known.series, read_now().wall};
   if (created_) return store(fresh);
-  run_ = list_snapshots(loop_, cluster_, setting_.repository,
-                        [this, fresh](const Result<std::vector<Snapshot>>& all) {
-                          if (!all) return end(fail(all.error()));
-                          SnapshotControl control = fresh;
-                          if (!all->empty() && all->back().run.series != control.series)
-                            control.state = SnapshotControl::State::kUnconfirmed;
-                          store(control);
-                        });
+  run_ = list_snapshots(
+      loop_, cluster_, setting_.repository,
+      [this, fresh](const Result<std::vector<Snapshot>>& all) {
+        if (!all) return end(fail(all.error()));
+        SnapshotControl control = fresh;
+        if (!all->empty() && all->back().run.series != control.series)
+          control.state = SnapshotControl::State::kUnconfirmed;
+        // `kith snapshot off` has dropped the rules under which they were kept.
+        if (choice_.default_keep && std::ranges::any_of(*all, [&](const Snapshot& one) {
+              return one.run.series == control.series;
+            })) {
+          setting_.keep.all = true;
+          notes_.emplace_back(
+              "The repository has earlier snapshots of this cluster. None is removed until you run "
+              "`kith snapshot setup --keep RULES`");
+        }
+        store(control);
+      });
 }
 
 void SettingChange::store(SnapshotControl control) {

@@ -19,9 +19,10 @@ void remove_snapshot_secrets(Cluster& cluster, uint64_t number, const Cluster::D
 class SettingChange {
  public:
   struct Choice {
-    bool tries = true;      ///< false: nothing about the repository has changed
-    bool existing = false;  ///< a missing repository is an error
-    bool force = false;     ///< only this host has to reach it
+    bool tries = true;          ///< false: nothing about the repository has changed
+    bool existing = false;      ///< a missing repository is an error
+    bool force = false;         ///< only this host has to reach it
+    bool default_keep = false;  ///< nobody has chosen the retention
   };
   /// With what a user should know. It may destroy the change.
   using Done = std::function<void(const Result<std::vector<std::string>>&)>;

@@ -107,11 +107,12 @@ class SnapshotsApi::Impl {
         !schedule)
       return exchange->send_error(400, schedule.error().message);
     Json others = parse_json(body).value_or(Json::object());
+    const bool default_keep = !snapshot_setting(cluster_) && !others.contains("keep");
     for (const char* key : {"at", "timezone", "keep"}) others.erase(key);
     const auto change = std::make_shared<SettingChange>(
         loop_, cluster_, images_, *setting,
         SettingChange::Choice{!others.empty(), parameter(exchange, "existing") == "1",
-                              parameter(exchange, "force") == "1"},
+                              parameter(exchange, "force") == "1", default_keep},
         [this, exchange](const Result<std::vector<std::string>>& notes) {
           notes ? show(exchange, *notes) : refuse(exchange, notes.error());
           release(exchange);
