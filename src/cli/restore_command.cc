@@ -51,9 +51,6 @@ class RestoreCommand {
     // Projects may share data, or need each other to become healthy.
     take(&ProjectRestore::download);
     take(&ProjectRestore::replace);
-    for (const auto& [project, provider] : providers_)
-      if (failed_.contains(provider) && !failed_.contains(project))
-        give_up(project, project + " needs data of " + provider + ", which was not restored");
     take(&ProjectRestore::define);
     take(&ProjectRestore::finish);
     if (text_at(state_, "snapshots") == "unconfirmed")
@@ -71,6 +68,9 @@ class RestoreCommand {
 
  private:
   void take(Status (ProjectRestore::*step)()) {
+    for (const auto& [project, provider] : providers_)
+      if (failed_.contains(provider) && !failed_.contains(project))
+        give_up(project, project + " needs data of " + provider + ", which was not restored");
     for (auto& [name, restore] : restores_)
       if (const Status done = failed_.contains(name) ? Status{} : (restore.*step)(); !done)
         give_up(name, done.error().message);
@@ -126,7 +126,7 @@ class RestoreCommand {
     if (!read) return fail(read.error());
     for (const Json& item : field(*read, {"items"}))
       items_.push_back({record.project, text_at(item, "from"), text_at(item, "name"),
-                        field(item, {"writes"}) == true});
+                        field(item, {"writes"}) == true, field(item, {"live"}) == true});
     return {};
   }
 
@@ -134,13 +134,24 @@ class RestoreCommand {
     if (Status free = check_no_drill(agent_, project); !free) return free;
     RestoreRecord wanted = attempt_at(snapshot);
     wanted.needs_images = !choice_.ignore_missing_images;
-    if (unfinished(project) && choice_.keep.empty()) wanted.spared = latest_record(project).spared;
+    wanted.kept = {choice_.keep.begin(), choice_.keep.end()};
+    if (const RestoreRecord earlier = latest_record(project);
+        unfinished(project) && earlier.snapshot == wanted.snapshot &&
+        (wanted.kept.empty() || wanted.kept == earlier.kept)) {
+      wanted.kept = earlier.kept;
+      // Before the start, the data that another project was to bring may not have come.
+      if (earlier.phase == RestoreRecord::Phase::kStarting) wanted.spared = earlier.spared;
+    }
     for (const SnapshotItem& item : items_) {
       if (item.project != project) continue;
-      const std::string provider = provider_of(item, items_);
-      if (provider != project) providers_.emplace(project, provider);
-      if (provider != project || std::ranges::count(choice_.keep, item.name) != 0)
-        wanted.spared.insert(item.name);
+      const SnapshotItem provider = provider_of(item, items_);
+      const bool shared = provider.project != project;
+      if (shared && item.consistent() && !provider.consistent() && !wanted.kept.contains(item.name))
+        return fail(project + " needs its own copy of " + item.name + ", which is inside " +
+                    provider.name + " of " + provider.project +
+                    ". Once that is restored, stop it and run `" + wanted.command() + "`");
+      if (shared) providers_.emplace(project, provider.project);
+      if (shared || wanted.kept.contains(item.name)) wanted.spared.insert(item.name);
     }
     ProjectRestore restore(client_, latest_record(project));
     Status planned = restore.plan(wanted, text_at(snapshot, "time"));

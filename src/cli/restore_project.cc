@@ -109,10 +109,14 @@ Status ProjectRestore::plan(const RestoreRecord& wanted, const std::string& take
   running_ = strings_in(field(*read, {"running"}));
   planned_ = wanted;
   planned_.decisions = read->value("decisions", uint64_t{0});
+  // A deploy since then may be the reason for this command.
+  if (record_.phase == Phase::kStarting && field(*read, {"same_images"}) == false)
+    record_.phase = Phase::kOver;
   // It has run on the restored data since, so that must not be replaced again.
   if (record_.phase == Phase::kStarting && record_.continues_as(planned_)) {
     print(record_.project + " was started on " + subject +
-          ". Only the final checks are left, and no data is replaced again.\n");
+          ". Only the final checks are left, and no data is replaced again. To restore it anew, "
+          "run the command with --abandon first.\n");
     return {};
   }
   const auto answer = client_.step("plan", client_.reader, wanted);
@@ -183,7 +187,9 @@ Status ProjectRestore::stop() {
     if (service.is_job() && (whole || std::ranges::count(services_, service.name) != 0)) {
       const auto removed = remove_running_job(client_.agent, service);
       if (!removed) return fail(removed.error());
-      if (*removed) std::erase(choice.services, service.name);
+      if (!*removed) continue;
+      std::erase(choice.services, service.name);
+      removed_jobs_.push_back(service.name);
     }
   if (whole || !choice.services.empty())
     if (Status stopped = stop_project(client_.agent, record_.project, choice); !stopped)
@@ -307,6 +313,8 @@ Status ProjectRestore::give_up(bool intact) {
                      " stays stopped. Its data may be the snapshot's, and its images are not. "
                      "`kith conflicts` lists the data that was replaced.\n"
                : project + " keeps the snapshot's data and images.\n");
+  for (const std::string& job : removed_jobs_)
+    print("Its running job " + job + " was removed, though. `kith deploy` runs it again.\n");
   return {};
 }
 

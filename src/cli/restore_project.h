@@ -66,6 +66,7 @@ class ProjectRestore {
   std::string promote_;
   std::vector<std::string> services_;  ///< of the snapshot
   std::vector<std::string> running_;   ///< those of them that were not stopped
+  std::vector<std::string> removed_jobs_;
 };
 
 }  // namespace kith

@@ -159,24 +159,30 @@ TEST_CASE_FIXTURE(Scene, "restore: data that it only reads stays, unless the hos
   record.parts[0].from = "nuc";
   const auto spares = [&](bool read_only, Presence there) {
     source.parts[0].read_only.assign(read_only ? 1 : 0, volume());
-    site.storage[host('2')] =
-        std::make_shared<StorageDoc>(StorageDoc{host('2'), "nuc", {{volume(), {there}}}, {}});
+    site.survey[host('2')].items[volume()].presence = there;
     return plan_project_restore(record, source, site).value().record.spared.contains("db");
   };
   CHECK(spares(true, Presence::kData));
+  CHECK(spares(true, Presence::kFile));
   CHECK_FALSE(spares(true, Presence::kEmpty));
   CHECK_FALSE(spares(false, Presence::kData));
 }
 
+TEST_CASE_FIXTURE(Scene, "restore: a deploy of another image shows") {
+  site.definitions.services = source.definitions.services;
+  CHECK(has_images_of(source, site));
+  site.definitions.services.begin()->second.spec.image += "2";
+  CHECK_FALSE(has_images_of(source, site));
+}
+
 TEST_CASE("restore: one project brings the data that several share") {
-  const std::vector<SnapshotItem> all = {{"a", "nas", "/media/tv", true},
-                                         {"b", "nas", "/media", false},
-                                         {"c", "nas", "/media", true},
-                                         {"d", "nuc", "/media", false},
-                                         {"e", "nas", "db", false}};
+  const std::vector<SnapshotItem> all = {
+      {"a", "nas", "/media/tv", true},    {"b", "nas", "/media", false},
+      {"l", "nas", "/media", true, true}, {"c", "nas", "/media", true},
+      {"d", "nuc", "/media", false},      {"e", "nas", "db", false}};
   std::string providers;
-  for (const SnapshotItem& item : all) providers += provider_of(item, all);
-  CHECK(providers == "cccde");
+  for (const SnapshotItem& item : all) providers += provider_of(item, all).project;
+  CHECK(providers == "ccccde");
 }
 
 TEST_CASE("restore: a record lapses only if data and definitions match") {

@@ -254,10 +254,36 @@ def projects_that_share_a_folder_come_back_together(lab):
     for folder in (media, inbox):
         put(host, f"{folder}/film", "new")
     assert (done := restore("player")).returncode == 0 and films() == ["new", "new"], done
+    host.kith_docker("service", "rm", "player_app")
+    assert (done := restore("player")).returncode == 0 and films() == ["new", "new"], done
     assert "player_app mounts data of sorter too" in restore("sorter").stderr
     assert "no such data" in restore("sorter", "--keep", "typo").stderr
     create("sorter", "migrate", "--mode", "replicated-job", "--mount", f"type=bind,src={inbox},dst=/inbox", "lab:1")
     assert (done := restore("sorter", "--keep", media)).returncode == 0 and films() == ["new", "old"], done
+
+
+@case(hosts=1, patient=True, **RESTIC)
+def a_database_does_not_come_from_another_projects_live_copy(lab):
+    server, host, apps = RestServer(lab), lab[0], f"{own_folders(lab)}/apps"
+    lab.start_agents(timeout=60)
+    put(host, f"{apps}/db/table", "whole")
+    for project, *flags in (("blog", f"--mount=type=bind,src={apps}/db,dst=/db"),
+                            ("browser", f"--mount=type=bind,src={apps},dst=/apps,ro", "--label=io.kith.snapshot=live")):
+        host.kith_docker("service", "create", "-d", f"--name={project}_app", "-l", f"com.docker.stack.namespace={project}", *flags, "lab:1")
+        lab.wait_running(f"{project}_app", 1, 90)
+    host.cli("snapshot", "setup", "--env-file", server.env_file(), "--at", "@yearly", timeout=200)
+    host.cli("snapshot", "create", timeout=300)
+    put(host, f"{apps}/db/table", "torn")
+    host.cli("snapshot", "create", "browser", timeout=300)
+
+    host, = lab.replace(host)
+    own_folders(lab)
+    lab.start_agents(timeout=60)
+    done = host.cli("snapshot", "restore", "--yes", "--all", "--env-file", server.env_file(), timeout=300, check=False)
+    assert done.returncode == 1 and "blog needs its own copy" in done.stderr and not host.engine.running("blog_app"), done
+    host.cli("stop", "-p", "browser", timeout=100)
+    host.cli("snapshot", "restore", "--yes", "blog", timeout=300)
+    assert host.path(f"{apps}/db/table").read_text() == "whole"
 
 
 @case(hosts=3, patient=True, **RESTIC | {"needs": (outside.programs, versions.compose, WordPress.build_images)})

@@ -9,6 +9,7 @@
 #include "api/restores/definitions.h"
 #include "api/restores/restore_download.h"
 #include "api/snapshots/snapshot_state.h"
+#include "api/storage/survey.h"
 #include "io/timer.h"
 
 namespace kith {
@@ -103,7 +104,7 @@ class RestoreApi::Steps {
   void take(const std::string& name, const ExchangePtr& exchange, const RestoreRecord& record) {
     using Step = Status (Steps::*)(const Call&);
     static const std::map<std::string, Step> kSteps = {
-        {"read", &Steps::read},         {"plan", &Steps::plan},       {"export", &Steps::into},
+        {"read", &Steps::read},         {"plan", &Steps::survey},     {"export", &Steps::into},
         {"download", &Steps::download}, {"replace", &Steps::replace}, {"define", &Steps::define}};
     idle_.start(kRestoreIdle);
     if (name == "record") return write(exchange, record);
@@ -206,17 +207,36 @@ class RestoreApi::Steps {
       for (const DataTree& tree : call.source->parts[i].trees)
         items.push_back({{"from", call.record.parts[i].from},
                          {"name", tree.item.name},
+                         {"live", tree.live},
                          {"writes", !call.source->only_reads(tree.item)}});
     answer_step(call.exchange, Json{{"services", services},
                                     {"items", items},
                                     {"running", running},
+                                    {"same_images", has_images_of(*call.source, *site)},
                                     {"decisions", decisions_about(*call.source, *site)},
                                     {"projects", call.source->projects}});
     return {};
   }
 
-  Status plan(const Call& call) {
-    const auto site = restore_site(cluster_, call.record.project);
+  Status survey(const Call& call) {
+    StorageQuestion question;
+    for (const PartContents& part : call.source->parts)
+      question.items.insert(question.items.end(), part.read_only.begin(), part.read_only.end());
+    if (question.items.empty()) return plan(call, {});
+    surveys_[call.record.id] = std::make_unique<Survey>(
+        loop_, cluster_, question,
+        [this, exchange = call.exchange, record = call.record,
+         source = call.source](const Survey::Outcome& found) {
+          if (const Status planned = plan({exchange, record, source}, found.answers); !planned)
+            answer_done(exchange, planned);
+          surveys_.erase(std::string(record.id));
+        });
+    return {};
+  }
+
+  Status plan(const Call& call, const StorageSurvey& found) {
+    auto site = restore_site(cluster_, call.record.project);
+    if (site) site->survey = found;
     const auto planned =
         site ? plan_project_restore(call.record, *call.source, *site) : fail(site.error());
     auto fitted =
@@ -350,6 +370,7 @@ class RestoreApi::Steps {
   Timer idle_;
   std::map<std::string, Reading> readings_;                            ///< by script
   std::map<std::string, std::shared_ptr<RestoreDownload>> downloads_;  ///< by attempt
+  std::map<std::string, std::unique_ptr<Survey>> surveys_;             ///< by attempt
   std::map<std::string, ResticRun> removals_;                          ///< by project
 };
 

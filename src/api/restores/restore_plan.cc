@@ -33,18 +33,23 @@ std::string pinned_image_text(const ServiceDoc& service) {
   return service.spec.image + (pin && !pin->pending() ? " (" + pin->key + ")" : "");
 }
 
-/// Something else fills a folder that an unprotected project only reads, such as certificates.
+/// Something else fills a folder or file that an unprotected project only reads, such as
+/// certificates.
 void spare_foreign_folders(RestoreRecord& record, const RestoreSource& source,
                            const RestoreSite& site) {
   for (size_t i = 0; i < source.parts.size(); ++i) {
     const std::string& from = record.parts[i].from;
     const NodeView* host =
         site.node(record.renames.contains(from) ? record.renames.at(from) : from);
-    if (host == nullptr || !takes_data(*host) || !site.storage.contains(host->id)) continue;
+    const auto found =
+        site.survey.find(host != nullptr && takes_data(*host) ? host->id : site.self);
+    if (found == site.survey.end()) continue;
     for (const DataTree& tree : source.parts[i].trees)
-      if (const StorageDoc::Kept* there = site.storage.at(host->id)->find(tree.item);
-          there != nullptr && there->presence == Presence::kData && source.only_reads(tree.item) &&
-          sets_of_part({{tree}}, site).empty())
+      if (const auto there = found->second.items.find(tree.item);
+          there != found->second.items.end() &&
+          (there->second.presence == Presence::kData ||
+           there->second.presence == Presence::kFile) &&
+          source.only_reads(tree.item) && sets_of_part({{tree}}, site).empty())
         record.spared.insert(tree.item.name);
   }
 }
@@ -260,14 +265,11 @@ bool RestoreSource::only_reads(const StorageItem& item) const {
   });
 }
 
-std::string provider_of(const SnapshotItem& item, const std::vector<SnapshotItem>& all) {
-  return std::ranges::min(all, {},
-                          [&](const SnapshotItem& one) {
-                            return std::tuple(
-                                one.from != item.from || !name_within(item.name, one.name),
-                                one.name.size(), !one.writes);
-                          })
-      .project;
+SnapshotItem provider_of(const SnapshotItem& item, const std::vector<SnapshotItem>& all) {
+  return std::ranges::min(all, {}, [&](const SnapshotItem& one) {
+    return std::tuple(one.from != item.from || !name_within(item.name, one.name), one.name.size(),
+                      !one.writes, one.live);
+  });
 }
 
 bool mounts_part(const ServiceDoc& service, const PartContents& part) {
@@ -304,6 +306,16 @@ Result<RestorePlan> plan_project_restore(RestoreRecord record, const RestoreSour
   auto fitted = fit_definitions(record, rest, site);
   if (!fitted) return fail(fitted.error());
   return RestorePlanner(std::move(record), rest, site, std::move(*fitted)).run();
+}
+
+bool has_images_of(const RestoreSource& source, const RestoreSite& site) {
+  return std::ranges::all_of(source.definitions.services, [&](const auto& old) {
+    const auto present = site.definitions.services.find(old.first);
+    // A pin that was pending then is resolved by now.
+    return present != site.definitions.services.end() &&
+           present->second.spec.image == old.second.spec.image &&
+           pinned_image_text(present->second).starts_with(pinned_image_text(old.second));
+  });
 }
 
 Status check_replaced(const RestoreRecord& record, const RestoreSource& source,

@@ -10,6 +10,7 @@
 
 #include "api/restores/restore_record.h"
 #include "failover/storage.h"
+#include "report/entries.h"
 #include "snapshots/layout.h"
 #include "state/backup.h"
 #include "state/network_doc.h"
@@ -47,7 +48,8 @@ struct RestoreSite {
   std::vector<CopySet> sets = {};
   std::map<NodeId, std::shared_ptr<const StorageDoc>> storage = {};
   std::map<NodeId, std::shared_ptr<const CopiesDoc>> copies = {};
-  bool witnessed = false;  ///< see StackSettings
+  bool witnessed = false;     ///< see StackSettings
+  StorageSurvey survey = {};  ///< for a plan: what the hosts have of the data that is only read
 
   /// By name or ID, one that is up before one that is not. Null if there is none.
   [[nodiscard]] const NodeView* node(const std::string& name) const;
@@ -66,6 +68,8 @@ struct RestorePlan {
 
 /// The highest CopyRank::decisions of the snapshot's data. A restore or a user's move raises it.
 [[nodiscard]] uint64_t decisions_about(const RestoreSource& source, const RestoreSite& site);
+/// Whether each service of the snapshot exists, with the snapshot's image.
+[[nodiscard]] bool has_images_of(const RestoreSource& source, const RestoreSite& site);
 /// kConflict if the services would start on another host's data than the replaced one.
 [[nodiscard]] Status check_replaced(const RestoreRecord& record, const RestoreSource& source,
                                     const RestoreSite& site);
@@ -79,11 +83,15 @@ struct SnapshotItem {
   std::string from;  ///< the host that had it
   std::string name;
   bool writes = false;
+  bool live = false;
+
+  /// Only such a copy is safe for a database.
+  [[nodiscard]] bool consistent() const { return writes && !live; }
 };
-/// Of several projects that are restored together, the one that brings `item`, which is among
-/// `all`: one with the outermost folder, and then one that writes to it.
-[[nodiscard]] std::string provider_of(const SnapshotItem& item,
-                                      const std::vector<SnapshotItem>& all);
+/// Of several projects that are restored together, the copy that brings `item`, which is among
+/// `all`: the outermost folder, and then that of a project that writes to it.
+[[nodiscard]] SnapshotItem provider_of(const SnapshotItem& item,
+                                       const std::vector<SnapshotItem>& all);
 
 struct FittedDefinitions {
   Backup groundwork;  ///< all that the services need, and the labels of nodes

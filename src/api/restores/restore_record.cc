@@ -13,7 +13,7 @@ namespace kith {
 KITH_JSON_ENUM(RestoreRecord::Phase, kStarting)
 KITH_JSON(RestorePart, restic_id, from, host)
 KITH_JSON(RestoreRecord, project, serial, phase, id, snapshot, parts, renames, running, mixed,
-          decisions, spared, needs_images, written)
+          decisions, spared, needs_images, written, kept)
 
 bool RestoreRecord::lapsed(WallTime now) const {
   constexpr int64_t kHourMs = 3'600'000;

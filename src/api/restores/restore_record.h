@@ -49,6 +49,7 @@ struct RestoreRecord {
   std::set<std::string> spared = {};  ///< volumes and paths of the snapshot that stay as they are
   bool needs_images = true;           ///< false: one that cannot be had does not stop it
   WallTime written = {};
+  std::set<std::string> kept = {};  ///< those of `spared` that the user has named
 
   /// No service of the project may start.
   [[nodiscard]] bool holds() const {
