@@ -130,11 +130,15 @@ def interrupt_at_each_step(lab, interrupt):
     book.run(home, "compose up -d")
     book.check_and_write(home, "compose")
     home.drive.sync()
+    late = ""
     for step in ("kept by the cluster", "Stopping container", "Creating network", "Creating service", "book_web: "):
+        if step in late:  # the last interruption has already hit this step
+            continue
         command = book.start(home, "kith protect --yes")
         seen = []
         assert any(seen.append(line) or step in line for line in command.stdout), (step, seen)
         interrupt(book, command)
+        late = command.stdout.read()
     book.run(home, "kith protect --yes")
     assert not home.docker("ps", "-q", "-f", "label=com.docker.compose.oneoff")
     primary = lab[book.state(home)["primary"]]
@@ -151,7 +155,8 @@ def it_finishes_after_a_kill_at_each_step(lab):
 
 @case(hosts=3, agents=False, disk_mb=4000, seconds=700)
 def it_finishes_after_a_power_cut_at_each_step(lab):
-    def cut(book, _):
+    def cut(book, command):
+        os.killpg(command.pid, signal.SIGKILL)  # a power cut takes the lab a moment
         lab["h1"].power_off()
         book.boot(lab["h1"])
 
