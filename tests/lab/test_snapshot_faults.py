@@ -278,7 +278,8 @@ def a_standby_that_missed_a_restore_does_not_take_over(lab):
 
     standby.kill_agent()
     wait_for(lambda: down(home, "h2"), 60, "h2 is down")
-    assert "is not protected yet" in snapshot(home, *RESTORE, "--timeout", "30", status=1)
+    said = snapshot(home, *RESTORE, "--timeout", "30", status=1)
+    assert "bank is at risk" in said and "has the snapshot's data and images" in said, said
     bank.check_serves(home, "saved")
     home.power_off()
     standby.start_agent(timeout=60)
