@@ -64,9 +64,13 @@ def cross_sources(target: Target) -> dict[str, str]:
     return sources
 
 
-def cross_file(target: Target) -> str:
+def cross_file(target: Target, draft: bool) -> str:
     root = sysroot(target)
     flags = ["-isystem", f"{root}/usr/include", "-isystem", f"{root}/usr/include/{target.triplet}", *target.flags]
+    link_flags = [f"-L{root}/usr/lib/{target.triplet}"]
+    if draft and target.family == "arm":
+        # Beyond 16 MiB of Thumb code, GNU ld drops the Thumb bit of glibc's ifunc resolvers, and the program crashes before main.
+        link_flags.append("-fuse-ld=gold")
     return f"""[binaries]
 c = ['ccache', '{target.triplet}-gcc']
 cpp = ['ccache', '{target.triplet}-g++']
@@ -77,7 +81,7 @@ exe_wrapper = {target.emulator}
 [built-in options]
 c_args = {list(target.flags)}
 cpp_args = {flags}
-cpp_link_args = ['-L{root}/usr/lib/{target.triplet}']
+cpp_link_args = {link_flags}
 [properties]
 sys_root = '{root}'
 pkg_config_libdir = ['{root}/usr/lib/{target.triplet}/pkgconfig', '{root}/usr/share/pkgconfig']
@@ -97,13 +101,13 @@ def build_folder(target: Target, draft: bool) -> Path:
 def build(target: Target, programs: Sequence[str], draft: bool = False) -> Path:
     """Returns the build folder. `draft`: cross builds are not optimised, and take a third of the time."""
     folder = build_folder(target, draft)
-    if (cross := folder / "cross.ini").exists() and cross.read_text() != cross_file(target):
+    if (cross := folder / "cross.ini").exists() and cross.read_text() != cross_file(target, draft):
         shutil.rmtree(folder)
     if not (folder / "build.ninja").exists():
         folder.mkdir(exist_ok=True)
         options = ["--prefix=/usr", f"-Dlink={target.link}", f"-Db_pie={str(target.link == 'static-pie').lower()}"]
         if not target.native:
-            cross.write_text(cross_file(target))
+            cross.write_text(cross_file(target, draft))
             # A 32-bit compiler warns of every index that is computed in 64 bits.
             options += ["--cross-file", str(cross), "-Dwerror=false"]
             if draft:

@@ -17,7 +17,7 @@ from builds import ROOT, TARGETS, Target, build, cached, unpack_debian
 from packages import output
 
 DIST = ROOT / "dist"
-UNIT_TESTS = ("tests/gossip/test_gossip", "tests/state/test_state", "tests/placement/test_placement")
+UNIT_TESTS = ("tests/gossip/test_gossip", "tests/state/test_state", "tests/placement/test_placement", "tests/schedules/test_schedules")
 MACHINES = {"x86-64": "X86-64", "arm64": "AArch64", "armv7": "ARM"}  # as readelf names them
 # What the build needs of a system besides the packages that `./run` installs.
 BASE_SYSTEM = ("base-files", "dash", "coreutils", "sed", "util-linux", "git")
