@@ -67,8 +67,10 @@ test("control characters are spelled out, but for tab and newline", () => {
   assert.equal(visible("a\x00\r\x7f\x9b\u202eb\t\n😀"), "a\\u0000\\u000d\\u007f\\u009b\\u202eb\t\n😀");
 });
 
+const unattended = { problems: [] };
+
 test("the verdict is green only if every service that should run does", () => {
-  const of = (...states) => verdict({ services: states.map((state) => ({ state })), hosts: [], causes: [] });
+  const of = (...states) => verdict({ services: states.map((state) => ({ state })), hosts: [], causes: [], unattended });
   assert.deepEqual(of("up", "up", "stopped", "completed"), { tone: "good", word: "All 2 services are up" });
   assert.deepEqual(of("up", "degraded", "down"), { tone: "bad", word: "1 of 3 services is down" });
   for (const state of ["starting", "updating", "degraded"]) assert.notEqual(of("up", state).tone, "good");
@@ -85,7 +87,7 @@ test("nothing that rests on a silent host is green", () => {
     const hosts = hostsWith({ nas: state });
     const causes = ["dead", "engine down"].includes(state) ? [{ host: "nas" }] : [];
     const shown = [
-      verdict({ services: [service], hosts, causes }),
+      verdict({ services: [service], hosts, causes, unattended }),
       serviceStatus(service, hosts),
       taskStatus({ state: "running", wanted: true }, hosts[0]),
       ...hosts.map(({ name }) => protectionStatus(BLOG, hostsWith({ [name]: state }))),
@@ -95,22 +97,31 @@ test("nothing that rests on a silent host is green", () => {
 });
 
 test("a project at risk, a failed drill and a second writer show in the verdict", () => {
-  const state = { services: [{ state: "up" }], hosts: hostsWith({}), causes: [] };
+  const state = { services: [{ state: "up" }], hosts: hostsWith({}), causes: [], unattended };
   assert.equal(verdict(state, [BLOG], [{ fault: false }]).tone, "good");
   assert.equal(verdict(state, [BLOG], [{ fault: true }]).tone, "bad");
   for (const change of [{ protection: "at_risk" }, { drill: { result: "failed" } }])
     assert.deepEqual(verdict(state, [{ ...BLOG, ...change }]), { tone: "warn", word: "The service is up, but blog is at risk" });
 });
 
+test("a failed snapshot shows in the verdict, also if nothing runs", () => {
+  const failed = { hosts: [], causes: [], unattended: { problems: [{ code: "snapshot_failed" }] } };
+  for (const state of ["up", "scheduled"]) {
+    const { tone, word } = verdict({ ...failed, services: [{ state }] });
+    assert.equal(tone, "warn");
+    assert.match(word, /, but a snapshot failed$/);
+  }
+});
+
 test("a drill excuses the outage of its own project only", () => {
   const drilled = [{ ...BLOG, services: ["blog_db"], drill: { result: "running" } }];
-  const without = (name) => verdict({ services: [{ name, state: "down" }], hosts: hostsWith({}), causes: [] }, drilled);
+  const without = (name) => verdict({ services: [{ name, state: "down" }], hosts: hostsWith({}), causes: [], unattended }, drilled);
   assert.deepEqual(without("blog_db"), { tone: "busy", word: "blog is in a drill" });
   assert.equal(without("wiki_db").tone, "bad");
 });
 
 test("a dead host is blamed only for the risks that it causes", () => {
-  const cause = { host: "nuc", services: [], problems: [{ code: "standby_down", service: "blog_db" }] };
+  const cause = { host: "nuc", services: [], symptoms: [{ code: "standby_down", service: "blog_db" }] };
   const blamed = (service, code) => isBehind(cause, { protection: "at_risk", services: [service], objections: [{ code }] });
   assert.ok(blamed("blog_db", "standby_down") && blamed("wiki_db", "voters_down"));
   assert.ok(!blamed("wiki_db", "standby_down") && !blamed("blog_db", "port_in_use"));
