@@ -129,17 +129,23 @@ TEST_CASE_FIXTURE(
   copy();
   const TestLink link(*a, *b);
   link.wait_current();
+  // Quiet frames keep an idle standby current between its looks at its own files.
+  const auto wait_repaired = [&](const std::string& name) {
+    link.wait_until(
+        [&] { return read_file(b->path() + name).value_or("") == *read_file(a->path() + name); });
+    link.wait_equal();
+  };
   fs::remove(b->path() + "/album/3");
-  link.wait_equal();
+  wait_repaired("/album/3");
   CHECK(b->kept().empty());
   put_file(b->path() + "/rows", "a mistake");
-  link.wait_equal();
+  wait_repaired("/rows");
   CHECK(link.state().sent_bytes < kAlbum / 4);
   REQUIRE(b->kept().size() == 1);
   CHECK(b->kept()[0].names == Names{"rows"});
   CHECK(*read_file(b->kept()[0].path + "/rows") == "a mistake");
   fs::rename(b->path(), trees.outside + "/gone");
-  link.wait_equal();
+  wait_repaired("/rows");
 }
 
 TEST_CASE_FIXTURE(Pair, "copier: scrubs find bad sectors on both sides, and lose no good version") {
