@@ -10,6 +10,7 @@
 #include <cstring>
 
 #include "volumes/copier/checkpoints.h"
+#include "volumes/copier/installation.h"
 #include "volumes/copier/kept.h"
 #include "volumes/copier/replacements.h"
 #include "volumes/copier/standby.h"
@@ -70,14 +71,6 @@ Status make_primaries(CopyHost& host, const Copies& copies, const CopyRank& rank
     }
     return Status{};
   });
-}
-
-/// kInvalid: the copy is gone, or belongs in another place.
-Status check_installable(const CopyHost& host, const StorageItem& item, const Copy& copy) {
-  const std::string found = host.places.locate(item, copy);
-  if (found.empty()) return gone(item);
-  if (Status same = host.places.check_same_place(item, copy); !same) return same;
-  return found == copy.path ? Status{} : host.places.check_unused(item, copy.path);
 }
 
 /// `primary`: they must be that already.
@@ -272,7 +265,7 @@ Status probe(const CopyHost& host, const Items& items) {
       return usable;
   }
   const Status docker = probe_folder(host.places.folder(), "Docker's data");
-  return docker ? docker : fail(docker.error().message);
+  return docker ? rehearse_promotion(host, items) : fail(docker.error().message);
 }
 
 Result<bool> has_own_writes(CopyHost& host, const CopyJob& job) {

@@ -13,6 +13,10 @@ namespace kith::volumes {
   return docker_root + "/kith-copies";
 }
 
+[[nodiscard]] inline bool is_volume(const StorageItem& item) {
+  return item.kind == StorageItem::Kind::kVolume;
+}
+
 [[nodiscard]] std::string random_id();
 [[nodiscard]] uint64_t random_number();
 
