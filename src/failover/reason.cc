@@ -165,6 +165,13 @@ constexpr std::array kWordings = {
     Wording{Code::kPrimariesSplit, "primaries_split",
             "its volumes have their primary copies on different hosts. Bring them together, and "
             "run `kith move --no-copy {slot} HOST`; what that host lacks starts empty"},
+    Wording{Code::kRunsAlone, "runs_alone",
+            "it was started alone on {host}. Protection resumes when the other hosts are back"},
+    Wording{Code::kVotersUninformed, "voters_uninformed",
+            "it may not run, because {0} cannot store which copy is the newest, and the other "
+            "voters are too few. Repair that disk, or start another voter{1}"},
+    Wording{Code::kCannotStore, "cannot_store",
+            "{host} cannot write to its data_dir, so it does not count in a failover: {0}"},
     Wording{Code::kCopierTrouble, "copier_trouble", "{host} reports: {0}"},
     Wording{Code::kPrimaryUnfit, "primary_unfit", "{host} cannot run it: {0}. {1}"},
     Wording{Code::kNoStandby, "no_standby", "it has no standby copy yet"},

@@ -130,6 +130,7 @@ struct CopySet {
   bool relieved = false;               ///< the owner has given up, and a standby can take over
   NodeId rival = {};     ///< the primary before an automatic promotion, which has not yielded yet
   NodeId comparer = {};  ///< the primary or its rival, which has yet to look for its own writes
+  NodeId alone = {};     ///< the host on which a user has started it without a majority
 
   std::vector<NodeId> candidates = {};           ///< for standbys, the best first; some may be down
   std::map<NodeId, std::string> obstacles = {};  ///< why the members could not start on a standby

@@ -12,6 +12,7 @@
 
 namespace kith {
 
+struct CopySet;
 struct Drafting;
 struct FailoverInput;
 
@@ -81,6 +82,16 @@ class LocalTasks {
   virtual void attached(const std::string& task_id, const std::vector<Attachment>& attachments) = 0;
   [[nodiscard]] virtual std::vector<LeaseWish> lease_wishes() const = 0;
   virtual void renewed(std::span<const Lease> leases, Now now) = 0;
+};
+
+/// What other controllers may know of this host's leases. LeaseController implements it.
+class LocalLeases {
+ public:
+  virtual ~LocalLeases() = default;
+  /// Empty if no member needs a lease.
+  [[nodiscard]] virtual std::span<const NodeId> voters_of(const CopySet& set) const = 0;
+  /// A member runs here, or may, beyond what its voters have granted.
+  [[nodiscard]] virtual bool waived(const CopySet& set) const = 0;
 };
 
 }  // namespace kith

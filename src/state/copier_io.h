@@ -28,6 +28,7 @@ struct SendOrder {
   /// No container of the services runs: send what they wrote at once, also without Docker.
   bool idle = false;
   bool frozen = false;  ///< their lease has lapsed; like any change, this starts a round at once
+  Duration max_lag{};   ///< beyond this the standby does not take over; zero: no limit
   bool operator==(const SendOrder&) const = default;
 };
 

@@ -52,6 +52,13 @@ struct PublishedCopy {
   bool operator==(const PublishedCopy&) const = default;
 };
 
+/// A user's `kith start --alone` of one service on one host.
+struct AloneStart {
+  uint64_t decisions = 0;  ///< of the rank that the host's copy got for it
+  bool ended = false;      ///< a majority is back
+  bool operator==(const AloneStart&) const = default;
+};
+
 /// `copies/<node>`
 struct CopiesDoc {
   NodeId node;
@@ -61,6 +68,9 @@ struct CopiesDoc {
   std::vector<KeptCopy> kept = {};
   std::map<std::string, std::string> troubles = {};     ///< by CopySet::name
   std::map<std::string, ProjectFilesState> files = {};  ///< by project
+  std::map<std::string, AloneStart> alone = {};         ///< by service ID
+  /// This host's branches that lost to another history, after one of the two was started alone.
+  std::vector<uint64_t> lost_branches = {};
   bool operator==(const CopiesDoc&) const = default;
 
   [[nodiscard]] const PublishedCopy* find(const StorageItem& item) const;

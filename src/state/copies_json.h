@@ -100,9 +100,11 @@ KITH_JSON(Copy, role, lineage, rank, digest, round, taken, successor, verified, 
 KITH_JSON(KeptCopy, item, id, path, since, diverged, form, bytes, files, names, partial, seed,
           branch)
 KITH_JSON(PublishedCopy, copy, since, standbys, stopping, unheard, stale, sent_all, absent, writes)
-KITH_JSON(CopiesDoc, node, name, port, copies, kept, troubles, files)
+KITH_JSON(AloneStart, decisions, ended)
+KITH_JSON(CopiesDoc, node, name, port, copies, kept, troubles, files, alone, lost_branches)
 KITH_JSON(TransferDoc, slot, service_id, from, to, mode, items, decisions, moves, refused)
-KITH_JSON(SendOrder, items, to, address, services, interval, hand_over, verify, idle, frozen)
+KITH_JSON(SendOrder, items, to, address, services, interval, hand_over, verify, idle, frozen,
+          max_lag)
 KITH_JSON(ReceiveOrder, items, from, note_every, from_name, project)
 KITH_JSON(CopyOrders, sends, receives)
 KITH_JSON(CopyJob, id, kind, items, rank, round, winner, kept)

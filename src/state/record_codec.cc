@@ -235,6 +235,8 @@ constexpr auto kInfoFields = [](auto& field, auto& info) {
   field("images", info.images);
   field.list("unfit", info.unfit, kUnfitFields);
   field("policy_changes", info.policy_changes);
+  field("store_fault", info.store_fault);
+  field("unstored", info.unstored);
 };
 
 constexpr auto kSlotFields = [](auto& field, auto& slot) {

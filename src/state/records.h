@@ -230,6 +230,9 @@ struct NodeInfo {
   std::vector<uint64_t> images = {};
   std::vector<Unfit> unfit = {};
   std::vector<uint64_t> policy_changes = {};  ///< that it confirms: ServiceDoc::policy_change
+  std::string store_fault = {};               ///< why it cannot store documents; empty: it can
+  /// The copy sets whose stored records would let an outdated copy start after its next boot.
+  std::vector<std::string> unstored = {};
 };
 
 /// Swarm's, in Swarm's order.

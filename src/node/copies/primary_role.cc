@@ -215,7 +215,8 @@ void PrimaryRole::add_orders(const CopySet& set, CopyOrders& orders) const {
          peer == successor_ ? hand_over_ : 0,
          0,
          idle_since_ != kNever,
-         frozen_});
+         frozen_,
+         set.policy.max_lag});
   }
 }
 
