@@ -6,6 +6,15 @@
 #include "state/action_record.h"
 
 namespace kith {
+namespace {
+
+auto without_result(std::function<void(Status)> done) {
+  return [done = std::move(done)](const Result<std::string>& outcome) {
+    done(outcome ? Status{} : fail(outcome.error()));
+  };
+}
+
+}  // namespace
 
 AgentCopies::AgentCopies(Loop& loop, Node& node, const Config& config, const Identity& identity,
                          CopierLink::Told tell, Submit submit)
@@ -55,6 +64,10 @@ void AgentCopies::move(const SlotKey& slot, const NodeId& to, bool no_copy,
           });
 }
 
+void AgentCopies::start_alone(const SlotKey& slot, std::function<void(Status)> done) {
+  submit_(StartAlone{slot}, without_result(std::move(done)));
+}
+
 void AgentCopies::discard(const StorageItem& item, const std::string& kept,
                           std::function<void(Status)> done) {
   CopyJob job{.kind = CopyJob::Kind::kDiscard, .items = {}, .kept = kept};
@@ -68,10 +81,7 @@ Result<FileBundle> AgentCopies::project_files(const std::string& project) const 
 }
 
 void AgentCopies::publish_files(FileBundle bundle, bool force, std::function<void(Status)> done) {
-  submit_(PublishFiles{std::move(bundle), force},
-          [done = std::move(done)](const Result<std::string>& outcome) {
-            done(outcome ? Status{} : fail(outcome.error()));
-          });
+  submit_(PublishFiles{std::move(bundle), force}, without_result(std::move(done)));
 }
 
 }  // namespace kith

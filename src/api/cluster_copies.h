@@ -32,6 +32,8 @@ class ClusterCopies {
   virtual void move(const SlotKey& slot, const NodeId& to, bool no_copy,
                     std::vector<std::string> binds,
                     std::function<void(Result<std::optional<TransferDoc>>)> done) = 0;
+  /// See StartAlone.
+  virtual void start_alone(const SlotKey& slot, std::function<void(Status)> done) = 0;
   /// Deletes this host's standby copy of the item, or its kept copy with that id.
   virtual void discard(const StorageItem& item, const std::string& kept,
                        std::function<void(Status)> done) = 0;

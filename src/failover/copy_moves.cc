@@ -58,6 +58,29 @@ class MovePlanner {
     return can_send(*from_) ? carry() : promote();
   }
 
+  Planned alone() {
+    const auto refuse_start = [&](const std::string& why) {
+      return fail(ErrorCode::kConflict, wish_.slot.service + " cannot start alone here: " + why);
+    };
+    if (set_ == nullptr || set_->since.empty() || !find_group() || !hosts_.find(wish_.to))
+      return refuse_start("it has no standby copies");
+    to_ = *hosts_.find(wish_.to);
+    if (!hosts_.usable(to_))
+      return refuse_start(
+          "this host is a witness, drained or paused, or its Docker does not answer");
+    items_ = set_->items;
+    if (items_.empty()) return std::nullopt;
+    from_ = hosts_.find(set_->owner());
+    if (from_ && from_ != to_ && can_send(*from_))
+      return refuse_start(hosts_.name(*from_) +
+                          " is up and has the newest data. Run the command there");
+    if (!has_whole_copy(hosts_[to_], items_))
+      return refuse_start(
+          "this host has no whole copy of its data. `kith volume ls` lists the copies");
+    if (set_->unfit.contains(wish_.to)) return refuse_start(set_->unfit.at(wish_.to).cause);
+    return transfer(TransferDoc::Mode::kPromote);
+  }
+
  private:
   bool find_group() {
     for (StorageGroup& group : storage_groups(view_, hosts_))
@@ -245,6 +268,12 @@ class MovePlanner {
 Result<std::optional<TransferDoc>> plan_transfer(const StorageView& view, const StoragePlan& plan,
                                                  const MoveWish& wish) {
   return MovePlanner(view, plan, wish).run();
+}
+
+Result<std::optional<TransferDoc>> plan_alone_start(const StorageView& view,
+                                                    const StoragePlan& plan, const SlotKey& slot,
+                                                    const NodeId& host) {
+  return MovePlanner(view, plan, {slot, host}).alone();
 }
 
 }  // namespace kith

@@ -21,4 +21,10 @@ struct MoveWish {
                                                                const StoragePlan& plan,
                                                                const MoveWish& wish);
 
+/// The promotion that `kith start --alone` begins with. Nothing: the set has no copies.
+[[nodiscard]] Result<std::optional<TransferDoc>> plan_alone_start(const StorageView& view,
+                                                                  const StoragePlan& plan,
+                                                                  const SlotKey& slot,
+                                                                  const NodeId& host);
+
 }  // namespace kith

@@ -613,7 +613,9 @@ Result<Drafted> draft(const Edit& edit, const Catalog& catalog, const DocStore& 
   if (const auto* move = std::get_if<MoveSlot>(&edit))
     return make(*move, catalog, docs, work, host.self, now);
   if (const auto* copies = std::get_if<WriteCopies>(&edit))
-    return Drafted{copies_key(copies->doc.node), false, to_json(copies->doc), {}};
+    return draft_copies(copies->doc, catalog);
+  if (const auto* alone = std::get_if<StartAlone>(&edit))
+    return draft_alone(*alone, catalog, work, host.self);
   if (const auto* end = std::get_if<EndTransfer>(&edit)) return draft_end(*end, catalog);
   if (const auto* files = std::get_if<PublishFiles>(&edit))
     return draft_files(*files, catalog, host.self, now, rng);

@@ -140,6 +140,11 @@ struct MoveSlot {
   bool no_copy = false;
   std::vector<std::string> binds = {};  ///< see `binds_named`
 };
+/// `kith start --alone`: the slot's copy set runs on this host's copy, and needs no lease until a
+/// majority is back.
+struct StartAlone {
+  SlotKey slot;
+};
 /// What the cluster knows of this host's copies.
 struct WriteCopies {
   CopiesDoc doc;
@@ -164,11 +169,12 @@ struct PublishFiles {
 struct WriteAction {
   ActionRecord record;
 };
-using Edit = std::variant<CreateService, UpdateService, RemoveService, CreateData, UpdateData,
-                          RemoveData, CreateNetwork, RemoveNetwork, UpdateNode, RemoveNode, KeyEdit,
-                          Enrol, ClaimIndex, MoveNetwork, WriteHomes, RestoreDocuments, MoveHome,
-                          WriteVoters, PinImage, EndPolicyChange, WriteStorage, ForgetStorage,
-                          MoveSlot, WriteCopies, EndTransfer, PublishFiles, WriteAction>;
+using Edit =
+    std::variant<CreateService, UpdateService, RemoveService, CreateData, UpdateData, RemoveData,
+                 CreateNetwork, RemoveNetwork, UpdateNode, RemoveNode, KeyEdit, Enrol, ClaimIndex,
+                 MoveNetwork, WriteHomes, RestoreDocuments, MoveHome, WriteVoters, PinImage,
+                 EndPolicyChange, WriteStorage, ForgetStorage, MoveSlot, WriteCopies, EndTransfer,
+                 PublishFiles, WriteAction, StartAlone>;
 
 /// The document an edit comes to.
 struct Drafted {

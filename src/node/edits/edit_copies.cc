@@ -50,6 +50,31 @@ Result<std::optional<Drafted>> draft_transfer(const MoveSlot& edit, const Catalo
   return Drafted{transfer_key((*transfer)->slot), false, body, body};
 }
 
+Result<Drafted> draft_alone(const StartAlone& edit, const Catalog& catalog, const Work& work,
+                            const NodeId& self) {
+  const StorageView view = storage_view(catalog, work.nodes(), {});
+  const StoragePlan plan = plan_storage(view);
+  const auto promotion = plan_alone_start(view, plan, edit.slot, self);
+  if (!promotion) return fail(promotion.error());
+  CopiesDoc doc = catalog.copies().contains(self) ? *catalog.copies().at(self)
+                                                  : CopiesDoc{self, catalog.name_of(self)};
+  for (const SlotKey& member : plan.copy_set_of(edit.slot)->members) {
+    AloneStart& start = doc.alone[catalog.services().at(member.service)->id];
+    start = {*promotion ? (*promotion)->decisions : start.decisions + 1};
+  }
+  Drafted out{copies_key(self), false, to_json(doc), {}};
+  if (*promotion) out.with.push_back({transfer_key(edit.slot), false, to_json(**promotion), {}});
+  return out;
+}
+
+Drafted draft_copies(CopiesDoc doc, const Catalog& catalog) {
+  if (const auto stored = catalog.copies().find(doc.node); stored != catalog.copies().end())
+    for (const auto& [service, start] : stored->second->alone)
+      if (!start.ended && doc.alone[service].decisions < start.decisions)
+        doc.alone[service] = start;
+  return {copies_key(doc.node), false, to_json(doc), {}};
+}
+
 Result<Drafted> draft_end(const EndTransfer& edit, const Catalog& catalog) {
   const auto at = catalog.transfers().find(transfer_key(edit.slot));
   if (at == catalog.transfers().end() || at->second->decisions != edit.decisions)

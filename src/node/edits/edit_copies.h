@@ -12,6 +12,10 @@ namespace kith {
                                                             const Catalog& catalog,
                                                             const Work& work,
                                                             const std::vector<ServiceDoc>& listed);
+[[nodiscard]] Result<Drafted> draft_alone(const StartAlone& edit, const Catalog& catalog,
+                                          const Work& work, const NodeId& self);
+/// It keeps a StartAlone that was stored after `doc` was made.
+[[nodiscard]] Drafted draft_copies(CopiesDoc doc, const Catalog& catalog);
 [[nodiscard]] Result<Drafted> draft_end(const EndTransfer& edit, const Catalog& catalog);
 /// The host's record of copies without the item; empty if it does not have it.
 [[nodiscard]] std::vector<Drafted> forget_copy(const ForgetStorage& edit, const Catalog& catalog);
