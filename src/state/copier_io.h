@@ -122,6 +122,7 @@ struct CopierFacts {
   std::map<std::string, FileReport> files = {};  ///< by project
   std::vector<FileCheck> checked = {};           ///< since the facts before
   std::vector<StorageItem> replaced = {};        ///< by a restore, since the facts before
+  std::vector<IgnoredData> ignored = {};
   /// Only links have stayed current since then, and probes have passed. Not sent by the copier.
   bool routine = false;
 };

@@ -71,6 +71,7 @@ struct CopiesDoc {
   std::map<std::string, AloneStart> alone = {};         ///< by service ID
   /// This host's branches that lost to another history, after one of the two was started alone.
   std::vector<uint64_t> lost_branches = {};
+  std::vector<IgnoredData> ignored = {};
   bool operator==(const CopiesDoc&) const = default;
 
   [[nodiscard]] const PublishedCopy* find(const StorageItem& item) const;

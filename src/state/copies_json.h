@@ -82,14 +82,14 @@ KITH_JSON_ENUM(TransferDoc::Mode, kTake)
 KITH_JSON_ENUM(CopyJob::Kind, kCompare)
 KITH_JSON_ENUM(OwnWrites, kUnreadable)
 KITH_JSON_ENUM(ProjectFile::Kind, kLink)
-KITH_JSON(ParentFolder, mode, uid, gid, mount)
-KITH_JSON(ProjectFile, kind, mode, uid, gid, content, author, history)
-KITH_JSON(FileBundle, project, version, forced, read, mounted, data, excluded, parents, files)
-KITH_JSON(ProjectFilesState, version, joined, runs, ready, trouble, note)
-KITH_JSON(FileOrder, bundle, runs)
+KITH_JSON(ParentFolder, mode, uid, gid, mount, acl)
+KITH_JSON(ProjectFile, kind, mode, uid, gid, content, author, history, acl)
+KITH_JSON(FileBundle, project, version, forced, read, mounted, data, excluded, parents, files, acls)
+KITH_JSON(ProjectFilesState, version, joined, runs, ready, trouble, note, missing)
+KITH_JSON(FileOrder, bundle, runs, primary)
 KITH_JSON(FileOrders, projects)
 KITH_JSON(FileReport, state, edits)
-KITH_JSON(FileCheck, id, edited, behind, foreign, faults)
+KITH_JSON(FileCheck, id, edited, behind, foreign, faults, exposed)
 KITH_JSON(Endpoint, host, port)
 KITH_JSON(SlotKey, service, index)
 KITH_JSON(Branch, id, fork, digest)
@@ -99,9 +99,11 @@ KITH_JSON(Copy, role, lineage, rank, digest, round, taken, successor, verified, 
           labels, above, boot, crash, restored)
 KITH_JSON(KeptCopy, item, id, path, since, diverged, form, bytes, files, names, partial, seed,
           branch)
+KITH_JSON(IgnoredData::Extent, bytes, written, partial)
+KITH_JSON(IgnoredData, item, path, aside, found, copy)
 KITH_JSON(PublishedCopy, copy, since, standbys, stopping, unheard, stale, sent_all, absent, writes)
 KITH_JSON(AloneStart, decisions, ended)
-KITH_JSON(CopiesDoc, node, name, port, copies, kept, troubles, files, alone, lost_branches)
+KITH_JSON(CopiesDoc, node, name, port, copies, kept, troubles, files, ignored, alone, lost_branches)
 KITH_JSON(TransferDoc, slot, service_id, from, to, mode, items, decisions, moves, refused)
 KITH_JSON(SendOrder, items, to, address, services, interval, hand_over, verify, idle, frozen,
           max_lag)
@@ -112,7 +114,8 @@ KITH_JSON(CopyLink, items, peer, sends, greeted, current_at, caught_up, total_by
           sent_bytes, pauses, last_pause, error, lasting, verified, difference, flaw, slowed,
           longest_pause)
 KITH_JSON(CopyJobEnd, id, error, lasting, differs)
-KITH_JSON(CopierFacts, up, fault, port, copies, kept, links, done, files, checked, replaced)
+KITH_JSON(CopierFacts, up, fault, port, copies, kept, links, done, files, checked, replaced,
+          ignored)
 
 template <class T>
 [[nodiscard]] std::string json_text(const T& value) {

@@ -51,6 +51,7 @@ uint64_t ProjectFile::digest() const {
   uint64_t hash = stable_hash(content);
   for (const uint32_t part : {static_cast<uint32_t>(kind), mode, uid, gid})
     hash = hash_combine(hash, part);
+  if (!acl.empty()) hash = hash_combine(hash, stable_hash(acl));
   return hash | 1U;
 }
 
@@ -110,7 +111,7 @@ Status check_bundle(const FileBundle& bundle) {
     if (Status plain = check_plain_path(path); !plain) return plain;
     if (root_above(roots, path) == nullptr)
       return fail(ErrorCode::kInvalid, path + " is neither read nor mounted by the project");
-    if (!from_base64(file.content))
+    if (!from_base64(file.content) || !from_base64(file.acl))
       return fail(ErrorCode::kInvalid, "the content of " + path + " is not base64");
   }
   return {};

@@ -24,9 +24,12 @@ struct ParentFolder {
   uint32_t mode = 0;
   uint32_t uid = 0;
   uint32_t gid = 0;
-  bool mount = false;  ///< it is a mount point
+  bool mount = false;    ///< it is a mount point
+  std::string acl = {};  ///< as in ProjectFile
   bool operator==(const ParentFolder&) const = default;
 };
+/// By path. `PATH/..` stands for the private folders that links hide above PATH, and has only a
+/// mode.
 using ParentFolders = std::map<std::string, ParentFolder>;
 
 struct ProjectFile {
@@ -38,10 +41,11 @@ struct ProjectFile {
   std::string content = {};            ///< in base64; of a link, its target
   NodeId author = {};                  ///< that published this version
   std::vector<uint64_t> history = {};  ///< digests of the versions before, the newest first
+  std::string acl = {};                ///< its ACLs as extended attributes, in base64
   bool operator==(const ProjectFile&) const = default;
 
   [[nodiscard]] bool absent() const { return kind == Kind::kAbsent; }
-  /// Of kind, mode, owner and content; 0 if it is absent. It reveals a guessed password.
+  /// Of kind, mode, owner, ACLs and content; 0 if it is absent. It reveals a guessed password.
   [[nodiscard]] uint64_t digest() const;
   [[nodiscard]] bool same_content(const ProjectFile& other) const {
     return kind == other.kind && content == other.content;
@@ -69,6 +73,7 @@ struct FileBundle {
   std::vector<std::string> excluded = {};  ///< where no standby marker may stay
   ParentFolders parents = {};
   FileTree files = {};
+  bool acls = false;  ///< `files` have their ACLs. 0.3.0 drops those, and this.
   bool operator==(const FileBundle&) const = default;
 
   /// `read` and `mounted`, without those that lie in a mounted folder.
@@ -84,13 +89,15 @@ struct ProjectFilesState {
   bool ready = false;        ///< no mounted file is missing, outdated or foreign
   std::string trouble = {};  ///< why its mounted files differ from the cluster's, with the fix
   std::string note = {};     ///< the same of the other files
+  bool missing = false;      ///< files were deleted on the primary, and stay so
   bool operator==(const ProjectFilesState&) const = default;
 };
 
 /// Tells a copier to keep the files in place.
 struct FileOrder {
   FileBundle bundle;
-  bool runs = false;  ///< this host runs the project, or is about to
+  bool runs = false;     ///< this host runs the project, or is about to
+  bool primary = false;  ///< also while the project is stopped
   bool operator==(const FileOrder&) const = default;
 };
 
@@ -107,6 +114,7 @@ struct FileCheck {
   std::vector<std::string> behind = {};   ///< neither the bundle's version nor an edit of it
   std::vector<std::string> foreign = {};  ///< those of them that kith may not overwrite
   std::vector<std::string> faults = {};   ///< why files or copies cannot be put there
+  std::vector<std::string> exposed = {};  ///< private on their source, and would not be there
 };
 
 /// Fails for a path that is not plain and absolute, and with kTooLarge above a limit.

@@ -119,6 +119,22 @@ struct KeptCopy {
   [[nodiscard]] std::string name() const { return item.name + "@" + id; }
 };
 
+/// Files that someone has put where containers would find an item, on a host that is its standby.
+struct IgnoredData {
+  struct Extent {
+    int64_t bytes = 0;
+    WallTime written = {};
+    bool partial = false;  ///< there was no time to count all of it
+    bool operator==(const Extent&) const = default;
+  };
+  StorageItem item;
+  std::string path = {};
+  std::string aside = {};  ///< begins unused paths on the same disk
+  Extent found = {};
+  Extent copy = {};
+  bool operator==(const IgnoredData&) const = default;
+};
+
 /// Whether a host that has `own` may take rounds from a primary of this rank.
 [[nodiscard]] bool may_follow(const Copy& own, const CopyRank& source);
 
