@@ -69,6 +69,7 @@ struct CopyJob {
   uint64_t round = 0;                ///< of kPromote: the image that they must be; 0: any
   std::vector<Lineage> winner = {};  ///< of kRetire and kCompare, by item
   std::string kept = {};             ///< of kDiscard: a KeptCopy's id
+  std::string host = {};             ///< this host's name, for commands in errors
 };
 
 /// Replaces the orders before it. Files without an order stay as they are.

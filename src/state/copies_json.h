@@ -96,9 +96,9 @@ KITH_JSON(Branch, id, fork, digest)
 KITH_JSON(Lineage, seed, branches, sequence)
 KITH_JSON(CopyRank, decisions, generation, automatic)
 KITH_JSON(Copy, role, lineage, rank, digest, round, taken, successor, verified, file, root, path,
-          labels, above, boot, crash, restored)
+          labels, above, boot, crash, restored, content, mount, disk, inode)
 KITH_JSON(KeptCopy, item, id, path, since, diverged, form, bytes, files, names, partial, seed,
-          branch)
+          branch, refused)
 KITH_JSON(IgnoredData::Extent, bytes, written, partial)
 KITH_JSON(IgnoredData, item, path, aside, found, copy)
 KITH_JSON(PublishedCopy, copy, since, standbys, stopping, unheard, stale, sent_all, absent, writes)
@@ -109,7 +109,7 @@ KITH_JSON(SendOrder, items, to, address, services, interval, hand_over, verify, 
           max_lag)
 KITH_JSON(ReceiveOrder, items, from, note_every, from_name, project)
 KITH_JSON(CopyOrders, sends, receives)
-KITH_JSON(CopyJob, id, kind, items, rank, round, winner, kept)
+KITH_JSON(CopyJob, id, kind, items, rank, round, winner, kept, host)
 KITH_JSON(CopyLink, items, peer, sends, greeted, current_at, caught_up, total_bytes, read_bytes,
           sent_bytes, pauses, last_pause, error, lasting, verified, difference, flaw, slowed,
           longest_pause)

@@ -83,13 +83,19 @@ struct Copy {
   std::string crash = {};  ///< the last `boot` that ended with such writes
   /// Of a primary: the decisions of its last restore. A copy with fewer has the data from before.
   uint64_t restored = 0;
+  /// Changes whenever the owner has put another folder or file in its place. 0: never.
+  uint64_t content = 0;
+  // Of a primary; empty until the copier has seen it in its place.
+  std::string mount = {};  ///< the mount point that it lies under
+  std::string disk = {};   ///< identifies the top folder of that mount
+  std::string inode = {};  ///< identifies a single file
   bool operator==(const Copy&) const = default;
 
   [[nodiscard]] bool whole() const { return role != CopyRole::kStandby || round != 0; }
 };
 using Copies = std::map<StorageItem, Copy>;
 
-/// Data that was in the way of another copy. Only a user removes it.
+/// Data that was in the way of another copy. Only a user removes it, unless it is earlier content.
 struct KeptCopy {
   enum class Form : uint8_t {
     kWhole,
@@ -97,6 +103,7 @@ struct KeptCopy {
     kGoodFiles,    ///< the standby's versions of files that seem damaged on the primary
   };
   static constexpr size_t kMaxNames = 5;
+  static constexpr const char* kEarlierPrefix = "earlier-";
 
   StorageItem item;
   std::string id;
@@ -113,10 +120,13 @@ struct KeptCopy {
   // Of the copy that it was. Zero: it is never rewound.
   uint64_t seed = 0;
   uint64_t branch = 0;
+  uint64_t refused = 0;  ///< the decisions of the move that failed because it was damaged
   bool operator==(const KeptCopy&) const = default;
 
   /// `shop_db@1a2b3c4d`
   [[nodiscard]] std::string name() const { return item.name + "@" + id; }
+  /// What a standby had before the owner replaced or removed it. It expires, and is no fault.
+  [[nodiscard]] bool earlier() const { return id.starts_with(kEarlierPrefix); }
 };
 
 /// Files that someone has put where containers would find an item, on a host that is its standby.

@@ -17,7 +17,8 @@ Copy steady(Copy copy, std::vector<uint64_t>& rounds) {
   copy.root.clear();
   copy.path.clear();
   copy.labels.clear();
-  copy.above = copy.boot = copy.crash = {};
+  copy.above = copy.boot = copy.crash = copy.mount = copy.disk = copy.inode = {};
+  copy.content = 0;
   if (copy.role == CopyRole::kClosed) return copy;
   copy.lineage.sequence = 0;
   copy.digest = {};
@@ -65,7 +66,10 @@ CopiesDoc CopiesRecord::draft(const CopierFacts& facts) const {
     // Good versions of damaged files must not hide behind old failovers.
     for (const bool good : {true, false})
       for (const KeptCopy& kept : facts.kept)
-        if ((kept.form == KeptCopy::Form::kGoodFiles) == good) doc.kept.push_back(kept);
+        if ((kept.form == KeptCopy::Form::kGoodFiles) == good && !kept.earlier())
+          doc.kept.push_back(kept);
+    for (const KeptCopy& kept : facts.kept)
+      if (kept.earlier()) doc.kept.push_back(kept);
     if (doc.kept.size() > kMaxKeptListed) doc.kept.resize(kMaxKeptListed);
     std::erase_if(doc.copies, [&](const auto& one) { return !facts.copies.contains(one.first); });
     std::vector<uint64_t> rounds;

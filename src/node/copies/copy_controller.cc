@@ -49,6 +49,17 @@ uint64_t branch_on(const Context& ctx, const NodeId& node, const StorageItem& it
   return record == nullptr ? 0 : record->copy.lineage.branch();
 }
 
+/// For a primary whose data is not in its place.
+std::string start_choices(const Context& ctx, const CopySet& set) {
+  const std::string move = "`kith move --no-copy " + set.name() + " ";
+  std::string out = ". " + move + ctx.setup.name + "` starts on what is there now";
+  for (const auto& [node, doc] : ctx.catalog.copies())
+    if (!ctx.work.hidden(node) &&
+        whole_standbys({.id = node, .copies = doc.get()}, set.items) == set.items)
+      return out + ", and " + move + doc->name + "` on the standby copy. The other one is kept";
+  return out;
+}
+
 }  // namespace
 
 void CopyController::handle(const CopierFacts& facts) {
@@ -407,6 +418,7 @@ std::string CopyController::trouble(const CopySet& set, const Part& part) const 
 
 void CopyController::send(CopyJob job, JobDone done) {
   job.id = ++last_job_;
+  job.host = ctx_.setup.name;
   jobs_[job.id] = std::move(done);
   ctx_.out.copier.emplace_back(std::move(job));
 }
@@ -635,8 +647,7 @@ Result<Reason> CopyController::hold_start(StartTask& start) {
   if (!check->second) return hold(kCheckingCopy);
   start.takes_over = part.promoted_at > ctx_.now.mono - kToRestart;
   if (check->second->empty()) return Reason{};
-  return fail(*check->second + ". `kith volume ls` shows its copies, and `kith move --no-copy " +
-              set->name() + " HOST` starts it on one, or empty if that host has none");
+  return fail(*check->second + start_choices(ctx_, *set));
 }
 
 bool CopyController::hands_over() const {

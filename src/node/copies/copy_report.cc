@@ -123,6 +123,7 @@ const char* reason_of(const KeptCopy& kept) {
   if (kept.form == KeptCopy::Form::kGoodFiles)
     return kept.diverged ? "files changed in a power cut of the primary"
                          : "files seem damaged on the primary";
+  if (kept.earlier()) return "replaced or removed on the primary";
   if (kept.id.starts_with(kDamagedCopyPrefix)) return "damaged standby copy";
   if (kept.id.starts_with(kReplacedCopyPrefix)) return "replaced by a restore";
   return kept.diverged ? "written on both sides" : "in the way of a copy";
@@ -163,7 +164,8 @@ void report_copies(const Context& ctx, const CopierFacts& facts, StatusReport& r
     for (const KeptCopy& one : doc->kept) {
       if (!ctx.catalog.roster().contains(node)) break;
       if (one.form != KeptCopy::Form::kGoodFiles) {
-        kept += one.id.starts_with(kReplacedCopyPrefix) ? 0 : 1;  // the user asked for those
+        // The user has caused these two kinds.
+        kept += one.earlier() || one.id.starts_with(kReplacedCopyPrefix) ? 0 : 1;
         continue;
       }
       Symptom& damage = report.warn(
