@@ -323,7 +323,7 @@ void Agent::open_storage(const Identity& identity) {
       },
       [this](Edit one, Created done) { edit(std::move(one), std::move(done)); });
   storage_ = std::make_unique<AgentStorage>(
-      loop_, *node_, *copies_, config_.engine.docker_socket, config_.data_dir,
+      loop_, *this, *node_, *copies_, config_.engine.docker_socket, config_.data_dir,
       [this](const HostEvent& event) {
         node_->host(event, wake(), effects_);
         soon();

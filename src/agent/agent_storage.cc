@@ -1,6 +1,10 @@
 #include "agent/agent_storage.h"
 
+#include <netinet/in.h>
 #include <sys/statvfs.h>
+
+#include <linux/netfilter.h>
+#include <linux/netfilter/nf_tables.h>
 
 #include <utility>
 
@@ -8,10 +12,42 @@
 #include "failover/input.h"
 #include "node/store/listed_volumes.h"
 #include "node/store/storage_needs.h"
+#include "overlay/nat/nft_batch.h"
+#include "overlay/nat/nft_socket.h"
+#include "overlay/netlink/host_listeners.h"
+#include "state/host_facts.h"
 
 namespace kith {
+namespace {
 
-AgentStorage::AgentStorage(Loop& loop, Node& node, ClusterCopies& copies,
+/// Writes and removes a chain that no packet passes, and that needs the modules of kith's own
+/// rules.
+Status try_nftables() {
+  auto socket = NftSocket::open();
+  if (!socket) return fail(socket.error());
+  const auto send = [&](NftBatch& batch) {
+    const Bytes bytes = batch.finish();
+    return socket->send(bytes, batch.last_sequence());
+  };
+  constexpr std::string_view kName = "kith-trial";
+  NftBatch trial(NFPROTO_IPV4, kName);
+  trial.add_table();
+  trial.add_chain(kName);
+  trial.rule(kName, [&] {
+    trial.destination_type();
+    trial.connection(NFT_CT_STATE);
+    trial.masquerade();
+  });
+  trial.to_one_of(kName, {Ipv4{INADDR_LOOPBACK}, Ipv4{INADDR_LOOPBACK + 1}}, 0);
+  if (Status written = send(trial); !written) return written;
+  NftBatch removal(NFPROTO_IPV4, kName);
+  removal.delete_table();
+  return send(removal);
+}
+
+}  // namespace
+
+AgentStorage::AgentStorage(Loop& loop, Cluster& cluster, Node& node, ClusterCopies& copies,
                            const std::string& engine_socket, std::string data_dir,
                            std::function<void(const HostEvent&)> tell, Submit submit,
                            std::function<void(uint64_t)> dismiss)
@@ -21,7 +57,8 @@ AgentStorage::AgentStorage(Loop& loop, Node& node, ClusterCopies& copies,
       tell_(std::move(tell)),
       submit_(std::move(submit)),
       dismiss_(std::move(dismiss)),
-      data_dir_(std::move(data_dir)) {
+      data_dir_(std::move(data_dir)),
+      evidence_(loop, cluster) {
   if (!engine_socket.empty())
     probe_ =
         std::make_unique<StorageProbe>(loop, engine_socket, [this] { tell_(StorageChanged{}); });
@@ -45,11 +82,22 @@ void AgentStorage::probe(StorageQuestion question,
                        [this, done = std::move(done)](Result<StorageAnswer> answer) {
                          if (answer)
                            answer->lags = copy_lags(copies_.copier(), node_.self(), read_now());
+                         if (answer && answer->host) add_kernel_facts(*answer->host);
                          done(std::move(answer));
                        });
   loop_.post([done = std::move(done)] {
     done(fail(ErrorCode::kUnavailable, "this host runs no containers"));
   });
+}
+
+void AgentStorage::add_kernel_facts(HostFacts& facts) {
+  if (const Status tried = nftables_tried_ ? Status{} : try_nftables(); !tried)
+    facts.nftables_fault = tried.error().message;
+  nftables_tried_ = facts.nftables_fault.empty();
+  for (const auto& [one, user] : host_listeners().value_or(ListenerOwners{}))
+    if (!one.address6 && facts.listeners.size() < HostFacts::kMaxListeners)
+      facts.listeners.push_back(
+          {one.protocol == PortProtocol::kTcp ? "tcp" : "udp", one.port, one.address});
 }
 
 std::vector<StorageItem> AgentStorage::items_of(std::span<const std::string> specs) const {

@@ -6,6 +6,7 @@
 
 #include "api/cluster_copies.h"
 #include "api/cluster_storage.h"
+#include "api/projects/host_evidence.h"
 #include "engine/docker/storage_probe.h"
 #include "node/node.h"
 
@@ -17,14 +18,16 @@ class AgentStorage final : public ClusterStorage {
   using Submit = std::function<void(Edit, std::function<void(Status)>)>;
 
   /// `engine_socket`: empty for a witness. `tell` hands an event to the node.
-  AgentStorage(Loop& loop, Node& node, ClusterCopies& copies, const std::string& engine_socket,
-               std::string data_dir, std::function<void(const HostEvent&)> tell, Submit submit,
+  AgentStorage(Loop& loop, Cluster& cluster, Node& node, ClusterCopies& copies,
+               const std::string& engine_socket, std::string data_dir,
+               std::function<void(const HostEvent&)> tell, Submit submit,
                std::function<void(uint64_t conflict_id)> dismiss);
 
   void engine_up(const EngineUp& up);
   void run(ProbeStorage command);
 
   [[nodiscard]] ClusterCopies& copies() override { return copies_; }
+  [[nodiscard]] HostEvidence& evidence() override { return evidence_; }
   void probe(StorageQuestion question, std::function<void(Result<StorageAnswer>)> done) override;
   [[nodiscard]] std::vector<StorageItem> items_of(
       std::span<const std::string> specs) const override;
@@ -47,6 +50,8 @@ class AgentStorage final : public ClusterStorage {
   void dismiss(const ConflictEntry& conflict) override;
 
  private:
+  void add_kernel_facts(HostFacts& facts);
+
   Loop& loop_;
   Node& node_;
   ClusterCopies& copies_;
@@ -56,6 +61,8 @@ class AgentStorage final : public ClusterStorage {
   std::string data_dir_;
   std::string docker_root_;              ///< empty until Docker has answered
   std::unique_ptr<StorageProbe> probe_;  ///< null for a witness
+  HostEvidence evidence_;
+  bool nftables_tried_ = false;  ///< with success
 };
 
 }  // namespace kith

@@ -13,6 +13,7 @@
 namespace kith {
 
 class ClusterCopies;
+class HostEvidence;
 struct DiskUse;
 struct FailoverInput;
 
@@ -23,6 +24,7 @@ class ClusterStorage {
   virtual ~ClusterStorage() = default;
 
   [[nodiscard]] virtual ClusterCopies& copies() = 0;
+  [[nodiscard]] virtual HostEvidence& evidence() = 0;
   /// Looks at this host. kUnavailable: it has no engine, or that does not answer.
   virtual void probe(StorageQuestion question, std::function<void(Result<StorageAnswer>)> done) = 0;
   /// What services with these specs name.

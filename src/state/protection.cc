@@ -142,7 +142,9 @@ std::string to_json(const Protection& protection) {
                            {"standby", protection.standby},
                            {"excluded", protection.excluded},
                            {"files", protection.files},
-                           {"off", protection.off}});
+                           {"off", protection.off},
+                           {"home", protection.home},
+                           {"services", protection.services}});
 }
 
 Result<Protection> protection_from_json(std::string_view json) {
@@ -159,6 +161,8 @@ Result<Protection> protection_from_json(std::string_view json) {
   read_texts(top["excluded"], out.excluded);
   read_texts(top["files"], out.files);
   top["off"].read(out.off);
+  top["home"].read(out.home);
+  read_texts(top["services"], out.services);
   if (fault.any()) return fail(ErrorCode::kInvalid, "a project's setting: " + fault.message);
   return out;
 }

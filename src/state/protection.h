@@ -33,6 +33,9 @@ struct Protection {
   std::vector<std::string> excluded = {};  ///< absolute paths, and names of volumes
   std::vector<std::string> files = {};     ///< bind sources that are project files
   bool off = false;                        ///< it is being removed from the services
+  // Releases before 0.4.0 leave these empty.
+  std::string home = {};                   ///< the name of the host where its owner expects it
+  std::vector<std::string> services = {};  ///< of its last deployment, without jobs
   bool operator==(const Protection&) const = default;
 };
 [[nodiscard]] std::string protection_config_name(std::string_view stack);

@@ -4,6 +4,7 @@
 
 #include <cstdint>
 #include <map>
+#include <memory>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -55,6 +56,7 @@ struct ItemDisk {
   std::string device = {};  ///< `8:1`
   int64_t free_bytes = -1;
   bool sd_card = false;
+  std::string inner_mount = {};  ///< a folder in the item that is another file system
   bool operator==(const ItemDisk&) const = default;
 };
 
@@ -90,6 +92,7 @@ struct StorageQuestion {
   bool measure = false;  ///< sizes too, which takes up to a few seconds
   bool users = false;    ///< also list its containers
   bool all = false;      ///< every volume is an item
+  bool host = false;     ///< also its HostFacts
 };
 /// How far a standby copy is behind, by the clock of the host that says so.
 struct CopyLag {
@@ -97,12 +100,14 @@ struct CopyLag {
   NodeId node;  ///< that has the copy
   Duration lag{};
 };
+struct HostFacts;
 struct StorageAnswer {
   std::map<StorageItem, StorageFacts> items = {};
   /// Of `list`: kData or kShared, by name. Anonymous volumes are left out.
   std::optional<std::map<std::string, Presence>> volumes = {};
   std::vector<StorageUser> users = {};
   std::vector<CopyLag> lags = {};
+  std::shared_ptr<HostFacts> host = {};  ///< null unless asked for, and from agents before 0.4.0
 };
 
 /// A volume's driver and options as one comparable text; empty for a plain local volume.

@@ -6,6 +6,7 @@
 
 #include "api/cluster_storage.h"
 #include "api/json.h"
+#include "state/host_facts.h"
 
 namespace kith {
 namespace {
@@ -62,6 +63,37 @@ Result<std::vector<StorageItem>> items_from(const Json& list) {
   return out;
 }
 
+Json host_facts_json(const HostFacts& facts) {
+  Json out = {{"nftables_fault", facts.nftables_fault}};
+  for (const auto& [name, network] : facts.networks) {
+    Json& one = out["networks"].emplace_back(Json{{"name", name},
+                                                  {"driver", network.driver},
+                                                  {"of_kith", network.of_kith},
+                                                  {"containers", network.containers}});
+    for (const Ipv4Prefix& subnet : network.subnets) one["subnets"].push_back(subnet.text());
+  }
+  for (const HostFacts::Listener& one : facts.listeners)
+    out["listeners"].push_back(
+        {{"protocol", one.protocol}, {"port", one.port}, {"address", one.address.text()}});
+  return out;
+}
+
+HostFacts host_facts_from(const Json& json) {
+  HostFacts out{.nftables_fault = text_of(member(json, "nftables_fault"))};
+  for (const Json& one : list_at(json, "networks")) {
+    HostFacts::Network& network = out.networks[text_of(member(one, "name"))];
+    network = {text_of(member(one, "driver")), flag_at(one, "of_kith")};
+    for (const Json& name : list_at(one, "containers")) network.containers.insert(text_of(&name));
+    for (const Json& text : list_at(one, "subnets"))
+      if (const auto subnet = Ipv4Prefix::parse(text_of(&text))) network.subnets.push_back(*subnet);
+  }
+  for (const Json& one : list_at(json, "listeners"))
+    out.listeners.push_back({text_of(member(one, "protocol")),
+                             static_cast<uint16_t>(number_at(one, "port", 0)),
+                             Ipv4::parse(text_of(member(one, "address"))).value_or(Ipv4{})});
+  return out;
+}
+
 /// Empty if the host can be asked.
 std::string why_silent(const NodeEntry& node) {
   const Liveness liveness = node.view.liveness;
@@ -85,7 +117,8 @@ std::string question_json(const StorageQuestion& question) {
   return dump({{"items", items_json(question.items)},
                {"measure", question.measure},
                {"users", question.users},
-               {"all", question.all}});
+               {"all", question.all},
+               {"host", question.host}});
 }
 
 Result<StorageQuestion> question_from(const std::string& body) {
@@ -93,8 +126,8 @@ Result<StorageQuestion> question_from(const std::string& body) {
   if (!json.is_object()) return fail(ErrorCode::kInvalid, "the body is not a JSON object");
   auto items = items_from(list_at(json, "items"));
   if (!items) return fail(items.error());
-  return StorageQuestion{std::move(*items), flag_at(json, "all"), flag_at(json, "measure"),
-                         flag_at(json, "users"), flag_at(json, "all")};
+  return StorageQuestion{std::move(*items),      flag_at(json, "all"), flag_at(json, "measure"),
+                         flag_at(json, "users"), flag_at(json, "all"), flag_at(json, "host")};
 }
 
 std::string answer_json(const StorageAnswer& answer) {
@@ -110,7 +143,8 @@ std::string answer_json(const StorageAnswer& answer) {
                 {"file_system", facts.disk.type},
                 {"device", facts.disk.device},
                 {"free_bytes", facts.disk.free_bytes},
-                {"sd_card", facts.disk.sd_card}});
+                {"sd_card", facts.disk.sd_card},
+                {"inner_mount", facts.disk.inner_mount}});
     items.push_back(std::move(one));
   }
   Json users = Json::array();
@@ -129,14 +163,18 @@ std::string answer_json(const StorageAnswer& answer) {
     lags.emplace_back(to_json(one.item))
         .update({{"node", one.node.hex()},
                  {"lag_ms", std::chrono::ceil<std::chrono::milliseconds>(one.lag).count()}});
-  return dump(
-      {{"items", std::move(items)}, {"containers", std::move(users)}, {"lags", std::move(lags)}});
+  return dump({{"items", std::move(items)},
+               {"containers", std::move(users)},
+               {"lags", std::move(lags)},
+               {"host", answer.host ? host_facts_json(*answer.host) : Json()}});
 }
 
 Result<StorageAnswer> answer_from(const std::string& body) {
   const Json json = parse_flat(body);
   if (!json.is_object()) return fail(ErrorCode::kInvalid, "its answer is not a JSON object");
   StorageAnswer out;
+  if (const Json* host = member(json, "host"); host != nullptr && host->is_object())
+    out.host = std::make_shared<HostFacts>(host_facts_from(*host));
   for (const Json& one : list_at(json, "items"))
     if (const auto item = item_from(one))
       out.items[*item] = {presence_from(text_of(member(one, "is"))),
@@ -146,7 +184,8 @@ Result<StorageAnswer> answer_from(const std::string& body) {
                           flag_at(one, "partial"),
                           {number_at(one, "modified_ms", 0)},
                           {text_of(member(one, "file_system")), text_of(member(one, "device")),
-                           number_at(one, "free_bytes", -1), flag_at(one, "sd_card")}};
+                           number_at(one, "free_bytes", -1), flag_at(one, "sd_card"),
+                           text_of(member(one, "inner_mount"))}};
   for (const Json& one : list_at(json, "containers")) {
     const auto text = [&](std::string_view key) { return text_of(member(one, key)); };
     const auto items = [&](std::string_view key) {
@@ -164,14 +203,14 @@ Result<StorageAnswer> answer_from(const std::string& body) {
 }
 
 Survey::Survey(Loop& loop, Cluster& cluster, const StorageQuestion& question,
-               std::function<void(Outcome)> done, Duration patience)
+               std::function<void(Outcome)> done, Duration patience, const NodeId& only)
     : done_(std::move(done)), own_deadline_(loop, [this, self = cluster.self()] {
         answered(self, fail("its Docker is slow"));
       }) {
   const std::weak_ptr<bool> here = here_;
   for (const NodeEntry& node : cluster.nodes()) {
     const NodeId id = node.view.id;
-    if (node.info && !node.info->engine.present) continue;
+    if ((node.info && !node.info->engine.present) || (!only.none() && id != only)) continue;
     if (std::string why = why_silent(node); !why.empty()) {
       outcome_.silent[id] = std::move(why);
       continue;

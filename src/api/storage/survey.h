@@ -33,9 +33,10 @@ class Survey {
     std::map<NodeId, std::string> silent;  ///< the other hosts: `is down`
     bool complete = true;                  ///< every host that is up and can answer has
   };
-  /// `done` is never called from inside the constructor, and may destroy this.
+  /// `done` is never called from inside the constructor, and may destroy this. With `only`, no
+  /// other host is asked.
   Survey(Loop& loop, Cluster& cluster, const StorageQuestion& question,
-         std::function<void(Outcome)> done, Duration patience = kPatience);
+         std::function<void(Outcome)> done, Duration patience = kPatience, const NodeId& only = {});
 
  private:
   void answered(const NodeId& node, Result<StorageAnswer> answer);

@@ -100,9 +100,13 @@ void measure(const Folder& folder, dev_t device, int depth, Instant until, Stora
       return;
     }
     struct stat info {};
-    if (fstatat(dirfd(folder.get()), name, &info, AT_SYMLINK_NOFOLLOW | AT_NO_AUTOMOUNT) != 0 ||
-        info.st_dev != device)
+    if (fstatat(dirfd(folder.get()), name, &info, AT_SYMLINK_NOFOLLOW | AT_NO_AUTOMOUNT) != 0)
       continue;
+    if (info.st_dev != device) {
+      // A Btrfs subvolume is in no list of mounts.
+      if (S_ISDIR(info.st_mode) && out.disk.inner_mount.empty()) out.disk.inner_mount = name;
+      continue;
+    }
     count(info, out);
     if (!S_ISDIR(info.st_mode)) continue;
     if (const Folder inner = open_folder(dirfd(folder.get()), name, O_NOFOLLOW))
@@ -120,6 +124,19 @@ Presence presence_of(const std::string& path, struct stat& info) {
   // A folder that cannot be read may hold data, as on an NFS share that squashes root.
   errno = 0;
   return !folder || next_name(folder) != nullptr || errno != 0 ? Presence::kData : Presence::kEmpty;
+}
+
+/// The first mount of another device below `folder`, relative to it.
+std::string mount_inside(const std::string& folder, const std::string& device) {
+  const std::string mountinfo = contents("/proc/self/mountinfo");
+  std::istringstream lines(mountinfo);
+  for (std::string skipped, point;
+       std::getline(lines >> skipped >> skipped >> skipped >> skipped >> point, skipped);) {
+    point = unescaped(point);
+    if (point.starts_with(folder + "/") && mount_of(point, mountinfo).device != device)
+      return point.substr(folder.size() + 1);
+  }
+  return {};
 }
 
 ItemDisk disk_of(const MountEntry& mount) {
@@ -196,6 +213,7 @@ StorageFacts survey_path(const std::string& path, Duration budget) {
       (!folder && out.presence != Presence::kFile))
     return out;
   out.bytes = 0;
+  out.disk.inner_mount = mount_inside(real, own.device);
   count(info, out);
   if (folder)
     if (const Folder top = open_folder(AT_FDCWD, path.c_str(), 0))

@@ -10,6 +10,7 @@
 #include "engine/docker/path_survey.h"
 #include "io/http.h"
 #include "io/standby_marker.h"
+#include "state/host_facts.h"
 
 namespace kith {
 namespace {
@@ -69,6 +70,25 @@ std::vector<StorageUser> users_in(const std::string& body) {
     }
   }
   return out;
+}
+
+HostFacts networks_in(const std::string& body) {
+  HostFacts out;
+  for (const Json& one : Json::parse(body, nullptr, false)) {
+    HostFacts::Network& network = out.networks[text(at(one, "Name"))];
+    network = {text(at(one, "Driver")), at(one, "Labels").contains("io.kith.network")};
+    for (const Json& config : at(at(one, "IPAM"), "Config"))
+      if (const auto subnet = Ipv4Prefix::parse(text(at(config, "Subnet"))))
+        network.subnets.push_back(*subnet);
+  }
+  return out;
+}
+
+void add_network_members(const std::string& containers, HostFacts& out) {
+  for (const Json& one : Json::parse(containers, nullptr, false))
+    for (auto& [name, network] : out.networks)
+      if (at(at(one, "NetworkSettings"), "Networks").contains(name))
+        for (const Json& path : at(one, "Names")) network.containers.insert(text(path).erase(0, 1));
 }
 
 }  // namespace
@@ -186,9 +206,15 @@ void StorageProbe::next_step(Job& job) {
   if (std::exchange(left.list, false))
     return get(job, "/volumes",
                listing([this, &job](const std::string& body) { take_list(job, body); }));
+  if (std::exchange(left.host, false))
+    return get(job, "/networks", listing([&job](const std::string& body) {
+                 job.answer.host = std::make_shared<HostFacts>(networks_in(body));
+               }));
   if (std::exchange(left.users, false))
-    return get(job, "/containers/json?all=1",
-               listing([&job](const std::string& body) { job.answer.users = users_in(body); }));
+    return get(job, "/containers/json?all=1", listing([&job](const std::string& body) {
+                 job.answer.users = users_in(body);
+                 if (job.answer.host) add_network_members(body, *job.answer.host);
+               }));
   if (left.items.empty()) return finish_if_done(job);
   const StorageItem item = std::move(left.items.back());
   left.items.pop_back();

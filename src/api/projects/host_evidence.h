@@ -1,0 +1,49 @@
+#pragma once
+
+#include <functional>
+#include <map>
+#include <memory>
+#include <set>
+#include <vector>
+
+#include "api/storage/survey.h"
+
+namespace kith {
+
+/// The last answers of hosts about their containers, networks and kernels. A host is asked only
+/// when somebody wants a verdict, and nothing is stored, so a dead disk cannot hold back bad news.
+class HostEvidence {
+ public:
+  struct Entry {
+    StorageAnswer answer = {};
+    Instant answered = Instant::min();  ///< when the question of `answer` was put
+    Instant asked = Instant::min();
+    Instant awaited_since = kNever;  ///< the first question that has had no answer
+    std::unique_ptr<Survey> survey = {};
+  };
+
+  HostEvidence(Loop& loop, Cluster& cluster);
+
+  /// Asks those of `hosts` that were last asked `age` ago, and forgets all other hosts. `done` is
+  /// called when they have answered or are late, possibly from within this call.
+  void refresh(const std::set<NodeId>& hosts, Duration age, std::function<void()> done);
+  /// Null if it was never asked.
+  [[nodiscard]] const Entry* find(const NodeId& host) const;
+
+ private:
+  static constexpr Duration kPatience = std::chrono::seconds(15);
+  /// A host is late after this, or after kShortWait if it has answered within kPatience before.
+  static constexpr Duration kWait = std::chrono::seconds(4);
+  static constexpr Duration kShortWait = std::chrono::milliseconds(500);
+  static constexpr size_t kMaxWaiting = 256;
+
+  void release();
+
+  Loop& loop_;
+  Cluster& cluster_;
+  Timer timer_;
+  std::map<NodeId, Entry> hosts_;
+  std::vector<std::function<void()>> waiting_;
+};
+
+}  // namespace kith

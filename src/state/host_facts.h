@@ -1,0 +1,35 @@
+#pragma once
+
+// What a takeover depends on beside storage. A host gathers it without touching a data disk.
+
+#include <cstdint>
+#include <map>
+#include <set>
+#include <string>
+#include <vector>
+
+#include "base/ipv4.h"
+
+namespace kith {
+
+struct HostFacts {
+  /// One of Docker's.
+  struct Network {
+    std::string driver;
+    bool of_kith = false;
+    std::vector<Ipv4Prefix> subnets = {};
+    std::set<std::string> containers = {};  ///< names
+  };
+  struct Listener {
+    std::string protocol;
+    uint16_t port = 0;
+    Ipv4 address = {};  ///< none: all
+  };
+  static constexpr size_t kMaxListeners = 4096;  ///< TCP first, then the lowest ports
+
+  std::map<std::string, Network> networks = {};  ///< by name
+  std::vector<Listener> listeners = {};          ///< IPv4
+  std::string nftables_fault = {};
+};
+
+}  // namespace kith
