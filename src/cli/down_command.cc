@@ -64,8 +64,12 @@ Status remove_stack_networks(const AgentClient& agent, const std::string& name) 
       all = fail(done.error());
   }
   const Instant end = read_now().mono + kDockerRemoves;
+  const auto lingers = [&](const std::string& network) {
+    const auto found = ask_json(agent, "/networks/" + percent_encode(network));
+    return found && !field(*found, {"Labels"}).contains("com.docker.compose.network");
+  };
   for (const std::string& network : removed)
-    while (agent.ask("GET", "/networks/" + percent_encode(network))) {
+    while (lingers(network)) {
       if (read_now().mono >= end)
         return fail("network " + network + " is still on this host; see `kith doctor`");
       std::this_thread::sleep_for(std::chrono::milliseconds(100));

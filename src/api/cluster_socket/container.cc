@@ -9,6 +9,7 @@
 
 #include "api/time_text.h"
 #include "api/words.h"
+#include "overlay/plan/engine_name.h"
 #include "state/run_options.h"
 
 namespace kith {
@@ -77,12 +78,13 @@ void read_networks(const EngineJson& networks, ClusterContainer& out) {
   if (!networks.is_object()) return;
   for (const auto& [name, one] : networks.items()) {
     const EngineJson& bits = engine_field(one, "IPPrefixLen");
-    out.networks[name] = {.id = text_at(one, "NetworkID"),
-                          .address = text_at(one, "IPAddress"),
-                          .prefix_bits = bits.is_number_unsigned() ? bits.get<unsigned>() : 0,
-                          .address6 = text_at(one, "GlobalIPv6Address"),
-                          .gateway = text_at(one, "Gateway"),
-                          .mac = text_at(one, "MacAddress")};
+    out.networks[overlay_name(name)] = {
+        .id = text_at(one, "NetworkID"),
+        .address = text_at(one, "IPAddress"),
+        .prefix_bits = bits.is_number_unsigned() ? bits.get<unsigned>() : 0,
+        .address6 = text_at(one, "GlobalIPv6Address"),
+        .gateway = text_at(one, "Gateway"),
+        .mac = text_at(one, "MacAddress")};
   }
 }
 
@@ -110,7 +112,7 @@ Result<ClusterContainer> parse_container(std::string_view inspected) {
   if (out.name.starts_with('/')) out.name.erase(0, 1);
   out.image_id = text_at(json, "Image");
   out.created = parse_time(text_at(json, "Created"), {}).value_or(WallTime{});
-  out.network_mode = text_at(engine_field(json, "HostConfig"), "NetworkMode");
+  out.network_mode = overlay_name(text_at(engine_field(json, "HostConfig"), "NetworkMode"));
 
   const EngineJson& state = engine_field(json, "State");
   out.running = text_at(state, "Status") == "running";

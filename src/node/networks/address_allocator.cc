@@ -9,6 +9,7 @@
 #include "node/networks/address_rights.h"
 #include "node/store/replica.h"
 #include "node/store/work.h"
+#include "overlay/plan/engine_name.h"
 #include "overlay/plan/small_subnet.h"
 #include "overlay/plan/traffic.h"
 
@@ -306,7 +307,9 @@ Result<bool> AddressAllocator::add_networks(StartTask& start) {
     if (auto may = may_carry(ctx_, *network); !may) return fail(may.error());
     if (auto allotted = allot(*network, ref, start); !allotted || !*allotted) return allotted;
     const Attachment* mine = attachment_to(allotted_[start.task_id], network->id);
-    start.networks.push_back({network->name, *mine, resolver_address(*network)});
+    start.networks.push_back(
+        {engine_network_name(network->name, host_.suffixed.contains(network->id)), *mine,
+         resolver_address(*network)});
     if (host_.up.contains(network->id)) continue;
     if (const auto at = host_.faults.find(network->id); at != host_.faults.end())
       return fail(at->second);
@@ -343,6 +346,12 @@ void AddressAllocator::settle_attaching(Now now) {
       const auto network = network_by_id(ctx_.catalog.networks(), wish.network);
       if (!network) {
         answer(fail(ErrorCode::kNotFound, "network " + wish.network + " not found"));
+        break;
+      }
+      if (host_.suffixed.contains(network->id)) {
+        answer(fail(ErrorCode::kConflict, "only services can use network " + network->name +
+                                              " on this host, where a Compose project had its name "
+                                              "first. Run the container on another host"));
         break;
       }
       if (attachment_to(attaching.attachments, network->id) == nullptr) {

@@ -4,6 +4,7 @@
 #include <cstdint>
 #include <map>
 #include <optional>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -19,6 +20,7 @@ struct HostNetworks {
   bool containers_listed = false;
   HostRoutes routes;
   std::optional<RulesWritten> rules;
+  std::set<std::string> suffixed = {};  ///< of `up`: see overlay/plan/engine_name.h
 };
 
 [[nodiscard]] inline const Attachment* attachment_to(const std::vector<Attachment>& attachments,

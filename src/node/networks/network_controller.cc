@@ -8,6 +8,7 @@
 #include "node/engine_state.h"
 #include "node/self_record.h"
 #include "node/store/replica.h"
+#include "overlay/plan/engine_name.h"
 #include "overlay/plan/isolation.h"
 #include "state/ingress.h"
 
@@ -158,7 +159,7 @@ void NetworkController::name_attachments(std::vector<Attachment>& attachments,
                                          const std::string& service) const {
   const auto doc = ctx_.catalog.services().find(service);
   std::erase_if(attachments, [&](Attachment& attachment) {
-    const auto network = ctx_.catalog.networks().find(attachment.network);
+    const auto network = ctx_.catalog.networks().find(overlay_name(attachment.network));
     if (network == ctx_.catalog.networks().end()) return true;
     attachment.network = network->second->id;
     if (doc == ctx_.catalog.services().end()) return false;
@@ -226,8 +227,11 @@ void NetworkController::handle(const OverlayEvent& event, Now now) {
   if (const auto* up = std::get_if<NetworkUp>(&event)) {
     host_.up.insert_or_assign(up->id, up->mtu);
     host_.faults.erase(up->id);
+    host_.suffixed.erase(up->id);
+    if (up->suffixed) host_.suffixed.insert(up->id);
   } else if (const auto* down = std::get_if<NetworkDown>(&event)) {
     host_.up.erase(down->id);
+    host_.suffixed.erase(down->id);
     if (down->error.empty())
       host_.faults.erase(down->id);
     else

@@ -17,7 +17,8 @@ namespace kith {
 /// The network's bridge, port and entries are there: containers can be put on it.
 struct NetworkUp {
   std::string id;
-  uint32_t mtu = 0;  ///< that it was made with here
+  uint32_t mtu = 0;       ///< that it was made with here
+  bool suffixed = false;  ///< see engine_name.h
 };
 /// It is not there, and the driver goes on trying; or, without an error, it was taken away as
 /// asked.

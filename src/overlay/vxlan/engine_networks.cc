@@ -4,6 +4,8 @@
 #include <charconv>
 #include <nlohmann/json.hpp>
 
+#include "overlay/plan/engine_name.h"
+
 namespace kith {
 namespace {
 
@@ -59,11 +61,11 @@ void read_attachments(const Json& networks, const std::vector<EngineNetwork>& ou
 }  // namespace
 
 bool is_obsolete(const EngineNetwork& network, const HostOverlay& wanted) {
-  return !wanted.unreadable.contains(network.name) &&
+  return !wanted.unreadable.contains(overlay_name(network.name)) &&
          std::ranges::find(wanted.networks, network.id, &HostNetwork::id) == wanted.networks.end();
 }
 
-std::string create_body(const HostNetwork& network) {
+std::string create_body(const HostNetwork& network, bool suffixed) {
   // Those that containers must not get, so that the engine never picks one of them either.
   const Ipv4 last = network.slice.at(network.slice.size() - 1);
   Json config = {
@@ -73,7 +75,7 @@ std::string create_body(const HostNetwork& network) {
       {"AuxiliaryAddresses", {{"first", network.slice.base.text()}, {"last", last.text()}}}};
   if (network.small()) config.erase("AuxiliaryAddresses");
   return Json{
-      {"Name", network.name},
+      {"Name", engine_network_name(network.name, suffixed)},
       {"CheckDuplicate", true},
       {"Driver", "bridge"},
       {"Internal", network.internal},
@@ -81,6 +83,17 @@ std::string create_body(const HostNetwork& network) {
       {"Options", {{kBridgeOption, network.bridge}, {kMtuOption, std::to_string(network.mtu)}}},
       {"Labels", {{kNetworkLabel, network.id}}}}
       .dump();
+}
+
+std::set<std::string> suffixed_names(const std::string& body) {
+  std::set<std::string> out;
+  const Json all = Json::parse(body, nullptr, false);
+  for (const Json& one : all)
+    if (const std::string name = text(at(one, "Name"));
+        name.ends_with(kEngineNameSuffix) ||
+        at(one, "Labels").contains("com.docker.compose.network"))
+      out.insert(overlay_name(name));
+  return out;
 }
 
 Result<std::vector<EngineNetwork>> engine_networks(const std::string& body) {

@@ -1,6 +1,7 @@
 #pragma once
 
 #include <cstdint>
+#include <set>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -26,7 +27,9 @@ struct EngineNetwork {
 /// Whether the network is to be removed from the engine.
 [[nodiscard]] bool is_obsolete(const EngineNetwork& network, const HostOverlay& wanted);
 /// Body of POST /networks/create.
-[[nodiscard]] std::string create_body(const HostNetwork& network);
+[[nodiscard]] std::string create_body(const HostNetwork& network, bool suffixed = false);
+/// From GET /networks: the overlay names that have or need a suffix here (plan/engine_name.h).
+[[nodiscard]] std::set<std::string> suffixed_names(const std::string& body);
 /// From GET /networks; those without our label are left out.
 [[nodiscard]] Result<std::vector<EngineNetwork>> engine_networks(const std::string& body);
 /// From GET /containers/json?all=1; those on none of `networks` are left out. Ordered by id.

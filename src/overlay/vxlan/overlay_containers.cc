@@ -6,6 +6,7 @@
 #include <nlohmann/json.hpp>
 
 #include "io/http.h"
+#include "overlay/plan/engine_name.h"
 #include "overlay/vxlan/overlay_driver.h"
 
 namespace kith {
@@ -109,8 +110,11 @@ void OverlayDriver::connect_moved(const HostNetwork& network) {
                                 {{"IPAMConfig", {{"IPv4Address", move.address.text()}}},
                                  {"MacAddress", move.mac.text()},
                                  {"Aliases", move.aliases}}}};
-  ask("POST", "/networks/" + percent_encode(network.name) + "/connect", body.dump(),
-      [this, network, container = move.container](const HttpResponse& answer) {
+  ask("POST",
+      "/networks/" +
+          percent_encode(engine_network_name(network.name, suffixed_.contains(network.name))) +
+          "/connect",
+      body.dump(), [this, network, container = move.container](const HttpResponse& answer) {
         const bool gone = answer.status == 404 && answer.body.find(container) != std::string::npos;
         if (answer.status == 200 || gone) {
           left_.erase({network.id, container});

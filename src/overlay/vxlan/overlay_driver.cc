@@ -9,6 +9,7 @@
 #include <utility>
 
 #include "overlay/nat/docker_rules.h"
+#include "overlay/plan/engine_name.h"
 
 namespace kith {
 namespace {
@@ -184,7 +185,7 @@ void OverlayDriver::tell_down(const std::string& id, const std::string& error) {
 void OverlayDriver::tell_up(const std::string& id) {
   const auto at = settled_.find(id);
   if (at == settled_.end()) return;
-  tell(NetworkUp{id, at->second.mtu});
+  tell(NetworkUp{id, at->second.mtu, suffixed_.contains(at->second.name)});
   if (const auto told = told_.find(id); told != told_.end() && !told->second.empty())
     tell(NetworkTrouble{id, told->second});
 }
@@ -290,6 +291,7 @@ void OverlayDriver::listed(const std::string& body) {
   auto networks = engine_networks(body);
   if (!networks) return finish(false);
   engine_networks_ = std::move(*networks);
+  suffixed_ = suffixed_names(body);
   to_make_.clear();
   to_remove_.clear();
   if (!wanted_) return list_containers();
@@ -331,7 +333,7 @@ void OverlayDriver::make_network(const HostNetwork& network) {
     return leave_slice(HostNetwork(network), EngineNetwork(*at));
   if (at == engine_networks_.end()) {
     const auto old = std::ranges::find_if(engine_networks_, [&](const EngineNetwork& one) {
-      return one.name == network.name || one.slice.overlaps(network.engine_range());
+      return overlay_name(one.name) == network.name || one.slice.overlaps(network.engine_range());
     });
     if (old != engine_networks_.end()) return wait_for_end(*old, network);
     kept_out_.erase(network.id);
@@ -353,11 +355,12 @@ void OverlayDriver::make_network(const HostNetwork& network) {
 }
 
 void OverlayDriver::create(const HostNetwork& network) {
-  ask("POST", "/networks/create", create_body(network),
+  ask("POST", "/networks/create", create_body(network, suffixed_.contains(network.name)),
       [this, id = network.id, name = network.name, mtu = network.mtu](const HttpResponse& answer) {
         if (answer.status != 201) tell_down(id, "network " + name + ": " + network_refusal(answer));
         const auto at = std::ranges::find(wanted_->networks, id, &HostNetwork::id);
         if (answer.status != 201 || at == wanted_->networks.end()) return next_network();
+        settled_.erase(id);  // so that it is reported again: its name in Docker may have changed
         settle(*at, mtu);
         connect_moved(HostNetwork(*at));
       });

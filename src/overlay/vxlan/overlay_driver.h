@@ -128,6 +128,7 @@ class OverlayDriver {
   std::map<std::string, Instant> kept_out_;     ///< by id: since when an older one is in its place
   OverlayKernel::Links links_;
   std::vector<EngineNetwork> engine_networks_;
+  std::set<std::string> suffixed_;  ///< names of overlays
   std::deque<std::string> to_make_;
   std::deque<EngineNetwork> to_remove_;
   /// By network and container: taken off it, and not put on it again yet.
