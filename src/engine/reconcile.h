@@ -255,6 +255,8 @@ class Reconciler {
   bool on_image(const HostEvent& event, Now now, ReconcileEffects& out);
   void image_failed(LocalSlot& local, UpdateImage& image, const std::string& error, Now now,
                     ReconcileEffects& out);
+  /// After an update's task has not got its image. False unless the old version takes its place.
+  bool resume_old_version(const TaskRecord& rejected, LocalSlot& local, Now now);
 
   // The life of a task.
   /// `before`: what it replaces; null if nothing of this host.

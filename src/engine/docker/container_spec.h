@@ -1,5 +1,6 @@
 #pragma once
 
+#include <nlohmann/json_fwd.hpp>
 #include <string>
 #include <vector>
 
@@ -36,7 +37,10 @@ struct ContainerSpec {
   std::string registry_auth;  ///< for a pull; empty for none
   std::string body;           ///< of POST /containers/create
   std::vector<NetworkConnect> connects;
-  bool one_off = false;  ///< its client starts it
+  bool one_off = false;      ///< its client starts it
+  bool sole_writer = false;  ///< it does not start beside a second instance: see instances.h
+  std::vector<std::string> excluded = {};  ///< the sources that its protection leaves out
+  bool copied = false;                     ///< copy rounds freeze it
 };
 
 /// Docker's ServiceSpec, in Docker's spelling of keys, as a container of this task: Swarm's mapping
@@ -48,6 +52,9 @@ struct ContainerSpec {
                                                    ApiVersion api = kOldestApi);
 /// Only the fields about the image.
 [[nodiscard]] ContainerSpec image_spec(const std::string& spec_json);
+/// A health probe fails if it begins during the freeze of a copy round. This raises the retries of
+/// the spec, or else of the inspected image, so that one round cannot make it unhealthy.
+void tolerate_copy_rounds(ContainerSpec& spec, const nlohmann::json& image);
 /// Creates the container from `reference` instead of the spec's image name.
 void use_image(ContainerSpec& spec, std::string reference);
 

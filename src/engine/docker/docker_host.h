@@ -25,6 +25,7 @@
 namespace kith {
 
 class DockerExecs;
+struct Instance;
 
 /// How long the engine may take.
 struct DockerPatience {
@@ -145,6 +146,10 @@ class DockerHost {
   void resume_stops();
   void gone(const std::string& id);
   void tell_gone(Task& task);
+
+  // docker_one_writer.cc
+  void await_sole_writer(Task& task);
+  [[nodiscard]] std::string find_second_instance(Task& task, std::vector<Instance> all);
 
   // docker_lease.cc
   [[nodiscard]] bool leased(const Task& task) const;
