@@ -40,6 +40,7 @@ void fit_copies(CopiesDoc& doc) {
   for (auto& [item, record] : doc.copies)
     if (record.copy.lineage.branches.size() > 2) record.copy.lineage.branches.resize(2);
   while (too_large() && !doc.troubles.empty()) doc.troubles.erase(doc.troubles.begin());
+  while (too_large() && !doc.ignored.empty()) doc.ignored.pop_back();
   while (too_large() && !doc.kept.empty()) doc.kept.pop_back();
 }
 
@@ -62,6 +63,7 @@ CopiesDoc CopiesRecord::draft(const CopierFacts& facts) const {
   });
   if (facts.up) {
     doc.port = facts.port;
+    doc.ignored = facts.ignored;
     doc.kept.clear();
     // Good versions of damaged files must not hide behind old failovers.
     for (const bool good : {true, false})

@@ -7,10 +7,12 @@
 #include "base/size_text.h"
 #include "failover/copy_sets.h"
 #include "node/copies/fitness.h"
+#include "node/copies/ignored_data.h"
 #include "node/copies/primary_role.h"
 #include "node/store/work.h"
 #include "state/damaged_copy.h"
 #include "state/data_jobs.h"
+#include "state/protection.h"
 
 namespace kith {
 namespace {
@@ -63,6 +65,18 @@ std::string standby_advice(const Context& ctx, const CopySet& set) {
          "architecture";
 }
 
+/// Projects that share a folder are one set.
+std::set<std::string> projects_of(const Context& ctx, const CopySet& set) {
+  std::set<std::string> out;
+  for (const SlotKey& member : set.members) {
+    const auto doc = ctx.catalog.services().find(member.service);
+    if (doc == ctx.catalog.services().end() || !doc->second->spec.labels.contains(kStackNameLabel))
+      return {};
+    out.insert(doc->second->spec.labels.at(kStackNameLabel));
+  }
+  return out;
+}
+
 void report_set(const Context& ctx, const CopySet& set, const CopierFacts& facts,
                 const std::vector<CopyLag>& lags, StatusReport& report) {
   const auto warn = [&](const Reason& reason) {
@@ -74,6 +88,13 @@ void report_set(const Context& ctx, const CopySet& set, const CopierFacts& facts
         trouble != doc->troubles.end() && !ctx.work.hidden(node))
       warn({ReasonCode::kCopierTrouble, set.slot(), doc->name, {trouble->second}});
   if (set.items.empty()) return;
+  for (const auto& [node, doc] : ctx.catalog.copies())
+    for (const IgnoredData& data : doc->ignored)
+      if (set.record.standbys.contains(node) && std::ranges::binary_search(set.items, data.item))
+        report.warn(
+            "data_ignored", data.item.name,
+            ignored_data_text(data, doc->name, projects_of(ctx, set), set.name(), ctx.now.wall),
+            doc->name);
   if (const auto unfit = set.unfit.find(set.owner()); unfit != set.unfit.end())
     warn({ReasonCode::kPrimaryUnfit,
           set.slot(),

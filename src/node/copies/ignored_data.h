@@ -1,0 +1,16 @@
+#pragma once
+
+#include <set>
+#include <string>
+
+#include "state/lineage.h"
+
+namespace kith {
+
+/// The warning for files that lie in an item's place on its standby `host`, with a command for
+/// each choice. `projects` is empty if a service of the set belongs to none.
+[[nodiscard]] std::string ignored_data_text(const IgnoredData& data, const std::string& host,
+                                            const std::set<std::string>& projects,
+                                            const std::string& set, WallTime now);
+
+}  // namespace kith
