@@ -1,20 +1,27 @@
 #include "cli/project_files.h"
 
 #include <algorithm>
+#include <map>
+#include <set>
 #include <thread>
 
 #include "base/listed.h"
+#include "base/shell_word.h"
 #include "cli/file_difference.h"
 #include "cli/json_path.h"
 #include "cli/project_mounts.h"
 #include "cli/terminal.h"
 #include "io/http.h"
+#include "volumes/tree/files.h"
+#include "volumes/trusted_path.h"
 
 namespace kith {
 namespace {
 
 constexpr Duration kFilesPatience = std::chrono::seconds(45);
 constexpr Duration kFilesPollPause = std::chrono::milliseconds(100);
+/// A copier sees within this that deleted files are back.
+constexpr Duration kFilesNoticed = std::chrono::seconds(6);
 constexpr int kPublishTries = 3;
 
 struct ClusterFiles {
@@ -119,8 +126,12 @@ std::string files_lacking(const Json& host) {
 
 /// A standby's fault is no reason to keep a fix from the primary. The forecast reports it.
 Status await_data_hosts(const AgentClient& agent, const std::string& name) {
-  const auto hosts = hosts_when(
-      agent, name, [](const Json& all) { return std::ranges::all_of(all, has_answered); });
+  const auto settled = [until = read_now().mono + kFilesNoticed](const Json& host) {
+    return has_answered(host) && (field(host, {"runs"}) != true || field(host, {"ready"}) == true ||
+                                  read_now().mono >= until);
+  };
+  const auto hosts =
+      hosts_when(agent, name, [&](const Json& all) { return std::ranges::all_of(all, settled); });
   if (!hosts) return fail(hosts.error());
   for (const Json& host : *hosts) {
     const std::string why = files_lacking(host);
@@ -130,6 +141,23 @@ Status await_data_hosts(const AgentClient& agent, const std::string& name) {
     print_err("warning: %s\n", why.c_str());
   }
   return {};
+}
+
+/// Project files would be readable at once, and data only while the project runs there.
+void judge_exposure(const std::string& host, const FileBundle& bundle, const FileCheck& check,
+                    std::vector<std::string>& refusals) {
+  std::map<std::string, std::vector<std::string>> by_folder;
+  for (const std::string& path : check.exposed) by_folder[volumes::parent_of(path)].push_back(path);
+  for (const auto& [folder, paths] : by_folder) {
+    const std::string text =
+        "other users of " + host + " could reach " + listed(paths) +
+        ", unlike here. To keep them out of that whole folder, run `chmod o-rwx " +
+        shell_word(folder) + "` there";
+    if (std::ranges::any_of(paths, [&](const auto& path) { return bundle.files.contains(path); }))
+      refusals.push_back(text + ", or accept that with --force");
+    else
+      print_err("warning: after a failover, %s\n", text.c_str());
+  }
 }
 
 }  // namespace
@@ -151,6 +179,11 @@ std::vector<std::string> check_project_files(const AgentClient& agent, const Pro
                                              const std::vector<std::string>& hosts, bool force) {
   std::vector<std::string> out;
   if (!force) out = outdated_files(agent, files);
+  for (const std::string& path : files.bundle.data)
+    if (const auto real = volumes::trusted_path(path);
+        !real && real.error().code == ErrorCode::kInvalid &&
+        std::ranges::count(files.published.data, path) == 0)
+      out.push_back(real.error().message);
   for (const std::string& host : hosts) {
     const auto check = compare_on(agent, host, files.bundle);
     if (!check) {
@@ -158,6 +191,7 @@ std::vector<std::string> check_project_files(const AgentClient& agent, const Pro
       continue;
     }
     for (const std::string& fault : check->faults) out.push_back(host + ": " + fault);
+    if (!force) judge_exposure(host, files.bundle, *check, out);
     if (!force && !check->foreign.empty())
       out.push_back(host + " has other content in " + listed(check->foreign) +
                     ". Move that away, or add --force, which keeps it as NAME.kith-kept-ID");
@@ -199,7 +233,8 @@ Status await_project_files(const AgentClient& agent, const std::string& name) {
   if (!check) return fail(check.error());
   if (check->behind.empty()) return {};
   return fail("this host lacks the current version of " + listed(check->behind) +
-              ". `kith deploy --dry-run` shows the difference");
+              ". `kith deploy --dry-run` shows the difference, and `kith deploy --force` on a host "
+              "that has the files brings them here");
 }
 
 Status remove_project_files(const AgentClient& agent, const std::string& name) {

@@ -112,6 +112,7 @@ class Gatherer {
     std::ranges::sort(out_.data);
     if (Status read = add_read_files(); !read) return fail(read.error());
     add_parents();
+    out_.acls = true;
     if (Status fits = check_bundle(out_); !fits) return fail(fits.error());
     return std::move(out_);
   }
@@ -207,7 +208,7 @@ class Gatherer {
       for (const std::string& path : *paths) {
         out_.parents.merge(volumes::parents_of(path));
         for (const auto& [folder, like] : before_.parents)
-          if (path_within(path, folder)) out_.parents[folder] = like;
+          if (path_within(path, folder) || folder == path + "/..") out_.parents[folder] = like;
       }
   }
 

@@ -39,6 +39,7 @@ struct ReceiveOrder {
   Duration note_every{};
   std::string from_name = {};
   bool project = false;  ///< the items are a protected project's
+  std::string own_name = {};
   bool operator==(const ReceiveOrder&) const = default;
 };
 

@@ -107,7 +107,7 @@ KITH_JSON(CopiesDoc, node, name, port, copies, kept, troubles, files, ignored, a
 KITH_JSON(TransferDoc, slot, service_id, from, to, mode, items, decisions, moves, refused)
 KITH_JSON(SendOrder, items, to, address, services, interval, hand_over, verify, idle, frozen,
           max_lag)
-KITH_JSON(ReceiveOrder, items, from, note_every, from_name, project)
+KITH_JSON(ReceiveOrder, items, from, note_every, from_name, project, own_name)
 KITH_JSON(CopyOrders, sends, receives)
 KITH_JSON(CopyJob, id, kind, items, rank, round, winner, kept, host)
 KITH_JSON(CopyLink, items, peer, sends, greeted, current_at, caught_up, total_bytes, read_bytes,

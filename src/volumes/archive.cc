@@ -310,7 +310,7 @@ Status import_tree(const std::string& agent_socket, const std::string& name, int
       return fail(site.item.text() +
                   " has data on this host. Import under another name, or delete that data first");
     if (Status fits = site.places.check_replaceable(site.item, path); !fits) return fits;
-    return site.places.check_unused(site.item, path);
+    return site.places.check_unused(site.item, path, Readers::kRefuse);
   };
   if (Status free = check_free(); !free) return free;
   Scratch scratch(folder ? split_path(*real).first : site.places.folder());

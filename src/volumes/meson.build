@@ -16,7 +16,7 @@ copier_lib = static_library('copier',
         'sqlite_file.cc', 'trusted_path.cc',
         'copier/local_image.cc',
         'copier/checkpoints.cc', 'copier/replacements.cc', 'copier/room.cc', 'copier/swap.cc',
-        'copier/installation.cc'),
+        'copier/installation.cc', 'copier/rehearsal.cc', 'access.cc'),
   include_directories: inc, implicit_include_directories: false, override_options: light + unoptimized,
   dependencies: [base, io, json, sodium])
 volumes = declare_dependency(link_with: [copier_lib, tree_lib], include_directories: inc,

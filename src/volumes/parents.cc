@@ -7,12 +7,12 @@
 #include <algorithm>
 #include <array>
 #include <cerrno>
-#include <filesystem>
 #include <mutex>
 #include <sstream>
 
+#include "base/shell_word.h"
+#include "volumes/access.h"
 #include "volumes/tree/files.h"
-#include "volumes/trusted_path.h"
 
 namespace kith::volumes {
 namespace {
@@ -46,14 +46,38 @@ std::vector<std::string> folders_above(const std::string& path) {
   return out;
 }
 
-/// The permission bits of those whom the folders keep from `path`.
-mode_t shut_out(const std::string& path, const ParentFolders& parents) {
+/// The permission bits of those whom a folder with that mode keeps out.
+mode_t shut_out_by(mode_t mode) {
+  if ((mode & S_IXOTH) != 0) return 0;
+  return (mode & S_IXGRP) == 0 ? S_IRWXG | S_IRWXO : S_IRWXO;
+}
+
+mode_t shut_out(const std::string& path, const ParentFolders& source) {
+  std::vector<std::string> folders = folders_above(path);
+  folders.push_back(path + "/..");
   mode_t bits = 0;
-  for (const std::string& folder : folders_above(path))
-    if (const auto at = parents.find(folder);
-        at != parents.end() && (at->second.mode & S_IXOTH) == 0)
-      bits |= (at->second.mode & S_IXGRP) == 0 ? S_IRWXG | S_IRWXO : S_IRWXO;
+  for (const std::string& folder : folders)
+    if (source.contains(folder)) bits |= shut_out_by(source.at(folder).mode);
   return bits;
+}
+
+/// By the folders that really hold it on this host.
+mode_t shut_out_here(const std::string& path) {
+  mode_t bits = 0;
+  for (const std::string& folder : folders_above(resolved(path).value_or(path)))
+    if (struct stat info{}; stat(folder.c_str(), &info) == 0) bits |= shut_out_by(info.st_mode);
+  return bits;
+}
+
+/// A new folder makes up for the protection that this host's existing ones lack.
+ParentFolder guarding(const std::string& folder, const ParentFolders& source) {
+  ParentFolder like = source.at(folder);
+  if (shut_out_here(folder) != 0) return like;
+  like.mode &= ~shut_out(folder, source);
+  for (const auto& [key, hidden] : source)
+    if (key.ends_with("/..") && parent_of(parent_of(key)) == folder)
+      like.mode &= ~shut_out_by(hidden.mode);
+  return like;
 }
 
 /// It gets its name last, so that a power cut leaves no folder with the wrong owner.
@@ -64,7 +88,8 @@ Status make_parent(const std::string& folder, const ParentFolder& like) {
   const int at = above->get();
   unlinkat(at, kDraft, AT_REMOVEDIR);
   const Fd made = mkdirat(at, kDraft, 0700) == 0 ? open_folder(at, kDraft) : Fd();
-  if (made && fchown(made.get(), like.uid, like.gid) == 0 && fchmod(made.get(), like.mode) == 0 &&
+  if (made && fchown(made.get(), like.uid, like.gid) == 0 && write_acl(made.get(), like.acl) &&
+      fchmod(made.get(), like.mode) == 0 &&
       renameat(at, kDraft, at, split_path(folder).second.c_str()) == 0 && fsync(at) == 0)
     return {};
   return errno_fault("create", folder);
@@ -95,20 +120,19 @@ Status check_fstab(const std::string& path) {
   return {};
 }
 
-Result<std::string> resolved(const std::string& path) {
-  std::error_code failed;
-  std::string real = std::filesystem::weakly_canonical(path, failed).string();
-  if (failed) return fail("cannot examine " + path + ": " + failed.message());
-  return real;
-}
-
 ParentFolders parents_of(const std::string& path) {
   const std::vector<std::string> mounts = mount_points("/proc/self/mounts");
+  const auto acl_of = [](const std::string& folder) {
+    const auto opened = open_root(folder);
+    return opened ? read_acl(opened->get()).value_or("") : "";
+  };
   ParentFolders out;
   for (const std::string& folder : folders_above(path))
     if (struct stat info{}; stat(folder.c_str(), &info) == 0)
       out[folder] = {info.st_mode & ALLPERMS, info.st_uid, info.st_gid,
-                     std::ranges::count(mounts, folder) != 0};
+                     std::ranges::count(mounts, folder) != 0, acl_of(folder)};
+  if (const mode_t hidden = shut_out(path, out) == 0 ? shut_out_here(path) : 0; hidden != 0)
+    out[path + "/.."] = {ACCESSPERMS & ~hidden};
   return out;
 }
 
@@ -124,7 +148,12 @@ Status check_parents(const std::string& path, const ParentFolders& source) {
   if (Status mounted = real ? check_fstab(*real) : fail(real.error()); !mounted) return mounted;
   const std::vector<std::string> folders = folders_above(path);
   const auto missing = std::ranges::find(folders, std::string(), identity_of);
-  if (missing == folders.end()) return {};
+  if (missing == folders.end()) {
+    if (broken_link_in(path).empty() || !is_bare(parent_of(*real))) return {};
+    return fail(ErrorCode::kInvalid,
+                path + " is a broken link there. Mount its disk, or run `mkdir -p " +
+                    shell_word(*real) + "`");
+  }
   if (struct stat info{}; lstat(missing->c_str(), &info) == 0 && !S_ISDIR(info.st_mode))
     return fail(ErrorCode::kInvalid,
                 *missing + " is a file or a broken link there. Move it away, or mount its disk");
@@ -145,23 +174,13 @@ Status make_parents(const std::string& path, const ParentFolders& source) {
   if (Status mounted = check_parents(path, source); !mounted) return mounted;
   for (const std::string& folder : folders_above(path))
     if (source.contains(folder) && identity_of(folder).empty())
-      if (Status made = make_parent(folder, source.at(folder)); !made) return made;
+      if (Status made = make_parent(folder, guarding(folder, source)); !made) return made;
   return {};
 }
 
-Status guard_parents(const std::string& path, const ParentFolders& source) {
-  const mode_t closed = shut_out(path, source);
-  if (closed == 0) return {};
-  const ParentFolders own = parents_of(path);
-  const auto folder = own.find(parent_of(path));
-  if (folder == own.end() || shut_out(path, own) != 0) return {};
-  const auto opened = open_trusted_folder(folder->first);
-  if (!opened) return fail(opened.error());
-  struct stat info {};
-  return fstat(opened->get(), &info) == 0 &&
-                 fchmod(opened->get(), info.st_mode & ALLPERMS & ~closed) == 0
-             ? Status{}
-             : errno_fault("keep other users out of", folder->first);
+bool is_exposed(const std::string& path, const ParentFolders& source) {
+  return shut_out(path, source) != 0 && !identity_of(parent_of(path)).empty() &&
+         shut_out_here(path) == 0;
 }
 
 }  // namespace kith::volumes

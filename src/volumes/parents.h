@@ -6,6 +6,7 @@
 
 #include "state/file_bundle.h"
 #include "state/storage.h"
+#include "volumes/trusted_path.h"
 
 namespace kith::volumes {
 
@@ -18,18 +19,16 @@ namespace kith::volumes {
 /// Fails if /etc/fstab has a disk for the path that is not mounted.
 [[nodiscard]] Status check_fstab(const std::string& path);
 
-/// With links resolved, as far as the path exists.
-[[nodiscard]] Result<std::string> resolved(const std::string& path);
-
 [[nodiscard]] ParentFolders parents_of(const std::string& path);
 [[nodiscard]] ParentFolders parents_of(const std::vector<StorageItem>& items);
 
 /// Fails if the folder for `path` seems to be on a disk that is not mounted.
 [[nodiscard]] Status check_parents(const std::string& path, const ParentFolders& source);
-/// Creates the missing folders above `path` as `source` has them. Durable when it returns.
+/// Creates the missing folders above `path` as `source` has them. If only the source's outer
+/// folders keep other users out, the first new one does. Durable when it returns.
 [[nodiscard]] Status make_parents(const std::string& path, const ParentFolders& source);
-/// If the source's folders keep other users from `path`, and this host's do not, closes the
-/// innermost one to them.
-[[nodiscard]] Status guard_parents(const std::string& path, const ParentFolders& source);
+/// Whether other users would reach `path` on this host, even after `make_parents`, and not on the
+/// source.
+[[nodiscard]] bool is_exposed(const std::string& path, const ParentFolders& source);
 
 }  // namespace kith::volumes

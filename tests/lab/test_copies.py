@@ -186,7 +186,8 @@ def a_group_is_copied_as_of_one_instant(lab):
     seen = set()
 
     def compared():
-        done = on_host(second, 'flock "$1/copy-db" cat "$1/copy-db/rows" "$2/.echo.kith-copy/rows"', str(copies_folder(second)), srv)
+        done = on_host(second, 'flock "$1/copy-db" cat "$1/copy-db/rows" "$2/.kith-standby-echo/copy/rows"',
+                       str(copies_folder(second)), srv)
         numbers = [int(word) for word in done.stdout.split()]
         if len(numbers) == 2 and numbers[1] > 0:
             seen.add(tuple(numbers))

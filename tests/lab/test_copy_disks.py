@@ -29,7 +29,7 @@ def protect_folder(lab, kinds, prepare="true"):
     put(lab["h1"], f"{disk}/data/photo", PHOTO)
     with_mount(lab["h1"], "db", f"type=bind,source={disk}/data", *FOLDER)
     wait_standby(lab["h1"], f"{disk}/data")
-    return f"{disk}/data", f"{disk}/.data.kith-copy"
+    return f"{disk}/data", f"{disk}/.kith-standby-data/copy"
 
 
 def break_sector(host, folder):

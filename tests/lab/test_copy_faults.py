@@ -117,7 +117,7 @@ def full_and_missing_disks_change_no_copy(lab):
     wait_standby(first, f"{disk}/data")
 
     def copy():
-        return second.run("cat", f"{disk}/.data.kith-copy/rows")
+        return second.run("cat", f"{disk}/.kith-standby-data/copy/rows")
 
     for number, (host, path) in enumerate(((second, disk), (second, copies_folder(second)), (first, copies_folder(first))), 1):
         with full(host, str(path)):
@@ -155,7 +155,7 @@ def a_link_that_leads_elsewhere_now_is_not_called_copied(lab):
     wait_for(lambda: "now leads to" in first.kith_docker("service", "ps", "--no-trunc", "db"), 30, "the next task does not start")
     first.cli("move", "--no-copy", "db.1", "h1", timeout=60)
     wait_for(lambda: reads(lab, "db") == ("h1", "new"), 30, "it runs on the new folder")
-    wait_for(lambda: second.run("cat", f"{srv}/.data.kith-copy/rows") == "new", 30, "the new folder is copied", every=0.3)
+    wait_for(lambda: second.run("cat", f"{srv}/.kith-standby-data/copy/rows") == "new", 30, "the new folder is copied", every=0.3)
 
 
 @case(hosts=2, seconds=240)

@@ -2,6 +2,7 @@
 
 import json
 import os
+import re
 
 import versions
 from cases import case
@@ -104,8 +105,10 @@ def compose_cannot_start_on_a_standby_and_kith_can(lab):
                {"app.db": "", "web.conf": "one"}, volumes={"store": {}})
     app.run(first, "chmod 700 ..")
     second.run("mkdir", "-p", app.folder)
+    refusal = app.run(first, "kith protect --yes", fails=True)
+    assert app.run(second, "stat -c %a .; ls -A") == "755", "kith has changed a folder of the user's"
+    app.run(second, re.search("`(chmod [^`]+)`", refusal)[1])
     app.run(first, "kith protect --yes")
-    assert app.run(second, "stat -c %a .") == "700", "the copy is as private as its primary"
 
     def check_standby(host, holder):
         for name in ("data", "app.db"):

@@ -1,6 +1,7 @@
 #include <doctest/doctest.h>
 #include <fcntl.h>
 #include <sys/resource.h>
+#include <sys/xattr.h>
 #include <unistd.h>
 
 #include <csignal>
@@ -66,7 +67,7 @@ struct Host : Trees {
   std::string env = folder + "/.env";
   std::string conf = folder + "/nginx.conf";
   std::string sites = folder + "/sites";
-  FileBundle bundle{.project = "blog", .read = {env}, .mounted = {conf, sites}};
+  FileBundle bundle{.project = "blog", .read = {env}, .mounted = {conf, sites}, .acls = true};
 };
 
 TEST_CASE_FIXTURE(Host, "project files: a host follows changes, additions, links and deletions") {
@@ -165,18 +166,99 @@ TEST_CASE_FIXTURE(Host, "project files: a torn write is repeated, and never take
   CHECK(text(conf) == large);
 }
 
-TEST_CASE_FIXTURE(Host,
-                  "project files: a lost mount source returns, and a deleted env file does not") {
+TEST_CASE_FIXTURE(Host, "project files: a standby's mount source returns, and its env file not") {
   sync();
   for (const std::string& path : {env, sites}) fs::remove_all(path);
-  CHECK(sync(true).edits.empty());
+  CHECK(sync().edits.empty());
   fs::remove(conf);
   fs::create_directory(conf);
-  CHECK(sync(true).edits.empty());
+  CHECK(sync(true).edits.empty());  // it was lost before the promotion
   CHECK(Texts{text(env), text(conf), text(sites + "/a")} == Texts{"missing", "one", "a"});
   fs::remove_all(folder);
   sync();
   CHECK(text(env) == "A=1");
+}
+
+TEST_CASE_FIXTURE(Host, "project files: a primary gets deleted files back only on request") {
+  sync(true);
+  fs::remove_all(folder);
+  for (const bool runs : {true, false}) {
+    const FileReport report = sync_files(outside, node('1'), {bundle, runs, true});
+    CHECK_FALSE(fs::exists(folder));
+    CHECK(report.edits.empty());
+    CHECK(report.state.missing);
+    CHECK_FALSE(report.state.ready);
+  }
+  SUBCASE("the owner brings new ones") {
+    for (const std::string& path : {conf, sites + "/a"}) put_file(path, "two");
+    CHECK(file_at(sync(true).edits, conf).text() == "two");
+  }
+  SUBCASE("a forced deploy") {
+    bundle.forced = ++bundle.version;
+  }
+  SUBCASE("another host deploys new versions") {
+    publish({{conf, file("two")}, {sites + "/a", file("b")}});
+  }
+  CHECK(sync(true).state.ready);
+  CHECK(fs::exists(sites + "/a"));
+}
+
+TEST_CASE_FIXTURE(Host, "project files: ACLs arrive and leave, unless 0.3.0 has published") {
+  constexpr const char* kName = "system.posix_acl_access";
+  // u::rw, u:999:r, g::-, m::r, o::-
+  const std::vector<uint32_t> acl = {2,   0x60001, ~0U, 0x40002, 999, 4,
+                                     ~0U, 0x40010, ~0U, 0x20,    ~0U};
+  const auto arrived = [&] {
+    std::vector<uint32_t> found(acl.size());
+    return getxattr(env.c_str(), kName, found.data(), 4 * found.size()) > 0 && found == acl;
+  };
+  const std::string original = source + "/env";
+  put_file(original, "A=1");
+  if (setxattr(original.c_str(), kName, acl.data(), 4 * acl.size(), 0) != 0)
+    return test::skipped("this needs TMPDIR on a file system with ACLs");
+  sync();
+  publish({{env, read_root(original)->at(original)}});
+  bundle = bundle_from_json(to_json(bundle)).value();
+  sync();
+  CHECK(arrived());
+  bundle.acls = false;
+  publish({{env, file("A=2")}});
+  sync();
+  CHECK(text(env) == "A=2");
+  CHECK(arrived());
+  bundle.acls = true;
+  CHECK(check_files(outside, node('1'), bundle).edited.empty());
+  publish({{env, file("A=3")}});
+  sync();
+  CHECK_FALSE(arrived());
+}
+
+TEST_CASE_FIXTURE(Host, "project files: private ones close a new folder, and never an old one") {
+  for (const std::string& path : {top, copy}) fs::permissions(path, fs::perms(0755));
+  bundle.parents[folder].mode = 0755;
+  bundle.parents[copy] = {0700};
+  if (!is_exposed(folder, bundle.parents)) return test::skipped("this needs a public TMPDIR");
+  mode_t expected = 0700;
+  SUBCASE("a new folder") {}
+  SUBCASE("a link on the source") {
+    fs::permissions(source, fs::perms(0700));
+    fs::create_directory(folder);
+    fs::permissions(folder, fs::perms(0755));
+    fs::create_symlink(source + "/sites", sites);
+    bundle.parents = parents_of(sites);
+    fs::remove_all(folder);
+  }
+  SUBCASE("an old folder") {
+    fs::create_directory(folder);
+    fs::permissions(folder, fs::perms(expected = 0755));
+    CHECK(check_files(outside, node('1'), bundle).exposed == Texts{sites});
+    CHECK(sync().state.trouble.starts_with("other users could read " + sites));
+    CHECK_FALSE(fs::exists(sites));
+    bundle.forced = ++bundle.version;
+  }
+  CHECK(sync().state.ready);
+  CHECK((info_of(folder).st_mode & 0777) == expected);
+  CHECK((info_of(copy).st_mode & 0777) == 0755);
 }
 
 TEST_CASE_FIXTURE(Host, "project files: nothing is created on a bare mount point") {
@@ -227,7 +309,7 @@ TEST_CASE_FIXTURE(Host, "project files: a user's link is followed only to that u
   fs::create_symlink(target, link);
   REQUIRE(lchown(link.c_str(), 1000, 1000) == 0);
   publish({{conf, file("two")}});
-  CHECK(sync(true).state.trouble.ends_with("on that link"));
+  CHECK(sync(true).state.trouble.ends_with("`chown -h root " + link + "`"));
   CHECK(text(conf) == "one");
   CHECK_FALSE(make_parents(link + "/new/data", {{link + "/new", {0755}}}));
   REQUIRE(chown(target.c_str(), 1000, 1000) == 0);

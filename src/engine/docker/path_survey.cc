@@ -16,6 +16,7 @@
 #include <vector>
 
 #include "io/loop.h"
+#include "io/standby_marker.h"
 
 namespace kith {
 namespace {
@@ -120,6 +121,7 @@ Presence presence_of(const std::string& path, struct stat& info) {
     return errno == EACCES || errno == EPERM ? Presence::kAssumed : Presence::kSlow;
   }
   if (!S_ISDIR(info.st_mode)) return Presence::kFile;
+  if (holds_only_standbys(path)) return Presence::kEmpty;
   const Folder folder = open_folder(AT_FDCWD, path.c_str(), 0);
   // A folder that cannot be read may hold data, as on an NFS share that squashes root.
   errno = 0;

@@ -1,6 +1,7 @@
 #include "node/projects/files_controller.h"
 
 #include <algorithm>
+#include <set>
 
 #include "engine/plan.h"
 #include "failover/input.h"
@@ -120,7 +121,12 @@ FilesController::Parts FilesController::parts() const {
     if (const ProjectFilesState* own = state_on(self, name);
         (own != nullptr && own->joined) || project.bundle.authored_by(self))
       add(&project.bundle, Part::kKeeps);
+  std::set<const FileBundle*> with_primary;
   for (const CopySet& set : ctx_.work.storage().copy_sets) {
+    for (const SlotKey& member : set.members) {
+      if (!set.primary.none()) with_primary.insert(bundle_of(member.service));
+      if (set.primary == self) add(bundle_of(member.service), Part::kRests);
+    }
     using enum CopySet::Phase;
     const bool serves = set.primary == self && (set.phase == kServing || set.phase == kCopying ||
                                                 set.phase == kHandingOver);
@@ -133,6 +139,10 @@ FilesController::Parts FilesController::parts() const {
         (set.transfer && set.transfer->to == self))
       for (const SlotKey& member : set.members) add(bundle_of(member.service), part);
   }
+  // A project without data is at home where its files come from.
+  for (const auto& [name, project] : projects_)
+    if (!with_primary.contains(&project.bundle) && project.bundle.authored_by(self))
+      add(&project.bundle, Part::kRests);
   tasks_.each_task([&](const TaskRecord& task) {
     if (!present(task) && task.state != TaskState::kRunning) return;
     const std::string& service = task.slot.service;
@@ -151,8 +161,9 @@ void FilesController::reconcile(Now now) {
     ordered_ = current;
     FileOrders orders;
     for (const auto& [name, part] : current)
-      orders.projects.push_back(
-          {projects_.at(name).bundle, part == Part::kStarts || part == Part::kRuns});
+      orders.projects.push_back({projects_.at(name).bundle,
+                                 part == Part::kStarts || part == Part::kRuns,
+                                 part != Part::kKeeps});
     ctx_.out.copier.emplace_back(std::move(orders));
   }
   for (const auto& [name, part] : current) {
@@ -232,12 +243,20 @@ void FilesController::describe_failover(FailoverInput& input) const {
 /// Warnings are public, and a note names the paths of secrets.
 void FilesController::report(StatusReport& report) const {
   for (const auto& [host, doc] : ctx_.catalog.copies())
-    for (const auto& [name, state] : doc->files)
-      if (!state.note.empty() && projects_.contains(name) && !ctx_.work.hidden(host))
+    for (const auto& [name, state] : doc->files) {
+      if (!projects_.contains(name) || ctx_.work.hidden(host)) continue;
+      if (state.missing && state.runs)
+        report.warn("files_missing", name,
+                    "files that " + name + " mounts were deleted on " + doc->name +
+                        ", so it cannot start there again. Put them back, or run `kith deploy "
+                        "--force` in the project's folder on any host to get the cluster's version",
+                    doc->name);
+      else if (!state.note.empty())
         report.warn("files_outdated", name,
                     "the project files of " + name + " are not current on " + doc->name +
                         ". `kith deploy` says why",
                     doc->name);
+    }
 }
 
 }  // namespace kith

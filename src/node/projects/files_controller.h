@@ -31,6 +31,7 @@ class FilesController final : public Controller {
   /// This host's part in a project. A later one takes precedence.
   enum class Part : uint8_t {
     kKeeps,
+    kRests,  ///< it is the primary, and runs no task
     kStarts,
     kRuns,
     /// Its tasks have stopped for a handover. The changed order makes the copier look once more,

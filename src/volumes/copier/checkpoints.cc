@@ -64,7 +64,7 @@ Result<std::string> find_source(const CopyHost& host, DataTree& tree, const Expe
   if (is_standby_marker(*path)) return refuse(" is on another host. `kith volume ls` shows which");
   if (Status mounted = check_mounted(item, *path, expected.unmounted); !mounted)
     return fail(mounted.error());
-  if (!expected.newer.empty() && host.places.check_unused(item, *path))
+  if (!expected.newer.empty() && host.places.check_unused(item, *path, Readers::kRefuse))
     return refuse(" was last used on " + expected.newer + ", so this host lacks its latest data");
   struct stat info {};
   if (stat(path->c_str(), &info) != 0) {

@@ -248,11 +248,13 @@ class Copier {
     gather_.stop();
     LedgerState state = host_->ledger.state();
     std::vector<CopyLink> links = host_->links.all();
+    const std::vector<IgnoredData> ignored = host_->rehearsal.ignored();
+    if (std::exchange(reported_ignored_, ignored) != ignored) in_full = true;
     if (!in_full && state == reported_state_ && report_routine(links)) return;
     report_.stop();
-    agent_.write(encode(CopierFacts{true, fault_, port_, state.copies, state.kept, links,
-                                    std::exchange(done_, {}), file_reports_,
-                                    std::exchange(checked_, {}), std::exchange(replaced_, {})}));
+    agent_.write(encode(CopierFacts{
+        true, fault_, port_, state.copies, state.kept, links, std::exchange(done_, {}),
+        file_reports_, std::exchange(checked_, {}), std::exchange(replaced_, {}), ignored}));
     reported_state_ = std::move(state);
     reported_links_ = std::move(links);
   }
@@ -308,6 +310,7 @@ class Copier {
   Items replaced_;
   std::atomic<bool> told_ = false;
   LedgerState reported_state_;
+  std::vector<IgnoredData> reported_ignored_;
   std::vector<CopyLink> reported_links_;
   Timer report_;
   Timer gather_;

@@ -11,6 +11,7 @@
 #include "state/copier_io.h"
 #include "volumes/copier/control.h"
 #include "volumes/copier/places.h"
+#include "volumes/copier/rehearsal.h"
 #include "volumes/copier/trackers.h"
 #include "volumes/copier/wire.h"
 #include "volumes/tree/freezer.h"
@@ -99,6 +100,7 @@ struct CopyHost {
   Engine engine;
   Ledger ledger;
   Places places;
+  mutable Rehearsal rehearsal{ledger, places, engine};
   Links links;
   ItemLocks locks;
   Trackers trackers;

@@ -4,17 +4,22 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <array>
 #include <cerrno>
 #include <filesystem>
 
+#include "base/shell_word.h"
 #include "io/loop.h"
 #include "io/standby_marker.h"
+#include "state/host_paths.h"
 #include "volumes/parents.h"
 #include "volumes/tree/files.h"
 
 namespace kith::volumes {
 namespace {
+
+constexpr const char* kKeptSuffix = ".kith-kept-";
 
 /// Compose creates such a volume where it is missing. It refuses to start without an external one.
 bool made_by_compose(const StorageItem& item, const Copy& copy) {
@@ -25,13 +30,73 @@ bool made_by_compose(const StorageItem& item, const Copy& copy) {
           copy.labels.contains("com.docker.stack.namespace"));
 }
 
+/// A copy has its primary's modes, and lacks the protection of the primary's parent folders.
+std::string shelter_of(const std::string& path) {
+  const auto [above, name] = split_path(path);
+  return above + "/" + std::string(kStandbyFolder) + name;
+}
+
+/// Where 0.2.0 and 0.3.0 kept the copy.
+std::string unsheltered(const std::string& path) {
+  const auto [above, name] = split_path(path);
+  return above + "/." + name + ".kith-copy";
+}
+
+Status make_shelter(const StorageItem& item, const std::string& path) {
+  if (is_volume(item)) return {};
+  const std::string shelter = shelter_of(path);
+  const bool made = mkdir(shelter.c_str(), 0700) == 0;
+  const Fd folder = made || errno == EEXIST ? open_folder(AT_FDCWD, shelter) : Fd();
+  struct stat info {};
+  if (!folder || fstat(folder.get(), &info) != 0) return errno_fault("create", shelter);
+  if (made) return sync_folder(parent_of(path));
+  // A recursive chown or chmod of the project reaches it too.
+  if ((info.st_uid != geteuid() && fchown(folder.get(), geteuid(), getegid()) != 0) ||
+      ((info.st_mode & ACCESSPERMS) != S_IRWXU && fchmod(folder.get(), S_IRWXU) != 0))
+    return errno_fault("keep other users out of", shelter);
+  return {};
+}
+
+bool is_known_place(const LedgerState& state, const StorageItem& item, const std::string& path) {
+  return (state.copies.contains(item) && state.copies.at(item).path == path) ||
+         std::ranges::any_of(state.kept, [&](const KeptCopy& kept) {
+           return kept.item == item && (kept.path == path + kKeptSuffix + kept.id ||
+                                        parent_of(kept.path) == shelter_of(path));
+         });
+}
+
+/// `folder`: as in Places.
+Status check_renamable(const std::string& folder, const StorageItem& item,
+                       const std::string& path) {
+  if (is_volume(item)) {
+    const std::string volumes = split_path(folder).first + "/volumes";
+    struct stat theirs {};
+    struct stat ours {};
+    if (stat(volumes.c_str(), &theirs) == 0 && stat(folder.c_str(), &ours) == 0 &&
+        theirs.st_dev != ours.st_dev)
+      return fail(ErrorCode::kInvalid,
+                  volumes + " and " + folder +
+                      " are on different file systems there. Put Docker's whole data-root on one");
+    return {};
+  }
+  const std::string above = split_path(path).first;
+  if (identity_of(above + "/").empty())
+    return fail(ErrorCode::kInvalid, above + " does not exist there. Create it, or mount its disk");
+  if (!is_standby_marker(path) && is_mounted(path))
+    return fail(ErrorCode::kInvalid, path +
+                                         " is a mount point there, so a copy cannot be renamed "
+                                         "into its place. Use a folder inside it");
+  return {};
+}
+
 }  // namespace
 
 std::string standby_path(const std::string& folder, const StorageItem& item,
                          const std::string& path) {
   if (is_volume(item)) return folder + "/copy-" + item.name;
-  const auto [above, name] = split_path(path);
-  return above + "/." + name + ".kith-copy";
+  const std::string sheltered = shelter_of(path) + "/copy";
+  const std::string old = unsheltered(path);
+  return identity_of(sheltered).empty() && !identity_of(old).empty() ? old : sheltered;
 }
 
 Result<std::string> Places::real_path(const StorageItem& item) const {
@@ -41,9 +106,12 @@ Result<std::string> Places::real_path(const StorageItem& item) const {
     return plain ? Result<std::string>("")
                  : fail(ErrorCode::kInvalid, "a volume has an impossible name");
   }
-  std::error_code failed;
-  const std::string real = std::filesystem::weakly_canonical(item.name, failed).string();
-  if (failed) return fail("cannot examine " + item.name + ": " + failed.message());
+  auto found = resolved(item.name);
+  // The place of a known copy stays good when its owners change, as they do with each role.
+  if (found && *found != item.name && !is_known_place(ledger_.state(), item, *found))
+    found = trusted_path(item.name);
+  if (!found) return found;
+  const std::string& real = *found;
   if (real == "/" || (folder_ + "/").starts_with(real + "/"))
     return fail(ErrorCode::kInvalid, item.name +
                                          " holds the system or Docker's own data, which kith does "
@@ -53,48 +121,43 @@ Result<std::string> Places::real_path(const StorageItem& item) const {
 }
 
 std::string Places::stage(const StorageItem& item, const Copy& copy) const {
-  return is_volume(item) ? folder_ + "/stage-" + item.name : standby(item, copy) + "-stage";
+  return is_volume(item) ? folder_ + "/stage-" + item.name : unsheltered(copy.path) + "-stage";
 }
 
-Status Places::check_unused(const StorageItem& item, const std::string& path) const {
-  const auto running = engine_.running();
-  if (!running) return fail(running.error());
-  for (const Engine::Container& container : *running)
-    if (container.mounts(item, path, false))
-      return fail(ErrorCode::kUnavailable,
-                  "container " + container.name + " uses " + item.text() + " there. Stop it");
+Status check_users(const std::vector<Engine::Container>& running, const StorageItem& item,
+                   const std::string& path, Readers readers) {
+  for (const Engine::Container& container : running)
+    if (container.mounts(item, path, readers == Readers::kStay && container.service.empty()))
+      return fail(
+          ErrorCode::kUnavailable,
+          "container " + container.name + " uses " + item.text() + " there. Stop it" +
+              (container.service.empty() ? " with `docker stop " + shell_word(container.name) + "`"
+                                         : ""));
   return {};
+}
+
+Status Places::check_unused(const StorageItem& item, const std::string& path,
+                            Readers readers) const {
+  const auto running = engine_.running();
+  return running ? check_users(*running, item, path, readers) : fail(running.error());
 }
 
 Status Places::check_replaceable(const StorageItem& item, const std::string& path) const {
-  if (is_volume(item)) {
-    const auto volume = engine_.volume(item.name);
-    if (!volume && volume.error().code != ErrorCode::kNotFound) return fail(volume.error());
-    const std::string volumes = split_path(folder_).first + "/volumes";
-    struct stat theirs {};
-    struct stat ours {};
-    if (stat(volumes.c_str(), &theirs) == 0 && stat(folder_.c_str(), &ours) == 0 &&
-        theirs.st_dev != ours.st_dev)
-      return fail(ErrorCode::kInvalid,
-                  volumes + " and " + folder_ +
-                      " are on different file systems there. Put Docker's whole data-root on one");
-    return {};
-  }
-  const std::string above = split_path(path).first;
-  if (identity_of(above + "/").empty())
-    return fail(ErrorCode::kInvalid, above + " does not exist there. Create it, or mount its disk");
-  if (is_mounted(path))
-    return fail(ErrorCode::kInvalid, path +
-                                         " is a mount point there, so a copy cannot be renamed "
-                                         "into its place. Use a folder inside it");
-  return {};
+  if (is_volume(item))
+    if (const auto volume = engine_.volume(item.name);
+        !volume && volume.error().code != ErrorCode::kNotFound)
+      return fail(volume.error());
+  return check_renamable(folder_, item, path);
 }
 
 KeptCopy Places::new_kept(const StorageItem& item, const std::string& real,
                           const std::string& id) const {
-  return {item, id,
-          is_volume(item) ? folder_ + "/kept-" + id + "-" + item.name : real + ".kith-kept-" + id,
-          read_now().wall};
+  KeptCopy kept{item, id, real + kKeptSuffix + id, read_now().wall};
+  if (is_volume(item))
+    kept.path = folder_ + "/kept-" + id + "-" + item.name;
+  else if (open_folder(AT_FDCWD, shelter_of(real)))
+    kept.path = shelter_of(real) + "/kept-" + id;
+  return kept;
 }
 
 /// An empty volume of that name could be taken for the data.
@@ -104,7 +167,7 @@ void Places::drop_volume(const StorageItem& item, const std::string& mountpoint)
 
 std::string Places::marker_path(const StorageItem& item) const {
   return is_volume(item) ? parent_of(folder_) + "/volumes/" + item.name + "/_data"
-                         : real_path(item).value_or(item.name);
+                         : real_path(item).value_or("");
 }
 
 void Places::mark_absence(const StorageItem& item, const Copy& copy,
@@ -115,7 +178,7 @@ void Places::mark_absence(const StorageItem& item, const Copy& copy,
   std::error_code none;
   if (std::filesystem::read_symlink(path, none) == text || has_entries(path)) return;
   if (!remove_standby_marker(path)) {
-    if (!identity_of(path).empty() && !check_unused(item, path)) return;
+    if (!identity_of(path).empty() && !check_unused(item, path, Readers::kRefuse)) return;
     if (is_volume(item) && !(made_by_compose(item, copy) && engine_.create(item.name, copy.labels)))
       return;
     rmdir(path.c_str());
@@ -124,8 +187,9 @@ void Places::mark_absence(const StorageItem& item, const Copy& copy,
 }
 
 void Places::remove_marker(const StorageItem& item) const {
-  if (const std::string path = marker_path(item); remove_standby_marker(path))
-    drop_volume(item, path);
+  const std::string path = marker_path(item);
+  if (remove_standby_marker(path)) drop_volume(item, path);
+  if (!is_volume(item) && !path.empty()) rmdir(shelter_of(path).c_str());
 }
 
 Status Places::install(const StorageItem& item) {
@@ -144,12 +208,18 @@ Status Places::install(const StorageItem& item) {
         !noted)
       return noted;
   }
-  if (Status cleared = clear(item, copy, copy.path); !cleared) return cleared;
+  if (has_entries(copy.path)) {
+    // Its owner could reach it before, and should find it again.
+    KeptCopy kept = new_kept(item, copy.path, random_id());
+    if (!is_volume(item)) kept.path = copy.path + kKeptSuffix + kept.id;
+    if (Status cleared = keep(kept, copy.path); !cleared) return cleared;
+  }
   remove_standby_marker(copy.path);
-  if (!copy.file) return move_folder(from, copy.path);
-  rmdir(copy.path.c_str());  // Docker makes a folder for a source that is missing
-  if (Status moved = move_folder(from + "/" + kSingleName, copy.path); !moved) return moved;
-  rmdir(from.c_str());
+  if (copy.file) rmdir(copy.path.c_str());  // Docker makes a folder for a source that is missing
+  if (Status moved = move_folder(copy.file ? from + "/" + kSingleName : from, copy.path); !moved)
+    return moved;
+  if (copy.file) rmdir(from.c_str());
+  if (!is_volume(item)) rmdir(shelter_of(copy.path).c_str());
   return {};
 }
 
@@ -160,6 +230,7 @@ Status Places::withdraw(const StorageItem& item) {
   if (from.empty()) return gone(item);
   if (from == to) return {};
   if (Status unused = check_unused(item, copy.path); !unused) return unused;
+  if (Status made = make_shelter(item, copy.path); !made) return made;
   if (Status cleared = copy.file ? begin_standby(item, copy) : clear(item, copy, to); !cleared)
     return cleared;
   if (Status moved = move_folder(from, copy.file ? to + "/" + kSingleName : to); !moved)
@@ -172,28 +243,69 @@ Status Places::withdraw(const StorageItem& item) {
 
 Status Places::begin_standby(const StorageItem& item, Copy copy) {
   const std::string path = standby(item, copy);
+  if (Status made = make_shelter(item, copy.path); !made) return made;
   // The ledger does not know it, so nobody can say that it is only a copy.
   if (Status cleared = clear(item, copy, path); !cleared) return cleared;
   if (mkdir(path.c_str(), 0700) != 0 && errno != EEXIST) return errno_fault("create", path);
   if (Status synced = sync_folder(split_path(path).first + "/"); !synced) return synced;
   copy.root = identity_of(path);
-  copy.above = identity_of(parent_of(path));
+  copy.above = identity_of(above(item, copy.path));
   return ledger_.put(item, copy);
+}
+
+Status Places::make_private(const StorageItem& item) const {
+  const auto copy = ledger_.find(item);
+  if (is_volume(item) || !copy || copy->role != CopyRole::kStandby) return {};
+  const std::string found = locate(item, *copy);
+  if (found != standby(item, *copy)) return {};
+  if (Status made = make_shelter(item, copy->path); !made) return made;
+  return found == unsheltered(copy->path) ? move_folder(found, shelter_of(copy->path) + "/copy")
+                                          : Status{};
+}
+
+Status Places::absorb(const StorageItem& inner, const StorageItem& outer) {
+  const Copy copy = *ledger_.find(inner);
+  const std::string top = ledger_.find(outer)->path;
+  if (const std::string from = standby(inner, copy); locate(inner, copy) == from) {
+    KeptCopy kept = new_kept(outer, top, random_id());
+    kept.item = inner;
+    if (Status moved = has_entries(from) ? keep(kept, from) : remove_tree(from); !moved)
+      return moved;
+  }
+  remove_marker(inner);
+  for (std::string at = parent_of(copy.path); at != top && rmdir(at.c_str()) == 0;)
+    at = parent_of(at);
+  return ledger_.forget(inner);
+}
+
+Status check_destination(const Places& places, const StorageItem& item, const Copy& copy) {
+  if (Status same = places.check_same_place(item, copy); !same) return same;
+  // Not kInvalid: the copy is good, and must not be passed over.
+  if (Status fits = check_renamable(places.folder(), item, copy.path); !fits)
+    return fail(fits.error().message);
+  for (const std::string& folder : {places.folder(), places.above(item, copy.path)})
+    if (access(folder.c_str(), W_OK) != 0)
+      return fail(errno_fault("write to", folder).value().message);
+  return {};
 }
 
 Status check_installable(const CopyHost& host, const StorageItem& item, const Copy& copy) {
   const std::string found = host.places.locate(item, copy);
   if (found.empty()) return gone(item);
-  if (Status same = host.places.check_same_place(item, copy); !same) return same;
-  return found == copy.path ? Status{} : host.places.check_unused(item, copy.path);
+  if (found == copy.path) return host.places.check_same_place(item, copy);
+  if (Status fits = check_destination(host.places, item, copy); !fits) return fits;
+  return host.places.check_unused(item, copy.path);
 }
 
-Status rehearse_promotion(const CopyHost& host, const Items& items) {
-  for (const StorageItem& item : items)
-    if (const auto copy = host.ledger.find(item); copy && copy->role == CopyRole::kStandby)
-      if (Status same = host.places.check_same_place(item, *copy); !same)
-        return fail(same.error().message);
-  return {};
+void forget_overlapping(Copies& all, const Copies& chosen) {
+  std::erase_if(all, [&](const auto& old) {
+    const auto overlaps = [&](const auto& one) {
+      return path_within(old.first.name, one.first.name) ||
+             path_within(one.first.name, old.first.name);
+    };
+    return old.second.role != CopyRole::kStandby && !chosen.contains(old.first) &&
+           std::ranges::any_of(chosen, overlaps);
+  });
 }
 
 }  // namespace kith::volumes

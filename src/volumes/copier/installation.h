@@ -10,8 +10,15 @@ namespace kith::volumes {
 [[nodiscard]] Status check_installable(const CopyHost& host, const StorageItem& item,
                                        const Copy& copy);
 
-/// Fails if a standby copy among `items` could not be promoted now. The error is never lasting.
-/// Takes no lock and writes nothing.
-[[nodiscard]] Status rehearse_promotion(const CopyHost& host, const Items& items);
+/// The part of that which needs no answer from Docker.
+[[nodiscard]] Status check_destination(const Places& places, const StorageItem& item,
+                                       const Copy& copy);
+/// Fails if one of the containers has the item mounted.
+[[nodiscard]] Status check_users(const std::vector<Engine::Container>& running,
+                                 const StorageItem& item, const std::string& path, Readers readers);
+
+/// Forgets the primaries in and around the `chosen` folders, which have taken over their files.
+/// Such a record would otherwise claim outdated data once its folder is copied alone again.
+void forget_overlapping(Copies& all, const Copies& chosen);
 
 }  // namespace kith::volumes

@@ -9,6 +9,7 @@
 #include <cerrno>
 #include <cstring>
 
+#include "io/loop.h"
 #include "volumes/copier/checkpoints.h"
 #include "volumes/copier/installation.h"
 #include "volumes/copier/kept.h"
@@ -57,6 +58,7 @@ Status check_standby(CopyHost& host, const StorageItem& item) {
 Status make_primaries(CopyHost& host, const Copies& copies, const CopyRank& rank) {
   Rng rng(random_number());
   return host.ledger.change([&](LedgerState& state) {
+    forget_overlapping(state.copies, copies);
     for (auto [item, copy] : copies) {
       // Senders hold no lock on the item, and may have noted an image since `copies` was read.
       if (const Copy& latest = state.copies[item];
@@ -265,7 +267,7 @@ Status probe(const CopyHost& host, const Items& items) {
       return usable;
   }
   const Status docker = probe_folder(host.places.folder(), "Docker's data");
-  return docker ? rehearse_promotion(host, items) : fail(docker.error().message);
+  return docker ? host.rehearsal.run(items, read_now().mono) : fail(docker.error().message);
 }
 
 Result<bool> has_own_writes(CopyHost& host, const CopyJob& job) {

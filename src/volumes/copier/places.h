@@ -27,6 +27,12 @@ namespace kith::volumes {
 /// `path`: where the copy is now. Out of its place, a single file lies in a folder of its own.
 [[nodiscard]] Result<Root> open_copy(const std::string& path, const Copy& copy);
 
+/// What becomes of the containers outside kith that have an item mounted read-only.
+enum class Readers : uint8_t {
+  kStay,  ///< they keep the folder that they have, also when it is renamed
+  kRefuse,
+};
+
 /// Moves copies between where containers find them, the standby's place, and aside. The ledger says
 /// where a copy belongs before it is moved, and a folder is recognised wherever it is, so each step
 /// can be repeated after a crash. The caller holds the item.
@@ -41,6 +47,10 @@ class Places {
   [[nodiscard]] std::string standby(const StorageItem& item, const Copy& copy) const {
     return standby_path(folder_, item, copy.path);
   }
+  /// The folder that a standby's Copy::above identifies. `path`: as for `standby_path`.
+  [[nodiscard]] std::string above(const StorageItem& item, const std::string& path) const {
+    return is_volume(item) ? folder_ : parent_of(path);
+  }
   /// Beside the standby: for the files that a round has yet to rename into it.
   [[nodiscard]] std::string stage(const StorageItem& item, const Copy& copy) const;
   /// Neither in the ledger nor on the disk yet. `real`: where containers would find a folder.
@@ -51,7 +61,8 @@ class Places {
   /// Fails if containers would now find another folder, as after a change of a symbolic link.
   [[nodiscard]] Status check_same_place(const StorageItem& item, const Copy& copy) const;
   /// Fails while a running container has it mounted.
-  [[nodiscard]] Status check_unused(const StorageItem& item, const std::string& path) const;
+  [[nodiscard]] Status check_unused(const StorageItem& item, const std::string& path,
+                                    Readers readers = Readers::kStay) const;
   /// Fails if a copy could not be renamed to where containers find it.
   [[nodiscard]] Status check_replaceable(const StorageItem& item, const std::string& path) const;
 
@@ -76,12 +87,16 @@ class Places {
   /// fail.
   void mark_absence(const StorageItem& item, const Copy& copy, const std::string& holder) const;
   void remove_marker(const StorageItem& item) const;
+  [[nodiscard]] std::string marker_path(const StorageItem& item) const;
+  /// Moves a standby copy of 0.2.0 or 0.3.0 into its private folder.
+  [[nodiscard]] Status make_private(const StorageItem& item) const;
+  /// Sets the standby copy of `inner` aside, out of the place of the folder that now includes it.
+  [[nodiscard]] Status absorb(const StorageItem& inner, const StorageItem& outer);
 
  private:
   [[nodiscard]] Status keep(KeptCopy kept, const std::string& from);
   /// Sets aside what is at `path`, if anything.
   [[nodiscard]] Status clear(const StorageItem& item, const Copy& copy, const std::string& path);
-  [[nodiscard]] std::string marker_path(const StorageItem& item) const;
   void drop_volume(const StorageItem& item, const std::string& mountpoint) const;
 
   std::string folder_;

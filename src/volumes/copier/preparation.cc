@@ -1,7 +1,10 @@
 #include "volumes/copier/preparation.h"
 
+#include "base/shell_word.h"
 #include "base/size_text.h"
 #include "io/loop.h"
+#include "io/standby_marker.h"
+#include "state/host_paths.h"
 #include "volumes/copier/kept.h"
 #include "volumes/copier/standby.h"
 #include "volumes/parents.h"
@@ -31,21 +34,24 @@ class Preparation {
     if (!real) return fail(real.error());
     path_ = own_ ? own_->path : *real;
     if (Status made = prepare_parents(); !made) return made;
+    if (Status moved = host_.places.make_private(item_); !moved) return moved;
     const std::string standby = standby_path(host_.places.folder(), item_, path_);
     const std::string found = own_ ? host_.places.locate(item_, *own_) : "";
     // A standby that is there already needs no answer from Docker.
     if (found != standby || !exact_)
       if (Status fits = host_.places.check_replaceable(item_, *real); !fits) return fits;
-    const std::string above = parent_of(standby);
+    const std::string above = host_.places.above(item_, path_);
     const auto folder = open_root(above);
     if (!folder) return fail(folder.error());
     if (Status tested = check_file_system(folder->get(), above, exact_); !tested) return tested;
     // Volumes are on the ledger's disk, but a folder's disk may have failed to mount.
     if (own_ && found.empty() && own_->role == CopyRole::kStandby &&
         item_.kind == StorageItem::Kind::kPath && identity_of(above) != own_->above)
-      return fail(ErrorCode::kInvalid,
-                  "the copy of " + item_.name +
-                      " there is gone. Mount its disk, or forget it with `kith volume rm --node`");
+      return fail(
+          ErrorCode::kInvalid,
+          "the copy of " + item_.name +
+              " there is gone. Mount its disk, or forget it with `kith volume rm --force --node " +
+              order_.own_name + " " + shell_word(item_.name) + "`");
     if (!found.empty())
       if (Status same = host_.places.check_same_place(item_, *own_); !same) return same;
     if (!exact_ || (!found.empty() && found == own_->path))
@@ -91,6 +97,21 @@ class Preparation {
     return begin_rewind(*kept);
   }
 
+  /// A folder inside this one may have been copied alone so far.
+  Status absorb_inner_copies() {
+    for (const auto& [inner, copy] : host_.ledger.state().copies) {
+      if (is_volume(item_) || inner == item_ || !path_within(inner.name, item_.name) ||
+          !path_within(parent_of(copy.path), path_) || !host_.links.source_of(inner).from.none())
+        continue;
+      const ItemLocks::Hold hold = host_.locks.hold({inner}, nullptr);
+      if (const auto own = host_.ledger.find(inner); !own || own->role != CopyRole::kStandby)
+        continue;
+      if (Status finished = finish_journals(host_, {inner}); !finished) return finished;
+      if (Status moved = host_.places.absorb(inner, item_); !moved) return moved;
+    }
+    return {};
+  }
+
   void mark_absence() const {
     if (order_.project || (exact_ && item_.kind == StorageItem::Kind::kPath))
       host_.places.mark_absence(item_, *host_.ledger.find(item_), order_.from_name);
@@ -103,10 +124,12 @@ class Preparation {
   /// If the folder of a known copy is missing, so is its disk. A user who moves one service by hand
   /// chooses the disk for it.
   Status prepare_parents() const {
-    if (item_.kind != StorageItem::Kind::kPath) return {};
-    if (!own_ && (exact_ || order_.project))
-      if (Status made = make_parents(item_.name, parents_); !made) return made;
-    return guard_parents(item_.name, parents_);
+    if (is_volume(item_) || own_ || !(exact_ || order_.project)) return {};
+    // A folder around it was copied until now.
+    for (const auto& [outer, copy] : host_.ledger.state().copies)
+      if (path_within(item_.name, outer.name) && host_.links.source_of(outer).from.none())
+        host_.places.remove_marker(outer);
+    return make_parents(item_.name, parents_);
   }
 
   /// The tree whose files need not be sent; empty if there is none.
@@ -128,7 +151,8 @@ class Preparation {
     for (const KeptCopy& kept : host_.ledger.state().kept)
       if (kept.item == item_ && kept.form == KeptCopy::Form::kWhole &&
           kept.seed == source_.lineage.seed && kept.seed != 0 && !identity_of(kept.path).empty() &&
-          parent_of(kept.path) == parent_of(standby_path(host_.places.folder(), item_, path_)))
+          (parent_of(kept.path) == host_.places.above(item_, path_) ||
+           parent_of(kept.path) == parent_of(standby_path(host_.places.folder(), item_, path_))))
         latest = kept;
     return latest;
   }
@@ -156,7 +180,7 @@ class Preparation {
     own_->role = CopyRole::kStandby;
     own_->successor = {};
     own_->labels = source_.labels;
-    own_->above = identity_of(parent_of(host_.places.standby(item_, *own_)));
+    own_->above = identity_of(host_.places.above(item_, own_->path));
     if (!exact_) own_->round = 0;
     own_->boot = own_->whole() ? "" : host_.boot;
     if (Status noted = host_.ledger.put(item_, *own_); !noted) return noted;
@@ -211,6 +235,7 @@ Result<Bases> prepare_standby(CopyHost& host, const Message& offer,
   Bases bases;
   for (Preparation& one : all) {
     if (Status done = one.carry_out(); !done) return fail(done.error());
+    if (Status done = one.absorb_inner_copies(); !done) return fail(done.error());
     one.mark_absence();
     bases.trackers.push_back(one.tracker);
     bases.rewinds.push_back(one.rewind);

@@ -115,6 +115,8 @@ bool renames_into(std::string place, const std::string& folder) {
 }
 
 Status check_place(const StorageItem& item, const std::string& place) {
+  if (const std::string link = is_volume(item) ? "" : broken_link_in(item.name); !link.empty())
+    return fail(ErrorCode::kInvalid, link + " is a broken link. Move it away, or mount its disk");
   if (!name_exists(place) || is_standby_marker(place)) return {};
   if (struct stat info{};
       stat(place.c_str(), &info) != 0 || (!S_ISDIR(info.st_mode) && !S_ISREG(info.st_mode)))
@@ -133,7 +135,6 @@ Result<Swap> plan_swap(const CopyHost& host, const DataJob& job, const DataTree&
   if (!place) return fail(place.error());
   Status ready = check_mounted(item, *place, job.expectation(item).unmounted);
   if (ready && !volume) ready = make_parents(item.name, tree.parents);
-  if (ready && !volume && !name_exists(*place)) ready = guard_parents(item.name, tree.parents);
   if (ready) ready = check_place(item, *place);
   if (!ready) return fail(ready.error());
   const std::string beside = volume ? host.places.folder() : parent_of(*place);
@@ -198,7 +199,7 @@ Status check_swappable(const CopyHost& host, const DataJob& job, const Swap& swa
   if (*place != swap.place)
     return fail(ErrorCode::kInvalid,
                 swap.item.text() + " now leads to " + *place + ". Restore again");
-  const Status unused = host.places.check_unused(swap.item, swap.place);
+  const Status unused = host.places.check_unused(swap.item, swap.place, Readers::kRefuse);
   return unused ? unused : fail(ErrorCode::kUnavailable, unused.error().message);
 }
 

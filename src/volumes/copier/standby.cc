@@ -47,7 +47,8 @@ Status apply_commit(CopyHost& host, const Journal& journal, const Message& commi
 bool was_deleted(const CopyHost& host, const StorageItem& item) {
   const auto copy = host.ledger.find(item);
   const std::string path = copy ? host.places.standby(item, *copy) : "";
-  return copy && identity_of(path).empty() && identity_of(parent_of(path)) == copy->above;
+  return copy && identity_of(path).empty() &&
+         identity_of(host.places.above(item, copy->path)) == copy->above;
 }
 
 }  // namespace

@@ -75,7 +75,7 @@ bool name_exists(const std::string& path) {
 
 Status remove_set_aside(const std::string& path) {
   if (Status removed = remove_tree(path); !removed) return removed;
-  if (const std::string above = parent_of(path); split_path(above).second == kRestoreFolder)
+  if (const std::string above = parent_of(path); is_work_folder(split_path(above).second))
     rmdir(above.c_str());
   return {};
 }

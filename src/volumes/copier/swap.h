@@ -33,7 +33,7 @@ struct Swap {
 
 /// It follows no link at the end.
 [[nodiscard]] bool name_exists(const std::string& path);
-/// Removes a stage or a kept copy, and the kRestoreFolder that held nothing else.
+/// Removes a stage or a kept copy, and the folder of kith's that held nothing else.
 [[nodiscard]] Status remove_set_aside(const std::string& path);
 
 }  // namespace kith::volumes

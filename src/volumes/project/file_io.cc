@@ -7,8 +7,10 @@
 #include <climits>
 #include <cstdio>
 
+#include "base/shell_word.h"
 #include "base/size_text.h"
 #include "io/standby_marker.h"
+#include "volumes/access.h"
 #include "volumes/tree/files.h"
 #include "volumes/trusted_path.h"
 
@@ -38,7 +40,15 @@ class RootReader {
                                             " files, which is too much for project files");
     ProjectFile& file =
         tree[path] = {FileKind::kFolder, info.st_mode & ALLPERMS, info.st_uid, info.st_gid};
-    if (S_ISDIR(info.st_mode)) return read_folder(open_folder(parent, name), path);
+    const Fd opened = S_ISDIR(info.st_mode)   ? open_folder(parent, name)
+                      : S_ISREG(info.st_mode) ? open_file(parent, name)
+                                              : Fd();
+    if (opened) {
+      auto acl = read_acl(opened.get());
+      if (!acl) return fail(path + ": " + acl.error().message);
+      file.acl = std::move(*acl);
+    }
+    if (S_ISDIR(info.st_mode)) return read_folder(opened, path);
     if (!S_ISREG(info.st_mode) && !S_ISLNK(info.st_mode))
       return fail(ErrorCode::kInvalid, path + " is a socket, pipe or device");
     file.kind = S_ISREG(info.st_mode) ? FileKind::kFile : FileKind::kLink;
@@ -47,13 +57,16 @@ class RootReader {
     ssize_t size = -1;
     if (file.kind == FileKind::kLink)
       size = readlinkat(parent, name.c_str(), text.data(), text.size());
-    else if (const Fd opened = open_file(parent, name))
+    else if (opened)
       size = pread(opened.get(), text.data(), text.size(), 0);
     if (size < 0) return errno_fault("read", path);
     text.resize(static_cast<size_t>(size));
     if (file.kind == FileKind::kLink && text.starts_with(kStandbyMarker))
-      return fail(ErrorCode::kInvalid,
-                  path + " has a standby copy there. Delete that with `kith volume rm --node`");
+      return fail(
+          ErrorCode::kInvalid,
+          path +
+              " is the marker of a standby copy there. If that path is no longer data, run `rm " +
+              shell_word(path) + "`");
     file.content = to_base64(as_bytes(text));
     return {};
   }
@@ -77,8 +90,8 @@ class RootReader {
 /// A network share may refuse owners and modes.
 bool finish_file(const Fd& fd, const ProjectFile& file) {
   const auto done = [](int result) { return result == 0 || errno == EPERM || errno == ENOTSUP; };
-  return fd && done(fchown(fd.get(), file.uid, file.gid)) && done(fchmod(fd.get(), file.mode)) &&
-         fsync(fd.get()) == 0;
+  return fd && done(fchown(fd.get(), file.uid, file.gid)) && write_acl(fd.get(), file.acl) &&
+         done(fchmod(fd.get(), file.mode)) && fsync(fd.get()) == 0;
 }
 
 bool fill_file(int parent, const char* name, int flags, const ProjectFile& file) {
@@ -131,14 +144,14 @@ Result<PathEnd> name_itself(const std::string& path) {
 }  // namespace
 
 Result<FileTree> read_root(const std::string& root) {
+  if (const std::string link = broken_link_in(root); !link.empty())
+    return fail(ErrorCode::kInvalid, link + " is a broken link. Remove it, or mount its disk");
   const auto top = walk_trusted(root);
   if (!top && top.error().code == ErrorCode::kNotFound) return FileTree{};
   if (!top) return fail(top.error());
   RootReader reader(root);
   if (Status read = reader.read(top->parent.get(), top->name, root); !read)
     return fail(read.error());
-  if (file_at(reader.tree, root).kind == FileKind::kLink)
-    return fail(ErrorCode::kInvalid, root + " is a broken link. Remove it, or mount its disk");
   return std::move(reader.tree);
 }
 

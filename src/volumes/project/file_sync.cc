@@ -4,6 +4,7 @@
 #include <set>
 
 #include "base/listed.h"
+#include "base/shell_word.h"
 #include "state/copies_json.h"
 #include "volumes/parents.h"
 #include "volumes/project/file_io.h"
@@ -29,14 +30,17 @@ struct FileMemory {
   std::map<std::string, SeenFile> files;
   std::map<std::string, std::string> mounts;  ///< the mount point that each root was under
   uint64_t forced = 0;
+  bool primary = false;  ///< as in FileOrder
+  bool acls = false;     ///< the digests cover ACLs
   bool operator==(const FileMemory&) const = default;
 };
-KITH_JSON(FileMemory, files, mounts, forced)
+KITH_JSON(FileMemory, files, mounts, forced, primary, acls)
 
 enum class Standing : uint8_t {
   kCurrent,
   kEdited,    ///< from the cluster's version
   kOutdated,  ///< missing, or as kith last saw it
+  kDeleted,   ///< on the primary, whose owner may be about to put something else there
   kConflict,  ///< edited from another version, or never kith's
 };
 
@@ -62,6 +66,7 @@ class FileSync {
         joined_(!memory_.files.empty() || bundle.authored_by(self)) {
     for (const std::string& root : roots_)
       if (const Status read = look_at(root); !read) failed(root, read.error());
+    reconcile_acls();
     for (const FileTree* tree : {&std::as_const(local_), &bundle_.files})
       for (const auto& [path, file] : *tree)
         if (!faults_.contains(root_of(path))) standings_[path] = judge(path);
@@ -75,33 +80,45 @@ class FileSync {
       if (standing == Standing::kEdited) out.edited.push_back(path);
       if (standing >= Standing::kOutdated) out.behind.push_back(path);
       if (standing == Standing::kConflict) out.foreign.push_back(path);
+      if (standing == Standing::kOutdated && exposes(path)) out.exposed.push_back(path);
     }
     std::set<std::string> faults;
     for (const auto& [root, fault] : faults_) {
       faults.insert(fault);
       if (!has_entries(root)) out.behind.push_back(root);
     }
-    for (const std::string& path : bundle_.data)
-      if (const Status possible = check_parents(path, bundle_.parents); !possible)
+    for (const std::string& path : bundle_.data) {
+      const auto real = trusted_path(path);
+      if (const Status possible = real ? check_parents(path, bundle_.parents) : fail(real.error());
+          !possible)
         faults.insert(possible.error().message);
+      if (is_exposed(path, bundle_.parents)) out.exposed.push_back(path);
+    }
     out.faults = {faults.begin(), faults.end()};
     return out;
   }
 
-  FileReport sync(bool runs) {
+  FileReport sync(bool runs, bool primary) {
     const bool forced = bundle_.forced != 0 && bundle_.forced != memory_.forced &&
                         (joined_ || bundle_.forced == bundle_.version);
     // It may be another project's folder, which even an added `.env` would change.
     if (!joined_ && !forced && !foreign_.empty()) return report(false);
     if (forced && bundle_.forced == bundle_.version) foreign_.clear();
+    // A new primary first gets what it lost as a standby.
+    if (std::exchange(memory_.primary, primary) && primary && !forced) note_deletions();
+    for (const std::string& root : roots_)
+      if (!runs && !forced && exposes(root))
+        faults_.try_emplace(root, "other users could read " + root + " there. Run `chmod o-rwx " +
+                                      shell_word(parent_of(root)) +
+                                      "` there, or accept that with `kith deploy --force`");
     std::vector<std::string> due;
     for (const auto& [path, standing] : standings_) {
-      if (foreign_.contains(root_of(path))) continue;
+      if (foreign_.contains(root_of(path)) || faults_.contains(root_of(path))) continue;
       const bool yields = standing == Standing::kConflict && (forced || (runs && mounted(path)));
       // Deletions first, and a folder's after those in it.
       if (yields || standing == Standing::kOutdated)
         due.insert(file_at(bundle_.files, path).absent() ? due.begin() : due.end(), path);
-      else if (standing != Standing::kConflict)
+      else if (standing < Standing::kOutdated)
         note_base(path);
     }
     for (const std::string& path : due)
@@ -156,6 +173,39 @@ class FileSync {
     return check_parents(root, bundle_.parents);
   }
 
+  /// A bundle of 0.3.0 says nothing of ACLs, so each host's stay. They are no edit afterwards.
+  void reconcile_acls() {
+    for (auto& [path, file] : local_) {
+      if (file.acl.empty()) continue;
+      ProjectFile plain = file;
+      plain.acl.clear();
+      const auto digest = [&, &full = file](bool acls) { return (acls ? full : plain).digest(); };
+      if (seen(path).found == digest(memory_.acls))
+        memory_.files[path].found = digest(bundle_.acls);
+      if (!bundle_.acls) own_acls_[path] = std::exchange(file.acl, {});
+    }
+    memory_.acls = bundle_.acls;
+  }
+
+  /// Creating this root would show it to users who cannot reach it on its source.
+  [[nodiscard]] bool exposes(const std::string& path) const {
+    return path == root_of(path) && !local_.contains(path) && seen(path).published == 0 &&
+           (file_at(bundle_.files, path).mode & S_IRWXO) != 0 && is_exposed(path, bundle_.parents);
+  }
+
+  /// Of the roots that were in place and are gone, unless another host has deployed them since.
+  void note_deletions() {
+    std::set<std::string> renewed;
+    for (const auto& [path, file] : bundle_.files)
+      if (seen(path).published != file.digest() && file.author != self_)
+        renewed.insert(root_of(path));
+    for (auto& [path, standing] : standings_)
+      if (const std::string& root = root_of(path);
+          standing == Standing::kOutdated && !local_.contains(root) && seen(root).published != 0 &&
+          !renewed.contains(root))
+        standing = Standing::kDeleted;
+  }
+
   [[nodiscard]] Standing judge(const std::string& path) const {
     using enum Standing;
     const ProjectFile& wanted = file_at(bundle_.files, path);
@@ -194,38 +244,39 @@ class FileSync {
   }
 
   /// Without following a link below the root.
-  [[nodiscard]] Result<uint64_t> digest_now(const std::string& path) const {
-    const auto tree = read_root(root_of(path));
-    if (!tree) return fail(tree.error());
-    return file_at(*tree, path).digest();
+  [[nodiscard]] ProjectFile file_now(const std::string& path) const {
+    ProjectFile file = file_at(read_root(root_of(path)).value_or(FileTree{}), path);
+    if (!bundle_.acls) file.acl.clear();
+    return file;
   }
 
   Status update(const std::string& path) {
     const std::string& root = root_of(path);
     const ProjectFile& wanted = file_at(bundle_.files, path);
     const ProjectFile& local = file_at(local_, path);
-    if (path == root) {
+    if (path == root)
       if (Status made = make_parents(root, bundle_.parents); !made) return made;
-      if (Status closed = guard_parents(root, bundle_.parents); !closed) return closed;
-    }
+    const auto with_own_acl = [&](ProjectFile file) {
+      if (own_acls_.contains(path) && file.kind == local.kind) file.acl = own_acls_.at(path);
+      return file;
+    };
     if (!superseded(path))
-      if (Status kept = keep_project_file(root, path, local); !kept) return kept;
+      if (Status kept = keep_project_file(root, path, with_own_acl(local)); !kept) return kept;
     const bool in_place = is_source(path) && local.kind == ProjectFile::Kind::kFile;
     if (in_place) {
       memory_.files[path].writing = true;
       if (Status saved = save(); !saved) return saved;
     }
     // The writes before this one took time.
-    if (!local.absent() && digest_now(path).value_or(0) != local.digest()) {
+    if (!local.absent() && file_now(path).digest() != local.digest()) {
       memory_.files[path].writing = false;
       return fail(path + " is being edited there");
     }
-    if (Status written =
-            write_project_file(root, path, wanted, in_place ? Inode::kSame : Inode::kNew);
+    if (Status written = write_project_file(root, path, with_own_acl(wanted),
+                                            in_place ? Inode::kSame : Inode::kNew);
         !written)
       return written;
-    const FileTree after = read_root(root).value_or(FileTree{});
-    const ProjectFile& found = file_at(after, path);
+    const ProjectFile found = file_now(path);
     memory_.files[path] = {wanted.digest(), (found.same_content(wanted) ? found : wanted).digest()};
     standings_[path] = Standing::kCurrent;
     return {};
@@ -256,6 +307,11 @@ class FileSync {
   [[nodiscard]] std::string hindrance(bool of_mounts) const {
     for (const auto& [root, fault] : faults_)
       if (mounted(root) == of_mounts) return fault;
+    if (const std::string gone = listed(paths(Standing::kDeleted, true));
+        of_mounts && !gone.empty())
+      return "it no longer has " + gone +
+             ". Put that back, or run `kith deploy --force` in the project's folder on any host to "
+             "get the cluster's version";
     const std::string names = listed(paths(Standing::kConflict, of_mounts));
     if (names.empty()) return {};
     const auto concerned = [&](const std::string& root) {
@@ -298,6 +354,7 @@ class FileSync {
       trouble =
           "an edit of " + edited + " there is not deployed. Run `kith deploy` there, or undo it";
     if (const std::string note = hindrance(false); note != trouble) out.state.note = storable(note);
+    out.state.missing = !paths(Standing::kDeleted, true).empty();
     out.state.trouble = storable(trouble);
     return out;
   }
@@ -310,15 +367,16 @@ class FileSync {
   FileMemory stored_;
   bool joined_;
   FileTree local_;
-  std::map<std::string, Standing> standings_;  ///< of the paths whose roots could be read
-  std::map<std::string, std::string> faults_;  ///< by root
-  std::set<std::string> foreign_;              ///< roots that hold something of this host's own
+  std::map<std::string, std::string> own_acls_;  ///< left out of `local_`, if the bundle has none
+  std::map<std::string, Standing> standings_;    ///< of the paths whose roots could be read
+  std::map<std::string, std::string> faults_;    ///< by root
+  std::set<std::string> foreign_;                ///< roots that hold something of this host's own
 };
 
 }  // namespace
 
 FileReport sync_files(const std::string& folder, const NodeId& self, const FileOrder& order) {
-  return FileSync(folder, self, order.bundle).sync(order.runs);
+  return FileSync(folder, self, order.bundle).sync(order.runs, order.runs || order.primary);
 }
 
 FileCheck check_files(const std::string& folder, const NodeId& self, const FileBundle& bundle) {

@@ -11,6 +11,7 @@
 #include "io/standby_marker.h"
 #include "volumes/project/file_sync.h"
 #include "volumes/tree/files.h"
+#include "volumes/trusted_path.h"
 
 namespace kith::volumes {
 namespace {
@@ -39,8 +40,11 @@ uint64_t stamps_of(const FileBundle& bundle) {
 void unmark_excluded(const FileBundle& bundle, const std::string& docker_root) {
   for (const std::string& name : bundle.excluded) {
     const bool volume = !name.starts_with('/');
-    const std::string path = volume ? docker_root + "/volumes/" + name + "/_data" : name;
-    if (remove_standby_marker(path) && volume) mkdir(path.c_str(), 0755);
+    const std::string path =
+        volume ? docker_root + "/volumes/" + name + "/_data" : resolved(name).value_or(name);
+    // Docker creates no folder at the end of a link.
+    if (remove_standby_marker(path) && (volume || !broken_link_in(name).empty()))
+      mkdir(path.c_str(), 0755);
   }
 }
 

@@ -7,12 +7,14 @@
 
 #include "base/escape.h"
 #include "base/hash.h"
+#include "io/standby_marker.h"
 #include "state/data_jobs.h"
 
 namespace kith::volumes {
 
 bool is_work_folder(std::string_view name) {
-  return name.starts_with(kRestoreFolder) || name.starts_with(kCheckpointMark);
+  return name.starts_with(kRestoreFolder) || name.starts_with(kCheckpointMark) ||
+         name.starts_with(kStandbyFolder);
 }
 
 Result<Root> open_tree(const std::string& path) {
