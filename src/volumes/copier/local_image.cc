@@ -22,7 +22,7 @@ class LocalImager final : public InstantImager::Owner, public OpSink {
     for (LocalTree& tree : trees_) {
       Changes& changes = changes_.emplace_back(tree.manifest, &notifier_);
       changes.confirm_all();
-      if (file_system_of(tree.from.fd.get()) != FileSystem::kTested) {
+      if (file_system_of(tree.from.disk()) != FileSystem::kTested) {
         changes.doubt_all();
         untested_.push_back(&changes);
       }

@@ -48,6 +48,7 @@ class Changes::Look {
     for (const std::string& path : std::exchange(relatives_, {}))
       if (!suspects.contains(path) && !covered(suspects, path))
         if (Status seen = examine(path, false); !seen) return seen;
+    moved.emptied = gone_at_top_ != 0 && gone_at_top_ >= manifest_.count_names("");
     return manifest_.health();
   }
 
@@ -81,8 +82,10 @@ class Changes::Look {
   }
 
   Status gone(const std::string& path) {
+    if (path.find('/') == std::string::npos && !found.contains(path)) ++gone_at_top_;
     add(path, false);
     return manifest_.each_below(path, [&](const std::string& inner, const Known& known) {
+      ++moved.removed;
       add_relatives(inner, known.stamp.inode);
       return count();
     });
@@ -108,6 +111,11 @@ class Changes::Look {
   void changed_file(const std::string& path, const Name& name, std::optional<Known> base,
                     bool same_inode) {
     const struct stat& info = name.info;
+    moved.rewritten =
+        moved.rewritten || (base && base->is(Entry::Kind::kFile) &&
+                            (std::cmp_not_equal(base->entry.size, info.st_size) ||
+                             base->entry.mtime_s != info.st_mtim.tv_sec ||
+                             std::cmp_not_equal(base->entry.mtime_ns, info.st_mtim.tv_nsec)));
     const auto other = same_inode && base->is(Entry::Kind::kFile)
                            ? std::nullopt
                            : manifest_.file_with_inode(info.st_ino);
@@ -157,6 +165,7 @@ class Changes::Look {
   Manifest& manifest_;
   Finder finder_;
   int64_t most_names_;
+  int64_t gone_at_top_ = 0;
   std::set<std::string> relatives_;
   std::set<uint64_t> related_;  ///< inodes whose names are among them
 };
@@ -248,7 +257,7 @@ void Changes::set_open_files(const Result<OpenFiles>& files, Now now) {
 }
 
 Result<Changes::Moved> Changes::look(const Root& root, bool brief) {
-  file_system_ = file_system_of(root.fd.get());
+  file_system_ = file_system_of(root.disk());
   if (!brief) renew_watch(root);
   collect();
   const bool blind = !watch_ || (!at_rest_ && !listed_ && opened_lost_);

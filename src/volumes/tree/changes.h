@@ -33,6 +33,9 @@ class Changes {
     int64_t bytes = 0;   ///< that a pass would read, with an allowance for each name
     int64_t growth = 0;  ///< of the copy, if nothing were removed
     int64_t renamed = 0;
+    int64_t removed = 0;     ///< names, also the old ones of renames
+    bool rewritten = false;  ///< a file has another size or modification time
+    bool emptied = false;    ///< all names that the top folder had are gone
   };
 
   /// Without a notifier, each look walks the tree. Both must outlive this.

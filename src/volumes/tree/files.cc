@@ -205,9 +205,14 @@ Status move_folder(const std::string& from, const std::string& to) {
 }
 
 std::string identity_of(const std::string& path) {
+  return path.empty() ? "" : inode_of(AT_FDCWD, path + "/");
+}
+
+std::string inode_of(int parent, const std::string& name) {
   struct statx info {};
-  if (statx(AT_FDCWD, path.c_str(), 0, STATX_INO | STATX_BTIME | STATX_TYPE, &info) != 0 ||
-      !S_ISDIR(info.stx_mode))
+  if (statx(parent, name.c_str(), AT_SYMLINK_NOFOLLOW | AT_EMPTY_PATH,
+            STATX_INO | STATX_BTIME | STATX_TYPE, &info) != 0 ||
+      (!S_ISDIR(info.stx_mode) && !S_ISREG(info.stx_mode)))
     return {};
   // Device numbers change between boots, and inode numbers are used again.
   const bool born = (info.stx_mask & STATX_BTIME) != 0;

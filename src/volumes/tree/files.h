@@ -73,6 +73,8 @@ class Fd {
 
 /// Stays the same through renames and reboots. Empty if there is no such folder.
 [[nodiscard]] std::string identity_of(const std::string& path);
+/// The same for a folder or a regular file, without following a link. An empty `name` is `parent`.
+[[nodiscard]] std::string inode_of(int parent, const std::string& name);
 /// What may still be written there, which leaves some room to everything else.
 [[nodiscard]] int64_t usable_bytes(int fd);
 [[nodiscard]] int64_t disk_bytes(int fd);

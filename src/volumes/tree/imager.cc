@@ -46,7 +46,7 @@ class Imager {
         root_(root),
         sink_(sink),
         how_(how),
-        settles_(!how.frozen && file_system_of(root.fd.get()) == FileSystem::kTested) {}
+        settles_(!how.frozen && file_system_of(root.disk()) == FileSystem::kTested) {}
 
   Status run() {
     next_ = changes_.take_suspects();
@@ -189,7 +189,7 @@ class Imager {
     if (Status goes_on = sink_.progress(0); !goes_on) return goes_on;
     if (S_ISDIR(name.info.st_mode)) return folder(finder, path, name, below);
     if (!S_ISREG(name.info.st_mode)) return special(path, name);
-    if (name.info.st_nlink == 1) return file(path, name);
+    if (name.info.st_nlink <= 1) return file(path, name);
     manifest_.add_to(Manifest::List::kLinked, name.info.st_ino, path);
     if (gathered_.size() >= Notices::kMaxPaths) gathered_.clear();
     if (gathered_.insert(name.info.st_ino).second)
@@ -324,7 +324,7 @@ class Imager {
   Status unreadable(const std::string& path, const Name& name, const std::optional<Known>& known,
                     const Error& error) {
     // A disk that has failed as a whole says nothing about this file.
-    if (fsync(root_.fd.get()) != 0) return at_path(path, fail(error));
+    if (fsync(root_.disk()) != 0) return at_path(path, fail(error));
     if (!changes_.at_rest() && known && known->is(kFile) && known->trust == Trust::kDoubted &&
         known->stamp == stamp_of(name.info)) {
       manifest_.set_trust(path, Trust::kConfirmed);

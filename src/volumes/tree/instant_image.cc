@@ -59,10 +59,11 @@ double seconds(Duration time) {
   return std::max(std::chrono::duration<double>(time).count(), 1e-6);
 }
 
-Result<Changes::Moved> look_at_all(Sources sources, bool brief) {
+Result<Changes::Moved> look_at_all(InstantImager::Owner& owner, Sources sources, bool brief) {
   Changes::Moved sum;
   for (const Source& source : sources) {
     const auto moved = source.changes.look(source.root, brief);
+    if (!moved && moved.error().code != ErrorCode::kUnavailable) owner.failed_at(source.how.item);
     if (!moved) return moved;
     sum.any = sum.any || moved->any;
     sum.bytes += moved->bytes;
@@ -84,11 +85,15 @@ bool is_committing(const Source& source) {
          lock.l_start >= kPendingByte;
 }
 
-Status send_all(Sources sources, OpSink& sink, bool frozen) {
+Status send_all(InstantImager::Owner& owner, Sources sources, OpSink& sink, bool frozen) {
   for (const Source& source : sources) {
     Pass how = source.how;
     how.frozen = frozen;
-    if (Status sent = send_changes(source.changes, source.root, sink, how); !sent) return sent;
+    Status sent = send_changes(source.changes, source.root, sink, how);
+    if (sent) continue;
+    const bool raced = frozen && sent.error().code == ErrorCode::kUnavailable;
+    if (!raced) owner.failed_at(how.item);
+    if (!raced || !owner.accepts_race(how.item)) return sent;
   }
   return {};
 }
@@ -129,7 +134,7 @@ void InstantImager::confirm(Sources sources) {
 
 Result<Changes::Moved> InstantImager::look(Sources sources) {
   list_open_files(sources, false);
-  return look_at_all(sources, false);
+  return look_at_all(owner_, sources, false);
 }
 
 Status InstantImager::pass(Sources sources, OpSink& sink) {
@@ -148,7 +153,7 @@ Status InstantImager::pass(Sources sources, OpSink& sink) {
     int64_t sent = 0;
   } counting(sink);
   const Duration before = thread_time();
-  const Status done = send_all(sources, counting, false);
+  const Status done = send_all(owner_, sources, counting, false);
   // What a pause reads was written a moment ago, so it is in the page cache.
   if (counting.read >= kEnoughToMeasure && counting.sent < counting.read / 4)
     bytes_per_second_ = static_cast<double>(counting.read) / seconds(thread_time() - before);
@@ -160,7 +165,11 @@ Result<bool> InstantImager::frozen_pass(Sources sources, OpSink& sink, Duration 
   if (!writers)
     return writers.error().code == ErrorCode::kUnavailable ? Result<bool>(false)
                                                            : fail(writers.error());
-  if (writers->empty()) return false;
+  const auto settled = [&](const Source& source) {
+    return !source.changes.last_look().any || owner_.accepts_race(source.how.item);
+  };
+  if (writers->empty() && (owner_.needs_freeze() || !std::ranges::all_of(sources, settled)))
+    return false;
   list_open_files(sources, false);
   HeldOps held(owner_, spill_folder_);
   Instant at;
@@ -172,13 +181,13 @@ Result<bool> InstantImager::frozen_pass(Sources sources, OpSink& sink, Duration 
         if (std::ranges::any_of(sources, is_committing))
           return fail(ErrorCode::kUnavailable, "a commit is under way");
         owner_.frozen(*writers);
-        const auto moved = look_at_all(sources, budget <= kPauseBudget);
+        const auto moved = look_at_all(owner_, sources, budget <= kPauseBudget);
         if (!moved) return fail(moved.error());
         if (moved->bytes > readable_in(budget))
           return budget == owner_.longest_pause()
                      ? pause_too_long(budget)
                      : fail(ErrorCode::kUnavailable, "too much has changed");
-        return send_all(sources, held, true);
+        return send_all(owner_, sources, held, true);
       },
       pause, lane_);
   owner_.paused(pause);

@@ -49,6 +49,10 @@ class InstantImager {
     [[nodiscard]] virtual bool needs_freeze() { return false; }
     /// Before the look of a frozen pass.
     virtual void frozen(const std::vector<std::string>& /*writers*/) {}
+    /// Something that cannot be frozen has written to that tree. True: the image is taken anyway.
+    [[nodiscard]] virtual bool accepts_race(uint8_t /*item*/) { return false; }
+    /// A look or a pass has failed at that tree, or at the sink.
+    virtual void failed_at(uint8_t /*item*/) {}
     /// Often during that pass. `spill`: the file for what it has read; negative if there is none.
     [[nodiscard]] virtual Status may_stay_frozen(int /*spill*/) { return {}; }
   };

@@ -43,7 +43,7 @@ Status Keeper::save(const std::string& path, const Manifest::Known& known, int b
     if (!into) return fail(into.error());
     into_ = std::move(*into);
   }
-  if (rule_ != WithoutRoom::kSkip) count_file(kept_, origin);
+  if (rule_ != WithoutRoom::kSkip || kept_.earlier()) count_file(kept_, origin);
   if (!removed && bytes > room_) {
     if (rule_ == WithoutRoom::kRefuse)
       return at_path(origin,

@@ -46,7 +46,7 @@ int64_t data_bytes(const struct stat& info) {
 }
 
 Finder::Finder(const Root& root) : root_(root) {
-  (void)fstat(root.fd.get(), &top_);
+  (void)fstat(root.disk(), &top_);
 }
 
 Result<std::optional<Name>> Finder::find(const std::string& path) {
@@ -75,7 +75,8 @@ Result<std::optional<Name>> Finder::child(int folder, const std::string& path) c
   const bool there =
       fstatat(folder, found.name.c_str(), &found.info, AT_SYMLINK_NOFOLLOW | AT_NO_AUTOMOUNT) == 0;
   if (!there && !vanished()) return errno_fault("examine", "/" + path);
-  if (root_.required && (!there || !S_ISREG(info.st_mode)))
+  const bool other = root_.held && (info.st_ino != top_.st_ino || info.st_dev != top_.st_dev);
+  if (root_.required && (!there || !S_ISREG(info.st_mode) || other))
     return fail("the file " + escape_controls(root_.only) + " was removed");
   if (!there || S_ISSOCK(info.st_mode) || S_ISBLK(info.st_mode) || S_ISCHR(info.st_mode) ||
       (S_ISDIR(info.st_mode) && is_work_folder(found.name)))

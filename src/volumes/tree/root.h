@@ -19,10 +19,15 @@ constexpr const char* kCheckpointMark = ".kith-checkpoint-";
 
 /// The top of a tree.
 struct Root {
-  Fd fd;
+  Fd fd = Fd();
   std::string only = {};  ///< of a single file: its real name in that folder
   bool required = false;  ///< it is an error if that file is missing
   bool crosses = false;   ///< into other file systems; only for measuring
+  /// A single file that is mounted in `fd`. No other file of that name counts.
+  Fd held = Fd();
+
+  /// A descriptor on the file system that has the data.
+  [[nodiscard]] int disk() const { return (held ? held : fd).get(); }
 };
 
 /// A folder or a single file.
