@@ -91,6 +91,8 @@ void print_kept_copy(const Json& conflict) {
   }
   if (field(kept, {"partial"}) == true)
     print_detail("The disk had no room for all old files, so this copy is partial.");
+  if (text_at(kept, "id").starts_with("earlier-"))
+    print_detail("This is the content from before that change. kith deletes it within 7 days.");
   if (form != "good_files")
     return print_detail("Read it there with `kith volume export " + name +
                         "`, or delete it with `kith volume rm " + name + "`.");

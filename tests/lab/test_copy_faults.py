@@ -9,8 +9,8 @@ import signal
 import time
 
 from cases import case, down
-from copies import (copier_pid, copies_folder, freezer_state, full, is_frozen, kept, metric, mount_small_disk, rows, volume_path,
-                    wait_standby, warnings)
+from copies import (copier_pid, copies_folder, freezer_state, full, is_frozen, kept, metric, mount_small_disk, on_host, rows,
+                    volume_path, wait_standby, warnings)
 from databases import Sqlite
 from folders import own_folders, put
 from lab import wait_for
@@ -141,7 +141,7 @@ def full_and_missing_disks_change_no_copy(lab):
 
 
 @case(hosts=2, seconds=240)
-def a_link_that_leads_elsewhere_now_is_not_called_copied(lab):
+def a_link_that_leads_elsewhere_counts_from_the_next_start(lab):
     first, second = lab
     srv = own_folders(lab)
     put(first, f"{srv}/old/rows", "old")
@@ -150,10 +150,10 @@ def a_link_that_leads_elsewhere_now_is_not_called_copied(lab):
     wait_standby(first, f"{srv}/data")
     put(first, f"{srv}/new/rows", "new")
     first.run("ln", "-sfn", "new", f"{srv}/data")
-    wait_for(lambda: f"now leads to {srv}/new" in warnings(second), 30, "status warns", every=0.3)
+    put(first, f"{srv}/old/rows", "mounted")
+    export = f"kith volume export {srv}/data | tar xO ./rows"
+    wait_for(lambda: on_host(second, export).stdout == "mounted", 30, "the mounted folder is copied", every=0.5)
     first.kith_docker("service", "update", "-d", "--force", "--no-resolve-image", "db")
-    wait_for(lambda: "now leads to" in first.kith_docker("service", "ps", "--no-trunc", "db"), 30, "the next task does not start")
-    first.cli("move", "--no-copy", "db.1", "h1", timeout=60)
     wait_for(lambda: reads(lab, "db") == ("h1", "new"), 30, "it runs on the new folder")
     wait_for(lambda: second.run("cat", f"{srv}/.kith-standby-data/copy/rows") == "new", 30, "the new folder is copied", every=0.3)
 

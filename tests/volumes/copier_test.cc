@@ -341,7 +341,7 @@ TEST_CASE_FIXTURE(Pair, "copier: Docker's data folder can be copied to a new dis
     fs::remove_all(a->volume + "/album");
     fs::remove(a->volume + "/rows");
     a->restart();
-    CHECK(has(answer_job(*a->copier, {.items = {a->item}}).error, "was removed or replaced"));
+    CHECK(has(answer_job(*a->copier, {.items = {a->item}}).error, "its disk is not mounted"));
   }
 }
 

@@ -54,14 +54,17 @@ void TestHost::serve_docker() const {
   while (const Fd client{accept(docker_.get(), nullptr, nullptr)}) {
     std::string request(4096, '\0');
     (void)!read(client.get(), request.data(), request.size());
-    if (request.starts_with("POST")) std::filesystem::create_directories(volume);
-    if (request.starts_with("DELETE")) std::filesystem::remove_all(parent_of(volume));
+    const bool second =
+        request.find("/www ") != std::string::npos || request.find("\"www\"") != std::string::npos;
+    const std::string folder = second ? root + "/volumes/www/_data" : volume;
+    if (request.starts_with("POST")) std::filesystem::create_directories(folder);
+    if (request.starts_with("DELETE")) std::filesystem::remove_all(parent_of(folder));
     const bool containers = request.starts_with("GET /containers");
     const std::string body = request.starts_with("GET /containers/json") ? "[" + container_ + "]"
                              : containers                                ? container_
-                                          : R"({"Driver":"local","Mountpoint":")" + volume + "\"}";
+                                          : R"({"Driver":"local","Mountpoint":")" + folder + "\"}";
     const std::string answer =
-        std::string("HTTP/1.1 ") + (containers || std::filesystem::exists(volume) ? "200" : "404") +
+        std::string("HTTP/1.1 ") + (containers || std::filesystem::exists(folder) ? "200" : "404") +
         " X\r\nConnection: close\r\nContent-Length: " + std::to_string(body.size()) + "\r\n\r\n" +
         body;
     (void)send(client.get(), answer.data(), answer.size(), MSG_NOSIGNAL);
@@ -78,7 +81,7 @@ void TestHost::restart() {
 }
 
 void TestHost::run(CopyJob job) {
-  if (job.kept.empty()) job.items = {item};
+  if (job.kept.empty()) job.items = items;
   REQUIRE(answer_job(*copier, job).error == "");
 }
 
@@ -90,19 +93,23 @@ void TestHost::run_container(const std::string& id, int pid, const std::string& 
 TestLink::TestLink(TestHost& from, TestHost& to, Duration interval) : from_(from), to_(to) {
   sockaddr_in address{AF_INET, 0, {htonl(INADDR_LOOPBACK)}, {}};
   listener_ = listen_at(AF_INET, address);
-  to.copier->links.set_orders({{}, {{{to.item}, from.identity.id()}}}, {to.identity, keys_});
+  to.copier->links.set_orders({{}, {{to.items, from.identity.id()}}}, {to.identity, keys_});
   change_order([&](SendOrder& order) {
     order = {
-        {from.item}, to.identity.id(), {"127.0.0.1", ntohs(address.sin_port)}, {"db"}, interval};
+        from.items, to.identity.id(), {"127.0.0.1", ntohs(address.sin_port)}, {"db"}, interval};
   });
   receiver_ = std::thread([this] {
-    while (Fd socket{accept(listener_.get(), nullptr, nullptr)}) {
-      Session session;
-      receive_copies(*to_.copier, session, std::move(socket), [](const ReceiveOrder&) {});
-    }
+    std::vector<std::jthread> connections;
+    while (Fd socket{accept(listener_.get(), nullptr, nullptr)})
+      connections.emplace_back(
+          [this](Fd own) {
+            Session session;
+            receive_copies(*to_.copier, session, std::move(own), [](const ReceiveOrder&) {});
+          },
+          std::move(socket));
   });
-  sender_ = std::thread(
-      [this] { send_copies(*from_.copier, sending_, {from_.item}, to_.identity.id()); });
+  sender_ =
+      std::thread([this] { send_copies(*from_.copier, sending_, from_.items, to_.identity.id()); });
 }
 
 TestLink::~TestLink() {

@@ -11,7 +11,7 @@
 
 namespace kith::volumes {
 
-/// One host. Its volume `db` is a folder below `root`.
+/// One host. Its volumes `db` and `www` are folders below `root`.
 class TestHost {
  public:
   TestHost(std::string docker_root, const Freezer& freezer);
@@ -28,6 +28,7 @@ class TestHost {
   [[nodiscard]] std::vector<KeptCopy> kept() const { return copier->ledger.state().kept; }
 
   const StorageItem item{StorageItem::Kind::kVolume, "db"};
+  Items items = {item};  ///< of its jobs and links
   const std::string root;
   const std::string volume = root + "/volumes/db/_data";
   const Identity identity = Identity::generate();

@@ -249,7 +249,9 @@ TEST_CASE_FIXTURE(Project, "checkpoint: a source that is not the data is an erro
   (void)checkpoint();
   fs::rename(host.volume, host.volume + "-moved");
   fs::create_directory(host.volume);
-  CHECK(refusal(kCheckpoint) == Contains("volume db was removed or replaced"));
+  CHECK(refusal(kCheckpoint) == Contains("volume db was replaced by an empty folder"));
+  put_file(host.volume + "/rows", "restored");
+  CHECK(read_file(checkpoint().front().path + "/rows").value() == "restored");
   job.name = "../shop";
   CHECK(refusal(kCheckpoint) == Contains("must have 1 to 100 letters"));
 }
@@ -483,6 +485,8 @@ TEST_CASE_FIXTURE(Project, "probe: a primary that is being set aside is not lost
   REQUIRE(host.copier->ledger.put(host.item, primary));  // as before its last step
   CHECK(answer_job(*host.copier, probe).error == "");
   fs::remove_all(host.kept().at(0).path);
+  CHECK(answer_job(*host.copier, probe).error == "");  // its disk is still there
+  probe.kind = CopyJob::Kind::kResume;
   CHECK(answer_job(*host.copier, probe).lasting);
 }
 

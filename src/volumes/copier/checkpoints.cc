@@ -7,6 +7,7 @@
 #include <filesystem>
 
 #include "io/standby_marker.h"
+#include "volumes/copier/content.h"
 #include "volumes/copier/local_image.h"
 #include "volumes/copier/room.h"
 #include "volumes/parents.h"
@@ -46,7 +47,7 @@ Status remove_entries(const std::string& folder, const std::set<std::string>& ex
 }
 
 /// Where containers find it; empty if there is nothing to save. Fills in `tree`.
-Result<std::string> find_source(const CopyHost& host, DataTree& tree, const Expectation& expected) {
+Result<std::string> find_source(CopyHost& host, DataTree& tree, const Expectation& expected) {
   const StorageItem& item = tree.item;
   const auto refuse = [&](const std::string& why) {
     return fail(ErrorCode::kInvalid, item.text() + why);
@@ -60,6 +61,13 @@ Result<std::string> find_source(const CopyHost& host, DataTree& tree, const Expe
     tree.labels = volume->labels;
   } else if (volume.error().code != ErrorCode::kNotFound) {
     return fail(volume.error());
+  }
+  if (expected.primary && host.ledger.find(item).value_or(Copy{}).role == CopyRole::kPrimary) {
+    const auto content = open_content(host, item);
+    if (!content) return fail(content.error());
+    tree.file = !content->root.only.empty();
+    tree.live = tree.live && !tree.file;
+    return content->path;
   }
   if (is_standby_marker(*path)) return refuse(" is on another host. `kith volume ls` shows which");
   if (Status mounted = check_mounted(item, *path, expected.unmounted); !mounted)
@@ -88,7 +96,7 @@ class Checkpointer {
     for (Part& part : parts_) {
       if (part.tree.live) continue;
       if (Status known = open_manifest(part); !known) return fail(known.error());
-      auto from = open_tree(part.source);
+      auto from = open_source(part);
       if (!from) return fail(from.error());
       trees.push_back(
           {part.tree.item, part.source, std::move(*from), part.copy.fd.get(), *part.manifest});
@@ -127,6 +135,14 @@ class Checkpointer {
     return folder_ + "/" + std::to_string(part.tree.item.hash()) + (part.tree.file ? "f" : "");
   }
 
+  [[nodiscard]] Result<Root> open_source(const Part& part) const {
+    if (!job_.expectation(part.tree.item).primary) return open_tree(part.source);
+    auto content = open_content(host_, part.tree.item);
+    if (!content) return fail(content.error());
+    if (content->path != part.source) return gone(part.tree.item);
+    return std::move(content->root);
+  }
+
   /// Copies nothing yet.
   Status prepare() {
     std::set<std::string> entries;
@@ -145,7 +161,7 @@ class Checkpointer {
     if (Status removed = remove_entries(folder_, entries); !removed) return removed;
     Room room;
     for (Part& part : parts_) {
-      auto root = open_tree(part.source);
+      auto root = open_source(part);
       if (root) root->crosses = part.tree.live;
       const auto size = root ? measure(*root) : fail(root.error());
       if (!size)
@@ -173,7 +189,7 @@ class Checkpointer {
       const auto copy = host_.ledger.find(item);
       if (!copy || copy->role != CopyRole::kPrimary)
         return fail(ErrorCode::kUnavailable, item.text() + " has moved to another host");
-      if (host_.places.locate(item, *copy) != part.source) return gone(item);
+      if (const auto root = open_source(part); !root) return fail(root.error());
     }
     return {};
   }

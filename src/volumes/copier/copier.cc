@@ -17,6 +17,7 @@
 #include "io/stream.h"
 #include "io/timer.h"
 #include "volumes/copier/control.h"
+#include "volumes/copier/earlier.h"
 #include "volumes/copier/jobs.h"
 #include "volumes/copier/receiver.h"
 #include "volumes/copier/replacements.h"
@@ -144,6 +145,7 @@ class Copier {
       for (measure_kept(host_->ledger);; std::this_thread::sleep_for(kTrackersStay)) {
         host_->trackers.close_unused(read_now().mono - kTrackersStay);
         remove_useless_stages(*host_);
+        expire_earlier(*host_, read_now().wall);
       }
     }).detach();
     port_ = setup.port;

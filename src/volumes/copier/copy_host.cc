@@ -56,6 +56,14 @@ std::set<NodeId> Links::targets(const StorageItem& item) const {
   return out;
 }
 
+bool Links::is_user(const StorageItem& item, const std::string& service) const {
+  const std::lock_guard lock(mutex_);
+  for (const SendOrder& order : orders_.sends)
+    if (std::ranges::count(order.items, item) != 0)
+      return std::ranges::count(order.services, service) != 0;
+  return !service.empty();
+}
+
 bool Links::expects(const NodeId& from, const Items& items) const {
   const std::lock_guard lock(mutex_);
   return std::ranges::any_of(orders_.receives, [&](const ReceiveOrder& order) {
@@ -105,6 +113,21 @@ Duration Bandwidth::reserve(size_t bytes) {
   const Instant begins = std::max(now, free_at_);
   free_at_ = begins + Duration(static_cast<int64_t>(bytes) * 1'000'000'000 / rate_);
   return begins - now;
+}
+
+Displaced::Item Displaced::of(const StorageItem& item) const {
+  const std::lock_guard lock(mutex_);
+  return items_.contains(item) ? items_.at(item) : Item{};
+}
+
+void Displaced::change(const StorageItem& item, const std::function<void(Item&)>& edit) {
+  const std::lock_guard lock(mutex_);
+  edit(items_[item]);
+}
+
+void Displaced::forget(const StorageItem& item) {
+  const std::lock_guard lock(mutex_);
+  items_.erase(item);
 }
 
 std::string CopyHost::user_mapping() const {

@@ -35,6 +35,8 @@ class Links {
   [[nodiscard]] ReceiveOrder source_of(const StorageItem& item) const;
   /// The hosts that the item is sent to.
   [[nodiscard]] std::set<NodeId> targets(const StorageItem& item) const;
+  /// Whether that is one of the item's services. Without an order to send it, any service is.
+  [[nodiscard]] bool is_user(const StorageItem& item, const std::string& service) const;
   /// With no items: for any.
   [[nodiscard]] bool expects(const NodeId& from, const Items& items = {}) const;
 
@@ -77,6 +79,22 @@ class Bandwidth {
   Instant free_at_ = Instant::min();
 };
 
+/// What is known of primary copies that are not at their paths. Safe for any thread.
+class Displaced {
+ public:
+  struct Item {
+    std::string path = {};  ///< that its folder was renamed to while a task had it mounted
+    std::optional<TreeSize> copied = {};  ///< what a standby has of it
+  };
+  [[nodiscard]] Item of(const StorageItem& item) const;
+  void change(const StorageItem& item, const std::function<void(Item&)>& edit);
+  void forget(const StorageItem& item);
+
+ private:
+  mutable std::mutex mutex_;
+  std::map<StorageItem, Item> items_;
+};
+
 /// What the threads of one copier share.
 struct CopyHost {
   /// `most_watches`: as for Notifier.
@@ -102,6 +120,7 @@ struct CopyHost {
   Places places;
   mutable Rehearsal rehearsal{ledger, places, engine};
   Links links;
+  Displaced displaced;
   ItemLocks locks;
   Trackers trackers;
   Bandwidth bandwidth;

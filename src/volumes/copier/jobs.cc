@@ -8,9 +8,11 @@
 #include <algorithm>
 #include <cerrno>
 #include <cstring>
+#include <filesystem>
 
 #include "io/loop.h"
 #include "volumes/copier/checkpoints.h"
+#include "volumes/copier/content.h"
 #include "volumes/copier/installation.h"
 #include "volumes/copier/kept.h"
 #include "volumes/copier/replacements.h"
@@ -40,18 +42,26 @@ Status install_all(CopyHost& host, const Items& items) {
 }
 
 /// Sets a whole standby copy aside, and fails, unless its files are those that it received.
-Status check_standby(CopyHost& host, const StorageItem& item) {
+Status check_standby(CopyHost& host, const StorageItem& item, const CopyJob& job) {
+  const auto damaged = [&] {
+    return fail(ErrorCode::kInvalid, "files in the standby copy of " + item.text() +
+                                         " were changed or removed there, so it is not used. `kith "
+                                         "conflicts` lists what is left of it");
+  };
   const auto copy = host.ledger.find(item);
+  // An agent that restarts before it has recorded the refusal asks again.
+  const uint64_t move = job.kind == CopyJob::Kind::kTake ? job.rank.decisions : 0;
+  for (const KeptCopy& kept : host.ledger.state().kept)
+    if (move != 0 && kept.item == item && kept.refused == move && !(copy && copy->whole()))
+      return damaged();
   if (!copy || copy->role != CopyRole::kStandby || !copy->whole()) return {};
   const std::string path = host.places.locate(item, *copy);
   if (path.empty()) return {};
   const auto digest = digest_at_rest(host, item, *copy, path);
   if (!digest) return fail(digest.error());
   if (*digest == copy->digest) return {};
-  if (Status kept = host.places.set_aside(item, Places::Why::kDamaged); !kept) return kept;
-  return fail(ErrorCode::kInvalid, "files in the standby copy of " + item.text() +
-                                       " were changed or removed there, so it is not used. `kith "
-                                       "conflicts` lists what is left of it");
+  if (Status kept = host.places.set_aside(item, Places::Why::kDamaged, move); !kept) return kept;
+  return damaged();
 }
 
 /// In one write, so that a set is never half promoted.
@@ -60,13 +70,11 @@ Status make_primaries(CopyHost& host, const Copies& copies, const CopyRank& rank
   return host.ledger.change([&](LedgerState& state) {
     forget_overlapping(state.copies, copies);
     for (auto [item, copy] : copies) {
-      // Senders hold no lock on the item, and may have noted an image since `copies` was read.
+      // Senders hold no lock on the item, and may have noted an image or new content since `copies`
+      // was read.
       if (const Copy& latest = state.copies[item];
-          latest.role == CopyRole::kPrimary && latest.lineage.branch() == copy.lineage.branch()) {
-        copy.lineage = latest.lineage;
-        copy.digest = latest.digest;
-        copy.verified = latest.verified;
-      }
+          latest.role == CopyRole::kPrimary && latest.lineage.branch() == copy.lineage.branch())
+        copy = latest;
       make_primary(copy, copy.rank.below(rank) ? rank : copy.rank, rng);
       copy.boot = host.boot;
       state.copies[item] = std::move(copy);
@@ -75,12 +83,25 @@ Status make_primaries(CopyHost& host, const Copies& copies, const CopyRank& rank
   });
 }
 
+/// For a whole copy. False: it is the primary already, and stays where it is.
+Result<bool> needs_installing(CopyHost& host, const StorageItem& item, const Copy& copy) {
+  if (copy.role == CopyRole::kPrimary) {
+    const auto content = open_content(host, item, Occasion::kStart);
+    if (!content) return fail(content.error());
+    if (content->displaced || content->path == host.ledger.find(item).value_or(copy).path)
+      return false;
+  }
+  const Status ready = check_installable(host, item, copy);
+  return ready ? Result<bool>(true) : fail(ready.error());
+}
+
 /// `primary`: they must be that already.
 Status promote(CopyHost& host, const CopyJob& job, bool primary) {
   const Copies all = host.ledger.state().copies;
   if (!promotable(all, job.items))
     return fail(ErrorCode::kInvalid, "there is no whole copy of all its data there");
   Copies chosen;
+  Items moving;
   for (const StorageItem& item : job.items) {
     const Copy& copy = chosen[item] = all.at(item);
     if (primary && copy.role != CopyRole::kPrimary)
@@ -88,20 +109,26 @@ Status promote(CopyHost& host, const CopyJob& job, bool primary) {
     if (job.round != 0 && copy.round != job.round)
       return fail(ErrorCode::kInvalid,
                   "the copy of " + item.text() + " there is not the one that was handed over");
-    if (Status ready = check_installable(host, item, copy); !ready) return ready;
+    const auto moves = needs_installing(host, item, copy);
+    if (!moves) return fail(moves.error());
+    if (*moves) moving.push_back(item);
   }
   if (Status noted = make_primaries(host, chosen, job.rank); !noted) return noted;
-  return install_all(host, job.items);
+  return install_all(host, moving);
 }
 
 /// The copy that the folder which containers use is, or becomes.
 Result<Copy> in_use(CopyHost& host, const StorageItem& item, bool create) {
   Copy fresh{CopyRole::kPrimary};
+  if (!create) (void)open_content(host, item);
   auto known = host.ledger.find(item);
   const auto real = host.places.real_path(item);
   if (!real) return fail(real.error());
   fresh.path = *real;
   if (create) host.places.remove_marker(item);
+  // The owner may have removed or renamed a folder above it.
+  if (std::error_code later; create && known && known->role == CopyRole::kPrimary && !real->empty())
+    std::filesystem::create_directories(parent_of(*real), later);
   if (item.kind == StorageItem::Kind::kVolume) {
     const auto volume = create ? host.engine.create(item.name, {}) : host.engine.volume(item.name);
     if (!volume) return fail(volume.error());
@@ -149,6 +176,7 @@ Status claim(CopyHost& host, const CopyJob& job) {
 
 /// Item by item, so that a volume without a whole copy does not cost the others theirs.
 Status take(CopyHost& host, const CopyJob& job) {
+  Items moving;
   Copies chosen;
   for (const StorageItem& item : job.items) {
     const auto own = host.ledger.find(item);
@@ -158,19 +186,21 @@ Status take(CopyHost& host, const CopyJob& job) {
       return fail(ErrorCode::kInvalid,
                   "the standby copy of " + item.text() +
                       " there was removed, or its disk is not mounted. To start without it, forget "
-                      "it with `kith volume rm --force --node HOST " +
-                      item.name + "`, and move again");
-    const Status ready = own && own->whole() ? check_installable(host, item, *own) : gone(item);
-    if (!ready && ready.error().code != ErrorCode::kInvalid) return ready;
+                      "it with `kith volume rm --force --node " +
+                      job.host + " " + item.name + "`, and move again");
+    const auto ready = own && own->whole() ? needs_installing(host, item, *own) : gone(item);
+    if (!ready && !is_lasting(ready.error())) return fail(ready.error());
+    if (ready.value_or(true)) moving.push_back(item);
     auto copy = ready ? Result<Copy>(*own) : in_use(host, item, true);
     if (!copy) return fail(copy.error());
     chosen[item] = std::move(*copy);
   }
   if (Status noted = make_primaries(host, chosen, job.rank); !noted) return noted;
-  return install_all(host, job.items);
+  return install_all(host, moving);
 }
 
 Status retire(CopyHost& host, const StorageItem& item, const Lineage& winner) {
+  (void)open_content(host, item);  // what the owner has put there is kept like any other write
   std::optional<Copy> copy = host.ledger.find(item);
   if (!copy || copy->role != CopyRole::kPrimary) return {};
   const std::string found = host.places.locate(item, *copy);
@@ -182,38 +212,6 @@ Status retire(CopyHost& host, const StorageItem& item, const Lineage& winner) {
   Status kept = host.places.set_aside(item);
   if (kept && item.kind == StorageItem::Kind::kPath) host.places.mark_absence(item, *copy, {});
   return kept;
-}
-
-/// Once nothing is left that they describe.
-void drop_manifests(CopyHost& host, const StorageItem& item) {
-  if (!host.ledger.find(item) &&
-      std::ranges::count(host.ledger.state().kept, item, &KeptCopy::item) == 0)
-    host.trackers.remove(item);
-}
-
-Status discard_kept(CopyHost& host, const KeptCopy& kept) {
-  const auto is_it = [&](const KeptCopy& one) { return one.id == kept.id; };
-  // Rounds go on while the files are deleted, so they must stop using them first.
-  if (kept.seed != 0) {
-    const ItemLocks::Hold hold = host.locks.hold({kept.item}, nullptr);
-    // A journal that has no room may need just this space.
-    if (Status finished = finish_journals(host, {kept.item});
-        !finished && kept.form == KeptCopy::Form::kWhole)
-      return finished;
-    const auto disown = [&](LedgerState& state) {
-      for (KeptCopy& one : state.kept)
-        if (is_it(one)) one.seed = 0;
-      return Status{};
-    };
-    (void)host.ledger.change(disown, Ledger::Write::kIfPossible);
-  }
-  if (Status removed = remove_set_aside(kept.path); !removed) return removed;
-  if (Status removed = Journal::remove(list_path(host.places, kept)); !removed) return removed;
-  Status noted = host.ledger.change(
-      [&](LedgerState& state) { return std::erase_if(state.kept, is_it), Status{}; });
-  drop_manifests(host, kept.item);
-  if (!host.ledger.find(kept.item)) host.places.remove_marker(kept.item);
-  return noted;
 }
 
 Status discard(CopyHost& host, const CopyJob& job) {
@@ -244,25 +242,20 @@ Status probe_folder(const std::string& path, const std::string& name) {
   return {};
 }
 
-/// Places::set_aside renames a copy before the ledger forgets it.
-bool being_set_aside(const CopyHost& host, const StorageItem& item, const Copy& copy) {
-  return std::ranges::any_of(host.ledger.state().kept, [&](const KeptCopy& kept) {
-    return kept.item == item && identity_of(kept.path) == copy.root;
-  });
-}
-
 /// The error is lasting if it concerns the data itself, which a running container cannot bear.
-Status probe(const CopyHost& host, const Items& items) {
+Status probe(CopyHost& host, const Items& items) {
   for (const StorageItem& item : items) {
     const auto copy = host.ledger.find(item);
     if (!copy) continue;
-    const std::string path = host.places.locate(item, *copy);
-    // It may have been renamed just now, and a missing standby is made again.
-    if (path.empty() && (copy->role != CopyRole::kPrimary || being_set_aside(host, item, *copy) ||
-                         host.ledger.find(item) != copy))
-      continue;
-    if (Status usable = path.empty() ? gone(item) : probe_folder(path, item.text());
-        !usable && host.ledger.state().check_settled(item) &&
+    const auto path = copy->role == CopyRole::kPrimary ? find_disk(host, item, *copy)
+                                                       : host.places.locate(item, *copy);
+    if (path && path->empty()) continue;  // a missing standby is made again
+    Status usable = path ? probe_folder(*path, item.text()) : fail(path.error());
+    // The owner may have removed or replaced it just now.
+    if (!usable && path)
+      usable = access(path->c_str(), F_OK) != 0 && vanished() ? Status{}
+                                                              : probe_folder(*path, item.text());
+    if (!usable && host.ledger.state().check_settled(item) &&
         host.ledger.find(item).value_or(Copy{}).restored == copy->restored)
       return usable;
   }
@@ -272,17 +265,15 @@ Status probe(const CopyHost& host, const Items& items) {
 
 Result<bool> has_own_writes(CopyHost& host, const CopyJob& job) {
   for (size_t i = 0; i < std::min(job.items.size(), job.winner.size()); ++i) {
+    const auto content = open_content(host, job.items[i]);
     std::optional<Copy> copy = host.ledger.find(job.items[i]);
-    const std::string path = copy ? host.places.locate(job.items[i], *copy) : "";
-    if (!copy || path.empty()) return gone(job.items[i]);
-    const auto root = open_copy(path, *copy);
-    if (!root) return fail(root.error());
+    if (!content || !copy) return content ? gone(job.items[i]) : fail(content.error());
     const TrackerHold tracker = host.trackers.borrow(job.items[i], *copy);
     tracker->changes.set_at_rest(false);
     tracker->changes.confirm_all();
     tracker->changes.suspect_all();
     OpCallback unheard;
-    if (Status scanned = scan(tracker->changes, *root, unheard); !scanned)
+    if (Status scanned = scan(tracker->changes, content->root, unheard); !scanned)
       return fail(scanned.error());
     if (!rewind_to(*copy, tracker->manifest.digest(), job.winner[i])) return true;
   }
@@ -302,7 +293,7 @@ Status run_job(CopyHost& host, const CopyJob& job) {
   }
   if (job.kind == kPromote || job.kind == kTake)
     for (const StorageItem& item : job.items)
-      if (Status intact = check_standby(host, item); !intact) return intact;
+      if (Status intact = check_standby(host, item, job); !intact) return intact;
   switch (job.kind) {
     case kResume:
     case kPromote:

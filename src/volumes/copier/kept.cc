@@ -98,6 +98,41 @@ class Rebuilder {
   std::set<uint64_t> sizes_;
 };
 
+/// A file is saved only in the newest kept copy that has it. Before that one goes, the one before
+/// it takes the files that are on its own list too.
+Status pass_files_back(CopyHost& host, const KeptCopy& from) {
+  std::optional<KeptCopy> heir;
+  for (const KeptCopy& one : host.ledger.state().kept) {
+    if (one.id == from.id) break;
+    if (one.item == from.item && one.form == KeptCopy::Form::kDifferences && !is_damaged(one))
+      heir = one;
+  }
+  if (!heir) return {};
+  const auto list = Journal::open(list_path(host.places, *heir));
+  const auto source = open_root(from.path);
+  const auto target = open_root(heir->path);
+  if (!list || !source || !target) return {};
+  int64_t bytes = 0;
+  OpCallback each([&](const Op& op) {
+    const Fd file = open_file_beneath(source->get(), op.path);
+    struct stat info {};
+    if (op.entry.kind != Entry::Kind::kFile || !file || fstat(file.get(), &info) != 0 ||
+        std::cmp_not_equal(info.st_size, op.entry.size) ||
+        open_file_beneath(target->get(), op.path))
+      return Status{};
+    bytes += data_bytes(info);
+    return link_file(file.get(), target->get(), op.path);
+  });
+  if (Status linked = list->read(each); !linked) return linked;
+  return host.ledger.change(
+      [&](LedgerState& state) {
+        for (KeptCopy& one : state.kept)
+          if (one.id == heir->id) one.bytes += bytes;
+        return Status{};
+      },
+      Ledger::Write::kIfPossible);
+}
+
 }  // namespace
 
 std::optional<KeptCopy> find_kept(const Ledger& ledger, const std::string& id) {
@@ -157,6 +192,44 @@ Status land_kept(CopyHost& host, const KeptCopy& kept) {
                ? move_file(name.parent, name.name, folder->get(), path)
                : Status{};
   });
+}
+
+Status remove_kept(CopyHost& host, const KeptCopy& kept) {
+  if (Status passed = kept.earlier() ? pass_files_back(host, kept) : Status{}; !passed)
+    return passed;
+  if (Status removed = remove_set_aside(kept.path); !removed) return removed;
+  if (Status removed = Journal::remove(list_path(host.places, kept)); !removed) return removed;
+  return host.ledger.change([&](LedgerState& state) {
+    return std::erase_if(state.kept, [&](const KeptCopy& one) { return one.id == kept.id; }),
+           Status{};
+  });
+}
+
+void drop_manifests(CopyHost& host, const StorageItem& item) {
+  if (!host.ledger.find(item) &&
+      std::ranges::count(host.ledger.state().kept, item, &KeptCopy::item) == 0)
+    host.trackers.remove(item);
+}
+
+Status discard_kept(CopyHost& host, const KeptCopy& kept) {
+  // Rounds go on while the files are deleted, so they must stop using them first.
+  if (kept.seed != 0) {
+    const ItemLocks::Hold hold = host.locks.hold({kept.item}, nullptr);
+    // A journal that has no room may need just this space.
+    if (Status finished = finish_journals(host, {kept.item});
+        !finished && kept.form == KeptCopy::Form::kWhole)
+      return finished;
+    const auto disown = [&](LedgerState& state) {
+      for (KeptCopy& one : state.kept)
+        if (one.id == kept.id) one.seed = 0;
+      return Status{};
+    };
+    (void)host.ledger.change(disown, Ledger::Write::kIfPossible);
+  }
+  if (Status removed = remove_kept(host, kept); !removed) return removed;
+  drop_manifests(host, kept.item);
+  if (!host.ledger.find(kept.item)) host.places.remove_marker(kept.item);
+  return {};
 }
 
 Status keep_good_file(CopyHost& host, const StorageItem& item, const Op& order, int file) {

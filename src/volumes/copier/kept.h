@@ -20,6 +20,13 @@ namespace kith::volumes {
 /// rewind, the folder that was kept first becomes the standby. It can be repeated after a crash.
 [[nodiscard]] Status land_kept(CopyHost& host, const KeptCopy& kept);
 
+/// Deletes a kept copy that no round adds files to.
+[[nodiscard]] Status remove_kept(CopyHost& host, const KeptCopy& kept);
+/// Deletes any kept copy. The caller does not hold its item.
+[[nodiscard]] Status discard_kept(CopyHost& host, const KeptCopy& kept);
+/// Once nothing is left that they describe.
+void drop_manifests(CopyHost& host, const StorageItem& item);
+
 /// Saves `file`, the standby's version of the path of a kKeep, unless an earlier call has. Durable
 /// when it returns.
 [[nodiscard]] Status keep_good_file(CopyHost& host, const StorageItem& item, const Op& order,

@@ -51,6 +51,14 @@ struct Message {
   std::vector<KeptCopy> kept = {};  ///< only in a journal: those that the round adds files to
   ParentFolders parents = {};       ///< of an offer
   Duration quiet{};
+  /// Of a greeting: this end knows the following fields, and its greeting and the answer to kSizes
+  /// have its own `copies`. 0.3.0 does not.
+  bool parts = false;
+  std::vector<StorageItem> set = {};  ///< of an offer whose `items` are only a part of its order's
+  /// Of a mark: the standby keeps what it has of these, as earlier content.
+  std::vector<StorageItem> keep = {};
+  /// Of kCommit and kCurrent: writes may have been left out, so the lag goes on growing.
+  bool behind = false;
 };
 
 /// Whether trying again is of no use until a user has changed something.

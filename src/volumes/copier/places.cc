@@ -71,13 +71,12 @@ Status Places::check_same_place(const StorageItem& item, const Copy& copy) const
   const auto real = real_path(item);
   if (!real) return fail(real.error());
   if (is_volume(item) || *real == copy.path) return {};
-  return fail(
-      ErrorCode::kInvalid,
-      item.name + " now leads to " + *real + " there, but its copy is of " + copy.path +
-          (copy.role == CopyRole::kStandby
-               ? ". Delete that copy with `kith volume rm --force --node`, and it is made again"
-               : ". Change that back, or restart the service and run `kith move --no-copy`, which "
-                 "starts it on what the new folder has"));
+  return fail(ErrorCode::kInvalid,
+              item.name + " now leads to " + *real + " there, but its copy is of " + copy.path +
+                  ". Change that link back" +
+                  (copy.role == CopyRole::kStandby
+                       ? ", or delete that copy so that it is made again. `kith volume ls` lists it"
+                       : ""));
 }
 
 Status Places::clear(const StorageItem& item, const Copy& copy, const std::string& path) {
@@ -97,7 +96,7 @@ Status Places::keep(KeptCopy kept, const std::string& from) {
   return moved;
 }
 
-Status Places::set_aside(const StorageItem& item, Why why) {
+Status Places::set_aside(const StorageItem& item, Why why, uint64_t refused) {
   if (const Copy own = *ledger_.find(item); own.file && !locate(item, own).empty())
     if (Status moved = withdraw(item); !moved) return moved;
   const Copy copy = *ledger_.find(item);
@@ -109,6 +108,7 @@ Status Places::set_aside(const StorageItem& item, Why why) {
                                                             : kDamagedCopyPrefix;
     KeptCopy kept = new_kept(item, copy.path, std::string(prefix) + random_id());
     kept.diverged = true;
+    kept.refused = refused;
     if (copy.whole() && why != Why::kReplaced) kept.seed = copy.lineage.seed;
     if (why != Why::kDamaged) kept.branch = copy.lineage.branch();
     if (Status moved = keep(kept, from); !moved) return moved;

@@ -76,8 +76,9 @@ class Places {
     kRepair,    ///< it is damaged, and the primary has all its rounds
     kReplaced,  ///< by a restore
   };
-  /// Keeps the copy's files for a user to look at, and forgets the copy.
-  [[nodiscard]] Status set_aside(const StorageItem& item, Why why = Why::kDiverged);
+  /// Keeps the copy's files for a user to look at, and forgets the copy. `refused`: as in KeptCopy.
+  [[nodiscard]] Status set_aside(const StorageItem& item, Why why = Why::kDiverged,
+                                 uint64_t refused = 0);
   /// Deletes a standby's files, and forgets a copy of any role.
   [[nodiscard]] Status discard(const StorageItem& item);
   /// Makes an empty, unfinished standby copy.

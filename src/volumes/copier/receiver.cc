@@ -4,6 +4,7 @@
 
 #include "base/listed.h"
 #include "io/loop.h"
+#include "volumes/copier/earlier.h"
 #include "volumes/copier/round.h"
 #include "volumes/copier/scrubs.h"
 #include "volumes/copier/standby.h"
@@ -22,7 +23,8 @@ class Receiver {
         session_(session),
         wire_(wire),
         offer_(std::move(offer)),
-        items_(offer_.items) {}
+        items_(offer_.items),
+        set_(offer_.set) {}
 
   void run() {
     ItemLocks::Hold hold = host_.locks.hold(items_, &session_);
@@ -38,7 +40,7 @@ class Receiver {
 
  private:
   void update(const std::function<void(CopyLink&)>& change) {
-    host_.links.update(items_, wire_.peer(), change);
+    host_.links.update(set_, wire_.peer(), change);
   }
 
   Status begin() {
@@ -47,7 +49,11 @@ class Receiver {
                   "Docker's userns-remap differs there, so files would get other owners. Configure "
                   "both hosts alike");
     if (Status finished = finish_journals(host_, items_); !finished) return finished;
-    Message greeting{.kind = kGreeting, .items = items_, .manifests = true};
+    Message greeting{.kind = kGreeting,
+                     .items = items_,
+                     .copies = own_copies(),
+                     .manifests = true,
+                     .parts = true};
     for (size_t i = 0; i < items_.size(); ++i) {
       const auto own = host_.ledger.find(items_[i]);
       if (own && !may_follow(*own, offer_.copies[i].rank))
@@ -63,7 +69,7 @@ class Receiver {
     auto bases = prepare_standby(host_, offer_, sizes->bytes, wire_);
     if (!bases) return fail(bases.error());
     bases_ = std::move(*bases);
-    Message done{.kind = kDone, .items = items_};
+    Message done{.kind = kDone, .items = items_, .copies = own_copies()};
     for (size_t i = 0; i < items_.size(); ++i) {
       Manifest& manifest = bases_.trackers[i]->manifest;
       done.digests.push_back(manifest.digest());
@@ -71,6 +77,24 @@ class Receiver {
         if (Status sent = manifest.describe(static_cast<uint8_t>(i), wire_); !sent) return sent;
     }
     return wire_.send(done);
+  }
+
+  [[nodiscard]] std::vector<Copy> own_copies() const {
+    std::vector<Copy> out;
+    for (const StorageItem& item : items_) out.push_back(host_.ledger.find(item).value_or(Copy{}));
+    return out;
+  }
+
+  /// Before the first op of a round.
+  Status keep_replaced(const Message& mark) {
+    for (size_t i = 0; i < items_.size(); ++i) {
+      const uint64_t content = offer_.copies[i].content;
+      if (std::ranges::count(mark.keep, items_[i]) != 0 ||
+          (content != 0 && content != host_.ledger.find(items_[i]).value_or(Copy{}).content))
+        if (Status kept = keep_earlier(host_, items_[i], bases_.trackers[i]->manifest); !kept)
+          return kept;
+    }
+    return {};
   }
 
   /// A primary of 0.2.0 reads all its files again after a list.
@@ -146,13 +170,14 @@ class Receiver {
       if (message->kind == kCommit) return commit(round, *message);
       if (message->kind == kVerify && round.empty()) return verify();
       if (message->kind == kCurrent && round.empty() && all_whole())
-        return stays_current(marked_), Status{};
+        return message->behind ? void() : stays_current(marked_), Status{};
       if (message->kind == kQuiet && round.empty() && all_whole() && current_ != WallTime{})
         return stays_current(after_mark(message->quiet)), Status{};
       if (message->kind != kMark) return fail("the primary has sent something unexpected");
       if (Status intact = !checked && round.empty() ? check_copies(message->last) : Status{};
           !intact)
         return intact;
+      if (Status kept = round.empty() ? keep_replaced(*message) : Status{}; !kept) return kept;
       if (Status fits = round.check_room(*message); !fits) return fits;
       // A move must not leave the write-back of all that it has copied to the time when the service
       // is down.
@@ -164,10 +189,12 @@ class Receiver {
   }
 
   Status commit(Round& round, const Message& message) {
-    if (Status durable = round.commit(message, marked_.wall); !durable) return durable;
+    const WallTime taken =
+        message.behind ? std::max(current_, own_copies().front().taken) : marked_.wall;
+    if (Status durable = round.commit(message, taken); !durable) return durable;
     if (!offer_.exact && !flaw().empty()) return fail(ErrorCode::kInvalid, flaw());
     round_ = message.round;
-    is_current(marked_);
+    if (!message.behind) is_current(marked_);
     noted_at_ = marked_.mono;
     const Status sent = wire_.send({kDone, flaw()});
     if (Status applied = round.apply(); !applied) return applied;
@@ -196,7 +223,7 @@ class Receiver {
 
   void stays_current(Now at) {
     is_current(at);
-    const auto order = host_.links.receive_order(items_, wire_.peer());
+    const auto order = host_.links.receive_order(set_, wire_.peer());
     if (!order || order->note_every == Duration{} || at.mono < noted_at_ + order->note_every)
       return;
     noted_at_ = at.mono;
@@ -231,6 +258,7 @@ class Receiver {
   Wire& wire_;
   Message offer_;
   const Items& items_;
+  const Items& set_;  ///< of the order
   Now marked_{Instant::min(), {}};
   Bases bases_;
   Scrubs scrubs_{host_, items_, bases_.trackers};
@@ -249,9 +277,14 @@ void receive_copies(CopyHost& host, Session& session, Fd socket,
     return;
   auto offer = wire.receive();
   if (!offer || offer->kind != kOffer) return;
-  if (offer->items.empty() || !host.links.expects(wire.peer(), offer->items))
+  if (offer->set.empty()) offer->set = offer->items;
+  const auto ordered = [&](const StorageItem& item) {
+    return std::ranges::count(offer->set, item) != 0 && std::ranges::count(offer->items, item) == 1;
+  };
+  if (offer->items.empty() || !host.links.expects(wire.peer(), offer->set) ||
+      !std::ranges::all_of(offer->items, ordered))
     return wire.refuse({ErrorCode::kUnavailable, "its copier does not expect this copy yet"});
-  serves({offer->items, wire.peer()});
+  serves({offer->set, wire.peer()});
   Receiver(host, session, wire, std::move(*offer)).run();
 }
 

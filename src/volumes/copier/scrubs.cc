@@ -1,14 +1,15 @@
 #include "volumes/copier/scrubs.h"
 
 #include "io/loop.h"
+#include "volumes/copier/content.h"
 
 namespace kith::volumes {
 
 Result<Scrubber::Step> Scrubs::step(size_t index) {
-  const auto roots = open_copies(host_, {items_[index]});
-  if (!roots) return fail(roots.error());
+  const auto content = open_content(host_, items_[index]);
+  if (!content) return fail(content.error());
   const Now now = read_now();
-  auto done = trackers_[index]->scrubber.step(roots->front(), now);
+  auto done = trackers_[index]->scrubber.step(content->root, now);
   if (done && done->verified) ended_[items_[index]] = now.wall;
   return done;
 }

@@ -3,9 +3,14 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <atomic>
 #include <ctime>
+#include <thread>
 
 #include "io/loop.h"
+#include "volumes/copier/content.h"
+#include "volumes/copier/item_watch.h"
+#include "volumes/copier/pacing.h"
 #include "volumes/copier/scrubs.h"
 #include "volumes/copier/writers.h"
 #include "volumes/parents.h"
@@ -27,8 +32,8 @@ constexpr int kRetryPerWork = 10;
 constexpr Duration kConfirmEvery = 30s;
 /// Up to this interval, an unchanged set sends kQuiet in place of most rounds.
 constexpr Duration kLongestQuietInterval = 2s;
-/// Cheap rounds save up this much time for a costly one.
-constexpr Duration kMostCredit = 60s;
+/// A removal from a stopped service's data is sent once it has not grown for this long.
+constexpr Duration kRemovalEnds = 2s;
 
 bool can_read(const Root& root, const std::string& path) {
   const Fd file = open_file_beneath(root.fd.get(), root.only.empty() ? path : root.only);
@@ -39,49 +44,70 @@ bool can_read(const Root& root, const std::string& path) {
       return got.has_value();
 }
 
+/// The items of an order that one connection carries. While the standby lacks an added item, that
+/// has a connection of its own, so that its first copy holds up no round of the others.
+struct Share {
+  enum class Kind : uint8_t { kAll, kAdded, kOthers };
+  Kind kind;
+  Items items;
+  std::atomic<bool>& over;  ///< the added items have arrived
+};
+
 class Sender final : public OpSink, public InstantImager::Owner {
  public:
-  Sender(CopyHost& host, Session& session, const Items& items, const NodeId& to)
+  Sender(CopyHost& host, Session& session, const Items& set, const NodeId& to, const Share& share)
       : host_(host),
         session_(session),
-        items_(items),
+        set_(set),
+        share_(share),
+        items_(share.items),
         to_(to),
         images_(*this, host.freezer, host.places.folder()) {}
 
-  void run() {
-    for (Duration retry = kFirstRetry; !handed_over_; retry = std::min(2 * retry, kLastRetry)) {
+  /// Returns the added items, if it has ended because they need a connection of their own.
+  Items run() {
+    for (Duration retry = kFirstRetry; !handed_over_ && added_.empty() && !share_.over;
+         retry = std::min(2 * retry, kLastRetry)) {
       const Duration before = thread_time();
       worked_ = false;
-      const Status done = connection();
+      sink_failed_ = false;
+      failed_item_.reset();
+      Status done = connection();
+      if (replaced()) done = {};
+      const bool blamed = !done && failed_item_ && !sink_failed_ && items_.size() > 1;
+      if (blamed)
+        watches_[*failed_item_].failed(
+            {is_lasting(done.error()) ? ErrorCode::kInvalid : ErrorCode::kFailed,
+             items_[*failed_item_].text() + ": " + done.error().message},
+            read_now().mono);
       wire_.reset();
       trackers_.clear();
       if (!done && is_lasting(done.error()))
         refused_bytes_ = std::max(refused_bytes_, round_bytes_);
-      if (!session_.check()) return;
-      if (!done)
-        update([&](CopyLink& link) {
-          link.error = done.error().message, link.lasting = is_lasting(done.error()),
-          link.caught_up = false;
-        });
+      if (!session_.check()) return {};
+      if (!done) update([&](CopyLink& link) { show(link, done.error()); });
+      worked_ = worked_ || (blamed && follows(*failed_item_));  // the others need not wait
       if (worked_) retry = kFirstRetry;
       const Duration wait =
           done ? Duration{}
           : worked_
               ? retry
               : std::max(retry, std::min<Duration>(kRetryPerWork * (thread_time() - before), 1min));
-      if (!session_.sleep(wait)) return;
+      if (!session_.sleep(wait)) return {};
     }
+    return added_;
   }
 
   // OpSink
   Status put(const Op& op) override {
-    if (op.kind == Op::Kind::kKeep) return keep(op);
     round_bytes_ += static_cast<int64_t>(op.bytes.size());
-    changed_ = true;
-    return wire_->put(op);
+    changed_ = changed_ || op.kind != Op::Kind::kKeep;
+    Status sent = op.kind == Op::Kind::kKeep ? keep(op) : wire_->put(op);
+    sink_failed_ = !sent;
+    return sent;
   }
   Status progress(int64_t bytes) override {
-    if (bytes != 0 && first_round_)
+    if (bytes != 0 && first_round_ && shows_progress())
       update([&](CopyLink& link) {
         link.read_bytes = std::min(link.read_bytes + bytes, link.total_bytes);
       });
@@ -95,9 +121,15 @@ class Sender final : public OpSink, public InstantImager::Owner {
       mark.items = items_;
       int64_t changed = 0;
       int64_t growth = 0;
-      for (const TrackerHold& tracker : trackers_) {
-        changed += tracker->changes.last_look().bytes;
-        growth += mark.bytes.emplace_back(tracker->changes.last_look().growth);
+      for (size_t i = 0; i < items_.size(); ++i) {
+        const auto moved =
+            left_out_.contains(i) ? Changes::Moved{} : trackers_[i]->changes.last_look();
+        changed += moved.bytes;
+        growth += mark.bytes.emplace_back(moved.growth);
+        // The standby can begin to keep only before a round's first op.
+        if (!changed_ && !after_restore(i) &&
+            watches_[i].wants_keeping(moved, stopped(), read_now().mono))
+          mark.keep.push_back(items_[i]);
       }
       // What did not fit once is not sent again until it does.
       if (round_bytes_ == 0)
@@ -118,7 +150,7 @@ class Sender final : public OpSink, public InstantImager::Owner {
           items_, [&](const StorageItem& item) { return host_.imaged_at[item] <= at; });
       for (size_t i = 0; i < items_.size() && latest; ++i) {
         Copy& copy = state.copies.at(items_[i]);
-        note_image(copy, trackers_[i]->manifest.digest());
+        if (!left_out_.contains(i)) note_image(copy, trackers_[i]->manifest.digest());
         if (!order_.idle) copy.boot = host_.boot;
         host_.imaged_at[items_[i]] = at;
         image_[i] = copy;
@@ -131,7 +163,12 @@ class Sender final : public OpSink, public InstantImager::Owner {
         note, order_.idle ? Ledger::Write::kIfPossible : Ledger::Write::kRequired);
     return noted ? Result<bool>(latest) : fail(noted.error());
   }
-  Status sleep(Duration time) override { return session_.sleep(time); }
+  Status sleep(Duration time) override { return session_.sleep(std::min<Duration>(time, 1s)); }
+  bool accepts_race(uint8_t item) override {
+    return order_.hand_over == 0 &&
+           watches_[item].accepts_race(writers_.outsider(items_[item]), read_now().mono);
+  }
+  void failed_at(uint8_t item) override { failed_item_ = item; }
   void paused(Duration time) override {
     pause_ += time;
     update([&](CopyLink& link) {
@@ -164,14 +201,43 @@ class Sender final : public OpSink, public InstantImager::Owner {
     return {};
   }
   void update(const std::function<void(CopyLink&)>& change) {
-    host_.links.update(items_, to_, change);
+    host_.links.update(set_, to_, change);
+  }
+
+  [[nodiscard]] bool has_all() const { return share_.kind == Share::Kind::kAll; }
+  [[nodiscard]] bool shows_progress() const { return share_.kind != Share::Kind::kOthers; }
+
+  void show(CopyLink& link, const Error& error) {
+    link.error = shown_ = error.message;
+    link.lasting = is_lasting(error);
+    link.caught_up = false;
+  }
+  /// Not the error of the order's other connection.
+  void clear_error(CopyLink& link) const {
+    if (has_all() || link.error == shown_) link.error.clear();
+  }
+
+  [[nodiscard]] std::optional<SendOrder> current_order() const {
+    auto order = host_.links.send_order(set_, to_);
+    if (order && !has_all()) order->items = items_, order->hand_over = order->verify = 0;
+    return order;
   }
 
   Status read_order() {
-    const auto order = host_.links.send_order(items_, to_);
+    const auto order = current_order();
     if (!order) return fail("it was cancelled");
+    if (order_ != *order) std::ranges::for_each(watches_, &ItemWatch::retry);
     order_ = *order;
     return {};
+  }
+
+  /// The standby has the services' last writes, so any further change is the owner's.
+  [[nodiscard]] bool stopped() const {
+    return order_.idle && sent_idle_ && order_.hand_over == 0 && current_order() == order_;
+  }
+  /// A restore keeps the old data on the primary.
+  [[nodiscard]] bool after_restore(size_t index) const {
+    return index < theirs_.size() && theirs_[index].rank.decisions < image_[index].restored;
   }
 
   /// That they are still the branches which the standby was offered.
@@ -181,25 +247,76 @@ class Sender final : public OpSink, public InstantImager::Owner {
     for (size_t i = 0; i < items_.size(); ++i)
       if (const auto copy = state.copies.find(items_[i]);
           copy == state.copies.end() || copy->second.role != CopyRole::kPrimary ||
-          copy->second.lineage.branch() != image_[i].lineage.branch())
+          copy->second.lineage.branch() != image_[i].lineage.branch() ||
+          copy->second.content != image_[i].content)
         return fail("this host is not the primary of " + items_[i].text());
     return {};
   }
 
-  /// Since the connection began, so it has to offer a new branch.
-  [[nodiscard]] bool restored() const {
-    return host_.ledger.find(items_.front()).value_or(Copy{}).restored > image_.front().restored;
+  /// By a restore or by the owner, since the connection began. The next one offers that.
+  [[nodiscard]] bool replaced() const {
+    for (size_t i = 0; i < image_.size(); ++i)
+      if (const auto copy = host_.ledger.find(items_[i]);
+          copy && (copy->restored > image_[i].restored || copy->content != image_[i].content))
+        return true;
+    return false;
   }
 
-  Result<std::vector<Source>> open_sources() {
-    auto roots = open_copies(host_, items_);
-    if (!roots) return fail(roots.error());
+  Result<Content> open_item(size_t index, bool checks) {
+    ItemWatch& watch = watches_[index];
+    if (const auto error = watch.resting(read_now().mono)) return fail(*error);
+    auto content = open_content(host_, items_[index]);
+    if (!content || (!checks && !watch.has_failed())) return content;
+    const Status possible = check_sendable(index, content->root);
+    if (possible) return content;
+    watch.failed(possible.error(), read_now().mono);
+    if (items_.size() == 1) watch.retry();
+    return fail(possible.error());
+  }
+
+  /// The standby has a whole copy of this branch, which can stay as it is.
+  [[nodiscard]] bool follows(size_t index) const {
+    return exact_ && index < theirs_.size() && theirs_[index].role == CopyRole::kStandby &&
+           theirs_[index].whole() &&
+           theirs_[index].lineage.branch() == image_[index].lineage.branch();
+  }
+
+  /// Without the items that are in trouble, if the others can go on. A handover needs all.
+  Result<std::vector<Source>> open_sources(bool checks = false) {
+    const auto before = std::exchange(left_out_, {});
+    displaced_ = false;
+    content_flaw_.clear();
     std::vector<Source> out;
-    for (size_t i = 0; i < items_.size(); ++i)
-      out.push_back({trackers_[i]->changes,
-                     std::move((*roots)[i]),
-                     {static_cast<uint8_t>(i), false, peer_has_manifests_, &unreadable_[i]}});
+    for (size_t i = 0; i < items_.size(); ++i) {
+      auto content = open_item(i, checks);
+      displaced_ = displaced_ || !content || content->displaced;
+      if (content) {
+        if (before.contains(i))
+          trackers_[i]->changes.suspect_all(), trackers_[i]->changes.confirm_all();
+        if (!content->flaw.empty()) content_flaw_ = content->flaw;
+        out.push_back({trackers_[i]->changes,
+                       std::move(content->root),
+                       {static_cast<uint8_t>(i), false, peer_has_manifests_, &unreadable_[i]}});
+        continue;
+      }
+      left_out_.emplace(i, content.error());
+      quiet_under_.reset();
+      if (!before.contains(i)) {
+        const TreeSize size = size_of(trackers_[i]->manifest);
+        host_.displaced.change(items_[i], [&](Displaced::Item& one) { one.copied = size; });
+      }
+      if (!follows(i) || order_.hand_over != 0) return fail(content.error());
+    }
+    if (out.empty()) return fail(left_out_.begin()->second);
+    if (replaced()) return fail("its content was replaced");
     return out;
+  }
+
+  /// An item that is not there gets no writes. A last round must have every item all the same.
+  [[nodiscard]] bool behind() const {
+    return std::ranges::any_of(left_out_, [&](const auto& one) {
+      return order_.idle || one.second.code != ErrorCode::kNotFound;
+    });
   }
 
   [[nodiscard]] std::vector<Hash128> digests() const {
@@ -223,13 +340,14 @@ class Sender final : public OpSink, public InstantImager::Owner {
       return wait > Duration{} ? session_.sleep(wait) : Status{};
     };
     if (Status connected = wire_->connect(order_.address, to_); !connected) return connected;
-    if (Status begun = begin(); !begun) return begun;
+    if (Status begun = begin(); !begun || !added_.empty()) return begun;
     for (first_round_ = true;; first_round_ = false) {
       if (Status ordered = read_order(); !ordered) return ordered;
-      if (exact_ != (order_.interval != Duration{}) || restored()) return {};
+      if (exact_ != (order_.interval != Duration{}) || replaced() || share_.over) return {};
       if (order_.hand_over != 0) return hand_over();
       const auto wait = exact_ ? round() : loose_pass();
       if (!wait) return fail(wait.error());
+      if (share_.kind == Share::Kind::kAdded) return share_.over = true, Status{};
       if (std::exchange(reopens_, false)) return {};
       if (Status rested = rest(read_now().mono + *wait); !rested) return rested;
     }
@@ -246,19 +364,20 @@ class Sender final : public OpSink, public InstantImager::Owner {
                                       .round = offered,
                                       .exact = exact_,
                                       .manifests = true,
-                                      .parents = parents_of(items_)},
+                                      .parents = parents_of(items_),
+                                      .set = has_all() ? Items{} : set_},
                                      kGreeting);
     if (!greeting) return fail(greeting.error());
     peer_has_manifests_ = greeting->manifests;
     update([&](CopyLink& link) {
       link.greeted = true;
-      if (order_.idle) link.error.clear();  // the agent waits longer for a link that works
+      // The agent waits longer for a link that works.
+      if (order_.idle && left_out_.empty()) clear_error(link);
     });
-    if (Status alone = writers_.check(false); !alone) return alone;
-    const auto roots = open_copies(host_, items_);
-    if (!roots) return fail(roots.error());
+    theirs_ = greeting->parts && greeting->items == items_ ? greeting->copies : std::vector<Copy>{};
+    if (added_ = find_added(); !added_.empty()) return {};
+    if (Status alone = exact_ ? Status{} : writers_.check(false); !alone) return alone;
     for (size_t i = 0; i < items_.size(); ++i) {
-      if (Status possible = check_sendable(i, (*roots)[i]); !possible) return possible;
       const TrackerHold& tracker = trackers_.emplace_back(
           host_.trackers.acquire(items_[i], image_[i], to_, host_.links.targets(items_[i])));
       tracker->changes.set_at_rest(false);
@@ -266,10 +385,26 @@ class Sender final : public OpSink, public InstantImager::Owner {
     }
     commit_refused_ = false;
     acknowledged_.clear();
+    quiet_under_.reset();
+    changed_ = false;
+    const auto sources = open_sources(true);
+    if (!sources) return fail(sources.error());
     const bool resumes = offered != 0 && greeting->round == offered;
     if (resumes && digests() == round_digests_) return {};
     round_ = 0;
-    return resumes ? fail("its list of files is compared again") : learn(*greeting, *roots);
+    return resumes ? fail("its list of files is compared again") : learn(*greeting, *sources);
+  }
+
+  /// The items that the standby has no whole copy of, if it follows all others.
+  [[nodiscard]] Items find_added() const {
+    Items added;
+    for (size_t i = 0; i < theirs_.size() && has_all() && order_.hand_over == 0; ++i) {
+      if (!theirs_[i].whole())
+        added.push_back(items_[i]);
+      else if (!follows(i))
+        return {};
+    }
+    return added == items_ ? Items{} : added;
   }
 
   Status check_sendable(size_t index, const Root& root) {
@@ -283,46 +418,53 @@ class Sender final : public OpSink, public InstantImager::Owner {
           path, fail(ErrorCode::kInvalid, errno_fault("read this file of", name).value().message +
                                               ". Check its disk, then replace or remove the file"));
     unreadable_[index].clear();
-    return check_file_system(root.fd.get(), name, exact_);
+    return check_file_system(root.disk(), name, exact_);
   }
 
   /// Makes the manifests what the standby has.
-  Status learn(const Message& greeting, const std::vector<Root>& roots) {
+  Status learn(const Message& greeting, Sources sources) {
     Message sizes{.kind = kSizes, .items = items_, .digests = digests()};
     std::vector<Learner> learners;
     int64_t total = 0;
     for (size_t i = 0; i < items_.size(); ++i) {
       const bool has_it = i < greeting.digests.size() && greeting.digests[i] == sizes.digests[i] &&
                           !trackers_[i]->manifest.empty();
-      const auto size = has_it && exact_ ? TreeSize{} : measure(roots[i]);
+      const auto source =
+          std::ranges::find_if(sources, [&](const Source& one) { return one.how.item == i; });
+      const auto size =
+          (has_it && exact_) || source == sources.end() ? TreeSize{} : measure(source->root);
+      if (!size) failed_item_ = i;
       if (!size) return fail(size.error().code, items_[i].text() + ": " + size.error().message);
       sizes.bytes.push_back(size->allocated);
       total += size->bytes;
       learners.emplace_back(trackers_[i]->manifest);
     }
-    update([&](CopyLink& link) { link.total_bytes = total, link.read_bytes = 0; });
+    if (shows_progress())
+      update([&](CopyLink& link) { link.total_bytes = total, link.read_bytes = 0; });
     OpCallback list([&](const Op& op) {
       return op.item < learners.size() ? learners[op.item].put(op)
                                        : fail(ErrorCode::kInvalid, "damaged list of files");
     });
     const auto theirs = wire_->ask(sizes, kDone, &list);
     if (!theirs) return fail(theirs.error());
+    if (!theirs_.empty()) theirs_ = theirs->copies;
     for (size_t i = 0; i < items_.size(); ++i) {
       if (!learners[i].begun()) continue;
       if (Status learned = learners[i].finish(); !learned) return learned;
       trackers_[i]->changes.suspect_all();
       trackers_[i]->manifest.commit();
     }
-    if (refused_bytes_ == 0 && total != 0) update([](CopyLink& link) { link.error.clear(); });
+    if (refused_bytes_ == 0 && total != 0) update([&](CopyLink& link) { clear_error(link); });
     return {};
   }
 
   /// Scrubs until then, or until the order changes.
   Status rest(Instant until) {
     // A sleep within the round may have taken the wake-up of a new order.
-    while (host_.links.send_order(items_, to_) == order_ && !restored()) {
-      const auto wait = exact_ ? scrubs_.advance() : Duration(1s);
-      if (!wait) return fail(wait.error());
+    while (current_order() == order_ && !replaced() && !share_.over) {
+      const auto wait = exact_ && !displaced_ ? scrubs_.advance() : Duration(1s);
+      // The next round deals with an item that has just gone.
+      if (!wait) return open_sources() && displaced_ ? Status{} : fail(wait.error());
       const Duration left = until - read_now().mono;
       if (left <= Duration{}) break;
       if (Status slept = session_.sleep(std::min(*wait, left)); !slept) return slept;
@@ -347,7 +489,8 @@ class Sender final : public OpSink, public InstantImager::Owner {
     const bool caught_up = took < kShort || (!first_round_ && took > last_pass_ * 2 / 3);
     last_pass_ = took;
     update([&](CopyLink& link) {
-      link.caught_up = link.caught_up || caught_up, link.read_bytes = link.total_bytes;
+      link.caught_up = has_all() && (link.caught_up || caught_up),
+      link.read_bytes = link.total_bytes;
       link.error.clear();
     });
     return caught_up ? std::max(took, kShort) : Duration{};
@@ -364,12 +507,12 @@ class Sender final : public OpSink, public InstantImager::Owner {
     const auto sources = open_sources();
     const auto moved = sources ? images_.look(*sources) : fail(sources.error());
     if (!moved) return fail(moved.error());
-    if (moved->any) return false;
+    if (moved->any || !quiet_under_ || !content_flaw_.empty()) return false;
     for (const Source& source : *sources) source.changes.commit();
     if (Status sent = wire_->send({.kind = kQuiet, .quiet = now - answered_at_}); !sent)
       return fail(sent.error());
     marked_ = now;
-    update([&](CopyLink& link) { link.current_at = now; });
+    if (has_all()) update([&](CopyLink& link) { link.current_at = now; });
     return true;
   }
 
@@ -379,31 +522,51 @@ class Sender final : public OpSink, public InstantImager::Owner {
            (quiet_under_ ? begun.time_since_epoch() % order_.interval : Duration{});
   }
 
+  /// `mv` to another disk and `rm -r` take a while, and the standby has no use for the remains.
+  Result<bool> removal_goes_on(Instant now) {
+    if (!stopped() || after_restore(0) ||
+        (order_.max_lag != Duration{} && now > marked_ + order_.max_lag / 2))
+      return false;
+    const auto sources = open_sources();
+    const auto moved = sources ? images_.look(*sources) : fail(sources.error());
+    if (!moved) return fail(moved.error());
+    int64_t removed = 0;
+    for (const Source& source : *sources) removed += source.changes.last_look().removed;
+    return std::exchange(removed_, removed) != removed && removed != 0;
+  }
+
+  [[nodiscard]] Duration rest_after(Instant begun, Duration work) {
+    const Instant now = read_now().mono;
+    return std::max(next_round(begun), pacing_.after({begun, marked_, now, pause_, work}, order_)) -
+           now;
+  }
+
   /// Gives how long to wait.
   Result<Duration> round() {
     const Instant begun = read_now().mono;
     const Duration before = thread_time();
     const auto quiet = send_quiet(begun);
     if (!quiet) return fail(quiet.error());
-    if (*quiet) return std::max(next_round(begun) - read_now().mono, 10 * (thread_time() - before));
+    pause_ = {};
+    if (*quiet) return rest_after(begun, thread_time() - before);
+    const auto waits = removal_goes_on(begun);
+    if (!waits) return fail(waits.error());
+    if (*waits) return kRemovalEnds;
     const bool verifies = order_.verify != verified_;
     const bool stops = order_.idle && !sent_idle_;
-    pause_ = {};
-    if (Status read = verifies ? scrubs_.run_all(session_) : Status{}; !read)
+    if (Status read = verifies && left_out_.empty() ? scrubs_.run_all(session_) : Status{}; !read)
       return fail(read.error());
     if (Status sent = send_image(begun + 2 * order_.interval, false); !sent)
       return fail(sent.error());
     const Duration took = read_now().mono - begun;
     update([&](CopyLink& link) {
-      link.caught_up = !first_round_ || took < 1s, link.read_bytes = link.total_bytes;
+      link.caught_up = has_all() && left_out_.empty() && (!first_round_ || took < 1s);
+      if (shows_progress()) link.read_bytes = link.total_bytes;
     });
     if (Status done = verifies ? verify() : Status{}; !done) return fail(done.error());
     if (stops && !first_round_) note_stop();
     if (first_round_ ? took >= 1s : stops) return Duration{};
-    // On average, pauses take at most 1% of the time, and reading at most a tenth of a core.
-    paid_at_ = std::max(paid_at_, begun - kMostCredit) +
-               std::max(100 * pause_, verifies ? Duration{} : 10 * (thread_time() - before));
-    return std::max(next_round(begun), paid_at_) - read_now().mono;
+    return rest_after(begun, verifies ? Duration{} : thread_time() - before);
   }
 
   /// The last writes have gone first. The next round walks the trees too, if there is time for it.
@@ -436,13 +599,22 @@ class Sender final : public OpSink, public InstantImager::Owner {
         return sent;
     const bool commits = changed_ || last || image_ != acknowledged_;
     quiet_under_.reset();
-    if (!commits && peer_has_manifests_ && order_.interval <= kLongestQuietInterval)
+    if (!commits && left_out_.empty() && peer_has_manifests_ &&
+        order_.interval <= kLongestQuietInterval)
       quiet_under_ = order_;
-    if (Status sent = commits ? commit(last) : wire_->send({kCurrent}); !sent) return sent;
-    std::string flaw = standby_flaw_;
+    if (Status sent = commits ? commit(last) : wire_->send({.kind = kCurrent, .behind = behind()});
+        !sent)
+      return sent;
+    std::string flaw = content_flaw_.empty() ? standby_flaw_ : content_flaw_;
     std::string slowed;
     for (const Source& source : *sources) {
       source.changes.commit();
+      watches_[source.how.item].imaged(order_.idle);
+      if (const std::string racer = watches_[source.how.item].racer(marked_); !racer.empty()) {
+        flaw = items_[source.how.item].text() + " is not copied at one instant, because " + racer +
+               " keeps writing to it";
+        quiet_under_.reset();
+      }
       if (const std::string own = source.changes.manifest().flaw(); !own.empty())
         flaw = items_[source.how.item].text() + ": " + own;
       if (const std::string& name = items_[source.how.item].name;
@@ -454,10 +626,17 @@ class Sender final : public OpSink, public InstantImager::Owner {
       if (slowed.empty()) slowed = source.changes.slowed();
     }
     sent_idle_ = order_.idle;
+    removed_ = 0;
     sent_frozen_ = order_.frozen;
     worked_ = true;
     update([&](CopyLink& link) {
-      link.current_at = marked_, link.error.clear(), link.flaw = flaw, link.slowed = slowed;
+      if (has_all() && !behind()) link.current_at = marked_;
+      link.flaw = flaw, link.slowed = slowed;
+      if (left_out_.empty()) return clear_error(link);
+      const Error& why = left_out_.begin()->second;
+      show(link,
+           {why.code,
+            why.message + ". Its copy stays as it was, and the other data is copied without it"});
     });
     scrubs_.settle();
     return {};
@@ -465,13 +644,23 @@ class Sender final : public OpSink, public InstantImager::Owner {
 
   Status commit(bool last) {
     const uint64_t round = random_number();
-    const Status durable = hear_flaw(wire_->ask(
-        {.kind = kCommit, .items = items_, .copies = image_, .round = round, .last = last}, kDone));
+    std::vector<Copy> copies = image_;
+    for (const auto& [index, why] : left_out_)
+      copies[index] = theirs_[index], copies[index].rank = image_[index].rank;
+    const Status durable = hear_flaw(wire_->ask({.kind = kCommit,
+                                                 .items = items_,
+                                                 .copies = copies,
+                                                 .round = round,
+                                                 .last = last,
+                                                 .behind = behind()},
+                                                kDone));
     commit_refused_ = !durable && durable.error().code == ErrorCode::kRefused;
     if (!durable) return durable;
     round_ = round;
     round_digests_ = digests();
     acknowledged_ = image_;
+    for (Copy& copy : copies) copy.role = CopyRole::kStandby, copy.round = round;
+    if (!theirs_.empty()) theirs_ = std::move(copies);
     changed_ = false;
     round_bytes_ = refused_bytes_ = 0;
     reopens_ = std::ranges::any_of(trackers_, [](const TrackerHold& one) {
@@ -488,6 +677,8 @@ class Sender final : public OpSink, public InstantImager::Owner {
       found = "the copy of " + answer->text +
               " was changed or damaged there since the last verify. kith repairs that from the "
               "primary, and `kith conflicts` lists any file that it has set aside";
+    else if (!left_out_.empty())
+      found = left_out_.begin()->second.message;
     else if (silent_ != 0)
       found =
           "files seem damaged on the primary. The standby has kept its versions, and `kith "
@@ -501,7 +692,7 @@ class Sender final : public OpSink, public InstantImager::Owner {
   }
 
   Status hand_over() {
-    if (Status stopped = writers_.check(true); !stopped) return stopped;
+    if (Status alone = writers_.check(true); !alone) return alone;
     for (const TrackerHold& tracker : trackers_) tracker->changes.suspect_all();
     if (Status sent = send_image(Instant::min(), true); !sent) return sent;
     // No task starts while this is held, and none has since the order was given.
@@ -529,6 +720,8 @@ class Sender final : public OpSink, public InstantImager::Owner {
 
   CopyHost& host_;
   Session& session_;
+  const Items& set_;
+  const Share& share_;
   const Items& items_;
   NodeId to_;
   InstantImager images_;
@@ -547,7 +740,17 @@ class Sender final : public OpSink, public InstantImager::Owner {
   int64_t round_bytes_ = 0;    ///< sent since the last commit
   int64_t refused_bytes_ = 0;  ///< of a round that the standby could not take
   Instant confirm_at_ = read_now().mono + kConfirmEvery;
-  Instant paid_at_ = Instant::min();  ///< when the cost of the rounds so far is within its share
+  Pacing pacing_;
+  std::vector<Copy> theirs_;  ///< the standby's records; empty if it is older than 0.4.0
+  std::vector<ItemWatch> watches_ = std::vector<ItemWatch>(items_.size());
+  std::map<size_t, Error> left_out_;  ///< of this round, by item
+  std::optional<size_t> failed_item_;
+  Items added_;
+  std::string content_flaw_;
+  std::string shown_;       ///< the last error that it gave the link
+  int64_t removed_ = 0;     ///< names, at the last look of a stopped set
+  bool displaced_ = false;  ///< an item is not at its path
+  bool sink_failed_ = false;
   bool peer_has_manifests_ = false;
   bool commit_refused_ = false;
   bool reopens_ = false;
@@ -570,7 +773,25 @@ class Sender final : public OpSink, public InstantImager::Owner {
 }  // namespace
 
 void send_copies(CopyHost& host, Session& session, const Items& items, const NodeId& to) {
-  Sender(host, session, items, to).run();
+  while (true) {
+    std::atomic<bool> over = false;
+    const Share all{Share::Kind::kAll, items, over};
+    const Share added{Share::Kind::kAdded, Sender(host, session, items, to, all).run(), over};
+    if (added.items.empty()) return;
+    Share others{Share::Kind::kOthers, items, over};
+    for (const StorageItem& item : added.items) std::erase(others.items, item);
+    host.links.update(items, to,
+                      [](CopyLink& link) { link.error.clear(), link.caught_up = false; });
+    Session beside;
+    std::thread first_copy([&] {
+      Sender(host, beside, items, to, added).run();
+      session.wake();
+    });
+    Sender(host, session, items, to, others).run();
+    beside.stop();
+    first_copy.join();
+    if (!session.check()) return;
+  }
 }
 
 }  // namespace kith::volumes

@@ -131,6 +131,7 @@ Status record_round(CopyHost& host, const Message& commit, WallTime taken) {
       copy.lineage = commit.copies[i].lineage;
       copy.rank = commit.copies[i].rank;
       copy.digest = commit.copies[i].digest;
+      copy.content = commit.copies[i].content;
       copy.round = commit.round;
       copy.taken = taken;
       copy.boot.clear();

@@ -23,6 +23,7 @@ bool find_again(CopyHost& host, const StorageItem& item, Copy& copy) {
         return false;
     }
   }
+  moved.mount.clear();
   copy = moved;
   return true;
 }

@@ -56,10 +56,11 @@ void Trackers::open(Slot& slot, const Copy& copy) {
     slot.tracker = std::make_unique<Tracker>(copy.lineage.seed, slot.path, notifier_);
   Tracker& tracker = *slot.tracker;
   Manifest& manifest = tracker.manifest;
-  const std::string restored = copy.restored == 0 ? "" : std::to_string(copy.restored);
-  if (copy.role == CopyRole::kPrimary && copy.restored != 0 &&
+  const std::string restored = (copy.restored == 0 ? "" : std::to_string(copy.restored)) +
+                               (copy.content == 0 ? "" : "+" + std::to_string(copy.content));
+  if (copy.role == CopyRole::kPrimary && !restored.empty() &&
       manifest.note(kRestoredNote) != restored) {
-    // What differs after a restore is neither damaged nor lost.
+    // What differs after a restore or a replacement is neither damaged nor lost.
     manifest.forget_stamps();
     for (const Trust trust : {Trust::kRelocated, Trust::kLearned})
       manifest.replace_trust(trust, Trust::kUnread);

@@ -7,10 +7,9 @@
 
 namespace kith::volumes {
 
-Result<std::vector<Engine::Container>> SetWriters::checked(const Engine& engine,
-                                                           bool stopped) const {
-  auto running = engine.running();
-  if (!running && order_.idle && !stopped) return std::vector<Engine::Container>{};
+Status SetWriters::check(bool stopped) const {
+  const auto running = engine_.running();
+  if (!running && order_.idle && !stopped) return {};
   for (size_t i = 0; running && i < order_.items.size(); ++i)
     for (const Engine::Container& container : *running)
       if (container.mounts(order_.items[i], copies_[i].path, true) &&
@@ -18,25 +17,29 @@ Result<std::vector<Engine::Container>> SetWriters::checked(const Engine& engine,
         return fail(ErrorCode::kInvalid,
                     "container " + container.name + " writes to " + order_.items[i].text() +
                         (stopped ? "" : " and is not one of its services") + ". Stop it");
-  return running;
-}
-
-Status SetWriters::check(bool stopped) const {
-  const auto running = checked(engine_, stopped);
   return running ? Status{} : fail(running.error());
 }
 
-Result<std::vector<std::string>> SetWriters::freezers(const Engine& engine) {
-  const auto running = checked(engine, false);
+Result<std::vector<std::string>> SetWriters::freezers(const Engine& engine, bool outsiders) {
+  const auto running = engine.running();
+  if (!running && order_.idle) return std::vector<std::string>{};
   if (!running) return fail(running.error());
-  const auto before = std::exchange(known_, {});
+  std::erase_if(known_, [&](const auto& one) {
+    return std::ranges::count(*running, one.first, &Engine::Container::id) == 0;
+  });
+  outsiders_.clear();
   std::vector<std::string> out;
   for (const Engine::Container& container : *running) {
-    if (std::ranges::count(order_.services, container.service) == 0) continue;
+    const bool own = std::ranges::count(order_.services, container.service) != 0;
+    bool wanted = own;
+    for (size_t i = 0; !own && i < order_.items.size(); ++i)
+      if (container.mounts(order_.items[i], copies_[i].path, true))
+        outsiders_[order_.items[i]] = container.name, wanted = outsiders;
+    if (!wanted) continue;
     const auto freezer =
-        before.contains(container.id) ? before.at(container.id) : engine.freezer(container);
-    if (!freezer) return fail(freezer.error());
-    out.push_back(known_[container.id] = *freezer);
+        known_.contains(container.id) ? known_.at(container.id) : engine.freezer(container);
+    if (!freezer && own) return fail(freezer.error());
+    if (freezer) out.push_back(known_[container.id] = *freezer);
   }
   return out;
 }
@@ -45,7 +48,7 @@ Result<OpenFiles> SetWriters::open_files() {
   constexpr Duration kTimeout = std::chrono::seconds(2);
   const Instant begun = read_now().mono;
   if (begun < ask_at_) return fail("Docker does not answer");
-  const auto groups = freezers(engine_.with_timeout(kTimeout));
+  const auto groups = freezers(engine_.with_timeout(kTimeout), true);
   if (read_now().mono - begun >= kTimeout) ask_at_ = begun + 10 * kTimeout;
   return groups ? open_files_of(processes_of(*groups)) : fail(groups.error().message);
 }

@@ -17,22 +17,27 @@ class SetWriters {
   SetWriters(const Engine& engine, const SendOrder& order, const std::vector<Copy>& copies)
       : engine_(engine), order_(order), copies_(copies) {}
 
-  /// Fails if a container writes to the set that may not. `stopped`: none may.
+  /// For a move: fails if a container outside the services writes to the set. `stopped`: if any
+  /// does.
   [[nodiscard]] Status check(bool stopped) const;
   /// Of the running containers of the set's services.
-  [[nodiscard]] Result<std::vector<std::string>> freezers() { return freezers(engine_); }
-  /// Of the same. Rounds can go on without them, so it does not wait long for Docker.
+  [[nodiscard]] Result<std::vector<std::string>> freezers() { return freezers(engine_, false); }
+  /// Also of outside containers. Rounds can go on without them, so it does not wait long for
+  /// Docker.
   [[nodiscard]] Result<OpenFiles> open_files();
+  /// The outside container that could write to the item at the last call; empty if there was none.
+  [[nodiscard]] std::string outsider(const StorageItem& item) const {
+    return outsiders_.contains(item) ? outsiders_.at(item) : "";
+  }
 
  private:
-  [[nodiscard]] Result<std::vector<Engine::Container>> checked(const Engine& engine,
-                                                               bool stopped) const;
-  [[nodiscard]] Result<std::vector<std::string>> freezers(const Engine& engine);
+  [[nodiscard]] Result<std::vector<std::string>> freezers(const Engine& engine, bool outsiders);
 
   const Engine& engine_;
   const SendOrder& order_;
   const std::vector<Copy>& copies_;
   std::map<std::string, std::string> known_;  ///< freezers, by container
+  std::map<StorageItem, std::string> outsiders_;
   Instant ask_at_ = Instant::min();
 };
 

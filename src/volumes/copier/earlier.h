@@ -1,0 +1,23 @@
+#pragma once
+
+// What a standby had before the owner replaced or removed it on the primary:
+// docs/design/volumes.md.
+
+#include <chrono>
+
+#include "volumes/copier/copy_host.h"
+
+namespace kith::volumes {
+
+constexpr Duration kEarlierStays = std::chrono::days(7);
+constexpr size_t kMaxEarlier = 3;  ///< for each item
+
+/// Between two rounds: from now on, each file of the standby is saved before it first changes. The
+/// caller holds the item.
+[[nodiscard]] Status keep_earlier(CopyHost& host, const StorageItem& item, Manifest& manifest);
+
+/// Deletes the earlier contents that are too old, and those that take over 1% of a disk of which
+/// less than a tenth is free.
+void expire_earlier(CopyHost& host, WallTime now);
+
+}  // namespace kith::volumes

@@ -1,0 +1,46 @@
+#pragma once
+
+#include <algorithm>
+#include <chrono>
+
+#include "state/copier_io.h"
+
+namespace kith::volumes {
+
+/// How long a sender rests after a round. On average, pauses take at most 1% of the time and
+/// reading a tenth of a core, but the standby's lag takes precedence.
+class Pacing {
+ public:
+  struct Cost {
+    Instant begun;
+    Instant marked;  ///< the lag counts from here
+    Instant ended;
+    Duration pause{};
+    Duration work{};  ///< processor time
+  };
+
+  /// The earliest start of the next round.
+  [[nodiscard]] Instant after(const Cost& round, const SendOrder& order) {
+    // The next round may take half as long again, and still leaves a quarter of the limit.
+    const auto within = [&](Duration lag) {
+      return round.marked + lag * 3 / 4 - (round.ended - round.begun) * 3 / 2;
+    };
+    paid_at_ = std::max(paid_at_, round.begun - kMostCredit) +
+               std::max(100 * round.pause, 10 * round.work);
+    // Only a takeover is worth pausing a service for more than a tenth of the time.
+    paid_at_ = std::min(paid_at_, std::max(within(std::max(3 * order.interval, kCurrentFor)),
+                                           round.begun + 10 * round.pause));
+    if (order.max_lag != Duration{}) paid_at_ = std::min(paid_at_, within(order.max_lag));
+    return paid_at_;
+  }
+
+ private:
+  /// Cheap rounds save up this much time for a costly one.
+  static constexpr Duration kMostCredit = std::chrono::seconds(60);
+  /// Beyond this and three intervals, a standby counts as lagging.
+  static constexpr Duration kCurrentFor = std::chrono::seconds(30);
+
+  Instant paid_at_ = Instant::min();  ///< when the cost of the rounds so far is within its share
+};
+
+}  // namespace kith::volumes
