@@ -1,0 +1,120 @@
+"""What an owner does to a protected project's folders is new content, and no fault."""
+
+import json
+
+import images
+import postgres_major
+import suggestions
+from cases import case
+from copies import kept, warnings
+from folders import put
+from lab import wait_for
+from notebook import Notebook
+
+
+class Project(Notebook):
+    """The one service `db`, protected on the first host."""
+
+    def __init__(self, lab, prepare=":", **service):
+        super().__init__(lab)
+        service = {"image": lab.image, "command": ["sh", "-c", "trap exit TERM; sleep 1d & wait"], "restart": "always", **service}
+        put(lab[0], f"{self.folder}/compose.yaml", json.dumps({"services": {"db": service}}))
+        self.shell(lab[0], f"{prepare}; kith deploy; kith protect --yes")
+        self.wait_protected(lab[0])
+
+    def shell(self, host, script):
+        return suggestions.run(host, script, self.folder, limit=240)
+
+    def inside(self, host, script):
+        def attempt():
+            running = host.docker("ps", "-q", "-f", "label=com.docker.swarm.service.name=book_db").split()
+            assert running
+            return [host.docker("exec", running[0], "sh", "-ec", script).strip()]
+        return wait_for(attempt, 90, f"db answers on {host.name}", every=0.5)[0]
+
+    def exported(self, host, name, file):
+        return self.shell(host, f"kith volume export {name} 2>/dev/null | tar xO ./{file}").strip()
+
+
+@case(hosts=3, agents=False, patient=True, seconds=400)
+def the_standby_gets_what_is_mounted_and_after_a_restart_what_is_at_the_path(lab):
+    home, standby, _ = lab
+    book = Project(lab, "mkdir data dist; seq 50000 > dist/page", volumes=["./data:/data", "./dist:/dist:ro", "./single.db:/single"])
+
+    def copies():
+        book.wait_protected(home)
+        book.wait_protected(home)  # the next round shows that the last one has been applied
+        places = (("data", "rows"), ("single.db", "file"), ("dist", "page"))
+        return [book.exported(standby, f"{book.folder}/{name}", file) for name, file in places]
+
+    book.shell(home, "mv data 'data before'; mkdir other; echo new > other/rows; ln -s other data; echo new > next; mv next single.db;"
+                     "rm -r dist; mkdir dist; echo new > dist/page")
+    book.inside(home, "echo mounted > /data/rows; echo mounted > /single")
+    assert (found := copies()) == ["mounted", "mounted", "new"], found
+    book.shell(home, "kith restart")
+    assert book.inside(home, "cat /data/rows /single /dist/page").split() == copies() == ["new"] * 3
+    earlier, = [name for name, _ in kept(home) if name.startswith(f"{book.folder}/data@earlier-")]
+    assert book.exported(standby, earlier, "rows") == "mounted" and "set aside" not in warnings(home)
+
+    book.shell(home, "kith stop; rm data; mkdir data; echo third > data/rows; kith move --stack book h2; kith start")
+    assert book.inside(standby, "cat /data/rows") == "third"
+
+
+@case(hosts=3, agents=False, patient=True, seconds=500)
+def a_missing_folder_starts_neither_copy_and_both_choices_work(lab):
+    home, standby, _ = lab
+    book = Project(lab, "mkdir data; echo years > data/rows", volumes=["./data:/data", "./single.db:/single"])
+
+    def lose_data(host):
+        book.shell(host, "kith stop; rm -r data")
+        status, said = suggestions.attempt(host, "kith start --wait-timeout 20", book.folder, limit=120)
+        assert status == 1 and "has no files; the last copy has 6 B, last written" in said, said
+        assert not home.engine.running("book_db") and not standby.engine.running("book_db")
+        return said
+
+    suggestions.follow(home, lose_data(home), "book_db.1 h2")
+    assert book.inside(standby, "cat /data/rows") == "years"
+    book.wait_protected(standby)
+    suggestions.follow(standby, lose_data(standby), "book_db.1 h2")
+    assert book.inside(standby, "ls /data") == ""
+    name, = wait_for(lambda: [name for name, host in kept(home) if host == "h1" and "/data@" in name], 60, "the other copy is kept")
+    assert book.exported(home, name, "rows") == "years"
+
+
+@case(hosts=3, agents=False, patient=True, seconds=300)
+def an_outside_writer_is_named_and_stops_no_round(lab):
+    home, standby, _ = lab
+    book = Project(lab, "mkdir data media", volumes=["./data:/data", "./media:/media"])
+    # Reading this file takes long enough for the next write to come during each pause.
+    home.docker("run", "-d", "--name", "files", "-v", f"{book.folder}/media:/srv", lab.image, "sh", "-c",
+                "head -c 40000000 /dev/urandom > /srv/film; while :; do echo x >> /srv/film; usleep 300; done")
+    wait_for(lambda: "media is not copied at one instant, because container files" in warnings(standby), 90, "status warns", every=0.5)
+    book.inside(home, "echo later > /data/rows")
+    wait_for(lambda: book.exported(standby, f"{book.folder}/data", "rows") == "later", 30, "rounds go on", every=1)
+    home.docker("rm", "-f", "files")
+    book.wait_protected(home)
+
+
+@case(hosts=3, agents=False, patient=True, disk_mb=4000, seconds=900, images=("postgres",))
+def postgres_is_upgraded_by_dump_and_import_and_the_standby_serves_the_new_database(lab):
+    home, standby, _ = lab
+    old, new = images.tag("postgres"), images.tag(postgres_major.NAME)
+    home.docker("load", "-i", str(postgres_major.archive()), timeout=180)
+    book = Project(lab, image=old, command=["postgres"], volumes=["./db:/var/lib/postgresql/data"],
+                   environment={"POSTGRES_PASSWORD": "lab", "PGUSER": "postgres"})
+
+    def sql(host, text):
+        return book.inside(host, f'psql -qAt -c "{text}"')
+
+    sql(home, "create table notes as select generate_series(1, 1000) n")
+    book.wait_protected(home)
+    book.shell(home, f"kith exec -T db pg_dump > dump.sql; kith stop; mv db db.15; mkdir db; sed -i 's,{old},{new},' compose.yaml;"
+                     "kith deploy")
+    assert sql(home, "show server_version_num").startswith(postgres_major.MAJOR)
+    book.shell(home, "kith exec -T db psql -v ON_ERROR_STOP=1 < dump.sql")
+    sql(home, "insert into notes values (1001)")
+    book.wait_protected(home)
+    assert book.exported(standby, kept(home)[0][0], "PG_VERSION") == "15"
+    home.power_off()
+    assert sql(standby, "select count(*), max(n) from notes") == "1001|1001"
+    assert sql(standby, "show server_version_num").startswith(postgres_major.MAJOR)
