@@ -8,7 +8,7 @@ tree_lib = static_library('volume_tree',
   include_directories: inc, implicit_include_directories: false,
   dependencies: [base, io, sqlite, xxhash])
 copier_lib = static_library('copier',
-  files('archive.cc', 'copier/control.cc', 'copier/copier.cc', 'copier/copy_host.cc', 'copier/engine.cc', 'copier/jobs.cc', 'copier/ledger.cc',
+  files('archive.cc', 'copier/control.cc', 'copier/copier.cc', 'copier/copy_host.cc', 'copier/engine.cc', 'copier/folder_probe.cc', 'copier/jobs.cc', 'copier/ledger.cc',
         'copier/messages.cc', 'copier/places.cc', 'copier/receiver.cc', 'copier/sender.cc', 'copier/session.cc', 'copier/standby.cc',
         'copier/kept.cc', 'copier/preparation.cc', 'copier/round.cc', 'copier/scrubs.cc', 'copier/startup.cc', 'copier/trackers.cc',
         'copier/wire.cc', 'copier/writers.cc',

@@ -2,7 +2,6 @@
 
 #include <fcntl.h>
 #include <sys/stat.h>
-#include <sys/statvfs.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -13,6 +12,7 @@
 #include "io/loop.h"
 #include "volumes/copier/checkpoints.h"
 #include "volumes/copier/content.h"
+#include "volumes/copier/folder_probe.h"
 #include "volumes/copier/installation.h"
 #include "volumes/copier/kept.h"
 #include "volumes/copier/replacements.h"
@@ -223,22 +223,6 @@ Status discard(CopyHost& host, const CopyJob& job) {
     host.places.remove_marker(item);
     if (Status removed = Journal::remove(journal_path(host, {item})); !removed) return removed;
   }
-  return {};
-}
-
-/// Writes nothing, so that an idle disk can sleep and an SD card does not wear.
-Status probe_folder(const std::string& path, const std::string& name) {
-  constexpr uint64_t kLeastFree = 1 << 20;
-  const auto root = open_tree(path);
-  struct statvfs disk {};
-  // ext4 that has stopped after an error shows that only in the result of fsync.
-  if (!root || fstatvfs(root->fd.get(), &disk) != 0 || fsync(root->fd.get()) != 0)
-    return fail(ErrorCode::kInvalid, "the disk for " + name + " has failed: " +
-                                         (root ? std::strerror(errno) : root.error().message));
-  if ((disk.f_flag & ST_RDONLY) != 0)
-    return fail(ErrorCode::kInvalid, "the disk for " + name + " is read-only");
-  if (uint64_t{disk.f_bavail} * disk.f_frsize < kLeastFree)
-    return fail(ErrorCode::kInvalid, "the disk for " + name + " is full");
   return {};
 }
 
