@@ -604,6 +604,7 @@ void Agent::save(Persist persist) {
   const uint64_t id = persist.id;
   const bool queued = disk_->submit(
       [this, batch = std::move(persist.batch)]() -> Status {
+        if (batch.empty()) return probe_data_dir(config_.data_dir);
         if (const auto at = batch.meta.find(std::string(kRingMeta)); at != batch.meta.end())
           if (auto kept = save_ring(config_.data_dir, at->second); !kept) return kept;
         if (auto kept = save_votes(config_.data_dir, batch.meta); !kept) return kept;

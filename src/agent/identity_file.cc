@@ -2,6 +2,7 @@
 
 #include <fcntl.h>
 #include <unistd.h>
+#include "io/disk_probe.h"
 
 #include <algorithm>
 #include <array>
@@ -217,6 +218,14 @@ Status empty_data_dir(const std::string& data_dir) {
   // Refused if somebody else's files are in it.
   if (!fs::is_symlink(data_dir, fault)) fs::remove(data_dir, fault);
   return {};
+}
+
+Status probe_data_dir(const std::string& data_dir) {
+  const int folder = open(data_dir.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+  const auto room = probe_disk(folder);
+  if (folder >= 0) close(folder);
+  if (room && room->for_root >= kLeastFreeBytes) return {};
+  return fail("its disk " + (room ? "is full" : room.error().message));
 }
 
 }  // namespace kith

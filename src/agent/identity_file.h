@@ -46,4 +46,7 @@ namespace kith {
 /// have it open.
 [[nodiscard]] Status empty_data_dir(const std::string& data_dir);
 
+/// Fails if its disk takes no writes, and blocks while that hangs. It writes nothing.
+[[nodiscard]] Status probe_data_dir(const std::string& data_dir);
+
 }  // namespace kith

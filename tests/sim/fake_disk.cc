@@ -42,7 +42,7 @@ void FakeDisk::begin() {
                    fail(ErrorCode::kUnavailable, "state.db: database or disk is full"));
       return;
     }
-    apply(done.persist.batch);
+    if (!done.persist.batch.empty()) apply(done.persist.batch);
     done.written(done.persist.id, {});
   });
 }

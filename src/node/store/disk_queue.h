@@ -25,7 +25,7 @@ class DiskQueue {
   void stage_meta(const std::string& key, Bytes value) { unsaved_.meta[key] = std::move(value); }
   /// Drops staged versions of these documents, since newer ones are on disk.
   void unstage(const std::set<std::string>& keys);
-  /// Returns the transaction's number. It is not retried.
+  /// Returns the transaction's number. It is not retried. An empty one only probes the disk.
   uint64_t commit(StoreBatch batch, Done done);
 
   /// Staged rows wait while an edit is under way: what was merged meanwhile may be older than it,
