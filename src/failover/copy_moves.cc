@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "failover/copy_sets.h"
+#include "failover/policy.h"
 #include "failover/storage_rules.h"
 
 namespace kith {
@@ -18,6 +19,8 @@ class MovePlanner {
   Planned run() {
     if (!find_group() || !hosts_.find(wish_.to)) return std::nullopt;
     to_ = *hosts_.find(wish_.to);
+    if (set_ != nullptr && set_->waits.code == ReasonCode::kNoMajority && !wish_.no_copy)
+      return refuse("it " + set_->waits.text());
     std::vector<StorageItem> binds = wish_.binds;
     if (set_ != nullptr) binds.insert(binds.end(), set_->items.begin(), set_->items.end());
     const bool again = set_ != nullptr && set_->transfer && set_->transfer->to == wish_.to;
@@ -268,6 +271,17 @@ class MovePlanner {
 Result<std::optional<TransferDoc>> plan_transfer(const StorageView& view, const StoragePlan& plan,
                                                  const MoveWish& wish) {
   return MovePlanner(view, plan, wish).run();
+}
+
+bool may_need_alone_start(const StorageView& view, const CopySet& set) {
+  bool lacking = false;
+  for (const StorageView::Host& host : view.hosts) {
+    if (host.node == nullptr) continue;
+    if (host.id == set.alone && is_reachable(*host.node)) return false;
+    lacking = lacking || !is_reachable(*host.node) ||
+              (host.info != nullptr && !host.info->store_fault.empty());
+  }
+  return lacking;
 }
 
 Result<std::optional<TransferDoc>> plan_alone_start(const StorageView& view,

@@ -21,6 +21,8 @@ struct MoveWish {
                                                                const StoragePlan& plan,
                                                                const MoveWish& wish);
 
+/// False if it runs alone already, or if every host is up and can store its records.
+[[nodiscard]] bool may_need_alone_start(const StorageView& view, const CopySet& set);
 /// The promotion that `kith start --alone` begins with. Nothing: the set has no copies.
 [[nodiscard]] Result<std::optional<TransferDoc>> plan_alone_start(const StorageView& view,
                                                                   const StoragePlan& plan,

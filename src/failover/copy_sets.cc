@@ -60,6 +60,7 @@ class CopyPlanner {
     for (const StorageUnit& unit : group_) set_.members.push_back({unit.doc().name, unit.slot, {}});
     find_unfit();
     find_primary();
+    find_alone();
     judge_transfer();
     set_.highest = highest_rank(view_, set_.all_items());
     for (const StorageItem& item : set_.items)
@@ -243,12 +244,44 @@ class CopyPlanner {
       const bool closed = rival->copy.role != CopyRole::kPrimary;
       if (own.role != CopyRole::kPrimary || (closed && !own.rank.below(rival->copy.rank))) continue;
       set_.outranks = std::max(set_.outranks, rival->copy.rank.decisions);
-      if (!rival->copy.rank.below(own.rank))
+      if (!closed && prevails_alone(host))
+        set_.contender = hosts_[host].id;
+      else if (!rival->copy.rank.below(own.rank))
         set_.contender = set_.primary;
       else if (own.rank.automatic && own.rank.decisions == rival->copy.rank.decisions)
         judge_rival(host, *rival);
     }
     if (own.role == CopyRole::kPrimary && set_.contender.none()) outrank_strangers();
+  }
+
+  /// A user has started the set there without a majority, and none has been back since.
+  bool started_alone(uint32_t host) const {
+    const CopiesDoc* doc = hosts_[host].copies;
+    if (doc == nullptr || doc->alone.empty() || hosts_[host].node == nullptr) return false;
+    return std::ranges::any_of(group_, [&](const StorageUnit& unit) {
+      const auto start = doc->alone.find(unit.doc().id);
+      if (start == doc->alone.end() || start->second.ended) return false;
+      return set_.items.empty() || std::ranges::any_of(set_.items, [&](const StorageItem& item) {
+               const PublishedCopy* claim = claim_of(host, item);
+               return claim != nullptr && claim->copy.role == CopyRole::kPrimary &&
+                      claim->copy.rank.decisions >= start->second.decisions;
+             });
+    });
+  }
+
+  /// After a start alone, ranks do not say which history is newer. The one that is in use wins, and
+  /// of two the one that the user has started.
+  bool prevails_alone(uint32_t rival) const {
+    return runs_on(rival) &&
+           (started_alone(*primary_) ? !runs_on(*primary_) : started_alone(rival));
+  }
+
+  void find_alone() {
+    const NodeId& winner = set_.contender.none() ? set_.primary : set_.contender;
+    for (uint32_t host = 0; host < hosts_.size(); ++host)
+      if ((set_.items.empty() ? hosts_.present(host) : hosts_[host].id == winner) &&
+          started_alone(host))
+        set_.alone = hosts_[host].id;
   }
 
   /// It is up, and its agent compares writes and takes over from an unfit host.
@@ -342,13 +375,16 @@ class CopyPlanner {
     set_.inherits = std::move(items);
   }
 
-  /// A primary stops only for a standby that will take over.
-  bool could_relieve(uint32_t standby) const {
+  bool in_minority() const {
     std::vector<NodeView> nodes;
     for (const StorageView::Host& host : view_.hosts)
       if (host.node != nullptr) nodes.push_back(*host.node);
-    return knows_fencing(standby) && start_doubt(hosts_[standby].info) == nullptr &&
-           quorum_of(nodes) != Quorum::kMinority;
+    return quorum_of(nodes) == Quorum::kMinority;
+  }
+
+  /// A primary stops only for a standby that will take over.
+  bool could_relieve(uint32_t standby) const {
+    return knows_fencing(standby) && start_doubt(hosts_[standby].info) == nullptr && !in_minority();
   }
 
   void find_heir() {
@@ -380,7 +416,9 @@ class CopyPlanner {
           return StorageRules(hosts_, group_).has_data(unit, *next);
         }))
       return inherit(hosts_[*next].id, Succession::kReinstall, set_.items);
-    const auto standby = set_.fails_over() ? newest_standby(true) : std::nullopt;
+    // No lease would stop a host that runs it alone.
+    const auto standby =
+        set_.fails_over() && set_.alone.none() ? newest_standby(true) : std::nullopt;
     if (!standby) return;
     if (gave_up && !could_relieve(*standby)) return;
     set_.relieved = gave_up;
@@ -479,6 +517,14 @@ class CopyPlanner {
       set_.waits = reason(Code::kFencing, host, {set_.unfit.at(set_.host).cause});
     if (set_.phase == Phase::kUnheard)
       set_.waits = reason(Code::kStandbyUnheard, host, {hosts_.names(hosts_.where(standby))});
+    // The move that these suggest would leave it without a lease.
+    const auto& labels = group_.front().doc().spec.labels;
+    if (const auto project = labels.find("com.docker.stack.namespace");
+        (set_.phase == Phase::kUnheard || set_.waits.code == Code::kPrimaryDown) && set_.leased() &&
+        project != labels.end() && !view_.forecasting && in_minority())
+      set_.waits =
+          reason(Code::kNoMajority, set_.phase == Phase::kUnheard ? host : newest_standby(false),
+                 {project->second});
   }
 
   const StorageView& view_;

@@ -23,8 +23,8 @@ struct LocalFacts {
   std::optional<Duration> owner_down = {};
   /// Of this host's copy when the owner was lost, or else now.
   std::optional<Duration> lag = {};
-  /// The lag is only the age of the copy. The primary called it current, and a majority of the
-  /// hosts has heard nothing else since.
+  /// The lag is only the age of the copy. The primary called it recent enough, and a majority of
+  /// the hosts has heard nothing else since.
   bool vouched_for = false;
   /// This host has no link, or it has just rejoined the others and the owner may be about to.
   bool awaits_owner = false;

@@ -151,6 +151,9 @@ constexpr std::array kWordings = {
     Wording{Code::kStandbyUnheard, "standby_unheard",
             "{waits} to hear from {0}, whose copy may have been promoted while {host} was down. If "
             "it was not, run `kith move {slot} {host}`"},
+    Wording{Code::kNoMajority, "no_majority",
+            "{waits} for a majority of the hosts. If the unreachable ones are off, run `kith start "
+            "--alone -p {0}` on {host}"},
     Wording{
         Code::kNothingToCopy, "nothing_to_copy",
         "it has nothing to copy: it has no local volume, or each replica has its own under the "

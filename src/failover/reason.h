@@ -80,6 +80,7 @@ enum class ReasonCode : uint8_t {
   kSuccessorDown,
   kFailoverDelayed,
   kStandbyUnheard,
+  kNoMajority,
   // Its data is not protected as its labels ask.
   kNothingToCopy,
   kMixedPolicy,
