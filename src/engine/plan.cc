@@ -140,6 +140,10 @@ class Planner {
     if (!peers_.empty() || (!majority() && !is_job(service_->spec))) return false;
     return std::any_of(view_.peers.begin(), view_.peers.end(), [&](const PeerCopy& peer) {
       if (peer.hidden) return false;
+      // A process that waits for a hung disk never ends. Its lease keeps it from running.
+      if (majority() && !outlived(*peer.record) &&
+          std::ranges::count(view_.facts.unfit, peer.record->node) != 0)
+        return false;
       return majority() ? peer.record->state <= TaskState::kRunning
                         : occupies(*service_, *peer.record);
     });

@@ -33,6 +33,7 @@ struct SlotFacts {
   bool evicted = false;      ///< nor moved: this node is drained, or a global slot's does not fit
   bool contested = false;  ///< it has duplicates, mine could stay, and only row 9 has a say in that
   std::string run = {};    ///< of a scheduled service: the id of the one task that may start here
+  std::vector<NodeId> unfit = {};  ///< hosts that are up, and say that they cannot run it
 };
 
 /// A task record of another node, or of an earlier start of this one, with what my view says of its
