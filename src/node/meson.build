@@ -22,6 +22,7 @@ node_lib = static_library('node',
         'projects/witness_controller.cc',
         'edits/edit_files.cc', 'projects/files_controller.cc',
         'schedules/run_turns.cc', 'schedules/schedule_controller.cc', 'schedules/service_runner.cc',
+        'copies/alone_runs.cc', 'copies/durability_controller.cc', 'store/alone_advice.cc',
         'copies/ignored_data.cc'),
   include_directories: inc, implicit_include_directories: false, override_options: light,
   dependencies: [base, gossip, lease, membership, state, placement, failover, plan, overlay_plan, overlay_names, schedules, snapshots])

@@ -6,6 +6,7 @@
 #include "engine/plan.h"
 #include "node/copies/copy_controller.h"
 #include "node/copies/copy_report.h"
+#include "node/copies/durability_controller.h"
 #include "node/edits/drafts.h"
 #include "node/images/image_controller.h"
 #include "node/leases/lease_controller.h"
@@ -38,12 +39,13 @@ Node::Node(NodeSetup setup, Rng rng, Now now, NodeEffects& out)
       networks_(std::make_shared<NetworkController>(core_.context, *tasks_)),
       images_(std::make_shared<ImageController>(core_.context)),
       storage_(std::make_shared<StorageController>(core_.context, *tasks_)),
-      copies_(std::make_shared<CopyController>(core_.context, *tasks_)),
+      copies_(std::make_shared<CopyController>(core_.context, *tasks_, *leases_)),
       files_(std::make_shared<FilesController>(core_.context, *tasks_)),
       next_housekeeping_(now.mono + kHousekeeping) {
   Context& ctx = core_.context;
   ctx.peers = &peers_;
   core_.controllers = {
+      std::make_shared<DurabilityController>(ctx, *leases_),
       leases_,
       std::make_shared<PolicyController>(ctx, *tasks_),
       std::make_shared<HomeController>(ctx),

@@ -86,7 +86,11 @@ struct CopyBench : Bench {
     return facts;
   }
 
-  CopyController& copies = add<CopyController>(tasks);
+  struct NoLeases final : LocalLeases {
+    [[nodiscard]] std::span<const NodeId> voters_of(const CopySet&) const override { return {}; }
+    [[nodiscard]] bool waived(const CopySet&) const override { return false; }
+  } leases;
+  CopyController& copies = add<CopyController>(tasks, leases);
 };
 
 }  // namespace

@@ -9,6 +9,8 @@ class Attendance {
  public:
   /// A host that has rejoined gives the owner of a set this long to do the same.
   static constexpr Duration kGrace = std::chrono::seconds(30);
+  /// The same if its own copy is known to lack writes. A slow host boots within this.
+  static constexpr Duration kBootTime = std::chrono::minutes(3);
 
   void set_unplugged(bool unplugged) { no_carrier_ = unplugged; }
   /// Its link is up, but leads nowhere. That counts as unplugged.

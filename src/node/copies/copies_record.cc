@@ -4,6 +4,8 @@
 #include <utility>
 
 #include "node/edits/edit_queue.h"
+#include "node/store/disk_queue.h"
+#include "node/store/replica.h"
 
 namespace kith {
 namespace {
@@ -119,12 +121,31 @@ void CopiesRecord::want(CopiesDoc doc) {
   wanted_ = known() ? std::nullopt : std::optional(std::move(doc));
 }
 
+/// The other hosts must learn that a standby lags, also if this host's disk takes no writes.
+void CopiesRecord::publish_unstored(Now now) {
+  if (!wanted_ || written() == nullptr) return;
+  CopiesDoc doc = *written();
+  doc.troubles = wanted_->troubles;
+  for (auto& [item, record] : doc.copies) {
+    const PublishedCopy* next = wanted_->find(item);
+    if (next == nullptr || next->copy.role != CopyRole::kPrimary) continue;
+    for (auto& [node, state] : record.standbys)
+      state = next->standbys.contains(node) ? next->standbys.at(node) : StandbyState::kStale;
+  }
+  if (doc == *written()) return;
+  ctx_.store.change_documents(now, [&](DocStore& docs, DocEffects& effects) {
+    (void)docs.put(copies_key(doc.node), to_json(doc), now, doc.node, effects);
+  });
+}
+
 void CopiesRecord::advance(Now now) {
+  if (std::exchange(refused_, false) && !ctx_.disk.fault().empty()) publish_unstored(now);
   if (now.mono < next_deadline()) return;
   not_before_ = now.mono + kCopiesWriteRetry;
   writing_ = true;
   const uint64_t edit = ctx_.edits.submit(WriteCopies{*wanted_}, [this](bool made) {
     writing_ = false;
+    refused_ = !made;
     if (!made) return;
     wanted_.reset();
     not_before_ = ctx_.now.mono + kCopiesWritePause;

@@ -41,12 +41,14 @@ class CopiesRecord {
     std::string shown = {};
   };
   void calm_troubles(CopiesDoc& doc);
+  void publish_unstored(Now now);
 
   Context& ctx_;
   std::map<StorageItem, std::vector<uint64_t>> marks_;
   std::map<std::string, Trouble> troubles_;
   std::optional<CopiesDoc> wanted_;
   bool writing_ = false;
+  bool refused_ = false;  ///< the last write
   Instant not_before_ = Instant::min();
 };
 

@@ -150,11 +150,14 @@ LocalFacts CopyController::facts_of(const CopySet& set, const Part& part) const 
   out.lag = own_lag(set, part.owner_lost.value_or(ctx_.now));
   const CopyLink* link = link_to(facts_, set, set.primary);
   const auto state = set.record.standbys.find(ctx_.self());
+  const StandbyState said =
+      state == set.record.standbys.end() ? StandbyState::kStale : state->second;
+  const bool behind = said == StandbyState::kLagging;
   out.vouched_for = set.leased() && (link == nullptr || link->current_at == Instant::min()) &&
-                    out.quorum == Quorum::kMajority && state != set.record.standbys.end() &&
-                    state->second == StandbyState::kCurrent;
-  const Duration grace =
-      set.leased() ? Attendance::kGrace : std::min(Attendance::kGrace, set.policy.delay);
+                    out.quorum == Quorum::kMajority && (behind || said == StandbyState::kCurrent);
+  const Duration grace = behind         ? Attendance::kBootTime
+                         : set.leased() ? Attendance::kGrace
+                                        : std::min(Attendance::kGrace, set.policy.delay);
   out.awaits_owner = attendance_.unplugged() || (part.owner_seen < attendance_.rejoined_at() &&
                                                  ctx_.now.mono < attendance_.rejoined_at() + grace);
   out.awaits_owner = out.awaits_owner || two_hosts_.holds_back(set, out.owner_down);
@@ -204,6 +207,7 @@ void CopyController::reconcile(Now now) {
     follow(*set, part, orders);
     add_to_record(*set, part, doc);
   }
+  alone_.update(doc);
   record_.want(std::move(doc));
   if (orders_ ? *orders_ != orders : !mine.empty())
     ctx_.out.copier.emplace_back(*(orders_ = std::move(orders)));
@@ -217,9 +221,9 @@ void CopyController::reconcile(Now now) {
   std::set<std::string> ids;
   if (!checks_.empty()) tasks_.each_task([&](const TaskRecord& task) { ids.insert(task.id); });
   std::erase_if(checks_, [&](const auto& check) { return !ids.contains(check.first); });
-  tick_at_ = mine.empty() && orphaned_.empty() ? kNever : now.mono + kTick;
+  tick_at_ = mine.empty() && orphaned_.empty() && !alone_.active() ? kNever : now.mono + kTick;
   if (facts_.up && ctx_.engine.up() && record_.settled() && !ctx_.life.handover &&
-      std::ranges::all_of(ctx_.work.nodes(), is_reachable) &&
+      !alone_.active() && std::ranges::all_of(ctx_.work.nodes(), is_reachable) &&
       std::ranges::all_of(mine,
                           [&](const CopySet* set) { return steady(*set, parts_[set->name()]); }))
     steady_until_ = Fitness::next_probe(now.mono);
@@ -232,8 +236,8 @@ bool CopyController::steady(const CopySet& set, const Part& part) const {
          std::ranges::all_of(set.record.standbys, current) && !part.failover &&
          !part.fitness.unfit() && part.stale_since == kNever && ctx_.now.mono >= part.retry_at &&
          trouble(set, part).empty() &&
-         (!part.role ||
-          (part.role->may_start() && (tasks_of(set).running || part.role->sent_all())));
+         (!part.role || (part.role->may_start() && !part.role->falls_behind(set) &&
+                         (tasks_of(set).running || part.role->sent_all())));
 }
 
 void CopyController::advance(Now now) {
@@ -272,19 +276,34 @@ void CopyController::watch_fitness(const CopySet& set, Part& part) {
          });
   }
   Fitness::Facts facts{ctx_.self(), facts_.up ? "" : facts_.fault, tasks_of(set).writes,
-                       !part.role || part.role->sent_all()};
+                       set.relieved && has_stopped(set, part)};
+  const NodeInfo* info = ctx_.catalog.info(ctx_.self());
+  facts.cannot_store = info != nullptr && !info->store_fault.empty();
   const auto heir = ctx_.catalog.copies().find(set.heir);
   facts.heir_at_work = set.relieved && heir != ctx_.catalog.copies().end() &&
                        !heir->second->troubles.contains(set.name());
   // A standby is still worth a try.
-  if (const Unfit* doubt = start_doubt(ctx_.catalog.info(ctx_.self()));
-      doubt != nullptr && set.owner() == ctx_.self())
+  if (const Unfit* doubt = start_doubt(info); doubt != nullptr && set.owner() == ctx_.self())
     facts.cannot_start = doubt->cause;
   if (!ctx_.engine.up()) facts.cannot_start = "its Docker does not answer";
-  tasks_.each_task([&](const TaskRecord& task) {
-    facts.stopped = facts.stopped && (!set.has(task.slot) || task.state > TaskState::kRunning);
-  });
   part.fitness.update(set, facts, ctx_.now.mono);
+}
+
+/// A standby may take over from this host, which is up.
+bool CopyController::has_stopped(const CopySet& set, const Part& part) const {
+  const std::vector<LeaseWish> leases = tasks_.lease_wishes();
+  bool ended = true;
+  bool killed = true;
+  tasks_.each_task([&](const TaskRecord& task) {
+    if (!set.has(task.slot) || task.state > TaskState::kRunning) return;
+    const auto lease = std::ranges::find(leases, task.slot, &LeaseWish::slot);
+    ended = false;
+    killed = killed && lease != leases.end() && lease->until == Instant::min();
+  });
+  // A killed process that waits for a hung disk does not end, but it runs no more either.
+  if (!ended) return killed && part.fitness.disk_failed();
+  return !part.role || (part.role->sent_all() && (part.fitness.disk_failed() || set.transfer ||
+                                                  !part.role->takeover_loses_writes(set)));
 }
 
 void CopyController::watch_others(const CopySet& set, Part& part) {
@@ -387,7 +406,7 @@ void CopyController::add_to_record(const CopySet& set, Part& part, CopiesDoc& do
     if (at == doc.copies.end()) continue;
     PublishedCopy& record = at->second;
     if (record.copy.role == CopyRole::kPrimary) {
-      if (part.role) part.role->describe(record);
+      if (part.role) part.role->describe(record, part.fitness.owes_last_round());
       record.absent = part.absent.value_or(record.absent);
       record.writes = part.writes;
     }
@@ -404,6 +423,7 @@ std::string CopyController::trouble(const CopySet& set, const Part& part) const 
   if (!facts_.up || !facts_.fault.empty())
     return facts_.fault.empty() ? "its copier does not answer" : facts_.fault;
   if (!part.error.empty()) return part.error;
+  if (part.fitness.silent(ctx_.now.mono)) return Fitness::kSilence;
   for (const CopyLink& link : facts_.links)
     if (link.sends && !link.error.empty() && link_to(facts_, set, link.peer) == &link &&
         !ctx_.work.hidden(link.peer))
@@ -575,6 +595,9 @@ void CopyController::remove_old_transfers() {
 void CopyController::amend(Situation& situation) const {
   if (ctx_.life.handover) return;
   for (const CopySet& set : ctx_.work.storage().copy_sets) {
+    for (const auto& [node, unfit] : set.unfit)
+      for (auto& [slot, facts] : situation.slots)
+        if (set.has(slot)) facts.unfit.push_back(node);
     if (set.phase != CopySet::Phase::kHandingOver || set.primary != ctx_.self()) continue;
     const auto part = parts_.find(set.name());
     if (part != parts_.end() && part->second.role && part->second.role->stopping()) continue;

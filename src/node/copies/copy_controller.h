@@ -8,6 +8,7 @@
 #include <string>
 
 #include "node/controller.h"
+#include "node/copies/alone_runs.h"
 #include "node/copies/attendance.h"
 #include "node/copies/copies_record.h"
 #include "node/copies/failover_report.h"
@@ -26,7 +27,8 @@ class CopyController final : public Controller {
       std::chrono::seconds(1);  ///< while this host has a part in a set
   static constexpr Duration kRetry = std::chrono::seconds(3);
 
-  CopyController(Context& ctx, const LocalTasks& tasks) : ctx_(ctx), tasks_(tasks), record_(ctx) {}
+  CopyController(Context& ctx, const LocalTasks& tasks, const LocalLeases& leases)
+      : ctx_(ctx), tasks_(tasks), record_(ctx), alone_(ctx, leases) {}
 
   void handle(const CopierFacts& facts);
   void handle(const LanFacts& lan);
@@ -80,6 +82,7 @@ class CopyController final : public Controller {
   void watch_others(const CopySet& set, Part& part);
   void time_failover(const CopySet& set, Part& part);
   void watch_fitness(const CopySet& set, Part& part);
+  [[nodiscard]] bool has_stopped(const CopySet& set, const Part& part) const;
   [[nodiscard]] std::vector<Unfit> unfit() const;
   [[nodiscard]] bool steady(const CopySet& set, const Part& part) const;
   [[nodiscard]] bool holds_leave(const CopySet& set, const Part& part) const;
@@ -102,6 +105,7 @@ class CopyController final : public Controller {
   Context& ctx_;
   const LocalTasks& tasks_;
   CopiesRecord record_;
+  AloneRuns alone_;
   CopierFacts facts_;
   Attendance attendance_;
   TwoHosts two_hosts_{ctx_, tasks_};

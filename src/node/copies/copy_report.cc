@@ -83,6 +83,7 @@ void report_set(const Context& ctx, const CopySet& set, const CopierFacts& facts
     report.warn("data of " + set.name() + ": ", reason);
   };
   if (set.fault) warn(set.fault);
+  if (!set.alone.none()) warn({ReasonCode::kRunsAlone, set.slot(), ctx.catalog.name_of(set.alone)});
   for (const auto& [node, doc] : ctx.catalog.copies())
     if (const auto trouble = doc->troubles.find(set.name());
         trouble != doc->troubles.end() && !ctx.work.hidden(node))
@@ -100,6 +101,12 @@ void report_set(const Context& ctx, const CopySet& set, const CopierFacts& facts
           set.slot(),
           ctx.catalog.name_of(unfit->first),
           {unfit->second.cause, way_out(ctx, set)}});
+  for (const auto& [node, unfit] : set.unfit)
+    if (node != set.owner() && !set.record.standbys.contains(node)) {
+      const std::string host = ctx.catalog.name_of(node);
+      report.warn("host_unfit", host,
+                  host + " can no longer hold a copy of " + set.name() + ": " + unfit.cause, host);
+    }
   CopySetEntry entry{set.name(), set.policy.count,
                      set.primary.none() || ctx.work.hidden(set.primary) ? 0U : 1U};
   for (const auto& [node, state] : set.record.standbys) {
@@ -184,6 +191,15 @@ void report_copies(const Context& ctx, const CopierFacts& facts, StatusReport& r
   for (const auto& [node, doc] : ctx.catalog.copies())
     for (const KeptCopy& one : doc->kept) {
       if (!ctx.catalog.roster().contains(node)) break;
+      if (one.form != KeptCopy::Form::kGoodFiles &&
+          std::ranges::count(doc->lost_branches, one.branch) != 0) {
+        report.warn("two_histories", one.name(),
+                    "two hosts wrote to " + one.item.text() +
+                        " around a start with --alone. The writes of " + doc->name +
+                        " are kept there, and are not in use. `kith conflicts` shows how to export "
+                        "or delete them");
+        continue;
+      }
       if (one.form != KeptCopy::Form::kGoodFiles) {
         // The user has caused these two kinds.
         kept += one.earlier() || one.id.starts_with(kReplacedCopyPrefix) ? 0 : 1;

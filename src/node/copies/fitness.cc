@@ -7,8 +7,15 @@
 
 namespace kith {
 
+void Fitness::probe_sent(Instant now) {
+  ++unanswered_;
+  asked_at_ = std::min(asked_at_, now);
+  next_probe_ = now + kPatience / 2;
+}
+
 void Fitness::probe_ended(const CopyJobEnd* end, Instant now) {
-  asked_at_.reset();
+  unanswered_ = std::max(unanswered_ - 1, 0);
+  asked_at_ = kNever;
   next_probe_ = next_probe(now);
   if (end != nullptr) probed_ = *end;
 }
@@ -17,8 +24,9 @@ void Fitness::update(const CopySet& set, const Facts& facts, Instant now) {
   std::string cause = probed_.lasting || !facts.runs ? probed_.error : "";
   // A container outlives Docker and the copier, and a slow disk is no reason to stop it.
   if (cause.empty() && !facts.runs) cause = facts.cannot_start;
-  const bool hangs = asked_at_ && now - *asked_at_ >= kPatience / 2;
-  if (cause.empty() && !facts.runs && hangs) cause = "its disk or its copier does not answer";
+  if (cause.empty() && !facts.runs && silent(now)) cause = kSilence;
+  if (!unfit_ || unfit_->stage != Unfit::Stage::kFenced)
+    disk_failed_ = probed_.lasting || facts.cannot_store;
   // A promotion can take long, and would set aside what this host wrote meanwhile.
   if (cause.empty() && unfit_ && unfit_->stage == Unfit::Stage::kFenced && facts.heir_at_work)
     cause = unfit_->cause;

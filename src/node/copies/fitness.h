@@ -15,12 +15,15 @@ class Fitness {
   static constexpr Duration kPatience = std::chrono::seconds(30);
   static constexpr Duration kProbeEvery = std::chrono::seconds(5);
 
+  static constexpr const char* kSilence = "its disk or its copier does not answer";
+
   struct Facts {
     NodeId self;
     std::string cannot_start;   ///< why no container could start, apart from the disk
     bool runs = false;          ///< a container of the set
     bool stopped = false;       ///< it has no task left, and has sent what it can
     bool heir_at_work = false;  ///< a standby is taking over, and reports no trouble
+    bool cannot_store = false;  ///< the disk of its data_dir
   };
 
   /// The same for all sets, so that one pass sends all probes.
@@ -28,19 +31,32 @@ class Fitness {
     return now + kProbeEvery - now.time_since_epoch() % kProbeEvery;
   }
 
-  [[nodiscard]] bool probe_due(Instant now) const { return !asked_at_ && now >= next_probe_; }
-  void probe_sent(Instant now) { asked_at_ = now; }
+  /// Also beside one that hangs: the copier then says whether a disk is the cause.
+  [[nodiscard]] bool probe_due(Instant now) const {
+    return unanswered_ < kMostProbes && now >= next_probe_;
+  }
+  void probe_sent(Instant now);
   /// `end`: null if the copier has stopped, which says nothing about the disk.
   void probe_ended(const CopyJobEnd* end, Instant now);
 
   void update(const CopySet& set, const Facts& facts, Instant now);
 
   [[nodiscard]] const std::optional<Unfit>& unfit() const { return unfit_; }
+  [[nodiscard]] bool silent(Instant now) const { return asked_at_ <= now - kPatience / 2; }
+  [[nodiscard]] bool disk_failed() const { return disk_failed_; }
+  /// It has given up with working disks, so only a standby that has its last writes may take over.
+  [[nodiscard]] bool owes_last_round() const {
+    return unfit_ && unfit_->stage != Unfit::Stage::kWatching && !disk_failed_;
+  }
   /// False while a standby may be taking over without this host having heard of it.
   [[nodiscard]] bool may_start(Instant now) const { return now >= held_until_; }
 
  private:
-  std::optional<Instant> asked_at_;
+  static constexpr int kMostProbes = 4;
+
+  int unanswered_ = 0;
+  Instant asked_at_ = kNever;  ///< for the first time since the last answer
+  bool disk_failed_ = false;
   Instant next_probe_ = Instant::min();
   CopyJobEnd probed_;
   std::optional<Unfit> unfit_;

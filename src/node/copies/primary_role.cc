@@ -11,6 +11,9 @@ namespace {
 using namespace std::chrono_literals;
 
 constexpr Duration kQuietWait = 5s;  ///< for the standbys' greetings, before users are told
+/// A standby lags without a confirmed round for this long. Every host knows that within 30 s.
+constexpr Duration kProofLasts = 28s;
+constexpr Duration kFewRounds = 5s;
 constexpr Duration kNotChosenAgain = 30min;
 constexpr Duration kLongestRetry = 5min;
 /// How long the last writes may take over a link that reports errors, and over any.
@@ -43,8 +46,10 @@ PrimaryRole::PrimaryRole(const Context& ctx, const CopySet& set, bool promoted,
                          const NodeId& source)
     : ctx_(ctx), since_(ctx.now.mono), heard_(promoted), source_(source) {
   // The record can be from while the promotion was ending.
-  for (const auto& [node, state] : set.record.standbys)
+  for (const auto& [node, state] : set.record.standbys) {
     standbys_[node] = {node == source ? StandbyState::kCurrent : state, since_};
+    standbys_[node].as_at_boot = state == StandbyState::kCurrent;
+  }
 }
 
 bool PrimaryRole::runs_tasks(const NodeId& node, bool active) const {
@@ -63,13 +68,16 @@ void PrimaryRole::update(const CopySet& set, const CopierFacts& facts, const Tas
   // Once it is fenced it sends and writes nothing, so its standbys stay as they are.
   const bool fenced = set.relieved && !set.heir.none();
   if (!fenced)
-    for (auto& [node, standby] : standbys_) follow_link(set, link_to(facts, set, node), standby);
+    for (auto& [node, standby] : standbys_) follow_link(set, node, facts, standby);
   listen_for_rivals(set, tasks);
   if (heard_ && successor_.none() && !fenced) choose_standbys(set, facts);
   plan_handover(set, facts, tasks);
 }
 
-void PrimaryRole::follow_link(const CopySet& set, const CopyLink* link, Standby& standby) const {
+void PrimaryRole::follow_link(const CopySet& set, const NodeId& node, const CopierFacts& facts,
+                              Standby& standby) const {
+  const CopyLink* link = link_to(facts, set, node);
+  standby.as_at_boot = standby.as_at_boot && !has_run_ && !facts.up;
   const bool measured = link != nullptr && link->current_at != Instant::min();
   if (measured) standby.current_at = link->current_at;
   standby.greeted = standby.greeted || (link != nullptr && link->greeted);
@@ -77,10 +85,14 @@ void PrimaryRole::follow_link(const CopySet& set, const CopyLink* link, Standby&
   standby.has_all = measured && link->current_at >= idle_since_;
   standby.failing = link == nullptr || !link->error.empty();
   const Duration lag = ctx_.now.mono - standby.current_at;
-  const StandbyState state = lag > set.policy.max_lag ? StandbyState::kStale
-                             : lag > std::max<Duration>(3 * set.policy.interval, 30s)
-                                 ? StandbyState::kLagging
-                                 : StandbyState::kCurrent;
+  // The voters must know soon, in case the power fails here too.
+  const bool left_behind = set.leased() && ctx_.work.hidden(node) && has_run_ && !standby.has_all &&
+                           quorum_of(ctx_.work.nodes()) == Quorum::kMajority;
+  const StandbyState state =
+      lag > set.policy.max_lag ? StandbyState::kStale
+      : lag > std::max(3 * set.policy.interval, left_behind ? kFewRounds : kProofLasts)
+          ? StandbyState::kLagging
+          : StandbyState::kCurrent;
   if (measured)
     standby.state = state;
   else if (standby.state != StandbyState::kCopying)
@@ -94,7 +106,8 @@ void PrimaryRole::listen_for_rivals(const CopySet& set, const Tasks& tasks) {
   const bool in_majority = quorum_of(ctx_.work.nodes()) == Quorum::kMajority;
   const bool in_company = in_majority || std::ranges::all_of(standbys_, up);
   in_company_since_ = in_company ? std::min(in_company_since_, now) : kNever;
-  heard_ = heard_ || tasks.running || (in_company && now - in_company_since_ >= kToHear) ||
+  heard_ = heard_ || tasks.running || set.alone == ctx_.self() ||
+           (in_company && now - in_company_since_ >= kToHear) ||
            std::ranges::all_of(standbys_, [](const auto& one) { return one.second.greeted; }) ||
            (set.leased() && in_majority);
 }
@@ -167,6 +180,20 @@ bool PrimaryRole::sent_all() const {
   });
 }
 
+bool PrimaryRole::takeover_loses_writes(const CopySet& set) const {
+  return std::ranges::any_of(set.record.standbys, [&](const auto& one) {
+    const auto& [node, state] = one;
+    return (state == StandbyState::kCurrent || state == StandbyState::kLagging) &&
+           (!standbys_.contains(node) || standbys_.at(node).lacks_writes());
+  });
+}
+
+bool PrimaryRole::falls_behind(const CopySet& set) const {
+  const Instant due = ctx_.now.mono - std::max(2 * set.policy.interval, kProofLasts / 2);
+  return std::ranges::any_of(standbys_,
+                             [&](const auto& one) { return one.second.current_at < due; });
+}
+
 void PrimaryRole::plan_handover(const CopySet& set, const CopierFacts& facts, const Tasks& tasks) {
   const NodeView* self = view_of(ctx_, ctx_.self());
   // In a minority it would outrank a promotion that the others have made.
@@ -220,13 +247,13 @@ void PrimaryRole::add_orders(const CopySet& set, CopyOrders& orders) const {
   }
 }
 
-void PrimaryRole::describe(PublishedCopy& record) const {
+void PrimaryRole::describe(PublishedCopy& record, bool gave_up) const {
   record.sent_all = ctx_.life.handover && sent_all();
   record.standbys.clear();
   for (const auto& [node, standby] : standbys_) {
     // The host is expected back, with writes that this standby lacks.
-    const bool missed =
-        record.sent_all && !standby.has_all && standby.state != StandbyState::kCopying && has_run_;
+    const bool missed = standby.state != StandbyState::kCopying && standby.lacks_writes() &&
+                        ((record.sent_all && has_run_) || (gave_up && sent_all()));
     record.standbys[node] = missed ? StandbyState::kStale : standby.state;
   }
   record.stopping = stopping();

@@ -29,7 +29,8 @@ class PrimaryRole {
 
   void update(const CopySet& set, const CopierFacts& facts, const Tasks& tasks);
   void add_orders(const CopySet& set, CopyOrders& orders) const;
-  void describe(PublishedCopy& record) const;
+  /// `gave_up`: it has stopped for a takeover, which must lose no write.
+  void describe(PublishedCopy& record, bool gave_up) const;
 
   [[nodiscard]] bool may_start() const { return heard_ && successor_.none(); }
   [[nodiscard]] bool stopping() const { return !successor_.none(); }
@@ -39,6 +40,10 @@ class PrimaryRole {
   [[nodiscard]] bool hands_over(const CopySet& set) const;
   /// No task runs, and each standby has the last writes or cannot get them.
   [[nodiscard]] bool sent_all() const;
+  /// The published record lets a standby take over that lacks the last writes.
+  [[nodiscard]] bool takeover_loses_writes(const CopySet& set) const;
+  /// A standby has missed rounds, and may soon count as lagging.
+  [[nodiscard]] bool falls_behind(const CopySet& set) const;
 
  private:
   struct Standby {
@@ -49,10 +54,15 @@ class PrimaryRole {
     Instant unfit_since = kNever;
     bool has_all = false;  ///< that the tasks wrote before they stopped
     bool failing = false;
+    /// It was current before this agent started, and neither a task nor the copier has run since.
+    bool as_at_boot = false;
+
+    [[nodiscard]] bool lacks_writes() const { return !has_all && !as_at_boot; }
   };
 
   [[nodiscard]] bool runs_tasks(const NodeId& node, bool active) const;
-  void follow_link(const CopySet& set, const CopyLink* link, Standby& standby) const;
+  void follow_link(const CopySet& set, const NodeId& node, const CopierFacts& facts,
+                   Standby& standby) const;
   void listen_for_rivals(const CopySet& set, const Tasks& tasks);
   void choose_standbys(const CopySet& set, const CopierFacts& facts);
   [[nodiscard]] NodeId spare(const CopySet& set) const;

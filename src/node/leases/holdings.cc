@@ -70,6 +70,15 @@ Holdings::Wants Holdings::plan(const std::vector<LeaseWish>& wishes, const Lease
     if (set->phase == CopySet::Phase::kFencing)
       unit.ends = std::min(ctx_.now.mono + kLeaseRun,
                            before.contains(name) ? before.at(name).ends : kNever);
+    // Killed processes may wait for a hung disk for ever. They cannot reach shared storage.
+    else if (set->unfit.contains(ctx_.self()) && set->host != ctx_.self() && unit.kind.freezes)
+      std::erase_if(unit.slots, [](const Slot& slot) { return slot.want.until == Instant::min(); });
+    if (set->alone != ctx_.self()) continue;
+    // It asks like a newcomer, since a renewal would claim that nobody else has had the lease.
+    unit.kind.length = kLeaseTime;
+    unit.waiver = Instant::min();
+    for (Slot& slot : unit.slots)
+      unit.waiver = std::max(*unit.waiver, std::exchange(slot.want, {}).until);
   }
   Wants out;
   for (const auto& [name, unit] : units_)
@@ -86,9 +95,29 @@ Instant Holdings::common_deadline(const Unit& unit) const {
   return until;
 }
 
-std::vector<LocalTasks::Lease> Holdings::deadlines() const {
+Instant Holdings::least_granted(const Unit& unit) const {
+  Instant until = kNever;
+  for (const Slot& slot : unit.slots)
+    until = std::min(until, groups_.at(slot.group).until(slot.hash));
+  return until;
+}
+
+bool Holdings::waived(const CopySet& set) const {
+  const auto unit = units_.find(set.slot());
+  return unit != units_.end() && unit->second.waiver > least_granted(unit->second);
+}
+
+std::vector<LocalTasks::Lease> Holdings::deadlines() {
   std::vector<LocalTasks::Lease> out;
-  for (const auto& [name, unit] : units_) {
+  for (auto& [name, unit] : units_) {
+    if (unit.waiver && unit.ends == kNever) {
+      const Instant longest = ctx_.now.mono + kLeaseRun;
+      unit.waiver = std::max(*unit.waiver, least_granted(unit));
+      if (unit.waiver < longest - renewal_interval(kLeaseTime) - kLeaseStall) unit.waiver = longest;
+      for (const Slot& slot : unit.slots)
+        out.push_back({slot.key, *unit.waiver, unit.kind.freezes});
+      continue;
+    }
     const Instant common = common_deadline(unit);
     for (const Slot& slot : unit.slots)
       if (slot.wished)

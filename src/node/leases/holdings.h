@@ -1,6 +1,7 @@
 #pragma once
 
 #include <map>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -23,7 +24,9 @@ class Holdings {
   [[nodiscard]] Wants plan(const std::vector<LeaseWish>& wishes, const LeaseFacts& facts,
                            bool longest);
   /// For each slot of the last plan's wishes.
-  [[nodiscard]] std::vector<LocalTasks::Lease> deadlines() const;
+  [[nodiscard]] std::vector<LocalTasks::Lease> deadlines();
+  /// See LocalLeases.
+  [[nodiscard]] bool waived(const CopySet& set) const;
   /// A container that runs now would be frozen before `when`.
   [[nodiscard]] bool freezes_before(Instant when) const;
 
@@ -41,10 +44,13 @@ class Holdings {
     LeaseKind kind;
     bool takes_over = false;
     Instant ends = kNever;  ///< of an unfit host, whose tasks have to stop
+    /// Of a set that was started alone: the deadline that this host has given itself.
+    std::optional<Instant> waiver;
   };
 
   [[nodiscard]] uint64_t group_of(const SlotKey& slot) const;
   void add_members(const CopySet& set, Unit& unit) const;
+  [[nodiscard]] Instant least_granted(const Unit& unit) const;
   [[nodiscard]] Instant common_deadline(const Unit& unit) const;
 
   const Context& ctx_;

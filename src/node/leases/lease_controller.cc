@@ -11,6 +11,7 @@
 #include "lease/wire.h"
 #include "node/leases/voters.h"
 #include "node/self_record.h"
+#include "node/store/alone_advice.h"
 #include "node/store/disk_queue.h"
 #include "node/store/replica.h"
 #include "node/store/work.h"
@@ -112,6 +113,15 @@ LeaseChoice LeaseController::choice_for(const ServiceDoc& service) const {
   return choose_lease(ctx_, *set, group->second.list(), facts_);
 }
 
+std::span<const NodeId> LeaseController::voters_of(const CopySet& set) const {
+  for (const SlotKey& member : set.members)
+    if (const auto service = ctx_.catalog.services().find(member.service);
+        service != ctx_.catalog.services().end() && needs_lease(*service->second) &&
+        leases_.contains(service->second->voters))
+      return leases_.at(service->second->voters).list().voters;
+  return {};
+}
+
 void LeaseController::report(StatusReport& report) const {
   std::map<std::string, std::vector<std::string>> sets_by_text;
   for (const CopySet& set : ctx_.work.storage().copy_sets) {
@@ -141,11 +151,19 @@ std::string LeaseController::explain(const ServiceDoc& service, bool waits) cons
   if (at == leases_.end()) return "waits for its lease: its voters are not known here yet";
   const VoterList& list = at->second.list();
   const std::string names = names_of(ctx_, list);
-  if (!can_vote(ctx_, list))
+  const CopySet* set = ctx_.work.storage().copy_set_of({service.name, 1, {}});
+  if (set != nullptr && !set->alone.none())
+    return waits ? "" : "it was started alone, and needs no lease until its voters are back";
+  if (!can_vote(ctx_, list)) {
+    std::string way_out = set == nullptr ? "" : alone_advice(ctx_, *set);
+    if (way_out.empty())
+      way_out =
+          ". If they are gone for good, remove them with `kith node rm`, then recreate the "
+          "service. " +
+          std::string(kRemovalDeletes);
     return "needs a lease from " + std::to_string(list.majority()) + " of its voters (" + names +
-           "), and fewer are reachable. If they are gone for good, remove them with `kith node "
-           "rm`, then recreate the service. " +
-           kRemovalDeletes;
+           "), and fewer are reachable" + way_out;
+  }
   if (waits && is_scheduled(service.spec)) return {};
   if (waits)
     return "waits for its lease from its voters (" + names +

@@ -15,7 +15,7 @@ namespace kith {
 
 /// The leases of majority services, as a voter and as a host that runs them. The first such service
 /// waits at its gate until the hosts have agreed on the voters.
-class LeaseController final : public Controller, private EditGate {
+class LeaseController final : public Controller, public LocalLeases, private EditGate {
  public:
   /// Reads the votes in `ctx.setup.loaded`.
   LeaseController(Context& ctx, LocalTasks& tasks, Now now);
@@ -38,6 +38,9 @@ class LeaseController final : public Controller, private EditGate {
   void describe_failover(FailoverInput& input) const override;
   void describe_drafting(Drafting& host) const override;
   void report(StatusReport& report) const override;
+
+  [[nodiscard]] std::span<const NodeId> voters_of(const CopySet& set) const override;
+  [[nodiscard]] bool waived(const CopySet& set) const override { return holdings_.waived(set); }
 
  private:
   [[nodiscard]] bool blocks(const Edit& edit) const override;
