@@ -45,6 +45,10 @@ class Player {
             world_, at_, rng_);
       case FaultKind::kCopier:
         return copiers_->kill(at_);
+      case FaultKind::kBlackout:
+        return blackout();
+      case FaultKind::kWorn:
+        return worn_disk();
       case FaultKind::kStorage:
         return people::edit_stored_service(world_, at_, rng_);
       case FaultKind::kFlood:
@@ -90,6 +94,43 @@ class Player {
               [&world = world_, host = at_, action = std::move(action)] { action(world, host); });
   }
 
+  void after(Duration wait, std::function<void(World&)> action) {
+    world_.at(std::min(wait, end_ - world_.now()),
+              [&world = world_, action = std::move(action)] { action(world); });
+  }
+
+  static void power_on(World& world, size_t host) {
+    if (!world.host(host).up()) world.host(host).boot();
+    world.start(host);
+  }
+
+  /// `first` boot at once, and the others `rest` later.
+  void cut_all_power(Duration wait, const std::set<size_t>& first, Duration rest) {
+    after(wait, [first](World& world) {
+      for (size_t host = 0; host < world.size(); ++host) world.host(host).crash();
+      for (const size_t host : first) {
+        world.host(host).disk().set_full(false);
+        power_on(world, host);
+      }
+    });
+    after(wait + rest, [](World& world) {
+      for (size_t host = 0; host < world.size(); ++host) power_on(world, host);
+    });
+  }
+
+  /// The user is wrong about the other hosts if another fault has booted them meanwhile.
+  void blackout() {
+    cut_all_power({}, {at_}, until_ - world_.now() + 15s);
+    after(15s, [host = at_](World& world) { people::start_alone(world, host); });
+  }
+
+  void worn_disk() {
+    world_.host(at_).disk().set_full(true);
+    after(std::chrono::milliseconds(rng_.below(12'000)),
+          [host = other_](World& world) { world.host(host).crash(); });
+    cut_all_power(until_ - world_.now() + 15s, {at_, other_}, 45s);
+  }
+
   void drain() {
     if (at_ == 0) return;  // work has somewhere to go
     people::set_availability(world_, other_, at_,
@@ -111,30 +152,26 @@ class Player {
 
   void of_host(FaultKind kind) {
     SimHost& at = world_.host(at_);
-    const auto start = [](World& world, size_t host) {
-      if (!world.host(host).up()) world.host(host).boot();
-      world.start(host);
-    };
     if (kind == FaultKind::kKill) {
       at.kill_agent();
-      later(start);
+      later(power_on);
     } else if (kind == FaultKind::kCrash || kind == FaultKind::kWipe) {
       at.crash();
       if (kind == FaultKind::kWipe) at.engine().storage().wipe();
-      later(start);
+      later(power_on);
     } else if (kind == FaultKind::kLoseDisk) {
       if (rng_.chance(1, 2))
         at.crash();
       else
         at.kill_agent();
       at.lose_disk();
-      later(start);
+      later(power_on);
     } else if (kind == FaultKind::kClone) {
       world_.clone(other_, at_);
-      later([start](World& world, size_t host) {
+      later([](World& world, size_t host) {
         world.host(host).kill_agent();
         world.host(host).lose_disk();
-        start(world, host);
+        power_on(world, host);
       });
     } else if (kind == FaultKind::kFreeze) {
       world_.freeze_for(at_, std::min<Duration>(6s, until_ - world_.now()));

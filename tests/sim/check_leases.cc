@@ -1,5 +1,6 @@
 // Of a majority service no slot ever runs twice at one instant, whatever goes wrong, and no
-// container runs again after another has.
+// container runs again after another has. Only `kith start --alone` lifts that, for one host, until
+// that host has a lease again.
 
 #include <map>
 #include <set>
@@ -24,6 +25,11 @@ class LeaseChecker final : public Checker {
       if (!world.host(i).up()) continue;
       for (const ContainerInfo* container : world.host(i).engine().running()) {
         if (container->run_until == kNever) continue;
+        if (excused(world, i, *container)) {
+          count("copies that run alone");
+          seen_.erase(container->task_id);
+          continue;
+        }
         std::string& hosts = where[container->slot];
         const bool alone = hosts.empty();
         hosts += (alone ? "" : " and ") + world.host(i).name();
@@ -39,6 +45,18 @@ class LeaseChecker final : public Checker {
   }
 
  private:
+  /// A host without an agent is judged by its last record.
+  bool excused(const World& world, size_t host, const ContainerInfo& container) {
+    bool& alone = alone_[container.task_id];
+    if (!world.host(host).agent_up()) return alone;
+    const Node& node = world.host(host).node();
+    const CopySet* set = node.work().storage().copy_set_of(container.slot);
+    if (set != nullptr && set->alone == node.self()) return alone = true;
+    // One that has lost to another history is being stopped.
+    return alone = alone && (set == nullptr || set->host != node.self());
+  }
+
+  std::map<std::string, bool> alone_;  ///< by task id
   ByHost<uint64_t> looked_at_;
   std::set<std::string> seen_;  ///< task ids
   std::map<SlotKey, std::string> newest_;

@@ -118,7 +118,9 @@ void FakeCopiers::follow_docker(size_t host) {
 
 void FakeCopiers::step(size_t host) {
   Process& process = processes_[host];
-  if (!process.wanted || !world_.host(host).agent_up() || world_.now() < process.starts_at) return;
+  if (!process.wanted || hung.contains(host) || !world_.host(host).agent_up() ||
+      world_.now() < process.starts_at)
+    return;
   process.up = true;
   for (const CopyJob& job : std::exchange(process.jobs, {})) {
     if (job.kind == CopyJob::Kind::kPromote && world_.now() < process.promotes_at) {
@@ -205,6 +207,9 @@ void FakeCopiers::keep(size_t host, const StorageItem& item, std::map<StorageIte
   if (!folder) return;
   const std::string id = std::to_string(rng_.below(100'000'000));
   disks_[host].kept.push_back({item, id, "/kept", world_.host(host).now().wall, true});
+  if (const auto copy = disks_[host].ledger.find(item);
+      copy != disks_[host].ledger.end() && copy->second.root == folder.mapped().root)
+    disks_[host].kept.back().branch = copy->second.lineage.branch();
   disks_[host].aside[id] = std::move(folder.mapped());
   storage_changed(host);
 }
@@ -246,7 +251,7 @@ Status FakeCopiers::send(size_t host, const SendOrder& order, Stream& stream, Co
     return {};
   }
   const auto peer = world_.index_of(order.to);
-  if (!peer || !world_.connected(host, *peer) || !processes_[*peer].up)
+  if (!peer || !world_.connected(host, *peer) || !processes_[*peer].up || blocked)
     return fail("cannot reach its copier");
   const auto theirs = processes_[*peer].links.find({order.items, world_.host(host).id()});
   if (theirs == processes_[*peer].links.end() || theirs->second.sends)

@@ -53,6 +53,10 @@ class FakeCopiers final : public Checker {
   void set_read_only(size_t host, bool read_only) { disks_[host].read_only = read_only; }
   /// Hosts whose containers write nothing.
   std::set<size_t> idle;
+  /// Hosts whose copiers answer nothing.
+  std::set<size_t> hung;
+  /// No copier reaches another, although the agents do.
+  bool blocked = false;
   /// Of a first copy, in steps of 100 ms.
   uint64_t copy_steps = 30;
   /// Added to the start of each connection.

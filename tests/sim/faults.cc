@@ -10,10 +10,10 @@ namespace kith::sim {
 namespace {
 
 constexpr std::array<std::string_view, kFaultKinds> kNames = {
-    "edit",  "kill",    "crash",     "freeze", "stall",    "partition", "oneway",
-    "loss",  "reorder", "link",      "clock",  "full",     "losedisk",  "clone",
-    "exit",  "vanish",  "unhealthy", "engine", "slowpull", "badstart",  "flood",
-    "drain", "leave",   "noderm",    "rotate", "storage",  "wipe",      "copier"};
+    "edit",      "kill",    "crash",    "freeze",   "stall",    "partition", "oneway", "loss",
+    "reorder",   "link",    "clock",    "full",     "losedisk", "clone",     "exit",   "vanish",
+    "unhealthy", "engine",  "slowpull", "badstart", "flood",    "drain",     "leave",  "noderm",
+    "rotate",    "storage", "wipe",     "copier",   "blackout", "worn"};
 
 constexpr size_t kHostsOfOnePace = 10;  ///< more hosts, more faults at a time
 constexpr size_t kMaxPace = 4;
@@ -48,7 +48,7 @@ std::vector<FaultKind> usual_faults() {
   for (size_t i = 0; i < kFaultKinds; ++i) {
     const auto kind = static_cast<FaultKind>(i);
     if (kind != FaultKind::kEdit && kind != FaultKind::kClone && kind != FaultKind::kRotate &&
-        kind != FaultKind::kCopier)
+        kind < FaultKind::kCopier)
       kinds.push_back(kind);
   }
   return kinds;

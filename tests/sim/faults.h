@@ -40,8 +40,10 @@ enum class FaultKind : uint8_t {
   kStorage,    ///< somebody creates, moves or removes a service that has storage
   kWipe,       ///< the power goes, and the volumes are gone afterwards
   kCopier,  ///< a copier is killed. With this kind, all edits are of services whose data is copied.
+  kBlackout,  ///< all hosts lose power. One may return first, and a user starts its copies alone.
+  kWorn,  ///< a disk takes nothing, another host crashes, and after a blackout those two boot first
 };
-constexpr size_t kFaultKinds = 28;
+constexpr size_t kFaultKinds = 30;
 
 [[nodiscard]] std::string_view name_of(FaultKind kind);
 [[nodiscard]] std::optional<FaultKind> fault_kind(std::string_view name);

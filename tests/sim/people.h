@@ -26,4 +26,7 @@ void set_availability(World& world, size_t host, size_t of, Availability availab
 /// `docker node rm` of all that seem down, though they may be but cut off.
 void remove_the_down(World& world, size_t host);
 
+/// `kith start --alone --yes` for all that has copies.
+void start_alone(World& world, size_t host);
+
 }  // namespace kith::sim::people

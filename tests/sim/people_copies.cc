@@ -1,5 +1,6 @@
 #include <array>
 
+#include "failover/copy_moves.h"
 #include "people.h"
 
 namespace kith::sim::people {
@@ -49,6 +50,18 @@ void edit_copied_service(World& world, size_t host, Rng& rng) {
   } else {
     world.tell(who + " is removed");
     (void)world.edit(host, RemoveService{service->second->id});
+  }
+}
+
+void start_alone(World& world, size_t host) {
+  if (!world.host(host).agent_up()) return;
+  std::vector<SlotKey> slots;
+  const FailoverInput input = world.host(host).node().failover_input();
+  for (const CopySet& set : input.plan.copy_sets)
+    if (may_need_alone_start(input.storage, set)) slots.push_back(set.slot());
+  for (const SlotKey& slot : slots) {
+    world.tell(world.host(host).name() + ": " + slot.service + " is started alone");
+    (void)world.edit(host, StartAlone{slot});
   }
 }
 
