@@ -8,6 +8,7 @@
 
 #include "base/suggest.h"
 #include "cli/alert_commands.h"
+#include "cli/alone_command.h"
 #include "cli/command_help.h"
 #include "cli/commands.h"
 #include "cli/down_command.h"
@@ -58,6 +59,7 @@ struct Options {
   bool no_copy = false;
   bool whole_stack = false;
   bool yes = false;
+  bool alone = false;
   std::vector<std::string> binds;
   bool orphans = false;
   bool no_trunc = false;
@@ -442,8 +444,12 @@ class CommandLine {
     Options& o = options_;
     CLI::App* stop = add(app_, "stop", "Stop the project's services, keeping their data",
                          [&o] { return stop_services(o.agent(), o.stack, o.lifecycle); });
-    CLI::App* start = add(app_, "start", "Start the project's stopped services",
-                          [&o] { return start_services(o.agent(), o.stack, o.lifecycle); });
+    CLI::App* start = add(app_, "start", "Start the project's stopped services", [&o] {
+      return o.alone ? start_services_alone(o.agent(), o.stack, o.lifecycle, o.yes)
+                     : start_services(o.agent(), o.stack, o.lifecycle);
+    });
+    start->add_flag("--alone", o.alone, "Run on this host's copy although most hosts are off");
+    start->add_flag("-y,--yes", o.yes, "Do not ask");
     CLI::App* restart = add(app_, "restart", "Restart the project's services",
                             [&o] { return restart_services(o.agent(), o.stack, o.lifecycle); });
     for (CLI::App* command : {stop, start, restart}) {

@@ -9,6 +9,7 @@
 #include "api/images/image_resolver.h"
 #include "api/logs/log_stream.h"
 #include "api/native/backup_api.h"
+#include "api/projects/alone_api.h"
 #include "api/projects/moves_api.h"
 #include "api/restores/restore_api.h"
 #include "api/route.h"
@@ -101,6 +102,8 @@ class NativeApi {
   }
   void drill(const Call& call) { moves_.drill(call.exchange); }
   void last_drill(const Call& call) { moves_.last_drill(call.exchange); }
+  void preview_alone(const Call& call) { preview_alone_start(cluster_, call.exchange); }
+  void begin_alone(const Call& call) { start_alone(cluster_, call.exchange); }
   void places(const Call& call) {
     if (!forwarded(call)) moves_.places(call.exchange);
   }

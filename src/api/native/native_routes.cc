@@ -74,6 +74,8 @@ std::span<const NativeApi::Row> NativeApi::table() {
       {{"GET", "/kith/v1/storage/writers", kAdmin}, &NativeApi::list_writers},
       {{"POST", "/kith/v1/projects/drill", kAdmin}, &NativeApi::drill},
       {{"GET", "/kith/v1/projects/drill", kAdmin}, &NativeApi::last_drill},
+      {{"GET", "/kith/v1/projects/alone", kAdmin}, &NativeApi::preview_alone},
+      {{"POST", "/kith/v1/projects/alone", kAdmin}, &NativeApi::begin_alone},
       {{"GET", "/kith/v1/projects/places", kAdmin}, &NativeApi::places},
       {{"GET", "/kith/v1/volumes", kAdmin}, &NativeApi::list_volumes},
       {{"DELETE", "/kith/v1/volumes", kAdmin}, &NativeApi::remove_volume},

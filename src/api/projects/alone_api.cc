@@ -1,0 +1,80 @@
+#include "api/projects/alone_api.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "api/cluster_copies.h"
+#include "api/cluster_storage.h"
+#include "api/json.h"
+#include "failover/copy_moves.h"
+#include "failover/input.h"
+#include "failover/policy.h"
+#include "io/loop.h"
+
+namespace kith {
+namespace {
+
+bool serves_project(const CopySet& set, const StorageView& view, const std::string& project) {
+  return !set.since.empty() && std::ranges::any_of(view.services, [&](const auto& service) {
+    const auto& labels = service.doc->spec.labels;
+    const auto stack = labels.find("com.docker.stack.namespace");
+    return stack != labels.end() && stack->second == project &&
+           std::ranges::count(set.members, service.doc->name, &SlotKey::service) != 0;
+  });
+}
+
+Json own_copy_json(const CopySet& set, const CopierFacts& copier) {
+  Json out = {{"slot", set.name()}, {"role", "none"}, {"age_ms", nullptr}};
+  if (set.items.empty()) return out;
+  const Copy& copy = copier.copies.at(set.items.front());
+  const Now now = read_now();
+  out["role"] = copy.role == CopyRole::kPrimary ? "primary" : "standby";
+  if (const auto lag = own_copy_lag(copier, set.items.front(), now))
+    out["age_ms"] = std::chrono::ceil<std::chrono::milliseconds>(*lag).count();
+  return out;
+}
+
+}  // namespace
+
+void preview_alone_start(Cluster& cluster, const ExchangePtr& exchange) {
+  const std::string* project = exchange->request().query_value("name");
+  if (project == nullptr) return exchange->send_error(400, "name: say which project to start");
+  if (cluster.storage() == nullptr) return exchange->send_error(404, "page not found");
+  const FailoverInput input = cluster.storage()->placement();
+  const CopierFacts& copier = cluster.storage()->copies().copier();
+  Json unreachable = Json::array();
+  for (const NodeView& node : input.view.nodes)
+    if (!is_reachable(node)) unreachable.push_back(node.name);
+  Json copies = Json::array();
+  for (const CopySet& set : input.plan.copy_sets) {
+    if (!serves_project(set, input.storage, *project) || !may_need_alone_start(input.storage, set))
+      continue;
+    if (const auto own = cluster.storage()->copies().records().find(cluster.self());
+        !set.items.empty() && own != cluster.storage()->copies().records().end() &&
+        own->second->find(set.items.front()) != nullptr &&
+        !copier.copies.contains(set.items.front()))
+      return exchange->send_json(200, dump({{"ready", false}}));
+    if (const auto start = plan_alone_start(input.storage, input.plan, set.slot(), cluster.self());
+        !start)
+      return exchange->send_error(409, start.error().message);
+    copies.push_back(own_copy_json(set, copier));
+  }
+  exchange->send_json(200, dump({{"ready", true},
+                                 {"unreachable", std::move(unreachable)},
+                                 {"copies", std::move(copies)}}));
+}
+
+void start_alone(Cluster& cluster, const ExchangePtr& exchange) {
+  const std::string* slot = exchange->request().query_value("slot");
+  if (slot == nullptr) return exchange->send_error(400, "slot: say which copy to start");
+  if (cluster.storage() == nullptr) return exchange->send_error(404, "page not found");
+  ClusterCopies& copies = cluster.storage()->copies();
+  const auto set = std::ranges::find(copies.plan().copy_sets, *slot, &CopySet::name);
+  if (set == copies.plan().copy_sets.end())
+    return exchange->send_error(404, *slot + " has no standby copies");
+  copies.start_alone(set->slot(), [exchange](const Status& done) {
+    done ? exchange->send_json(200, "{}") : exchange->send_error(409, done.error().message);
+  });
+}
+
+}  // namespace kith
