@@ -275,6 +275,9 @@ void Reconciler::start_failed(LocalSlot& local, Task& task, const TaskFailed& ev
   const TaskRecord before = task.record;
   end(local, id, rejected ? TaskState::kRejected : TaskState::kFailed, now, out);
   if (service && is_scheduled(service->spec)) return;  // its next run is the next attempt
+  if (rejected && !event.at_create && !event.no_room && again &&
+      resume_old_version(before, local, now))
+    return;
   local.back_off(now.mono + wait, service);
   // A manual slot that was moved here would wait for its lost host again, were no copy left of it.
   const auto lost = [&](const TaskIndex::Entry& other) {

@@ -90,4 +90,32 @@ void Reconciler::image_failed(LocalSlot& local, UpdateImage& image, const std::s
   end(local, record.id, TaskState::kRejected, now, out);
 }
 
+// After a boot no old task runs, so the new one has fetched its own image. An update that pauses
+// closes the slot. One that continues would leave it empty until the image arrives.
+bool Reconciler::resume_old_version(const TaskRecord& rejected, LocalSlot& local, Now now) {
+  const ServiceDoc* service = service_of(rejected.slot);
+  if (service == nullptr || leaving_ || !local.tasks.empty() || local.image ||
+      rollout_config(*service).on_failure != FailureAction::kContinue ||
+      rejected.generation != service->generation ||
+      settled_generation(*service) == service->generation)
+    return false;
+  const auto ran = [](const TaskRecord& task) { return task.state != TaskState::kRejected; };
+  const auto last = std::ranges::find_if(local.history, ran);
+  if (last == local.history.end() || last->service_id != service->id ||
+      last->generation != settled_generation(*service) || last->state == TaskState::kComplete)
+    return false;
+  // If the new version has run anywhere, it may have migrated the data.
+  if (const RolloutDoc* known = known_of(*service); known && known->stable.contains(rejected.slot))
+    return false;
+  for (const TaskIndex::Entry& other : situation_.tasks->of(rejected.slot))
+    if (other.record->generation == service->generation && !other.record->container_id.empty())
+      return false;
+  local.image = UpdateImage{.state = UpdateImage::State::kFailed,
+                            .failed_in = service->rollout,
+                            .retry_at = now.mono + kImageRetry};
+  local.image->shown.record = rejected;
+  succeed(*last, local, {}, false, now);
+  return true;
+}
+
 }  // namespace kith

@@ -151,6 +151,39 @@ TEST_CASE("reconciler: an image that cannot be fetched fails the update and stop
   }
 }
 
+TEST_CASE("reconciler: after a boot, an update that continues without its image runs the old one") {
+  Bench bench;
+  bench.has_images = bench.synced = false;
+  bench.doc.spec.update.on_failure = FailureAction::kContinue;
+  bench.facts.target = Bench::me();
+  bench.roll(2);
+  bench.up({Bench::container("old", 1, ContainerStatus::kExited)});
+  bench.synced = true;
+  bench.update();
+  const auto next_start = [&] {
+    for (int i = 0; i < 20 && bench.sent<StartTask>().empty(); ++i) bench.pass(seconds(1));
+    return bench.sent<StartTask>().at(0);
+  };
+  const StartTask first = next_start();
+  REQUIRE(first.generation == 2);
+  const TaskFailed denied{first.task_id, TaskState::kPreparing, "denied"};
+  SUBCASE("until the image arrives") {
+    bench.tell(denied);
+    const StartTask old = next_start();
+    CHECK(old.generation == 1);
+    bench.running(old.task_id);
+    bench.pass(seconds(30));
+    bench.tell(progress(bench.sent<PrepareImage>().at(0).task_id, TaskState::kReady));
+    CHECK(bench.reconciler.tasks().back().generation == 2);
+  }
+  SUBCASE("unless the new version has run") {
+    bench.rollout.stable.add(bench.slot);
+    bench.update();
+    bench.tell(denied);
+    CHECK(next_start().generation == 2);
+  }
+}
+
 TEST_CASE("reconciler: a slot whose batch is not open runs the settled spec, its image too") {
   Second bench;
   CHECK(bench.reconciler.tasks().size() == 1);
