@@ -1,12 +1,14 @@
 #include "agent/compose_twins.h"
 
 #include <algorithm>
+#include <optional>
 #include <utility>
 
 #include "agent/log.h"
 #include "api/json.h"
 #include "api/projects/stack_settings.h"
 #include "engine/docker/container_spec.h"
+#include "engine/docker/instances.h"
 #include "volumes/copier/control.h"
 
 namespace kith {
@@ -16,6 +18,20 @@ constexpr const char* kTwinEvents = R"({"type":["container"],"event":["create","
                                     R"("label":["com.docker.compose.oneoff=False"]})";
 constexpr Duration kTwinsRetry = std::chrono::seconds(5);
 constexpr size_t kMaxTwinEvent = 1U << 20;
+
+/// Nothing if its task still waits, perhaps for Compose's container. `kith eject` stops the
+/// services before it creates containers for Compose.
+std::optional<ServiceSpec> spec_running_here(const Cluster& cluster, const std::string& service) {
+  const auto runs = [&](const TaskRecord& task) {
+    return task.slot.service == service && task.node == cluster.self() &&
+           (task.state == TaskState::kStarting || task.state == TaskState::kRunning);
+  };
+  for (const ServiceEntry& one : cluster.services())
+    if (one.doc.name == service && (is_global(one.doc.spec) || one.doc.spec.replicas != 0) &&
+        std::ranges::any_of(cluster.tasks(), runs))
+      return one.doc.spec;
+  return std::nullopt;
+}
 
 }  // namespace
 
@@ -40,43 +56,51 @@ void ComposeTwins::follow() {
       std::move(callbacks));
 }
 
-/// `kith eject` stops the services before it creates containers for Compose.
-bool ComposeTwins::runs_protected(const std::string& stack, const std::string& service) const {
-  const auto wanted = [&](const ServiceEntry& one) {
-    const ServiceSpec& spec = one.doc.spec;
-    return spec.name == service && spec.replicas != 0 && stack_of(spec) == stack &&
-           coverage_of(spec.labels).value_or(Coverage{}).member;
-  };
-  return std::ranges::any_of(cluster_.services(), wanted) &&
-         std::ranges::any_of(cluster_.tasks(), [&](const TaskRecord& task) {
-           return task.slot.service == service && task.node == cluster_.self() &&
-                  task.state <= TaskState::kRunning;
-         });
-}
-
 void ComposeTwins::event(const std::string& line) {
   const Json json = parse_json(line).value_or(Json());
   const Json* actor = member(json, "Actor");
   const Json* labels = actor == nullptr ? nullptr : member(*actor, "Attributes");
   if (labels == nullptr || member(*labels, kTaskLabel) != nullptr) return;
-  const std::string stack = text_of(member(*labels, "com.docker.compose.project"));
-  std::string service = stack + "_" + text_of(member(*labels, "com.docker.compose.service"));
-  std::ranges::replace(service, '.', '-');
-  if (!runs_protected(stack, service)) return;
+  const auto label = [&](const std::string& key) {
+    return text_of(member(*labels, "com.docker.compose." + key));
+  };
+  const Instance twin{.id = text_of(member(*actor, "ID")),
+                      .name = text_of(member(*labels, "name")),
+                      .service = compose_service_name(label("project"), label("service"))};
+  const auto spec = spec_running_here(cluster_, twin.service);
+  if (!spec || stack_of(*spec) != label("project")) return;
   const bool created = text_of(member(json, "Action")) == "create";
-  log_line(LogLevel::kWarn, (created ? "removing container " : "killing container ") +
-                                text_of(member(*labels, "name")) + ", a second instance of " +
-                                service +
+  const Coverage coverage = coverage_of(spec->labels).value_or(Coverage{});
+  const StackSettings settings(cluster_);
+  if (const Protection* setting = settings.find(label("project"));
+      setting != nullptr && coverage.member && setting->directory == label("project.working_dir"))
+    return end(twin, created);
+  ask("GET", "/containers/json?all=1", [this, twin, created, coverage](const std::string& body) {
+    const auto all = listed_instances(body).value_or(std::vector<Instance>{});
+    const auto listed = std::ranges::find(all, twin.id, &Instance::id);
+    if (listed != all.end() && std::ranges::any_of(all, [&](const Instance& task) {
+          return task.service == twin.service && duplicates(task, *listed, coverage.excluded);
+        }))
+      end(twin, created);
+  });
+}
+
+void ComposeTwins::end(const Instance& twin, bool created) {
+  log_line(LogLevel::kWarn, (created ? "removing container " : "killing container ") + twin.name +
+                                ", a second instance of " + twin.service +
                                 " under Docker Compose. Use `kith deploy`, or `kith eject` first");
-  const std::string path = "/containers/" + percent_encode(text_of(member(*actor, "ID")));
+  ask(created ? "DELETE" : "POST",
+      "/containers/" + percent_encode(twin.id) + (created ? "?force=1" : "/kill"), {});
+}
+
+void ComposeTwins::ask(std::string method, std::string path,
+                       std::function<void(const std::string& body)> then) {
   const auto call = calls_.emplace(calls_.end());
-  *call = engine_.request({created ? "DELETE" : "POST",
-                           path + (created ? "?force=1" : "/kill"),
-                           {{"Host", "docker"}},
-                           {}},
-                          {}, [this, call](const Result<HttpResponse>&) {
+  *call = engine_.request({std::move(method), std::move(path), {{"Host", "docker"}}, {}}, {},
+                          [this, call, next = std::move(then)](const Result<HttpResponse>& answer) {
                             const HttpCall over = std::move(*call);
                             calls_.erase(call);
+                            if (answer && next) next(answer->body);
                           });
 }
 

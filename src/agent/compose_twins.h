@@ -1,5 +1,6 @@
 #pragma once
 
+#include <functional>
 #include <list>
 #include <string>
 
@@ -9,8 +10,11 @@
 
 namespace kith {
 
-/// Keeps `docker compose up` from running a protected service beside its task. A second database
-/// on the same files can destroy them, and the standby follows.
+struct Instance;
+
+/// Keeps `docker compose up` from running a service beside its task. A second database
+/// on the same files can destroy them, and a standby follows. A Compose project that only has the
+/// same name is left alone.
 ///
 /// Docker asks nobody before a start, so this races with Compose. It removes a container that was
 /// just created, which holds nothing, and kills an older one that was just started.
@@ -21,7 +25,8 @@ class ComposeTwins {
  private:
   void follow();
   void event(const std::string& line);
-  [[nodiscard]] bool runs_protected(const std::string& stack, const std::string& service) const;
+  void end(const Instance& twin, bool created);
+  void ask(std::string method, std::string path, std::function<void(const std::string& body)> then);
 
   const Cluster& cluster_;
   HttpClient engine_;

@@ -22,6 +22,27 @@ bool is_compose_twin(const StorageUser& container, const DataOwner& owner) {
   return container.project == owner.stack && name == owner.name;
 }
 
+/// An unrelated project can have the same names, and even the same media folder.
+bool has_folders_of(const StorageUser& container, const DataOwner& owner) {
+  return std::ranges::all_of(owner.writes, [&](const StorageItem& item) {
+    return item.kind != StorageItem::Kind::kPath || writes_into(container, item);
+  });
+}
+
+std::string second_writer_advice(const StorageUser& container, const SurveyedHost& host,
+                                 const DataOwner& owner, const StorageItem& item) {
+  const bool both_run =
+      host.shares(item) || std::ranges::any_of(host.answer.users, [&](const StorageUser& user) {
+        return user.service == owner.name && (user.state == "running" || user.state == "paused");
+      });
+  if (!both_run) return "Stop it there with `docker stop " + container.name + "`";
+  return "Two writers can corrupt that data, also by an orderly stop. Run `docker kill " +
+         container.name + "` there and `" +
+         (owner.stack.empty() ? "docker service update --force " + owner.name
+                              : "kith restart -p " + owner.stack) +
+         "`, then check the data";
+}
+
 }  // namespace
 
 DataOwner data_owner(const ServiceSpec& spec, std::span<const StorageNeed> needs,
@@ -71,11 +92,17 @@ Reason judge_container(const StorageUser& container, const SurveyedHost& host,
       (state != "running" && state != "paused" && state != "restarting"))
     return {};
   const auto reason = [&](ReasonCode code) {
-    return Reason{code, {owner.name, 0, {}}, host.name, {container.name, owner.name}, item};
+    return Reason{code,
+                  {owner.name, 0, {}},
+                  host.name,
+                  {container.name, owner.name, second_writer_advice(container, host, owner, item)},
+                  item};
   };
   const bool twin = is_compose_twin(container, owner);
-  if (!writes_into(container, item) || (!owner.hosts.contains(host.id) && !host.shares(item)))
-    return twin ? reason(ReasonCode::kSecondInstance) : Reason{};
+  if (!writes_into(container, item)) return {};
+  if (!owner.hosts.contains(host.id) && !host.shares(item))
+    return twin && has_folders_of(container, owner) ? reason(ReasonCode::kSecondInstance)
+                                                    : Reason{};
   // An agent before 0.3.0 names only the project.
   const bool maybe_twin =
       !owner.stack.empty() && container.project == owner.stack && container.project_service.empty();

@@ -239,8 +239,7 @@ constexpr std::array kWordings = {
             "data. Stop it there with `docker stop {0}`"},
     Wording{Code::kSecondWriter, "second_writer",
             "container {0} on {host} is a second instance of {1} outside kith, and writes to its "
-            "{item}. Two writers can corrupt that data, also by an orderly stop. Run `docker kill "
-            "{0}` there and `docker service update --force {1}`, then check the data"},
+            "{item}. {2}"},
 };
 #undef KITH_UNRESTORED
 

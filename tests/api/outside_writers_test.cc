@@ -36,6 +36,20 @@ TEST_CASE("outside writers: a second instance is a fault, and another program is
     CHECK(verdict(home) == "outside_writer");
     CHECK(verdict({}).empty());
   }
+  SUBCASE("an unrelated project of the same name") {
+    user.project = "shop";
+    user.project_service = "db";
+    user.writes[0].name = "/srv/other/shop/db";
+    CHECK(verdict(home).empty());
+    CHECK(verdict({}).empty());
+  }
+  SUBCASE("a second instance is killed only if the task runs too") {
+    user.image = "postgres";
+    const auto advice = [&] { return outside_writers({home, "nas", answer}, owners).at(0).text(); };
+    CHECK(advice().ends_with("`docker stop old`"));
+    answer.users.push_back({"task", "task", "running", "", "shop_db", {data}, {}});
+    CHECK(advice().find("`docker kill old` there and `kith restart -p shop`") != std::string::npos);
+  }
   SUBCASE("only paths inside the data count") {
     user.writes[0].name = "/srv/shop/db/wal";
     CHECK(verdict(home) == "outside_writer");

@@ -14,10 +14,34 @@ Json body_of(const Json& spec) {
 }
 
 TEST_CASE("container spec: a probe that meets a copy round does not make it unhealthy") {
-  Json spec = service({"x"}, {{"Healthcheck", {{"Retries", 1}}}});
-  CHECK(body_of(spec)["Healthcheck"]["Retries"] == 1);
-  spec["Labels"]["io.kith.volume-copies"] = "2";
-  CHECK(body_of(spec)["Healthcheck"]["Retries"] == 3);
+  const auto retries = [](int of_spec, int of_image, bool copied) {
+    Json spec = service({"x"});
+    if (of_spec != 0) spec["TaskTemplate"]["ContainerSpec"]["Healthcheck"]["Retries"] = of_spec;
+    if (copied) spec["Labels"]["io.kith.volume-copies"] = "2";
+    auto made = container_spec(start_of("task1", spec));
+    REQUIRE(made);
+    tolerate_copy_rounds(*made, {{"Config", {{"Healthcheck", {{"Retries", of_image}}}}}});
+    return Json::parse(made->body).value(Json::json_pointer("/Healthcheck/Retries"), 0);
+  };
+  CHECK(retries(1, 0, false) == 1);
+  CHECK(retries(1, 9, true) == 3);
+  CHECK(retries(0, 1, true) == 3);
+  CHECK(retries(9, 1, true) == 9);
+  CHECK(retries(0, 9, true) == 0);
+}
+
+TEST_CASE("container spec: the first replica has the stable host name, unless it has another") {
+  Json spec = service({"x"});
+  spec["Labels"]["kith.hostname"] = "stable";
+  CHECK(body_of(spec)["Hostname"] == "stable");
+  CHECK_FALSE(Json::parse(container_spec(start_of("task2", spec, 2))->body).contains("Hostname"));
+  SUBCASE("its own") {
+    spec["TaskTemplate"]["ContainerSpec"]["Hostname"] = "own";
+  }
+  SUBCASE("the host's") {
+    spec["TaskTemplate"]["Networks"].push_back({{"Target", "host"}});
+  }
+  CHECK(body_of(spec)["Hostname"] != "stable");
 }
 
 TEST_CASE("container spec: each field stands where Swarm's executor puts it") {

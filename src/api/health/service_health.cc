@@ -148,6 +148,8 @@ class ReplicaJudge {
     if (task.state == TaskState::kAssigned && task.message.starts_with("waiting"))
       return say(task.error.empty() ? ServiceProblem::kNone : ServiceProblem::kWaiting, task,
                  "is " + task.message);
+    if (task.state == TaskState::kPreparing && task.message.starts_with("waiting for "))
+      return say(ServiceProblem::kWaiting, task, "is" + on(task) + ", " + task.message);
     if (!task.error.empty()) return restarts(task);
     if (const TaskRecord* last = failed_before(task)) return restarts(*last);
     if (unscheduled) return say(ServiceProblem::kNone, task, "is being scheduled");

@@ -18,14 +18,14 @@ constexpr std::string_view kNamePrefix = "kith-volume-";
 constexpr std::string_view kDockerAnonymousLabel = "com.docker.volume.anonymous";
 
 /// The path as the engine compares it. Empty if a volume cannot be mounted there by name.
-std::string clean_path(const std::string& path) {
+std::string mount_path(const std::string& path) {
   std::string clean = std::filesystem::path(path).lexically_normal().string();
   while (clean.ends_with('/')) clean.pop_back();
   return clean.starts_with('/') ? clean : "";
 }
 
 std::string target_of(const Json& mount) {
-  return clean_path(text(at(mount, "Target")));
+  return mount_path(text(at(mount, "Target")));
 }
 
 /// Of an entry of HostConfig.Mounts, before or after `with_volumes`.
@@ -84,14 +84,14 @@ std::vector<AnonymousVolume> needed_volumes(const VolumeOwner& owner, const std:
   for (const Json& entry : at(host, "Binds")) {
     const std::string bind = text(entry);  // source:target:options
     const size_t from = bind.find(':') + 1;
-    taken.insert(clean_path(bind.substr(from, bind.find(':', from) - from)));
+    taken.insert(mount_path(bind.substr(from, bind.find(':', from) - from)));
   }
   for (const Json& mount : at(host, "Mounts"))
     if (taken.insert(target_of(mount)).second && is_anonymous(mount) &&
         text(at(mount, "Source")).empty())
       out.push_back(volume_for(owner, target_of(mount), mount, config));
   for (const auto& declared : at(at(image, "Config"), "Volumes").items())
-    if (const std::string target = clean_path(declared.key()); taken.insert(target).second)
+    if (const std::string target = mount_path(declared.key()); taken.insert(target).second)
       out.push_back(volume_for(owner, target, nullptr, config));
   return out;
 }
@@ -122,7 +122,7 @@ std::vector<AnonymousVolume> mounted_volumes(const VolumeOwner& owner, const Jso
   const Json& requests = at(at(container, "HostConfig"), "Mounts");
   for (const Json& mounted : at(container, "Mounts")) {
     const std::string name = text(at(mounted, "Name"));
-    const std::string target = clean_path(text(at(mounted, "Destination")));
+    const std::string target = mount_path(text(at(mounted, "Destination")));
     if (target.empty() || (!name.starts_with(kNamePrefix) && !is_engine_generated(name))) continue;
     Json request;
     for (const Json& one : requests)

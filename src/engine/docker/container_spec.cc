@@ -12,7 +12,9 @@
 #include "state/copies.h"
 #include "state/daily_labels.h"
 #include "state/engine_options.h"
+#include "state/host_name.h"
 #include "state/network_options.h"
+#include "state/protection.h"
 #include "state/run_options.h"
 #include "state/service_spec.h"
 
@@ -330,6 +332,14 @@ void add_one_off(const Json& labels, Json& body) {
     for (const Json& bind : binds) body["HostConfig"]["Binds"].push_back(text(bind));
 }
 
+/// A container in the namespaces of its host or of another container has their name.
+void add_stable_host_name(const StartTask& task, const Json& labels, Json& body) {
+  const std::string network = text(at(body["HostConfig"], "NetworkMode"));
+  if (task.slot.index == 1 && !body.contains("Hostname") && network != "host" &&
+      !network.starts_with("container:") && !body["HostConfig"].contains("UTSMode"))
+    copy(labels, kHostNameLabel, body, "Hostname");
+}
+
 ContainerSpec image_fields(const Json& spec) {
   ContainerSpec out;
   out.reference = out.image = text(at(at(at(spec, "TaskTemplate"), "ContainerSpec"), "Image"));
@@ -367,12 +377,6 @@ Result<ContainerSpec> container_spec(const StartTask& task, const std::vector<Pl
   copy(container, "OpenStdin", body, "OpenStdin");
   copy(container, "StopSignal", body, "StopSignal");
   copy(container, "Healthcheck", body, "Healthcheck");
-  // A probe fails if it begins during the freeze of a copy round. 0 stands for the default.
-  constexpr int kFewestRetriesWithCopies = 3;
-  if (const Json& retries = at(at(container, "Healthcheck"), "Retries");
-      retries > 0 && retries < kFewestRetriesWithCopies &&
-      templates.scope.labels->contains(std::string(kCopiesLabel)))
-    body["Healthcheck"]["Retries"] = kFewestRetriesWithCopies;
   if (const Json& grace = at(container, "StopGracePeriod"); grace.is_number_integer())
     body["StopTimeout"] = (grace.get<int64_t>() + 999'999'999) / 1'000'000'000;
   body["HostConfig"] = host_config(spec, container, templates);
@@ -397,8 +401,23 @@ Result<ContainerSpec> container_spec(const StartTask& task, const std::vector<Pl
   if (out.one_off) add_one_off(at(spec, "Labels"), body);
   if (auto set = apply_engine_options(*templates.scope.labels, body); !set)
     return fail(set.error());
+  add_stable_host_name(task, at(spec, "Labels"), body);
+  out.sole_writer =
+      !out.one_off && body["Labels"].contains(kStackNameLabel) && filled(at(container, "Mounts"));
+  out.excluded = coverage_of(*templates.scope.labels).value_or(Coverage{}).excluded;
+  out.copied = templates.scope.labels->contains(std::string(kCopiesLabel));
   out.body = body.dump(-1, ' ', false, Json::error_handler_t::replace);
   return out;
+}
+
+void tolerate_copy_rounds(ContainerSpec& spec, const Json& image) {
+  constexpr int kDefaultRetries = 3;  // for which 0 stands
+  if (!spec.copied) return;
+  Json body = Json::parse(spec.body, nullptr, false);
+  const Json& own = at(at(body, "Healthcheck"), "Retries");
+  const Json& retries = own > 0 ? own : at(at(at(image, "Config"), "Healthcheck"), "Retries");
+  if (retries > 0 && retries < kDefaultRetries) body["Healthcheck"]["Retries"] = kDefaultRetries;
+  spec.body = dump(body);
 }
 
 void use_image(ContainerSpec& spec, std::string reference) {

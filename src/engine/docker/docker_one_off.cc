@@ -24,10 +24,10 @@ void DockerHost::await_client(Task& task, Instant deadline) {
       on_end_of(task, kExitNeverStarted);
       return start_waiting();
     }
-    task.client_poll = std::make_unique<Timer>(loop_, [this, &task, deadline] {
+    task.start_poll = std::make_unique<Timer>(loop_, [this, &task, deadline] {
       if (task.phase == Task::Phase::kStarting) await_client(task, deadline);
     });
-    task.client_poll->start(kClientPoll);
+    task.start_poll->start(kClientPoll);
   };
   task.call = ask("GET", "/containers/" + percent_encode(task.container) + "/json", "",
                   patience_.start, inspected);

@@ -159,7 +159,7 @@ void DockerHost::wait_for_place(Task& task) {
 void DockerHost::start_waiting() {
   if (!log_rotation_.ready()) return;
   auto starting = static_cast<size_t>(std::count_if(tasks_.begin(), tasks_.end(), [](auto& item) {
-    return item.second->phase == Task::Phase::kStarting;
+    return item.second->phase == Task::Phase::kStarting && item.second->held_by.empty();
   }));
   while (starting < kMaxParallelStarts && !waiting_.empty()) {
     const auto at = tasks_.find(waiting_.front());
@@ -203,7 +203,7 @@ void DockerHost::created(Task& task, bool retried, Result<HttpResponse> answer) 
   }
   if (stop_instead(task)) return;
   if (!answer) return failed(task, TaskState::kPreparing, answer.error().message);
-  if (answer->status == 201) return connect(task, 0);
+  if (answer->status == 201) return await_sole_writer(task);
   const std::string words = engine_words(*answer);
   if (answer->status == 404 && !task.image_pulled &&
       words.find("o such image") != std::string::npos)

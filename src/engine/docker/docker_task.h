@@ -11,6 +11,7 @@
 #include "engine/docker/container_spec.h"
 #include "engine/docker/docker_host.h"
 #include "engine/docker/early_check.h"
+#include "engine/docker/instances.h"
 
 namespace kith {
 
@@ -52,8 +53,10 @@ struct DockerHost::Task {
   HttpCall call;
   HttpCall pausing;
   Timer retry;
-  std::unique_ptr<Timer> restart;      ///< see await_restart
-  std::unique_ptr<Timer> client_poll;  ///< of a one-off, until its client starts it
+  std::unique_ptr<Timer> restart;     ///< see await_restart
+  std::unique_ptr<Timer> start_poll;  ///< for a one-off's client, or the end of a second instance
+  std::string held_by = {};  ///< why it waits for a second instance; it holds no place meanwhile
+  Instance instance = {};    ///< once it has been found to be the only one
 
   // A pull.
   bool only_image = false;             ///< of PrepareImage

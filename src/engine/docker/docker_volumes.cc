@@ -21,6 +21,7 @@ void DockerHost::find_volumes(Task& task) {
     if (!image.is_object())
       return failed(task, TaskState::kPreparing,
                     "the inspection of image " + task.spec.image + " is not JSON");
+    tolerate_copy_rounds(task.spec, image);
     task.volumes = needed_volumes(task.owner, task.spec.body, image);
     resolve_volumes(task, 0);
   };

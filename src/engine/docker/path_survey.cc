@@ -192,6 +192,14 @@ MountEntry mount_of(std::string_view path, std::string_view mountinfo) {
   return at == nullptr ? MountEntry{} : at->mount;
 }
 
+bool has_mounted(uint32_t pid, const std::string& source, const std::string& target) {
+  const std::string table = "/proc/" + std::to_string(pid) + "/mountinfo";
+  const MountEntry inside = mount_of(target, contents(table.c_str()));
+  const MountEntry outside = mount_of(source, contents("/proc/1/mountinfo"));
+  return !inside.point.empty() && !outside.point.empty() &&
+         place_of(target, inside) == place_of(source, outside);
+}
+
 StorageFacts survey_path(const std::string& path, Duration budget) {
   const Instant until = read_now().mono + budget;
   struct stat info {};

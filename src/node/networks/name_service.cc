@@ -4,6 +4,7 @@
 
 #include "engine/task_data.h"
 #include "overlay/plan/address_plan.h"
+#include "state/host_name.h"
 
 namespace kith {
 
@@ -27,6 +28,8 @@ std::vector<std::string> NameService::names_of(const TaskRecord& task) const {
   if (task.generation != service.generation && task.generation == service.previous_generation)
     previous = parse_service_spec(service.previous_json);
   const ServiceSpec& spec = previous ? *previous : service.spec;
+  if (task.slot.index == 1 && spec.labels.contains(kHostNameLabel))
+    names.push_back(spec.labels.at(kHostNameLabel));
   if (spec.hostname.empty()) return names;
   StartTask start;
   start.task_id = task.id;

@@ -1,0 +1,9 @@
+#pragma once
+
+namespace kith {
+
+/// A service label: the host name of its first replica, unless the spec has one. Unlike the spec's
+/// field, it can be added without a restart. Agents before 0.4.0 ignore it.
+constexpr const char* kHostNameLabel = "kith.hostname";
+
+}  // namespace kith
