@@ -250,8 +250,9 @@ class CommandLine {
         [this] { return hooks_.setup.invite(options_.config); })
         ->add_option("--config", options_.config, "The agent's configuration file")
         ->capture_default_str();
-    add(app_, "uninstall", "Move this host's tasks away and remove kith, keeping all data",
-        [this] { return hooks_.setup.uninstall(); });
+    add(app_, "uninstall", "Move this host's tasks away and remove kith, keeping all data", [this] {
+      return hooks_.setup.uninstall(options_.force);
+    })->add_flag("-f,--force", options_.force, "Uninstall even if a project needs this host");
   }
 
   void host_commands() {

@@ -21,7 +21,7 @@ struct InstallOptions {
 /// The commands that set a host up. Each returns the exit status.
 struct SetupHooks {
   std::function<int(const InstallOptions&)> install;
-  std::function<int()> uninstall;
+  std::function<int(bool force)> uninstall;
   std::function<int(const std::string& config)> invite;
   std::function<int(const std::string& socket)> hand_over;
 };

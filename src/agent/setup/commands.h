@@ -10,8 +10,9 @@ namespace kith::setup {
 
 /// Changes nothing unless every check passes, and undoes its changes if the agent does not start.
 int install(const InstallOptions& options);
-/// Keeps the configuration, data_dir and all volumes.
-int uninstall();
+/// Keeps the configuration, data_dir and all volumes. Without `force`, it refuses while a project
+/// needs this host.
+int uninstall(bool force);
 /// Standard output gets the invitation and nothing else.
 int invite(const std::string& config_path);
 /// Does nothing unless systemd is shutting the host down.

@@ -11,6 +11,7 @@
 #include "agent/setup/invitation.h"
 #include "agent/setup/layout.h"
 #include "agent/setup/preflight.h"
+#include "agent/setup/stranded_projects.h"
 #include "agent/setup/systemd.h"
 #include "api/json.h"
 #include "cli/client.h"
@@ -84,7 +85,7 @@ Status leave(const std::string& socket) {
   return {};
 }
 
-Status remove_installation() {
+Status remove_installation(bool force) {
   const auto lock = take_host("uninstall");
   if (!lock) return fail(lock.error());
   const auto package = packaged_program();
@@ -93,6 +94,10 @@ Status remove_installation() {
   const bool has_unit = unit_property("LoadState") == "loaded";
   if (!has_unit && AgentClient(config.api.socket).ask("GET", "/kith/v1/status"))
     return fail("the agent on this host does not run under kith.service; run `kith leave` first");
+  if (running && !force)
+    if (const Status free = check_strands_no_project(AgentClient(config.api.socket)); !free)
+      return fail(free.error().message +
+                  "\nNothing was changed. To uninstall anyway, run `kith uninstall --force`");
   if (running)
     if (Status left = leave(config.api.socket); !left) return left;
   if (has_unit)
@@ -119,6 +124,10 @@ Status remove_installation() {
         "label=io.kith.task` lists them.\n");
   print(std::string("All volumes, ") + kConfigPath + " and " + config.data_dir +
         " are kept. `kith install` brings this host back.\n");
+  if (force || !running)
+    print(
+        "A project that kith ran may have newer data on another host. Before you start one with "
+        "Docker Compose, install kith again and run `kith eject` in its folder.\n");
   return {};
 }
 
@@ -172,8 +181,8 @@ int invite(const std::string& config_path) {
   return exit_status(print_invitation(config_path));
 }
 
-int uninstall() {
-  return exit_status(remove_installation());
+int uninstall(bool force) {
+  return exit_status(remove_installation(force));
 }
 
 int hand_over(const std::string& socket) {
