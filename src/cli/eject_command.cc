@@ -14,6 +14,7 @@
 #include "cli/eject_plan.h"
 #include "cli/json_path.h"
 #include "cli/move_stack.h"
+#include "cli/old_containers.h"
 #include "cli/project.h"
 #include "cli/project_files.h"
 #include "cli/report.h"
@@ -52,6 +53,10 @@ class Ejection {
          {&Ejection::deploy, &Ejection::tag_images, &Ejection::stop_with_data_here,
           &Ejection::leave_placeholders, &Ejection::remove_services, &Ejection::remove_records})
       if (Status done = (this->*step)(); !done) return done;
+    for (const EjectedService& service : plan_.services)
+      for (const auto& [path, volume] : service.anonymous)
+        print(path + " of " + service.key + " is the anonymous volume " + volume +
+              ". Compose loses track of it if you take the project down or prune its container.\n");
     return {};
   }
 
@@ -170,6 +175,7 @@ class Ejection {
       Change removal;
       removal.name = service.name;
       if (Status gone = await_containers_gone(agent_, removal); !gone) return gone;
+      if (Status gone = remove_retired(agent_, service.name); !gone) return gone;
     }
     return remove_stack_networks(agent_, name_);
   }

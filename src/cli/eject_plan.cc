@@ -5,9 +5,12 @@
 #include "cli/adopted_volumes.h"
 #include "cli/json_path.h"
 #include "cli/move_stack.h"
+#include "cli/old_containers.h"
 #include "cli/project.h"
 #include "cli/report.h"
+#include "cli/stack_adopt.h"
 #include "io/http.h"
+#include "state/host_name.h"
 #include "state/host_paths.h"
 
 namespace kith {
@@ -33,6 +36,9 @@ class EjectPlanner {
       : agent_(agent), stack_(stack), plan_{stack.name} {}
 
   Result<EjectPlan> run() {
+    if (const std::string other = namesake_folder(agent_, stack_); !other.empty())
+      return fail("this host has another Compose project named " + plan_.name + ", in " + other +
+                  ", and Compose would mix the two. Eject on another host");
     if (Status read = read_state(); !read) return fail(read.error());
     for (EjectedService& service : plan_.services) {
       if (!service.id.empty()) check_deployed(service);
@@ -41,6 +47,7 @@ class EjectPlanner {
       for (const auto& [path, volume] : service.anonymous) locate(volume, service);
     }
     check_compose();
+    note_conversion();
     if (Status checked = check_neighbours(); !checked) return fail(checked.error());
     for (const std::string& path : coverage_.excluded)
       plan_.notes.push_back(path + " is excluded, so Compose gets what this host has there");
@@ -210,6 +217,19 @@ class EjectPlanner {
     plan_.elsewhere.insert(std::move(what));
     if (field(service.place, {"movable"}) != true && field(service.place, {"job"}) != true)
       plan_.needs_deploy = true;
+  }
+
+  void note_conversion() {
+    for (const EjectedService& service : plan_.services) {
+      if (!retired_containers(agent_, service.name).empty())
+        plan_.notes.push_back("the files that " + service.key +
+                              " had outside volumes before its adoption are removed");
+      if (const std::string name = text_of(&field(service.spec, {"Labels", kHostNameLabel}));
+          !name.empty() && field(service.place, {"has_data"}) == true)
+        plan_.notes.push_back(
+            service.key + " gets a new host name. If its data depends on that, add \"hostname: " +
+            name + "\" to the file");
+    }
   }
 
   /// It may run what kith no longer has, unless it does so on outdated data.

@@ -13,7 +13,8 @@ cli_lib = static_library('cli',
         'alert_commands.cc',
         'schedule_commands.cc',
         'snapshot_commands.cc', 'snapshot_env.cc',
-        'restore_command.cc', 'restore_project.cc'),
+        'restore_command.cc', 'restore_project.cc',
+        'old_containers.cc', 'stack_conversion.cc'),
   include_directories: inc, implicit_include_directories: false, override_options: light + unoptimized,
   dependencies: [base, io, api, compose, json, cli11])
 cli = declare_dependency(link_with: cli_lib, include_directories: inc, dependencies: [base, io, api, compose, volumes])

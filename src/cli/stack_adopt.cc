@@ -1,6 +1,7 @@
 #include "cli/stack_adopt.h"
 
 #include <algorithm>
+#include <filesystem>
 #include <future>
 
 #include "base/bytes.h"
@@ -8,6 +9,8 @@
 #include "base/size_text.h"
 #include "cli/adopted_volumes.h"
 #include "cli/json_path.h"
+#include "cli/old_containers.h"
+#include "cli/project.h"
 #include "cli/terminal.h"
 #include "io/http.h"
 
@@ -61,7 +64,39 @@ Json creation_of(const Json& network) {
   return body;
 }
 
+std::string project_filter(const std::string& name) {
+  return "filters=" +
+         percent_encode(dump({{"label", Json::array({kProjectLabel + ("=" + name)})}}));
+}
+
 }  // namespace
+
+std::string namesake_folder(const AgentClient& agent, const compose::Stack& stack) {
+  const auto setting = read_protection(agent, stack.name).value_or(std::nullopt);
+  if (!setting) return {};
+  const Coverage coverage{.excluded = setting->excluded};
+  std::set<std::string> data;
+  for (const compose::StackService& service : stack.services)
+    for (const Json& mount : field(service.spec, {"TaskTemplate", "ContainerSpec", "Mounts"}))
+      if (const std::string source = text_at(mount, "Source");
+          !source.empty() &&
+          coverage.role_of(source, field(mount, {"ReadOnly"}) != true) == MountRole::kData)
+        data.insert(source);
+  std::string folder;
+  for (const Json& one : ask_list(agent, "/containers/json?all=1&" + project_filter(stack.name))
+                             .value_or(Json::array())) {
+    const std::string theirs =
+        text_of(&field(one, {"Labels", "com.docker.compose.project.working_dir"}));
+    if (theirs.empty()) continue;
+    if (std::error_code missing; std::filesystem::equivalent(theirs, stack.directory, missing))
+      return {};
+    for (const Json& mount : field(one, {"Mounts"}))
+      if (data.contains(text_at(mount, "Source")) || data.contains(text_at(mount, "Name")))
+        return {};
+    folder = theirs;
+  }
+  return folder;
+}
 
 bool ComposeProject::Container::runs() const {
   return field(inspected, {"State", "Running"}) == true ||
@@ -76,9 +111,8 @@ bool ComposeProject::Container::returns() const {
 Result<ComposeProject> ComposeProject::find(const AgentClient& agent, const compose::Stack& stack) {
   ComposeProject project(agent);
   project.name_ = stack.name;
-  const std::string filter =
-      "filters=" +
-      percent_encode(dump({{"label", Json::array({kProjectLabel + ("=" + stack.name)})}}));
+  if (!namesake_folder(agent, stack).empty()) return project;
+  const std::string filter = project_filter(stack.name);
   const auto listed = ask_list(agent, "/containers/json?all=1&" + filter);
   // A host without a running engine, such as a witness, runs no project.
   if (!listed) return project;
@@ -117,6 +151,10 @@ Status ComposeProject::find_networks(const compose::Stack& stack, const std::str
     const auto wanted =
         std::ranges::find(stack.networks, text_at(one, "Name"), &compose::StackNetwork::name);
     if (wanted == stack.networks.end() || wanted->external || text_at(one, "Scope") != "local")
+      continue;
+    // Compose was run after the deployment, and the overlay exists beside its bridge.
+    if (const auto overlay = ask_json(*agent_, "/networks/" + percent_encode(wanted->name));
+        overlay && text_at(*overlay, "Driver") == "overlay")
       continue;
     auto inspected = ask_json(*agent_, "/networks/" + text_at(one, "Id"));
     if (!inspected) return fail(inspected.error());
@@ -179,7 +217,8 @@ std::vector<std::string> ComposeProject::unmounted_files() const {
         ask_json(*agent_, "/containers/" + container.id + "/json?size=1").value_or(Json());
     if (const Json& bytes = field(sized, {"SizeRw"}); bytes.is_number() && bytes > kMoreThanScratch)
       out.push_back(container.name + " has written " + size_text(bytes.get<int64_t>()) +
-                    " outside its mounts, and its successor starts without that. `docker diff " +
+                    " outside its mounts, and its successor starts without that. Before the "
+                    "adoption, `docker diff " +
                     container.name + "` lists the files; put them in a volume if they are data");
   }
   return out;
@@ -195,6 +234,25 @@ std::map<std::string, std::string> ComposeProject::successors() const {
   std::map<std::string, std::string> out;
   for (const Container& container : containers_) out[container.id] = container.service;
   return out;
+}
+
+std::vector<std::string> ComposeProject::container_names() const {
+  std::vector<std::string> out;
+  for (const Container& container : containers_) out.push_back(container.name);
+  return out;
+}
+
+Json ComposeProject::container_of(const std::string& service) const {
+  const auto at = std::ranges::find(containers_, service, &Container::service);
+  return at == containers_.end() ? Json() : at->inspected;
+}
+
+std::string ComposeProject::subnet_of(const std::string& network) const {
+  for (const Network& one : networks_)
+    if (const Json& ranges = field(one.inspected, {"IPAM", "Config"});
+        text_at(one.inspected, "Name") == network && !ranges.empty())
+      return text_at(ranges.front(), "Subnet");
+  return {};
 }
 
 bool ComposeProject::runs() const {
@@ -281,6 +339,16 @@ Status ComposeProject::restart(const Container& container) const {
   const Status started = post(*agent_, path + "/start");
   const auto now = ask_json(*agent_, path + "/json");
   return now && field(*now, {"State", "Running"}) == true ? Status{} : started;
+}
+
+Status ComposeProject::retire() const {
+  Status all;
+  for (const Container& container : containers_)
+    if (const Status done = retire_container(*agent_, container.inspected, container.service);
+        !done)
+      all = fail(name_ + " runs in kith, but its old container " + container.name +
+                 " could not be replaced: " + done.error().message + ". Run the command again");
+  return all;
 }
 
 std::vector<std::string> ComposeProject::give_back() const {

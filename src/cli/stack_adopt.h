@@ -11,6 +11,10 @@
 
 namespace kith {
 
+/// The folder of a Compose project on this host that has nothing but its name in common with a
+/// protected stack. Empty if there is none.
+[[nodiscard]] std::string namesake_folder(const AgentClient& agent, const compose::Stack& stack);
+
 /// What Docker Compose has of a stack on this host: docs/guides/compose.md.
 class ComposeProject {
  public:
@@ -33,12 +37,19 @@ class ComposeProject {
   [[nodiscard]] std::set<std::string> networks() const;
   /// By container id, the service that replaces it.
   [[nodiscard]] std::map<std::string, std::string> successors() const;
+  [[nodiscard]] std::vector<std::string> container_names() const;
+  /// The inspection of a container that the service replaces, or null.
+  [[nodiscard]] Json container_of(const std::string& service) const;
+  /// Of one of `networks`; empty for any other.
+  [[nodiscard]] std::string subnet_of(const std::string& network) const;
 
   /// Stops the containers for good, and removes their networks. Nothing else is removed.
   [[nodiscard]] Status take_over();
   /// Undoes as much of `take_over` as was done. The services that replace the containers, and the
   /// stack's networks, must be gone. Returns what could not be undone.
   [[nodiscard]] std::vector<std::string> give_back() const;
+  /// Makes the adoption final: see old_containers.h.
+  [[nodiscard]] Status retire() const;
 
  private:
   struct Container {

@@ -225,20 +225,14 @@ int adopt_project(const AgentClient& agent, const StackChoice& choice, const Sta
   if (!stopped) fail_with(stopped.error());
   if (stopped && Deployment(agent, choice, stack).run(plan) == 0) {
     warn_of_ports_in_use(agent, plan);
-    if (!record_adopted_volumes(agent, stack)) return 1;
-    print_out(
-        "The old containers are stopped and will not restart. `docker rm` removes them, with all "
-        "that they wrote outside volumes and bind mounts. Do not add -v, which deletes volumes.\n");
-    return 0;
+    return record_adopted_volumes(agent, stack) ? 0 : 1;
   }
   print_err("kith: the adoption failed, and is undone\n");
   if (const Status removed = stopped ? remove_created(agent, plan) : Status{}; !removed) {
     print_err(
-        "kith: %s. The old containers stay stopped, so that nothing writes twice. Run `docker "
-        "stack rm %s`, and when its containers are gone, `docker compose up -d --force-recreate`. "
-        "The first deletes the stack's anonymous volumes, except the adopted ones, and the second "
-        "the old containers' files outside volumes\n",
-        removed.error().message.c_str(), stack.name.c_str());
+        "kith: %s. The old containers stay stopped, so that nothing writes twice. To go back to "
+        "Compose, run `kith eject`\n",
+        removed.error().message.c_str());
     return 1;
   }
   const std::vector<std::string> left = project.give_back();

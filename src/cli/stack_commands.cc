@@ -13,6 +13,7 @@
 #include "cli/stack_adopt.h"
 #include "cli/stack_apply.h"
 #include "cli/stack_build.h"
+#include "cli/stack_conversion.h"
 #include "cli/stack_data.h"
 #include "cli/stack_input.h"
 #include "cli/stack_placement.h"
@@ -37,11 +38,14 @@ Result<Stack> prepare_stack(const AgentClient& agent, const StackChoice& choice)
   return stack;
 }
 
-/// The Compose project that the stack replaces. Its anonymous volumes go into the stack.
+/// The Compose project that the stack replaces. Its anonymous volumes and host names go into the
+/// stack.
 Result<ComposeProject> predecessor(const AgentClient& agent, Stack& stack) {
   auto project = ComposeProject::find(agent, stack);
   if (!project) return project;
   if (auto kept = project->keep_anonymous_volumes(stack); !kept) return fail(kept.error());
+  if (auto kept = keep_host_names(agent, *project, stack); !kept) return fail(kept.error());
+  if (auto free = check_container_names(agent, *project, stack); !free) return fail(free.error());
   return project;
 }
 
@@ -67,6 +71,10 @@ bool waits_for_conditions(const Stack& stack) {
 
 void warn(const std::vector<std::string>& warnings) {
   for (const std::string& line : warnings) print_err("warning: %s\n", line.c_str());
+}
+
+void print_notes(const std::vector<std::string>& notes) {
+  for (const std::string& line : notes) print(line + "\n");
 }
 
 void print_plan(const StackPlan& plan) {
@@ -277,6 +285,10 @@ int deploy_stack(const AgentClient& agent, const StackChoice& choice) {
   if (choice.with_registry_auth)
     if (auto known = add_logins(*plan); !known) return fail_with(known.error());
   if (!protects && !show_placement(agent, *stack, *plan, *project)) return 1;
+  pin_host_names(agent, *plan);
+  const bool adopts = choice.adopt || choice.protect.asked;
+  if (adopts) print_notes(adoption_changes(agent, *project, *stack));
+  if (protects) print_notes(failover_delays(*plan, protection->mounts()));
   if (choice.dry_run) {
     for (const compose::StackBuild* build : *builds)
       print_out("? image %s is built; if it changes, its services are updated\n",
@@ -290,8 +302,10 @@ int deploy_stack(const AgentClient& agent, const StackChoice& choice) {
   if (choice.detach && waits_for_conditions(*stack))
     warn({"with --detach, depends_on only orders the services; its conditions are not awaited"});
   const auto apply = [&] {
-    return in_the_way.empty() ? apply_plan(agent, choice, *stack, *plan)
-                              : adopt_project(agent, choice, *stack, *plan, *project);
+    const int applied = in_the_way.empty() ? apply_plan(agent, choice, *stack, *plan)
+                                           : adopt_project(agent, choice, *stack, *plan, *project);
+    const Status retired = applied == 0 && adopts ? project->retire() : Status{};
+    return retired ? applied : fail_with(retired.error());
   };
   if (protection && !confirm_protection(*stack, choice, *plan, *project)) return 1;
   const auto way_back =

@@ -19,6 +19,8 @@ class StackProtection {
                                                                      const StackChoice& choice);
 
   [[nodiscard]] const Protection& setting() const { return setting_; }
+  /// As `assess` has found them.
+  [[nodiscard]] Json mounts() const { return plan_.contains("mounts") ? plan_["mounts"] : Json(); }
   /// The command succeeds only if the stack ends up protected. Other deployments must also work
   /// while a host is down.
   [[nodiscard]] bool promised() const { return choice_->protect.asked || !stored_; }

@@ -9,6 +9,11 @@ from host import Host
 from polling import wait_for
 
 
+def host_name(host: Host, container_id: str) -> str:
+    """What /lab/web answers with."""
+    return str(host.engine.get(f"/containers/{container_id}/json")["Config"]["Hostname"])
+
+
 def deploy(host: Host, name: str, services: dict[str, Any], check: bool = True, **top: Any) -> Any:
     """`kith deploy` of services that use the lab's image unless they name one."""
     path = os.path.join(host.lab.dir, f"{name}.yaml")

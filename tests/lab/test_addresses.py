@@ -1,7 +1,7 @@
 """Networks as people write them: a /24, fixed addresses and macvlan."""
 
 from cases import case, create, down, wait_networks
-from lan import container, deploy, fetch, on, refusal
+from lan import container, deploy, fetch, host_name, on, refusal
 from polling import wait_for
 from traffic import ask_once
 
@@ -39,7 +39,7 @@ def a_fixed_address_follows_its_replica(lab):
     def reached(*hosts):
         def where():
             host, = [host for host in hosts if host.engine.running("s_dns")]
-            return fetch(h1, app, address) == container(host, "s_dns")[:12] and host
+            return fetch(h1, app, address) == host_name(host, container(host, "s_dns")) and host
 
         return wait_for(where, 40, "the address leads to the replica")
 

@@ -72,7 +72,7 @@ class Project:
     def old_containers(self):
         """{name: (whether it runs, its restart policy)}"""
         ids = self.host.docker("ps", "-aq", "--filter", "label=com.docker.compose.project=shop").split()
-        found = json.loads(self.host.docker("inspect", *ids))
+        found = json.loads(self.host.docker("inspect", *ids)) if ids else []
         return {one["Name"][1:]: (one["State"]["Running"], one["HostConfig"]["RestartPolicy"]["Name"]) for one in found}
 
     def refuses(self, text, *words):
@@ -116,7 +116,7 @@ def a_compose_project_keeps_all_of_its_data(lab):
         sql(first.kith_docker, "INSERT INTO orders VALUES (0); CHECKPOINT")
         rows += 1
         assert not any(host.engine.get("/volumes")["Volumes"] for host in lab.others(home.name)), event
-        assert set(project.old_containers().values()) == {(False, "no")}, event
+        assert not project.old_containers(), event
 
     running = project.old_containers()
     assert "--adopt" in project.deploy(status=1)
@@ -215,7 +215,7 @@ def an_adopted_anonymous_volume_outlives_its_service_and_the_old_container(lab):
     project.compose("up", "-d")
     home.docker("exec", "shop-db-1", "sh", "-c", "echo years > /data/rows")
     project.deploy("--adopt")
-    home.docker("rm", "shop-db-1")
+    home.docker("rm", home.docker("ps", "-aq", "-f", "name=kith-old-").strip())
     remove_stack(lab)
     put(first, file := f"{project.folder}/compose.yaml", text)
 

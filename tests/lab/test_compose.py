@@ -52,8 +52,8 @@ def a_project_keeps_its_names_values_and_edited_files(lab):
     wait_for(lambda: shell(first, "app", "true") == shell(second, "app", "true") == "", 10, "both hosts know the name")
     assert shell(first, "app", 'echo "$FORMAT $SLOT $WORD"; wc -c < /run/secrets/empty') == f"{braces} 1 #pa$5word$\n0"
     assert shell(second, "app", "stat -c %u:%g /scratch; cp /bin/busybox /scratch; /scratch/busybox echo ran") == "1000:1000\nran"
-    search, = containers(lab, "shop_search-node")
-    wait_for(lambda: shell(first, "app", "wget -qO- http://search.node") == search[:12], 10, "the name with a dot resolves")
+    search = first.cli("exec", "shop_search-node.1", "hostname").strip()
+    wait_for(lambda: shell(first, "app", "wget -qO- http://search.node") == search, 10, "the name with a dot resolves")
     for host in lab:
         assert host.kith_docker("logs", "app") == "hello\n"
         assert host.kith_docker("inspect", "-f", "{{.Id}}", "app").strip() in containers(lab, "shop_app")

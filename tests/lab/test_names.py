@@ -4,7 +4,7 @@ import subprocess
 import sys
 
 from cases import case, create
-from lan import container, deploy, fetch, on
+from lan import container, deploy, fetch, host_name, on
 from polling import wait_for
 from test_dns import DNS, knows_elsewhere, look_up
 from traffic import ask_once
@@ -29,7 +29,7 @@ def host_names_short_ids_links_and_starting_slots_resolve(lab):
     app, db = container(h1, "s_app"), container(h2, "s_db")
     for name in ("db", "dbhost", "sql", db[:12], "s-db-1"):
         wait_for(lambda: fetch(h1, app, name) == "dbhost", 10, f"app reaches {name}")
-    wait_for(lambda: fetch(h2, db, app[:12]) == app[:12], 10, "db reaches app by its default host name")
+    wait_for(lambda: fetch(h2, db, host_name(h1, app)) == host_name(h1, app), 10, "db reaches app by its default host name")
     assert not fetch(h2, db, "sql"), "a link is seen only by the service that has it"
 
 
