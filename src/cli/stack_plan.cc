@@ -7,6 +7,7 @@
 #include "api/native/check_api.h"
 #include "api/port_ranges.h"
 #include "base/advice.h"
+#include "base/network_hints.h"
 #include "cli/json_path.h"
 #include "cli/socket_hint.h"
 #include "cli/spec_diff.h"
@@ -107,11 +108,25 @@ class Planner {
                             network.name);
       return {};
     } else {
+      add_hints(change, *found);
       change.kind = ChangeKind::kCreate;
       to_check(change);
     }
     if (!network.external) plan_.changes.push_back(std::move(change));
     return {};
+  }
+
+  void add_hints(Change& network, const Json& replaced) const {
+    if (text(network.body, "Driver") != "overlay") return;
+    for (const Json& old : inside(replaced, {"IPAM", "Config"}))
+      for (const Json& asked : Json(inside(network.body, {"IPAM", "Config"})))
+        if (text(old, "Subnet") == text(asked, "Subnet"))
+          network.body["Labels"][std::string(kFreedSubnetPrefix) + text(old, "Subnet")] = "";
+    for (const StackService& service : stack_.services)
+      for (const Json& one : inside(service.spec, {"TaskTemplate", "Networks"}))
+        if (const std::string address = text(inside(one, {"DriverOpts"}), "io.kith.ipv4-address");
+            !address.empty() && text(one, "Target") == network.name)
+          network.body["Labels"][std::string(kFixedAddressPrefix) + address] = "";
   }
 
   /// A network never changes once it is there.

@@ -131,6 +131,12 @@ constexpr std::array kFeatures = {
     Feature{kUnattendedFeature, "service/", has_schedule},
     Feature{"small-subnets", kNetworkPrefix,
             [](const Value& doc) { return doc["bridges"].present(); }},
+    Feature{"undivided-subnets", kNetworkPrefix,
+            [](const Value& doc) {
+              std::string subnet;
+              doc["subnet"].read(subnet);
+              return doc["bridges"].present() && subnet.ends_with("/24");
+            }},
     Feature{kEncryptionFeature, kNetworkPrefix,
             [](const Value& doc) { return doc["options"][kEncryptedOption].present(); }},
 };

@@ -88,8 +88,8 @@ Result<NetworkDoc> network_from_json(std::string_view text) {
   read_as(root["subnet"], doc.subnet, "a network such as 10.192.0.0/16");
   if (root["lan"].present()) doc.lan = read_lan(root["lan"]);
   if (root["bridges"].present()) read_as(root["bridges"], doc.bridges.emplace(), "a network");
-  if (doc.small() && doc.subnet.bits <= 24)
-    root["bridges"].refuse("needs a subnet smaller than /24");
+  if (doc.small() && doc.subnet.bits < 24)
+    root["bridges"].refuse("needs a subnet of /24 or smaller");
   // At least four slices, of at least four addresses.
   if (!doc.lan && !root["slice_bits"].read_number(doc.slice_bits, doc.sliced().bits + 2, 30))
     root["slice_bits"].refuse("must be 2 more than the subnet's bits at least, 30 at most");

@@ -61,6 +61,9 @@ TEST_CASE_FIXTURE(Scene, "small subnet: its document needs a feature and has a b
   const std::string json = with_required_features("network/net1", to_json(network), "");
   CHECK(required_features(json) == Features{"small-subnets"});
   CHECK(network_from_json(json).value().bridges == network.bridges);
+  network.subnet = Ipv4Prefix::around(network.subnet.base, 24);
+  CHECK(required_features(with_required_features("network/net1", to_json(network), "")) ==
+        Features{"small-subnets", "undivided-subnets"});
   network.subnet.bits = 16;
   CHECK_FALSE(network_from_json(to_json(network)));
 }

@@ -4,6 +4,7 @@
 #include <functional>
 #include <utility>
 
+#include "base/network_hints.h"
 #include "engine/plan.h"
 #include "lease/lease.h"
 #include "node/edits/edit_addresses.h"
@@ -16,6 +17,7 @@
 #include "node/store/homes.h"
 #include "node/store/listed_volumes.h"
 #include "node/store/storage_needs.h"
+#include "overlay/plan/reserved_addresses.h"
 #include "overlay/plan/small_subnet.h"
 #include "schedules/runs.h"
 #include "state/ingress.h"
@@ -282,8 +284,13 @@ std::vector<TakenPrefix> taken_prefixes(const Catalog& catalog) {
   return kith::taken_prefixes(catalog.networks(), members);
 }
 
-Status check_subnet(const NetworkDoc& doc, const Catalog& catalog) {
-  const auto taken = taken_prefixes(catalog);
+/// `freed`: one host's route to the same subnet is about to go.
+Status check_subnet(const NetworkDoc& doc, const Catalog& catalog, bool freed) {
+  auto taken = taken_prefixes(catalog);
+  const bool of_network =
+      overlapped(doc.subnet, kith::taken_prefixes(catalog.networks(), {})) != nullptr;
+  if (freed && !of_network && std::ranges::count(taken, doc.subnet, &TakenPrefix::prefix) == 1)
+    taken.erase(std::ranges::find(taken, doc.subnet, &TakenPrefix::prefix));
   const std::string subnet = "subnet " + doc.subnet.text();
   if (const TakenPrefix* other = overlapped(doc.subnet, taken))
     return fail(ErrorCode::kInvalid,
@@ -305,12 +312,28 @@ Status check_subnet(const NetworkDoc& doc, const Catalog& catalog) {
   return {};
 }
 
-/// A subnet that is too small for slices gets a range of the pool for them.
+/// Takes them out of its labels.
+std::vector<Ipv4> take_fixed_addresses(NetworkDoc& doc) {
+  std::vector<Ipv4> out;
+  std::erase_if(doc.labels, [&](const auto& label) {
+    if (!label.first.starts_with(kFixedAddressPrefix)) return false;
+    if (const auto address = Ipv4::parse(label.first.substr(kFixedAddressPrefix.size())))
+      out.push_back(*address);
+    return true;
+  });
+  return out;
+}
+
+/// A subnet that is too small for slices gets a range of the pool for them. So does a /24 whose
+/// slices would reserve one of its fixed addresses.
 Status divide_subnet(NetworkDoc& doc, const Catalog& catalog, const OverlayConfig& config) {
   const auto bits = slice_bits_of(config, doc.subnet);
   doc.slice_bits = bits.value_or(config.node_prefix);
   doc.bridges.reset();
-  if (bits) return {};
+  const std::vector<Ipv4> fixed = take_fixed_addresses(doc);
+  const auto reserved = [&](Ipv4 address) { return !why_not_assignable(doc, address).empty(); };
+  if (bits && (doc.subnet.bits < 24 || std::ranges::none_of(fixed, reserved))) return {};
+  doc.slice_bits = config.node_prefix;
   const int smallest = doc.id == kIngressId ? kSmallSlice - kFewestSliceBits : kSmallestSubnet;
   if (doc.subnet.bits > smallest)
     return fail(ErrorCode::kInvalid, "subnet " + doc.subnet.text() + " is too small; use a /" +
@@ -354,7 +377,8 @@ Result<Drafted> make(const CreateNetwork& edit, const Catalog& catalog, const Do
   }
   doc.gateway = asked.gateway.value_or(doc.subnet.at(1));
   if (auto divided = divide_subnet(doc, catalog, config); !divided) return fail(divided.error());
-  if (auto good = check_subnet(doc, catalog); !good) return fail(good.error());
+  const bool freed = doc.labels.erase(std::string(kFreedSubnetPrefix) + doc.subnet.text()) != 0;
+  if (auto good = check_subnet(doc, catalog, freed); !good) return fail(good.error());
   doc.vni = free_vni(catalog.networks(), doc.id);
   return Drafted{network_key(doc.name), false, to_json(doc), doc.id};
 }

@@ -4,6 +4,8 @@
 #include <iterator>
 #include <utility>
 
+#include <nlohmann/json.hpp>
+
 #include "base/defects.h"
 #include "gossip/seal.h"
 #include "node/edits/drafts.h"
@@ -19,6 +21,21 @@ namespace {
 
 constexpr size_t kAskedForReceipts = 3;  // asked at once; one is enough
 constexpr size_t kPingHeader = 64;       // bytes of a ping but for its rumors, at most
+
+/// A rehearsed spec knows a network that is rehearsed before it only by name.
+Edit with_network_ids(Edit edit, const Catalog& catalog) {
+  std::string* json = nullptr;
+  if (auto* create = std::get_if<CreateService>(&edit)) json = &create->spec_json;
+  if (auto* update = std::get_if<UpdateService>(&edit)) json = &update->spec_json;
+  if (json == nullptr) return edit;
+  auto spec = nlohmann::ordered_json::parse(*json, nullptr, false);
+  if (!spec.contains("TaskTemplate") || !spec["TaskTemplate"].contains("Networks")) return edit;
+  for (auto& ref : spec["TaskTemplate"]["Networks"])
+    for (const auto& [name, network] : catalog.networks())
+      if (ref.contains("Target") && ref["Target"] == name) ref["Target"] = network->id;
+  *json = spec.dump();
+  return edit;
+}
 
 }  // namespace
 
@@ -53,7 +70,7 @@ std::vector<Status> EditQueue::rehearse(const std::vector<Edit>& edits, Now now)
   for (const Edit& edit : edits) {
     if (blocked(edit)) host.voters = 1;  // they would be made first
     if (const auto ingress = needs_ingress(edit, catalog)) (void)play(*ingress);
-    out.push_back(play(edit));
+    out.push_back(play(with_network_ids(edit, catalog)));
   }
   return out;
 }
