@@ -136,6 +136,17 @@ class MovePlanner {
            hosts_[to_].copies->find(items_.front())->copy.role == CopyRole::kStandby;
   }
 
+  /// Where the slot is about to run. Its task may write there before the others hear that it runs.
+  std::optional<uint32_t> starts_on() const {
+    for (const StorageView::Task& task : unit_.service->tasks)
+      if (const auto host = hosts_.find(task.node);
+          task.slot == wish_.slot.index && host && hosts_.present(*host))
+        return host;
+    if (!unit_.pinned()) return std::nullopt;
+    const SlotStorage& slot = plan_.find(wish_.slot.service)->slots.at(unit_.slot);
+    return slot.waits.lasting() ? std::nullopt : hosts_.find(slot.home);
+  }
+
   /// The host with the data that the slot has used last; none if it has no data.
   std::optional<uint32_t> source() const {
     if (set_ != nullptr && !set_->primary.none())
@@ -156,6 +167,7 @@ class MovePlanner {
         if (!need.data || !unit.uses(need) || (unit.own_copies && need.slot == 0)) continue;
         const StorageHosts::Set last =
             hosts_.last_home(need.item, hosts_.holders(*unit.service, need.item));
+        if (contains(last, starts_on())) return starts_on();
         if (!last.empty()) return contains(last, to_) ? to_ : last.front();
       }
     // A move has brought its anonymous volumes to a host where it has yet to start.

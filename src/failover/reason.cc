@@ -3,6 +3,8 @@
 #include <array>
 #include <optional>
 
+#include "base/shell_word.h"
+
 namespace kith {
 namespace {
 
@@ -82,7 +84,7 @@ constexpr std::array kWordings = {
     Wording{Code::kDataHostUnusable, "data_host_unusable", "{waits} for its data, which is on {0}"},
     Wording{Code::kDataHostDown, "data_host_down",
             "{waits} for {0}. If that data is gone for good, run `kith volume rm --force --node "
-            "{host}` on it, and the service starts without it"},
+            "{host} {name}`, and the service starts without it"},
     Wording{
         Code::kDataScattered, "data_scattered",
         "{waits} for its data to be on one host: {0}. Copy it to one host, and only then delete "
@@ -92,9 +94,9 @@ constexpr std::array kWordings = {
     Wording{
         Code::kSeveralCopies, "several_copies",
         "{waits} for {item}: there are copies on {0}. Constrain the service to the host with the "
-        "right one, or delete the others with `kith volume rm --node HOST {name}`"},
+        "right one, or delete the others with {1}"},
     Wording{Code::kHomeDown, "home_down",
-            "{waits} for its home{0}; `kith move {slot} HOST` starts it elsewhere, without what it "
+            "{waits} for its home{0}; `kith move {slot} {1}` starts it elsewhere, without what it "
             "may have written there"},
     Wording{
         Code::kHomeRemoved, "home_removed",
@@ -256,7 +258,7 @@ std::optional<std::string> placeholder(const Reason& reason, std::string_view ke
   if (key == "slot") return reason.slot.text();
   if (key == "host") return reason.host;
   if (key == "item") return reason.item.text();
-  if (key == "name") return reason.item.name;
+  if (key == "name") return shell_word(reason.item.name);
   if (key.size() == 1) return reason.details.at(static_cast<size_t>(key[0] - '0'));
   return std::nullopt;
 }

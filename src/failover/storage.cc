@@ -79,6 +79,16 @@ class StoragePlanner {
     return best;
   }
 
+  /// The first item of the group's data that the host has.
+  StorageItem data_on(const StorageGroup& group, uint32_t host) const {
+    for (const StorageUnit& unit : group)
+      for (const StorageNeed& need : unit.service->needs->items)
+        if (need.data && unit.uses(need) &&
+            contains(hosts_.holders(*unit.service, need.item), host))
+          return need.item;
+    return {};
+  }
+
   /// The copies decide the host, whatever the members' homes say.
   void plan_copied(const StorageGroup& group, const CopySet& set) {
     const uint32_t host = *hosts_.find(set.host);
@@ -170,7 +180,8 @@ class StoragePlanner {
         out.waits = {Code::kDataHostDown,
                      first.key(),
                      hosts_.name(host),
-                     {hosts_.names({host}) + ": " + found.reason}};
+                     {hosts_.names({host}) + ": " + found.reason},
+                     data_on(group, host)};
       return out;
     }
     out.choices = hosts_.ids(found.best);
@@ -181,7 +192,8 @@ class StoragePlanner {
       out.waits = {up ? Code::kChoosingHost : Code::kHomeDown,
                    first.key(),
                    home ? hosts_.name(*home) : "",
-                   {home ? " " + hosts_.names({*home}) : ""}};
+                   {home ? " " + hosts_.names({*home}) : "",
+                    hosts_.name(pick(group, rules, found.best).value_or(found.best.front()))}};
     }
     if (!out.home.none() || view_.drafting) return out;
     for (const StorageView::Task& task : first.service->tasks)
@@ -330,8 +342,11 @@ class StoragePlanner {
     const std::string& host = hosts_.name(holders.front());
     if (hosts_.present(holders.front()))
       return {Code::kDataHostUnusable, unit.key(), host, {hosts_.names(holders)}};
-    return {
-        Code::kDataHostDown, unit.key(), host, {"its data, which is on " + hosts_.names(holders)}};
+    return {Code::kDataHostDown,
+            unit.key(),
+            host,
+            {"its data, which is on " + hosts_.names(holders)},
+            data_on({unit}, holders.front())};
   }
 
   /// The hosts that can start the unit, and those that have yet to say.

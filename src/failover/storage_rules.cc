@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "base/defects.h"
+#include "base/shell_word.h"
 
 namespace kith {
 namespace {
@@ -306,10 +307,15 @@ StorageRules::Location StorageRules::locate(const Set& claimed) const {
   for (const Data& data : data_) {
     const StorageItem& item = data.need->item;
     if (item.kind != Kind::kVolume || data.holders.empty()) continue;
+    std::string removals;
+    for (const uint32_t host : out.best)
+      removals += (removals.empty() ? "" : " or ") +
+                  ("`kith volume rm --node " + hosts_.name(host)) + " " + shell_word(item.name) +
+                  (hosts_.present(host) ? "`" : " --force`");
     out.waits = {Code::kSeveralCopies,
                  data.unit->key(),
                  {},
-                 {hosts_.copies(*data.unit->service, item, out.best)},
+                 {hosts_.copies(*data.unit->service, item, out.best), removals},
                  item};
     break;
   }

@@ -1,5 +1,6 @@
 // The rules of docs/design/storage.md that need no second agent. tests/sim has the rest.
 
+#include "failover/copy_moves.h"
 #include "node/storage/storage_controller.h"
 #include "node/store/storage_view.h"
 #include "site.h"
@@ -42,6 +43,30 @@ TEST_CASE("storage plan: each replica follows its own volume") {
   CHECK(site.where("db", 2) == "n3");
   CHECK(site.where("db", 3) == "n2");
   CHECK(site.plan().groups.empty());
+}
+
+TEST_CASE("storage plan: a move during the first start takes the volume that it starts on") {
+  Site site;
+  site.add(mounting("db", volume("rows")));
+  site.has(1, Kind::kVolume, "rows");
+  site.has(2, Kind::kVolume, "rows");
+  REQUIRE(site.where("db") == "n1");
+  StorageView view = site.view();
+  SUBCASE("before its task is known") {}
+  SUBCASE("while its task is prepared") {
+    view.services[0].tasks = {{1, node_id(1)}};
+  }
+  const auto move = plan_transfer(view, plan_storage(view), {{"db", 1, {}}, node_id(2), false});
+  CHECK(move.value().value_or(TransferDoc{}).from == node_id(1));
+}
+
+TEST_CASE("storage plan: a choice between copies has one command for each") {
+  Site site;
+  site.add(mounting("db", volume("rows")));
+  site.has(2, Kind::kVolume, "rows");
+  site.has(3, Kind::kVolume, "rows");
+  CHECK(site.where("db").ends_with(
+      "`kith volume rm --node n2 rows` or `kith volume rm --node n3 rows`"));
 }
 
 TEST_CASE("storage plan: restored replicas share data only if they did before") {

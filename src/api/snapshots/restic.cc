@@ -91,12 +91,6 @@ Json restic_mounts(const Repository& repository, std::vector<ResticMount> mounts
 
 }  // namespace
 
-std::string shell_word(std::string_view text) {
-  std::string out = "'";
-  for (const char c : text) c == '\'' ? out += "'\\''" : out += c;
-  return out + "'";
-}
-
 /// Removes an earlier container, creates one, attaches to it, starts it and reads it to its end.
 class ResticRun::Impl {
  public:

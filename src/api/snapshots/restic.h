@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "api/cluster.h"
+#include "base/shell_word.h"
 #include "io/loop.h"
 #include "snapshots/layout.h"
 #include "snapshots/setting.h"
@@ -56,7 +57,6 @@ struct ResticJob {
   /// Success is reported without waiting for the container to end.
   bool hurried = false;
 };
-[[nodiscard]] std::string shell_word(std::string_view text);
 
 /// Destroying it interrupts restic, which then removes its lock. So does the agent's death. Any
 /// callback may destroy it, and none comes from within a call.
