@@ -124,11 +124,15 @@ void check_socket_mounts(const AgentClient& agent, std::vector<Check>& out) {
     const Json* state = member(container, "State");
     const auto started = state ? parse_time(text(*state, "StartedAt"), {}) : std::nullopt;
     if (!started || *started >= WallTime{created_ms}) continue;
+    const std::string name = text(container, "Name").erase(0, 1);
+    const std::string service =
+        text_of(&field(listed, {"Labels", "com.docker.swarm.service.name"}));
     out.push_back({"socket", false,
-                   "container " + text(container, "Name").erase(0, 1) + " mounted " +
-                       agent.socket() +
-                       " before the agent recreated it and cannot connect; restart the container, "
-                       "or run `docker service update --force` on its service"});
+                   "container " + name + " mounted " + agent.socket() +
+                       " before the agent recreated it and cannot connect; restart the container "
+                       "with `docker " +
+                       (service.empty() ? "restart " + name : "service update --force " + service) +
+                       "`"});
   }
 }
 
@@ -155,12 +159,21 @@ void check_failover(const Json& services, std::vector<Check>& out) {
                    true});
 }
 
-/// The other checks report each of a project's other objections.
+/// After the other checks, which report most objections in the same words.
 void check_projects(const AgentClient& agent, std::vector<Check>& out) {
-  for (const Json& project : ask_list(agent, "/kith/v1/projects").value_or(Json()))
-    for (const Json& objection : field(project, {"objections"}))
-      if (text(objection, "code") == "service_uncovered")
-        out.push_back({"failover", false, text(objection, "text")});
+  for (const Json& project : ask_list(agent, "/kith/v1/projects").value_or(Json())) {
+    for (const Json& objection : field(project, {"objections"})) {
+      const std::string words = text(objection, "text");
+      const auto says_it = [&](const Check& one) {
+        return one.found.find(words) != std::string::npos;
+      };
+      if (text(project, "protection") == "at_risk" && !text(project, "directory").empty() &&
+          text(objection, "code") != "service_degraded" && std::ranges::none_of(out, says_it))
+        out.push_back({"failover", false, text(project, "name") + " is at risk: " + words});
+    }
+    if (const std::string away = text_at(project, "away"); !away.empty())
+      out.push_back({"warning", true, away, true});
+  }
 }
 
 void check_services(const AgentClient& agent, std::vector<Check>& out) {
@@ -181,7 +194,6 @@ void check_services(const AgentClient& agent, std::vector<Check>& out) {
     out.push_back(
         {"service", true, "no task fails or waits in " + counted(services->size(), "service")});
   check_failover(*services, out);
-  check_projects(agent, out);
 }
 
 void check_outside_writers(const AgentClient& agent, std::vector<Check>& out) {
@@ -325,6 +337,7 @@ std::vector<Check> checks(const AgentClient& agent) {
     // The check `disk` has reported this host's full disks.
     if (warning.find(" on " + text(*status, "node") + " is full: ") == std::string::npos)
       out.push_back({"warning", false, warning});
+  check_projects(agent, out);
   return out;
 }
 

@@ -78,9 +78,14 @@ int drill_project(const AgentClient& agent, const StackChoice& choice) {
   }
   if (!drill) return fail_with(drill.error());
   if (text_at(*drill, "result") != "passed") {
+    const std::string home = text_at(*drill, "from");
     const std::string host = text_at(project_state(agent, *name).value_or(Json()), "primary");
-    return fail_with("the drill of " + *name + " has failed: " + text_at(*drill, "error") +
-                     (host.empty() ? "" : ". Its data is on " + host));
+    return fail_with(
+        "the drill of " + *name + " has failed: " + text_at(*drill, "error") +
+        (host.empty() ? "" : ". Its data is on " + host) +
+        (host.empty() || host == home
+             ? ""
+             : ". Once that is repaired, run `kith move --stack " + *name + " " + home + "`"));
   }
   print_drilled_ports(*drill);
   print(text_at(*drill, "summary") + ".\n");
@@ -93,7 +98,7 @@ Status check_no_drill(const AgentClient& agent, const std::string& name) {
   if (!drill) return fail(drill.error());
   if (text_at(*drill, "result") != "running") return {};
   return fail("a drill of " + name +
-              " is under way. `kith drill` follows it, and `kith stop` ends it");
+              " is under way. In its folder, `kith drill` follows it, and `kith stop` ends it");
 }
 
 }  // namespace kith

@@ -57,6 +57,7 @@ struct Options {
   ExecChoice exec;
   bool force = false;
   bool no_copy = false;
+  bool new_home = false;
   bool whole_stack = false;
   bool yes = false;
   bool alone = false;
@@ -136,7 +137,7 @@ class CommandLine {
       print_err("kith: %s\n", misunderstood(e).c_str());
       return 2;
     }
-    return run_();
+    return hooks_.parse_only ? 0 : run_();
   }
 
  private:
@@ -753,7 +754,7 @@ class CommandLine {
     eject->add_flag("-y,--yes", o.yes, "Do not ask");
     CLI::App* move = add(app_, "move", "Move a replica or a stack to a host, with its data", [&o] {
       const std::string node = o.names.empty() ? "" : o.names[0];
-      return o.whole_stack ? move_stack(o.agent(), o.slot, node)
+      return o.whole_stack ? move_stack(o.agent(), o.slot, node, o.new_home)
                            : move_slot(o.agent(), o.slot, node, o.no_copy, o.binds);
     });
     move->add_flag("--no-copy", o.no_copy,
@@ -763,6 +764,8 @@ class CommandLine {
         ->type_name("PATH");
     move->add_flag("--stack", o.whole_stack, "SLOT names a stack, which moves with its folders")
         ->excludes("--no-copy", "--bind");
+    move->add_flag("--home", o.new_home, "Make that host the protected project's home")
+        ->needs("--stack");
     move->add_option("SLOT", o.slot, "A replica, such as web.2")->required();
     move->add_option("NODE", o.names, "The target (default: the host that placement would choose)")
         ->expected(1);

@@ -16,6 +16,7 @@ struct CliHooks {
   std::function<int(const std::string& cluster)> init;
   SetupHooks setup = {};
   std::string commit = "unknown";  ///< that the program was built from
+  bool parse_only = false;         ///< a command that is understood is not run
 };
 
 /// The whole command line. 0: done; 1: it failed, one line on stderr; 2: it was not understood.

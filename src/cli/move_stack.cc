@@ -144,6 +144,14 @@ Status move_services(const AgentClient& agent, const std::string& name, const Js
   return {};
 }
 
+Status set_home(const AgentClient& agent, const std::string& name, const std::string& host) {
+  auto setting = read_protection(agent, name);
+  if (!setting) return fail(setting.error());
+  if (!*setting) return fail("the protection of " + name + " has ended meanwhile");
+  (*setting)->home = host;
+  return write_protection(agent, name, **setting);
+}
+
 }  // namespace
 
 Result<Json> ask_places(const AgentClient& agent, const std::string& name, const std::string& to,
@@ -158,7 +166,8 @@ Status check_in_reach(const Json& place, const std::string& name) {
   const std::vector<std::string> standbys = strings_in(field(place, {"copied_to"}));
   return fail("the newest data of " + text_at(place, "name") + " is out of reach: " + doubt +
               ". Bring that host back, or " +
-              (standbys.empty() ? "remove it with `kith node rm` if it is gone for good"
+              (standbys.empty() ? "remove it with `kith node rm " + text_at(place, "doubted_host") +
+                                      "` if it is gone for good"
                                 : "accept the standby's copy with `kith move --stack " + name +
                                       " " + standbys.front() + "`"));
 }
@@ -175,7 +184,8 @@ Status fetch_project_data(const AgentClient& agent, const std::string& name) {
   return {};
 }
 
-int move_stack(const AgentClient& agent, const std::string& name, const std::string& node) {
+int move_stack(const AgentClient& agent, const std::string& name, const std::string& node,
+               bool home) {
   (void)std::setvbuf(stdout, nullptr, _IOLBF, 0);
   if (node.empty()) return fail_with("name the host too: `kith move --stack " + name + " HOST`");
   const auto places = ask_places(agent, name, node);
@@ -183,9 +193,14 @@ int move_stack(const AgentClient& agent, const std::string& name, const std::str
   if (field(*places, {"services"}).empty())
     return fail_with("there is no stack " + name + "; `docker stack ls` lists them");
   if (const Status free = check_no_drill(agent, name); !free) return fail_with(free.error());
+  if (home && !read_protection(agent, name).value_or(std::nullopt))
+    return fail_with(name + " is not protected, so it has no home. Leave out --home");
   if (const Status moved = move_services(agent, name, *places); !moved)
     return fail_with(moved.error());
-  print(name + " is on " + text_at(*places, "to") + "\n");
+  const std::string host = text_at(*places, "to");
+  if (const Status set = home ? set_home(agent, name, host) : Status{}; !set)
+    return fail_with(set.error());
+  print(name + " is on " + host + (home ? ", which is its home now\n" : "\n"));
   return 0;
 }
 

@@ -19,7 +19,8 @@ namespace kith {
 /// services that cannot move.
 [[nodiscard]] Status fetch_project_data(const AgentClient& agent, const std::string& name);
 
-/// `kith move --stack`
-int move_stack(const AgentClient& agent, const std::string& name, const std::string& node);
+/// `kith move --stack`. With `home`, the host also becomes the home of the protected project.
+int move_stack(const AgentClient& agent, const std::string& name, const std::string& node,
+               bool home);
 
 }  // namespace kith

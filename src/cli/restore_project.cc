@@ -137,7 +137,7 @@ Status ProjectRestore::plan(const RestoreRecord& wanted, const std::string& take
 
 Status ProjectRestore::begin() {
   if (!promote_.empty()) {
-    if (move_stack(client_.agent, record_.project, promote_) != 0)
+    if (move_stack(client_.agent, record_.project, promote_, false) != 0)
       return fail("the standby " + promote_ + " has not taken over");
     ++planned_.decisions;
   }

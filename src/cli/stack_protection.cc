@@ -98,6 +98,11 @@ Result<std::optional<StackProtection>> StackProtection::choose(const AgentClient
   if (!files) return fail(files.error());
   out.files_ = std::move(*files);
   setting.files = out.files_.mounted;
+  setting.services.clear();
+  for (const compose::StackService& service : stack.services)
+    if (const Json& mode = field(service.spec, {"Mode"});
+        !mode.contains("ReplicatedJob") && !mode.contains("GlobalJob"))
+      setting.services.push_back(service.name);
   return out;
 }
 
@@ -167,7 +172,10 @@ Result<std::vector<std::string>> StackProtection::assess(const Json& specs) {
     if (Status asked = ask_plan(specs, sizes); !asked) return fail(asked.error());
   if (promised()) {
     setting_.interval = plan_["sd_card"] == true ? "10s" : "1s";
-    if (!stored_) setting_.standby = text_at(plan_, "standby");
+    if (!stored_) {
+      setting_.home = text_at(plan_, "primary");
+      setting_.standby = text_at(plan_, "standby");
+    }
   }
   std::ranges::move(strings_in(plan_["refusals"]), std::back_inserter(refusals));
   return refusals;

@@ -49,8 +49,10 @@ void print_services(const Json& services, bool verbose, Format format) {
       const std::string reason = text_at(service, "reason");
       if (reason.empty() && !verbose) continue;
       rows = true;
+      // The reason of a wait ends with a command, which must not be cut.
+      const bool waits = text_at(service, "problem") == "waiting";
       table.add({text_at(service, "name"), state, replicas_text(service),
-                 one_line(reason, kReasonWidth, format)});
+                 one_line(reason, waits ? kWarningWidth : kReasonWidth, format)});
     }
     if (count != 0) summary += (summary.empty() ? "" : ", ") + std::to_string(count) + " " + state;
   }
@@ -88,7 +90,7 @@ void print_survival(const Json& services, const Json& nodes, bool verbose, Forma
   Table table({"SERVICE", "NEEDS", "REASON"});
   for (const Json* service : shown)
     table.add({text_at(*service, "name"), listed(strings_in(field(*service, {"critical_hosts"}))),
-               one_line(text_at(*service, "survival_reason"), kReasonWidth, format)});
+               one_line(text_at(*service, "survival_reason"), kWarningWidth, format)});
   if (shown.size() < at_risk)
     table.add({"...", "", std::to_string(at_risk - shown.size()) + " more with --verbose"});
   print_indented(table);
@@ -97,7 +99,7 @@ void print_survival(const Json& services, const Json& nodes, bool verbose, Forma
 void print_projects(const Json& projects, Format format) {
   for (const Json& project : projects) {
     if (text_at(project, "directory").empty()) continue;
-    std::string line = one_line(text_at(project, "summary"), kReasonWidth, format);
+    std::string line = one_line(text_at(project, "summary"), kWarningWidth, format);
     const auto add = [&](const char* words, const char* key) {
       if (const auto names = strings_in(field(project, {key})); !names.empty())
         line += words + listed(names);
@@ -243,6 +245,9 @@ int show_status(const AgentClient& agent, bool verbose, Format format) {
                     dump(score) + ")");
   for (const std::string& warning : strings_in(field(*status, {"warnings"})))
     print("WARNING: " + one_line(warning, kWarningWidth, format) + "\n");
+  for (const Json& project : projects.value_or(Json()))
+    if (const std::string away = text_at(project, "away"); !away.empty())
+      print("WARNING: " + one_line(away, kWarningWidth, format) + "\n");
   for (const Json& problem : field(*unattended, {"problems"}))
     print("WARNING: " + one_line(problem_text(problem), kWarningWidth, format) + "\n");
   for (const Json& writer : field(outside, {"writers"}))

@@ -5,7 +5,6 @@
 
 #include "api/json.h"
 #include "api/network_request.h"
-#include "api/projects/project_status.h"
 #include "dashboard/actions.h"
 #include "dashboard/assets.h"
 #include "dashboard/host_survey.h"
@@ -108,10 +107,7 @@ class Dashboard::Server {
                c, [&] { return survival_json(s.cluster_, read_now().wall); }, kSurvivalAge);
          }},
         {{"GET", "/ui/api/projects", kAdmin},
-         [](Server& s, const Call& c) {
-           s.share(
-               c, [&] { return dump(projects_json(s.cluster_, read_now().wall)); }, kProjectsAge);
-         }},
+         [](Server& s, const Call& c) { s.relay(c, "/kith/v1/projects", kProjectsAge); }},
         {{"GET", "/ui/api/primaries", kAdmin}, [](Server& s, const Call& c) { s.primaries(c); }},
         {{"GET", "/ui/api/writers", kAdmin},
          [](Server& s, const Call& c) { s.relay(c, "/kith/v1/storage/writers", kWritersAge); }},

@@ -72,6 +72,11 @@ DrillRun::Action DrillRun::go_home(const DrillFacts& facts, Now now) {
   if (serves_on(set, drill_.home)) return enter(kCheckingHome, now);
   if (now.mono - entered_ >= kSwitchLimit)
     return enter(kDone, now, overdue_switch(drill_.home_name, facts));
+  if (!facts.refused.empty() && !drill_.interrupted) {
+    refused_since_ = std::min(refused_since_, now.mono);
+    if (now.mono - refused_since_ >= kRefusalLimit)
+      return enter(kDone, now, "it cannot return to " + drill_.home_name + ": " + facts.refused);
+  }
   // A move to the primary cancels the one to the standby.
   const bool still_leaves = set.phase == CopySet::Phase::kCopying && set.primary == drill_.home;
   if ((!can_hand_over(set) && !still_leaves) || (asked_ && now.mono - *asked_ < kAskAgain))

@@ -72,6 +72,8 @@ class DrillRun {
   /// It must stay healthy this long, so that a crash just after the start is seen.
   static constexpr Duration kSteady = std::chrono::seconds(5);
   static constexpr Duration kAskAgain = std::chrono::seconds(5);
+  /// For how long the move home may be refused, unless a host has restarted.
+  static constexpr Duration kRefusalLimit = std::chrono::seconds(30);
   /// Later than this after its start, nobody expects a drill to restart the project.
   static constexpr Duration kResumeLimit = std::chrono::minutes(30);
 
@@ -96,6 +98,7 @@ class DrillRun {
   Instant entered_;
   std::optional<Instant> asked_;
   std::optional<Instant> last_served_;  ///< before this switch, where its outage begins
+  Instant refused_since_ = kNever;
   Instant healthy_since_ = kNever;
   Instant answers_since_ = kNever;
 };

@@ -66,6 +66,16 @@ TEST_CASE_FIXTURE(Drilled,
   CHECK(run.record().outage_back == 2s);
 }
 
+TEST_CASE_FIXTURE(Drilled, "drill: it ends when its home keeps refusing the project") {
+  switch_to(kStandby);
+  stay_healthy();
+  facts.refused = "its disk is full";
+  CHECK(after(1s) == Action::kMove);
+  after(DrillRun::kRefusalLimit);
+  CHECK(run.record().step == kDone);
+  CHECK(run.record().error == "it cannot return to nas: its disk is full");
+}
+
 TEST_CASE_FIXTURE(Drilled, "drill: a port that stays silent fails it, and the project goes home") {
   switch_to(kStandby);
   facts.silent_port = "10.0.0.9:80";

@@ -207,4 +207,5 @@ def with_the_defaults_a_drill_is_silent_and_a_failover_is_one_message(lab):
     assert phone.expect("] h1 is down", "book failed over from h1 to h2", "book would not survive").count("failed over") == 1
     book.boot(home)
     phone.expect("] Resolved: h1 is down")
+    phone.expect("] book runs on h2, away from its home h1", "`kith move --stack book h1`")
     phone.expect_silence()

@@ -283,8 +283,8 @@ def one_fault_until_it_is_back(lab, lost):
     lost.power_on()
     mount_own_folder(lost)
     lost.start_agent()
-    wait_for(lambda: not faults(), 180, "no fault is left", every=0.2)
-    assert {key for key, _ in seen} == {f"host/{lost.name}"}, seen
+    wait_for(lambda: faults() == 2 * [("project_away/blog", "project_away", ["blog"])], 180, "the host's fault has ended", every=0.2)
+    assert {key for key, _ in seen} == {f"host/{lost.name}", "project_away/blog"}, seen
 
 
 def metric(host, series):

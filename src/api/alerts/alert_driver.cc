@@ -5,6 +5,7 @@
 
 #include "api/alerts/alert_facts.h"
 #include "api/alerts/alert_state.h"
+#include "api/projects/project_checks.h"
 
 namespace kith {
 namespace {
@@ -52,6 +53,9 @@ void AlertDriver::tick() {
   if (!facts.site.reaches(cluster_.self())) return;  // it is joining or leaving
   facts.has_curl = curl_installed();
   if (!std::ranges::all_of(facts.site.receivers, &alerts::Receiver::is_heartbeat)) {
+    // The answers serve the next tick.
+    refresh_evidence(
+        cluster_, [] {}, std::min<Duration>(facts.site.delay(), std::chrono::minutes(1)));
     facts.faults = faults_to_send(cluster_, now.wall, writers_.symptoms(cluster_, now.mono));
     facts.events = events_to_send(cluster_, alerts_set_up(cluster_, now.wall));
     for (const ClusterEvent& event : promotions)

@@ -8,6 +8,7 @@
 #include "api/health/unattended.h"
 #include "api/json.h"
 #include "api/native/public_view.h"
+#include "api/projects/project_checks.h"
 #include "api/projects/stack_settings.h"
 #include "failover/policy.h"
 #include "state/daily_labels.h"
@@ -81,6 +82,7 @@ std::vector<Fault> current_faults(Cluster& cluster, Audience audience, WallTime 
   std::vector<Symptom> others = unattended_symptoms(cluster, now);
   others.insert(others.end(), probed.begin(), probed.end());
   add_spec_symptoms(cluster, seen.services, others);
+  std::ranges::move(project_symptoms(cluster), std::back_inserter(others));
   add_clock_skew(seen.status, others);
 
   std::vector<Fault> faults = seen.faults(others);

@@ -18,6 +18,7 @@
 #include "api/native/native_json.h"
 #include "api/native/public_view.h"
 #include "api/projects/files_api.h"
+#include "api/projects/project_checks.h"
 #include "api/projects/project_status.h"
 #include "api/time_text.h"
 
@@ -184,10 +185,12 @@ void NativeApi::health(const Call& call) {
 }
 
 void NativeApi::faults(const Call& call) {
-  JsonList out;
-  for (const Fault& fault : current_faults(cluster_, Audience::kAdmin, read_now().wall))
-    out.add(to_json(fault));
-  call.exchange->send_json(200, out.finish());
+  refresh_evidence(cluster_, [this, exchange = call.exchange] {
+    JsonList out;
+    for (const Fault& fault : current_faults(cluster_, Audience::kAdmin, read_now().wall))
+      out.add(to_json(fault));
+    exchange->send_json(200, out.finish());
+  });
 }
 
 void NativeApi::unattended(const Call& call) {
@@ -213,8 +216,10 @@ bool NativeApi::forwarded(const Call& call) {
 }
 
 void NativeApi::projects(const Call& call) {
-  if (!forwarded(call))
-    call.exchange->send_json(200, dump(projects_json(cluster_, read_now().wall)));
+  if (forwarded(call)) return;
+  refresh_evidence(cluster_, [this, exchange = call.exchange] {
+    exchange->send_json(200, dump(projects_json(cluster_, read_now().wall)));
+  });
 }
 
 void NativeApi::conflict(const Call& call) {

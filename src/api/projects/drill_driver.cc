@@ -7,6 +7,7 @@
 #include "api/cluster_storage.h"
 #include "api/health/service_health.h"
 #include "api/projects/drill_record.h"
+#include "api/projects/project_checks.h"
 #include "api/projects/project_places.h"
 #include "failover/policy.h"
 #include "state/network_options.h"
@@ -64,6 +65,18 @@ bool any_member_runs(const CopySet& set, const std::vector<ServiceEntry>& servic
   });
 }
 
+std::string move_instead(const Cluster& cluster, const std::string& project, const CopySet& set) {
+  const std::vector<TaskRecord> tasks = cluster.tasks();
+  for (const NodeEntry& node : cluster.nodes()) {
+    const auto runs_there = [&](const TaskRecord& task) {
+      return task.node == node.view.id && task.state == TaskState::kRunning && set.has(task.slot);
+    };
+    if (is_reachable(node.view) && node.view.runs_tasks && std::ranges::none_of(tasks, runs_there))
+      return ". Try `kith move --stack " + project + " " + node.view.name + "`";
+  }
+  return {};
+}
+
 }  // namespace
 
 const CopySet* drilled_set(Cluster& cluster, const std::string& project) {
@@ -87,19 +100,27 @@ Answer<Drill> plan_drill(Cluster& cluster, const std::string& project) {
   DrillFacts facts{drilled_set(cluster, project)};
   if (facts.set == nullptr) return cannot("it is not protected. Run `kith protect` in its folder");
   const CopySet& set = *facts.set;
-  if (!any_member_runs(set, services)) return cannot("it is stopped. Run `kith deploy`");
+  if (!any_member_runs(set, services))
+    return cannot("it is stopped. Run `kith deploy` in its folder");
   if (set.items.empty())
-    return cannot("it has no data, and so no standby. Try `kith move --stack " + project +
-                  " HOST`");
+    return cannot("it has no data, and so no standby" + move_instead(cluster, project, set));
   if (set.phase != CopySet::Phase::kServing || set.primary != cluster.self())
     return cannot(set.waits ? "it " + set.waits.text()
                             : "it is starting or changing hosts. Try again when that is over");
+  const ProjectChecks checks = check_projects(cluster)[project];
+  for (const Objections* list : {&checks.of_services, &checks.of_hosts})
+    if (!list->empty()) return cannot(list->front().text);
+  if (!checks.of_return.empty())
+    return cannot("it could not come back: " + checks.of_return.front().text);
+  if (const auto unfit = set.unfit.find(set.primary); unfit != set.unfit.end())
+    return cannot("its primary reports: " + unfit->second.cause);
   Drill drill{.home = set.primary, .ports = drill_ports(services), .started = read_now().wall};
   for (const NodeEntry& node : cluster.nodes()) {
     if (node.self) drill.home_name = node.view.name;
     const auto standby = set.record.standbys.find(node.view.id);
     if (standby == set.record.standbys.end() || standby->second != StandbyState::kCurrent ||
-        node.view.liveness != Liveness::kAlive || set.obstacles.contains(node.view.id))
+        node.view.liveness != Liveness::kAlive || set.obstacles.contains(node.view.id) ||
+        set.unfit.contains(node.view.id))
       continue;
     drill.standby = node.view.id;
     drill.standby_name = node.view.name;
@@ -128,9 +149,9 @@ void DrillDriver::ports_tried() {
   // Many projects publish a port that they do not use, but not only such ports.
   const auto closed = [](const DrillPort& port) { return port.before == PortAnswer::kClosed; };
   if (!stored_.ports.empty() && std::ranges::all_of(stored_.ports, closed))
-    return std::exchange(begun_, {})(
-        refuse(409, project_ + " cannot be drilled: it does not answer at " +
-                        endpoint(0, stored_.home).text() + " even now. See `kith logs`"));
+    return std::exchange(begun_, {})(refuse(
+        409, project_ + " cannot be drilled: it does not answer at " +
+                 endpoint(0, stored_.home).text() + " even now. See `kith logs` in its folder"));
   run_.emplace(stored_, false, read_now());
   store();
 }

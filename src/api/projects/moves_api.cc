@@ -6,6 +6,7 @@
 #include "api/lookup.h"
 #include "api/projects/drill_driver.h"
 #include "api/projects/drill_record.h"
+#include "api/projects/project_checks.h"
 #include "api/projects/project_places.h"
 
 namespace kith {
@@ -35,6 +36,10 @@ void MovesApi::resume_drills() {
 }
 
 void MovesApi::drill(const ExchangePtr& exchange) {
+  refresh_evidence(cluster_, [this, exchange] { begin_drill(exchange); }, {});
+}
+
+void MovesApi::begin_drill(const ExchangePtr& exchange) {
   const std::string project = moves_parameter(exchange, "name");
   if (project.empty()) return exchange->send_error(400, "name: say which project to drill");
   const auto reply = [this, exchange](const Answer<Drill>& drill) {

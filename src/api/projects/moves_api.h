@@ -33,6 +33,7 @@ class MovesApi {
   static constexpr Duration kToResume = std::chrono::seconds(5);
 
   void resume_drills();
+  void begin_drill(const ExchangePtr& exchange);
 
   Loop& loop_;
   Cluster& cluster_;

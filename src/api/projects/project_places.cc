@@ -48,6 +48,7 @@ class PlaceFinder {
             {"copied_to", current_standbys(set)},
             {"state", state_of(set)},
             {"doubt", doubt_about(host, set)},
+            {"doubted_host", name_of(doubted_host(host, set))},
             {"binds", binds_of(slot)},
             {"anonymous", anonymous}};
   }
@@ -121,6 +122,13 @@ class PlaceFinder {
     if (phase == kHandingOver || phase == kPromoting || phase == kArrived || phase == kContested)
       return "switching";
     return phase == kCopying ? "copying" : "steady";
+  }
+
+  [[nodiscard]] NodeId doubted_host(const NodeId& host, const CopySet* set) const {
+    if (set != nullptr && is_up(host))
+      for (const auto& [node, state] : set->record.standbys)
+        if (!is_up(node)) return node;
+    return host;
   }
 
   [[nodiscard]] std::string doubt_about(const NodeId& host, const CopySet* set) const {

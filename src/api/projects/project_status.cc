@@ -12,6 +12,7 @@
 #include "api/health/unattended.h"
 #include "api/json.h"
 #include "api/projects/drill_record.h"
+#include "api/projects/project_checks.h"
 #include "api/projects/stack_settings.h"
 #include "failover/next_step.h"
 #include "state/daily_labels.h"
@@ -26,7 +27,8 @@ class ProjectJudge {
         services_(cluster.services()),
         nodes_(cluster.nodes()),
         report_(cluster.status()),
-        storage_(cluster.storage()) {
+        storage_(cluster.storage()),
+        checks_(check_projects(cluster)) {
     std::optional<FailoverInput> placement;
     if (storage_ != nullptr) placement.emplace(storage_->placement());
     health_ =
@@ -78,13 +80,21 @@ class ProjectJudge {
       out.state = ProjectState::kStopped;
       return out;
     }
-    const std::vector<ProjectStatus::Objection> of_copies = std::exchange(out.objections, {});
+    const std::vector<Objection> of_copies = std::exchange(out.objections, {});
+    const ProjectChecks checks = checks_.contains(name) ? checks_.at(name) : ProjectChecks{};
+    out.away = checks.away;
     for (const size_t i : members) check_service(services_[i].doc.spec, health_[i], out);
-    out.objections.insert(out.objections.end(), of_copies.begin(), of_copies.end());
+    for (const Objections* more : {&checks.of_services, &of_copies})
+      out.objections.insert(out.objections.end(), more->begin(), more->end());
     if (out.objections.empty())
       for (const size_t i : members) check_forecast(health_[i], out);
     if (out.objections.empty()) check_address(out);
-    const bool passing = std::ranges::all_of(out.objections, &ProjectStatus::Objection::passing);
+    // These name their fix, so they come first, unless a service is down.
+    for (const Objection& one : checks.of_hosts)
+      if (out.objections.empty() ||
+          (one.code != kHostUnconfirmed && count(ServiceState::kDown) == 0))
+        out.objections.insert(out.objections.begin(), one);
+    const bool passing = std::ranges::all_of(out.objections, &Objection::passing);
     out.state = count(ServiceState::kDown) != 0 ? ProjectState::kDown
                 : !passing                      ? ProjectState::kAtRisk
                 : !out.objections.empty()       ? ProjectState::kSyncing
@@ -128,13 +138,16 @@ class ProjectJudge {
         out.shares_with.insert(service.stack.empty() ? service.name : service.stack);
       if (out.primary.empty() && !service.hosts.empty()) out.primary = service.hosts.front();
     }
-    for (const CopyEntry& copy : report_.copies)
-      if (std::ranges::count(set.items, copy.volume, &StorageItem::name) != 0)
-        out.lag = std::max(out.lag.value_or(copy.lag), copy.lag);
     for (const Reason& problem : report_.problems)
       if (problem.slot == set.slot() && problem.code >= ReasonCode::kNothingToCopy)
         out.objections.push_back(
             {std::string(problem.name()), problem.text(), ends_by_itself(problem)});
+    for (const CopyEntry& copy : report_.copies) {
+      if (std::ranges::count(set.items, copy.volume, &StorageItem::name) == 0) continue;
+      out.lag = std::max(out.lag.value_or(copy.lag), copy.lag);
+      if (out.objections.empty())
+        out.objections = check_lag(copy.node, copy.lag, set.policy.interval);
+    }
   }
 
   static void check_service(const ServiceSpec& spec, const ServiceHealth& health,
@@ -159,7 +172,7 @@ class ProjectJudge {
                               reason.code == ReasonCode::kDependencyLost) &&
                              std::ranges::count(out.services, reason.details.front()) != 0;
     if (forecast.survival <= Survival::kDegraded || consequence ||
-        std::ranges::count(out.objections, reason.name(), &ProjectStatus::Objection::code) != 0)
+        std::ranges::count(out.objections, reason.name(), &Objection::code) != 0)
       return;
     out.objections.push_back(
         {std::string(reason.name()), forecast.sentence(), ends_by_itself(reason)});
@@ -177,6 +190,7 @@ class ProjectJudge {
   std::vector<NodeEntry> nodes_;
   StatusReport report_;
   ClusterStorage* storage_;
+  std::map<std::string, ProjectChecks> checks_;
   std::vector<ServiceHealth> health_;  ///< in the order of `services_`
   std::span<const CopySet> sets_;
 };
@@ -191,6 +205,11 @@ std::string_view to_string(ProjectState state) {
 
 std::string ProjectStatus::summary() const {
   const auto lasting = std::ranges::find(objections, false, &Objection::passing);
+  std::string successor = "HOST";
+  if (setting)
+    for (const std::string& host : {setting->home, setting->standby})
+      if (!host.empty() && host != primary) successor = host;
+  if (!standbys.empty()) successor = standbys.front();
   switch (state) {
     case ProjectState::kOff:
       return "is not protected";
@@ -198,7 +217,7 @@ std::string ProjectStatus::summary() const {
       return "is protected" + (address.empty() ? "" : " at " + address);
     case ProjectState::kManual:
       return "does not fail over by itself. If " + primary + " fails, run `kith move --stack " +
-             name + " " + (standbys.empty() ? "HOST" : standbys.front()) + "`";
+             name + " " + successor + "`";
     case ProjectState::kSyncing:
       return "is not protected yet: " + objections.front().text;
     case ProjectState::kAtRisk:
@@ -217,7 +236,7 @@ std::vector<ProjectStatus> project_statuses(Cluster& cluster, WallTime now) {
 
 Json to_json(const ProjectStatus& project) {
   Json objections = Json::array();
-  for (const ProjectStatus::Objection& one : project.objections)
+  for (const Objection& one : project.objections)
     objections.push_back({{"code", one.code}, {"text", one.text}});
   const Protection setting = project.setting.value_or(Protection{});
   Json out = {{"name", project.name},
@@ -235,6 +254,8 @@ Json to_json(const ProjectStatus& project) {
               {"copying", nullptr},
               {"objections", std::move(objections)},
               {"directory", setting.directory},
+              {"home", setting.home},
+              {"away", project.away},
               {"excluded", setting.excluded}};
   if (project.lag)
     out["lag_ms"] = std::chrono::ceil<std::chrono::milliseconds>(*project.lag).count();

@@ -10,6 +10,7 @@
 
 #include "api/cluster.h"
 #include "api/json_fwd.h"
+#include "failover/readiness.h"
 #include "state/protection.h"
 
 namespace kith {
@@ -27,11 +28,6 @@ enum class ProjectState : uint8_t {
 [[nodiscard]] std::string_view to_string(ProjectState state);
 
 struct ProjectStatus {
-  struct Objection {
-    std::string code;  ///< a Reason's name, or one of docs/reference/http-api.md
-    std::string text;
-    bool passing = false;
-  };
   struct FirstCopy {
     int64_t read_bytes = 0;
     int64_t total_bytes = 0;
@@ -50,12 +46,13 @@ struct ProjectStatus {
   std::optional<Duration> lag = {};        ///< known on its primary and standbys
   std::optional<FirstCopy> copying = {};   ///< known on its primary
   std::vector<Objection> objections = {};
+  std::string away = {};  ///< a warning: it is not at its home
 
   /// Completes "The project ...".
   [[nodiscard]] std::string summary() const;
 };
 
-/// By name. It runs placement once for every host that is up.
+/// By name. Call `refresh_evidence` first. It runs placement once for every host that is up.
 [[nodiscard]] std::vector<ProjectStatus> project_statuses(Cluster& cluster, WallTime now);
 
 [[nodiscard]] Json to_json(const ProjectStatus& project);

@@ -8,6 +8,7 @@
 #include "api/cluster_copies.h"
 #include "api/cluster_storage.h"
 #include "api/json.h"
+#include "api/projects/project_checks.h"
 #include "api/projects/stack_settings.h"
 #include "failover/input.h"
 #include "failover/policy.h"
@@ -96,7 +97,7 @@ void ProtectionPlan::add_mounts(const ServiceSpec& spec, const std::string& spec
     const MountRole role = coverage.role_of(source, !mount.read_only);
     if (source.starts_with('/')) {
       const std::string path = std::max<std::string>(clean_path(source), "/");
-      add({{kPath, path}, shown_path(path), service, role});
+      add({{kPath, path}, shown_path(path), service, role, false, {}, mount.create});
     } else if (!bound) {
       std::string name =
           source.empty() ? docker_id_from(as_bytes(spec.name + mount.target)) : source;
@@ -119,7 +120,10 @@ void ProtectionPlan::add_mounts(const ServiceSpec& spec, const std::string& spec
 }
 
 StorageQuestion ProtectionPlan::question() const {
-  StorageQuestion out{.items = cluster_->storage()->items_of(spec_texts_), .measure = true};
+  StorageQuestion out{.items = cluster_->storage()->items_of(spec_texts_),
+                      .measure = true,
+                      .users = true,
+                      .host = true};
   for (const ProjectMount& mount : mounts_)
     if (mount.copied() && std::ranges::count(out.items, mount.item) == 0)
       out.items.push_back(mount.item);
@@ -135,7 +139,7 @@ DataHost ProtectionPlan::host_of(const NodeView& node, const Survey::Outcome& su
   return out;
 }
 
-void ProtectionPlan::check_services(const NodeId& primary) {
+void ProtectionPlan::check_services(const NodeView& primary) {
   const std::vector<TaskRecord> tasks = cluster_->tasks();
   for (const ServiceSpec& spec : specs_) {
     const bool has_volume = std::ranges::any_of(spec.mounts, [](const MountSpec& mount) {
@@ -143,13 +147,13 @@ void ProtectionPlan::check_services(const NodeId& primary) {
     });
     const auto elsewhere = [&](const TaskRecord& task) {
       return task.slot.service == spec.name && task.state == TaskState::kRunning &&
-             task.node != primary && (has_volume || task.exclusive_volumes);
+             task.node != primary.id && (has_volume || task.exclusive_volumes);
     };
     if (is_project_member(spec) && std::ranges::any_of(tasks, elsewhere))
       refusals_.push_back(spec.name +
                           " has its data on another host than the rest. Bring the project "
                           "together with `kith move --stack " +
-                          name_ + " HOST`");
+                          name_ + " " + primary.name + "`");
     for (const PortSpec& port : spec.ports) {
       const auto survives = [&](const std::string& address) {
         return address.starts_with("127.") || address.starts_with("::") || address == "0.0.0.0" ||
@@ -162,6 +166,41 @@ void ProtectionPlan::check_services(const NodeId& primary) {
                             "write that of --address there");
     }
   }
+}
+
+void ProtectionPlan::complete_needs(const std::set<std::string>& sharing) {
+  needs_.name = name_;
+  needs_.specs = specs_;
+  needs_.planned = true;
+  add_overlays(*cluster_, needs_);
+  for (const ProjectMount& mount : mounts_)
+    if (mount.copied()) needs_.copied.push_back(mount.item);
+  for (const ServiceEntry& service : cluster_->services()) {
+    const std::string stack = stack_of(service.doc.spec);
+    if (stack == name_) needs_.planned = false;
+    if (stack == name_ || sharing.contains(stack.empty() ? service.doc.name : stack))
+      needs_.companions.insert(service.doc.name);
+  }
+}
+
+std::vector<std::string> ProtectionPlan::refusals_of(const NodeView& primary,
+                                                     const NodeView& standby,
+                                                     const Survey::Outcome& survey) const {
+  Objections objections;
+  if (survey.answers.contains(primary.id)) {
+    CheckedHost there{standby.name, survey.answers.at(standby.id)};
+    for (const NodeEntry& node : cluster_->nodes())
+      if (node.view.id == standby.id && node.info) there.routes = node.info->routes;
+    objections = check_takeover(needs_, {primary.name, survey.answers.at(primary.id)}, there);
+  }
+  std::vector<ProjectMount> mounts = mounts_;
+  if (std::ranges::count(objections, kNetworkMissing, &Objection::code) != 0)
+    std::erase_if(mounts, [](const ProjectMount& one) {
+      return one.item.kind == StorageItem::Kind::kNetwork;
+    });
+  auto out = standby_refusals(mounts, host_of(primary, survey), host_of(standby, survey));
+  for (const Objection& one : objections) out.push_back(one.text);
+  return out;
 }
 
 DataHost ProtectionPlan::choose_standby(const NodeView& primary, const Survey::Outcome& survey) {
@@ -184,7 +223,7 @@ DataHost ProtectionPlan::choose_standby(const NodeView& primary, const Survey::O
       absent.push_back(node.name + " " + survey.silent.at(node.id) + ". Run `kith doctor` there");
     } else if (node.id != primary.id && survey.answers.contains(node.id)) {
       Candidate& one = candidates.emplace_back(Candidate{host_of(node, survey), {}});
-      one.refusals = standby_refusals(mounts_, host_of(primary, survey), one.host);
+      one.refusals = refusals_of(primary, node, survey);
       if (node.availability != Availability::kActive)
         one.refusals.push_back(node.name +
                                " takes no tasks. Run `docker node update --availability active " +
@@ -264,9 +303,10 @@ Answer<std::string> ProtectionPlan::answer(const Survey::Outcome& survey) {
     });
 
   std::ranges::copy(primary_refusals(mounts_, primary), std::back_inserter(refusals_));
-  check_services(home);
-  const DataHost standby = choose_standby(node->view, survey);
+  check_services(node->view);
   const std::set<std::string> sharing = sharing_stacks();
+  complete_needs(sharing);
+  const DataHost standby = choose_standby(node->view, survey);
   // One of two stacks that share data has to be the first, and cannot fail over alone.
   if (refusals_.empty() && sharing.empty()) {
     for (const ServicePreview& service : *services)

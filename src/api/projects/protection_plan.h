@@ -5,8 +5,9 @@
 #include <vector>
 
 #include "api/error.h"
-#include "api/projects/standby_check.h"
 #include "api/storage/survey.h"
+#include "failover/readiness.h"
+#include "failover/standby_check.h"
 
 namespace kith {
 
@@ -26,10 +27,14 @@ class ProtectionPlan {
   void add_mounts(const ServiceSpec& spec, const std::string& spec_json);
   [[nodiscard]] std::string shown_path(const std::string& path) const;
   [[nodiscard]] DataHost host_of(const NodeView& node, const Survey::Outcome& survey) const;
-  void check_services(const NodeId& primary);
+  void check_services(const NodeView& primary);
   /// Nameless if there is none.
   [[nodiscard]] DataHost choose_standby(const NodeView& primary, const Survey::Outcome& survey);
   [[nodiscard]] std::set<std::string> sharing_stacks();
+  void complete_needs(const std::set<std::string>& sharing);
+  [[nodiscard]] std::vector<std::string> refusals_of(const NodeView& primary,
+                                                     const NodeView& standby,
+                                                     const Survey::Outcome& survey) const;
 
   Cluster* cluster_;
   std::string name_;
@@ -39,6 +44,7 @@ class ProtectionPlan {
   std::vector<ServiceSpec> specs_;
   std::map<std::string, int64_t> sizes_;  ///< that the client has measured, by item
   std::vector<ProjectMount> mounts_;
+  ProjectNeeds needs_;
   std::vector<std::string> refusals_;
 };
 

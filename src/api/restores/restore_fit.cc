@@ -97,7 +97,8 @@ class DefinitionFitter {
       out_.notes.insert("network " + old.name + " keeps its present options, which differ");
   }
 
-  /// A present setting stays, except for the list of project files, which come back too.
+  /// A present setting stays, except for the lists of project files and services, which come back
+  /// too.
   void fit_protection(const std::string& key) {
     const auto setting_in = [&](const ParsedDefinitions& all) {
       return all.data.contains(key) ? protection_in(all.data.at(key).labels) : std::nullopt;
@@ -107,6 +108,7 @@ class DefinitionFitter {
     if (!old) return;
     if (!protection_) {
       protection_ = old;
+      if (const NodeView* home = successor(old->home)) protection_->home = home->name;
       const NodeView* standby = successor(old->standby);
       protection_->standby = standby == nullptr ? "" : standby->name;
       if (!site_.witnessed && old->failover == "majority") protection_->failover = "auto";
@@ -115,6 +117,7 @@ class DefinitionFitter {
     }
     protection_->directory = old->directory;
     protection_->files = old->files;
+    protection_->services = old->services;
     DataDoc config = (now_.data.contains(key) ? now_ : then_).data.at(key);
     config.labels[kProtectionLabel] = to_json(*protection_);
     write(key, to_json(config));

@@ -73,6 +73,8 @@ std::string place_of(std::string_view path, const MountEntry& mount) {
 
 Folder open_folder(int parent, const char* name, int flags) {
   const int fd = openat(parent, name, O_RDONLY | O_DIRECTORY | O_CLOEXEC | flags);
+  // A new access time would wake an idle disk.
+  if (fd >= 0) (void)fcntl(fd, F_SETFL, O_NOATIME);
   DIR* folder = fd < 0 ? nullptr : fdopendir(fd);
   if (fd >= 0 && folder == nullptr) close(fd);
   return {folder, closedir};

@@ -10,6 +10,7 @@
 #include "node/storage/storage_preview.h"
 #include "node/store/replica.h"
 #include "node/store/storage_view.h"
+#include "state/host_paths.h"
 
 namespace kith {
 namespace {
@@ -180,7 +181,8 @@ void StorageController::reconcile(Now now) {
   restores_.clear();
 }
 
-/// The files, folders and devices that services which can fail over only read.
+/// The files, folders and devices that services which can fail over only read, or exclude from
+/// their copies and cannot create.
 std::set<StorageItem> StorageController::failover_paths() const {
   std::set<StorageItem> out;
   if (!ctx_.setup.has_engine || ctx_.work.nodes().size() < 2) return out;
@@ -189,7 +191,8 @@ std::set<StorageItem> StorageController::failover_paths() const {
     if (is_global(spec) || is_job(spec) || (is_pinned(spec) && needs->copies.count < 2)) continue;
     for (const StorageNeed& need : needs->items)
       if (need.item.kind == StorageItem::Kind::kPath && !need.data &&
-          (!need.system || need.item.name.starts_with("/dev/")))
+          (!need.system || need.item.name.starts_with("/dev/") ||
+           (!need.creatable && !system_path(need.item.name))))
         out.insert(need.item);
   }
   return out;
@@ -421,11 +424,12 @@ void StorageController::report(StatusReport& report) const {
             !home.none() && hosts.insert(home).second)
           places.push_back(slot.text() + " on " + ctx_.catalog.name_of(home));
     if (hosts.size() > 1)
-      report.warn("group_data_split", group.front().text(),
-                  "services that share storage have separate copies of it: " + listed(places) +
-                      ". Merge the data on one host. `kith move --no-copy SLOT HOST` then starts "
-                      "them all on "
-                      "that host's data, and what it lacks starts empty");
+      report.warn(
+          "group_data_split", group.front().text(),
+          "services that share storage have separate copies of it: " + listed(places) +
+              ". Merge the data on one host. `kith move --no-copy " +
+              SlotKey{group.front().service, std::max(group.front().index, 1U), {}}.text() +
+              " HOST` then starts them all on that host's data, and what it lacks starts empty");
   }
   if (memory_.truncated())
     report.warn_here(

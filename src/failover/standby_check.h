@@ -18,6 +18,7 @@ struct ProjectMount {
   MountRole role = MountRole::kData;
   bool remote = false;      ///< a volume that any host can mount
   StorageFacts facts = {};  ///< on the primary
+  bool creatable = true;    ///< Docker creates it where it is missing
 
   [[nodiscard]] bool shared() const { return remote || facts.presence == Presence::kShared; }
   [[nodiscard]] bool copied() const { return role == MountRole::kData && !shared(); }

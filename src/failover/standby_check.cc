@@ -1,8 +1,9 @@
-#include "api/projects/standby_check.h"
+#include "failover/standby_check.h"
 
 #include <algorithm>
 #include <array>
 
+#include "base/shell_word.h"
 #include "base/size_text.h"
 #include "state/copies.h"
 
@@ -31,8 +32,7 @@ bool has_content(Presence presence) {
 }
 
 std::string or_exclude(const ProjectMount& mount) {
-  const bool plain = mount.shown.find_first_of(" \t$&;()*?") == std::string::npos;
-  return ", or leave it out with --exclude " + (plain ? mount.shown : "'" + mount.shown + "'");
+  return ", or leave it out with --exclude " + shell_word(mount.shown);
 }
 
 void check_disks(const std::vector<ProjectMount>& mounts, const DataHost& host, Refusals& out) {
@@ -56,6 +56,11 @@ void check_disks(const std::vector<ProjectMount>& mounts, const DataHost& host, 
       out.push_back(subject +
                     " is a mount point, and kith keeps a copy beside its folder. Bind a " +
                     "folder inside it" + or_exclude(mount));
+    else if (!facts.disk.inner_mount.empty())
+      out.push_back(
+          subject + " has another file system mounted inside it, at " + facts.disk.inner_mount +
+          ", and kith copies only one. Mount that elsewhere and bind a folder of it separately" +
+          or_exclude(mount));
   }
   if (copies > kMaxCopiedItems)
     out.push_back(host.name + " would have " + std::to_string(copies) +
@@ -107,6 +112,9 @@ std::string mount_refusal(const ProjectMount& mount, const DataHost& standby) {
       (mount.facts.presence == Presence::kFile || mount.item.kind == StorageItem::Kind::kNetwork))
     return mount.service + " uses " + mount.item.text() + ", which " + standby.name +
            " lacks. Create it there";
+  if (there == Presence::kMissing && !mount.creatable)
+    return mount.service + " mounts " + name + ", which " + standby.name +
+           " lacks. Mount its disk there, or run `mkdir -p " + shell_word(name) + "` there";
   return {};
 }
 

@@ -1,0 +1,206 @@
+#include "api/projects/project_checks.h"
+
+#include <algorithm>
+#include <set>
+#include <utility>
+
+#include "api/cluster_copies.h"
+#include "api/cluster_storage.h"
+#include "api/health/causes.h"
+#include "api/projects/drill_record.h"
+#include "api/projects/host_evidence.h"
+#include "api/projects/stack_settings.h"
+#include "state/daily_labels.h"
+
+namespace kith {
+namespace {
+
+void add_objections(const Objections& more, Objections& out) {
+  for (const Objection& one : more)
+    if (std::ranges::count(out, one.text, &Objection::text) == 0) out.push_back(one);
+}
+
+bool has_standby_sets(Cluster& cluster) {
+  return cluster.storage() != nullptr && !cluster.storage()->copies().plan().copy_sets.empty();
+}
+
+class ProjectChecker {
+ public:
+  explicit ProjectChecker(Cluster& cluster)
+      : cluster_(cluster),
+        settings_(cluster),
+        services_(cluster.services()),
+        nodes_(cluster.nodes()) {
+    for (const CopySet& set : cluster.storage()->copies().plan().copy_sets) {
+      std::set<std::string> stacks;
+      for (const ServiceEntry& service : services_)
+        if (!set.since.empty() && is_member(set, service) && service.doc.spec.replicas != 0)
+          stacks.insert(stack_of(service.doc.spec));
+      stacks.erase("");
+      for (const std::string& stack : stacks) add_unit(stack, set);
+    }
+  }
+
+  [[nodiscard]] std::set<NodeId> hosts() const {
+    std::set<NodeId> out;
+    for (const Unit& unit : units_) {
+      out.insert(unit.primary->view.id);
+      for (const NodeEntry* standby : unit.standbys) out.insert(standby->view.id);
+    }
+    return out;
+  }
+
+  [[nodiscard]] std::map<std::string, ProjectChecks> run() const {
+    std::map<std::string, ProjectChecks> out;
+    for (const Unit& unit : units_) {
+      ProjectChecks& checks = out[unit.project];
+      const ProjectNeeds needs = needs_of(unit);
+      check_hosts(unit, needs, checks);
+      if (const Protection* setting = settings_.find(unit.project)) {
+        checks.of_services = check_services_exist(unit.project, *setting, needs.companions);
+        checks.away = away(unit, *setting);
+      }
+    }
+    return out;
+  }
+
+ private:
+  /// One project's part of a copy set.
+  struct Unit {
+    std::string project;
+    const CopySet* set;
+    const NodeEntry* primary = nullptr;
+    std::vector<const NodeEntry*> standbys = {};
+  };
+
+  static bool is_member(const CopySet& set, const ServiceEntry& service) {
+    return std::ranges::count(set.members, service.doc.name, &SlotKey::service) != 0;
+  }
+
+  static bool takes_tasks(const NodeView& node) {
+    return node.engine.present && !has_failed(node) && node.availability == Availability::kActive;
+  }
+
+  /// A project without data has no standby, and may fail over to any host.
+  void add_unit(const std::string& project, const CopySet& set) {
+    NodeId primary = set.primary;
+    if (set.items.empty())
+      for (const TaskRecord& task : cluster_.tasks())
+        if (task.state == TaskState::kRunning && set.has(task.slot)) primary = task.node;
+    Unit unit{project, &set};
+    for (const NodeEntry& node : nodes_)
+      if (node.view.id == primary)
+        unit.primary = &node;
+      else if (set.items.empty() ? takes_tasks(node.view)
+                                 : set.record.standbys.contains(node.view.id))
+        unit.standbys.push_back(&node);
+    if (unit.primary != nullptr) units_.push_back(std::move(unit));
+  }
+
+  [[nodiscard]] ProjectNeeds needs_of(const Unit& unit) const {
+    ProjectNeeds out{.name = unit.project, .copied = unit.set->items};
+    for (const ServiceEntry& service : services_) {
+      const ServiceSpec& spec = service.doc.spec;
+      const bool own = stack_of(spec) == unit.project;
+      if (own || is_member(*unit.set, service)) out.companions.insert(spec.name);
+      if (own && !spec.labels.contains(kOneOffLabel) &&
+          (spec.labels.contains(kProtectedLabel) || is_member(*unit.set, service)))
+        out.specs.push_back(spec);
+    }
+    add_overlays(cluster_, out);
+    return out;
+  }
+
+  [[nodiscard]] CheckedHost evidence_of(const NodeEntry& node, Objections& out) const {
+    static const HostEvidence::Entry kUnasked;
+    const HostEvidence::Entry* entry = cluster_.storage()->evidence().find(node.view.id);
+    if (entry == nullptr) entry = &kUnasked;
+    add_objections(
+        check_silence(node.view.name, entry->answered, entry->awaited_since, read_now().mono), out);
+    return {node.view.name, entry->answer,
+            node.info ? node.info->routes : std::vector<HostRoute>{}};
+  }
+
+  void check_hosts(const Unit& unit, const ProjectNeeds& needs, ProjectChecks& out) const {
+    const CheckedHost primary = evidence_of(*unit.primary, out.of_hosts);
+    add_objections(check_data_users(needs, primary), out.of_return);
+    Objections of_standbys;
+    for (const NodeEntry* node : unit.standbys) {
+      Objections found;
+      const CheckedHost standby = evidence_of(*node, found);
+      add_objections(check_takeover(needs, primary, standby), found);
+      if (found.empty() && needs.copied.empty()) return;
+      add_objections(found, of_standbys);
+    }
+    add_objections(of_standbys, out.of_hosts);
+  }
+
+  /// Empty while the move that it suggests would fail.
+  [[nodiscard]] std::string away(const Unit& unit, const Protection& setting) const {
+    const CopySet& set = *unit.set;
+    if (set.items.empty() || set.phase != CopySet::Phase::kServing) return {};
+    std::vector<std::string> standbys;
+    for (const NodeEntry* node : unit.standbys) standbys.push_back(node->view.name);
+    const std::string& primary = unit.primary->view.name;
+    const std::string home = deserted_home(setting, primary, standbys);
+    const auto receives = [&](const NodeEntry& node) {
+      return node.view.name == home && takes_tasks(node.view) && node.view.ready &&
+             !set.unfit.contains(node.view.id) && !set.obstacles.contains(node.view.id);
+    };
+    if (std::ranges::none_of(nodes_, receives)) return {};
+    for (const auto& [project, drill] : stored_drills(cluster_))
+      if (project == unit.project && drill_runs(drill, cluster_)) return {};
+    return away_warning(unit.project, primary, home);
+  }
+
+  Cluster& cluster_;
+  StackSettings settings_;
+  std::vector<ServiceEntry> services_;
+  std::vector<NodeEntry> nodes_;
+  std::vector<Unit> units_;
+};
+
+}  // namespace
+
+void refresh_evidence(Cluster& cluster, std::function<void()> done, Duration age) {
+  if (!has_standby_sets(cluster)) return done();
+  cluster.storage()->evidence().refresh(ProjectChecker(cluster).hosts(), age, std::move(done));
+}
+
+std::map<std::string, ProjectChecks> check_projects(Cluster& cluster) {
+  if (!has_standby_sets(cluster)) return {};
+  return ProjectChecker(cluster).run();
+}
+
+std::vector<Symptom> project_symptoms(Cluster& cluster) {
+  const auto has_own_fault = [&](const std::string& host) {
+    return !host.empty() && std::ranges::none_of(cluster.nodes(), [&](const NodeEntry& node) {
+      return node.view.name == host && !has_failed(node.view);
+    });
+  };
+  std::vector<Symptom> out;
+  for (const auto& [name, checks] : check_projects(cluster)) {
+    for (const Objections* list : {&checks.of_services, &checks.of_hosts})
+      for (const Objection& one : *list)
+        if (!one.passing && !has_own_fault(one.host))
+          out.push_back({.code = one.code,
+                         .subject = name,
+                         .text = name + " is at risk. " + one.text,
+                         .host = one.host,
+                         .project = name});
+    if (!checks.away.empty())
+      out.push_back(
+          {.code = "project_away", .subject = name, .text = checks.away, .project = name});
+  }
+  return out;
+}
+
+void add_overlays(const Cluster& cluster, ProjectNeeds& needs) {
+  for (const NetworkEntry& network : cluster.networks())
+    for (const ServiceSpec& spec : needs.specs)
+      if (!network.doc.lan &&
+          std::ranges::count(spec.networks, network.doc.id, &NetworkRef::target) != 0)
+        needs.overlays[network.doc.name] = network.doc.subnet;
+}
+
+}  // namespace kith
