@@ -52,12 +52,12 @@ class Caught {
 };
 
 /// Runs the command line and catches what it says.
-inline Said kith(std::vector<std::string> words) {
+inline Said kith(std::vector<std::string> words, bool parse_only = false) {
   words.insert(words.begin(), "kith");
   std::vector<char*> argv;
   for (std::string& word : words) argv.push_back(word.data());
-  const CliHooks hooks{[](const std::string&, bool) { return 0; },
-                       [](const std::string&) { return 0; }};
+  CliHooks hooks{[](const std::string&, bool) { return 0; }, [](const std::string&) { return 0; }};
+  hooks.parse_only = parse_only;
   Said said;
   Caught out(STDOUT_FILENO);
   Caught error(STDERR_FILENO);
