@@ -125,3 +125,27 @@ def a_project_is_whole_and_at_home(lab):
         serves(host)
         protected(book, witness)
         assert "project_away" not in faults(witness)
+
+
+@case(hosts=3, agents=False, patient=True, seconds=400)
+def an_overlay_keeps_a_project_in_reach_of_its_proxy(lab):
+    """The steps of docs/guides/protect.md."""
+    home, standby, witness = lab
+    book = Notebook(lab)
+    write_project(book, home, {"web": {"networks": {"proxy": {"aliases": ["${COMPOSE_PROJECT_NAME}"]}}, "volumes": ["/data"]}},
+                  networks={"proxy": {"external": True}})
+    home.docker("network", "create", "proxy")
+    home.run("cp", "-r", book.folder, f"{book.folder}/../gate")
+    for name in ("book", "gate"):
+        book.run(home, f"compose -f ../{name}/compose.yaml up -d")
+    assert "network proxy with gate-web-1" in book.run(home, "kith protect --yes", 1)
+    for name in ("book", "gate"):
+        book.run(home, f"compose -f ../{name}/compose.yaml stop")
+    home.docker("network", "rm", "proxy")
+    home.kith_docker("network", "create", "-d", "overlay", "--attachable", "proxy")
+    for name in ("book", "gate"):
+        suggestions.run(home, "kith protect --yes", f"{book.folder}/../{name}", limit=150)
+    book.run(home, "kith move --stack book h2")
+    gate = home.engine.containers("gate_web")[0]["Id"]
+    wait_for(lambda: home.docker("exec", gate, "wget", "-qO-", "http://book/"), 30, "the proxy reaches it", every=0.5)
+    protected(book, witness)
