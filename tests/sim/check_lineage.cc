@@ -27,6 +27,7 @@ class LineageChecker final : public Checker {
   void asked(World& world, size_t host, const Edit& edit) override {
     if (const auto* move = std::get_if<MoveSlot>(&edit); move != nullptr && move->no_copy)
       abandon(move->slot.service);
+    if (std::holds_alternative<StartAlone>(edit)) started_alone_.insert(host);
     const auto* create = std::get_if<CreateService>(&edit);
     if (create == nullptr) return;
     // Both of two concurrent creates may start, and the loser's copy is set aside.
@@ -96,6 +97,30 @@ class LineageChecker final : public Checker {
     writes_[item].insert(write);
     expect(world_, "writes", !copiers_.disk(host).volumes.at(item).torn,
            [&] { return world_.host(host).name() + " runs on a partial copy of " + item.text(); });
+    if (item.name == "quorum-log" && !started_alone_.contains(host))
+      check_not_superseded(host, item);
+  }
+
+  /// Under `majority`, a former primary does not start again after its standby has served for long.
+  void check_not_superseded(size_t host, const StorageItem& item) {
+    constexpr size_t kFewWrites = 15;
+    const FakeCopiers::Disk& own = copiers_.disk(host);
+    if (!own.ledger.contains(item)) return;
+    for (size_t other = 0; other < world_.size(); ++other) {
+      const FakeCopiers::Disk& theirs = copiers_.disk(other);
+      if (other == host || !theirs.ledger.contains(item) || !theirs.volumes.contains(item))
+        continue;
+      const Copy& heir = theirs.ledger.at(item);
+      const bool took_over = heir.role == CopyRole::kPrimary && heir.lineage.branches.size() > 1 &&
+                             heir.lineage.branches[1].id == own.ledger.at(item).lineage.branch() &&
+                             heir.rank.decisions == own.ledger.at(item).rank.decisions;
+      expect(world_, "leased writes",
+             !took_over || theirs.volumes.at(item).writes.size() <
+                               own.volumes.at(item).writes.size() + kFewWrites,
+             [&] {
+               return world_.host(host).name() + " writes to an outdated copy of " + item.text();
+             });
+    }
   }
 
   void replaced(size_t host, const StorageItem& item, const Folder& old, const Folder* source) {
@@ -201,6 +226,7 @@ class LineageChecker final : public Checker {
   std::map<StorageItem, std::set<uint64_t>> writes_;
   std::map<StorageItem, std::vector<Folder>> handed_over_;
   std::set<std::string> abandoned_;
+  std::set<size_t> started_alone_;
   std::map<std::string, std::map<size_t, Instant>> created_;  ///< by service and host
   bool judged_ = false;
 };
