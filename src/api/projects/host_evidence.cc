@@ -14,6 +14,7 @@ void HostEvidence::refresh(const std::set<NodeId>& hosts, Duration age,
   std::erase_if(hosts_, [&](const auto& one) { return !hosts.contains(one.first); });
   for (const NodeId& host : hosts) {
     Entry& entry = hosts_[host];
+    if (age == Duration{}) entry.answered = Instant::min();
     // A question that has failed is repeated sooner.
     if (entry.survey ||
         entry.asked > now - (entry.awaited_since == kNever ? age : std::min(age, kWait)))

@@ -25,7 +25,8 @@ class HostEvidence {
   HostEvidence(Loop& loop, Cluster& cluster);
 
   /// Asks those of `hosts` that were last asked `age` ago, and forgets all other hosts. `done` is
-  /// called when they have answered or are late, possibly from within this call.
+  /// called when they have answered or are late, possibly from within this call. An `age` of zero
+  /// voids the earlier answers.
   void refresh(const std::set<NodeId>& hosts, Duration age, std::function<void()> done);
   /// Null if it was never asked.
   [[nodiscard]] const Entry* find(const NodeId& host) const;

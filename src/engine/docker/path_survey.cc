@@ -137,7 +137,9 @@ std::string mount_inside(const std::string& folder, const std::string& device) {
   for (std::string skipped, point;
        std::getline(lines >> skipped >> skipped >> skipped >> skipped >> point, skipped);) {
     point = unescaped(point);
-    if (point.starts_with(folder + "/") && mount_of(point, mountinfo).device != device)
+    if (std::error_code failed; point.starts_with(folder + "/") &&
+                                mount_of(point, mountinfo).device != device &&
+                                !std::filesystem::is_regular_file(point, failed))
       return point.substr(folder.size() + 1);
   }
   return {};
