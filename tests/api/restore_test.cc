@@ -1,5 +1,7 @@
 #include <doctest/doctest.h>
 
+#include <algorithm>
+
 #include "api/json.h"
 #include "api/restores/definitions.h"
 #include "api/restores/restore_plan.h"
@@ -238,6 +240,19 @@ TEST_CASE_FIXTURE(Scene, "restore: the protection fits the hosts, and a present 
   site.definitions.data[key].labels[kProtectionLabel] =
       to_json(Protection{"/srv/blog", "auto", "10.0.0.2"});
   CHECK(fitted().spec.floating.at(0).text() == "10.0.0.2");
+}
+
+TEST_CASE_FIXTURE(Scene, "restore: a service that was added since the snapshot is not missed") {
+  const std::string key = "config/" + protection_config_name("blog");
+  Protection setting{.directory = "/srv/blog", .services = {"blog_db"}};
+  source.definitions.data[key].labels[kProtectionLabel] = to_json(setting);
+  setting.services.emplace_back("blog_added");
+  site.definitions.data[key].labels[kProtectionLabel] = to_json(setting);
+  const auto entries = fit_definitions(record, source, site).value().groundwork.entries;
+  const auto config = std::ranges::find(entries, key, &Backup::Entry::key);
+  REQUIRE(config != entries.end());
+  CHECK(config->body.find("blog_db") != std::string::npos);
+  CHECK(config->body.find("blog_added") == std::string::npos);
 }
 
 TEST_CASE_FIXTURE(Scene, "restore: it goes on only with the data that it has replaced") {
