@@ -171,13 +171,16 @@ class PlacementReader {
         std::ranges::count(hosts, host) != 0 || field(write, {"shared"}) == true ||
         text_at(container, "state") != "running")
       return;
-    add_once(out_.faults, change.at + ": container " + text_at(container, "name") + " uses " +
-                              text_at(write, "item") + " on " + host + ", but " + change.name +
-                              " would start on " + hosts.front() + " (" +
-                              text_at(placed(change.name), "reason") +
-                              "). Constrain it to node.hostname == " + host +
-                              ", or delete the other copy with `kith volume rm --node " +
-                              hosts.front() + "`");
+    const std::string volume = text_at(write, "volume");
+    add_once(out_.faults,
+             change.at + ": container " + text_at(container, "name") + " uses " +
+                 text_at(write, "item") + " on " + host + ", but " + change.name +
+                 " would start on " + hosts.front() + " (" +
+                 text_at(placed(change.name), "reason") +
+                 "). Constrain it to node.hostname == " + host +
+                 (volume.empty() ? ", or move the other copy away"
+                                 : ", or delete the other copy with `kith volume rm --node " +
+                                       hosts.front() + " " + volume + "`"));
   }
 
   void warn_of_unchecked() {

@@ -40,18 +40,19 @@ std::string literals_of(const std::filesystem::path& file) {
 /// Without the program's name, each with a file that has it.
 std::map<std::string, std::string> suggested_commands() {
   const std::regex value(R"(\{\w+\}|%s|\b[A-Z_]{2,}\b)");
+  const std::regex command("kith ([a-z-][^|&<>]*)");
   const auto root = std::filesystem::path(KITH_MANUAL).parent_path().parent_path() / "src";
   std::map<std::string, std::string> out;
   for (const auto& file : std::filesystem::recursive_directory_iterator(root)) {
     if (file.path().extension() != ".cc") continue;
     const std::string text = literals_of(file);
-    for (const std::string start : {"`kith ", "| kith ", "&& kith "})
-      for (size_t at = 0; (at = text.find(start, at)) != std::string::npos;) {
-        at += start.size();
-        const size_t end = text.find_first_of("`|&<>\n", at);
-        if (end != std::string::npos && text[end] != '\n' && text[at] != '1')
-          out[std::regex_replace(text.substr(at, end - at), value, "1")] = file.path().string();
-      }
+    for (size_t at = 0; (at = text.find("`kith ", at)) != std::string::npos; ++at) {
+      const size_t end = text.find_first_of("`\n", at + 1);
+      if (end == std::string::npos || text[end] != '`') continue;
+      const std::string line = std::regex_replace(text.substr(at, end - at), value, "1");
+      for (std::sregex_iterator one(line.begin(), line.end(), command), last; one != last; ++one)
+        out[one->str(1)] = file.path().string();
+    }
   }
   return out;
 }

@@ -69,6 +69,7 @@ Json other_writers(const std::vector<DataOwner>& owners, const Names& names,
           if (writes_into(user, item))
             shared.push_back({{"service", owner.name},
                               {"item", item.text()},
+                              {"volume", item.kind == StorageItem::Kind::kVolume ? item.name : ""},
                               {"shared", host.shares(item)},
                               {"code", judge_container(user, host, owner, item).name()}});
       if (shared.empty() && user.project.empty()) continue;
