@@ -58,8 +58,8 @@ def installed(host: SystemdHost) -> dict[str, bytes]:
 def shut_down(host: SystemdHost) -> None:
     """Stops every unit in the order of `poweroff`, then cuts the power."""
     host.systemctl("start", "--job-mode=replace-irreversibly", "shutdown.target", timeout=120)
-    if host.drive:
-        host.drive.sync()
+    for drive in host.drives:
+        drive.sync()
     host.power_off()
 
 

@@ -2,7 +2,7 @@
 
 It is an ext4 image that is mounted only in the host's namespace, so the mount and the loop device go with the host, however the lab ends.
 Reach its files with `host.run` or `host.path`. A power cut drops the page cache and the open journal transaction. It does not tear sectors
-or drop a drive's own write cache.
+or drop a drive's own write cache. With `data_disk_mb`, a second disk holds the folder for bind mounts.
 """
 
 import contextlib
@@ -10,6 +10,7 @@ import fcntl
 import os
 import struct
 import subprocess
+import sys
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
@@ -19,23 +20,36 @@ from polling import wait_for
 
 EXT4_IOC_SHUTDOWN, NOLOGFLUSH, LOOP_MAJOR = 0x8004587D, 2, 7
 FOLDERS = ("docker", "kith", "srv")  # below `host.dir`: Docker's data, kith's data_dir, and the folder of folders.py
+# Freezes a file system until its input closes. So a lab that is killed leaves no process blocked for ever.
+FREEZER = """
+import fcntl, sys
+FIFREEZE, FITHAW, folder = 0xC0045877, 0xC0045878, int(sys.argv[1])
+fcntl.ioctl(folder, FIFREEZE)
+try:
+    print("frozen", flush=True)
+    sys.stdin.read()
+finally:
+    fcntl.ioctl(folder, FITHAW)
+"""
 
 
 class Drive:
-    def __init__(self, host: Any, megabytes: int) -> None:
-        self.host = host
-        self.image, self.mount_point = f"{host.dir}/drive.ext4", f"{host.dir}/drive"
+    _freezer: "subprocess.Popen[bytes] | None" = None
+
+    def __init__(self, host: Any, megabytes: int, name: str = "drive", folders: tuple[str, ...] = FOLDERS) -> None:
+        self.host, self.folders = host, folders
+        self.image, self.mount_point = f"{host.dir}/{name}.ext4", f"{host.dir}/{name}"
         with open(self.image, "wb") as file:
             file.truncate(megabytes << 20)
         subprocess.run(["mkfs.ext4", "-q", "-m0", "-b4096", "-I256", "-i8192", self.image], check=True)
 
     def wait_released(self) -> None:
-        wait_for(lambda: not loop_devices(f"{self.host.lab.id}/{self.host.name}/drive.ext4"), 60, "the last boot releases the disk")
+        wait_for(lambda: not loop_devices(os.path.relpath(self.image, f"{self.host.lab.dir}/..")), 60, "the last boot releases the disk")
 
     def mount(self) -> None:
         self.wait_released()
         self.host.run("sh", "-ec", 'mkdir -p "$1"; mount -o loop,noinit_itable "$0" "$1"', self.image, self.mount_point)
-        for name in FOLDERS:
+        for name in self.folders:
             self.bind(name, f"{self.host.dir}/{name}")
 
     def bind(self, name: str, place: str) -> None:
@@ -50,6 +64,19 @@ class Drive:
         """Nothing more reaches the disk, and the host runs on."""
         with self._own_file_system() as folder:
             fcntl.ioctl(folder, EXT4_IOC_SHUTDOWN, struct.pack("I", NOLOGFLUSH))
+
+    def hang(self) -> None:
+        """Every write blocks until `resume`, or until the host is off."""
+        with self._own_file_system() as folder:
+            self._freezer = subprocess.Popen([sys.executable, "-I", "-S", "-c", FREEZER, str(folder)], pass_fds=[folder],
+                                             stdin=subprocess.PIPE, stdout=subprocess.PIPE, start_new_session=True)
+        if not self._freezer.stdout or not self._freezer.stdout.readline():
+            raise RuntimeError(f"{self.mount_point} cannot be frozen")
+
+    def resume(self) -> None:
+        if self._freezer:
+            self._freezer.communicate()
+            self._freezer = None
 
     def turn_read_only(self) -> None:
         """As ext4 does after an error, even while files are open for writing. It lasts until the next boot."""

@@ -20,7 +20,7 @@ class Faults:
         hosts = [host for host in hosts if host.init]
         self.each(lambda host: host.unplug(), hosts)
         # Before the processes end, because unmounting a container's overlay syncs the disk below it.
-        self.each(lambda host: host.drive and host.drive.fail(), hosts)
+        self.each(lambda host: [drive.fail() for drive in host.drives], hosts)
         self.each(lambda host: host.halt(), hosts)
         # Sockets that are still closing keep a dead host's network stack alive.
         self.each(lambda host: host.remove_cable(), hosts)

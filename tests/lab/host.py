@@ -61,6 +61,11 @@ class Host:
         os.makedirs(self.dir)
         self.procs = lab.cgroups.add(name)
         self.drive = Drive(self, lab.disk_mb) if lab.disk_mb else None
+        self.data_drive = Drive(self, lab.data_disk_mb, "data-drive", ("srv",)) if lab.data_disk_mb else None
+
+    @property
+    def drives(self):
+        return [drive for drive in (self.drive, self.data_drive) if drive]
 
     @property
     def binary(self):
@@ -75,8 +80,8 @@ class Host:
 
     def _boot(self):
         self.init = self.lab._init(self.name)
-        if self.drive:
-            self.drive.mount()
+        for drive in self.drives:
+            drive.mount()
 
     def path(self, inside: str | Path) -> Path:
         """Where the lab finds an absolute path of this host."""
@@ -138,6 +143,8 @@ class Host:
         self.agent = self.dockerd = None
         if self.init:
             self.init.kill()
+            for drive in self.drives:
+                drive.resume()
             self.lab.cgroups.thaw_all(self.name)
             for process in self.spawned:  # process 1 is not gone before its namespace is empty, of our zombies too
                 process.wait()

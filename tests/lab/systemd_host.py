@@ -75,8 +75,8 @@ class SystemdHost(Host):
         cgroup = self.cgroup / f"boot{self.boots}"
         cgroup.mkdir(parents=True)
         visible = [folder for folder in (REPO, str(cache_folder()), self.lab.dir) if os.path.isdir(folder)]
-        if self.drive:
-            self.drive.wait_released()
+        for drive in self.drives:
+            drive.wait_released()
         self.init = self.lab._init(self.name, self.dir, str(cgroup), SYSTEMD, *visible, script="systemd_init.py")
         pidfd = os.pidfd_open(self.init.pid)
         self.watchdog = subprocess.Popen([sys.executable, "-I", "-S", "-c", WATCHDOG, str(pidfd)], stdin=subprocess.PIPE,

@@ -17,6 +17,7 @@ CLONE_NEWCGROUP = 0x02000000
 MS_REMOUNT, MS_REC = 32, 16384
 UNIT_FOLDERS = {"etc": "/etc/systemd/system", "usr": "/usr/lib/systemd/system"}
 DRIVE_FOLDERS = {"docker": "/var/lib/docker", "kith": "/var/lib/kith", "srv": "/var/data"}
+SPARE_FOLDER = "/var/spare"  # on the system disk of a host that has a data disk
 DEVICES = {"null": (1, 3), "zero": (1, 5), "full": (1, 7), "random": (1, 8), "urandom": (1, 9), "tty": (5, 0)}
 
 
@@ -27,11 +28,11 @@ def enter_cgroup(cgroup: Path) -> None:
         raise OSError(ctypes.get_errno(), "unshare the cgroup namespace")
 
 
-def mount_drive(folder: Path) -> None:
-    """The disk of drives.py, if the host has one. The host's own /dev has no loop devices, so this comes first."""
-    if (folder / "drive.ext4").exists():
-        (folder / "drive").mkdir(exist_ok=True)
-        subprocess.run(["mount", "--no-mtab", "-o", "loop,noinit_itable", folder / "drive.ext4", folder / "drive"], check=True)
+def mount_drives(folder: Path) -> None:
+    """The disks of drives.py, if the host has any. The host's own /dev has no loop devices, so this comes first."""
+    for image in folder.glob("*drive.ext4"):
+        image.with_suffix("").mkdir(exist_ok=True)
+        subprocess.run(["mount", "--no-mtab", "-o", "loop,noinit_itable", image, image.with_suffix("")], check=True)
 
 
 def mount_kernel_folders() -> None:
@@ -72,9 +73,9 @@ def mount_disk(folder: Path, visible: list[str]) -> None:
         mount(f"/proc/self/fd/{descriptor}".encode(), path.encode(), flags=MS_BIND | MS_REC)
 
 
-def bind_drive(drive: Path) -> None:
+def bind_drive(drive: Path, places: dict[str, str]) -> None:
     """Before systemd starts an enabled unit that uses these folders."""
-    for name, place in DRIVE_FOLDERS.items():
+    for name, place in places.items():
         for path in (drive / name, Path(place)):
             path.mkdir(exist_ok=True)
         (drive / name).chmod(0o755 if name == "srv" else 0o700)
@@ -85,11 +86,14 @@ def main(hostname: str, folder: str, cgroup: str, systemd: str, *visible: str) -
     if os.getpid() != 1:
         raise SystemExit("systemd_init.py runs only as process 1 of a lab host")
     enter_cgroup(Path(cgroup))
-    mount_drive(Path(folder))
+    mount_drives(Path(folder))
     mount_kernel_folders()
     mount_disk(Path(folder), list(visible))
-    if Path(folder, "drive").exists():
-        bind_drive(Path(folder, "drive"))
+    if Path(folder, "data-drive").exists():
+        bind_drive(Path(folder, "drive"), DRIVE_FOLDERS | {"srv": SPARE_FOLDER})
+        bind_drive(Path(folder, "data-drive"), {"srv": DRIVE_FOLDERS["srv"]})
+    elif Path(folder, "drive").exists():
+        bind_drive(Path(folder, "drive"), DRIVE_FOLDERS)
     replace_resolv_conf()
     new_boot_id()
     hide_br_netfilter()
