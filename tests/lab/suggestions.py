@@ -17,7 +17,7 @@ from host import Host
 LIMIT_S = 90
 _COMMAND = r"(?:cd [^`\n]+ && )?(?:kith|docker|systemctl) "
 _SUGGESTION = re.compile(rf"`({_COMMAND}[^`]+)`|^ {{2,}}({_COMMAND}[^`\n]+)$", re.M)
-_PLACEHOLDER = re.compile(r"(?<= )[A-Z]{2,}(?= |$)|\{\w+\}|<\w+>")
+PLACEHOLDER = re.compile(r"(?<= )[A-Z]{2,}(?= |$)|\{\w+\}|<\w+>")
 # Swarm's commands go to the host's agent, and Docker's others to its engine.
 _SHELL = """
 kith() { "$KITH" "$@"; }
@@ -44,7 +44,7 @@ def find(text: str, part: str) -> str:
     """The first suggested command that contains `part`. It must be complete."""
     found = [command for command in commands(text) if part in command]
     assert found, f"no command with '{part}' is suggested in: {text}"
-    assert not _PLACEHOLDER.search(found[0]), f"`{found[0]}` has a placeholder, so it cannot run as printed"
+    assert not PLACEHOLDER.search(found[0]), f"`{found[0]}` has a placeholder, so it cannot run as printed"
     return found[0]
 
 
@@ -68,7 +68,8 @@ def attempt(host: Host, script: str, folder: str = "/", limit: float = LIMIT_S, 
             os.killpg(process.pid, signal.SIGKILL)  # not awaited: a hung disk may hold it
             status = None
         output.seek(0)
-        return Outcome(status, output.read().decode(errors="replace"))
+        text = output.read().decode(errors="replace")
+    return Outcome(status, text)
 
 
 def run(host: Host, script: str, folder: str = "/", limit: float = LIMIT_S, answer: str = "") -> str:

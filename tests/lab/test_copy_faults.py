@@ -8,6 +8,7 @@ import shutil
 import signal
 import time
 
+import suggestions
 from cases import case, down
 from copies import (copier_pid, copies_folder, freezer_state, full, is_frozen, kept, metric, mount_small_disk, on_host, rows,
                     volume_path, wait_standby, warnings)
@@ -197,9 +198,9 @@ def no_copy_does_not_start_empty_in_place_of_a_removed_standby(lab):
     wait_for(lambda: down(second, "h1"), 30, "the primary is seen to be down")
     shutil.rmtree(copies_folder(second) / "copy-db")
     done = second.cli("move", "--no-copy", "db.1", "h2", check=False, timeout=60)
-    assert done.returncode == 1 and "kith volume rm --force --node HOST db" in done.stderr, done
+    assert done.returncode == 1, done
     assert not second.engine.containers("db")
-    second.cli("volume", "rm", "--force", "--node", "h2", "db")
+    suggestions.follow(second, done.stderr, "kith volume rm")
     assert "starts empty" in second.cli("move", "--no-copy", "db.1", "h2", timeout=60)
     assert second.engine.running("db") == 1
 
@@ -219,9 +220,9 @@ def a_standby_stays_promotable_during_the_first_copy_of_an_added_volume(lab):
     assert "its copy on h2 is not complete yet" in warnings(second)
     first.power_off()
     kill_agent(second)  # the next copier has to read the copy before it promotes it
-    waits(second, "db", "`kith move --no-copy db.1 h2` starts it on the standby copy of volume db, with volume media empty")
+    why = waits(second, "db", "`kith move --no-copy db.1 h2` starts it on the standby copy of volume db, with volume media empty")
     wait_for(lambda: metric(second, "kith_volume_copy_lag_seconds"), 30, "the new copier reports its copy")
-    said = second.cli("move", "--no-copy", "db.1", "h2", timeout=60)
+    said = suggestions.follow(second, why, "kith move")
     assert "The copy of db on h2 is" in said and "no whole standby copy of media" in said, said
     assert reads(lab, "db", hosts=[second]) == ("h2", "years")
     assert not list(volume_path(second, "media").iterdir()) and [name.split("@")[0] for name, _ in kept(second)] == ["media"]

@@ -7,6 +7,7 @@ import subprocess
 
 import images
 import release
+import suggestions
 from cases import case, wait_known
 from copies import kept, mount_small_disk, rows, volume_path
 from databases import Postgres
@@ -178,8 +179,8 @@ def restoring_a_conflict_does_not_drop_an_overwritten_move(lab):
     lab.heal("h2")
     found = wait_for(lambda: conflicts(second).get("service/app"), 30, "the move is overwritten", every=0.3)
     done = second.cli("conflicts", "restore", found, check=False)
-    assert done.returncode == 1 and "kith move --no-copy app.1 h2" in done.stderr and conflicts(second), done
-    second.cli("move", "--no-copy", "app.1", "h2", timeout=60)
+    assert done.returncode == 1 and conflicts(second), done
+    suggestions.follow(second, done.stderr, "kith move --no-copy app.1 h2")
     second.cli("conflicts", "restore", found)
 
 

@@ -31,9 +31,9 @@ def waits(host, service, why):
     def said():
         text = host.kith_docker("service", "ps", "--no-trunc", "--format", "{{.Error}}", service)
         assert why in text, text
-        return True
+        return text
 
-    wait_for(said, 30, f"{service} says why it waits", every=0.3)
+    return wait_for(said, 30, f"{service} says why it waits", every=0.3)
 
 
 def remove(lab, service, hosts=None):
