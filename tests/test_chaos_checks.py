@@ -8,8 +8,10 @@ from pathlib import Path
 sys.path.insert(0, str(Path(__file__).parent / "lab"))
 
 import chaos_checks as checks  # noqa: E402
+import suggestions  # noqa: E402
 from chaos_events import KINDS, plan  # noqa: E402
-from chaos_history import PROTECTED, SERVICES, Attempt, Event, History, Snapshot, Status, Stored, Usage, Write  # noqa: E402
+from chaos_history import (PROTECTED, SERVICES, Attempt, Command, Event, History, Sighting, Snapshot, Status, Stored, Usage,  # noqa: E402
+                           Write)
 
 HOSTS = ["h1", "h2", "h3"]
 ALL_UP = dict.fromkeys(SERVICES, "up")
@@ -132,11 +134,82 @@ class StatusIsTrue(Check):
             self.passes(self.said(at, ALL_UP))
         self.passes(self.said(150, ALL_UP | {"db": "down"}))
 
+    def test_trouble_in_another_project_excuses_nothing(self):
+        self.fails(self.said(150, ALL_UP | {"wiki": "down"}))
+
     def test_a_host_answers_only_for_the_time_in_which_it_was_plugged_in(self):
         for at in (150, 189):
             self.passes(self.said(at, ALL_UP, event(unplugged=["h2"])))
         self.fails(self.said(190, ALL_UP, event(unplugged=["h2"])))
         self.fails(self.said(150, ALL_UP, event(unplugged=["h1"])))
+
+
+class ProtectedIsTrue(Check):
+    check = staticmethod(checks.protected_is_true)
+
+    @staticmethod
+    def claim(at, project="chaos", **lags):
+        return [Status(at, "h2", lags=lags, protected=[project])]
+
+    def test_the_lag_has_a_bound(self):
+        self.passes(history(statuses=self.claim(100, db=35, wiki=92)))
+        self.fails(history(statuses=self.claim(100, db=36)), "with a lag of 36 s for db")
+
+    def test_a_loss_has_a_bound_even_if_no_lag_was_shown(self):
+        def lost(statuses):
+            return history(event(), writes=[row(50), row(99)], statuses=statuses)
+
+        self.assertTrue(checks.writes_are_kept(lost(self.claim(90))).passed)
+        self.fails(lost(self.claim(90)), "db lost a write of 50 s")
+        for statuses in (self.claim(85), self.claim(90, "wiki"), self.claim(150)):
+            self.passes(lost(statuses))
+        recorded = lost(self.claim(90))
+        recorded.stored["db"].rows = ["key-50"]
+        self.passes(recorded)
+
+    def test_a_lasting_fault_ends_it(self):
+        self.fails(history(event(unprotected_until=150), statuses=self.claim(136)), "h2 still called chaos protected 36 s after")
+        for at in (135, 151):
+            self.passes(history(event(unprotected_until=150), statuses=self.claim(at)))
+        self.passes(history(event(), statuses=self.claim(140)))
+
+
+class Owner(Check):
+    check = staticmethod(checks.the_owner_is_right)
+
+    def test_replaced_content_that_returns_fails_once(self):
+        seen = [Sighting(at, "uploads", "new", found) for at, found in enumerate(("new", "old", "old", "new"))]
+        self.passes(history(sightings=seen[:1]))
+        self.assertEqual(self.check(history(sightings=seen)).findings, [checks.Finding("uploads at 1 s: old instead of new")])
+
+
+class Commands(Check):
+    check = staticmethod(checks.commands_work)
+
+    @staticmethod
+    def ran(line, status):
+        return history(commands=[Command(5, "h1", line, status, "no such host")])
+
+    def test_a_command_must_end_and_succeed(self):
+        self.passes(self.ran("kith start", 0))
+        self.fails(self.ran("kith start", 1), "exited with 1 on h1 at 5 s: no such host")
+        self.fails(self.ran("kith start", None), "hung")
+
+    def test_doctor_may_report_a_fault(self):
+        self.passes(self.ran("kith doctor", 1))
+        for status in (2, None):
+            self.fails(self.ran("kith doctor", status))
+
+    def test_a_suggestion_has_no_placeholder(self):
+        self.passes(history(statuses=[Status(1, "h1", warnings=["HOST is down. Run `kith move db.1 h2`"])]))
+        self.fails(history(statuses=[Status(1, "h1", problems=["Run `kith move db.1 HOST`"])]), "placeholder")
+
+    def test_suggestions_are_found_in_a_message(self):
+        text = "`eager` waits. Run `kith move\n  db.1 h2`, or `docker stop NAME`:\n  kith start --alone\nkith is up. `kith move db.1 h2`"
+        self.assertEqual(suggestions.commands(text), ["kith move db.1 h2", "docker stop NAME", "kith start --alone"])
+        self.assertEqual(suggestions.find(text, "--alone"), "kith start --alone")
+        for part in ("docker stop", "kith eject"):
+            self.assertRaises(AssertionError, suggestions.find, text, part)
 
 
 class NoHarm(Check):
@@ -246,6 +319,7 @@ class Plan(unittest.TestCase):
         self.assertEqual({step.kind for steps in plans for step in steps}, set(KINDS))
         for steps in plans:
             self.assertEqual(sum(step.hurried_s is not None for step in steps[1:]), 4)
+            self.assertTrue(all(step.hurried_s is None for step in steps if KINDS[step.kind].calm))
             self.assertNotIn("upgrade", [step.kind for step in steps[1:]])
             self.assertTrue(all(KINDS[step.kind].witness for step in steps if step.host == "h3"))
 

@@ -17,21 +17,20 @@ from pathlib import Path
 import images
 import outside
 import release
+import versions
 from chaos_checks import CHECKS
 from chaos_client import Users
-from chaos_events import AFTER_UPGRADE, KINDS, Scene, Step, perform, plan
-from chaos_history import PROTECTED, Event, History, Usage
+from chaos_events import KINDS, plan
+from chaos_history import PROTECTED, History, Usage
+from chaos_scene import Scene, Step, recovers
 from chaos_snapshots import Snapshots
 from chaos_workload import DISK_MB, IMAGES, NO_ANSWER, Cluster
 from downloads import Unavailable
 from host import REPO
 from lab import Lab
-from polling import wait_for
 from runner import positive
 
 LOGS = Path(REPO, "build", "logs", "chaos")
-RECOVERY_S = 150
-STEADY_S = 6  # longer than kith takes to notice a fault, and the users to see that
 
 
 def describe(step: Step) -> str:
@@ -39,42 +38,23 @@ def describe(step: Step) -> str:
             + ("" if step.hurried_s is None else f", {step.hurried_s} s after the event before"))
 
 
-def recovers(history: History, users: Users) -> bool:
-    last_trouble, problems = history.now(), list[str]()
-
-    def steady() -> bool:
-        nonlocal last_trouble, problems
-        if found := users.problems():
-            last_trouble, problems = history.now(), found
-        return history.now() - last_trouble >= STEADY_S
-
-    try:
-        wait_for(steady, RECOVERY_S + STEADY_S, every=0.5)
-    except AssertionError:
-        history.unhealed = problems
-    history.say(f"  not recovered after {RECOVERY_S} s" if history.unhealed else f"  recovered: {', '.join(users.cluster.containers())}")
-    return not history.unhealed
-
-
-def run_steps(cluster: Cluster, users: Users, snapshots: Snapshots, steps: list[Step]) -> None:
+def run_steps(cluster: Cluster, users: Users, steps: list[Step]) -> None:
     """Ends early if the cluster does not recover, because further events would show nothing."""
     history = cluster.history
     for number, (step, following) in enumerate(zip(steps, [*steps[1:], None]), 1):
-        event = Event(step.kind, step.host, calm=step.hurried_s is None, before=cluster.containers(), survivors=users.forecast())
-        history.events.append(event)
-        history.say(f"{number}. {describe(step)}; forecast to survive: {', '.join(event.survivors) or 'nothing'}")
+        history.say(f"{number}. {describe(step)}")
         pause = following.hurried_s if following else None
-        scene = Scene(cluster, users, step, event, next_is_hurried=pause is not None)
+        scene = Scene(cluster, users, step, next_is_hurried=pause is not None)
         try:
-            perform(scene)
-            if step == AFTER_UPGRADE:
-                snapshots.set_up()
+            scene.perform(KINDS[step.kind])
             if pause is not None:
                 scene.last(pause)
-            elif not recovers(history, users):
-                return
+            elif recovers(users):
+                scene.read_on()
         finally:
-            event.after = cluster.containers()
+            history.events[-1].after = cluster.containers()
+        if history.unhealed:
+            return
 
 
 def usage(cluster: Cluster) -> dict[str, Usage]:
@@ -90,15 +70,14 @@ def record(cluster: Cluster, steps: list[Step]) -> None:
     if steps[0].kind == "upgrade":
         for host in cluster.hosts:
             host.binary = release.last_binary()
-    cluster.start(with_labels=steps[0].kind == "upgrade")
+    cluster.start()
     history.say("deployed")
     with users.at_work():
-        if cluster.is_project:
-            snapshots.set_up()
-        if not recovers(history, users):
+        snapshots.set_up()
+        if not recovers(users):
             raise RuntimeError(f"before the first event: {'; '.join(history.unhealed)}")
         history.first_usage = {host.name: cluster.usage(host) for host in cluster.hosts}
-        run_steps(cluster, users, snapshots, steps)
+        run_steps(cluster, users, steps)
         if not history.unhealed:
             snapshots.take_last()
     history.last_usage = usage(cluster)
@@ -131,17 +110,18 @@ def keep_logs(cluster: Cluster, folder: Path) -> None:
 def run(steps: list[Step], hosts: int, logs: Path) -> list[bool]:
     """Whether each check passed. A run that breaks off counts as one failure."""
     outside.programs()
+    versions.compose()
     for name in IMAGES:
         images.archive(name)
     if steps[0].kind == "upgrade":
         release.last_binary()  # built before the clock starts
-    with Lab(hosts, systemd=True, disk_mb=DISK_MB) as lab:
+    with Lab(hosts, systemd=True, disk_mb=DISK_MB, data_disk_mb=DISK_MB) as lab:
         cluster = Cluster(lab, History(lab.names, majority=hosts > 2))
         print(f"second 0 is {cluster.history.began}", flush=True)
         try:
             record(cluster, steps)
             results = judge(cluster.history)
-        except Exception:
+        except (Exception, SystemExit):  # an interrupted run keeps its logs too
             print(f"FAILED  the run broke off\n{traceback.format_exc()}")
             results = [False]
         if not all(results):
@@ -172,8 +152,6 @@ def main() -> int:
     if not chosen:
         parser.error("--skip leaves no kind of event")
     steps = plan(asked.seed, asked.events, [f"h{number + 1}" for number in range(asked.hosts)], chosen)
-    if steps[0].kind == "upgrade":
-        steps.insert(1, AFTER_UPGRADE)
     print(f"seed {asked.seed}, {asked.hosts} hosts, {len(steps)} events", flush=True)
     if asked.plan:
         print("\n".join(f"{number}. {describe(step)}" for number, step in enumerate(steps, 1)))

@@ -5,11 +5,14 @@ import math
 from collections.abc import Callable, Iterator
 from typing import NamedTuple
 
-from chaos_history import PROXY, ROUTES, Attempt, Event, History, Snapshot, Status, Stored, Write
+import suggestions
+from chaos_history import PROJECTS, ROUTES, SERVICES, STACK, Attempt, Event, History, Snapshot, Status, Stored, Write
 
 FENCE_S = 20  # a lease; docs/design/leases.md
 STATUS_LATE_S = 30
 CLIENT_NOTICES_S = 5  # after a service is up: a request's timeout, the proxy's DNS cache, and the next attempt
+PROOF_S = 30 + 5  # "protected" expires, and the other hosts hear of that
+VERDICTS = ("kith status", "kith doctor")  # they exit with 1 when they report a fault
 MEMORY_MB = 64  # of the agent, and of the copier
 DISK_GROWTH_MB = 100
 FOR_SNAPSHOTS_MB = 220  # the workload has 132 MB of images that no registry has, and starts with 30 MB of data
@@ -63,7 +66,7 @@ def _may_be_lost(history: History, write: Write) -> bool:
 
 def _holds(data: dict[str, Stored]) -> Callable[[Write], bool]:
     keys = {service: {"file": set(stored.files), "row": set(stored.rows)} for service, stored in data.items()}
-    return lambda write: write.key in keys[write.service][write.kind]
+    return lambda write: write.service in keys and write.key in keys[write.service][write.kind]
 
 
 def _missing_writes(history: History, service: str) -> Iterator[Finding]:
@@ -80,7 +83,7 @@ def _damage(data: dict[str, Stored]) -> Iterator[Finding]:
             yield Finding(f"the data of {service} cannot be read: {stored.unreadable}")
         if stored.damage:
             yield Finding(f"{service} fails its integrity check: {stored.damage}")
-    for route in ROUTES.values():
+    for route in (one for one in ROUTES.values() if one.rows in data):
         files, rows = data[route.files], data[route.rows]
         if not files.unreadable and (orphans := sorted(set(rows.rows) - set(files.files))):
             yield Finding(f"{len(orphans)} rows of {route.rows} have no file in {route.files}, such as {orphans[0]}")
@@ -115,7 +118,7 @@ def forecast_is_true(history: History) -> Verdict:
     findings, promises = [], 0
     for event, until in zip(history.events, [*(one.start for one in history.events[1:]), math.inf]):
         for name, route in ROUTES.items():
-            if not {PROXY, *route} <= set(event.survivors):
+            if not route.services <= set(event.survivors):
                 continue
             promises += 1
             for outage in outages(history.attempts, name):
@@ -135,16 +138,69 @@ def _failed_for(history: History, outage: Outage, status: Status) -> float:
 def status_is_true(history: History) -> Verdict:
     findings, judged = [], 0
     for route in ROUTES:
+        services = PROJECTS[ROUTES[route].project].services
         for outage in outages(history.attempts, route):
             late = [one for one in history.statuses
                     if one.at <= outage.end - CLIENT_NOTICES_S and _failed_for(history, outage, one) >= STATUS_LATE_S]
             judged += len(late)
-            if wrong := [one for one in late if set(one.states.values()) == {"up"}]:
+            if wrong := [one for one in late if all(one.states.get(service) == "up" for service in services)]:
                 hosts = ", ".join(sorted({one.host for one in wrong}))
                 findings.append(Finding(f"{route} failed from {outage.start:.0f} to {outage.end:.0f} s, but from {wrong[0].at:.0f} to "
                                         f"{wrong[-1].at:.0f} s status on {hosts} said that every service is up; "
                                         f"it had {len(wrong[-1].warnings)} warnings"))
     return Verdict(f"{judged} answers in long outages", findings)
+
+
+def _claims(history: History, project: str, start: float, end: float) -> list[Status]:
+    return [one for one in history.statuses if project in one.protected and start < one.at <= end]
+
+
+def _lost_while_protected(history: History) -> Iterator[Finding]:
+    """Whatever lag kith showed. A claim counts only while the write's container ran: later ones are about its successor."""
+    kept, last_seen, oldest = _holds(history.stored), dict[str, float](), dict[str, Write]()
+    for write in sorted(history.writes, key=lambda one: one.ended):
+        last_seen[write.container] = write.ended
+        if not kept(write) and not history.stored[write.service].unreadable:
+            oldest.setdefault(write.container, write)
+    for container, write in oldest.items():
+        if claims := _claims(history, SERVICES[write.service], write.ended + PROOF_S, last_seen[container]):
+            yield Finding(f"{write.service} lost a write of {write.ended:.0f} s, although {claims[-1].host} called it protected "
+                          f"at {claims[-1].at:.0f} s")
+
+
+def protected_is_true(history: History) -> Verdict:
+    findings = list(_lost_while_protected(history))
+    for service, project in SERVICES.items():
+        if late := [one for one in _claims(history, project, 0, math.inf) if one.lags.get(service, 0) > PROOF_S]:
+            findings.append(Finding(f"{late[-1].host} called {project} protected at {late[-1].at:.0f} s, "
+                                    f"with a lag of {late[-1].lags[service]:.0f} s for {service}"))
+    for event in history.events:
+        if claims := _claims(history, STACK, event.start + PROOF_S, event.unprotected_until):
+            findings.append(Finding(f"{', '.join(sorted({one.host for one in claims}))} still called {STACK} protected "
+                                    f"{claims[-1].at - event.start:.0f} s after {_name(event)}"))
+    return Verdict(f"{sum(len(one.protected) for one in history.statuses)} claims", findings)
+
+
+def the_owner_is_right(history: History) -> Verdict:
+    first = {(one.what, one.found): one for one in reversed(history.sightings) if one.found != one.expected}
+    return Verdict(f"{len(history.sightings)} sightings",
+                   [Finding(f"{one.what} at {one.at:.0f} s: {one.found} instead of {one.expected}") for one in reversed(first.values())])
+
+
+def suggested(statuses: list[Status]) -> dict[str, str]:
+    """The commands in these answers, each with a host that printed it."""
+    texts = {text: one.host for one in statuses for text in (*one.problems, *one.warnings)}
+    return {command: host for text, host in texts.items() for command in suggestions.commands(text)}
+
+
+def commands_work(history: History) -> Verdict:
+    findings = [Finding(f"{host} suggested `{command}`, which has a placeholder")
+                for command, host in suggested(history.statuses).items() if suggestions.PLACEHOLDER.search(command)]
+    for one in history.commands:
+        if one.status != 0 and not (one.status == 1 and one.line.startswith(VERDICTS)):
+            result = "hung" if one.status is None else f"exited with {one.status}"
+            findings.append(Finding(f"`{one.line}` {result} on {one.host} at {one.at:.0f} s: {' '.join(one.output.split())[-300:]}"))
+    return Verdict(f"{len(history.commands)} commands", findings)
 
 
 def no_harm(history: History) -> Verdict:
@@ -186,8 +242,8 @@ def _gaps(history: History, snapshot: Snapshot) -> Iterator[Finding]:
     """Its instant is no earlier than its listed time, nor than any write in it. Writes that a failover lost are judged elsewhere."""
     has, kept = _holds(snapshot.stored), _holds(history.stored)
     instant = max([snapshot.at, *(one.begun for one in history.writes if has(one))])
-    if missing := [one for one in history.writes
-                   if one.ended < instant and kept(one) and not has(one) and not _on_the_other_side(history, snapshot, one)]:
+    if missing := [one for one in history.writes if one.service in snapshot.stored
+                   and one.ended < instant and kept(one) and not has(one) and not _on_the_other_side(history, snapshot, one)]:
         yield Finding(f"it lacks {len(missing)} writes from before {instant:.2f} s, such as the {missing[0].kind} {missing[0].key} "
                       f"that {missing[0].service} acknowledged at {missing[0].ended:.2f} s")
 
@@ -205,4 +261,5 @@ def snapshots_restore(history: History) -> Verdict:
 
 CHECKS: dict[str, Callable[[History], Verdict]] = {
     "writes": writes_are_kept, "one writer": one_writer, "the forecast is true": forecast_is_true,
-    "status is true": status_is_true, "no harm": no_harm, "it heals": it_heals, "snapshots restore": snapshots_restore}
+    "status is true": status_is_true, "protected is true": protected_is_true, "the owner is right": the_owner_is_right,
+    "commands work": commands_work, "no harm": no_harm, "it heals": it_heals, "snapshots restore": snapshots_restore}

@@ -9,33 +9,33 @@ import threading
 from collections.abc import Callable, Iterator
 
 from chaos_checks import outages
-from chaos_history import PROTECTED, PROXY, ROUTES, SERVICES, Attempt, Status, Write
-from chaos_workload import FLOATING, NO_ANSWER, STACK, UPLOADS, Cluster
+from chaos_history import PROJECTS, PROTECTED, PROXY, ROUTES, SERVICES, STACK, Attempt, Status, Write
+from chaos_workload import NO_ANSWER, UPLOADS, WIKI_DATA, Cluster, short_name
 from docker_http import Engine
 from linux import socket_in
 from systemd_host import SystemdHost
 
-LAN_EVERY_S, LOCAL_EVERY_S, STATUS_EVERY_S = 1, 2, 2
+LAN_EVERY_S, LOCAL_EVERY_S, STATUS_EVERY_S = 1, 3, 2
 TIMEOUT_S = 3
 VOTER_SILENT_S = 20  # after an agent starts
 SURVIVES = ("yes", "degraded")
-VOLUMES = {UPLOADS: "app", f"{STACK}_db": "db", f"{STACK}_notes": "notes"}
+VOLUMES = {UPLOADS: "app", f"{STACK}_db": "db", f"{STACK}_notes": "notes", WIKI_DATA: "wiki"}
 
 
 class Refused(Exception):
     """An answer that acknowledges nothing."""
 
 
-def post(init_pid: int, address: str, path: str) -> tuple[str, str]:
+def post(init_pid: int, address: tuple[str, int], path: str) -> tuple[str, str]:
     """From the network namespace of that process. Returns the host and the container that acknowledged the write."""
     with socket_in(init_pid) as peer:
         peer.settimeout(TIMEOUT_S)
-        peer.connect((address, 80))
+        peer.connect(address)
         peer.sendall(f"POST {path} HTTP/1.0\r\nContent-Length: 0\r\n\r\n".encode())
         with http.client.HTTPResponse(peer) as answer:
             answer.begin()
             body = answer.read().decode(errors="replace").strip()
-    if answer.status != 200 or not (writer := re.fullmatch(r"(\w+)/(\w+)", body)):
+    if answer.status != 200 or not (writer := re.fullmatch(r"(\w+)/([\w-]+)\S*", body)):
         raise Refused(f"{answer.status} {answer.reason if body.startswith('<') else ' '.join(body.split())[:120]}")
     return writer[1], writer[2]
 
@@ -82,11 +82,11 @@ class Users:
 
     def _write(self, init_pid: int, address: str, route: str) -> str:
         """Stores a file and then its row. Returns the error, if any."""
-        key = f"key-{next(self._numbers)}"
-        for kind, service in zip(("file", "row"), ROUTES[route]):
+        key, (project, path, files, rows) = f"key-{next(self._numbers)}", ROUTES[route]
+        for kind, service in (("file", files), ("row", rows)):
             begun = self.history.now()
             try:
-                host, container = post(init_pid, address, f"/{route}/{kind}/{key}")
+                host, container = post(init_pid, (address, PROJECTS[project].port), f"/{path}/{kind}/{key}")
             except (OSError, http.client.HTTPException, Refused) as error:
                 return f"{kind}: {error}"
             self.history.writes.append(Write(service, kind, key, begun, self.history.now(), host, container))
@@ -94,7 +94,7 @@ class Users:
 
     def _write_from_lan(self, route: str) -> None:
         begun, failed = self.history.now(), self.fails(route)
-        attempt = Attempt(route, begun, self._write(self.cluster.lab.switch.pid, FLOATING, route))
+        attempt = Attempt(route, begun, self._write(self.cluster.lab.switch.pid, PROJECTS[ROUTES[route].project].address, route))
         self.history.attempts.append(attempt)
         self._attempts[route] = attempt
         if attempt.error and not failed:
@@ -115,14 +115,13 @@ class Users:
         agent, status = Engine(host.kith_socket, TIMEOUT_S), Status(self.history.now(), host.name)
         try:
             metrics = agent.raw("GET", "/metrics")[1].decode()
-            services, own, nodes = (agent.get(f"/kith/v1/{name}") for name in ("health", "status", "nodes"))
-            projects = agent.get("/kith/v1/projects") if self.cluster.is_project else []
+            services, own, nodes, projects = (agent.get(f"/kith/v1/{name}") for name in ("health", "status", "nodes", "projects"))
         except NO_ANSWER:
             self._latest.pop(host.name, None)
             return None
         status.warnings = own["warnings"]
         for service in services:
-            name = service["name"].removeprefix(f"{STACK}_")
+            name = short_name(service["name"])
             status.states[name], status.survival[name] = service["state"], service["survival"]
             if service["state"] != "up":
                 status.problems.append(f"{name} is {service['state']}. {service['reason']}".strip())
@@ -132,9 +131,10 @@ class Users:
         status.problems += [f"{node['name']} is {node['state']}" for node in nodes
                             if node["state"] != "ready" and self.cluster.lab[node["name"]] in self.cluster.data_hosts]
         current = dict(_samples(metrics, "kith_volume_copies_current", "slot"))
-        slots = [project["slot"] for project in projects] or [f"{STACK}_{name}.1" for name in PROTECTED]
+        slots = sorted({project["slot"] for project in projects})
         status.problems += [f"{slot} has no current standby" for slot in slots if current.get(slot, 0) < 2]
         status.problems += [project["summary"] for project in projects if project["protection"] != "protected"]
+        status.protected = [project["name"] for project in projects if project["protection"] == "protected"]
         status.lags = {VOLUMES[volume]: lag for volume, lag in _samples(metrics, "kith_volume_copy_lag_seconds", "volume")
                        if volume in VOLUMES}
         if self._agents.get(host.name, ("", 0))[0] != own["started"]:
@@ -146,7 +146,8 @@ class Users:
     def forecast(self) -> list[str]:
         """The services that any host, asked now, says would survive the loss of a host."""
         statuses = [status for status in self.cluster.lab.each(self._read_status) if status]
-        return sorted({name for status in statuses for name, survival in status.survival.items() if survival in SURVIVES})
+        return sorted({name for status in statuses for name, survival in status.survival.items()
+                       if survival in SURVIVES or SERVICES.get(name) in status.protected})
 
     def problems(self) -> list[str]:
         """Empty once the client is served, every host says that all is up and protected, and every voter can vote."""

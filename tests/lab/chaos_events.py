@@ -1,89 +1,24 @@
 """The events of a chaos run, and the plan that a seed draws from them. Each event causes a fault, lets it last, and repairs it."""
 
-import dataclasses
-import enum
+import contextlib
 import functools
 import os
 import random
-import subprocess
-from collections.abc import Callable, Sequence
-from typing import NamedTuple
+from collections.abc import Callable, Iterator, Sequence
 
-from chaos_client import VOTER_SILENT_S, Users
-from chaos_history import PROTECTED, ROUTES, SERVICES, Event
-from chaos_workload import ALBUM_FILES, STACK, UPLOADS, Cluster
+import chaos_owner
+from chaos_history import PROJECTS, PROTECTED, ROUTES, STACK
+from chaos_scene import COLD_S, STAYS_OFF, TAKEOVER_S, UNFIT_S, Kind, Loss, Scene, Step
+from chaos_workload import ALBUM_FILES, FOLDER, UPLOADS
 from copies import full
+from drives import Drive
 from polling import wait_for
 from systemd_host import DATA_FOLDER, SystemdHost
 
-# How long the client may fail. docs/design/chaos.md names the sources.
-TAKEOVER_S = 30 + 15  # the lease, and the start of the application
-UNFIT_S = 30 + TAKEOVER_S  # the host is alive, so kith first waits for it
-COLD_S = VOTER_SILENT_S + TAKEOVER_S  # every agent has just started
-COMMAND_S = 120
 MOST_HURRIED_S = 10
+QUIET_S = (42, 50)  # long enough for "protected" to expire
+COPIER_PORT = 7120
 GARBAGE = b"damaged " * 64
-
-
-class Loss(enum.Enum):
-    """Whether the event loses its hosts without warning, which may cost writes."""
-
-    NONE = enum.auto()
-    AT_ONCE = enum.auto()
-    ANY_TIME = enum.auto()  # at some moment while the fault lasts
-
-
-class Step(NamedTuple):
-    kind: str
-    host: str
-    seconds: float  # that the fault lasts at least
-    dice: int  # seeds the event's own choices
-    hurried_s: float | None  # it begins this long after the repair of the one before; None: once the cluster has recovered
-
-
-@dataclasses.dataclass
-class Scene:
-    """What an event acts on. It corrects those fields of `event` that depend on its own choices."""
-
-    cluster: Cluster
-    users: Users
-    step: Step
-    event: Event
-    next_is_hurried: bool
-
-    def __post_init__(self) -> None:
-        self.lab, self.history = self.cluster.lab, self.cluster.history
-        self.host: SystemdHost = self.lab[self.step.host]
-        self.dice = random.Random(self.step.dice)
-
-    def say(self, text: str) -> None:
-        self.history.say(f"  {text}")
-
-    def last(self, seconds: float | None = None) -> None:
-        """The fault's duration is the test's input, so this waits for no condition."""
-        end = self.history.now() + (self.step.seconds if seconds is None else seconds)
-        wait_for(lambda: self.history.now() >= end, end, every=0.2)
-
-    def last_until_served(self) -> None:
-        """No repair helps kith until it has served the client again, or has had more than its time for that."""
-        self.last()
-        end = self.event.promised_from + self.event.allowed_s + 15
-        wait_for(lambda: self.history.now() >= end or not any(map(self.users.fails, ROUTES)), end, every=0.5)
-
-    def boot(self, *hosts: SystemdHost) -> None:
-        self.say(f"boots {', '.join(host.name for host in hosts)}")
-        self.lab.each(self.cluster.boot, hosts)
-
-    def follow(self, command: "subprocess.Popen[bytes]") -> None:
-        """Waits for a user's command, unless the next event is to interrupt it."""
-        if self.next_is_hurried:
-            return
-        try:
-            if command.wait(COMMAND_S):
-                self.say(f"the command exits with {command.returncode}: {self.cluster.command_log.read_text().splitlines()[-1]}")
-        except subprocess.TimeoutExpired:
-            command.kill()
-            self.say(f"the command has not ended after {COMMAND_S} s, and is interrupted")
 
 
 # Power
@@ -99,12 +34,6 @@ def go_down(scene: Scene, hosts: list[SystemdHost], orderly: bool) -> None:
 def restart_host(scene: Scene, orderly: bool) -> None:
     go_down(scene, [scene.host], orderly)
     scene.last()
-    scene.boot(scene.host)
-
-
-def stay_off(scene: Scene) -> None:
-    scene.host.power_off()
-    scene.last_until_served()
     scene.boot(scene.host)
 
 
@@ -125,6 +54,24 @@ def restart_all(scene: Scene, orderly: bool, one_stays_off: bool = False) -> Non
     # On two hosts, a primary that has booted waits for its standby, which may have been promoted.
     if not scene.history.majority and any(f"{service} on {others[0].name}" in scene.event.before for service in PROTECTED):
         scene.event.promised_from = scene.history.now()
+
+
+def survive_alone(scene: Scene) -> None:
+    """Only the step's host boots after a blackout. The user starts each project there with the command that status suggests."""
+    def served(project: str) -> bool:
+        return all(scene.cluster.running(service) for service in PROJECTS[project].services)
+
+    scene.lab.cut_power(*scene.cluster.hosts)
+    scene.boot(scene.host)
+    way_out = "kith start.* --alone" if scene.history.majority else "kith (start|move)"
+    for project in PROJECTS:
+        scene.take_advice(scene.host, rf"(?=.*\b{project}){way_out}", unless=functools.partial(served, project))
+    scene.event.promised_from = scene.history.now()
+    scene.last_until_served()
+    scene.history.see(f"routes that fail on {scene.host.name} alone", [], list(filter(scene.users.fails, ROUTES)))
+    others = scene.lab.others(scene.host.name)
+    for host in scene.dice.sample(others, len(others)):
+        scene.boot(host)
 
 
 # Network
@@ -165,51 +112,68 @@ def reload_firewall(scene: Scene) -> None:
     scene.host.run("nft", "flush", "ruleset")
     scene.last()
     if scene.host in scene.cluster.data_hosts:
-        scene.say("restarts Docker")
-        restart(scene, "docker")
+        scene.take_advice(scene.host, "systemctl restart docker", source="kith doctor")
 
 
 # Disk
 
 
+def pick_disk(scene: Scene) -> Drive:
+    """The witness uses only its system disk."""
+    drive: Drive = scene.dice.choice(scene.host.drives if scene.host in scene.cluster.data_hosts else scene.host.drives[:1])
+    scene.say(f"hits the {'system' if drive is scene.host.drive else 'data'} disk of {scene.host.name}")
+    return drive
+
+
 def fill_disk(scene: Scene) -> None:
-    disk = os.statvfs(scene.host.path(DATA_FOLDER))
-    bulk = f"{DATA_FOLDER}/bulk"  # allocated, so that only the last megabytes are written
+    folder = pick_disk(scene).mount_point
+    disk = os.statvfs(scene.host.path(folder))
+    bulk = f"{folder}/bulk"  # allocated, so that only the last megabytes are written
     scene.host.run("fallocate", "-l", str(disk.f_bavail * disk.f_frsize - (8 << 20)), bulk)
-    with full(scene.host, DATA_FOLDER):
+    with full(scene.host, folder):
         scene.last_until_served()
         scene.say("frees the space")
         scene.host.run("rm", bulk)
 
 
-def break_disk(scene: Scene, readable: bool) -> None:
-    """A power cycle repairs it."""
-    assert scene.host.drive
+@contextlib.contextmanager
+def broken_disk(scene: Scene, readable: bool = True) -> Iterator[bool]:
+    """A power cycle repairs it. That may cost writes to a project that has stayed, because it uses the other disk."""
+    drive, boots = pick_disk(scene), scene.host.boots
     if readable:
-        scene.host.drive.turn_read_only()
+        drive.turn_read_only()
     else:
-        scene.host.drive.fail()
-    scene.last_until_served()
-    scene.host.power_off()
-    scene.boot(scene.host)
+        drive.fail()
+    yield True
+    if scene.host.boots == boots:
+        scene.then("power-cycle", KINDS["power-cut"], scene.host)
+
+
+@contextlib.contextmanager
+def hung_disk(scene: Scene) -> Iterator[bool]:
+    drive = pick_disk(scene)
+    drive.hang()
+    yield scene.host in scene.cluster.data_hosts  # a witness finds out only when it has something to store
+    scene.say("the disk continues")
+    drive.resume()
 
 
 def mount_late(scene: Scene) -> None:
     """After a power cut, the agent starts before the disk with the uploads is mounted."""
-    assert scene.host.drive
+    assert scene.host.data_drive
     scene.host.power_off()
     scene.host.power_on()
     scene.host.run("umount", DATA_FOLDER)
     scene.host.start_agent(timeout=60)
     scene.last_until_served()
     scene.say(f"mounts {DATA_FOLDER}")
-    scene.host.drive.bind("srv", DATA_FOLDER)
+    scene.host.data_drive.bind("srv", DATA_FOLDER)
 
 
 def damage_standby(scene: Scene, delete: bool) -> None:
     """On the step's host, or on the other one if that has no standby."""
     volumes = f"{scene.host.docker_root}/kith-copies/copy-{STACK}"
-    targets = {"app": (f"{os.path.dirname(UPLOADS)}/.uploads.kith-copy", f"album*/{scene.dice.randint(1, ALBUM_FILES)}"),
+    targets = {"app": (f"{FOLDER}/.kith-standby-uploads/copy", f"album*/{scene.dice.randint(1, ALBUM_FILES)}"),
                "db": (f"{volumes}_db", "base/5/16[0-9][0-9][0-9]"),  # the table and its indexes
                "notes": (f"{volumes}_notes", "notes.db")}
     for host in sorted(scene.cluster.data_hosts, key=lambda host: host is not scene.host):
@@ -225,6 +189,45 @@ def damage_standby(scene: Scene, delete: bool) -> None:
                     opened.write(GARBAGE)
             return scene.last()
     scene.say("no host has a standby to damage")
+
+
+# Faults that last. Each yields whether it must end the protection of the main project.
+
+Lasting = Callable[[Scene], contextlib.AbstractContextManager[bool]]
+
+
+def worn_witness(scene: Scene) -> contextlib.AbstractContextManager[bool]:
+    scene.aim_at(scene.cluster.hosts[-1])
+    return broken_disk(scene)
+
+
+@contextlib.contextmanager
+def blocked_copier(scene: Scene) -> Iterator[bool]:
+    rules = "; ".join(f"tcp {end} {COPIER_PORT} drop" for end in ("sport", "dport"))
+    scene.lab.on_switch("nft", f"table bridge copier {{ chain forward {{ type filter hook forward priority 0; {rules}; }}; }}")
+    yield True
+    scene.lab.on_switch("nft", "delete table bridge copier")
+
+
+@contextlib.contextmanager
+def outside_container(scene: Scene) -> Iterator[bool]:
+    """A file manager on the primary's uploads, or a backup tool that reads the project's folder on the standby."""
+    mount = f"{UPLOADS}:/data" if scene.host is scene.primary(STACK) else f"{FOLDER}:/data:ro"
+    scene.say(f"starts a container with {mount}")
+    scene.host.docker("run", "-d", "--name=neighbour", "--network=none", "-v", mount, scene.lab.image)
+    yield False
+    scene.host.docker("rm", "-f", "neighbour")
+
+
+def endure(scene: Scene, fault: Lasting, then_loud: bool = False) -> None:
+    """`then_loud`: before any repair, the main project's primary loses its power, alone or in a blackout, and stays off."""
+    with fault(scene) as unprotects:
+        scene.last_until_served()
+        if unprotects:
+            scene.event.unprotected_until = scene.history.now()
+        if then_loud:
+            loud = scene.dice.choice(("stays-off", "stays-off", "power-cut-all-one-stays-off"))
+            scene.then(loud, KINDS[loud], scene.primary(STACK))
 
 
 # Programs
@@ -271,15 +274,8 @@ def upgrade(scene: Scene) -> None:
 # The user
 
 
-def protect(scene: Scene) -> None:
-    """In place of the labels that the release needed, under which the services may have spread."""
-    scene.event.changed = list(SERVICES)
-    scene.cluster.must_run("kith", "move", "--stack", STACK, scene.host.name)
-    scene.cluster.protect()
-
-
 def deploy_change(scene: Scene, add_volume: bool) -> None:
-    service = scene.dice.choice(PROTECTED if add_volume else SERVICES)
+    service = scene.dice.choice([one for one in PROJECTS[STACK].services if one in PROTECTED or not add_volume])
     change, name = scene.cluster.changes["services"].setdefault(service, {}), f"added{len(scene.history.events)}"
     if add_volume:
         scene.cluster.changes["volumes"][name] = {}
@@ -307,7 +303,7 @@ def rename_folder(scene: Scene) -> None:
 def move(scene: Scene) -> None:
     target = next((host for host in scene.cluster.data_hosts if f"db on {host.name}" not in scene.event.before), scene.host)
     scene.say(f"moves the project to {target.name}")
-    scene.event.changed = list(SERVICES)
+    scene.event.changed = list(PROJECTS[STACK].services)
     scene.follow(scene.cluster.type(scene.host, "kith", "move", "--stack", STACK, target.name))
 
 
@@ -325,15 +321,6 @@ def prune(scene: Scene) -> None:
     scene.follow(scene.cluster.type(scene.host, "docker", "-H", "unix:///run/docker.sock", "system", "prune", "-af", "--volumes"))
 
 
-class Kind(NamedTuple):
-    act: Callable[[Scene], None]
-    seconds: tuple[float, float] = (0, 0)
-    allowed_s: float = TAKEOVER_S
-    loss: Loss = Loss.NONE
-    hits: str = "one"  # whose containers may restart: those of "one" host, "all" or "none"
-    witness: bool = False  # it can happen to the witness too
-
-
 def _program_kinds(name: str, unit: str) -> dict[str, Kind]:
     agent = name == "agent"
     allowed_s = TAKEOVER_S if agent else UNFIT_S  # a host without its agent counts as lost
@@ -344,22 +331,29 @@ def _program_kinds(name: str, unit: str) -> dict[str, Kind]:
             f"{name}-restart": Kind(functools.partial(restart, unit=unit), witness=agent)}
 
 
+def _quiet(fault: Lasting) -> Kind:
+    return Kind(functools.partial(endure, fault=fault, then_loud=True), QUIET_S, UNFIT_S, calm=True)
+
+
 KINDS = {
     "power-cut": Kind(functools.partial(restart_host, orderly=False), (0, 30), loss=Loss.AT_ONCE, witness=True),
     "power-cut-all": Kind(functools.partial(restart_all, orderly=False), (0, 40), COLD_S, Loss.AT_ONCE, "all", witness=True),
     "reboot": Kind(functools.partial(restart_host, orderly=True), (0, 30), witness=True),
     "reboot-all": Kind(functools.partial(restart_all, orderly=True), (0, 40), COLD_S, hits="all", witness=True),
-    "stays-off": Kind(stay_off, (20, 30), loss=Loss.AT_ONCE, witness=True),
+    "stays-off": STAYS_OFF,
     "power-cut-all-one-stays-off": Kind(functools.partial(restart_all, orderly=False, one_stays_off=True), (20, 30), COLD_S,
                                         Loss.AT_ONCE, "all", witness=True),
+    "one-survives": Kind(survive_alone, (10, 20), loss=Loss.AT_ONCE, hits="all", calm=True),
     "cable": Kind(pull_cable, (2, 60), loss=Loss.AT_ONCE, witness=True),
     "switch-reboot": Kind(reboot_switch, (5, 60), hits="none"),
     "packet-loss": Kind(functools.partial(drop_frames, one_way=False), (10, 60), loss=Loss.ANY_TIME, witness=True),
     "one-way": Kind(functools.partial(drop_frames, one_way=True), (10, 60), loss=Loss.AT_ONCE, witness=True),
     "firewall-reload": Kind(reload_firewall, (10, 30), witness=True),
     "disk-full": Kind(fill_disk, (15, 45), UNFIT_S, witness=True),
-    "disk-read-only": Kind(functools.partial(break_disk, readable=True), (15, 45), UNFIT_S, witness=True),
-    "disk-dead": Kind(functools.partial(break_disk, readable=False), (15, 45), UNFIT_S, Loss.AT_ONCE, witness=True),
+    "disk-read-only": Kind(functools.partial(endure, fault=broken_disk), (15, 45), UNFIT_S, witness=True),
+    "disk-dead": Kind(functools.partial(endure, fault=functools.partial(broken_disk, readable=False)), (15, 45), UNFIT_S, Loss.ANY_TIME,
+                      witness=True),
+    "disk-hang": Kind(functools.partial(endure, fault=hung_disk), (15, 45), UNFIT_S, Loss.ANY_TIME, witness=True),
     "disk-late": Kind(mount_late, (10, 30), UNFIT_S, Loss.AT_ONCE),
     "standby-damaged": Kind(functools.partial(damage_standby, delete=False), (0, 15), hits="none"),
     "standby-deleted": Kind(functools.partial(damage_standby, delete=True), (0, 15), hits="none"),
@@ -373,8 +367,13 @@ KINDS = {
     "move": Kind(move, hits="none"),
     "drain": Kind(drain, (10, 30)),
     "prune": Kind(prune),
+    "quiet-read-only": _quiet(broken_disk),
+    "quiet-witness": _quiet(worn_witness),
+    "quiet-hang": _quiet(hung_disk)._replace(loss=Loss.ANY_TIME, witness=True),
+    "quiet-port": _quiet(blocked_copier)._replace(hits="none"),
+    "quiet-neighbour": _quiet(outside_container)._replace(hits="none"),
+    **chaos_owner.KINDS,
 }
-AFTER_UPGRADE = Step("protect", "h1", 0, 0, None)  # never drawn
 
 
 def plan(seed: int, count: int, hosts: Sequence[str], kinds: Sequence[str]) -> list[Step]:
@@ -383,23 +382,8 @@ def plan(seed: int, count: int, hosts: Sequence[str], kinds: Sequence[str]) -> l
     while len(drawn) < count and (left := [kind for kind in kinds if kind != "upgrade" or not drawn]):
         drawn += dice.sample(left, len(left))
     drawn = sorted(drawn[:count], key=lambda kind: kind != "upgrade")
-    hurried = dice.sample(range(1, len(drawn)), len(drawn) // 3)
+    may_hurry = [number for number in range(1, len(drawn)) if not KINDS[drawn[number]].calm]
+    hurried = dice.sample(may_hurry, min(len(may_hurry), len(drawn) // 3))
     return [Step(kind, dice.choice(hosts if KINDS[kind].witness else hosts[:2]), round(dice.uniform(*KINDS[kind].seconds)),
                  dice.getrandbits(32), round(dice.uniform(0, MOST_HURRIED_S)) if number in hurried else None)
             for number, kind in enumerate(drawn)]
-
-
-def perform(scene: Scene) -> None:
-    """Runs the step, and completes its record."""
-    kind = Kind(protect, hits="none") if scene.step == AFTER_UPGRADE else KINDS[scene.step.kind]
-    event, history = scene.event, scene.history
-    event.hit = [name for name in history.hosts if kind.hits == "all" or (kind.hits == "one" and name == event.host)]
-    event.lost = [] if kind.loss is Loss.NONE else event.hit
-    event.allowed_s = kind.allowed_s
-    event.start = event.promised_from = history.now()
-    try:
-        kind.act(scene)
-    finally:
-        event.end = history.now()
-        # Nothing fences an `eager` service, so its host can go on writing for as long as it is cut off.
-        event.lost_until = event.end if kind.loss is Loss.ANY_TIME or not history.majority else event.start

@@ -6,17 +6,34 @@ from datetime import datetime
 from typing import NamedTuple
 
 
-class Route(NamedTuple):
-    """A path below the floating address, and the services that store its files and its rows."""
+class Project(NamedTuple):
+    home: str  # the host on which it is protected
+    services: tuple[str, ...]
+    address: str = ""
+    port: int = 0
 
+
+class Route(NamedTuple):
+    """A path below a project's floating address, and the services that store its files and its rows."""
+
+    project: str
+    path: str
     files: str
     rows: str
 
+    @property
+    def services(self) -> set[str]:
+        return {self.files, self.rows, *([PROXY] if self.project == STACK else [])}
 
-ROUTES = {"shop": Route(files="app", rows="db"), "notes": Route(files="notes", rows="notes")}
-PROXY = "proxy"
-PROTECTED = ("app", "db", "notes")
-SERVICES = (PROXY, *PROTECTED, "cache")
+
+STACK, PROXY = "chaos", "proxy"
+PROJECTS = {STACK: Project("h1", (PROXY, "app", "db", "notes", "cache"), "10.77.0.80", 80),
+            "wiki": Project("h2", ("wiki",), "10.77.0.81", 81),
+            "gallery": Project("h2", ("gallery",))}
+ROUTES = {"shop": Route(STACK, "shop", files="app", rows="db"), "notes": Route(STACK, "notes", files="notes", rows="notes"),
+          "wiki": Route("wiki", "notes", files="wiki", rows="wiki")}
+PROTECTED = ("app", "db", "notes", "wiki")  # those that store the clients' writes
+SERVICES = {service: name for name, project in PROJECTS.items() for service in project.services}  # with their projects
 
 
 @dataclass
@@ -52,6 +69,7 @@ class Status:
     lags: dict[str, float] = field(default_factory=dict)  # seconds that the service's standby is behind
     problems: list[str] = field(default_factory=list)  # why not everything is up and protected
     warnings: list[str] = field(default_factory=list)
+    protected: list[str] = field(default_factory=list)  # projects
 
 
 @dataclass
@@ -70,11 +88,33 @@ class Event:
     unplugged: list[str] = field(default_factory=list)  # hosts that the LAN cannot reach
     lost: list[str] = field(default_factory=list)  # hosts that were lost without warning
     lost_until: float = 0  # they were lost at some moment from `start` to this
+    unprotected_until: float = 0  # from `start` to this, the main project could not fail over with current data
     promised_from: float = 0  # from then on, at most one host was missing
     allowed_s: float = 0  # the longest outage that keeps the forecast's promise
 
     before: dict[str, str] = field(default_factory=dict)  # running containers, as "SERVICE on HOST": ID
     after: dict[str, str] = field(default_factory=dict)  # the same, when the aftermath ends
+
+
+@dataclass
+class Command:
+    """One that has to work: kith suggested it, or the owner typed it in a recovered cluster."""
+
+    at: float
+    host: str
+    line: str
+    status: int | None  # None: it did not end
+    output: str
+
+
+@dataclass
+class Sighting:
+    """The owner looks at something, such as the edition of a folder that a service has mounted."""
+
+    at: float
+    what: str
+    expected: str
+    found: str
 
 
 @dataclass
@@ -118,6 +158,8 @@ class History:
     writes: list[Write] = field(default_factory=list)
     attempts: list[Attempt] = field(default_factory=list)
     statuses: list[Status] = field(default_factory=list)
+    commands: list[Command] = field(default_factory=list)
+    sightings: list[Sighting] = field(default_factory=list)
     stored: dict[str, Stored] = field(default_factory=dict)
     snapshots: list[Snapshot] = field(default_factory=list)
     snapshot_errors: list[str] = field(default_factory=list)  # of the commands after the last event
@@ -127,6 +169,11 @@ class History:
 
     def now(self) -> float:
         return time.monotonic() - self.origin
+
+    def see(self, what: str, expected: object, found: object) -> None:
+        self.sightings.append(Sighting(self.now(), what, str(expected), str(found)))
+        if str(found) != str(expected):
+            self.say(f"    {what}: {found} instead of {expected}")
 
     def say(self, text: str) -> None:
         """Prints a line of the timeline."""

@@ -1,4 +1,4 @@
-"""The snapshots of a chaos run: taking them every minute, and reading each of them back without kith."""
+"""The snapshots of a chaos run: taking them every two minutes, and reading those of the main project back without kith."""
 
 import contextlib
 import functools
@@ -8,13 +8,13 @@ from datetime import datetime
 from typing import Any
 
 import images
-from chaos_history import PROTECTED, Snapshot, Stored
-from chaos_workload import STACK, UPLOADS, Cluster, read_stored
+from chaos_history import STACK, Snapshot, Stored
+from chaos_workload import UPLOADS, Cluster, read_stored
 from host import CommandFailed
 from outside import RestServer
 from polling import wait_for
 
-NEXT_DUE_S = 150  # one that began during the last event may still have to fail
+NEXT_DUE_S = 210  # one that began during the last event may still have to fail
 # In the snapshot, and in the container that reads it.
 PLACES = {f"folders{UPLOADS}": "/uploads", f"volumes/{STACK}_db": "/var/lib/postgresql/data", f"volumes/{STACK}_notes": "/data"}
 READERS = {"app": "sqlite", "db": "postgres", "notes": "sqlite"}  # images
@@ -27,8 +27,8 @@ class Snapshots:
 
     def set_up(self) -> None:
         """Retention keeps them all, so that each is checked."""
-        self.cluster.must_run("kith", "snapshot", "setup", "--env-file", self.server.env_file(), "--at", "* * * * *", "--keep", "last=1000")
-        self.cluster.must_run("kith", "snapshot", "create", STACK)
+        self.cluster.must_run("kith", "snapshot", "setup", "--env-file", self.server.env_file(), "--at", "*/2 * * * *",
+                              "--keep", "last=1000")
 
     def take_last(self) -> None:
         """Waits for the schedule, and then asks for one more. The check finds out whether both exist."""
@@ -50,7 +50,7 @@ class Snapshots:
             try:
                 snapshot.stored = self._read(snapshot)
             except CommandFailed as failure:
-                snapshot.stored = dict.fromkeys(PROTECTED, Stored(unreadable=str(failure)))
+                snapshot.stored = dict.fromkeys(READERS, Stored(unreadable=str(failure)))
 
     def _good(self) -> list[Snapshot]:
         began = datetime.fromisoformat(self.history.began).timestamp()

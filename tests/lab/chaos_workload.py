@@ -1,4 +1,4 @@
-"""The cluster of a chaos run and the project in chaos_stack/: deploying it, running a user's commands, and reading its data."""
+"""The cluster of a chaos run and the projects in chaos_stack/: deploying them, running a user's commands, and reading their data."""
 
 import contextlib
 import functools
@@ -13,21 +13,31 @@ from pathlib import Path
 from typing import Any
 
 import bare_host
-from chaos_history import PROTECTED, SERVICES, History, Stored, Usage
-from docker_http import ApiError
+import suggestions
+import versions
+from chaos_history import PROJECTS, SERVICES, STACK, Command, History, Stored, Usage
+from docker_http import ApiError, Engine
+from folders import put
 from host import CommandFailed
 from lab import Lab
 from polling import wait_for
 from systemd_host import DATA_FOLDER, SystemdHost
 
-STACK = "chaos"
 SOURCE = Path(__file__).parent / "chaos_stack"
 FOLDER = f"{DATA_FOLDER}/{STACK}"
 OVERRIDE = "compose.override.yaml"
 IMAGES = ("nginx", "ledger", "postgres", "notes", "redis", "restic")
 DISK_MB = 4000  # background fetches of images leave a reserve free
-FLOATING, CLIENT = "10.77.0.80", "10.77.0.250"
+CLIENT = "10.77.0.250"
 UPLOADS = f"{FOLDER}/uploads"
+APPDATA, MEDIA = f"{DATA_FOLDER}/appdata", f"{DATA_FOLDER}/media"
+WIKI_DATA = f"{APPDATA}/wiki"
+BYSTANDER = "bystander"  # a container outside kith, whose folder lies beside the wiki's
+# Each of these folders has a file `.edition`, which only the owner writes. With the service that mounts it, and where.
+EDITIONS = {UPLOADS: ("app", "/uploads"), f"{FOLDER}/site": ("proxy", "/site"), WIKI_DATA: ("wiki", "/data"),
+            f"{DATA_FOLDER}/wiki/conf": ("wiki", "/conf"), MEDIA: ("gallery", "/media")}
+BUILD_SITE = "head -c 200000 /dev/urandom > site/logo.png"  # too large for a project file
+COMMAND_S = 120
 EAGER_DELAY_S = 20  # instead of 3 minutes, so that a takeover has the same time limit under both policies
 ALBUM_FILES = 40
 NO_ANSWER = (OSError, http.client.HTTPException, ApiError)
@@ -48,6 +58,14 @@ INTEGRITY = {  # they print nothing if all is well
     "db": f"""{PSQL} "select msg from verify_heapam('entries'); select bt_index_check('entries_pkey', true)" """,
     "notes": f"{SQLITE} 'pragma integrity_check' | sed /^ok$/d",
 }
+for _scripts in (SETUP, FILES, ROWS, INTEGRITY):
+    _scripts["wiki"] = _scripts["notes"]
+
+
+def short_name(service: str) -> str:
+    """Its name in the Compose file, if it is of one of PROJECTS."""
+    project, _, name = service.partition("_")
+    return name if project in PROJECTS else service
 
 
 def read_stored(service: str, inside: Callable[[str], str]) -> Stored:
@@ -79,11 +97,11 @@ class Cluster:
         self.data_hosts = self.hosts[:2]
         self.changes: dict[str, Any] = {"services": {}, "volumes": {}}  # the user's edits, as an override file
         self.undeployed: set[str] = set()  # services with an edit that an interrupted deployment may not have applied
-        self.is_project = False  # `kith protect` has run
+        self.editions = dict.fromkeys(EDITIONS, "first")  # what the owner has last put there
         self.command_log = Path(lab.dir, "commands.log")
 
-    def start(self, with_labels: bool) -> None:
-        """`with_labels`: for a release without `kith protect`."""
+    def start(self) -> None:
+        self.lab.add_plugin(versions.compose())
         self.lab.on_switch("sh", "-ec", f"ip link set br0 address 02:00:00:00:00:fa; ip address add {CLIENT}/24 dev br0")
         for host in self.hosts:
             (host.units / "docker.service.d").mkdir()
@@ -95,30 +113,33 @@ class Cluster:
         self.lab.start_agents(ready=False)
         wait_for(lambda: all(len(host.ready_nodes()) == len(self.hosts) and len(host.workers()) == 2 for host in self.hosts),
                  60, "the hosts are one cluster", every=0.5)
-        shutil.copytree(SOURCE, self.hosts[0].path(FOLDER))
-        if with_labels:
-            self._deploy_with_labels()
-        else:
-            self.protect()
+        for host in self.data_hosts:
+            host.run("install", "-d", "-m755", APPDATA)
+            host.docker("run", "-d", f"--name={BYSTANDER}", "--restart=always", f"-v={APPDATA}/{BYSTANDER}:/data", self.lab.image)
+        for name, project in PROJECTS.items():
+            shutil.copytree(SOURCE / name, self.lab[project.home].path(f"{DATA_FOLDER}/{name}"))
+        for folder, (service, _) in EDITIONS.items():
+            put(self.lab[PROJECTS[SERVICES[service]].home], f"{folder}/.edition", self.editions[folder])
+        self.must_run("sh", "-c", BUILD_SITE)
+        self.lab.each(self._protect_all)
         for service, script in SETUP.items():
             self.inside(service, script)
-        self.lab.each(lambda host: host.drive.sync())
+        self.lab.each(lambda host: [drive.sync() for drive in host.drives])
 
-    def _deploy_with_labels(self) -> None:
-        self.hosts[1].run("mkdir", FOLDER)
-        self._set_up(PROTECTED, f"FAILOVER={'majority' if self.history.majority else 'eager'}", f"ADDRESS={FLOATING}",
-                     "kith", "deploy", "-f", "compose.yaml", "-f", "labels.yaml", "-f", OVERRIDE)
+    def _protect_all(self, home: SystemdHost) -> None:
+        for name, project in PROJECTS.items():
+            if project.home == home.name:
+                self._protect(name)
 
-    def protect(self) -> None:
-        policy = [] if self.history.majority else ["--failover", "eager"]
-        self._set_up(SERVICES, "kith", "protect", "--yes", "--address", FLOATING, *policy)
-        self.is_project = True
-
-    def _set_up(self, copied: tuple[str, ...], *command: str) -> None:
+    def _protect(self, name: str) -> None:
+        project, folder = PROJECTS[name], f"{DATA_FOLDER}/{name}"
+        changes = self.changes if name == STACK else {"services": {}}
+        command = f"kith protect --yes --address {project.address or 'none'}"
         if not self.history.majority:
-            self.changes["services"] = {name: {"deploy": {"labels": {"io.kith.volume-delay": f"{EAGER_DELAY_S}s"}}} for name in copied}
-        self._save_changes(self.hosts[0])
-        self.must_run(*command)
+            command += " --failover eager"
+            changes["services"] = {one: {"deploy": {"labels": {"io.kith.volume-delay": f"{EAGER_DELAY_S}s"}}} for one in project.services}
+        put(self.lab[project.home], f"{folder}/{OVERRIDE}", json.dumps(changes, indent=1))
+        suggestions.run(self.lab[project.home], command, folder, 330)
 
     def must_run(self, *command: str) -> None:
         if self.type(self.hosts[0], *command).wait(330):
@@ -145,6 +166,21 @@ class Cluster:
                                                           *argv, stdout=log, stderr=log)
         return process
 
+    def attempt(self, host: SystemdHost, script: str, project: str = "", answer: str = "") -> suggestions.Outcome:
+        """A shell script in the project's folder, to its end."""
+        begun = self.history.now()
+        outcome = suggestions.attempt(host, script, f"{DATA_FOLDER}/{project}", COMMAND_S, answer)
+        with open(self.command_log, "a") as log:
+            print(f"{begun:.1f} {host.name}:{project}$ {script}\n{outcome.output}[{outcome.status}]", file=log)
+        return outcome
+
+    def expect(self, host: SystemdHost, script: str, project: str = "", answer: str = "") -> str:
+        """The same, for one whose failure is a finding. Returns its output."""
+        self.history.say(f"  {host.name}:{project}$ {script}")
+        command = Command(self.history.now(), host.name, script, *self.attempt(host, script, project, answer))
+        self.history.commands.append(command)
+        return command.output
+
     def deploy(self, host: SystemdHost) -> "subprocess.Popen[bytes]":
         """The changes include those of an interrupted deployment on the other host, so the user has merged them."""
         self._save_changes(host)
@@ -155,9 +191,11 @@ class Cluster:
         found = {}
         for host in self.data_hosts:
             with contextlib.suppress(*NO_ANSWER):
-                for one in host.engine.containers():
+                for one in Engine(host.docker_socket, 10).get("/containers/json"):
                     if service := one["Labels"].get("com.docker.swarm.service.name"):  # restic's containers have none
-                        found[f"{service.removeprefix(f'{STACK}_')} on {host.name}"] = one["Id"]
+                        found[f"{short_name(service)} on {host.name}"] = one["Id"]
+                    elif one["Names"] == [f"/{BYSTANDER}"]:
+                        found[f"{BYSTANDER} on {host.name}"] = one["Id"]
         return dict(sorted(found.items()))
 
     def running(self, service: str) -> list[tuple[SystemdHost, str]]:
@@ -177,6 +215,15 @@ class Cluster:
 
         return str(wait_for(attempt, timeout, f"a command succeeds in {service}", every=1)[0])
 
+    def look_at_folders(self) -> None:
+        for folder, (service, target) in EDITIONS.items():
+            for host, container in self.running(service):
+                process = host.engine.get(f"/containers/{container}/json")["State"]["Pid"]
+                found = host.run("cat", f"/proc/{process}/root{target}/.edition", check=False).strip()
+                self.history.see(f"the edition of {folder} that {service} has", self.editions[folder], found or "none")
+        for host in self.data_hosts:
+            self.history.see(f"the mode of {APPDATA} on {host.name}", "755", f"{host.path(APPDATA).stat().st_mode & 0o7777:o}")
+
     def stored(self, service: str) -> Stored:
         if not self.running(service):
             return Stored(unreadable="it runs on no host")
@@ -191,6 +238,6 @@ class Cluster:
         set_aside = [one["path"] for one in host.kith.get("/kith/v1/volumes", sizes="0")["volumes"]
                      if one["node"] == host.name and "path" in one]
         for_snapshots = [f"{host.docker_root}/kith-copies/checkpoint-{STACK}", f"{host.docker_root}/volumes/kith-restic-builds-{STACK}"]
-        disk = os.statvfs(host.path(DATA_FOLDER))
-        return Usage((disk.f_blocks - disk.f_bfree) * disk.f_frsize / 2**20, _megabytes(host, set_aside), memory,
+        disks = [os.statvfs(host.path(drive.mount_point)) for drive in host.drives]
+        return Usage(sum((disk.f_blocks - disk.f_bfree) * disk.f_frsize for disk in disks) / 2**20, _megabytes(host, set_aside), memory,
                      _megabytes(host, for_snapshots))
