@@ -14,6 +14,7 @@ import tempfile
 from pathlib import Path
 from typing import Any
 
+import release_project
 from cases import create, views_agree, wait_each_once
 from copies import copies_folder, volume_path, wait_standby
 from downloads import cached, output_of
@@ -21,8 +22,8 @@ from host import REPO, Host
 from lab import Lab, image_tar, wait_for
 from lan import deploy, on
 
-COMMITS = {"0.1.0": "5d57d9a", "0.2.0": "e449aaf"}
-FIRST, *_, LAST = COMMITS
+COMMITS = {"0.1.0": "5d57d9a", "0.2.0": "e449aaf", "0.3.0": "c4a09e0b"}
+FIRST, SECOND, *_, LAST = COMMITS
 SAMPLES = Path(REPO) / "tests" / "formats"
 SECRET = "sample secret"
 PORT, PROJECT_PORT, LOOPBACK_PORT = 8080, 8081, 8082
@@ -48,6 +49,10 @@ def binary(version: str = FIRST) -> Path:
             shutil.copy(f"{source}/build/src/kith", folder)
 
     return cached(f"kith-{version}", COMMITS[version], build) / "kith"
+
+
+def second_binary() -> Path:
+    return binary(SECOND)
 
 
 def last_binary() -> Path:
@@ -132,13 +137,16 @@ def stop_with_a_journal(standby: Host, primary: Host, target: Path) -> None:
 
 
 def install_standby(samples: Path, host: Host) -> None:
-    """The ledger knows a copy by inode and birth time, which no archive keeps. Only that value is replaced."""
+    """The ledger knows a copy by inode and birth time, which no archive keeps. Only those values and its own path are replaced."""
+    def identity(path: Path) -> str:
+        return ".".join(str(int(part)) for part in re.findall(r"\d+", output_of("stat", "-c", "%i %.9W", path)))
+
     folder = copies_folder(host)
     shutil.copytree(samples / "kith-copies", folder, ignore=shutil.ignore_patterns("*.tar.gz"))
     output_of("tar", "-C", folder, "-xzf", samples / "kith-copies" / "copy-rows.tar.gz")
-    identity = ".".join(str(int(part)) for part in re.findall(r"\d+", output_of("stat", "-c", "%i %.9W", folder / "copy-rows")))
-    ledger, count = re.subn(r'("root": ?")[\d.]+', rf"\g<1>{identity}", (folder / "ledger.json").read_text())
-    assert count == 1, ledger
+    ledger = (folder / "ledger.json").read_text()
+    for key, value in (("root", identity(folder / "copy-rows")), ("above", identity(folder)), ("home", f"{identity(folder)} {folder}")):
+        ledger = re.sub(rf'("{key}": ?")[^"]+', rf"\g<1>{value}", ledger)
     (folder / "ledger.json").write_text(ledger)
 
 
@@ -158,6 +166,7 @@ def write_samples(folder: Path) -> None:
         (folder / "expected.json").write_text(json.dumps(facts, indent=1, sort_keys=True) + "\n")
         stop_with_a_journal(host, lab["h2"], folder / "kith-copies")
         shutil.copytree(host.data_dir, folder / "data_dir", ignore=shutil.ignore_patterns("lock", "guard.*", "*.sock"))
+    release_project.write_samples(folder / "protected", last_binary())
     print(f"wrote {os.path.relpath(folder)}")
 
 

@@ -113,10 +113,10 @@ def anonymous_volumes_move_there_and_back(lab: Lab) -> None:
         wait_for(lambda: home.cli("volume", "rm", "--node", other.name, left["Name"]), 20, "the old copy is removed", every=1)
 
 
-@case(hosts=2, agents=False, seconds=300, patient=True, needs=(release.last_binary,))
-def anonymous_volumes_join_a_standby_of_the_last_release_after_its_upgrade(lab: Lab) -> None:
+@case(hosts=2, agents=False, seconds=300, patient=True, needs=(release.second_binary,))
+def anonymous_volumes_join_a_standby_of_the_second_release_after_its_upgrade(lab: Lab) -> None:
     new, old = lab
-    old.binary = release.last_binary()
+    old.binary = release.second_binary()
     lab.start_agents()
     import_image(lab)
     new.docker("run", "--rm", "--network", "none", "-v", "db:/named", lab.image, "touch", "/named/old")  # data places the service

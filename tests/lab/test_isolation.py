@@ -230,7 +230,7 @@ def a_port_takes_neither_a_hosts_program_nor_the_other_family(lab):
     assert answered(h1, "tcp", h2.address, 23).server == "git"
 
 
-@case(hosts=3, agents=False, patient=True, seconds=240, br_netfilter=True, needs=(release.last_binary,))
+@case(hosts=3, agents=False, patient=True, seconds=240, br_netfilter=True, needs=(release.second_binary,))
 def ports_work_during_an_upgrade_that_isolates_running_containers(lab):
     *hosts, client = lab
     h1, h2 = hosts

@@ -127,10 +127,10 @@ def an_idle_host_returns_and_replaces_no_task(lab):
     idle_host_returns(lab, *lab)
 
 
-@case(hosts=2, agents=False, needs=(release.last_binary,), seconds=180)
+@case(hosts=2, agents=False, needs=(release.second_binary,), seconds=180)
 def old_and_new_agents_agree_on_the_task_that_stays(lab):
     new, old = lab
-    old.binary = release.last_binary()
+    old.binary = release.second_binary()
     lab.start_agents()
     idle_host_returns(lab, new, old)
     idle_host_returns(lab, old, new)

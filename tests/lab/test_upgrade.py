@@ -6,14 +6,23 @@ import os
 import shutil
 import time
 
+import images
+import outside
 import release
+import release_project
+import suggestions
 from cases import case, containers, create, down, views_agree, wait_each_once, wait_known, wait_settled
 from copies import copies_folder, kept, volume_path, wait_standby
 from lab import wait_for
 from lan import deploy, on
+from outside import RestServer
+from owner import project_state, wait_protected
+from release_project import Diary
 from traffic import Client, ask_once
 
 VOTER_SILENCE_S = 20  # a restarted agent grants no lease for this long
+BULK_BYTES = 16 << 20
+RESTIC = (outside.programs, lambda: images.archive("restic"))
 
 
 def all_containers(lab):
@@ -104,9 +113,8 @@ def a_cluster_of_the_first_release_is_upgraded_host_by_host_under_traffic(lab):
     wait_each_once(lab, "web", 3, 60)
 
 
-@case(hosts=3, agents=False, br_netfilter=True, patient=True, needs=(release.last_binary,), seconds=600)
-def a_cluster_of_the_last_release_is_upgraded_host_by_host_under_traffic(lab):
-    release.start_cluster(lab, release.LAST)
+def upgrade_with_copies(lab, version):
+    release.start_cluster(lab, version)
     first, second, third = lab
     release.add_standby(lab)
     # A second copy goes the other way, so that each version sends to the other one.
@@ -140,6 +148,68 @@ def a_cluster_of_the_last_release_is_upgraded_host_by_host_under_traffic(lab):
     release.deploy_project(first)
     assert all_containers(lab) == running, "deploying the unchanged file restarts nothing"
     assert "equal to the primary" in first.cli("volume", "verify", "rows", timeout=90)
+
+
+@case(hosts=3, agents=False, br_netfilter=True, patient=True, needs=(release.second_binary,), seconds=600)
+def a_cluster_of_the_second_release_is_upgraded_host_by_host_under_traffic(lab):
+    upgrade_with_copies(lab, release.SECOND)
+
+
+@case(hosts=3, agents=False, br_netfilter=True, patient=True, needs=(release.last_binary,), seconds=600)
+def a_cluster_of_the_last_release_is_upgraded_host_by_host_under_traffic(lab):
+    upgrade_with_copies(lab, release.LAST)
+
+
+def received_bytes(host):
+    return json.loads(host.run("ip", "-j", "-s", "link", "show", "eth0"))[0]["stats64"]["rx"]["bytes"]
+
+
+@case(agents=False, patient=True, needs=(release.last_binary, *RESTIC), seconds=1200, **release_project.LAB)
+def busy_protected_projects_are_upgraded_in_place_then_fail_over_and_restore_an_old_snapshot(lab):
+    release_project.start_cluster(lab, release.last_binary())
+    first, second, witness = lab
+    homes = {first: Diary(), second: Diary("mail")}  # so each version sends to the other one
+    homes[first].protect(first)
+    homes[second].protect(second, 8081, "none")
+    homes[first].write(first, "old")
+    snapshot = homes[first].snapshot(first, RestServer(lab))
+    for home, project in homes.items():
+        project.inside(home, f"for place in named folder anonymous; do head -c {BULK_BYTES} /dev/urandom > /$place/bulk; done")
+        project.inside(home, "while :; do n=$((n + 1)); echo $n >> /named/rows; echo $n >> /folder/rows; usleep 50000; done", "-d")
+        project.write(home, "new")
+
+    def untouched():
+        """The containers, and the inodes of the large files in all copies."""
+        return [(sorted((one["Id"], host.engine.get(f"/containers/{one['Id']}/json")["State"]["StartedAt"])
+                        for one in host.engine.containers(f"{project.name}_app")),
+                 sorted(host.run("find", *release_project.STORED, "-name", "bulk", "-printf", "%i\\n", check=False).split()))
+                for host, project in homes.items()]
+
+    before, received = untouched(), {host: received_bytes(host) for host in homes}
+    assert [len(inodes) for _, inodes in before] == [6, 6], before
+    for host in (second, witness, first):
+        host.binary = None
+        host.start_agent()  # installs the binary
+        host.systemctl("restart", "kith", timeout=120)
+        wait_for(lambda: host.kith.get("/kith/v1/status")["version"] != release.LAST, 60, "the new agent answers")
+        for home, project in homes.items():
+            wait_for(lambda: all(project_state(viewer, project.name)["voters_ready"] for viewer in lab), 90, "all can vote", every=1)
+            wait_protected(home, project.name)
+        assert untouched() == before and kept(host) == [], (host.name, before, untouched(), kept(host))
+    assert all(received_bytes(host) - received[host] < BULK_BYTES for host in homes), "a large file was sent again"
+
+    diary = homes[first]
+    written = diary.inside(first, "cat /named/rows")
+    wait_protected(first, diary.name)
+    first.power_off()
+    diary.check(second, "new")
+    named, folder = (diary.inside(second, f"cat /{place}/rows") for place in ("named", "folder"))
+    assert written and named.startswith(written) and len(named.split()) - len(folder.split()) in (0, 1)
+    first.power_on()
+    first.start_agent(timeout=60)
+    wait_protected(second, diary.name)
+    diary.run(second, f"kith snapshot restore {diary.name} {snapshot} --yes")
+    diary.check(second, "old")
 
 
 @case(hosts=2, agents=False, needs=(release.binary,), seconds=180)
@@ -206,9 +276,8 @@ def the_sample_files_of_the_first_release_open(lab):
     restore_on_a_new_node(lab["h1"], samples / "backup", start_on_samples(lab, samples))
 
 
-@case(hosts=3, agents=False, seconds=240)
-def the_sample_files_of_the_second_release_open_with_a_standby_and_its_journal(lab):
-    samples, host = release.SAMPLES / "0.2.0", lab["h1"]
+def open_with_a_standby(lab, version):
+    samples, host = release.SAMPLES / version, lab["h1"]
     release.install_standby(samples, host)
     assert (copies_folder(host) / "copy-rows" / "table").read_bytes() == release.ROWS
     objects = start_on_samples(lab, samples, pinned=("web", "db"))
@@ -218,3 +287,39 @@ def the_sample_files_of_the_second_release_open_with_a_standby_and_its_journal(l
     patched = release.ROWS[:release.PATCH_AT] + release.PATCH + release.ROWS[release.PATCH_AT + len(release.PATCH):]
     assert (volume_path(host, "rows") / "table").read_bytes() == patched and kept(host) == []
     restore_on_a_new_node(host, samples / "backup", objects)
+
+
+@case(hosts=3, agents=False, seconds=240)
+def the_sample_files_of_the_second_release_open_with_a_standby_and_its_journal(lab):
+    open_with_a_standby(lab, "0.2.0")
+
+
+@case(hosts=3, agents=False, seconds=240)
+def the_sample_files_of_the_third_release_open_with_a_standby_and_its_journal(lab):
+    open_with_a_standby(lab, "0.3.0")
+
+
+@case(agents=False, patient=True, needs=RESTIC, seconds=900, **release_project.LAB)
+def the_sample_files_of_the_third_release_open_with_a_protected_project_and_its_snapshot(lab):
+    home, standby, witness = lab
+    diary, server = Diary(), RestServer(lab)
+    expected = release_project.install_samples(release.SAMPLES / "0.3.0" / "protected", lab, server)
+    lab.start_agents([standby, witness], ready=False)  # without the primary, which would replace an unreadable copy
+    wait_for(lambda: down(standby, "h1") and project_state(standby, diary.name)["voters_ready"], 90, "the two can vote", every=1)
+    for host in (standby, witness):
+        assert release_project.settings(host) == expected["settings"]
+        assert project_state(host, diary.name)["drill"] and "phone" in host.cli("alerts", "ls")
+        assert "not set up" not in suggestions.attempt(host, "kith status").output
+    diary.run(standby, f"kith move --stack {diary.name} h2")
+    diary.check(standby, "new")
+
+    home.start_agent(timeout=60)
+    wait_protected(standby, diary.name)
+    assert kept(standby) == []
+    diary.run(standby, f"kith snapshot setup --env-file {server.env_file()}")  # pins this machine's image of restic
+    diary.run(standby, f"kith snapshot restore {diary.name} {expected['snapshot']} --yes")
+    diary.check(standby, "old")
+    for host in lab:
+        assert host is witness or host.path(f"{diary.folder}/compose.yaml").read_text() == release_project.COMPOSE
+        for fault in ("cannot read", "cannot be read", "damaged"):
+            assert fault not in warnings(host) + host.log(), (host.name, fault)
