@@ -66,8 +66,10 @@ class TakeoverCheck {
   }
 
   void check_overlay(const std::string& name, const Ipv4Prefix& subnet) {
+    // After a boot, a host lists kith's own bridges until its agent has taken them back from
+    // Docker.
     for (const HostRoute& route : standby_.routes)
-      if (subnet.overlaps(route.prefix))
+      if (subnet.overlaps(route.prefix) && !route.device.starts_with("kbr"))
         object("subnet_taken", standby_,
                "the subnet " + subnet.text() + " of network " + name + " overlaps " +
                    route.prefix.text() + " (" + route.device + ") on " + standby_.name +

@@ -73,6 +73,7 @@ TEST_CASE_FIXTURE(TwoHosts, "readiness: the standby needs the networks, addresse
   nuc.host->networks.clear();
   CHECK(says("`docker network create --subnet 172.20.0.0/16 proxy`"));
   needs.overlays["blog_default"] = *Ipv4Prefix::parse("10.200.0.0/16");
+  routes = {{needs.overlays["blog_default"], "kbrqdq04i4kwf"}};
   CHECK_FALSE(says("subnet_taken"));
   routes = {{*Ipv4Prefix::parse("10.200.3.0/24"), "tun0"}};
   CHECK(says("subnet_taken"));
