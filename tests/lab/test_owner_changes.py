@@ -19,7 +19,7 @@ class Project(Notebook):
         super().__init__(lab)
         service = {"image": lab.image, "command": ["sh", "-c", "trap exit TERM; sleep 1d & wait"], "restart": "always", **service}
         put(lab[0], f"{self.folder}/compose.yaml", json.dumps({"services": {"db": service}}))
-        self.shell(lab[0], f"{prepare}; kith deploy; kith protect --yes")
+        self.shell(lab[0], f"{prepare}; kith protect --yes")
         self.wait_protected(lab[0])
 
     def shell(self, host, script):
@@ -93,6 +93,16 @@ def an_outside_writer_is_named_and_stops_no_round(lab):
     wait_for(lambda: book.exported(standby, f"{book.folder}/data", "rows") == "later", 30, "rounds go on", every=1)
     home.docker("rm", "-f", "files")
     book.wait_protected(home)
+
+
+@case(hosts=3, agents=False, patient=True, seconds=300)
+def slow_failure_detection_does_not_make_the_standby_too_old(lab):
+    home, standby, _ = lab
+    # Patient agents take over 15 s to declare a host dead.
+    book = Project(lab, "mkdir data; echo years > data/rows", volumes=["./data:/data"],
+                   deploy={"labels": {"io.kith.volume-max-lag": "14s"}})
+    home.power_off()
+    assert book.inside(standby, "cat /data/rows") == "years"
 
 
 @case(hosts=3, agents=False, patient=True, disk_mb=4000, seconds=900, images=("postgres",))

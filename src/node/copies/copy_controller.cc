@@ -147,7 +147,9 @@ LocalFacts CopyController::facts_of(const CopySet& set, const Part& part) const 
   LocalFacts out{ctx_.self(),   facts_,   ctx_.engine.up(), quorum_of(ctx_.work.nodes()),
                  tasks.running, tasks.any};
   if (part.owner_lost) out.owner_down = ctx_.now.mono - part.owner_lost->mono;
-  out.lag = own_lag(set, part.owner_lost.value_or(ctx_.now));
+  // A lease ends the primary's writes, however long the failure detector then takes.
+  const bool suspected = set.leased() && part.failover && !part.failover->is_promoted();
+  out.lag = own_lag(set, suspected ? part.failover->began() : part.owner_lost.value_or(ctx_.now));
   const CopyLink* link = link_to(facts_, set, set.primary);
   const auto state = set.record.standbys.find(ctx_.self());
   const StandbyState said =

@@ -21,16 +21,18 @@ class Pacing {
 
   /// The earliest start of the next round.
   [[nodiscard]] Instant after(const Cost& round, const SendOrder& order) {
-    // The next round may take half as long again, and still leaves a quarter of the limit.
+    // The next round may take half as long again.
     const auto within = [&](Duration lag) {
-      return round.marked + lag * 3 / 4 - (round.ended - round.begun) * 3 / 2;
+      return round.marked + lag - (round.ended - round.begun) * 3 / 2;
     };
     paid_at_ = std::max(paid_at_, round.begun - kMostCredit) +
                std::max(100 * round.pause, 10 * round.work);
     // Only a takeover is worth pausing a service for more than a tenth of the time.
-    paid_at_ = std::min(paid_at_, std::max(within(std::max(3 * order.interval, kCurrentFor)),
-                                           round.begun + 10 * round.pause));
-    if (order.max_lag != Duration{}) paid_at_ = std::min(paid_at_, within(order.max_lag));
+    paid_at_ =
+        std::min(paid_at_, std::max(within(std::max(3 * order.interval, kCurrentFor) * 3 / 4),
+                                    round.begun + 10 * round.pause));
+    // The lag also grows until a failure is noticed.
+    if (order.max_lag != Duration{}) paid_at_ = std::min(paid_at_, within(order.max_lag / 2));
     return paid_at_;
   }
 
