@@ -200,6 +200,37 @@ TEST_CASE("sim: a live primary with a working disk loses no write to a takeover"
   }
 }
 
+TEST_CASE("sim: a stopped service stays on its host while Docker is down there") {
+  Site at(1211);
+  const auto scale = [&](uint32_t replicas) {
+    const Node& node = at.world.host(at.first).node();
+    REQUIRE(at.world
+                .ask(at.first, UpdateService{node.catalog().services().at(at.name)->id,
+                                             index_of(node.documents(), service_key(at.name)),
+                                             people::copied_spec(at.name, 2, replicas)})
+                .result);
+  };
+  scale(0);
+  at.world.run_for(10s);
+  at.world.host(at.first).engine().stop_engine();
+  at.world.run_for(60s);
+  at.world.host(at.first).engine().start_engine();
+  at.world.run_for(10s);
+  scale(1);
+  at.comes_to(at.first, 30s);
+}
+
+TEST_CASE("sim: a last round does not cover what the owner may have changed long after it") {
+  Site at(1212);
+  at.world.host(at.first).engine().stop_engine();
+  at.world.run_for(10s);
+  at.copiers.blocked = true;
+  at.world.run_for(60s);
+  CHECK(at.where().empty());
+  at.copiers.blocked = false;
+  at.comes_to(at.second, 30s);
+}
+
 TEST_CASE("sim: a silent copier is reported on every host within 30 s, and stops nothing") {
   Site at(1209);
   at.copiers.hung = {at.first};

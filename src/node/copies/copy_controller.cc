@@ -17,6 +17,8 @@ namespace {
 constexpr Duration kStaleSettles = std::chrono::seconds(20);
 /// How long an heir waits for one more round over a link that still works.
 constexpr Duration kLastRound = std::chrono::seconds(3);
+/// Docker reports the end of a killed container within this, unless its disk hangs.
+constexpr Duration kToEnd = std::chrono::seconds(5);
 /// A move may be heard of before its service.
 constexpr Duration kOrphanStays = std::chrono::minutes(1);
 /// When all hosts shut down, a standby hears within this that its primary does too.
@@ -278,7 +280,7 @@ void CopyController::watch_fitness(const CopySet& set, Part& part) {
          });
   }
   Fitness::Facts facts{ctx_.self(), facts_.up ? "" : facts_.fault, tasks_of(set).writes,
-                       set.relieved && has_stopped(set, part)};
+                       has_stopped(set, part)};
   const NodeInfo* info = ctx_.catalog.info(ctx_.self());
   facts.cannot_store = info != nullptr && !info->store_fault.empty();
   const auto heir = ctx_.catalog.copies().find(set.heir);
@@ -292,7 +294,15 @@ void CopyController::watch_fitness(const CopySet& set, Part& part) {
 }
 
 /// A standby may take over from this host, which is up.
-bool CopyController::has_stopped(const CopySet& set, const Part& part) const {
+bool CopyController::has_stopped(const CopySet& set, Part& part) const {
+  const Instant killed_since = std::exchange(part.killed_since, kNever);
+  const auto wants_tasks = [&](const SlotKey& member) {
+    const ServiceSpec& spec = ctx_.catalog.services().at(member.service)->spec;
+    return spec.replicas != 0 || is_global(spec);
+  };
+  // The owner of a stopped project may be at work on its data, its disk or Docker.
+  if (!set.relieved || (!set.transfer && std::ranges::none_of(set.members, wants_tasks)))
+    return false;
   const std::vector<LeaseWish> leases = tasks_.lease_wishes();
   bool ended = true;
   bool killed = true;
@@ -303,7 +313,8 @@ bool CopyController::has_stopped(const CopySet& set, const Part& part) const {
     killed = killed && lease != leases.end() && lease->until == Instant::min();
   });
   // A killed process that waits for a hung disk does not end, but it runs no more either.
-  if (!ended) return killed && part.fitness.disk_failed();
+  if (!ended && killed) part.killed_since = std::min(killed_since, ctx_.now.mono);
+  if (!ended) return part.fitness.disk_failed() && part.killed_since <= ctx_.now.mono - kToEnd;
   return !part.role || (part.role->sent_all() && (part.fitness.disk_failed() || set.transfer ||
                                                   !part.role->takeover_loses_writes(set)));
 }

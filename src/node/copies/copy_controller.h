@@ -56,6 +56,7 @@ class CopyController final : public Controller {
     Instant leased_since = kNever;    ///< as the heir
     Instant sent_all_since = kNever;  ///< while it leaves
     Instant stale_since = kNever;
+    Instant killed_since = kNever;  ///< its tasks were killed for a takeover, and have not ended
     Fitness fitness;
     std::optional<FailoverReport> failover;
     std::optional<bool> absent;  ///< see PublishedCopy; none: as its record says
@@ -82,7 +83,7 @@ class CopyController final : public Controller {
   void watch_others(const CopySet& set, Part& part);
   void time_failover(const CopySet& set, Part& part);
   void watch_fitness(const CopySet& set, Part& part);
-  [[nodiscard]] bool has_stopped(const CopySet& set, const Part& part) const;
+  [[nodiscard]] bool has_stopped(const CopySet& set, Part& part) const;
   [[nodiscard]] std::vector<Unfit> unfit() const;
   [[nodiscard]] bool steady(const CopySet& set, const Part& part) const;
   [[nodiscard]] bool holds_leave(const CopySet& set, const Part& part) const;

@@ -82,7 +82,11 @@ void PrimaryRole::follow_link(const CopySet& set, const NodeId& node, const Copi
   if (measured) standby.current_at = link->current_at;
   standby.greeted = standby.greeted || (link != nullptr && link->greeted);
   standby.ready = measured && link->caught_up && link->error.empty();
-  standby.has_all = measured && link->current_at >= idle_since_;
+  // The owner may change the data of a stopped service, until the host begins to shut down.
+  const Instant edits_end =
+      ctx_.life.handover ? ctx_.life.handover->until - kMaxHandover : ctx_.now.mono;
+  const Instant recent = edits_end - std::max(3 * set.policy.interval, kFewRounds);
+  standby.has_all = measured && link->current_at >= std::max(idle_since_, recent);
   standby.failing = link == nullptr || !link->error.empty();
   const Duration lag = ctx_.now.mono - standby.current_at;
   // The voters must know soon, in case the power fails here too.
