@@ -294,6 +294,10 @@ class Snapshots(Check):
         self.fails(self.taken(185, [10, 30], [20], majority=False), "key-120")
         self.fails(self.taken(130, [10], [20], majority=False), "key-30")
 
+    def test_a_step_of_the_clock_does_not_shift_the_listed_time(self):
+        recorded = history(statuses=[Status(at, "h1", wall=wall) for at, wall in ((10, 1010), (12, 1062), (14, 1064))])
+        self.assertEqual([recorded.at_wall_time(wall) for wall in (1009, 1063)], [9, 13])
+
     def test_damage_fails(self):
         for stored, text in ((Stored(unreadable="no pack"), "no pack"), (Stored(damage="torn"), "torn"), (Stored(rows=["x"]), "no file")):
             recorded = self.taken(5, [], [])

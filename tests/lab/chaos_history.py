@@ -70,6 +70,7 @@ class Status:
     problems: list[str] = field(default_factory=list)  # why not everything is up and protected
     warnings: list[str] = field(default_factory=list)
     protected: list[str] = field(default_factory=list)  # projects
+    wall: float = field(default_factory=time.time)  # the machine's clock at `at`
 
 
 @dataclass
@@ -169,6 +170,11 @@ class History:
 
     def now(self) -> float:
         return time.monotonic() - self.origin
+
+    def at_wall_time(self, wall: float) -> float:
+        """The machine's clock may be set forward during a run, so this goes by the next status that was read."""
+        later = min((one for one in self.statuses if one.wall >= wall), key=lambda one: one.wall, default=Status(self.now(), ""))
+        return later.at - (later.wall - wall)
 
     def see(self, what: str, expected: object, found: object) -> None:
         self.sightings.append(Sighting(self.now(), what, str(expected), str(found)))

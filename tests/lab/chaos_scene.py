@@ -19,6 +19,7 @@ from systemd_host import SystemdHost
 # How long the client may fail. docs/design/chaos.md names the sources.
 TAKEOVER_S = 30 + 15  # the lease, and the start of the application
 UNFIT_S = 30 + TAKEOVER_S  # the host is alive, so kith first waits for it
+HUNG_S = 5 + 15 + UNFIT_S  # the next probe of the disk has to time out first
 COLD_S = VOTER_SILENT_S + TAKEOVER_S  # every agent has just started
 RECOVERY_S = 150
 STEADY_S = 6  # longer than kith takes to notice a fault, and the users to see that
@@ -115,8 +116,8 @@ class Scene:
         self.host, self.event.host = host, host.name
 
     def primary(self, project: str) -> SystemdHost:
-        """The step's host if the project runs nowhere."""
-        return next((host for host, _ in self.cluster.running(PROJECTS[project].services[-1])), self.host)
+        """The host of its latest write. A Docker on a failed disk still lists containers that have ended."""
+        return next(self.lab[one.host] for one in reversed(self.history.writes) if one.service in PROJECTS[project].services)
 
     def say(self, text: str) -> None:
         self.history.say(f"  {text}")

@@ -53,9 +53,8 @@ class Snapshots:
                 snapshot.stored = dict.fromkeys(READERS, Stored(unreadable=str(failure)))
 
     def _good(self) -> list[Snapshot]:
-        began = datetime.fromisoformat(self.history.began).timestamp()
         listed: list[dict[str, Any]] = json.loads(self.host.cli("snapshot", "ls", STACK, "--format", "json", timeout=120))
-        return [Snapshot(one["id"], datetime.fromisoformat(one["time"]).timestamp() - began, one["kind"] == "scheduled",
+        return [Snapshot(one["id"], self.history.at_wall_time(datetime.fromisoformat(one["time"]).timestamp()), one["kind"] == "scheduled",
                          {part["node"]: part["restic_id"] for part in one["parts"]}) for one in listed if one["good"]]
 
     def _read(self, snapshot: Snapshot) -> dict[str, Stored]:
