@@ -24,7 +24,8 @@ constexpr size_t kMaxTwinEvent = 1U << 20;
 std::optional<ServiceSpec> spec_running_here(const Cluster& cluster, const std::string& service) {
   const auto runs = [&](const TaskRecord& task) {
     return task.slot.service == service && task.node == cluster.self() &&
-           (task.state == TaskState::kStarting || task.state == TaskState::kRunning);
+           (task.state == TaskState::kStarting || task.state == TaskState::kRunning ||
+            (task.state == TaskState::kPreparing && !task.message.starts_with("waiting for ")));
   };
   for (const ServiceEntry& one : cluster.services())
     if (one.doc.name == service && (is_global(one.doc.spec) || one.doc.spec.replicas != 0) &&

@@ -51,6 +51,8 @@ TEST_CASE("instances: the same program on the same data is a second instance") {
     CHECK(conflict());
     other["Mounts"][0]["Source"] = "/srv/other";
     CHECK_FALSE(conflict());
+    task["Mounts"][1] = other["Mounts"][1] = folder("/srv/not-excluded", "/media");
+    CHECK_FALSE(conflict());
   }
   SUBCASE("but not with") {
     SUBCASE("another image") {
@@ -58,6 +60,9 @@ TEST_CASE("instances: the same program on the same data is a second instance") {
     }
     SUBCASE("only the media in common") {
       other["Mounts"][0]["Source"] = "/srv/other";
+    }
+    SUBCASE("only an excluded folder") {
+      task["Mounts"] = other["Mounts"] = Json::array({folder("/srv/media", "/media")});
     }
     SUBCASE("a read-only mount") {
       other["Mounts"][0]["RW"] = false;

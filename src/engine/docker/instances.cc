@@ -82,12 +82,21 @@ Result<std::vector<Instance>> listed_instances(const std::string& body) {
 bool duplicates(const Instance& task, const Instance& other,
                 const std::vector<std::string>& excluded) {
   if (task.stack.empty() || other.stack == task.stack) return false;
-  const bool same = same_program(task, other) && named_sources(task) == named_sources(other);
   const Coverage coverage{.excluded = excluded};
+  const auto is_data = [&](const std::string& source) {
+    return coverage.role_of(source, true) == MountRole::kData;
+  };
+  const std::set<std::string> ours = named_sources(task);
+  const std::set<std::string> theirs = named_sources(other);
+  const bool has_all = std::ranges::all_of(
+      ours, [&](const std::string& source) { return !is_data(source) || theirs.contains(source); });
+  // An unrelated project of the same name may share a media folder.
+  const bool same = other.service == task.service ? same_program(task, other) || has_all
+                                                  : same_program(task, other) && ours == theirs;
   for (const auto& [target, source] : task.writes)
-    for (const auto& theirs : other.writes)
-      if (theirs.second == source && (same || (other.service == task.service &&
-                                               coverage.role_of(source, true) == MountRole::kData)))
+    for (const auto& written : other.writes)
+      if (written.second == source && is_data(source) &&
+          (same || (other.service == task.service && !source.starts_with('/'))))
         return true;
   return false;
 }
