@@ -221,7 +221,9 @@ class EjectPlanner {
 
   void note_conversion() {
     for (const EjectedService& service : plan_.services) {
-      if (!retired_containers(agent_, service.name).empty())
+      if (!retired_containers(agent_, service.name).empty() ||
+          (plan_.needs_deploy &&
+           std::ranges::count(plan_.containers, service.key, &ComposeContainer::key) != 0))
         plan_.notes.push_back("the files that " + service.key +
                               " had outside volumes before its adoption are removed");
       if (const std::string name = text_of(&field(service.spec, {"Labels", kHostNameLabel}));
