@@ -95,6 +95,25 @@ TEST_CASE_FIXTURE(TwoVolumes,
   CHECK_FALSE(fs::exists(oldest.path));
 }
 
+TEST_CASE_FIXTURE(TwoVolumes,
+                  "content: earlier content stays while a diverged copy depends on it") {
+  if (!start()) return;
+  {
+    const TestLink link(a, b);
+    link.wait_current();
+    replace_site("new", "round");
+    link.wait_until([&] { return copied(site, "page") == "new"; });
+  }
+  REQUIRE(b.copier->ledger.change([&](LedgerState& state) {
+    state.kept.insert(
+        state.kept.begin(),
+        {site, "1a2b", trees.top + "/diverged", {}, true, KeptCopy::Form::kDifferences});
+    return Status{};
+  }));
+  expire_earlier(*b.copier, {read_now().wall.ms + (kEarlierStays + 1s) / 1ms});
+  CHECK(b.kept().size() == 2);
+}
+
 TEST_CASE_FIXTURE(TwoVolumes, "content: files that were removed before a replacement are kept") {
   if (!start()) return;
   const Description first = describe(www);

@@ -115,6 +115,13 @@ class PrimaryPlace {
       if (!host_.links.is_user(item_, container.service) ||
           !container.mounts(item_, copy_.path, false))
         continue;
+      // Its mounts would show neither the old top folder nor the new one.
+      if (!starts_ && !volume() && container.mounts(item_, copy_.path, true) &&
+          std::ranges::all_of(container.writes, [&](const StorageItem& mount) {
+            return mount != item_ && mount.name != copy_.path;
+          }))
+        return fail(item_.text() + " was replaced while " + container.service +
+                    " writes to a folder in it. Restart that service");
       const auto group = engine.freezer(container);
       if (!group && group.error().code != ErrorCode::kUnavailable)
         return fail(group.error().message);
@@ -140,7 +147,9 @@ class PrimaryPlace {
     const Disk disk = judge_disk();
     if (disk == Disk::kMissing) return unmounted();
     auto users = find_users();
-    if (users && users->old.found && (users->old.writable || !users->has_new))
+    // A mere reader of the old folder must not let a writer start on a missing one.
+    const bool startable = !starts_ || (!inode_.empty() && disk == Disk::kThere);
+    if (users && users->old.found && (users->old.writable || (!users->has_new && startable)))
       return open_mounted(*users);
     const bool same_kind = !inode_.empty() && identity_of(path_).empty() == copy_.file;
     if (users && disk == Disk::kThere && same_kind && (filled() || starts_ || users->any))

@@ -39,6 +39,15 @@ Status thin_out_earlier(CopyHost& host, const StorageItem& item) {
   return remove_kept(host, brief == all.end() ? all.front() : *brief);
 }
 
+/// Rounds save old files only into the newest copy, which older ones then depend on.
+bool completes_diverged_copy(const CopyHost& host, const KeptCopy& kept) {
+  std::vector<KeptCopy> chain = host.ledger.state().kept;
+  std::erase_if(chain, [&](const KeptCopy& one) {
+    return one.item != kept.item || one.form != KeptCopy::Form::kDifferences;
+  });
+  return !std::ranges::all_of(chain, &KeptCopy::earlier) && chain.back().id == kept.id;
+}
+
 }  // namespace
 
 Status keep_earlier(CopyHost& host, const StorageItem& item, Manifest& manifest) {
@@ -70,7 +79,9 @@ Status keep_earlier(CopyHost& host, const StorageItem& item, Manifest& manifest)
 
 void expire_earlier(CopyHost& host, WallTime now) {
   for (const KeptCopy& kept : host.ledger.state().kept) {
-    const auto disk = kept.earlier() ? open_root(parent_of(kept.path)) : fail("it stays");
+    const auto disk = kept.earlier() && !completes_diverged_copy(host, kept)
+                          ? open_root(parent_of(kept.path))
+                          : fail("it stays");
     if (disk && (now.ms - kept.since.ms > kEarlierStays / std::chrono::milliseconds(1) ||
                  (kept.bytes > disk_bytes(disk->get()) / 100 &&
                   usable_bytes(disk->get()) < disk_bytes(disk->get()) / 10)))
