@@ -26,6 +26,7 @@ QUICK = (
     "compose: a service without restart completes once",
     "connections: a failover resets every kind",
     "container_killed: a crash loop",
+    "conversion: a task waits",
     "copies: both histories",
     "copy_disks: a bad sector",
     "copy_faults: a damaged standby",
@@ -80,6 +81,7 @@ QUICK = (
     "sites: a port forward",
     "stacks: what is depended on comes first",
     "snapshots: data on two hosts",
+    "standby_place: files that the owner deletes or unpacks",
     "starting: ",
     "storage: services start where",
     "systemd: the unit serves a task",
@@ -88,6 +90,7 @@ QUICK = (
     "update: a bad update goes back by itself",
     "update: work moves when somebody asks",
     "upgrade: the sample files",
+    "verdict: the dry run",
     "volumes: data survives a crash",
 )
 
