@@ -67,6 +67,7 @@ QUICK = (
     "names: host names",
     "overlay: network prune honours",
     "overlay: reconnected containers",
+    "owner_changes: the standby gets what is mounted",
     "partition: an idle host returns",
     "partition: each host alone",
     "ports: a published port leads",
