@@ -228,6 +228,8 @@ def endure(scene: Scene, fault: Lasting, then_loud: bool = False) -> None:
         if then_loud:
             loud = scene.dice.choice(("stays-off", "stays-off", "power-cut-all-one-stays-off"))
             scene.then(loud, KINDS[loud], scene.primary(STACK))
+            with contextlib.suppress(AssertionError):  # a repair by power cycle would join two outages into one
+                wait_for(lambda: not any(map(scene.users.fails, ROUTES)), TAKEOVER_S, every=0.5)
 
 
 # Programs
