@@ -85,6 +85,10 @@ Reason HostLoss::outvoted(const ServiceDoc& doc) const {
   for (const NodeId& voter : voters->second) {
     const auto node = find_node(view_, voter);
     if (!node || !is_reachable(view_.nodes[*node])) continue;
+    if (const auto host = std::ranges::find(input_.storage.hosts, voter, &StorageView::Host::id);
+        host != input_.storage.hosts.end() && host->info != nullptr &&
+        !host->info->store_fault.empty() && input_.plan.copy_set_of(slot) != nullptr)
+      continue;
     ++up;
     if (input_.silent_voters.contains(voter)) silent.push_back(view_.nodes[*node].name);
   }

@@ -1,6 +1,7 @@
 // Blackouts, `kith start --alone`, and hosts that cannot write: docs/design/failover.md.
 
 #include "copied.h"
+#include "failover/forecast.h"
 
 namespace kith::sim::alone_test {
 namespace {
@@ -132,6 +133,8 @@ TEST_CASE("sim: a voter that cannot write does not count in a failover") {
     at.world.run_for(15s);
     for (const size_t host : {at.first, at.second, at.witness})
       CHECK(at.reports(host, "cannot_store"));
+    const FailoverInput input = at.world.host(at.second).node().failover_input();
+    CHECK(forecast_services(input).at(at.name).reason.code == ReasonCode::kVotersDown);
   }
   SUBCASE("it has just begun") {}
   at.world.host(at.first).crash();
