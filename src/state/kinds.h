@@ -27,7 +27,7 @@ inline constexpr std::array kDocumentKinds = {
     DocumentKind{.prefix = "claim/", .in_backups = false},
     DocumentKind{.prefix = "rollout/", .in_backups = false},
     DocumentKind{.prefix = "storage/", .in_backups = false},
-    DocumentKind{.prefix = "copies/", .in_backups = false},
+    DocumentKind{.prefix = "copies/", .in_backups = false, .keeps_conflicts = false},
     DocumentKind{.prefix = "transfer/", .in_backups = false},
     DocumentKind{.prefix = "voters/", .in_backups = false},
     DocumentKind{.prefix = "action/", .in_backups = false, .keeps_conflicts = false},
