@@ -17,8 +17,8 @@ namespace {
 constexpr Duration kStaleSettles = std::chrono::seconds(20);
 /// How long an heir waits for one more round over a link that still works.
 constexpr Duration kLastRound = std::chrono::seconds(3);
-/// Docker reports the end of a killed container within this, unless its disk hangs.
-constexpr Duration kToEnd = std::chrono::seconds(5);
+/// For the last round after a kill, if Docker does not report that the container has ended.
+constexpr Duration kToEnd = std::chrono::seconds(8);
 /// A move may be heard of before its service.
 constexpr Duration kOrphanStays = std::chrono::minutes(1);
 /// When all hosts shut down, a standby hears within this that its primary does too.
@@ -383,7 +383,10 @@ void CopyController::follow(const CopySet& set, Part& part, CopyOrders& orders) 
   if (set.primary == self && set.record.copy.role == CopyRole::kPrimary) {
     if (!part.role)
       part.role.emplace(ctx_, set, part.promoted_at.has_value(), std::exchange(part.source, {}));
-    part.role->update(set, facts_, tasks_of(set));
+    PrimaryRole::Tasks tasks = tasks_of(set);
+    // Docker on a failed disk may never report their end, and the last round is due all the same.
+    tasks.writes = tasks.writes && part.killed_since > ctx_.now.mono - kTick;
+    part.role->update(set, facts_, tasks);
     // A link without an order ends, and the next one reads both copies in full.
     const bool claimed = !moves_from(set, self) || set.all_items() == set.items ||
                          part.claimed_for == set.transfer->decisions;

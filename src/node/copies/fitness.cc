@@ -15,6 +15,7 @@ void Fitness::probe_sent(Instant now) {
 
 void Fitness::probe_ended(const CopyJobEnd* end, Instant now) {
   unanswered_ = std::max(unanswered_ - 1, 0);
+  if (end != nullptr && end->lasting) since_ = std::min(since_, asked_at_);  // it hung since then
   asked_at_ = kNever;
   next_probe_ = next_probe(now);
   if (end != nullptr) probed_ = *end;

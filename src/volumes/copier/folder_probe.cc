@@ -27,7 +27,9 @@ Status probe_folder(const std::string& path, const std::string& name) {
   lock.lock();
   under_way.erase(own);
   if (!room) return disk(room.error().message);
-  return room->for_users < kLeastFreeBytes ? disk("is full") : Status{};
+  return room->for_users < kLeastFreeBytes
+             ? fail(ErrorCode::kTooLarge, "the disk for " + name + " is full")
+             : Status{};
 }
 
 }  // namespace kith::volumes

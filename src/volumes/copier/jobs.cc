@@ -244,7 +244,9 @@ Status probe(CopyHost& host, const Items& items) {
       return usable;
   }
   const Status docker = probe_folder(host.places.folder(), "Docker's data");
-  return docker ? host.rehearsal.run(items, read_now().mono) : fail(docker.error().message);
+  if (docker) return host.rehearsal.run(items, read_now().mono);
+  // Containers run on beside a full disk, but a failed one has their programs.
+  return docker.error().code == ErrorCode::kTooLarge ? fail(docker.error().message) : docker;
 }
 
 Result<bool> has_own_writes(CopyHost& host, const CopyJob& job) {
