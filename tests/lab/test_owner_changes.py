@@ -128,3 +128,17 @@ def postgres_is_upgraded_by_dump_and_import_and_the_standby_serves_the_new_datab
     home.power_off()
     assert sql(standby, "select count(*), max(n) from notes") == "1001|1001"
     assert sql(standby, "show server_version_num").startswith(postgres_major.MAJOR)
+
+
+@case(hosts=3, agents=False, patient=True, seconds=300)
+def a_writer_of_a_subfolder_of_a_replaced_folder_is_not_called_protected(lab):
+    home, _, _ = lab
+    book = Notebook(lab)
+    service = {"image": lab.image, "command": ["sh", "-c", "trap exit TERM; sleep 1d & wait"], "restart": "always"}
+    put(home, f"{book.folder}/compose.yaml", json.dumps({"services": {"db": {**service, "volumes": ["./data/db:/data"]},
+                                                                      "tool": {**service, "volumes": ["./data:/all"]}}}))
+    suggestions.run(home, "mkdir -p data/db; echo years > data/db/rows; kith protect --yes; kith stop tool;"
+                          "cp -a data next; mv data before; mv next data", book.folder, limit=200)
+    wait_for(lambda: "while book_db writes to a folder in it" in book.state(home)["summary"], 40, "status names the writer", every=1)
+    book.run(home, "kith restart db")
+    book.wait_protected(home)
