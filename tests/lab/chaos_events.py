@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterator, Sequence
 
 import chaos_owner
 from chaos_history import PROJECTS, PROTECTED, ROUTES, STACK
-from chaos_scene import COLD_S, HUNG_S, STAYS_OFF, TAKEOVER_S, UNFIT_S, Kind, Loss, Scene, Step
+from chaos_scene import COLD_S, STAYS_OFF, TAKEOVER_S, UNFIT_S, Kind, Loss, Scene, Step
 from chaos_workload import ALBUM_FILES, FOLDER, UPLOADS
 from copies import full
 from drives import Drive
@@ -355,7 +355,7 @@ KINDS = {
     "disk-read-only": Kind(functools.partial(endure, fault=broken_disk), (15, 45), UNFIT_S, witness=True),
     "disk-dead": Kind(functools.partial(endure, fault=functools.partial(broken_disk, readable=False)), (15, 45), UNFIT_S, Loss.ANY_TIME,
                       witness=True),
-    "disk-hang": Kind(functools.partial(endure, fault=hung_disk), (15, 45), HUNG_S, Loss.ANY_TIME, witness=True),
+    "disk-hang": Kind(functools.partial(endure, fault=hung_disk), (15, 45), UNFIT_S, Loss.ANY_TIME, witness=True),
     "disk-late": Kind(mount_late, (10, 30), UNFIT_S, Loss.AT_ONCE),
     "standby-damaged": Kind(functools.partial(damage_standby, delete=False), (0, 15), hits="none"),
     "standby-deleted": Kind(functools.partial(damage_standby, delete=True), (0, 15), hits="none"),
@@ -371,7 +371,7 @@ KINDS = {
     "prune": Kind(prune),
     "quiet-read-only": _quiet(broken_disk),
     "quiet-witness": _quiet(worn_witness),
-    "quiet-hang": _quiet(hung_disk)._replace(allowed_s=HUNG_S, loss=Loss.ANY_TIME, witness=True),
+    "quiet-hang": _quiet(hung_disk)._replace(allowed_s=UNFIT_S, loss=Loss.ANY_TIME, witness=True),
     "quiet-port": _quiet(blocked_copier)._replace(hits="none"),
     "quiet-neighbour": _quiet(outside_container)._replace(hits="none"),
     **chaos_owner.KINDS,

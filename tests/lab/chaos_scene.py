@@ -19,7 +19,6 @@ from systemd_host import SystemdHost
 # How long the client may fail. docs/design/chaos.md names the sources.
 TAKEOVER_S = 30 + 15  # the lease, and the start of the application
 UNFIT_S = 30 + TAKEOVER_S  # the host is alive, so kith first waits for it
-HUNG_S = 5 + 15 + UNFIT_S  # the next probe of the disk has to time out first
 COLD_S = VOTER_SILENT_S + TAKEOVER_S  # every agent has just started
 RECOVERY_S = 150
 STEADY_S = 6  # longer than kith takes to notice a fault, and the users to see that
