@@ -157,9 +157,9 @@ TEST_CASE("sim: a primary stops only if no majority can store that its standby i
   }
   at.world.host(at.witness).disk().set_full(!stored);
   at.world.host(at.second).crash();
-  at.world.run_for(9min);
+  at.world.run_for(4min);
   CHECK(at.where() == std::vector{at.first});
-  at.world.run_for(90s);
+  at.world.run_for(stored ? 7min : 1min);
   at.world.host(at.witness).disk().set_full(true);
   at.world.run_for(20s);
   CHECK(at.where().size() == (stored ? 1 : 0));

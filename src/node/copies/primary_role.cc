@@ -92,8 +92,18 @@ void PrimaryRole::follow_link(const CopySet& set, const NodeId& node, const Copi
   // The voters must know soon, in case the power fails here too.
   const bool left_behind = set.leased() && ctx_.work.hidden(node) && has_run_ && !standby.has_all &&
                            quorum_of(ctx_.work.nodes()) == Quorum::kMajority;
+  // If most voters cannot store that it is stale, the tasks must have stopped within the limit.
+  const auto cannot_store = [&](const NodeView& host) {
+    const NodeInfo* info = ctx_.catalog.info(host.id);
+    return info != nullptr && !info->store_fault.empty() && host.id != ctx_.self() &&
+           is_reachable(host);
+  };
+  const bool stale =
+      lag > set.policy.max_lag ||
+      (lag > set.policy.max_lag / 2 && set.leased() && lag > set.policy.interval + kFewRounds &&
+       std::ranges::any_of(ctx_.work.nodes(), cannot_store));
   const StandbyState state =
-      lag > set.policy.max_lag ? StandbyState::kStale
+      stale ? StandbyState::kStale
       : lag > std::max(3 * set.policy.interval, left_behind ? kFewRounds : kProofLasts)
           ? StandbyState::kLagging
           : StandbyState::kCurrent;
