@@ -216,11 +216,16 @@ TEST_CASE("storage plan: a new service does not start empty while a standby copy
 
 TEST_CASE("copy controller: claims the data of a running task once, and then writes nothing") {
   CopyBench bench;
-  bench.become_primary();
+  CopierFacts facts = bench.become_primary();
   CHECK(bench.ctx.work.storage().copy_set_of(kSlot)->primary == bench.ctx.self());
   const uint64_t documents = bench.ctx.store.docs().root();
-  bench.run(60s);
-  CHECK(bench.jobs().empty());
+  for (int turn = 0; turn < 30; ++turn) {
+    facts.done.clear();
+    for (const CopierCommand& command : bench.core.out.copier)
+      if (const auto* probe = std::get_if<CopyJob>(&command)) facts.done.push_back({probe->id, ""});
+    CHECK(bench.jobs().empty());
+    bench.copier_says(facts);
+  }
   CHECK(bench.ctx.store.docs().root() == documents);
 }
 

@@ -81,19 +81,24 @@ TEST_CASE("sim: three minutes of anything, then calm: all that must hold does") 
   }
 }
 
-// In this seed n1 boots with a hung Docker, and learns that it was declared dead twice.
 TEST_CASE("sim: a host that has flapped is held down before its Docker answers") {
-  using enum FaultKind;
-  RunShape shape;
-  shape.seed = 7;
-  shape.hosts = 4;
-  shape.length = 1min;
-  shape.calm = 10s;
-  shape.kinds = {kCopier, kKill, kCrash, kFreeze, kStall,  kPartition,
-                 kOneWay, kLoss, kClock, kExit,   kEngine, kDrain};
-  Judged judged;
-  run(shape, judged);
-  CHECK(judged["membership: hold-downs"] > 0);
+  World world(7, 6);
+  world.start_all();
+  within(world, 30s, "the hosts have met", [&] { return world.converged(); });
+  world.run_for(20s);
+  SimHost& host = world.host(1);
+  const auto flaps = [&] { return host.node().membership().flaps(host.now().mono); };
+  host.kill_agent();
+  host.engine().freeze();
+  world.start(1);
+  world.run_for(500ms);
+  for (int flap = 0; flap < 2; ++flap) {  // within the 10 s that Docker has to answer
+    world.freeze_for(1, 3500ms);
+    world.run_for(4500ms);
+  }
+  REQUIRE(flaps() == 2);
+  CHECK_FALSE(host.node().catalog().info(host.id())->ready);
+  sound(world);
 }
 
 // Half of them are others each time; the seed is printed first.
