@@ -283,6 +283,8 @@ std::vector<NodeEntry> nodes(const Context& ctx, Now now) {
     }
     if (const Member* member = ctx.members.find(view.id)) {
       entry.address = member->address;
+      if (entry.info && entry.info->inventory_epoch < member->epoch)
+        entry.info->inventory_epoch = 0;  // that record is from before its agent's start
       if (const MeshRecord* mesh = ctx.catalog.mesh(view.id); !mesh || !mesh->behind_nat)
         entry.outside = member->address;
       else if (!mesh->advertise.empty() && mesh->advertise != kNoInbound)

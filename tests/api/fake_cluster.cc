@@ -24,6 +24,7 @@ NodeEntry make_node(uint8_t number, const std::string& name) {
   out.info.emplace();
   out.info->node = out.view.id;
   out.info->name = name;
+  out.info->inventory_epoch = 1;
   out.info->version = "0.1.0";
   out.info->host_address = "10.0.0." + std::to_string(number);
   out.address = {out.info->host_address, 7117};

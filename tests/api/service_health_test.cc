@@ -303,6 +303,15 @@ TEST_CASE("health: a task on a host whose Docker is down does not count as runni
   CHECK(world.first().state == ServiceState::kDown);
 }
 
+TEST_CASE("health: a service is not up before a host that has booted has listed its containers") {
+  World world;
+  world.add("web", {0});
+  world.nodes[1].info->inventory_epoch = 0;
+  CHECK(world.first().state == ServiceState::kUp);
+  world.nodes[0].info->inventory_epoch = 0;
+  CHECK(world.first().state == ServiceState::kStarting);
+}
+
 TEST_CASE("health: zero replicas and a successful exit are no problems, a final failure is") {
   World world;
   world.add("idle", {});

@@ -339,6 +339,17 @@ ServiceHealth judge_service(const ServiceEntry& service, std::span<const TaskRec
   return out;
 }
 
+/// Until an agent that has just started has listed its containers, their records may be from before
+/// a power cut.
+void judge_unlisted(std::span<const NodeEntry> nodes, ServiceHealth& out) {
+  for (const NodeEntry& node : nodes)
+    if (node.info && node.info->inventory_epoch == 0 &&
+        std::ranges::count(out.hosts, node.view.name) != 0) {
+      out.state = ServiceState::kStarting;
+      out.reason = "The agent on " + node.view.name + " has not checked its containers yet.";
+    }
+}
+
 /// Healthy tasks serve no client at an address that no reachable host holds.
 void judge_address(Ipv4 address, std::span<const NodeEntry> nodes, ServiceHealth& out) {
   bool has_link = false;
@@ -387,6 +398,7 @@ std::vector<ServiceHealth> service_health(std::span<const ServiceEntry> services
   out.reserve(services.size());
   for (const ServiceEntry& service : services) {
     ServiceHealth& health = out.emplace_back(judge_service(service, tasks, by_id, placement, now));
+    if (health.state == ServiceState::kUp) judge_unlisted(nodes, health);
     for (const Ipv4 address : service.doc.spec.floating)
       if (health.state == ServiceState::kUp) judge_address(address, nodes, health);
   }
