@@ -45,6 +45,8 @@ enum class Defect : uint8_t {
   kAnyCopyOverwritten,     ///< a copy follows a primary without being its ancestor
   kPartialCopyPromoted,    ///< a copy that is still being made can become the primary
   kForecastIgnoresVoters,  ///< the forecast takes a majority of the voters for granted
+  kUninformedVotersCount,  ///< a voter that cannot store which copy is the newest counts like any
+  kActsBeforeStoring,      ///< an operation acts on a step before its record is on disk
 
   // Of leases: tests/models finds these.
   kLeaseTimedFromReply,        ///< it begins when the majority has answered
