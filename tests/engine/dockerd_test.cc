@@ -8,6 +8,7 @@
 
 #include "docker_engine.h"
 #include "docker_fixture.h"
+#include "engine/docker/container_spec.h"
 
 namespace kith::test {
 namespace {
@@ -34,6 +35,15 @@ struct Real {
     while (!engine.containers().empty())
       if (read_now().mono >= end) return false;
     return true;
+  }
+
+  /// Leaves out LogRotation's probe, which exists for a moment after EngineUp.
+  size_t task_containers() {
+    const Json filters = {{"label", {kTaskLabel}}};
+    const std::string path = "/containers/json?all=1&filters=" + percent_encode(filters.dump());
+    const HttpResponse listed = engine.call("GET", path);
+    REQUIRE_MESSAGE(listed.status == 200, listed.body);
+    return Json::parse(listed.body).size();
   }
 
   static DockerEngine& shared() {
@@ -113,7 +123,7 @@ TEST_SUITE("dockerd") {
     CHECK(host.running("t1").pid != 0);
     REQUIRE(host.sees<TaskExited>("t1"));
     CHECK(host.find<TaskExited>("t1")->exit_code == 3);
-    CHECK(engine.containers().size() == 1);
+    CHECK(task_containers() == 1);
     host.run(RemoveTask{"t1"});
     REQUIRE(host.sees<TaskGone>("t1"));
     CHECK(host.find<TaskGone>("t1")->exit_code == 3);
@@ -199,8 +209,9 @@ TEST_SUITE("dockerd") {
       CHECK(failed.error.find('\n') == std::string::npos);
       CHECK(host.count<TaskFailed>(id) == 1);
       CHECK(host.count<TaskGone>(id) == 0);
-      CHECK(engine.containers().empty());
+      CHECK(task_containers() == 0);
     }
+    CHECK(removed());
   }
 
   TEST_CASE_FIXTURE(Real, "docker: a port that is taken fails the second, not the first") {
@@ -213,7 +224,7 @@ TEST_SUITE("dockerd") {
     const TaskFailed& failed = host.failure("t2");
     CHECK(failed.phase == TaskState::kStarting);
     CHECK(failed.error.find("port is already allocated") != std::string::npos);
-    CHECK(engine.containers().size() == 1);
+    CHECK(task_containers() == 1);
   }
 
   TEST_CASE_FIXTURE(Real, "docker: an image is pulled when it is absent, layer by layer told") {
@@ -243,7 +254,7 @@ TEST_SUITE("dockerd") {
       CHECK(host.count<TaskGone>(id) == 1);
       CHECK(host.count<TaskFailed>(id) == 0);
       CHECK(host.count<TaskExited>(id) == 0);
-      CHECK(engine.containers().empty());
+      CHECK(removed());
     }
   }
 
