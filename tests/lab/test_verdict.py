@@ -6,6 +6,7 @@ import signal
 
 import suggestions
 from cases import case
+from copies import metric
 from folders import put
 from lab import wait_for
 from notebook import Notebook
@@ -71,6 +72,8 @@ def the_dry_run_status_and_the_drill_agree(lab):
         text = objection(book, witness, code)
         assert code in faults(witness) and text in witness.cli("status") and text in witness.cli("doctor", check=False).stdout
         assert text in book.run(home, "kith drill", 1)
+        assert "may not survive the loss of a host" in witness.cli("status")
+        wait_for(lambda: metric(witness, "kith_service_survives_host_loss") == 0, 15, "the metric agrees", every=1)
         host.docker("kill", container)
 
     standby.run("rmdir", films)

@@ -6,6 +6,7 @@
 #include "api/health/disk_use.h"
 #include "api/health/service_health.h"
 #include "api/json.h"
+#include "api/projects/project_checks.h"
 #include "failover/input.h"
 
 namespace kith {
@@ -15,7 +16,7 @@ std::string health_json(Cluster& cluster, bool survival, WallTime now) {
   if (cluster.storage() != nullptr) placement.emplace(cluster.storage()->placement());
   auto services = service_health(cluster.services(), cluster.tasks(), cluster.nodes(),
                                  placement ? &*placement : nullptr, now);
-  if (survival && placement) add_survival(services, *placement);
+  if (survival && placement) add_survival(services, checked_forecasts(cluster, *placement));
   JsonList out;
   for (const ServiceHealth& service : services) out.add(to_json(service));
   return out.finish();

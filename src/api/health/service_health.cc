@@ -406,7 +406,10 @@ std::vector<ServiceHealth> service_health(std::span<const ServiceEntry> services
 }
 
 void add_survival(std::span<ServiceHealth> services, const FailoverInput& placement) {
-  auto forecasts = forecast_services(placement);
+  add_survival(services, forecast_services(placement));
+}
+
+void add_survival(std::span<ServiceHealth> services, Forecasts forecasts) {
   for (ServiceHealth& service : services)
     if (const auto at = forecasts.find(service.name); at != forecasts.end() && service.running != 0)
       service.forecast = std::move(at->second);

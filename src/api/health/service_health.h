@@ -70,6 +70,7 @@ struct ServiceHealth {
 
 /// Fills in the survival of each service. It runs placement once for every host that is up.
 void add_survival(std::span<ServiceHealth> services, const FailoverInput& placement);
+void add_survival(std::span<ServiceHealth> services, Forecasts forecasts);
 
 [[nodiscard]] Json to_json(const ServiceHealth& health);
 

@@ -169,7 +169,9 @@ void NativeApi::metrics(const Call& call) {
   // A forecast places everything once per host, and anybody may scrape.
   constexpr Duration kForecastAge = std::chrono::seconds(5);
   if (cluster_.storage() != nullptr && read_now().mono >= forecasts_until_) {
-    forecasts_ = forecast_services(cluster_.storage()->placement());
+    refresh_evidence(
+        cluster_, [] {}, kEvidenceLasts);  // for the next scrape
+    forecasts_ = checked_forecasts(cluster_, cluster_.storage()->placement());
     forecasts_until_ = read_now().mono + kForecastAge;
   }
   const WallTime now = read_now().wall;
@@ -180,8 +182,11 @@ void NativeApi::metrics(const Call& call) {
 
 void NativeApi::health(const Call& call) {
   const std::string survival = query_of(call.exchange, "survival");
-  call.exchange->send_json(
-      200, health_json(cluster_, survival.empty() || docker_bool(survival), read_now().wall));
+  const bool forecasts = survival.empty() || docker_bool(survival);
+  const auto answer = [this, forecasts, exchange = call.exchange] {
+    exchange->send_json(200, health_json(cluster_, forecasts, read_now().wall));
+  };
+  forecasts ? refresh_evidence(cluster_, answer) : answer();
 }
 
 void NativeApi::faults(const Call& call) {

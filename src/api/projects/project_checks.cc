@@ -64,6 +64,26 @@ class ProjectChecker {
     return out;
   }
 
+  void doubt(Forecasts& forecasts) const {
+    for (const Unit& unit : units_) {
+      ProjectChecks checks;
+      check_hosts(unit, needs_of(unit), checks);
+      const auto objection = std::ranges::find(checks.of_hosts, false, &Objection::passing);
+      if (objection == checks.of_hosts.end() || unit.standbys.empty()) continue;
+      const std::string& primary = unit.primary->view.name;
+      const std::string& standby = objection->host.empty() || objection->host == primary
+                                       ? unit.standbys.front()->view.name
+                                       : objection->host;
+      for (const SlotKey& member : unit.set->members) {
+        const auto at = forecasts.find(member.service);
+        if (at == forecasts.end() || at->second.survival != Survival::kYes) continue;
+        const SlotKey slot{member.service, std::max(member.index, 1U), {}};
+        const Reason why{ReasonCode::kStandbyInDoubt, slot, standby, {objection->text}};
+        at->second = {Survival::kUnsure, {primary}, primary, slot, why, at->second.promised};
+      }
+    }
+  }
+
  private:
   /// One project's part of a copy set.
   struct Unit {
@@ -170,6 +190,12 @@ void refresh_evidence(Cluster& cluster, std::function<void()> done, Duration age
 std::map<std::string, ProjectChecks> check_projects(Cluster& cluster) {
   if (!has_standby_sets(cluster)) return {};
   return ProjectChecker(cluster).run();
+}
+
+Forecasts checked_forecasts(Cluster& cluster, const FailoverInput& placement) {
+  Forecasts out = forecast_services(placement);
+  if (has_standby_sets(cluster)) ProjectChecker(cluster).doubt(out);
+  return out;
 }
 
 std::vector<Symptom> project_symptoms(Cluster& cluster) {

@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "api/cluster.h"
+#include "failover/forecast.h"
 #include "failover/readiness.h"
 
 namespace kith {
@@ -24,6 +25,8 @@ void refresh_evidence(Cluster& cluster, std::function<void()> done,
                       Duration age = std::chrono::seconds(2));
 /// By project, on the evidence at hand.
 [[nodiscard]] std::map<std::string, ProjectChecks> check_projects(Cluster& cluster);
+/// `forecast_services`, by which no service is sure to survive while a check of its hosts fails.
+[[nodiscard]] Forecasts checked_forecasts(Cluster& cluster, const FailoverInput& placement);
 [[nodiscard]] std::vector<Symptom> project_symptoms(Cluster& cluster);
 
 /// Adds the overlay networks that exist and that its specs name.
