@@ -4,6 +4,7 @@
 #include <thread>
 
 #include "api/restores/definitions.h"
+#include "base/shell_word.h"
 #include "cli/deployed_project.h"
 #include "cli/down_command.h"
 #include "cli/json_path.h"
@@ -38,12 +39,11 @@ Result<bool> remove_running_job(const AgentClient& agent, const DeployedService&
 
 void print_kept(const std::string& host, const std::vector<std::string>& kept) {
   if (kept.empty()) return;
-  print("The replaced data is kept on " + host +
-        " until you delete it with `kith volume rm NAME`:\n");
-  for (const std::string& name : kept) print("  " + name + "\n");
-  print(
-      "To get it back, run `kith volume export NAME | kith volume import NEW_NAME` there. "
-      "Each replaced project file is kept as FILE.kith-kept-ID.\n");
+  print("The replaced data is kept on " + host + " until you delete it:\n");
+  for (const std::string& name : kept)
+    print("  " + name + "\n    Read it there with `kith volume export " + shell_word(name) +
+          "`, or delete it with `kith volume rm " + shell_word(name) + "`.\n");
+  print("Each replaced project file is kept as FILE.kith-kept-ID.\n");
 }
 
 }  // namespace
