@@ -19,7 +19,9 @@ STACK = f"""
 services:
   proxy:
     image: {images.tag("traefik")}
-    command: [--providers.docker.exposedbydefault=false, --providers.providersthrottleduration=100ms, "--entrypoints.web.address=:{PORT}"]
+    command: [--providers.docker.exposedbydefault=false, --providers.providersthrottleduration=100ms, "--entrypoints.web.address=:{PORT}",
+              --providers.file.filename=/tls.yaml]
+    configs: [{{source: tls, target: /tls.yaml}}]
     user: "1000:1000"
     read_only: true
     volumes: ["/var/run/docker.sock:/var/run/docker.sock:ro"]
@@ -31,7 +33,17 @@ services:
     labels: ["traefik.http.routers.web.rule=PathPrefix(`/`)"]
     healthcheck: {{test: [CMD, wget, -qO-, "http://127.0.0.1"], interval: 1s, timeout: 10s}}
     deploy: {{replicas: 3, update_config: {{monitor: 1s}}}}
+configs:
+  tls: {{file: tls.yaml}}
 """
+
+
+def write_default_certificate(path):
+    """Without one, Traefik generates an RSA key before it applies each change. On a busy machine that outlasts a task's notice of 5 s."""
+    both = subprocess.run(["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-subj", "/CN=lab",
+                           "-keyout", "-"], capture_output=True, text=True, check=True).stdout
+    with open(path, "w") as out:
+        json.dump({"tls": {"stores": {"default": {"defaultCertificate": {"certFile": both, "keyFile": both}}}}}, out)
 
 
 def socket_in(host, service, target):
@@ -59,6 +71,7 @@ def traefik_routes_to_tasks_on_every_host(lab):
     file = os.path.join(lab.dir, "compose.yaml")
     with open(file, "w") as out:
         out.write(STACK)
+    write_default_certificate(os.path.join(lab.dir, "tls.yaml"))
     first.cli("deploy", "--timeout", "60", "-f", file, "site", timeout=90)
 
     def wait_routed(count, hosts):
