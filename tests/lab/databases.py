@@ -43,7 +43,7 @@ class Database:
 
     def shell(self, command: str, text: str = "", timeout: float = 120) -> str:
         host, container = self.place()
-        return str(host.docker("exec", "-i", container, "sh", "-c", command, text=text, timeout=timeout)).strip()
+        return str(host.docker_exec("-i", container, "sh", "-c", command, text=text, timeout=timeout)).strip()
 
     def sql(self, text: str) -> str:
         return self.shell(self.client, text + ";")

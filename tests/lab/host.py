@@ -19,6 +19,7 @@ from polling import wait_for
 
 REPO = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 HOST_PROGRAMS = os.path.join(REPO, "tests", "lab", "bin")  # first on the PATH of every host
+ROUND_FREEZE_S = 5  # a container that stays frozen for longer is a fault
 
 
 class CommandFailed(Exception):
@@ -260,6 +261,16 @@ class Host:
     def docker(self, *args, timeout=60, check=True, text=None):
         """The stock client at this host's own engine; its output, or with check=False the CompletedProcess."""
         return self._client(self.docker_socket, args, timeout, check, text)
+
+    def docker_exec(self, *args, timeout=60, text=None):
+        """`docker exec` in a container whose data is copied. It is refused while a round has frozen the container, and then repeated."""
+        deadline = time.monotonic() + ROUND_FREEZE_S
+        while True:
+            try:
+                return self.docker("exec", *args, timeout=timeout, text=text)
+            except CommandFailed as failure:
+                if "cannot exec in a paused container" not in failure.out + failure.error or time.monotonic() > deadline:
+                    raise
 
     def kith_docker(self, *args, timeout=60, check=True, text=None):
         """The stock client at this host's kith agent."""

@@ -77,7 +77,7 @@ class Notebook:
     def _inside(host: Host, container: str, *command: str) -> list[str]:
         """Under kith or under Compose, but only on that host."""
         tasks = host.engine.containers("book_db" if container == "book-keeper" else "book_web")
-        return str(host.docker("exec", tasks[0]["Id"] if tasks else container, *command)).split()
+        return str(host.docker_exec(tasks[0]["Id"] if tasks else container, *command)).split()
 
     def check_and_write(self, host: Host, note: str) -> None:
         """The project runs on that host, with every earlier note in each of its places."""

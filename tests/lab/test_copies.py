@@ -103,7 +103,7 @@ def both_histories_of_a_partition_are_kept(lab):
     lab.cut_between(["h1"], ["h2"])
     assert reads(lab, "db", hosts=[second]) == ("h2", "years")
     for host in lab:
-        host.docker("exec", host.engine.containers("db")[0]["Id"], "sh", "-c", f"echo {host.name} >> /data/rows")
+        host.docker_exec(host.engine.containers("db")[0]["Id"], "sh", "-c", f"echo {host.name} >> /data/rows")
     lab.heal_all()
     (name, loser), = wait_for(lambda: kept(first) == kept(second) and kept(first), 60, "both hosts list the conflict", every=0.5)
     assert loser == "h2" and wait_standby(first) is second
@@ -277,7 +277,7 @@ def the_units_keep_a_standby_through_a_crash_and_a_restart(lab):
     wait_for(lambda: metric(second, "kith_volume_copy_lag_seconds") < time.monotonic() - begun, 30, "copying goes on")
     first.cli("move", "db.1", "h2", timeout=60)
     container, = second.engine.containers("db")
-    modes = second.docker("exec", container["Id"], "stat", "-c", "%a %u %g", "/data/rows", "/data/team")
+    modes = second.docker_exec(container["Id"], "stat", "-c", "%a %u %g", "/data/rows", "/data/team")
     assert modes.splitlines() == ["4711 0 0", "2750 12 34"]
     assert json.loads(second.cli("conflicts", "--format", "json")) == []
 

@@ -35,7 +35,7 @@ class Writer:
         container, = wait_for(lambda: on.engine.containers(self.name), 90, f"{self.name} runs on {on.name}", every=0.3)
         self.lines.append(line)
         for file in self.files:
-            found = on.docker("exec", container["Id"], "sh", "-c", f"echo {line} >> {file}; sync {file}; cat {file}")
+            found = on.docker_exec(container["Id"], "sh", "-c", f"echo {line} >> {file}; sync {file}; cat {file}")
             assert found.split() == self.lines, (file, found)
 
     def wait_survival(self, viewer: Host, word: str) -> None:
