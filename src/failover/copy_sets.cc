@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "base/hash.h"
+#include "base/move_commands.h"
 #include "base/size_text.h"
 #include "failover/policy.h"
 #include "failover/storage_rules.h"
@@ -230,7 +231,12 @@ class CopyPlanner {
     std::erase_if(winners, [&](const auto& winner) { return losers.contains(winner.first); });
     if (winners.size() != 1) {
       split_ = any;
-      if (any) set_.fault = reason(Code::kPrimariesSplit);
+      const auto claims = [&](uint32_t host) {
+        return winners.contains(host) || losers.contains(host);
+      };
+      if (any)
+        set_.fault = reason(Code::kPrimariesSplit, {},
+                            {no_copy_moves(hosts_, set_.slot(), hosts_.where(claims))});
       return;
     }
     primary_ = winners.begin()->first;
@@ -457,13 +463,24 @@ class CopyPlanner {
     return {code, group_.front().key(), host ? hosts_.name(*host) : "", std::move(details)};
   }
 
+  /// What a user would undo by starting on the standby's copy, with the other choice.
+  std::string outdated_by(uint32_t host, uint32_t standby) const {
+    if (lacks_restore(standby)) return ". That copy is from before the last restore";
+    const StorageItem* item = replaced_since(hosts_[host], hosts_[standby], set_.items);
+    const auto state = set_.record.standbys.find(hosts_[standby].id);
+    if (item == nullptr || state == set_.record.standbys.end() ||
+        state->second != StandbyState::kCopying)
+      return {};
+    return ". That copy is from before " + item->text() +
+           " was replaced. To keep the new content, bring " + hosts_.name(host) + " back instead";
+  }
+
   /// For a host that is down, with the way around it.
   Reason waits_for_host(uint32_t host) const {
     const std::string down = hosts_.names({host});
     if (const auto standby = set_.items.empty() ? std::nullopt : newest_standby(false))
       return reason(Code::kPrimaryDown, host,
-                    {down, hosts_.name(*standby),
-                     lacks_restore(standby) ? ". That copy is from before the last restore" : ""});
+                    {down, hosts_.name(*standby), outdated_by(host, *standby)});
     if (primary_ && host != primary_ && hosts_.present(*primary_))
       return reason(Code::kSuccessorDown, host, {down, hosts_.name(*primary_)});
     for (const auto& [node, unfit] : set_.unfit)
@@ -632,6 +649,27 @@ std::vector<StorageItem> whole_standbys(const StorageView::Host& host,
         record != nullptr && record->copy.role == CopyRole::kStandby && record->copy.whole())
       out.push_back(item);
   return out;
+}
+
+const StorageItem* replaced_since(const StorageView::Host& primary,
+                                  const StorageView::Host& standby,
+                                  const std::vector<StorageItem>& items) {
+  for (const StorageItem& item : items) {
+    const PublishedCopy* now = record_on(primary, item);
+    const PublishedCopy* copied = record_on(standby, item);
+    if (now != nullptr && copied != nullptr && copied->copy.whole() &&
+        now->copy.content != copied->copy.content)
+      return &item;
+  }
+  return nullptr;
+}
+
+std::string no_copy_moves(const StorageHosts& hosts, const SlotKey& slot,
+                          const StorageHosts::Set& among) {
+  std::vector<std::string> names;
+  for (const uint32_t host : among)
+    if (hosts.usable(host)) names.push_back(hosts.name(host));
+  return move_commands("--no-copy " + slot.text(), std::move(names));
 }
 
 std::string no_copy_outcome(const StorageHosts& hosts, const StorageGroup& group,

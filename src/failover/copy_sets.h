@@ -30,6 +30,16 @@ namespace kith {
 [[nodiscard]] std::vector<StorageItem> whole_standbys(const StorageView::Host& host,
                                                       const std::vector<StorageItem>& items);
 
+/// The first item that the owner has replaced on the primary since the standby's whole copy of it
+/// was made; null: none.
+[[nodiscard]] const StorageItem* replaced_since(const StorageView::Host& primary,
+                                                const StorageView::Host& standby,
+                                                const std::vector<StorageItem>& items);
+
+/// `kith move --no-copy` of the slot to each of those hosts that takes tasks.
+[[nodiscard]] std::string no_copy_moves(const StorageHosts& hosts, const SlotKey& slot,
+                                        const StorageHosts::Set& among);
+
 /// What `kith move --no-copy` would start the group on, for people: `on the standby copy of volume
 /// db, with volume media empty`. `items`: those that the move concerns.
 [[nodiscard]] std::string no_copy_outcome(const StorageHosts& hosts, const StorageGroup& group,

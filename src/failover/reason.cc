@@ -98,10 +98,9 @@ constexpr std::array kWordings = {
     Wording{Code::kHomeDown, "home_down",
             "{waits} for its home{0}; `kith move {slot} {1}` starts it elsewhere, without what it "
             "may have written there"},
-    Wording{
-        Code::kHomeRemoved, "home_removed",
-        "{waits} for its home {0}. Bring its data to a host and run `kith move --no-copy {slot} "
-        "HOST`; what that host lacks starts empty"},
+    Wording{Code::kHomeRemoved, "home_removed",
+            "{waits} for its home {0}. Bring its data to a host and run {1}; what that host lacks "
+            "starts empty"},
     Wording{
         Code::kHomeReinstalled, "home_reinstalled",
         "{waits} for its data: {host} was reinstalled and does not have it. Restore it there, or "
@@ -119,8 +118,8 @@ constexpr std::array kWordings = {
             KITH_UNRESTORED ", or put any file into it to start without that data"},
     Wording{Code::kRestoredReplica, "restored_replica",
             "{waits} for {item}: it is not part of the restored backup. Bring the data of {0} to a "
-            "host that no other replica uses, for example with `kith volume import {name}`. `kith "
-            "move --no-copy {slot} HOST` starts it on what that host has, or empty"},
+            "host that no other replica uses, for example with `kith volume import {name}`. {1} "
+            "starts it on what that host has, or empty"},
     Wording{Code::kGroupContradicts, "group_contradicts",
             "{waits} for its group: {0} share storage or a namespace and must run on one host, but "
             "constraints allow {1}. Change the constraints"},
@@ -169,7 +168,7 @@ constexpr std::array kWordings = {
             "host has confirmed that"},
     Wording{Code::kPrimariesSplit, "primaries_split",
             "its volumes have their primary copies on different hosts. Bring them together, and "
-            "run `kith move --no-copy {slot} HOST`; what that host lacks starts empty"},
+            "run {0}; what that host lacks starts empty"},
     Wording{Code::kRunsAlone, "runs_alone",
             "it was started alone on {host}. Protection resumes when the other hosts are back"},
     Wording{Code::kVotersUninformed, "voters_uninformed",
@@ -183,7 +182,7 @@ constexpr std::array kWordings = {
     Wording{Code::kTooFewCopies, "too_few_copies", "it has {0} of {1} copies. {2}"},
     Wording{Code::kStandbyDown, "standby_down", "its standby {host} is down"},
     Wording{Code::kStandbyIncomplete, "standby_incomplete",
-            "its copy on {host} is not complete yet"},
+            "its copy on {host} is not complete yet{0}"},
     Wording{Code::kStandbyLags, "standby_lags", "its copy on {host} lags{0}. See `kith volume ls`"},
     Wording{Code::kStandbyStale, "standby_stale",
             "its copy on {host} lags{0}, and is too old for an automatic failover. See `kith "
@@ -202,8 +201,7 @@ constexpr std::array kWordings = {
             "starts on the standby copy on {host}, which lags. See `kith volume ls`"},
     Wording{Code::kCopyInDoubt, "copy_in_doubt",
             "may lack data on {host}, because its primary reports: {0}"},
-    Wording{Code::kStandbyInDoubt, "standby_in_doubt",
-            "may not start on {host}, which reports: {0}"},
+    Wording{Code::kStandbyInDoubt, "standby_in_doubt", "may not work on {host}: {0}"},
     Wording{Code::kFilesNotCurrent, "files_not_current",
             "may not get its current project files, because {host} reports: {0}"},
     Wording{Code::kStorageUnchecked, "storage_unchecked",

@@ -271,7 +271,10 @@ class StoragePlanner {
     const auto next = hosts_.successor(host);
     if (unit.service->needs->items.empty()) return {};
     if (!next && hosts_[host].node == nullptr)
-      return {Code::kHomeRemoved, unit.key(), hosts_.name(host), {hosts_.names({host})}};
+      return {Code::kHomeRemoved,
+              unit.key(),
+              hosts_.name(host),
+              {hosts_.names({host}), no_copy_moves(hosts_, unit.key(), rules.suiting())}};
     if (!next || !hosts_.present(*next)) return {};
     return {Code::kHomeReinstalled, unit.key(), hosts_.name(host)};
   }

@@ -7,6 +7,7 @@
 
 #include "base/defects.h"
 #include "base/shell_word.h"
+#include "failover/copy_sets.h"
 
 namespace kith {
 namespace {
@@ -375,7 +376,11 @@ void StorageRules::follow_own_copy(const Set& claimed, Location& out) const {
     if (!need.data || need.slot != 0 || !hosts_.awaited(unit.doc(), need.item) ||
         hosts_.shared(*unit.service, need.item))
       continue;
-    out.waits = {Code::kRestoredReplica, unit.key(), {}, {unit.text()}, need.item};
+    Set unclaimed = out.best;
+    std::erase_if(unclaimed, [&](uint32_t host) { return contains(claimed, host); });
+    const std::string moves =
+        no_copy_moves(hosts_, unit.key(), unclaimed.empty() ? out.best : unclaimed);
+    out.waits = {Code::kRestoredReplica, unit.key(), {}, {unit.text(), moves}, need.item};
     return;
   }
 }

@@ -178,15 +178,15 @@ TEST_CASE("causes: a power cut keeps one key until the host's copy has caught up
   step("host_left", Urgency::kLasting);
   t.nas().liveness = Liveness::kAlive;
   t.nas().ready = false;
-  t.status.warn("", {ReasonCode::kStandbyIncomplete, db, "nas"});
+  t.status.warn("", {ReasonCode::kStandbyIncomplete, db, "nas", {""}});
   step("host_not_ready", Urgency::kLasting);
   t.nas().ready = true;
   t.plan.copy_sets[0].candidates = {t.nas().id};
   t.status.warn("", {ReasonCode::kTooFewCopies, db, {}, {"1", "2", ""}});
   step("too_few_copies", Urgency::kLasting);
-  t.status.warn("", {ReasonCode::kStandbyIncomplete, db, "nas"});
+  t.status.warn("", {ReasonCode::kStandbyIncomplete, db, "nas", {""}});
   step("standby_incomplete", Urgency::kPassing);
-  t.status.warn("", {ReasonCode::kStandbyIncomplete, db, "nas"});
+  t.status.warn("", {ReasonCode::kStandbyIncomplete, db, "nas", {""}});
   t.status.warn("", {ReasonCode::kStandbyLags, db, "nas", {" by 3 min"}});
   step("standby_lags", Urgency::kLasting);
   t.health[0].forecast.reason = {ReasonCode::kVoterRestarted, db, "nas"};

@@ -146,6 +146,9 @@ TEST_CASE("moves: a move ends when its volumes turn out to have different primar
   view.transfers = {&move};
   const CopySet set = plan_storage(view).copy_sets.at(0);
   CHECK(set.phase == CopySet::Phase::kSplit);
+  CHECK(set.fault.text().find(
+            "run `kith move --no-copy db.1 n1` or `kith move --no-copy db.1 n2`;") !=
+        std::string::npos);
   const Step step = next_step(set, {node_id(1), CopierFacts{}});
   CHECK(step.kind == Step::Kind::kEndMove);
   CHECK(step.move.refused == "its volumes have their primary copies on different hosts");

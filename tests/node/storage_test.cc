@@ -69,6 +69,20 @@ TEST_CASE("storage plan: a choice between copies has one command for each") {
       "`kith volume rm --node n2 rows` or `kith volume rm --node n3 rows`"));
 }
 
+TEST_CASE("storage plan: a slot whose home was removed names each host that could run it") {
+  Site site;
+  ServiceDoc& doc = site.add(mounting("db", volume("rows")));
+  doc.homes[1] = node_id(1);
+  doc.spec.constraints = {"node.hostname!=n3"};
+  const StorageDoc remembered{node_id(1), "n1", {}, {}};
+  StorageView view = site.view();
+  view.hosts[0] = {node_id(1), nullptr, &remembered};
+  const auto advice = [&] { return plan_storage(view).services.at("db").wait_of(1).text(); };
+  CHECK(advice().find("and run `kith move --no-copy db.1 n2`;") != std::string::npos);
+  site.nodes[1].liveness = Liveness::kDead;
+  CHECK(advice().find("no host can take it now") != std::string::npos);
+}
+
 TEST_CASE("storage plan: restored replicas share data only if they did before") {
   for (const uint32_t first_home : {1U, 50U}) {  // hosts of this cluster, or unknown ones
     CAPTURE(first_home);
@@ -82,6 +96,8 @@ TEST_CASE("storage plan: restored replicas share data only if they did before") 
     CHECK(site.where("db", 1) == "n1");
     CHECK(site.where("db", 3) == "n1");
     CHECK(site.where("db", 2).starts_with("waits for volume rows: it is not part of the restored"));
+    CHECK(site.where("db", 2).find("`kith move --no-copy db.2 n2`") != std::string::npos);
+    CHECK(site.where("db", 2).find("db.2 n1`") == std::string::npos);
     CHECK(site.plan().services.at("db").slots.at(2).choices.empty());
     site.has(3, Kind::kVolume, "rows");
     CHECK(site.where("db", 2) == "n3");

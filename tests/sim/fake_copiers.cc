@@ -342,7 +342,8 @@ Status FakeCopiers::send_image(size_t host, size_t peer, const Items& items, Str
                                     .digest = source.digest,
                                     .round = stream.round,
                                     .taken = world_.host(peer).now().wall,
-                                    .root = folder.root};
+                                    .root = folder.root,
+                                    .content = source.content};
   }
   return {};
 }

@@ -51,6 +51,11 @@ class FakeCopiers final : public Checker {
   void kill(size_t host);
   [[nodiscard]] const Disk& disk(size_t host) const { return disks_[host]; }
   void set_read_only(size_t host, bool read_only) { disks_[host].read_only = read_only; }
+  /// The copier finds that the owner has put other content in the place of a primary copy.
+  void replace(size_t host, const StorageItem& item) {
+    disks_[host].ledger.at(item).content = ++last_write_;
+    disks_[host].volumes.at(item).writes.push_back(last_write_);
+  }
   /// Hosts whose containers write nothing.
   std::set<size_t> idle;
   /// Hosts whose copiers answer nothing.

@@ -152,6 +152,64 @@ TEST_CASE("sim: without a failover policy, a user moves a service off an unfit h
   CHECK(at.data(at.first).within(at.data(at.second)));
 }
 
+TEST_CASE("sim: a standby from before a replacement takes over only at a user's word") {
+  for (const std::string service : kAutomatic)
+    for (const std::string choice : {"the new content", "the old content", "after a blackout"}) {
+      CAPTURE(service);
+      CAPTURE(choice);
+      Copied at(934, 3, service);
+      at.copiers.blocked = true;
+      at.copiers.replace(at.first, at.item);
+      const Folder replaced = at.data(at.first);
+      at.world.run_for(1s);
+      CHECK(status_says(at.world, third_host(at),
+                        "is from before volume " + service + " was replaced"));
+      at.world.host(at.first).crash();
+      if (choice == "after a blackout") {
+        crash_all(at);
+        for (const size_t host : {at.second, third_host(at)}) at.reboot(host);
+      }
+      at.copiers.blocked = false;
+      at.world.run_for(70s);
+      REQUIRE(at.where().empty());
+      CHECK(status_says(at.world, at.second,
+                        "`kith move " + service + ".1 " + at.world.host(at.second).name() + "`"));
+      CHECK(status_says(
+          at.world, at.second,
+          "To keep the new content, bring " + at.world.host(at.first).name() + " back"));
+      const bool old = choice == "the old content";
+      if (old) REQUIRE(at.move(at.second).result);
+      if (!old) at.reboot(at.first);
+      at.comes_to(old ? at.second : at.first, 45s);
+      CHECK(replaced.within(at.data(at.where().front())) == !old);
+    }
+}
+
+TEST_CASE("sim: a small replacement suspends the failover for one round") {
+  Copied at(935, 3, "quorum");
+  at.copiers.replace(at.first, at.item);
+  const Folder replaced = at.data(at.first);
+  at.world.run_for(2s);
+  at.world.host(at.first).crash();
+  at.comes_to(at.second, 10s);
+  CHECK(replaced.within(at.data(at.second)));
+}
+
+TEST_CASE("sim: a primary that cannot run its replaced content names the move to the old one") {
+  Copied at(936, 3, "quorum");
+  at.world.host(third_host(at)).engine().stop_engine();  // so that it gets no other standby
+  at.copiers.blocked = true;
+  at.copiers.replace(at.first, at.item);
+  at.world.run_for(1s);
+  at.world.host(at.first).engine().stop_engine();
+  at.world.run_for(70s);
+  REQUIRE(at.where().empty());
+  CHECK(status_says(at.world, at.second,
+                    "`kith move quorum.1 " + at.world.host(at.second).name() + "`"));
+  REQUIRE(at.move(at.second).result);
+  at.comes_to(at.second, 30s);
+}
+
 TEST_CASE("sim: a shutdown of all hosts sends the last writes") {
   for (const std::string service : {"quorum", "hasty", "kept"})
     for (const Duration lead : {Duration{}, Duration{1s}}) {

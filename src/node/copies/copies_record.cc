@@ -20,7 +20,6 @@ Copy steady(Copy copy, std::vector<uint64_t>& rounds) {
   copy.path.clear();
   copy.labels.clear();
   copy.above = copy.boot = copy.crash = copy.mount = copy.disk = copy.inode = {};
-  copy.content = 0;
   if (copy.role == CopyRole::kClosed) return copy;
   copy.lineage.sequence = 0;
   copy.digest = {};

@@ -17,18 +17,26 @@
 namespace kith {
 namespace {
 
+StorageView::Host with_copies(const Context& ctx, const NodeId& node) {
+  const auto doc = ctx.catalog.copies().find(node);
+  return {.id = node, .copies = doc == ctx.catalog.copies().end() ? nullptr : doc->second.get()};
+}
+
 /// What is wrong with one standby, if anything.
 Reason standby_fault(const Context& ctx, const CopySet& set, const NodeId& node,
                      const std::vector<CopyLag>& lags) {
   const std::string name = ctx.catalog.name_of(node);
   const StandbyState state = set.record.standbys.at(node);
-  const auto doc = ctx.catalog.copies().find(node);
-  const PublishedCopy* record =
-      doc == ctx.catalog.copies().end() ? nullptr : doc->second->find(set.items.front());
+  const StorageView::Host standby = with_copies(ctx, node);
   if (ctx.work.hidden(node)) return {ReasonCode::kStandbyDown, set.slot(), name};
-  if (state == StandbyState::kCopying || record == nullptr ||
-      !has_whole_copy({.id = node, .copies = doc->second.get()}, set.items))
-    return {ReasonCode::kStandbyIncomplete, set.slot(), name};
+  if (state == StandbyState::kCopying || !has_whole_copy(standby, set.items)) {
+    const StorageItem* item = replaced_since(with_copies(ctx, set.primary), standby, set.items);
+    return {ReasonCode::kStandbyIncomplete,
+            set.slot(),
+            name,
+            {item == nullptr ? "" : ": it is from before " + item->text() + " was replaced"}};
+  }
+  const PublishedCopy* record = standby.copies->find(set.items.front());
   if (state == StandbyState::kCurrent && !record->stale) return {};
   const auto lag = std::ranges::find_if(
       lags, [&](const CopyLag& one) { return one.node == node && one.item == set.items.front(); });
@@ -42,12 +50,11 @@ Reason standby_fault(const Context& ctx, const CopySet& set, const NodeId& node,
 /// What happens, or what a user can do, while the primary is unfit.
 std::string way_out(const Context& ctx, const CopySet& set) {
   for (const auto& [node, state] : set.record.standbys) {
-    if (standby_fault(ctx, set, node, {}).code == ReasonCode::kStandbyIncomplete ||
-        ctx.work.hidden(node) || set.obstacles.contains(node) ||
-        start_doubt(ctx.catalog.info(node)) != nullptr)
+    if (!has_whole_copy(with_copies(ctx, node), set.items) || ctx.work.hidden(node) ||
+        set.obstacles.contains(node) || start_doubt(ctx.catalog.info(node)) != nullptr)
       continue;
     const std::string name = ctx.catalog.name_of(node);
-    if (set.fails_over() && state != StandbyState::kStale)
+    if (set.fails_over() && state != StandbyState::kStale && state != StandbyState::kCopying)
       return (set.record.standbys.size() > 1 ? "A standby" : name) + " takes over after " +
              span_text(Fitness::kPatience);
     return "After " + span_text(Fitness::kPatience) + ", `kith move " + set.name() + " " + name +

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <set>
+#include <utility>
 
 #include "node/store/work.h"
 
@@ -40,6 +41,16 @@ const NodeView* view_of(const Context& ctx, const NodeId& node) {
   return at ? &ctx.work.nodes()[*at] : nullptr;
 }
 
+/// A start on other data with --no-copy begins a new lineage, and keeps no content ID.
+uint64_t content_of(const Copy& copy) {
+  return copy.content ^ copy.lineage.seed;
+}
+
+const PublishedCopy* published_by(const Context& ctx, const NodeId& node, const StorageItem& item) {
+  const auto doc = ctx.catalog.copies().find(node);
+  return doc == ctx.catalog.copies().end() ? nullptr : doc->second->find(item);
+}
+
 }  // namespace
 
 PrimaryRole::PrimaryRole(const Context& ctx, const CopySet& set, bool promoted,
@@ -50,6 +61,9 @@ PrimaryRole::PrimaryRole(const Context& ctx, const CopySet& set, bool promoted,
     standbys_[node] = {node == source ? StandbyState::kCurrent : state, since_};
     standbys_[node].as_at_boot = state == StandbyState::kCurrent;
   }
+  for (const StorageItem& item : set.items)
+    if (const PublishedCopy* record = published_by(ctx, ctx.self(), item))
+      contents_[item] = content_of(record->copy);
 }
 
 bool PrimaryRole::runs_tasks(const NodeId& node, bool active) const {
@@ -67,6 +81,7 @@ void PrimaryRole::update(const CopySet& set, const CopierFacts& facts, const Tas
   idle_since_ = tasks.writes ? kNever : std::min(idle_since_, ctx_.now.mono);
   // Once it is fenced it sends and writes nothing, so its standbys stay as they are.
   const bool fenced = set.relieved && !set.heir.none();
+  watch_content(set, facts);
   if (!fenced)
     for (auto& [node, standby] : standbys_) follow_link(set, node, facts, standby);
   listen_for_rivals(set, tasks);
@@ -74,11 +89,35 @@ void PrimaryRole::update(const CopySet& set, const CopierFacts& facts, const Tas
   plan_handover(set, facts, tasks);
 }
 
+/// A failover to the content from before would undo what the owner has done, however short the lag.
+void PrimaryRole::watch_content(const CopySet& set, const CopierFacts& facts) {
+  for (const StorageItem& item : set.items) {
+    const auto copy = facts.copies.find(item);
+    if (copy == facts.copies.end()) continue;
+    const uint64_t content = content_of(copy->second);
+    if (std::exchange(contents_.try_emplace(item, content).first->second, content) == content)
+      continue;
+    content_since_ = ctx_.now.mono;
+    for (auto& [node, standby] : standbys_) standby.state = StandbyState::kCopying;
+  }
+}
+
+/// By its own record. A standby before 0.4.0 has no content IDs.
+bool PrimaryRole::has_content(const CopySet& set, const NodeId& node) const {
+  return std::ranges::all_of(set.items, [&](const StorageItem& item) {
+    const PublishedCopy* record = published_by(ctx_, node, item);
+    return record != nullptr && contents_.contains(item) &&
+           content_of(record->copy) == contents_.at(item);
+  });
+}
+
 void PrimaryRole::follow_link(const CopySet& set, const NodeId& node, const CopierFacts& facts,
                               Standby& standby) const {
   const CopyLink* link = link_to(facts, set, node);
   standby.as_at_boot = standby.as_at_boot && !has_run_ && !facts.up;
-  const bool measured = link != nullptr && link->current_at != Instant::min();
+  // The first round with new content may have begun before this agent learnt of it.
+  const bool measured = link != nullptr && link->current_at != Instant::min() &&
+                        (link->current_at > content_since_ || has_content(set, node));
   if (measured) standby.current_at = link->current_at;
   standby.greeted = standby.greeted || (link != nullptr && link->greeted);
   standby.ready = measured && link->caught_up && link->error.empty();

@@ -61,6 +61,8 @@ class PrimaryRole {
   };
 
   [[nodiscard]] bool runs_tasks(const NodeId& node, bool active) const;
+  void watch_content(const CopySet& set, const CopierFacts& facts);
+  [[nodiscard]] bool has_content(const CopySet& set, const NodeId& node) const;
   void follow_link(const CopySet& set, const NodeId& node, const CopierFacts& facts,
                    Standby& standby) const;
   void listen_for_rivals(const CopySet& set, const Tasks& tasks);
@@ -71,7 +73,9 @@ class PrimaryRole {
   const Context& ctx_;
   Instant since_;
   std::map<NodeId, Standby> standbys_;
-  std::map<NodeId, Instant> replaced_;  ///< when: they are not chosen again soon
+  std::map<NodeId, Instant> replaced_;        ///< when: they are not chosen again soon
+  std::map<StorageItem, uint64_t> contents_;  ///< tells each item's content from earlier ones
+  Instant content_since_ = Instant::min();    ///< when it learnt that the owner has replaced one
   bool heard_;
   NodeId source_;
   Instant idle_since_ = kNever;
