@@ -4,6 +4,7 @@
 #include <charconv>
 #include <csignal>
 #include <functional>
+#include <map>
 #include <set>
 #include <thread>
 
@@ -13,6 +14,7 @@
 #include "cli/report.h"
 #include "cli/stack_wait.h"
 #include "cli/terminal.h"
+#include "io/http.h"
 #include "state/daily_labels.h"
 
 namespace kith {
@@ -25,6 +27,8 @@ constexpr auto kStopPoll = std::chrono::milliseconds(100);
 /// Beyond a service's grace period.
 constexpr auto kStopPatience = std::chrono::seconds(60);
 constexpr auto kLastRoundPatience = std::chrono::seconds(30);
+/// A small folder that was replaced reaches the standby within this.
+constexpr auto kNewContentPatience = std::chrono::seconds(10);
 
 // --- Specs -------------------------------------------------------------------------------------
 
@@ -146,6 +150,52 @@ void await_last_round(const AgentClient& agent, const std::string& project) {
 
 // --- Starting ----------------------------------------------------------------------------------
 
+/// By task ID: why a host has refused to start it.
+using Rejections = std::map<std::string, std::string>;
+
+Result<Rejections> rejected_tasks(const AgentClient& agent, const DeployedService& service) {
+  const auto tasks = ask_list(agent, "/kith/v1/tasks?service=" + percent_encode(service.id));
+  if (!tasks) return fail(tasks.error());
+  Rejections out;
+  for (const Json& task : *tasks)
+    if (text(task, "state") == "rejected")
+      out[text(task, "id")] = "cannot start on " + text(task, "node") + ": " + text(task, "error");
+  return out;
+}
+
+/// No other host takes the place of a primary that refuses a start. One refusal can be a mishap.
+Status check_not_refused(const AgentClient& agent, const DeployedService& service,
+                         const Rejections& before) {
+  auto rejected = rejected_tasks(agent, service);
+  if (!rejected) return fail(rejected.error());
+  std::erase_if(*rejected, [&](const auto& one) { return before.contains(one.first); });
+  return rejected->size() < 2 ? Status{} : fail(rejected->begin()->second);
+}
+
+Status check_data_not_gone(const AgentClient& agent, const std::string& service) {
+  const auto status = ask_json(agent, "/kith/v1/status");
+  if (!status) return fail(status.error());
+  for (const Json& problem : field(*status, {"problems"}))
+    if (text(problem, "code") == "data_gone" && text(problem, "slot").starts_with(service + "."))
+      return fail(text(problem, "text"));
+  return {};
+}
+
+/// The services run, but no failover is automatic until the standby has what the user has replaced.
+void await_new_content(const AgentClient& agent, const std::string& project) {
+  for (const Deadline began = steady_clock::now();; std::this_thread::sleep_for(2 * kStopPoll)) {
+    const Json state = project_state(agent, project).value_or(Json());
+    const Json& objections = field(state, {"objections"});
+    const auto incomplete = std::find_if(objections.begin(), objections.end(), [](const Json& one) {
+      return text(one, "code") == "standby_incomplete";
+    });
+    if (incomplete == objections.end()) return;
+    if (steady_clock::now() - began > kNewContentPatience)
+      return print_err("warning: %s is not protected yet: %s. `kith status` shows when it is\n",
+                       project.c_str(), text(*incomplete, "text").c_str());
+  }
+}
+
 /// Which services get new containers. Each includes those before it.
 enum class Renew : uint8_t { kStopped, kEnded, kAll };
 
@@ -185,18 +235,35 @@ class ServiceStarter {
     return {};
   }
 
-  [[nodiscard]] Result<bool> is_due(const DeployedService& service) const {
+  [[nodiscard]] Result<bool> is_due(const DeployedService& service, bool refused) const {
     if (wants_no_tasks(service.spec)) return was_stopped(service.spec);
     if (service.is_job() || service.is_scheduled() || renew_ == Renew::kStopped) return false;
     if (renew_ == Renew::kAll) return true;
     const auto tasks = unended_tasks(agent_, service);
     if (!tasks) return fail(tasks.error());
-    return tasks->empty();
+    // A host that has refused it would try again only after minutes.
+    return std::ranges::all_of(
+        *tasks, [&](const Json& task) { return refused && text(task, "state") == "pending"; });
+  }
+
+  /// Ends the wait for a service that only the user can help.
+  void watch(const DeployedService& service, const Rejections& before) {
+    if (service.has_label("io.kith.volume-copies"))
+      checks_[service.name] = [this, service, before] {
+        return check_not_refused(agent_, service, before);
+      };
+    // Data that is put back for a waiting service counts as gone until it has stopped changing.
+    else if (was_stopped(service.spec))
+      checks_[service.name] = [this, name = service.name] {
+        return check_data_not_gone(agent_, name);
+      };
   }
 
   Status begin(const DeployedService& service) {
-    const auto due = is_due(service);
+    const auto rejected = rejected_tasks(agent_, service);
+    const auto due = rejected ? is_due(service, !rejected->empty()) : fail(rejected.error());
     if (!due) return fail(due.error());
+    watch(service, *rejected);
     if (!*due) {
       // An interrupted `kith start` may have begun it, and it may not run yet.
       if (renew_ == Renew::kEnded && !service.is_job() && !wants_no_tasks(service.spec))
@@ -226,13 +293,16 @@ class ServiceStarter {
 
   [[nodiscard]] Result<std::string> wait(const std::string& name, compose::Condition condition,
                                          bool lasts) const {
-    return wait_for_service(agent_, name, {condition, lasts, false, deadline_});
+    return wait_for_service(
+        agent_, name,
+        {condition, lasts, false, deadline_, checks_.contains(name) ? checks_.at(name) : nullptr});
   }
 
   const AgentClient& agent_;
   Renew renew_;
   Deadline deadline_;
   std::vector<std::string> begun_;
+  std::map<std::string, std::function<Status()>> checks_;  ///< by service
 };
 
 Status renew_services(const AgentClient& agent, const std::string& name,
@@ -253,7 +323,9 @@ Status renew_services(const AgentClient& agent, const std::string& name,
     if (wants_no_tasks(named.spec) && !was_stopped(named.spec))
       return fail(named.name + " is scaled to 0. Run `docker service scale " + named.name + "=1`");
   }
-  return ServiceStarter(agent, renew, timeout_s).run(*services);
+  Status started = ServiceStarter(agent, renew, timeout_s).run(*services);
+  if (started && renew != Renew::kStopped) await_new_content(agent, name);
+  return started;
 }
 
 int on_project(const AgentClient& agent, const StackChoice& stack,

@@ -185,6 +185,9 @@ Result<std::string> wait_for_service(const AgentClient& agent, const std::string
     const auto now = look(agent, name, wait);
     if (!now) return fail(now.error());
     if (now->verdict.state == "scheduled") return name + ": scheduled";
+    if (Status hope = now->verdict.troubled && wait.check_hope ? wait.check_hope() : Status{};
+        !hope)
+      return fail(name + ": " + hope.error().message);
     if (!now->paused.empty()) return fail(name + ": " + now->paused);
     if (wait.updated && now->rolled_back)
       return fail(name + ": the update failed and is rolled back; `kith service ps " + name +

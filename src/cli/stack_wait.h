@@ -1,6 +1,7 @@
 #pragma once
 
 #include <chrono>
+#include <functional>
 #include <set>
 #include <string>
 
@@ -18,6 +19,8 @@ struct ServiceWait {
   /// The caller has just updated the service, so a rollback or a pause is its failure.
   bool updated;
   Deadline deadline;
+  /// Asked while the service is in trouble. An error ends the wait.
+  std::function<Status()> check_hope = {};
 };
 
 /// Polls until the service's present generation meets the condition and `kith status` finds nothing

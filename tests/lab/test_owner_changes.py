@@ -1,15 +1,22 @@
 """What an owner does to a protected project's folders is new content, and no fault."""
 
 import json
+import os
+import signal
 
 import images
 import postgres_major
 import suggestions
+import versions
 from cases import case
-from copies import kept, warnings
-from folders import put
+from copies import copier_pid, kept, warnings
+from folders import own_folders, put
 from lab import wait_for
 from notebook import Notebook
+
+
+def idler(lab):
+    return {"image": lab.image, "command": ["sh", "-c", "trap exit TERM; sleep 1d & wait"], "restart": "always"}
 
 
 class Project(Notebook):
@@ -17,7 +24,7 @@ class Project(Notebook):
 
     def __init__(self, lab, prepare=":", **service):
         super().__init__(lab)
-        service = {"image": lab.image, "command": ["sh", "-c", "trap exit TERM; sleep 1d & wait"], "restart": "always", **service}
+        service = {**idler(lab), **service}
         put(lab[0], f"{self.folder}/compose.yaml", json.dumps({"services": {"db": service}}))
         self.shell(lab[0], f"{prepare}; kith protect --yes")
         self.wait_protected(lab[0])
@@ -67,8 +74,9 @@ def a_missing_folder_starts_neither_copy_and_both_choices_work(lab):
 
     def lose_data(host):
         book.shell(host, "kith stop; rm -r data")
-        status, said = suggestions.attempt(host, "kith start --wait-timeout 20", book.folder, limit=120)
-        assert status == 1 and "has no files; the last copy has 6 B, last written" in said, said
+        for _ in ("stopped", "refused"):
+            status, said = suggestions.attempt(host, "kith start", book.folder, limit=40)
+            assert status == 1 and "has no files; the last copy has 6 B, last written" in said, said
         assert not home.engine.running("book_db") and not standby.engine.running("book_db")
         return said
 
@@ -79,6 +87,67 @@ def a_missing_folder_starts_neither_copy_and_both_choices_work(lab):
     assert book.inside(standby, "ls /data") == ""
     name, = wait_for(lambda: [name for name, host in kept(home) if host == "h1" and "/data@" in name], 60, "the other copy is kept")
     assert book.exported(home, name, "rows") == "years"
+
+
+@case(hosts=1, patient=True, seconds=200)
+def a_start_without_its_folder_fails_at_once_also_without_a_standby(lab):
+    host, folder = lab[0], f"{own_folders(lab)}/book"
+    put(host, f"{folder}/compose.yaml", json.dumps({"services": {"db": {**idler(lab), "volumes": ["./data:/data"]}}}))
+    suggestions.run(host, "mkdir data; echo years > data/rows; kith deploy; kith stop; mv data away", folder)
+    status, said = suggestions.attempt(host, "kith start", folder, limit=30)
+    assert status == 1 and "is gone" in said, said
+    suggestions.run(host, "mv away data; kith start", folder)
+
+
+@case(hosts=3, agents=False, patient=True, seconds=500)
+def a_standby_from_before_a_replacement_does_not_take_over(lab):
+    home, standby, witness = lab
+    book = Project(lab, "mkdir data; echo broken > data/rows", volumes=["./data:/data"])
+    assert "not protected" not in book.shell(home, "kith stop; cp -a data next; mv data first; mv next data; kith start")
+    assert book.state(home)["protection"] == "protected"
+
+    book.shell(home, "kith stop")
+    home.run("nft", "add table inet lab; add chain inet lab out { type filter hook output priority 0; };"
+                    "add rule inet lab out tcp dport 7120 reject with tcp reset")
+    said = book.shell(home, "mv data data.broken; mkdir data; echo restored > data/rows; kith start")
+    assert "book is not protected yet" in said and f"from before {book.folder}/data was replaced" in said, said
+    assert book.state(witness)["protection"] != "protected"
+    home.power_off()
+    wait_for(lambda: "To keep the new content, bring h1 back" in warnings(standby), 90, "status names both choices", every=0.5)
+    said = standby.cli("status")
+    assert "To keep the new content" in said and not standby.engine.running("book_db"), said
+    suggestions.follow(standby, said, "book_db.1 h2")
+    assert book.inside(standby, "cat /data/rows") == "broken"
+
+
+@case(hosts=3, agents=False, patient=True, seconds=300)
+def a_reader_of_a_renamed_folder_lets_no_writer_start_on_a_missing_one(lab):
+    home, _, _ = lab
+    book = Notebook(lab)
+    put(home, f"{book.folder}/compose.yaml", json.dumps({"services": {"db": {**idler(lab), "volumes": ["./data:/data"]},
+                                                                      "web": {**idler(lab), "volumes": ["./data:/data:ro"]}}}))
+    suggestions.run(home, "mkdir data; echo years > data/rows; kith protect --yes; kith stop db; mv data away", book.folder, limit=200)
+    status, said = suggestions.attempt(home, "kith start db", book.folder, limit=40)
+    assert status == 1 and "was removed or renamed" in said and not home.path(f"{book.folder}/data").exists(), said
+    said = suggestions.run(home, "mv away data; kith start db; kith exec -T db cat /data/rows", book.folder, limit=60)
+    assert said.endswith("years\n"), said
+    book.wait_protected(home)
+
+
+@case(hosts=3, agents=False, patient=True, needs=(versions.compose,), seconds=300)
+def a_compose_twin_is_removed_while_the_task_is_being_prepared(lab):
+    home, _, _ = lab
+    book = Project(lab, "mkdir data", volumes=["./data:/data"])
+    book.shell(home, "kith stop")
+    os.kill(copier := copier_pid(home), signal.SIGSTOP)  # each start waits for its check
+    try:
+        home.kith_docker("service", "scale", "-d", "book_db=1")
+        wait_for(lambda: any(task["message"].startswith("checking the copy") for task in home.kith.get("/kith/v1/tasks")), 20, "it is held")
+        book.start(home, "compose create").communicate(timeout=60)
+        wait_for(lambda: not book.run(home, "compose ps -aq").strip(), 5, "Compose's container is removed")
+        assert "removing container book-db-1" in home.log()
+    finally:
+        os.kill(copier, signal.SIGCONT)
 
 
 @case(hosts=3, agents=False, patient=True, seconds=300)
@@ -134,7 +203,7 @@ def postgres_is_upgraded_by_dump_and_import_and_the_standby_serves_the_new_datab
 def a_writer_of_a_subfolder_of_a_replaced_folder_is_not_called_protected(lab):
     home, _, _ = lab
     book = Notebook(lab)
-    service = {"image": lab.image, "command": ["sh", "-c", "trap exit TERM; sleep 1d & wait"], "restart": "always"}
+    service = idler(lab)
     put(home, f"{book.folder}/compose.yaml", json.dumps({"services": {"db": {**service, "volumes": ["./data/db:/data"]},
                                                                       "tool": {**service, "volumes": ["./data:/all"]}}}))
     suggestions.run(home, "mkdir -p data/db; echo years > data/db/rows; kith protect --yes; kith stop tool;"
