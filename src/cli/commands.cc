@@ -8,6 +8,7 @@
 
 #include "api/json.h"
 #include "api/time_text.h"
+#include "base/move_commands.h"
 #include "cli/json_path.h"
 #include "cli/report.h"
 #include "cli/table.h"
@@ -203,14 +204,21 @@ int show_events(const AgentClient& agent, bool follow, const std::string& since,
 }
 
 /// Slots that a host which left was the home of.
-void print_waiting(const Json& slots) {
+void print_waiting(const Json& slots, const Json& nodes) {
   constexpr size_t kMostShown = 20;
+  std::vector<std::string> others;
+  for (const Json& node : nodes)
+    if (const std::string state = text(node, "state");
+        field(node, {"self"}) != true && state != "dead" && state != "left" &&
+        text(node, "availability") == "active" && !text(node, "engine").empty())
+      others.push_back(text(node, "name"));
   for (size_t i = 0; i < std::min(slots.size(), kMostShown); ++i) {
     const std::string slot = text_of(&slots[i]);
     print(slot +
           " waits for this host, which has its data. To take that along, start kith here again and "
-          "run `kith move " +
-          slot + " NODE`. With --no-copy, it starts there without this host's data\n");
+          "run " +
+          move_commands(slot, others) +
+          ". With --no-copy, it starts there without this host's data\n");
   }
   if (slots.size() > kMostShown)
     print("... and so do " + std::to_string(slots.size() - kMostShown) + " more\n");
@@ -224,6 +232,7 @@ int leave_cluster(const AgentClient& agent, const LeaveOptions& options) {
     print(
         "Moving this host's tasks to other hosts, for at most a minute. Follow that with `kith "
         "ps`.\n");
+  const Json nodes = ask_list(agent, "/kith/v1/nodes").value_or(Json::array());
   // Containers have their grace periods.
   const auto answer = agent.ask("POST", target, {}, AgentClient::kForEver);
   if (!answer) return fail_with(answer.error());
@@ -232,7 +241,7 @@ int leave_cluster(const AgentClient& agent, const LeaveOptions& options) {
   print(". Run `systemctl disable kith`, or it joins again at the next boot.\n");
   const auto left = parse_json(*answer);
   const Json* pinned = left ? member(*left, "pinned") : nullptr;
-  if (pinned != nullptr && !options.keep_running) print_waiting(*pinned);
+  if (pinned != nullptr && !options.keep_running) print_waiting(*pinned, nodes);
   if (const std::string why = left ? text_of(member(*left, "warning")) : "";
       !why.empty() && !options.keep_running)
     return fail_with({ErrorCode::kFailed, why});

@@ -134,6 +134,9 @@ void print_conflict(const AgentClient& agent, const Json& conflict, Format forma
     print_differences(*details, format);
   else
     print_detail(details.error().message);
+  if (field(conflict, {"restorable"}) == true)
+    print_detail("Apply that change again with `kith conflicts restore " + id + "`.");
+  print_detail("Keep the current version with `kith conflicts dismiss " + id + "`.");
 }
 
 /// Each node keeps a list of its own. False: no node has listed it.
@@ -176,10 +179,6 @@ int list_conflicts(const AgentClient& agent, Format format) {
     if (&conflict != &conflicts->front()) print("\n");
     print_conflict(agent, conflict, format);
   }
-  if (!std::ranges::all_of(*conflicts, is_kept_copy))
-    print(
-        "\nApply an overwritten change again with `kith conflicts restore ID`, or keep the current "
-        "version with `kith conflicts dismiss ID`.\n");
   return 0;
 }
 

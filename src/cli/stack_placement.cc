@@ -3,7 +3,9 @@
 #include <algorithm>
 
 #include "base/listed.h"
+#include "base/move_commands.h"
 #include "cli/json_path.h"
+#include "cli/report.h"
 #include "cli/table.h"
 #include "state/protection.h"
 
@@ -87,8 +89,9 @@ class PlacementReader {
       std::string line = change.at + ": " + (fault.empty() ? waits : fault);
       if (text_at(service, "storage_fault_code") == "data_elsewhere" &&
           field(change.body, {"Labels"}).contains(kProtectedLabel))
-        line += ". To keep that data, first bring the project to it with `kith move --stack " +
-                stack_.name + " HOST`";
+        line += ". To keep that data, first bring the project to it with " +
+                move_commands("--stack " + stack_.name,
+                              strings_in(field(service, {"storage_fault_nodes"})));
       (change.kind == ChangeKind::kKeep ? out_.warnings : out_.faults).push_back(line);
     }
     for (const Json& container : answer_["containers"]) {

@@ -68,8 +68,9 @@ void add_completed(const Catalog& catalog, std::vector<TaskRecord>& tasks) {
 
 /// Short ones first: the stock client shows no more than 30 letters of it.
 std::string waiting_words(const Catalog& catalog, const SlotTarget& slot, const TaskRecord& last) {
-  const std::string to = slot.target.none() ? "NODE" : catalog.name_of(slot.target);
-  return "waits for " + catalog.name_of(last.node) + "; `kith move " + slot.slot.text() + " " + to +
+  const std::string waits = "waits for " + catalog.name_of(last.node);
+  if (slot.target.none()) return waits + "; no other host can run it";
+  return waits + "; `kith move " + slot.slot.text() + " " + catalog.name_of(slot.target) +
          "` runs it elsewhere (its failover is manual), without the data that is only on that host";
 }
 

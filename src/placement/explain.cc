@@ -5,6 +5,7 @@
 #include <optional>
 #include <tuple>
 
+#include "base/move_commands.h"
 #include "placement/bounds.h"
 #include "placement/eligibility.h"
 #include "state/job.h"
@@ -242,8 +243,12 @@ std::string Explainer::error(const std::map<std::string, size_t>& reasons) const
   if (!slot_.target.none()) return "";
   if (slot_.waiting == Waiting::kHomeAway) {
     const auto node = find_node(view_, slot_.waits_for);
-    std::string why = "no longer in the cluster; `kith move " + slot_.slot.text() +
-                      " NODE` moves it to another host, without the data on its home";
+    std::vector<std::string> others;
+    for (uint32_t other = 0; other < view_.nodes.size() && !node; ++other)
+      if (candidates_.bar[other] == Bar::kNone) others.push_back(view_.nodes[other].name);
+    std::string why = "no longer in the cluster; " +
+                      move_commands("--no-copy " + slot_.slot.text(), others) +
+                      " moves it to another host, without the data on its home";
     if (node) {
       const auto reason = judge(*node);
       why = reason ? reason->full : "not available";

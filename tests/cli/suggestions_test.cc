@@ -66,6 +66,15 @@ std::string fault_of(const std::string& command) {
   return said.status == 0 || only_named ? "" : said.error;
 }
 
+TEST_CASE("suggestions: no message leaves the choice of a host to a placeholder") {
+  const std::regex placeholder("`(kith|docker) [^`\\n]* (HOST|NODE)`");
+  const auto root = std::filesystem::path(KITH_MANUAL).parent_path().parent_path() / "src";
+  for (const char* folder : {"failover", "node", "placement", "api/native"})
+    for (const auto& file : std::filesystem::recursive_directory_iterator(root / folder))
+      if (file.path().extension() == ".cc")
+        CHECK_MESSAGE(!std::regex_search(literals_of(file), placeholder), file.path().string());
+}
+
 TEST_CASE("suggestions: every command in a message parses") {
   CHECK(fault_of("volume rm --force --node 1") != "");
   CHECK(fault_of("move --stacks") != "");

@@ -6,6 +6,7 @@ import subprocess
 from pathlib import Path
 
 import outside
+import suggestions
 from cases import case, create, down, wait_each_once
 from downloads import cached, unpack_debian
 from lab import wait_for
@@ -84,6 +85,7 @@ def a_conflict_is_shown_and_ends_by_a_restore_a_dismissal_or_a_removal(lab):
     assert re.search(r'Env\[SIDE\]: "h2" -> "h1"', first.cli("conflicts")), first.cli("conflicts")
     assert "3 changes were overwritten" in first.cli("doctor", check=False).stdout
 
+    assert f"kith conflicts restore {ids['service/restored']}" in suggestions.commands(first.cli("conflicts"))
     second.cli("conflicts", "restore", ids["service/restored"][:6])
     wait_for(lambda: environment(first, "restored") == ["SIDE=h1"], 10, "the overwritten change is back")
     first.kith_docker("service", "update", "-d", "--no-resolve-image", "--env-add", "SIDE=settled", "removed")

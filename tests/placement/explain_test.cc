@@ -190,7 +190,8 @@ TEST_CASE("explain: a pinned slot says what it waits for") {
   view.services[0].homes[1] = node_id(50);
   CHECK(explained(view, {"db", 1, {}}).error ==
         "waits for its home " + node_id(50).docker_id() +
-            ": no longer in the cluster; `kith move db.1 NODE` moves it to another host, without "
+            ": no longer in the cluster; `kith move --no-copy db.1 n1` moves it to another host, "
+            "without "
             "the data on its home");
 }
 

@@ -10,6 +10,7 @@
 #include "api/native/native_json.h"
 #include "base/advice.h"
 #include "base/hash.h"
+#include "base/shell_word.h"
 #include "state/kinds.h"
 
 namespace kith {
@@ -34,14 +35,19 @@ std::string why_not_restored(const ConflictEntry& conflict) {
   const size_t slash = conflict.key.find('/');
   const std::string kind = conflict.key.substr(0, slash);
   const std::string name = conflict.key.substr(slash + 1);
-  if (conflict.key.starts_with(kKeptCopyPrefix))
-    return name + " is a copy of a volume. To use its data, run `kith volume export " + name +
-           " | kith volume import NEW_VOLUME` on " + conflict.lost_author;
+  if (conflict.key.starts_with(kKeptCopyPrefix)) {
+    std::string beside = name;
+    if (const size_t id = beside.rfind('@'); id != std::string::npos) beside[id] = '-';
+    return name + " is a copy of a volume. To use its data, run `kith volume export " +
+           shell_word(name) + " | kith volume import " + shell_word(beside) + "` on " +
+           conflict.lost_author;
+  }
+  const auto node = kind == "roster" ? NodeId::from_hex(name) : std::nullopt;
   if (!kind_of(conflict.key).in_backups)
     return conflict.key + " is maintained by the agents and cannot be restored; dismiss it";
   if (conflict.lost_body.empty())
     return "the overwritten change was a removal. To repeat it, run `docker " +
-           (kind == "roster" ? "node rm NODE" : kind + " rm " + name) + "`" +
+           (node ? "node rm " + node->docker_id() : kind + " rm " + name) + "`" +
            (kind == "service" ? std::string(". ") + kRemovalDeletes : "");
   return {};
 }

@@ -10,6 +10,7 @@
 #include "api/service_view.h"
 #include "api/time_text.h"
 #include "api/words.h"
+#include "state/kinds.h"
 #include "state/voters_doc.h"
 
 namespace kith {
@@ -69,6 +70,8 @@ Json conflict_fields(const ConflictEntry& one, bool id) {
   if (id) {
     out["id"] = conflict_id(one);
     out["removal"] = one.lost_body.empty();
+    out["restorable"] =
+        !one.lost_body.empty() && !one.key.starts_with("volume/") && kind_of(one.key).in_backups;
   }
   return out;
 }

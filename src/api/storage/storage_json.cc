@@ -293,6 +293,8 @@ std::string plan_json(const std::vector<ServicePreview>& services,
          {"storage_fault", static_cast<bool>(service.storage_fault)},
          {"storage_fault_code", service.storage_fault.name()},
          {"storage_fault_text", service.storage_fault.draft_text()},
+         {"storage_fault_nodes",
+          hosts_with(service.storage_fault.item, names, *cluster.storage(), survey)},
          {"mounts", std::move(mounts)}});
   }
   return dump({{"services", std::move(out)},

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/move_commands.h"
 #include "engine/plan.h"
 #include "failover/policy.h"
 #include "failover/storage_hosts.h"
@@ -423,13 +424,16 @@ void StorageController::report(StatusReport& report) const {
         if (const NodeId& home = plan.find(slot.service)->slots.at(slot.index).home;
             !home.none() && hosts.insert(home).second)
           places.push_back(slot.text() + " on " + ctx_.catalog.name_of(home));
-    if (hosts.size() > 1)
-      report.warn(
-          "group_data_split", group.front().text(),
-          "services that share storage have separate copies of it: " + listed(places) +
-              ". Merge the data on one host. `kith move --no-copy " +
-              SlotKey{group.front().service, std::max(group.front().index, 1U), {}}.text() +
-              " HOST` then starts them all on that host's data, and what it lacks starts empty");
+    if (hosts.size() < 2) continue;
+    std::vector<std::string> up;
+    for (const NodeId& host : hosts)
+      if (!ctx_.work.hidden(host)) up.push_back(ctx_.catalog.name_of(host));
+    const SlotKey first{group.front().service, std::max(group.front().index, 1U), {}};
+    report.warn("group_data_split", group.front().text(),
+                "services that share storage have separate copies of it: " + listed(places) +
+                    ". Merge the data on one host. " +
+                    move_commands("--no-copy " + first.text(), up) +
+                    " then starts them all on that host's data, and what it lacks starts empty");
   }
   if (memory_.truncated())
     report.warn_here(
