@@ -95,6 +95,17 @@ def an_adoption_keeps_host_names_and_retires_the_old_containers(lab):
     assert sh("docker ps -aq -f name=kith-old; docker exec keeper cat /cache/note") == "kept\n"
 
 
+@case(hosts=2, patient=True, needs=(versions.compose,), seconds=240)
+def eject_says_that_its_own_deploy_removes_the_files_of_old_containers(lab):
+    own_folders(lab)
+    here, there = (terminal(host, "shop", {"db": service("db", volumes=["./data:/data"])}) for host in lab)
+    there("kith deploy; kith down")
+    note = "the files that db had outside volumes before its adoption are removed"
+    said = here("kith eject", 1)
+    assert "it is deployed once more" in said and note not in said, said
+    assert note in here("compose create; kith eject", 1)
+
+
 @case(hosts=1, patient=True, engine="28", needs=(versions.compose,), seconds=240)
 def a_container_too_large_to_copy_is_renamed(lab):
     own_folders(lab)

@@ -206,6 +206,20 @@ TEST_CASE("doc store: two edits that knew nothing of each other leave one winner
   CHECK(b.conflicts().empty());
 }
 
+TEST_CASE("doc store: a host's record of its copies is derived again, and is no conflict") {
+  DocStore before_boot = make();
+  DocStore after_boot = make();
+  const std::string key = "copies/" + node(1).hex();
+  const Document unstored = put(before_boot, key, "left", 0, 1);
+  const Document derived = put(after_boot, key, "right", 5, 1);
+  merge(before_boot, derived, 10);
+  merge(after_boot, unstored, 10);
+  for (const DocStore* store : {&before_boot, &after_boot}) {
+    CHECK(store->find(key)->body == "right");
+    CHECK(store->conflicts().empty());
+  }
+}
+
 TEST_CASE("doc store: two equal edits are no conflict") {
   DocStore a = make();
   DocStore b = make();
