@@ -27,7 +27,6 @@ class LineageChecker final : public Checker {
   void asked(World& world, size_t host, const Edit& edit) override {
     if (const auto* move = std::get_if<MoveSlot>(&edit); move != nullptr && move->no_copy)
       abandon(move->slot.service);
-    if (std::holds_alternative<StartAlone>(edit)) started_alone_.insert(host);
     const auto* create = std::get_if<CreateService>(&edit);
     if (create == nullptr) return;
     // Both of two concurrent creates may start, and the loser's copy is set aside.
@@ -42,6 +41,11 @@ class LineageChecker final : public Checker {
     if (!world.host(host).agent_up()) return;
     for (const CopySet& set : world.host(host).node().work().storage().copy_sets)
       count(kPhaseNames.at(static_cast<size_t>(set.phase)));
+    const Node& node = world.host(host).node();
+    if (const auto own = node.catalog().copies().find(node.self());
+        own != node.catalog().copies().end())
+      runs_alone_[host] = std::ranges::any_of(
+          own->second->alone, [](const auto& start) { return !start.second.ended; });
   }
 
   void now_and_then(World& world) override {
@@ -97,8 +101,8 @@ class LineageChecker final : public Checker {
     writes_[item].insert(write);
     expect(world_, "writes", !copiers_.disk(host).volumes.at(item).torn,
            [&] { return world_.host(host).name() + " runs on a partial copy of " + item.text(); });
-    if (item.name == "quorum-log" && !started_alone_.contains(host))
-      check_not_superseded(host, item);
+    if (item.name != "quorum-log") return;
+    runs_alone_[host] ? count("leased writes of a start alone") : check_not_superseded(host, item);
   }
 
   /// Under `majority`, a former primary does not start again after its standby has served for long.
@@ -226,7 +230,7 @@ class LineageChecker final : public Checker {
   std::map<StorageItem, std::set<uint64_t>> writes_;
   std::map<StorageItem, std::vector<Folder>> handed_over_;
   std::set<std::string> abandoned_;
-  std::set<size_t> started_alone_;
+  std::map<size_t, bool> runs_alone_;  ///< by host, as its record said when its agent last ran
   std::map<std::string, std::map<size_t, Instant>> created_;  ///< by service and host
   bool judged_ = false;
 };

@@ -28,6 +28,13 @@ RunShape brief(RunShape shape) {
   return shape;
 }
 
+/// Among faults of copiers, so that a standby is ready and takes over before the next one comes.
+std::vector<FaultKind> seldom(FaultKind kind) {
+  std::vector<FaultKind> kinds(11, kCopier);
+  kinds.push_back(kind);
+  return kinds;
+}
+
 const std::vector<FaultKind> kGoing = {kKill, kCrash, kFreeze, kPartition};
 const std::vector<FaultKind> kApart = {kPartition, kOneWay, kLoss};
 
@@ -72,6 +79,8 @@ std::vector<DefectCase> all() {
        chaos({kCopier, kCrash, kPartition}, 3), 60},
       {Defect::kForecastIgnoresVoters, "forecast-ignores-voters", "forecast",
        brief(chaos({kCopier}, 3))},
+      {Defect::kUninformedVotersCount, "uninformed-voters-count", "lineage",
+       chaos(seldom(kWorn), 3), 150},
   };
 }
 

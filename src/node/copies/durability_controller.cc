@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/defects.h"
 #include "base/listed.h"
 #include "node/self_record.h"
 #include "node/store/alone_advice.h"
@@ -75,6 +76,7 @@ void DurabilityController::describe(NodeInfo& info) {
 
 Reason DurabilityController::objection(const CopySet* set) const {
   if (set == nullptr || !set->leased() || set->items.empty() || !set->alone.none()) return {};
+  if (defective(Defect::kUninformedVotersCount)) return {};
   const auto uninformed = [&](const NodeId& node) {
     if (node == set->host) return false;
     if (ctx_.work.hidden(node)) return true;
