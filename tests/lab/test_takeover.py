@@ -78,6 +78,19 @@ def a_dead_agent_loses_no_write(lab):
     assert len(rows) > 1 and rows == (volume_path(first, "db") / "rows").read_text().split()
 
 
+@case(hosts=3, agents=False, seconds=300)
+def an_agent_that_is_stopped_without_systemd_loses_no_write(lab):
+    first, second, witness = lab
+    start_with_witness(lab)
+    assert protect(first, *MAJORITY, RARE_ROUNDS) is second
+    wait_for(lambda: health(witness)["survival"] == "yes", 90, "it would fail over", every=0.5)
+    first.docker("exec", "-d", first.engine.containers("db")[0]["Id"], "sh", "-c", "while sleep 0.1; do echo more >> /data/rows; done")
+    first.stop_agent()
+    rows = rows_after_takeover(second, 60)
+    written = (volume_path(first, "db") / "rows").read_text().split()
+    assert len(rows) == len(written) > 1
+
+
 @case(hosts=3, agents=False, seconds=300, disk_mb=400)
 def a_dead_disk_is_reported_and_its_service_fails_over(lab):
     first, second, witness = lab

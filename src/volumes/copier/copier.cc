@@ -35,8 +35,11 @@ constexpr Duration kGatherTime = std::chrono::milliseconds(15);
 constexpr Duration kListenRetry = std::chrono::seconds(2);
 /// Longer than a failover's usual delay, so that a promotion needs no walk.
 constexpr Duration kTrackersStay = std::chrono::minutes(10);
-/// Longer than a short lease and the last round after it.
-constexpr Duration kOutlivesAgent = std::chrono::seconds(10);
+/// Longer than the longest lease, which an agent takes before it stops, and the last round after
+/// it.
+constexpr Duration kOutlivesAgent = std::chrono::seconds(30);
+/// Nobody tells the copier then when the containers stop, and the standby waits only for seconds.
+constexpr Duration kIntervalWithoutAgent = std::chrono::seconds(1);
 constexpr int kMaxReceivers = 128;
 
 void lower_priority() {
@@ -93,6 +96,8 @@ class Copier {
       return order.idle || order.hand_over != 0 || order.interval == Duration{};
     });
     if (orders_.sends.empty()) _exit(0);
+    for (SendOrder& order : orders_.sends)
+      order.interval = std::min(order.interval, kIntervalWithoutAgent);
     exit_.start(kOutlivesAgent);
     follow_orders(host_->links.credentials());
   }
