@@ -7,8 +7,9 @@ import subprocess
 import tempfile
 from pathlib import Path
 
+import suggestions
 from cases import case, create, wait_known
-from copies import volume_path, wait_standby
+from copies import volume_path, wait_standby, warnings
 from lab import wait_for
 from test_copies import LABELS
 from test_storage import fill, reads
@@ -180,3 +181,16 @@ def a_move_without_data_ends_when_its_target_dies(lab):
         command.says(f"waiting for app.1 to start on {target.name}; it still runs on {source.name}")
         target.power_off()
         command.ends(1, f"{target.name} is down, and app.1 runs on {source.name}")
+
+
+@case(hosts=2, patient=True, seconds=200)
+def the_moves_that_are_suggested_for_a_host_that_has_left_name_another_host(lab):
+    stays, leaves = lab
+    leaves.docker("run", "--rm", "--network", "none", "-v", "db:/data", lab.image, "touch", "/data/rows")
+    create(leaves, "db", 1, options=("--no-resolve-image", "--mount", "src=db,dst=/data"))
+    wait_for(lambda: leaves.engine.running("db"), 30, "db runs with its data")
+    assert "kith move db.1 h1" in suggestions.commands(leaves.cli("leave", timeout=90))
+    wait_for(lambda: stays.cli("node", "rm", "h2", check=False).returncode == 0, 30, "h2 is removed", every=1)
+    wait_for(lambda: "Bring its data to a host" in warnings(stays), 30, "status says that db waits", every=0.5)
+    suggestions.follow(stays, warnings(stays), "kith move")
+    wait_for(lambda: stays.engine.running("db"), 30, "db runs on h1")
