@@ -116,6 +116,7 @@ def a_standby_from_before_a_replacement_does_not_take_over(lab):
     wait_for(lambda: "To keep the new content, bring h1 back" in warnings(standby), 90, "status names both choices", every=0.5)
     said = standby.cli("status")
     assert "To keep the new content" in said and not standby.engine.running("book_db"), said
+    assert f"from before {book.folder}/data was replaced" in book.shell(standby, "! kith start --alone")
     suggestions.follow(standby, said, "book_db.1 h2")
     assert book.inside(standby, "cat /data/rows") == "broken"
 

@@ -7,6 +7,7 @@
 #include "api/cluster_storage.h"
 #include "api/json.h"
 #include "failover/copy_moves.h"
+#include "failover/copy_sets.h"
 #include "failover/input.h"
 #include "failover/policy.h"
 #include "io/loop.h"
@@ -34,6 +35,15 @@ Json own_copy_json(const CopySet& set, const CopierFacts& copier) {
   return out;
 }
 
+/// What the owner has replaced on the primary since this host's copy was made; empty: nothing.
+std::string replaced_item(const CopySet& set, const StorageView& view, const NodeId& self) {
+  const auto primary = std::ranges::find(view.hosts, set.primary, &StorageView::Host::id);
+  const auto own = std::ranges::find(view.hosts, self, &StorageView::Host::id);
+  if (primary == view.hosts.end() || own == view.hosts.end()) return {};
+  const StorageItem* item = replaced_since(*primary, *own, set.items);
+  return item == nullptr ? "" : item->text();
+}
+
 }  // namespace
 
 void preview_alone_start(Cluster& cluster, const ExchangePtr& exchange) {
@@ -58,6 +68,7 @@ void preview_alone_start(Cluster& cluster, const ExchangePtr& exchange) {
         !start)
       return exchange->send_error(409, start.error().message);
     copies.push_back(own_copy_json(set, copier));
+    copies.back()["replaced"] = replaced_item(set, input.storage, cluster.self());
   }
   exchange->send_json(200, dump({{"ready", true},
                                  {"unreachable", std::move(unreachable)},
