@@ -2,6 +2,8 @@
 
 #include <map>
 
+#include <CLI/CLI.hpp>
+
 #include "base/listed.h"
 
 namespace kith {
@@ -9,7 +11,7 @@ namespace {
 
 const std::map<std::string, std::string>& examples() {
   static const std::map<std::string, std::string> kExamples = {
-      {"kith", "kith install\nkith status"},
+      {"kith", "kith install\ncd /srv/blog && kith protect"},
       {"kith agent", "kith agent --config /etc/kith/kith.yaml"},
       {"kith alerts", "echo https://ntfy.sh/TOPIC | kith alerts add phone\nkith alerts ls"},
       {"kith alerts add",
@@ -30,7 +32,7 @@ const std::map<std::string, std::string>& examples() {
        "kith protect --address 192.168.1.50\nkith protect --exclude ./cache --dry-run"},
       {"kith diff", "kith diff -f compose.yaml shop"},
       {"kith dns", "kith dns web\nkith dns db --network shop_default"},
-      {"kith doctor", "kith doctor"},
+      {"kith doctor", "kith doctor\nkith doctor --verbose"},
       {"kith events", "kith events -f --since 10m"},
       {"kith exec", "kith exec db psql -U postgres\nkith exec -it shop_web.2 sh"},
       {"kith explain", "kith explain web\nkith explain web.2"},
@@ -59,7 +61,7 @@ const std::map<std::string, std::string>& examples() {
       {"kith logs", "kith logs -f --since 10m web"},
       {"kith man", "kith man | man -l -"},
       {"kith down", "kith down"},
-      {"kith drill", "kith drill\nkith drill -p blog"},
+      {"kith drill", "kith drill\nkith drill blog"},
       {"kith eject", "kith eject\ndocker compose up -d"},
       {"kith move",
        "kith move --stack shop nas\nkith move web.2 h3\n"
@@ -67,7 +69,7 @@ const std::map<std::string, std::string>& examples() {
       {"kith node", "kith node ls"},
       {"kith node ls", "kith node ls"},
       {"kith node rm", "kith node rm nas\nkith node rm --force stolen"},
-      {"kith ps", "kith ps --all"},
+      {"kith ps", "kith ps --all\nkith ps blog"},
       {"kith rebalance", "kith rebalance --dry-run"},
       {"kith restore", "kith restore --dry-run kith.backup\nkith restore kith.backup"},
       {"kith restart", "kith restart web"},
@@ -108,9 +110,7 @@ struct HelpSection {
 };
 
 std::vector<HelpSection> help_sections() {
-  return {{"Protect a project",
-           {"protect", "drill", "snapshot", "eject"},
-           {"move", "volume", "backup", "restore"}},
+  return {{"Protect a project", {"protect", "drill", "snapshot", "eject"}, {"move", "volume"}},
           {"Run a project",
            {"deploy", "stop", "down", "logs", "exec", "run"},
            {"start", "restart", "diff", "ps", "cp", "service", "schedule", "images"}},
@@ -126,8 +126,8 @@ std::string words_of(const CommandHelp& command) {
   std::string out;
   for (const CommandHelp& inner : command.commands) out += inner.name + " ";
   for (const CommandHelp::Option& option : command.options)
-    if (!option.positional)
-      for (const std::string& name : option.names) out += name + " ";
+    for (const std::string& name : option.names)
+      if (name.starts_with('-')) out += name + " ";
   if (!out.empty()) out.pop_back();
   return out;
 }
@@ -209,10 +209,11 @@ std::string fish(const CommandHelp& root) {
                quoted(command.about) + "\n";
     }
     for (const CommandHelp::Option& option : one.options) {
-      if (option.positional) continue;
+      if (!option.names.back().starts_with('-')) continue;
       out += begin + (when.empty() ? "" : " -n " + quoted(when));
       for (const std::string& name : option.names)
-        out += name.starts_with("--") ? " -l " + name.substr(2) : " -s " + name.substr(1);
+        if (name.starts_with('-'))
+          out += name.starts_with("--") ? " -l " + name.substr(2) : " -s " + name.substr(1);
       out += (option.value ? " -r" : "") + std::string(" -d ") + quoted(option.about) + "\n";
     }
   });
@@ -244,19 +245,20 @@ void manual_of(const CommandHelp& command, std::string& out) {
     if (option.positional && option.about.empty()) continue;
     std::string names;
     for (const std::string& name : option.names) names += (names.empty() ? "" : ", ") + roff(name);
-    out += ".TP\n.B " + names + (option.value && !option.positional ? " VALUE" : "") + "\n" +
+    out += ".TP\n.B " + names +
+           (option.value && option.names.back().starts_with('-') ? " VALUE" : "") + "\n" +
            roff(option.about) + "\n";
   }
   if (!command.example.empty()) out += ".PP\n.EX\n" + roff(command.example) + "\n.EE\n";
 }
 
-}  // namespace
-
+/// Empty for none, which a test refuses.
 std::string example_of(const std::string& path) {
   const auto found = examples().find(path);
   return found == examples().end() ? "" : found->second;
 }
 
+/// The list in `kith --help`. `commands`: the description of each, by name.
 std::string commands_by_task(std::map<std::string, std::string> commands) {
   constexpr size_t kNameWidth = 10;
   std::string out;
@@ -273,6 +275,76 @@ std::string commands_by_task(std::map<std::string, std::string> commands) {
   return out + "Other commands: " + listed(others) + "\n";
 }
 
+constexpr const char* kCommandFollows = " COMMAND...";
+
+class HelpFormat final : public CLI::Formatter {
+ public:
+  explicit HelpFormat(bool command_follows) : command_follows_(command_follows) {}
+
+  /// CLI11 2.4 allows no space in an argument's name, so the usage line adds the command.
+  std::string make_option_usage(const CLI::Option* option) const override {
+    return Formatter::make_option_usage(option) + (command_follows_ ? kCommandFollows : "");
+  }
+  /// The value and its default, without the parser's rules.
+  std::string make_option_opts(const CLI::Option* option) const override {
+    if (option->get_items_expected_max() == 0) return {};
+    const std::string type = option->get_type_name();
+    const std::string preset = option->get_default_str();
+    const size_t choices = type.find('{');
+    return " " +
+           (choices != std::string::npos ? type.substr(choices)
+            : type.starts_with("UINT")   ? "N"
+                                         : type.substr(0, type.find(':'))) +
+           (preset.empty() ? "" : "=" + preset);
+  }
+  std::string make_subcommands(const CLI::App* app, CLI::AppFormatMode mode) const override {
+    if (app->get_parent() != nullptr) return Formatter::make_subcommands(app, mode);
+    std::map<std::string, std::string> commands;
+    for (const CLI::App* command : app->get_subcommands({}))
+      commands[command->get_name()] = command->get_description();
+    return commands_by_task(std::move(commands));
+  }
+
+ private:
+  bool command_follows_;
+};
+
+}  // namespace
+
+void format_help(CLI::App& command, const std::string& path) {
+  command.formatter(std::make_shared<HelpFormat>(command.get_prefix_command()));
+  std::string lines = example_of(path);
+  for (size_t at = lines.find('\n'); at != lines.npos; at = lines.find('\n', at + 3))
+    lines.insert(at + 1, "  ");
+  if (!lines.empty()) command.footer("Example:\n  " + lines);
+  for (CLI::App* inner : command.get_subcommands({}))
+    format_help(*inner, path + " " + inner->get_name());
+}
+
+CommandHelp described(CLI::App& command, const std::string& path) {
+  CommandHelp out;
+  out.path = path;
+  out.name = path.substr(path.rfind(' ') + 1);
+  out.about = command.get_description();
+  out.example = example_of(path);
+  for (const CLI::Option* option : command.get_options()) {
+    CommandHelp::Option one{{},
+                            option->get_items_expected_max() > 0,
+                            option->get_positional(),
+                            option->get_description()};
+    for (const std::string& name : option->get_snames()) one.names.push_back("-" + name);
+    for (const std::string& name : option->get_lnames()) one.names.push_back("--" + name);
+    if (one.positional)
+      one.names.insert(
+          one.names.begin(),
+          option->get_name(true) + (command.get_prefix_command() ? kCommandFollows : ""));
+    out.options.push_back(std::move(one));
+  }
+  for (CLI::App* inner : command.get_subcommands({}))
+    out.commands.push_back(described(*inner, path + " " + inner->get_name()));
+  return out;
+}
+
 std::string completions(const CommandHelp& root, const std::string& shell) {
   if (shell == "bash") return bash(root);
   return shell == "zsh" ? zsh(root) : fish(root);
@@ -281,7 +353,8 @@ std::string completions(const CommandHelp& root, const std::string& shell) {
 std::string manual_page(const CommandHelp& root) {
   std::string out =
       ".TH KITH 1 \"\" \"kith " KITH_VERSION
-      "\" \"User commands\"\n.SH NAME\nkith \\- a Docker cluster without managers\n.SH "
+      "\" \"User commands\"\n.SH NAME\nkith \\- keep Docker Compose projects running when a host "
+      "fails\n.SH "
       "SYNOPSIS\n.B kith\n[\\-\\-socket FILE] COMMAND ...\n.SH DESCRIPTION\nEvery host runs the "
       "same binary with the same configuration, and can manage the whole cluster. The agent serves "
       "Docker's API on its socket, so the docker client works with DOCKER_HOST set to it. The "

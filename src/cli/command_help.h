@@ -1,15 +1,18 @@
 #pragma once
 
-#include <map>
 #include <string>
 #include <vector>
+
+namespace CLI {
+class App;
+}
 
 namespace kith {
 
 /// One command as its help, the manual page and the shells' completions know it.
 struct CommandHelp {
   struct Option {
-    std::vector<std::string> names;  ///< `-f`, `--file`; of a positional one, `NAME`
+    std::vector<std::string> names;  ///< `-f`, `--file`; a positional one begins with `NAME`
     bool value = false;              ///< takes one
     bool positional = false;
     std::string about;
@@ -22,12 +25,9 @@ struct CommandHelp {
   std::vector<CommandHelp> commands;
 };
 
-/// What to try a command with: `kith node rm` -> a line or two. Empty for none, which a test
-/// refuses.
-[[nodiscard]] std::string example_of(const std::string& path);
-
-/// The list in `kith --help`. `commands`: the description of each, by name.
-[[nodiscard]] std::string commands_by_task(std::map<std::string, std::string> commands);
+/// Gives `command` and those below it their examples and their layout. `path`: `kith node`.
+void format_help(CLI::App& command, const std::string& path);
+[[nodiscard]] CommandHelp described(CLI::App& command, const std::string& path);
 
 /// `shell`: bash, zsh or fish.
 [[nodiscard]] std::string completions(const CommandHelp& root, const std::string& shell);

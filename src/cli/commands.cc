@@ -9,6 +9,7 @@
 #include "api/json.h"
 #include "api/time_text.h"
 #include "base/move_commands.h"
+#include "cli/deployed_project.h"
 #include "cli/json_path.h"
 #include "cli/report.h"
 #include "cli/table.h"
@@ -137,9 +138,18 @@ int list_service_tasks(const AgentClient& agent, const std::vector<std::string>&
   return 0;
 }
 
-int list_containers(const AgentClient& agent, bool all, Format format) {
+int list_containers(const AgentClient& agent, const StackChoice& stack, bool all, Format format) {
   auto containers = fetch(agent, "/kith/v1/containers");
   if (!containers) return containers.error();
+  if (!stack.name.empty()) {
+    const auto project = DeployedProject::chosen(agent, stack);
+    if (!project) return fail_with(project.error());
+    std::erase_if(containers->get_ref<Json::array_t&>(), [&](const Json& one) {
+      const auto has_it = [&](const auto& service) { return service.name == text(one, "service"); };
+      return std::ranges::none_of(project->services, has_it) &&
+             std::ranges::none_of(project->one_offs, has_it);
+    });
+  }
   Json shown = Json::array();
   for (Json& one : *containers)
     if (all || text(one, "state") == "running" || text(one, "state") == "starting")

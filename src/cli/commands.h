@@ -15,16 +15,16 @@ enum class Format { kTable, kFullTable, kJson };
 // Each prints to stdout and returns the exit status: 0, or 1 with one line on stderr.
 
 int show_status(const AgentClient& agent, bool verbose, Format format);
-/// What was checked, a line each; 1 if anything is at fault.
-int show_checks(const AgentClient& agent, Format format);
+/// 1 if anything is at fault. `verbose`: every check has a line.
+int show_checks(const AgentClient& agent, bool verbose, Format format);
 int list_nodes(const AgentClient& agent, Format format);
 /// `force`: bans them.
 int remove_nodes(const AgentClient& agent, const std::vector<std::string>& names, bool force);
 int list_services(const AgentClient& agent, Format format);
 int list_service_tasks(const AgentClient& agent, const std::vector<std::string>& services,
                        Format format);
-/// `all`: those that have ended too.
-int list_containers(const AgentClient& agent, bool all, Format format);
+/// `all`: those that have ended too. Only a name in `stack` selects a project.
+int list_containers(const AgentClient& agent, const StackChoice& stack, bool all, Format format);
 /// `name`: a service or a slot.
 int show_explanation(const AgentClient& agent, const std::string& name, Format format);
 /// `network`: only there; empty: on all of them.

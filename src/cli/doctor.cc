@@ -16,6 +16,7 @@
 #include "base/escape.h"
 #include "base/listed.h"
 #include "base/size_text.h"
+#include "cli/cause_view.h"
 #include "cli/commands.h"
 #include "cli/json_path.h"
 #include "cli/report.h"
@@ -28,12 +29,16 @@ namespace {
 
 /// Beyond this, the order of logs and of concurrent changes is visibly wrong.
 constexpr int64_t kMaxClockSkewMs = 5000;
+/// Of one kind, without --verbose. Each network has a path to each host.
+constexpr ptrdiff_t kMaxPassedShown = 4;
 
 struct Check {
   std::string what;
   bool good = true;
   std::string found;
-  bool note = false;  ///< advice, which does not change the exit status
+  bool note = false;         ///< advice, which does not change the exit status
+  std::string subject = {};  ///< the host, service or project by which its cause is looked up
+  std::string risk = {};     ///< of `failover`: the agent's own words
   [[nodiscard]] const char* verdict() const { return note ? "note" : good ? "ok" : "FAULT"; }
 };
 
@@ -47,18 +52,20 @@ void check_node(const Json& node, std::vector<Check>& out) {
     out.push_back({"docker", error.empty(),
                    !error.empty()   ? error
                    : engine.empty() ? "none on this host"
-                                    : engine + " answers"});
+                                    : engine + " answers",
+                   false, name});
   } else if (state == "ready" || state == "left" || state == "witness") {
     out.push_back({"node", true, what});
   } else if (state != "dead" && state != "suspect") {
-    out.push_back({"node", false, what + ": run `kith doctor` there"});
+    out.push_back({"node", false, what + ": run `kith doctor` there", false, name});
   } else {
     out.push_back(
         {"node", false,
          what +
              ": check that the host is up, that its agent runs, and that no firewall blocks that "
              "port (TCP and UDP). If it is gone for good, run `kith node rm " +
-             name + "`"});
+             name + "`",
+         false, name});
   }
 }
 
@@ -84,7 +91,8 @@ Result<Json> status_after_path_test(const AgentClient& agent) {
 void check_paths(const Json& paths, std::vector<Check>& out) {
   for (const Json& path : paths) {
     if (field(path, {"tested"}) != true || is_being_tested(path)) {
-      out.push_back({"path", true, "to " + text(path, "node") + " is not tested yet", true});
+      out.push_back({"path", true, "to " + text(path, "node") + " is not tested yet", true,
+                     text(path, "node")});
       continue;
     }
     const auto mtu = path.value("mtu", 0U);
@@ -92,7 +100,8 @@ void check_paths(const Json& paths, std::vector<Check>& out) {
     out.push_back({"path", passes >= mtu,
                    "to " + text(path, "node") + " on network " + text(path, "network") +
                        ": packets of " + std::to_string(passes) + " of " + std::to_string(mtu) +
-                       " bytes there and back"});
+                       " bytes there and back",
+                   false, text(path, "node")});
   }
 }
 
@@ -146,7 +155,8 @@ void check_failover(const Json& services, std::vector<Check>& out) {
     if (survival == "yes" || survival == "degraded")
       ++surviving;
     else if (field(service, {"protected"}) == true)
-      out.push_back({"failover", survival == "unknown", reason, survival == "unknown"});
+      out.push_back({"failover", survival == "unknown", reason, survival == "unknown",
+                     text(service, "stack"), reason});
     else if (!reason.empty())
       others.push_back(text(service, "name"));
   }
@@ -169,7 +179,8 @@ void check_projects(const AgentClient& agent, std::vector<Check>& out) {
       };
       if (text(project, "protection") == "at_risk" && !text(project, "directory").empty() &&
           text(objection, "code") != "service_degraded" && std::ranges::none_of(out, says_it))
-        out.push_back({"failover", false, text(project, "name") + " is at risk: " + words});
+        out.push_back({"failover", false, text(project, "name") + " is at risk: " + words, false,
+                       text(project, "name"), words});
     }
     if (const std::string away = text_at(project, "away"); !away.empty())
       out.push_back({"warning", true, away, true});
@@ -188,7 +199,8 @@ void check_services(const AgentClient& agent, std::vector<Check>& out) {
     out.push_back({"service", false,
                    name + " is " + state + " (" + replicas_text(service) +
                        "): " + text(service, "reason") + " See `kith " +
-                       (problem == "waiting" ? "explain " : "logs ") + name + "`"});
+                       (problem == "waiting" ? "explain " : "logs ") + name + "`",
+                   false, name});
   }
   if (out.size() == before && !services->empty())
     out.push_back(
@@ -328,7 +340,8 @@ std::vector<Check> checks(const AgentClient& agent) {
   check_clocks_and_disks(agent, *nodes, text(*status, "node"), out);
   for (const Json& link : field(*status, {"links"}))
     out.push_back({"link", text(link, "route") != "down",
-                   "to " + text(link, "node") + ": " + text(link, "text"), is_being_tested(link)});
+                   "to " + text(link, "node") + ": " + text(link, "text"), is_being_tested(link),
+                   text(link, "node")});
   if (const Json* paths = member(*status, "paths")) check_paths(*paths, out);
   check_socket_mounts(agent, out);
   if (const Json* notes = member(*status, "notes"))
@@ -341,21 +354,79 @@ std::vector<Check> checks(const AgentClient& agent) {
   return out;
 }
 
+const Json* cause_of(const Check& one, const CauseView& view) {
+  if (one.good && !one.note) return nullptr;
+  if (one.what == "warning") return view.of_warning(one.found);
+  if (one.what == "service") return view.of_service(one.subject);
+  if (one.what == "failover") return view.of_risk(one.subject, one.risk);
+  return view.of_failed_host(one.subject);
+}
+
+/// Whether a consequence says more than its cause and the table of projects do.
+bool adds_advice(const Check& one, bool dead, CauseView& view, const Json& services) {
+  for (const Json& service : services)
+    if (one.what == "service" && text(service, "name") == one.subject)
+      return view.adds_service(service);
+  if (one.what == "link" || one.what == "path") return !dead;
+  return one.what == "warning" ? view.adds_command(one.found) : one.what != "failover";
+}
+
+void print_check(const char* verdict, const std::string& what, const std::string& found) {
+  print_out("%-6s %-8s %s\n", verdict, what.c_str(), escape_controls(found).c_str());
+}
+
+/// Prints each cause with its consequences, and removes those from `all`.
+void print_causes(std::vector<Check>& all, CauseView& view, const Json& services, bool verbose) {
+  for (const Json& cause : view.causes()) {
+    const auto follows = [&](const Check& one) { return cause_of(one, view) == &cause; };
+    std::vector<Check> own;
+    for (const Check& one : all)
+      if (follows(one)) own.insert(one.what == "node" ? own.begin() : own.end(), one);
+    std::erase_if(all, follows);
+    // The check of a dead host has the fuller advice.
+    const bool dead = !own.empty() && text(cause, "code") == "host_down";
+    print_check(std::ranges::all_of(own, &Check::good) ? "note" : "FAULT", "host",
+                CauseView::headline(cause, !dead));
+    for (const Check& one : own)
+      if (verbose || adds_advice(one, dead, view, services))
+        print_check("", verbose ? one.what : "", one.found);
+  }
+}
+
+void print_checks(const AgentClient& agent, std::vector<Check> all, bool verbose) {
+  if (!all.front().good) return print_check("FAULT", all.front().what, all.front().found);
+  const bool faulty = !std::ranges::all_of(all, &Check::good);
+  const Json services = ask_health(agent, false).value_or(Json());
+  CauseView view(ask_list(agent, "/kith/v1/faults").value_or(Json()),
+                 ask_list(agent, "/kith/v1/projects").value_or(Json()), services, Format::kTable);
+  print_causes(all, view, services, verbose);
+  size_t unlisted = 0;
+  for (const std::string_view verdict : {"FAULT", "note", "ok"})
+    for (const Check& one : all) {
+      if (one.verdict() != verdict) continue;
+      const bool routine =
+          faulty || std::ranges::count(all, one.what, &Check::what) > kMaxPassedShown;
+      if (verdict == "ok" && routine && !verbose)
+        ++unlisted;
+      else
+        print_check(one.verdict(), one.what, one.found);
+    }
+  if (unlisted != 0)
+    print_check("ok", "other", counted(unlisted, "check") + " passed. --verbose shows everything");
+  if (const std::string& table = view.project_table(); !table.empty())
+    print("\n" + table.substr(0, table.size() - 1));
+}
+
 }  // namespace
 
-int show_checks(const AgentClient& agent, Format format) {
-  int worst = 0;
-  Json all = Json::array();
-  for (const Check& one : checks(agent)) {
-    if (!one.good) worst = 1;
-    if (format == Format::kJson)
-      all.push_back({{"check", one.what}, {"good", one.good}, {"found", one.found}});
-    else
-      print_out("%-6s %-8s %s\n", one.verdict(), one.what.c_str(),
-                escape_controls(one.found).c_str());
-  }
-  if (format == Format::kJson) print_out("%s\n", all.dump(2).c_str());
-  return worst;
+int show_checks(const AgentClient& agent, bool verbose, Format format) {
+  const std::vector<Check> all = checks(agent);
+  Json list = Json::array();
+  for (const Check& one : all)
+    list.push_back({{"check", one.what}, {"good", one.good}, {"found", one.found}});
+  format == Format::kJson ? print_out("%s\n", list.dump(2).c_str())
+                          : print_checks(agent, all, verbose);
+  return std::ranges::all_of(all, &Check::good) ? 0 : 1;
 }
 
 }  // namespace kith

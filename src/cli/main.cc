@@ -1,7 +1,6 @@
 #include "cli/main.h"
 
 #include <cstdio>
-#include <memory>
 #include <vector>
 
 #include <CLI/CLI.hpp>
@@ -16,6 +15,8 @@
 #include "cli/eject_command.h"
 #include "cli/lifecycle_commands.h"
 #include "cli/move_stack.h"
+#include "cli/project.h"
+#include "cli/report.h"
 #include "cli/restore_command.h"
 #include "cli/run_command.h"
 #include "cli/schedule_commands.h"
@@ -73,26 +74,6 @@ struct Options {
   }
 };
 
-constexpr const char* kCommandFollows = " COMMAND...";
-
-/// CLI11 2.4 allows no space in an argument's name, so the usage line adds the command.
-class CommandFollows final : public CLI::Formatter {
- public:
-  std::string make_option_usage(const CLI::Option* option) const override {
-    return Formatter::make_option_usage(option) + kCommandFollows;
-  }
-};
-
-class CommandsByTask final : public CLI::Formatter {
- public:
-  std::string make_subcommands(const CLI::App* app, CLI::AppFormatMode) const override {
-    std::map<std::string, std::string> commands;
-    for (const CLI::App* command : app->get_subcommands({}))
-      commands[command->get_name()] = command->get_description();
-    return commands_by_task(std::move(commands));
-  }
-};
-
 // Commands set `run`, which is called once everything has been understood.
 class CommandLine {
  public:
@@ -122,8 +103,7 @@ class CommandLine {
     backup_commands();
     snapshot_commands();
     help_commands();
-    add_examples(app_, "kith");
-    app_.formatter(std::make_shared<CommandsByTask>());
+    format_help(app_, "kith");
   }
 
   int run(int argc, char** argv) {
@@ -173,7 +153,8 @@ class CommandLine {
       names.push_back(command->get_name());
     for (const CLI::Option* option : at->get_options())
       for (const std::string& name : option->get_lnames()) names.push_back("--" + name);
-    const std::string meant = nearest(strange.front(), names);
+    const bool of_compose = at == &app_ && (strange.front() == "up" || strange.front() == "pull");
+    const std::string meant = of_compose ? "deploy" : nearest(strange.front(), names);
     return "'" + strange.front() + "' is not a known command or option; " +
            (meant.empty() ? "" : "did you mean `" + path + " " + meant + "`? ") + more;
   }
@@ -222,8 +203,21 @@ class CommandLine {
   /// For a command whose arguments are services, so that the project's name is an option.
   void project_options(CLI::App* command, const char* file_flag = "-f,--file") {
     file_options(command, file_flag);
-    command->add_option("-p,--project-name", options_.stack.name,
-                        "The project (default: that of the Compose file)");
+    project_option(command, "");
+  }
+  /// `argument`: `NAME,` lets a plain name stand for the option.
+  CLI::Option* project_option(CLI::App* command, const std::string& argument = "NAME,",
+                              const std::string& otherwise = "that of this folder") {
+    return command->add_option(argument + "-p,--project-name", options_.stack.name,
+                               "The project (default: " + otherwise + ")");
+  }
+  /// Runs a command whose `services` may turn out to be a project's name.
+  std::function<int()> on_services(const char* command, std::vector<std::string>& services,
+                                   std::function<int()> run) {
+    return [&o = options_, command, &services, run = std::move(run)] {
+      const Status taken = take_project_name(o.agent(), command, o.stack, services);
+      return taken ? run() : fail_with(taken.error());
+    };
   }
 
   void setup_commands() {
@@ -289,12 +283,15 @@ class CommandLine {
 
   void cluster_commands() {
     Options& o = options_;
-    add_cut_table(app_, "status", "Show whether services are up, and would survive a host's loss",
+    add_cut_table(app_, "status", "Show what is wrong, and whether projects are up and protected",
                   [&o] { return show_status(o.agent(), o.verbose, o.shape()); })
-        ->add_flag("-v,--verbose", o.verbose, "Also show healthy services, IDs and counters");
+        ->add_flag("-v,--verbose", o.verbose,
+                   "Also show every consequence, healthy services, IDs and counters");
     add_table(app_, "doctor",
               "Check services, hosts, disks, clocks and the network, and suggest fixes",
-              [&o] { return show_checks(o.agent(), o.shape()); });
+              [&o] { return show_checks(o.agent(), o.verbose, o.shape()); })
+        ->add_flag("-v,--verbose", o.verbose,
+                   "Also show every consequence, and every check that passes");
     CLI::App& node = group("node", "Manage nodes");
     add_table(node, "ls", "List nodes", [&o] { return list_nodes(o.agent(), o.shape()); });
     CLI::App* node_rm = add(node, "rm", "Remove nodes that are down or have left",
@@ -385,8 +382,7 @@ class CommandLine {
           return flags.off ? end_protection(o.agent(), o.stack) : deploy_stack(o.agent(), o.stack);
         });
     file_options(protect);
-    protect->add_option("NAME,-p,--project-name", o.stack.name,
-                        "The project's name (default: as in Compose)");
+    project_option(protect);
     protect
         ->add_option("--address", flags.address, "An unused LAN address that follows it, or none")
         ->type_name("IP");
@@ -412,15 +408,14 @@ class CommandLine {
 
   void stack_commands() {
     Options& o = options_;
-    CLI::App* deploy = add(app_, "deploy", "Deploy or update a stack from a Compose file",
+    CLI::App* deploy = add(app_, "deploy", "Start or update a project from its Compose file",
                            [&o] { return deploy_stack(o.agent(), o.stack); });
     CLI::App* diff = add(app_, "diff", "Show what deploying a Compose file would change",
                          [&o] { return diff_stack(o.agent(), o.stack); });
     for (CLI::App* command : {deploy, diff}) {
       file_options(command);
       command->add_flag("--prune", o.stack.prune, "Remove services that are no longer in the file");
-      command->add_option("NAME", o.stack.name,
-                          "The stack's name (default: the file's name key, or its directory)");
+      project_option(command);
     }
     CLI::Option* build = deploy->add_flag("--build", o.stack.build,
                                           "Also build images that exist here or in a registry");
@@ -445,22 +440,33 @@ class CommandLine {
   void lifecycle_commands() {
     Options& o = options_;
     CLI::App* stop = add(app_, "stop", "Stop the project's services, keeping their data",
-                         [&o] { return stop_services(o.agent(), o.stack, o.lifecycle); });
-    CLI::App* start = add(app_, "start", "Start the project's stopped services", [&o] {
-      return o.alone ? start_services_alone(o.agent(), o.stack, o.lifecycle, o.yes)
-                     : start_services(o.agent(), o.stack, o.lifecycle);
-    });
+                         on_services("stop", o.lifecycle.services, [&o] {
+                           return stop_services(o.agent(), o.stack, o.lifecycle);
+                         }));
+    CLI::App* start =
+        add(app_, "start", "Start the project's stopped services",
+            on_services("start", o.lifecycle.services, [&o] {
+              return o.alone ? start_services_alone(o.agent(), o.stack, o.lifecycle, o.yes)
+                             : start_services(o.agent(), o.stack, o.lifecycle);
+            }));
     start->add_flag("--alone", o.alone, "Run on this host's copy although most hosts are off");
     start->add_flag("-y,--yes", o.yes, "Do not ask");
     CLI::App* restart = add(app_, "restart", "Restart the project's services",
-                            [&o] { return restart_services(o.agent(), o.stack, o.lifecycle); });
+                            on_services("restart", o.lifecycle.services, [&o] {
+                              return restart_services(o.agent(), o.stack, o.lifecycle);
+                            }));
     for (CLI::App* command : {stop, start, restart}) {
       project_options(command);
-      command->add_option("SERVICE", o.lifecycle.services, "As in the Compose file (default: all)");
+      command->add_option("SERVICE", o.lifecycle.services,
+                          "As in the Compose file (default: all), or a project");
     }
-    CLI::App* down = add(app_, "down", "Stop the project and free its ports, keeping all data",
-                         [&o] { return take_down(o.agent(), o.stack, o.lifecycle); });
+    CLI::App* down =
+        add(app_, "down", "Stop the project and free its ports, keeping all data", [&o] {
+          const Status taken = take_whole_project(o.agent(), o.stack, o.slot);
+          return taken ? take_down(o.agent(), o.stack, o.lifecycle) : fail_with(taken.error());
+        });
     project_options(down);
+    down->add_option("NAME", o.slot, "The same as -p")->excludes("--project-name");
     for (CLI::App* command : {stop, restart, down})
       command
           ->add_option_function<uint32_t>(
@@ -478,8 +484,9 @@ class CommandLine {
     Options& o = options_;
     CLI::App* logs =
         add(app_, "logs", "Show the logs of the project, or of services, replicas or tasks",
-            [&o] { return show_logs(o.agent(), o.stack, o.names, o.logs); });
-    logs->add_option("NAME", o.names, "Such as web, or web.2 (default: the whole project)");
+            on_services("logs", o.names,
+                        [&o] { return show_logs(o.agent(), o.stack, o.names, o.logs); }));
+    logs->add_option("NAME", o.names, "A service, a replica or a project (default: this folder's)");
     logs->add_flag("-f,--follow", o.logs.follow, "Follow log output");
     logs->add_flag("-t,--timestamps", o.logs.timestamps, "Show timestamps");
     logs->add_option("--since", o.logs.since, "A timestamp, or a relative time such as 10m");
@@ -500,7 +507,6 @@ class CommandLine {
       run_ = [command, run] { return run(command->remaining()); };
     });
     command->prefix_command()->fallthrough(false);
-    command->formatter(std::make_shared<CommandFollows>());
     command->add_flag_function(
         "-i,--interactive",
         [&process](int64_t count) {
@@ -526,13 +532,20 @@ class CommandLine {
     Options& o = options_;
     CLI::App* exec = add_process(
         "exec", "Run a command in a service's container, on any host", o.exec,
-        [&o](const auto& command) { return exec_in(o.agent(), o.stack, o.slot, command, o.exec); });
+        [&o](const auto& command) {
+          const Status named = check_service_name(o.agent(), "exec", o.stack, o.slot, command);
+          return named ? exec_in(o.agent(), o.stack, o.slot, command, o.exec)
+                       : fail_with(named.error());
+        });
     exec->add_option("SLOT", o.slot,
                      "A service of the project or a replica, such as web.2, and the command")
         ->required();
     CLI::App* run =
         add_process("run", "Run a command in a new container of a service, beside its data",
                     o.one_off.process, [&o](const auto& unknown) {
+                      const Status named = check_service_name(o.agent(), "run", o.stack,
+                                                              o.one_off.service, o.one_off.command);
+                      if (!named) return fail_with(named.error());
                       if (unknown.empty()) return run_one_off(o.agent(), o.stack, o.one_off);
                       print_err("kith: run has no option '%s'; `kith run --help` shows the usage\n",
                                 unknown.front().c_str());
@@ -574,7 +587,8 @@ class CommandLine {
 
   void backup_commands() {
     Options& o = options_;
-    add(app_, "backup", "Back up services, networks, secrets, configs and node labels",
+    add(app_, "backup",
+        "Save the cluster's definitions, but no volume data; `kith snapshot` backs that up",
         [&o] { return backup_to(o.agent(), o.file); })
         ->add_option("FILE", o.file, "The encrypted file to write, or - for stdout")
         ->required();
@@ -593,14 +607,19 @@ class CommandLine {
   void snapshot_restore_command(CLI::App& snapshot) {
     Options& o = options_;
     SnapshotRestoreChoice& choice = o.snapshot_restore;
-    CLI::App* restore = add(snapshot, "restore", "Bring back a project's data, images and files",
-                            [&o] { return restore_snapshot(o.agent(), o.snapshot_restore); });
+    CLI::App* restore =
+        add(snapshot, "restore", "Bring back a project's data, images and files", [&o, &choice] {
+          if (!o.stack.name.empty()) choice.snapshot = std::exchange(choice.project, o.stack.name);
+          return restore_snapshot(o.agent(), choice);
+        });
     CLI::Option* project =
         restore->add_option("PROJECT", choice.project, "By default that of this folder");
-    restore->add_option("SNAPSHOT", choice.snapshot, "Its ID; by default the latest good one");
+    CLI::Option* id =
+        restore->add_option("SNAPSHOT", choice.snapshot, "Its ID; by default the latest good one");
     CLI::Option* all =
         restore->add_flag("--all", choice.all, "Every project that this cluster lacks")
             ->excludes(project);
+    project_option(restore, "")->excludes(all, id);
     CLI::Option* dry = restore->add_flag("--dry-run", choice.dry_run, "Only show the plan");
     CLI::Option* into =
         restore->add_option("--into", choice.into, "Write it to a new folder of this host instead")
@@ -631,10 +650,10 @@ class CommandLine {
     CLI::App* setup = add(snapshot, "setup", "Set, change or show the repository and the schedule",
                           [&o] { return set_up_snapshots(o.agent(), o.snapshots); });
     setup->add_option("--env-file", o.snapshots.env_file, "restic's variables, or - for stdin");
-    setup->add_option("--at", o.snapshots.at, "Five cron fields; at first '0 3 * * *'");
-    setup->add_option("--timezone", o.snapshots.timezone, "Of the schedule; at first UTC");
+    setup->add_option("--at", o.snapshots.at, "Five cron fields (default: '0 3 * * *')");
+    setup->add_option("--timezone", o.snapshots.timezone, "Of the schedule (default: UTC)");
     setup->add_option("--keep", o.snapshots.keep,
-                      "all, or rules; at first last=3,daily=7,weekly=4,monthly=6,manual-days=30");
+                      "all, or rules (default: last=3,daily=7,weekly=4,monthly=6,manual-days=30)");
     setup->add_option("--ssh-key", o.snapshots.ssh_key, "For sftp: a key without a passphrase");
     setup->add_option("--known-hosts", o.snapshots.known_hosts,
                       "For sftp: the server's key (default: ~/.ssh/known_hosts)");
@@ -643,10 +662,11 @@ class CommandLine {
                     "Even if other hosts cannot reach it, or to create a lost repository again");
     add(snapshot, "create", "Take snapshots now", [&o] {
       return create_snapshots(o.agent(), o.names);
-    })->add_option("PROJECT", o.names, "The projects (default: all)");
-    CLI::App* ls = add_table(snapshot, "ls", "List the good snapshots in the repository",
-                             [&o] { return show_snapshots(o.agent(), o.slot, o.all, o.shape()); });
-    ls->add_option("PROJECT", o.slot, "Only those of this project");
+    })->add_option("PROJECT,-p,--project-name", o.names, "The projects (default: all)");
+    CLI::App* ls = add_table(snapshot, "ls", "List the good snapshots in the repository", [&o] {
+      return show_snapshots(o.agent(), o.stack.name, o.all, o.shape());
+    });
+    project_option(ls, "PROJECT,", "all");
     ls->add_flag("-a,--all", o.all, "Also incomplete ones, which cannot be restored");
     snapshot_restore_command(snapshot);
     add(snapshot, "pause", "Stop scheduled snapshots and retention",
@@ -671,40 +691,6 @@ class CommandLine {
       print_out("%s", manual_page(described(app_, "kith")).c_str());
       return 0;
     });
-  }
-
-  static std::vector<CLI::App*> commands_of(CLI::App& of) {
-    return of.get_subcommands([](CLI::App*) { return true; });
-  }
-  static void add_examples(CLI::App& command, const std::string& path) {
-    std::string lines = example_of(path);
-    for (size_t at = lines.find('\n'); at != lines.npos; at = lines.find('\n', at + 3))
-      lines.insert(at + 1, "  ");
-    if (!lines.empty()) command.footer("Example:\n  " + lines);
-    for (CLI::App* inner : commands_of(command))
-      add_examples(*inner, path + " " + inner->get_name());
-  }
-  static CommandHelp described(CLI::App& command, const std::string& path) {
-    CommandHelp out;
-    out.path = path;
-    out.name = path.substr(path.rfind(' ') + 1);
-    out.about = command.get_description();
-    out.example = example_of(path);
-    for (const CLI::Option* option : command.get_options()) {
-      CommandHelp::Option one{{},
-                              option->get_items_expected_max() > 0,
-                              option->get_positional(),
-                              option->get_description()};
-      for (const std::string& name : option->get_snames()) one.names.push_back("-" + name);
-      for (const std::string& name : option->get_lnames()) one.names.push_back("--" + name);
-      if (one.positional)
-        one.names = {option->get_name(true) +
-                     (command.get_prefix_command() ? kCommandFollows : "")};
-      out.options.push_back(std::move(one));
-    }
-    for (CLI::App* inner : commands_of(command))
-      out.commands.push_back(described(*inner, path + " " + inner->get_name()));
-    return out;
   }
 
   void volume_commands() {
@@ -746,29 +732,38 @@ class CommandLine {
 
   void move_commands() {
     Options& o = options_;
-    project_options(add(app_, "drill", "Switch the project to its standby and back, and check it",
-                        [&o] { return drill_project(o.agent(), o.stack); }));
+    CLI::App* drill = add(app_, "drill", "Switch the project to its standby and back, and check it",
+                          [&o] { return drill_project(o.agent(), o.stack); });
     CLI::App* eject = add(app_, "eject", "Hand the project back to Docker Compose on this host",
                           [&o] { return eject_project(o.agent(), o.stack, o.yes); });
-    project_options(eject);
+    for (CLI::App* command : {drill, eject}) {
+      file_options(command);
+      project_option(command);
+    }
     eject->add_flag("-y,--yes", o.yes, "Do not ask");
-    CLI::App* move = add(app_, "move", "Move a replica or a stack to a host, with its data", [&o] {
-      const std::string node = o.names.empty() ? "" : o.names[0];
-      return o.whole_stack ? move_stack(o.agent(), o.slot, node, o.new_home)
-                           : move_slot(o.agent(), o.slot, node, o.no_copy, o.binds);
-    });
+    CLI::App* move =
+        add(app_, "move", "Move a project or a replica to a host, with its data", [&o] {
+          const auto to = move_target(o.agent(), o.stack, o.whole_stack, o.slot, o.node);
+          if (!to) return fail_with(to.error());
+          return o.stack.name.empty() ? move_slot(o.agent(), o.slot, *to, o.no_copy, o.binds)
+                                      : move_stack(o.agent(), o.stack.name, *to, o.new_home);
+        });
     move->add_flag("--no-copy", o.no_copy,
                    "Start it, and the services that share its storage, on whatever that host has");
     move->add_option("--bind", o.binds, "Also copy this bound folder or file; may be repeated")
         ->allow_extra_args(false)
         ->type_name("PATH");
-    move->add_flag("--stack", o.whole_stack, "SLOT names a stack, which moves with its folders")
+    move->add_flag("--stack", o.whole_stack, "Move a whole project, with its folders")
         ->excludes("--no-copy", "--bind");
     move->add_flag("--home", o.new_home, "Make that host the protected project's home")
         ->needs("--stack");
-    move->add_option("SLOT", o.slot, "A replica, such as web.2")->required();
-    move->add_option("NODE", o.names, "The target (default: the host that placement would choose)")
-        ->expected(1);
+    project_option(move, "", "with --stack, that of this folder")->excludes("--no-copy", "--bind");
+    move->add_option(
+            "NAME", o.slot,
+            "A replica, such as web.2, or a project; -p or its folder can name that instead")
+        ->required();
+    move->add_option("NODE", o.node,
+                     "The target (default for a replica: the host that placement would choose)");
     add_table(app_, "rebalance", "Spread tasks evenly, including manually rebalanced services",
               [&o] { return rebalance_all(o.agent(), o.dry_run, o.shape()); })
         ->add_flag("--dry-run", o.dry_run, "Only show what would move");
@@ -776,9 +771,11 @@ class CommandLine {
 
   void table_commands() {
     Options& o = options_;
-    add_cut_table(app_, "ps", "List the containers of the cluster's services, on all hosts", [&o] {
-      return list_containers(o.agent(), o.all, o.shape());
-    })->add_flag("-a,--all", o.all, "Also show stopped containers");
+    CLI::App* ps =
+        add_cut_table(app_, "ps", "List the containers of the cluster's services, on all hosts",
+                      [&o] { return list_containers(o.agent(), o.stack, o.all, o.shape()); });
+    ps->add_flag("-a,--all", o.all, "Also show stopped containers");
+    project_option(ps, "NAME,", "all");
     add_table(app_, "explain", "Explain a service's state, and why its tasks run where they do",
               [&o] { return show_explanation(o.agent(), o.slot, o.shape()); })
         ->add_option("NAME", o.slot, "A service, such as web, or a replica, such as web.2")
@@ -797,17 +794,20 @@ class CommandLine {
   void schedule_commands() {
     Options& o = options_;
     CLI::App& schedule = group("schedule", "Show and run services that have a schedule");
-    add_table(schedule, "ls", "List the last and the next run of each",
-              [&o] { return list_schedules(o.agent(), o.shape()); });
+    project_option(add_table(schedule, "ls", "List the last and the next run of each",
+                             [&o] { return list_schedules(o.agent(), o.stack.name, o.shape()); }),
+                   "NAME,", "all");
     CLI::App* logs = add(schedule, "logs", "Show the output of the last run",
-                         [&o] { return show_run_log(o.agent(), o.slot); });
+                         [&o] { return show_run_log(o.agent(), o.stack, o.slot); });
     CLI::App* run = add(schedule, "run", "Run it now, and wait for the result", [&o] {
-      return run_schedule_now(o.agent(), o.slot, o.one_off.process.detach);
+      return run_schedule_now(o.agent(), o.stack, o.slot, o.one_off.process.detach);
     });
     run->add_flag("-d,--detach", o.one_off.process.detach, "Do not wait");
-    for (CLI::App* command : {logs, run})
+    for (CLI::App* command : {logs, run}) {
+      project_option(command, "");
       command->add_option("SERVICE", o.slot, "A service with the label io.kith.schedule")
           ->required();
+    }
   }
 
   void conflict_commands() {
@@ -831,7 +831,7 @@ class CommandLine {
 
   const CliHooks& hooks_;
   Options options_;
-  CLI::App app_{"kith: a Docker cluster without managers", "kith"};
+  CLI::App app_{"kith keeps Docker Compose projects running when a host fails", "kith"};
   std::function<int()> run_ = [] { return 2; };
 };
 

@@ -8,7 +8,9 @@
 
 #include "api/restores/definitions.h"
 #include "base/bytes.h"
+#include "base/shell_word.h"
 #include "base/size_text.h"
+#include "cli/deployed_project.h"
 #include "cli/json_path.h"
 #include "cli/stack_input.h"
 #include "cli/terminal.h"
@@ -72,7 +74,90 @@ std::string progress_line(const Json& project) {
          size_text(copy.value("total_bytes", int64_t{0}));
 }
 
+/// Nothing if there is none, or if the cluster also has a service of that name.
+std::optional<DeployedProject> project_called(const AgentClient& agent, const std::string& name) {
+  const auto project = DeployedProject::read(agent, name);
+  if (!project || project->services.empty()) return {};
+  const Json service = ask_json(agent, "/services/" + percent_encode(name)).value_or(Json());
+  return field(service, {"Spec", "Name"}) == name ? std::nullopt : std::optional(*project);
+}
+
+struct FolderProject {
+  std::string name;  ///< empty: this folder has no Compose file
+  bool may_have_service = false;
+};
+
+FolderProject folder_project(const AgentClient& agent, StackChoice choice,
+                             const std::string& service) {
+  choice.profiles = {"*"};
+  const auto stack = read_stack(agent, choice);
+  // A file with a fault may have any service.
+  if (!stack) return {{}, has_compose_file(choice)};
+  const auto deployed = DeployedProject::read(agent, stack->name);
+  return {stack->name,
+          !deployed || deployed->find(service) ||
+              std::ranges::count(stack->services, service, &compose::StackService::key) != 0};
+}
+
+tl::unexpected<Error> not_a_service(const std::string& command, const std::string& project,
+                                    const std::vector<std::string>& rest) {
+  std::string line = "kith " + command + " -p " + project;
+  for (const std::string& word : rest) line += " " + shell_word(word);
+  return fail(project + " is a project, not a service. Name it with -p, as in `" + line + "`");
+}
+
 }  // namespace
+
+bool names_project(const StackChoice& choice) {
+  return !choice.name.empty() || !choice.files.empty() || !choice.project_directory.empty();
+}
+
+Status take_project_name(const AgentClient& agent, const std::string& command, StackChoice& choice,
+                         std::vector<std::string>& services) {
+  if (services.empty() || names_project(choice) || !project_called(agent, services[0])) return {};
+  const FolderProject here = folder_project(agent, choice, services[0]);
+  if (here.may_have_service) return {};
+  if (services.size() > 1 || (!here.name.empty() && here.name != services[0]))
+    return not_a_service(command, services[0], {services.begin() + 1, services.end()});
+  choice.name = std::exchange(services, {})[0];
+  return {};
+}
+
+Status check_service_name(const AgentClient& agent, const std::string& command,
+                          const StackChoice& choice, const std::string& name,
+                          std::vector<std::string> rest) {
+  const auto project = names_project(choice) ? std::nullopt : project_called(agent, name);
+  if (!project || folder_project(agent, choice, name).may_have_service) return {};
+  if (rest.empty() || !project->find(rest[0]))
+    rest.insert(rest.begin(), project->services.back().name);
+  return not_a_service(command, name, rest);
+}
+
+Status take_whole_project(const AgentClient& agent, StackChoice& choice, const std::string& name) {
+  if (name.empty()) return {};
+  if (const FolderProject here = folder_project(agent, choice, name);
+      here.may_have_service && here.name != name)
+    return fail(name + " may mean a service of this folder, which `kith stop " + name +
+                "` stops. For a project of that name, run `kith down -p " + name + "`");
+  choice.name = name;
+  return {};
+}
+
+Result<std::string> move_target(const AgentClient& agent, StackChoice& choice, bool whole,
+                                const std::string& first, const std::string& second) {
+  if (!choice.name.empty() && !second.empty())
+    return fail("after -p, name only the host: `kith move -p " + choice.name + " " + second + "`");
+  if (!choice.name.empty()) return first;
+  const bool is_project = project_called(agent, first).has_value();
+  if (!whole && is_project)
+    return fail(first + " is a project, not a replica. Run `kith move --stack " + first + " " +
+                (second.empty() ? "HOST" : second) + "`");
+  if (!whole) return second;
+  const std::string here =
+      is_project || !second.empty() ? "" : project_name(agent, choice).value_or("");
+  choice.name = here.empty() ? first : here;
+  return here.empty() ? second : first;
+}
 
 Result<std::string> project_name(const AgentClient& agent, const StackChoice& choice) {
   if (!choice.name.empty()) return choice.name;

@@ -4,6 +4,7 @@
 
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "api/json.h"
 #include "cli/client.h"
@@ -14,6 +15,27 @@ namespace kith {
 
 /// The name that was given, or else that of the Compose files.
 [[nodiscard]] Result<std::string> project_name(const AgentClient& agent, const StackChoice& choice);
+/// Otherwise a name that the cluster has takes precedence over the project in this folder.
+[[nodiscard]] bool names_project(const StackChoice& choice);
+
+// A plain name. A service of this folder or of the cluster takes precedence over a project, and
+// each error has the command to type. `command`: such as `stop`.
+
+/// Moves a lone project's name from `services` to `choice`, except in another project's folder.
+[[nodiscard]] Status take_project_name(const AgentClient& agent, const std::string& command,
+                                       StackChoice& choice, std::vector<std::string>& services);
+/// For a command that needs a service, which `rest` follows. Fails if `name` is a project's.
+[[nodiscard]] Status check_service_name(const AgentClient& agent, const std::string& command,
+                                        const StackChoice& choice, const std::string& name,
+                                        std::vector<std::string> rest);
+/// For `kith down`, whose argument is a service in Compose. `name` may be empty.
+[[nodiscard]] Status take_whole_project(const AgentClient& agent, StackChoice& choice,
+                                        const std::string& name);
+/// The host among the one or two words of `kith move`. If a project is to move, `choice` names it.
+[[nodiscard]] Result<std::string> move_target(const AgentClient& agent, StackChoice& choice,
+                                              bool whole, const std::string& first,
+                                              const std::string& second);
+
 /// The stack's services, as GET /services lists them.
 [[nodiscard]] Result<Json> project_services(const AgentClient& agent, const std::string& name);
 

@@ -1,9 +1,12 @@
 #include "cli/report.h"
 
+#include "api/time_text.h"
 #include "base/escape.h"
+#include "base/size_text.h"
 #include "cli/json_path.h"
 #include "cli/table.h"
 #include "cli/terminal.h"
+#include "io/loop.h"
 
 namespace kith {
 
@@ -49,6 +52,15 @@ std::string one_line(const std::string& text, size_t width, Format format) {
 
 std::string counted(size_t count, const std::string& noun) {
   return std::to_string(count) + " " + noun + (count == 1 ? "" : "s");
+}
+
+std::string from_now(const Json& time, const char* otherwise) {
+  constexpr int64_t kCenturyMs = 100LL * 365 * 24 * 3600 * 1000;  // a wrong clock must not overflow
+  const auto at = parse_time(text_of(&time), {});
+  if (!at) return otherwise;
+  const std::chrono::milliseconds ahead(
+      std::clamp(at->ms - read_now().wall.ms, -kCenturyMs, kCenturyMs));
+  return ahead.count() > 0 ? "in " + span_text(ahead) : span_text(-ahead) + " ago";
 }
 
 std::vector<std::string> strings_in(const Json& list) {

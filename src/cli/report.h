@@ -2,12 +2,19 @@
 
 // Shared by the commands that report on the cluster.
 
+#include <array>
 #include <string>
 #include <vector>
 
 #include "cli/commands.h"
 
 namespace kith {
+
+/// Of a sentence that may end with a command.
+constexpr size_t kWarningWidth = 1000;
+/// Worst first.
+inline constexpr std::array<const char*, 8> kServiceStates = {
+    "down", "degraded", "updating", "starting", "up", "scheduled", "completed", "stopped"};
 
 /// Prints the error, and returns the exit status.
 /// An error `of_file` begins with its file and line, and gets no prefix.
@@ -20,6 +27,8 @@ int report_json(const Json& json);
 [[nodiscard]] std::string one_line(const std::string& text, size_t width, Format format);
 /// `1 service`, `2 services`
 [[nodiscard]] std::string counted(size_t count, const std::string& noun);
+/// `3 h ago`, `in 5 min`, or `otherwise` if `time` is null.
+[[nodiscard]] std::string from_now(const Json& time, const char* otherwise = "-");
 /// Of a JSON list of strings.
 [[nodiscard]] std::vector<std::string> strings_in(const Json& list);
 

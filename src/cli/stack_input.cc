@@ -104,6 +104,20 @@ Result<compose::StackInput> stack_input(const StackChoice& choice) {
   return input;
 }
 
+bool has_compose_file(const StackChoice& choice) {
+  bool found = false;
+  auto input = stack_input(choice);
+  if (!input) return false;
+  input->read = [&](const std::string& path) {
+    auto text = read_file(path);
+    found =
+        found || (!path.ends_with(".env") && (text || text.error().code != ErrorCode::kNotFound));
+    return text;
+  };
+  (void)compose::load_stack(*input);
+  return found;
+}
+
 Result<compose::Stack> read_stack(const AgentClient& agent, const StackChoice& choice) {
   auto input = stack_input(choice);
   if (!input) return fail(input.error());

@@ -13,5 +13,7 @@ namespace kith {
 /// that a file can be checked without one.
 [[nodiscard]] Result<compose::Stack> read_stack(const AgentClient& agent,
                                                 const StackChoice& choice);
+/// Even one that cannot be read or has a fault.
+[[nodiscard]] bool has_compose_file(const StackChoice& choice);
 
 }  // namespace kith

@@ -26,7 +26,7 @@ void Table::add(std::vector<std::string> row) {
   rows_.push_back(std::move(row));
 }
 
-std::string Table::text() const {
+std::string Table::text(const char* margin) const {
   std::vector<size_t> widths;
   for (const auto& row : rows_)
     for (size_t i = 0; i < row.size(); ++i) {
@@ -35,7 +35,7 @@ std::string Table::text() const {
     }
   std::string out;
   for (const auto& row : rows_) {
-    std::string line;
+    std::string line = margin;
     for (size_t i = 0; i < row.size(); ++i) {
       line += row[i];
       if (i + 1 < row.size()) line.append(widths[i] - width_of(row[i]), ' ');

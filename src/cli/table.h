@@ -13,7 +13,9 @@ class Table {
   /// Missing cells are empty. Control characters are escaped, so that a row stays one line.
   void add(std::vector<std::string> row);
   /// Every line ends with a newline, and none with spaces.
-  [[nodiscard]] std::string text() const;
+  [[nodiscard]] std::string text(const char* margin = "") const;
+  /// By two spaces, and followed by a blank line.
+  [[nodiscard]] std::string indented() const { return text("  ") + "\n"; }
 
  private:
   std::vector<std::vector<std::string>> rows_;

@@ -16,6 +16,7 @@
 #include "cli/commands.h"
 #include "cli/deployed_project.h"
 #include "cli/json_path.h"
+#include "cli/project.h"
 #include "cli/report.h"
 #include "cli/terminal.h"
 #include "io/http.h"
@@ -61,11 +62,6 @@ Result<std::string> name_in_project(const AgentClient& agent, const StackChoice&
   const auto of_slot = project->find(name.substr(0, dot));
   if (!of_slot) return fail(service.error());
   return (*of_slot)->name + name.substr(dot);
-}
-
-/// Otherwise a name that the cluster has takes precedence over the project in this folder.
-bool names_project(const StackChoice& stack) {
-  return !stack.name.empty() || !stack.files.empty() || !stack.project_directory.empty();
 }
 
 /// Of the first replica that runs, or else of any.

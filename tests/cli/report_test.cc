@@ -1,15 +1,8 @@
 // `kith status`, `doctor`, `explain` and `conflicts` against an agent with scripted answers.
 
-#include <future>
-#include <map>
-#include <thread>
-#include <utility>
-
-#include "../io/fixture.h"
 #include "api/json.h"
 #include "api/time_text.h"
-#include "io/http_server.h"
-#include "run.h"
+#include "scripted_agent.h"
 
 namespace kith {
 namespace {
@@ -38,52 +31,29 @@ Json host(const std::string& name, int64_t skew_ms, uint64_t free_bytes) {
       {"node", name}, {"time_ms", read_now().wall.ms + skew_ms}, {"disks", Json::array({disk})}};
 }
 
-/// Two hosts and one service, all well. `answers` holds the body for each path.
-struct ScriptedAgent {
-  std::map<std::string, Json> answers = {
-      {"/kith/v1/status",
-       {{"cluster", "home"},
-        {"node", "ant"},
-        {"version", KITH_VERSION},
-        {"docs_root", "9876543210"},
-        {"health_multiplier", 0},
-        {"counters", {{"datagrams_sent", 7}}},
-        {"warnings", Json::array()}}},
-      {"/kith/v1/nodes", Json::array({node("ant"), node("bee")})},
-      {"/kith/v1/nodes/ant/host", host("ant", 0, 50'000'000'000)},
-      {"/kith/v1/nodes/bee/host", host("bee", 0, 50'000'000'000)},
-      {"/kith/v1/health", Json::array({{{"id", "1"},
-                                        {"name", "web"},
-                                        {"state", "up"},
-                                        {"running", 1},
-                                        {"desired", 1},
-                                        {"survival", "yes"}}})}};
+/// Two hosts and one service, all well.
+struct ScriptedAgent : test::ScriptedAgent {
+  ScriptedAgent() {
+    answers = {{"/kith/v1/status",
+                {{"cluster", "home"},
+                 {"node", "ant"},
+                 {"version", KITH_VERSION},
+                 {"docs_root", "9876543210"},
+                 {"health_multiplier", 0},
+                 {"counters", {{"datagrams_sent", 7}}},
+                 {"warnings", Json::array()}}},
+               {"/kith/v1/nodes", Json::array({node("ant"), node("bee")})},
+               {"/kith/v1/nodes/ant/host", host("ant", 0, 50'000'000'000)},
+               {"/kith/v1/nodes/bee/host", host("bee", 0, 50'000'000'000)},
+               {"/kith/v1/health", Json::array({{{"id", "1"},
+                                                 {"name", "web"},
+                                                 {"state", "up"},
+                                                 {"running", 1},
+                                                 {"desired", 1},
+                                                 {"survival", "yes"}}})}};
+  }
 
   Json& service() { return answers["/kith/v1/health"][0]; }
-
-  Said run(std::vector<std::string> words) {
-    const test::TempDir dir;
-    std::promise<Loop*> started;
-    std::thread thread([&] {
-      Loop loop;
-      HttpServer server(loop, [&](const ExchangePtr& exchange) {
-        const auto at = answers.find(exchange->request().path);
-        if (at == answers.end()) return exchange->send_error(404, "page not found");
-        exchange->send_json(200, dump(at->second));
-      });
-      const auto listener =
-          test::listen(loop, StreamAddress::local(dir.path("a")),
-                       [&](ByteStream stream) { server.serve(std::move(stream)); });
-      started.set_value(&loop);
-      loop.run();
-    });
-    Loop* loop = started.get_future().get();
-    words.insert(words.begin(), {"--socket", dir.path("a")});
-    Said said = test::kith(std::move(words));
-    loop->post([loop] { loop->stop(); });
-    thread.join();
-    return said;
-  }
 };
 
 bool shows(const Said& said, const std::string& text) {
@@ -190,6 +160,145 @@ TEST_CASE("doctor: each finding is named, and only a fault fails it") {
   const Said said = agent.run({"doctor"});
   CHECK(said.out.c_str() == Contains(expected.c_str()));
   CHECK(said.status == (expected.starts_with("FAULT") ? 1 : 0));
+}
+
+constexpr size_t kScreen = 25;
+
+size_t times(const Said& said, const std::string& text) {
+  size_t count = 0;
+  for (size_t at = 0; (at = said.out.find(text, at)) != std::string::npos; ++at) ++count;
+  return count;
+}
+
+/// The projects pa to pl have failed over from bee, which is dead. Each has an address and
+/// snapshots.
+ScriptedAgent after_a_failover() {
+  ScriptedAgent agent;
+  auto& answers = agent.answers;
+  answers["/kith/v1/nodes"][1]["state"] = "dead";
+  answers["/kith/v1/health"] = Json::array();
+  answers["/kith/v1/unattended"] = {{"alert_receivers", 0}, {"snapshot_state", "active"}};
+  Json fault = {
+      {"key", "host/bee"}, {"code", "host_down"}, {"title", "bee is down"}, {"host", "bee"}};
+  fault["symptoms"].push_back({{"text", "Check the power of bee."}});
+  for (char letter = 'a'; letter <= 'l'; ++letter) {
+    const std::string name = {'p', letter};
+    const std::string service = name + "_app";
+    const std::string warning = "data of " + service + ".1: its standby bee is down";
+    const std::string address = "10.0.0." + std::to_string(letter);
+    answers["/kith/v1/status"]["warnings"].push_back(warning);
+    answers["/kith/v1/status"]["floating"].push_back({{"address", address}, {"holders", {"ant"}}});
+    answers["/kith/v1/unattended"]["snapshots"].push_back({{"project", name}});
+    answers["/kith/v1/health"].push_back(
+        {{"name", service},
+         {"stack", name},
+         {"state", "up"},
+         {"protected", true},
+         {"survival", "no"},
+         {"survival_reason",
+          "If ant fails, " + service + ".1 stops, because its voters are down."}});
+    answers["/kith/v1/projects"].push_back(
+        {{"name", name},
+         {"services", {service}},
+         {"protection", "at_risk"},
+         {"primary", "ant"},
+         {"address", address},
+         {"directory", "/srv/" + name},
+         {"objections",
+          Json::array({{{"code", "standby_down"}, {"text", "its standby bee is down"}}})}});
+    fault["projects"].push_back(name);
+    fault["symptoms"].push_back({{"text", warning}, {"service", service}, {"project", name}});
+  }
+  answers["/kith/v1/faults"].push_back(fault);
+  return agent;
+}
+
+TEST_CASE("reports: one dead host is one message, and --verbose and JSON have every consequence") {
+  ScriptedAgent agent = after_a_failover();
+  const Said status = agent.run({"status"});
+  const Said doctor = agent.run({"doctor"});
+  INFO(status.out, doctor.out);
+  CHECK(status.out.starts_with(
+      "WARNING: bee is down. This affects 12 projects. Check the power of bee.\n"));
+  CHECK(doctor.out.starts_with("FAULT  host     bee is down. This affects 12 projects\n"));
+  CHECK(shows(doctor, "`kith node rm bee`"));
+  CHECK(status.status == 0);
+  CHECK(doctor.status == 1);
+  for (const Said& said : {status, doctor}) {
+    CHECK(times(said, "\n") <= kScreen);
+    CHECK(times(said, "WARNING") + times(said, "FAULT") == 1);
+    CHECK(times(said, "up        at risk      ant       -         bee is down. Address 10.") == 12);
+    CHECK(times(said, "_app.1") + times(said, "voters") == 0);
+  }
+  for (const char* command : {"status", "doctor"}) {
+    const Said verbose = agent.run({command, "--verbose"});
+    CHECK(times(verbose, ".1: its standby bee is down") == 12);
+    CHECK(times(verbose, "its voters are down") == 12);
+  }
+  CHECK(times(agent.run({"doctor", "--format", "json"}), "\"good\": false") == 25);
+}
+
+TEST_CASE("reports: a dead host hides no project's command, and no other fault") {
+  ScriptedAgent agent = after_a_failover();
+  Json& faults = agent.answers["/kith/v1/faults"];
+  Json& warnings = agent.answers["/kith/v1/status"]["warnings"];
+  std::string expected;
+  SUBCASE("a service that waits for a command") {
+    expected = "`kith move pa_app.1 ant`";
+    const std::string wait = " waits for bee. " + expected + " starts it";
+    agent.service().update(
+        {{"state", "down"}, {"problem", "waiting"}, {"reason", "pa_app.1" + wait}});
+    warnings.push_back("service pa_app" + wait);
+    faults[0]["services"].push_back("pa_app");
+    faults[0]["symptoms"].push_back({{"text", "pa_app" + wait}, {"service", "pa_app"}});
+  }
+  SUBCASE("a consequence with a command") {
+    expected = "data of pa_app.1: see `kith volume ls`";
+    warnings.push_back(expected);
+    faults[0]["symptoms"].push_back({{"text", expected}, {"service", "pa_app"}});
+  }
+  SUBCASE("a consequence that concerns this host") {
+    expected = "this host is cut off";
+    warnings.push_back(expected);
+    faults[0]["symptoms"].push_back({{"text", "ant: " + expected}});
+  }
+  SUBCASE("a service that fails for its own reason") {
+    expected = "non-zero exit (3)";
+    agent.service().update({{"state", "down"}, {"problem", "crash_loop"}, {"reason", expected}});
+  }
+  for (const char* command : {"status", "doctor"}) {
+    const Said said = agent.run({command});
+    CHECK_MESSAGE(times(said, expected) == 1, said.out);
+  }
+}
+
+TEST_CASE("reports: an objection with a fault of its own stays beside the dead host") {
+  ScriptedAgent agent = after_a_failover();
+  agent.answers["/kith/v1/projects"][0]["objections"].push_back({{"text", "port 80 is taken"}});
+  Json fault = {{"key", "port_taken/pa"}};
+  fault["symptoms"].push_back({{"text", "pa is at risk. port 80 is taken"}});
+  agent.answers["/kith/v1/faults"].push_back(fault);
+  CHECK(shows(agent.run({"status"}), "bee is down. port 80 is taken"));
+  CHECK(shows(agent.run({"doctor"}), "FAULT  failover pa is at risk: port 80 is taken"));
+}
+
+TEST_CASE("reports: an agent that does not group its faults has each one listed") {
+  ScriptedAgent agent = after_a_failover();
+  agent.answers.erase("/kith/v1/faults");
+  agent.answers.erase("/kith/v1/projects");
+  CHECK(times(agent.run({"status"}), "WARNING: data of") == 12);
+  CHECK(times(agent.run({"doctor"}), "FAULT") == 25);
+}
+
+TEST_CASE("status: an operation shows its step until it ends, even without services") {
+  ScriptedAgent agent;
+  Json& project = agent.answers["/kith/v1/projects"][0];
+  project = {{"name", "blog"}, {"operation", nullptr}};
+  CHECK(shows(agent.run({"status"}), "  blog "));
+  for (const std::string state : {"running", "undoing", "finished", "undone", "failed"}) {
+    project["operation"] = {{"state", state}, {"summary", "restore on nas: downloading"}};
+    CHECK(shows(agent.run({"status"}), "restore on nas: downloading") == state.ends_with("ing"));
+  }
 }
 
 TEST_CASE("reports: escape codes and newlines in errors, labels and paths show as text") {

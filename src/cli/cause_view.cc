@@ -1,0 +1,158 @@
+#include "cli/cause_view.h"
+
+#include <algorithm>
+#include <set>
+
+#include "base/listed.h"
+#include "cli/json_path.h"
+#include "cli/report.h"
+#include "cli/table.h"
+
+namespace kith {
+namespace {
+
+bool is_host_failure(const Json& fault) {
+  const std::string code = text_at(fault, "code");
+  return code == "host_down" || code == "host_left" || code == "docker_down";
+}
+
+bool lists(const Json& object, const char* key, const std::string& name) {
+  return std::ranges::count(strings_in(field(object, {key})), name) != 0;
+}
+
+template <class Test>
+const Json* first_cause(const std::vector<Json>& causes, const Test& test) {
+  const auto at = std::ranges::find_if(causes, test);
+  return at == causes.end() ? nullptr : &*at;
+}
+
+void add_sentence(std::string& to, const std::string& sentence) {
+  if (sentence.empty() || to.find(sentence) != std::string::npos) return;
+  to += (to.empty() ? "" : to.ends_with('.') ? " " : ". ") + sentence;
+}
+
+}  // namespace
+
+CauseView::CauseView(const Json& faults, const Json& projects, const Json& services, Format format)
+    : format_(format) {
+  for (const Json& fault : faults)
+    // A host that has returned keeps its key while its copies catch up.
+    if (is_host_failure(fault) ||
+        (text_at(fault, "key").starts_with("host/") && field(fault, {"projects"}).size() > 1))
+      causes_.push_back(fault);
+    else
+      for (const Json& symptom : field(fault, {"symptoms"}))
+        other_symptoms_ += text_at(symptom, "text") + "\n";
+  Table table({"PROJECT", "STATE", "PROTECTION", "HOST", "STANDBY", "NOTE"});
+  for (const Json& project : projects) table.add(row_of(project, services));
+  if (!projects.empty()) shown_ = table_ = table.indented();
+}
+
+std::string CauseView::headline(const Json& cause, bool fix) {
+  std::string out = text_at(cause, "title");
+  const std::vector<std::string> projects = strings_in(field(cause, {"projects"}));
+  if (!projects.empty())
+    add_sentence(out, "This affects " + (projects.size() > 3 ? counted(projects.size(), "project")
+                                                             : listed(projects)));
+  if (const Json& symptoms = field(cause, {"symptoms"}); fix && !symptoms.empty())
+    add_sentence(out, text_at(symptoms.front(), "text"));
+  return out;
+}
+
+const Json* CauseView::of_failed_host(const std::string& name) const {
+  return first_cause(causes_, [&](const Json& one) {
+    return is_host_failure(one) && text_at(one, "host") == name;
+  });
+}
+
+const Json* CauseView::of_service(const std::string& name) const {
+  return first_cause(causes_, [&](const Json& one) { return lists(one, "services", name); });
+}
+
+const Json* CauseView::of_warning(const std::string& warning) const {
+  const auto is_it = [&](const Json& symptom) {
+    const std::string service = text_at(symptom, "service");
+    const std::string words = text_at(symptom, "text");
+    // The members of a group share the symptom of their wait.
+    return !service.empty() &&
+           warning.ends_with(words.starts_with(service) ? words.substr(service.size()) : words);
+  };
+  return first_cause(causes_, [&](const Json& one) {
+    return std::ranges::any_of(field(one, {"symptoms"}), is_it);
+  });
+}
+
+const Json* CauseView::of_risk(const std::string& project, const std::string& risk) const {
+  if (other_symptoms_.find(risk) != std::string::npos) return nullptr;
+  return first_cause(causes_, [&](const Json& one) { return lists(one, "projects", project); });
+}
+
+bool CauseView::adds_command(const std::string& sentence) {
+  const size_t first = sentence.find('`');
+  if (first == std::string::npos) return false;
+  const std::string commands = sentence.substr(first, sentence.rfind('`') + 1 - first);
+  if (shown_.find(commands) != std::string::npos) return false;
+  shown_ += commands;
+  return true;
+}
+
+bool CauseView::adds_service(const Json& service) {
+  return adds_command(text_at(service, "reason")) || table_.empty() ||
+         text_at(service, "stack").empty();
+}
+
+std::vector<std::string> CauseView::row_of(const Json& project, const Json& services) const {
+  const auto* state = kServiceStates.end();
+  std::set<std::string> hosts;
+  std::string trouble;
+  for (const Json& service : services) {
+    const std::string name = text_at(service, "name");
+    if (!lists(project, "services", name)) continue;
+    state = std::min(state, std::ranges::find(kServiceStates, text_at(service, "state")));
+    for (const Json& host : field(service, {"hosts"})) hosts.insert(text_of(&host));
+    const std::string reason = text_at(service, "reason");
+    if (of_service(name) != nullptr && trouble.find('`') == std::string::npos &&
+        (trouble.empty() || reason.find('`') != std::string::npos))
+      trouble = reason.starts_with(name + ".1 ") ? name + reason.substr(name.size() + 2) : reason;
+  }
+  if (const std::string primary = text_at(project, "primary"); !primary.empty()) hosts = {primary};
+  std::string protection = text_at(project, "protection");
+  std::ranges::replace(protection, '_', ' ');
+  const auto cell = [](const std::string& text) { return text.empty() ? "-" : text; };
+  return {text_at(project, "name"),
+          state == kServiceStates.end() ? "-" : *state,
+          protection == "down" || protection == "stopped" ? "-" : protection,
+          cell(listed({hosts.begin(), hosts.end()})),
+          cell(listed(strings_in(field(project, {"standbys"})))),
+          note_on(project, trouble)};
+}
+
+/// `trouble`: why a service of it waits for a failed host.
+std::string CauseView::note_on(const Json& project, const std::string& trouble) const {
+  const std::string name = text_at(project, "name");
+  std::string out;
+  const auto add = [&](const std::string& sentence, const std::string& before = {}) {
+    if (!sentence.empty()) add_sentence(out, before + one_line(sentence, kWarningWidth, format_));
+  };
+  const Json& operation = field(project, {"operation"});
+  if (const std::string state = text_at(operation, "state");
+      state == "running" || state == "undoing")
+    add(text_at(operation, "summary"));
+  add(trouble);
+  if (text_at(project, "protection") == "manual") add(text_at(project, "summary"));
+  for (const Json& objection : field(project, {"objections"})) {
+    const std::string code = text_at(objection, "code");
+    if (code == "service_down" || code == "service_degraded") continue;  // the service says why
+    const Json* cause = of_risk(name, text_at(objection, "text"));
+    if (cause == nullptr || !is_host_failure(*cause))
+      add(text_at(objection, "text"));
+    else if (trouble.empty())
+      add(text_at(*cause, "title"));
+  }
+  add(text_at(project, "address"), "Address ");
+  add(listed(strings_in(field(project, {"shares_with"}))), "One unit with ");
+  add(listed(strings_in(field(project, {"excluded"}))), "Not copied: ");
+  return out;
+}
+
+}  // namespace kith
