@@ -8,7 +8,8 @@ import sys
 SRC = os.path.join(os.path.dirname(os.path.dirname(os.path.abspath(__file__))), "src")
 
 UNATTENDED = {"alerts", "schedules", "snapshots"}
-EVERYTHING = {"base", "io", "gossip", "lease", "membership", "state", "placement", "failover", "engine", "overlay", "report", "api"} | UNATTENDED
+EVERYTHING = {"base", "io", "gossip", "lease", "membership", "state", "placement", "failover", "engine", "overlay", "report", "cluster",
+              "api"} | UNATTENDED
 MAY_INCLUDE = {
     "base": set(),
     "io": {"base"},
@@ -24,12 +25,13 @@ MAY_INCLUDE = {
     "schedules": {"base", "state", "placement", "failover", "report"},
     "alerts": {"base", "state", "placement", "failover", "report"},
     "snapshots": {"base", "state", "placement", "failover", "report", "schedules"},
-    "node": EVERYTHING - {"io", "api"},
+    "cluster": {"base", "io", "state", "placement", "failover", "report"},
+    "node": EVERYTHING - {"io", "cluster", "api"},
     "api": EVERYTHING - {"api"},
-    "dashboard": {"base", "io", "gossip", "state", "placement", "failover", "engine", "report", "api"},
+    "dashboard": {"base", "io", "gossip", "state", "placement", "failover", "engine", "report", "cluster", "api"},
     "compose": {"base"},
     "volumes": {"base", "io", "gossip", "state"},
-    "cli": {"base", "io", "api", "compose", "volumes"} | UNATTENDED,
+    "cli": {"base", "io", "cluster", "api", "compose", "volumes"} | UNATTENDED,
     "agent": EVERYTHING | {"cli", "dashboard", "node", "volumes"},
 }
 

@@ -13,7 +13,7 @@
 #include "agent/host_checks.h"
 #include "agent/host_tuning.h"
 #include "api/api_server.h"
-#include "api/cluster.h"
+#include "cluster/cluster.h"
 #include "engine/docker/docker_host.h"
 #include "io/loop.h"
 #include "io/resolver.h"

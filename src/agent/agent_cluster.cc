@@ -11,7 +11,7 @@
 #include "agent/cluster_socket.h"
 #include "agent/log.h"
 #include "api/health/disk_use.h"
-#include "api/time_text.h"
+#include "base/time_text.h"
 #include "overlay/plan/path_peers.h"
 
 namespace kith {

@@ -6,7 +6,7 @@
 #include "agent/config.h"
 #include "agent/copier_link.h"
 #include "agent/data_jobs.h"
-#include "api/cluster_copies.h"
+#include "cluster/cluster_copies.h"
 #include "node/node.h"
 
 namespace kith {

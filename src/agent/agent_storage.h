@@ -4,9 +4,9 @@
 #include <memory>
 #include <string>
 
-#include "api/cluster_copies.h"
-#include "api/cluster_storage.h"
-#include "api/projects/host_evidence.h"
+#include "cluster/cluster_copies.h"
+#include "cluster/cluster_storage.h"
+#include "cluster/host_evidence.h"
 #include "engine/docker/storage_probe.h"
 #include "node/node.h"
 

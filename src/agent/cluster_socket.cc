@@ -3,7 +3,7 @@
 #include <utility>
 
 #include "agent/log.h"
-#include "api/json.h"
+#include "base/json.h"
 #include "engine/docker/container_spec.h"
 #include "state/cluster_socket.h"
 

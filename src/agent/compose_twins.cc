@@ -5,8 +5,8 @@
 #include <utility>
 
 #include "agent/log.h"
-#include "api/json.h"
 #include "api/projects/stack_settings.h"
+#include "base/json.h"
 #include "engine/docker/container_spec.h"
 #include "engine/docker/instances.h"
 #include "volumes/copier/control.h"

@@ -4,7 +4,7 @@
 #include <list>
 #include <string>
 
-#include "api/cluster.h"
+#include "cluster/cluster.h"
 #include "io/http_client.h"
 #include "io/timer.h"
 

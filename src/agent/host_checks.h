@@ -5,7 +5,7 @@
 #include <vector>
 
 #include "agent/config.h"
-#include "api/cluster.h"
+#include "cluster/cluster.h"
 #include "engine/host.h"
 #include "overlay/nat/dropping_chains.h"
 

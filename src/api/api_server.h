@@ -7,10 +7,10 @@
 #include <utility>
 #include <vector>
 
-#include "api/cluster.h"
 #include "api/docker/docker_api.h"
 #include "api/native/native_api.h"
 #include "base/result.h"
+#include "cluster/cluster.h"
 #include "io/http_server.h"
 #include "io/stream.h"
 

@@ -6,10 +6,10 @@
 #include <set>
 #include <unordered_map>
 
-#include "api/json.h"
 #include "api/lookup.h"
 #include "api/service_view.h"
 #include "api/words.h"
+#include "base/json.h"
 
 namespace kith {
 namespace {

@@ -5,11 +5,11 @@
 #include <cctype>
 #include <charconv>
 
-#include "api/json.h"
 #include "api/lookup.h"
-#include "api/time_text.h"
 #include "api/validate/posted_json.h"
 #include "base/ipv4.h"
+#include "base/json.h"
+#include "base/time_text.h"
 #include "overlay/plan/address_plan.h"
 #include "overlay/vxlan/engine_networks.h"
 #include "state/ingress.h"

@@ -5,9 +5,9 @@
 #include <string_view>
 #include <vector>
 
-#include "api/cluster.h"
 #include "api/error.h"
 #include "api/filters.h"
+#include "cluster/cluster.h"
 #include "engine/api_version.h"
 
 namespace kith {

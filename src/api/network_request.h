@@ -3,8 +3,8 @@
 #include <span>
 #include <string>
 
-#include "api/cluster.h"
 #include "api/error.h"
+#include "cluster/cluster.h"
 #include "io/http.h"
 
 namespace kith {

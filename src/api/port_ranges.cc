@@ -5,7 +5,7 @@
 #include <tuple>
 #include <vector>
 
-#include "api/json.h"
+#include "base/json.h"
 #include "state/network_options.h"
 
 namespace kith {

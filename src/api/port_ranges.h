@@ -6,7 +6,7 @@
 #include <cstddef>
 #include <string>
 
-#include "api/json_fwd.h"
+#include "base/json_fwd.h"
 
 namespace kith {
 

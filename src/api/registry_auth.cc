@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <cctype>
 
-#include "api/json.h"
+#include "base/json.h"
 #include "state/service_spec.h"
 
 namespace kith {

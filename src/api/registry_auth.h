@@ -4,7 +4,7 @@
 #include <string_view>
 
 #include "api/error.h"
-#include "api/json_fwd.h"
+#include "base/json_fwd.h"
 
 namespace kith {
 

@@ -6,7 +6,7 @@
 #include <string>
 #include <vector>
 
-#include "api/cluster.h"
+#include "cluster/cluster.h"
 
 namespace kith {
 

@@ -7,7 +7,7 @@
 #include <map>
 #include <string>
 
-#include "api/json.h"
+#include "base/json.h"
 #include "cli/client.h"
 #include "compose/stack.h"
 

@@ -11,8 +11,8 @@
 #include <filesystem>
 #include <fstream>
 
-#include "api/json.h"
 #include "api/native/backup_api.h"
+#include "base/json.h"
 #include "base/listed.h"
 #include "cli/commands.h"
 #include "cli/report.h"

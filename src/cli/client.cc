@@ -8,7 +8,7 @@
 #include <cstdlib>
 #include <optional>
 
-#include "api/json.h"
+#include "base/json.h"
 
 namespace kith {
 namespace {

@@ -3,7 +3,7 @@
 #include <functional>
 #include <string>
 
-#include "api/json_fwd.h"
+#include "base/json_fwd.h"
 #include "base/result.h"
 #include "io/http_client.h"
 

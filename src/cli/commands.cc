@@ -6,9 +6,9 @@
 #include <cstdio>
 #include <ctime>
 
-#include "api/json.h"
-#include "api/time_text.h"
+#include "base/json.h"
 #include "base/move_commands.h"
+#include "base/time_text.h"
 #include "cli/deployed_project.h"
 #include "cli/json_path.h"
 #include "cli/report.h"

@@ -6,7 +6,7 @@
 #include <string>
 #include <vector>
 
-#include "api/json.h"
+#include "base/json.h"
 #include "cli/stack_commands.h"
 #include "compose/stack.h"
 

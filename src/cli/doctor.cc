@@ -11,11 +11,11 @@
 #include <vector>
 
 #include "api/health/disk_use.h"
-#include "api/json.h"
-#include "api/time_text.h"
 #include "base/escape.h"
+#include "base/json.h"
 #include "base/listed.h"
 #include "base/size_text.h"
+#include "base/time_text.h"
 #include "cli/cause_view.h"
 #include "cli/commands.h"
 #include "cli/json_path.h"

@@ -2,7 +2,7 @@
 
 #include <string>
 
-#include "api/json_fwd.h"
+#include "base/json_fwd.h"
 #include "cli/client.h"
 
 namespace kith {

@@ -5,7 +5,7 @@
 #include <cstdio>
 #include <set>
 
-#include "api/json.h"
+#include "base/json.h"
 #include "cli/commands.h"
 #include "cli/report.h"
 #include "cli/terminal.h"

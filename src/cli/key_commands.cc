@@ -6,7 +6,7 @@
 #include <sstream>
 #include <thread>
 
-#include "api/json.h"
+#include "base/json.h"
 #include "cli/commands.h"
 #include "cli/report.h"
 #include "cli/table.h"

@@ -8,7 +8,7 @@
 #include <thread>
 #include <utility>
 
-#include "api/json.h"
+#include "base/json.h"
 #include "base/listed.h"
 #include "base/size_text.h"
 #include "cli/json_path.h"

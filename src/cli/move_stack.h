@@ -3,7 +3,7 @@
 #include <cstdint>
 #include <string>
 
-#include "api/json.h"
+#include "base/json.h"
 #include "cli/client.h"
 
 namespace kith {

@@ -5,7 +5,7 @@
 
 #include <string>
 
-#include "api/json.h"
+#include "base/json.h"
 #include "cli/client.h"
 
 namespace kith {

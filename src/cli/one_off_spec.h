@@ -4,7 +4,7 @@
 
 #include <string>
 
-#include "api/json_fwd.h"
+#include "base/json_fwd.h"
 #include "cli/run_command.h"
 
 namespace kith {

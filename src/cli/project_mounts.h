@@ -3,7 +3,7 @@
 // Which of a project's bind mounts are configuration, and which are data:
 // docs/design/project-files.md.
 
-#include "api/json.h"
+#include "base/json.h"
 #include "compose/stack.h"
 #include "state/file_bundle.h"
 #include "state/protection.h"

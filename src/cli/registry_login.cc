@@ -5,8 +5,8 @@
 #include <fstream>
 #include <sstream>
 
-#include "api/json.h"
 #include "base/bytes.h"
+#include "base/json.h"
 #include "io/command.h"
 
 namespace kith {

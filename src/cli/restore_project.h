@@ -4,8 +4,8 @@
 #include <string>
 #include <vector>
 
-#include "api/json.h"
 #include "api/restores/restore_record.h"
+#include "base/json.h"
 #include "cli/client.h"
 
 namespace kith {

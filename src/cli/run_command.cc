@@ -9,7 +9,7 @@
 #include <filesystem>
 #include <thread>
 
-#include "api/time_text.h"
+#include "base/time_text.h"
 #include "cli/deployed_project.h"
 #include "cli/json_path.h"
 #include "cli/one_off_spec.h"

@@ -5,7 +5,7 @@
 #include <filesystem>
 #include <fstream>
 
-#include "api/json.h"
+#include "base/json.h"
 #include "base/size_text.h"
 #include "compose/env_file.h"
 

@@ -5,7 +5,7 @@
 #include <initializer_list>
 #include <string_view>
 
-#include "api/json.h"
+#include "base/json.h"
 
 namespace kith {
 namespace {

@@ -4,7 +4,7 @@
 #include <array>
 #include <map>
 
-#include "api/json.h"
+#include "base/json.h"
 #include "cli/table.h"
 
 namespace kith {

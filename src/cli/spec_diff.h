@@ -3,7 +3,7 @@
 #include <string>
 #include <vector>
 
-#include "api/json_fwd.h"
+#include "base/json_fwd.h"
 
 namespace kith {
 

@@ -10,7 +10,7 @@
 #include <cstring>
 #include <filesystem>
 
-#include "api/json.h"
+#include "base/json.h"
 #include "cli/image_platforms.h"
 #include "cli/registry_login.h"
 #include "cli/terminal.h"

@@ -7,7 +7,7 @@
 #include <string>
 #include <vector>
 
-#include "api/json.h"
+#include "base/json.h"
 #include "cli/client.h"
 #include "compose/stack.h"
 

@@ -7,7 +7,7 @@
 #include <cstring>
 #include <filesystem>
 
-#include "api/json.h"
+#include "base/json.h"
 #include "cli/json_path.h"
 #include "io/http.h"
 

@@ -5,8 +5,8 @@
 #include <set>
 #include <thread>
 
-#include "api/json.h"
-#include "api/time_text.h"
+#include "base/json.h"
+#include "base/time_text.h"
 #include "cli/json_path.h"
 #include "cli/report.h"
 #include "cli/terminal.h"

@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "base/listed.h"
+#include "base/time_text.h"
 #include "cli/cause_view.h"
 #include "cli/json_path.h"
 #include "cli/report.h"

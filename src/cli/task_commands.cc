@@ -10,9 +10,8 @@
 #include <map>
 #include <optional>
 
-#include "api/json.h"
-#include "api/logs/log_frames.h"
 #include "base/escape.h"
+#include "base/json.h"
 #include "cli/commands.h"
 #include "cli/deployed_project.h"
 #include "cli/json_path.h"
@@ -20,6 +19,7 @@
 #include "cli/report.h"
 #include "cli/terminal.h"
 #include "io/http.h"
+#include "io/log_frames.h"
 
 namespace kith {
 namespace {

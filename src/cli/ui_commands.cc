@@ -2,8 +2,8 @@
 
 #include <charconv>
 
-#include "api/json.h"
-#include "api/time_text.h"
+#include "base/json.h"
+#include "base/time_text.h"
 #include "cli/table.h"
 #include "cli/terminal.h"
 #include "io/http.h"

@@ -5,11 +5,11 @@
 #include <filesystem>
 #include <thread>
 
-#include "api/json.h"
-#include "api/time_text.h"
 #include "base/escape.h"
+#include "base/json.h"
 #include "base/listed.h"
 #include "base/size_text.h"
+#include "base/time_text.h"
 #include "cli/report.h"
 #include "cli/table.h"
 #include "cli/terminal.h"

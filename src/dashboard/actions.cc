@@ -2,9 +2,9 @@
 
 #include <utility>
 
-#include "api/json.h"
 #include "api/lookup.h"
 #include "api/registry_auth.h"
+#include "base/json.h"
 #include "dashboard/http_reply.h"
 
 namespace kith {

@@ -4,8 +4,8 @@
 #include <list>
 #include <string>
 
-#include "api/cluster.h"
 #include "api/error.h"
+#include "cluster/cluster.h"
 #include "io/http_client.h"
 
 namespace kith {

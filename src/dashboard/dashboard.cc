@@ -3,8 +3,8 @@
 #include <algorithm>
 #include <utility>
 
-#include "api/json.h"
 #include "api/network_request.h"
+#include "base/json.h"
 #include "dashboard/actions.h"
 #include "dashboard/assets.h"
 #include "dashboard/host_survey.h"

@@ -4,8 +4,8 @@
 #include <memory>
 #include <utility>
 
-#include "api/cluster_storage.h"
-#include "api/json.h"
+#include "base/json.h"
+#include "cluster/cluster_storage.h"
 #include "failover/input.h"
 
 namespace kith {

@@ -2,7 +2,7 @@
 
 #include <utility>
 
-#include "api/json.h"
+#include "base/json.h"
 #include "dashboard/http_reply.h"
 
 namespace kith {

@@ -4,8 +4,8 @@
 
 #include <array>
 
-#include "api/json.h"
-#include "api/time_text.h"
+#include "base/json.h"
+#include "base/time_text.h"
 #include "dashboard/http_reply.h"
 #include "gossip/crypto.h"
 

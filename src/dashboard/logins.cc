@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "api/json.h"
+#include "base/json.h"
 #include "gossip/crypto.h"
 
 namespace kith {

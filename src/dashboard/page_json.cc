@@ -4,19 +4,19 @@
 #include <map>
 #include <set>
 
-#include "api/cluster_storage.h"
 #include "api/health/causes.h"
 #include "api/health/disk_use.h"
 #include "api/health/faults.h"
 #include "api/health/service_health.h"
 #include "api/health/unattended.h"
-#include "api/json.h"
 #include "api/lookup.h"
 #include "api/native/link_json.h"
 #include "api/native/native_json.h"
 #include "api/registry_auth.h"
 #include "api/service_view.h"
 #include "api/words.h"
+#include "base/json.h"
+#include "cluster/cluster_storage.h"
 #include "dashboard/assets.h"
 #include "engine/plan.h"
 #include "failover/forecast.h"

@@ -2,8 +2,8 @@
 
 #include <string>
 
-#include "api/cluster.h"
 #include "api/error.h"
+#include "cluster/cluster.h"
 #include "dashboard/usage_meter.h"
 
 namespace kith {

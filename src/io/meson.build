@@ -17,7 +17,7 @@ endif
 
 io_lib = static_library('io',
   files('address.cc', 'command.cc', 'connect.cc', 'handover.cc', 'http.cc', 'http_client.cc', 'http_connection.cc',
-        'http_parser.cc', 'http_proxy.cc', 'http_server.cc', 'kept_socket.cc', 'listener.cc', 'loop.cc',
+        'http_parser.cc', 'http_proxy.cc', 'log_frames.cc', 'http_server.cc', 'kept_socket.cc', 'listener.cc', 'loop.cc',
         'readable.cc', 'resolver.cc', 'stream.cc', 'stream_pipe.cc', 'timer.cc', 'udp.cc', 'worker.cc', 'keeper_link.cc',
         'time_zones.cc', 'disk_probe.cc'),
   include_directories: inc, implicit_include_directories: false, override_options: light,

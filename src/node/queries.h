@@ -9,7 +9,7 @@
 
 namespace kith {
 
-// What the APIs are told. api/cluster.h describes each answer.
+// What the APIs are told. cluster/cluster.h describes each answer.
 
 class Peers;
 

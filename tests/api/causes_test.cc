@@ -5,7 +5,7 @@
 #include <algorithm>
 
 #include "api/health/faults.h"
-#include "api/json.h"
+#include "base/json.h"
 #include "fake_cluster.h"
 
 namespace kith::test::causes {

@@ -2,7 +2,7 @@
 
 #include <doctest/doctest.h>
 
-#include "api/json.h"
+#include "base/json.h"
 #include "fake_cluster.h"
 
 namespace kith::docker_json_test {

@@ -1,8 +1,8 @@
 #include <doctest/doctest.h>
 
-#include "api/json.h"
 #include "api/projects/drill_record.h"
 #include "api/projects/port_probe.h"
+#include "base/json.h"
 #include "fake_cluster.h"
 
 namespace kith::drill_test {

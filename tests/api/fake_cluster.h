@@ -5,7 +5,7 @@
 #include <string>
 #include <vector>
 
-#include "api/cluster.h"
+#include "cluster/cluster.h"
 #include "io/loop.h"
 
 namespace kith::test {

@@ -1,7 +1,7 @@
 // Which image a create, an update and a deploy pin.
 
 #include "../engine/image_engine.h"
-#include "api/images/hub_answers.h"
+#include "cluster/hub_answers.h"
 #include "server_fixture.h"
 
 namespace kith::test {

@@ -5,10 +5,10 @@
 
 #include "../io/fixture.h"
 #include "api/api_server.h"
-#include "api/logs/log_frames.h"
 #include "api/logs/log_progress.h"
 #include "fake_cluster.h"
 #include "io/http_client.h"
+#include "io/log_frames.h"
 
 using namespace std::chrono_literals;
 

@@ -2,7 +2,7 @@
 
 #include <doctest/doctest.h>
 
-#include "api/json.h"
+#include "base/json.h"
 #include "state/ingress.h"
 
 using namespace kith;

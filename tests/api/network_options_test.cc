@@ -4,9 +4,9 @@
 
 #include <string>
 
-#include "api/json.h"
 #include "api/port_ranges.h"
 #include "api/validate/service_validate.h"
+#include "base/json.h"
 #include "state/ingress.h"
 #include "state/service_spec.h"
 

@@ -1,6 +1,6 @@
 #include <doctest/doctest.h>
 
-#include "api/json.h"
+#include "base/json.h"
 #include "failover/standby_check.h"
 #include "state/service_spec.h"
 

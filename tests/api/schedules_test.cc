@@ -1,8 +1,8 @@
 #include <doctest/doctest.h>
 
-#include "api/json.h"
 #include "api/schedules/schedule_status.h"
 #include "api/validate/service_validate.h"
+#include "base/json.h"
 #include "fake_cluster.h"
 #include "schedules/service_schedule.h"
 

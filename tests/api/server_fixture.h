@@ -4,7 +4,7 @@
 
 #include "../io/fixture.h"
 #include "api/api_server.h"
-#include "api/json.h"
+#include "base/json.h"
 #include "fake_cluster.h"
 #include "io/http_client.h"
 

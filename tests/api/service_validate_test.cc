@@ -2,10 +2,10 @@
 
 #include <doctest/doctest.h>
 
-#include "api/json.h"
 #include "api/validate/home_check.h"
 #include "api/validate/image_reference.h"
 #include "api/validate/spec_keys.h"
+#include "base/json.h"
 #include "fake_cluster.h"
 
 namespace kith {

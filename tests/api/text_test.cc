@@ -1,9 +1,9 @@
 #include <doctest/doctest.h>
 
 #include "api/api_server.h"
-#include "api/json.h"
 #include "api/names.h"
-#include "api/time_text.h"
+#include "base/json.h"
+#include "base/time_text.h"
 
 namespace kith {
 namespace {

@@ -1,7 +1,7 @@
 // `kith status`, `doctor`, `explain` and `conflicts` against an agent with scripted answers.
 
-#include "api/json.h"
-#include "api/time_text.h"
+#include "base/json.h"
+#include "base/time_text.h"
 #include "scripted_agent.h"
 
 namespace kith {

@@ -10,9 +10,9 @@
 #include "../api/fake_cluster.h"
 #include "../io/fixture.h"
 #include "api/api_server.h"
-#include "api/json.h"
 #include "api/registry_auth.h"
 #include "base/bytes.h"
+#include "base/json.h"
 #include "cli/registry_login.h"
 #include "run.h"
 

@@ -18,7 +18,7 @@
 #include "agent/setup/layout.h"
 #include "agent/setup/preflight.h"
 #include "agent/setup/systemd.h"
-#include "api/json.h"
+#include "base/json.h"
 #include "cli/client.h"
 #include "cli/terminal.h"
 #include "state/mesh_record.h"

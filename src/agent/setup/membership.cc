@@ -13,7 +13,7 @@
 #include "agent/setup/preflight.h"
 #include "agent/setup/stranded_projects.h"
 #include "agent/setup/systemd.h"
-#include "api/json.h"
+#include "base/json.h"
 #include "cli/client.h"
 #include "cli/terminal.h"
 

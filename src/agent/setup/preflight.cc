@@ -10,7 +10,7 @@
 #include <cstring>
 
 #include "agent/host_address.h"
-#include "api/json.h"
+#include "base/json.h"
 #include "cli/client.h"
 #include "gossip/channel.h"
 #include "io/address.h"

@@ -6,8 +6,8 @@
 
 #include "alerts/alerter.h"
 #include "api/alerts/curl_runner.h"
-#include "api/cluster.h"
 #include "api/health/writer_watch.h"
+#include "cluster/cluster.h"
 
 namespace kith {
 

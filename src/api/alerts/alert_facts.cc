@@ -2,10 +2,10 @@
 
 #include <algorithm>
 
-#include "api/cluster_copies.h"
-#include "api/cluster_storage.h"
 #include "api/health/faults.h"
 #include "base/listed.h"
+#include "cluster/cluster_copies.h"
+#include "cluster/cluster_storage.h"
 #include "failover/forecast.h"
 #include "state/protection.h"
 

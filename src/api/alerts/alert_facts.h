@@ -6,7 +6,7 @@
 #include <vector>
 
 #include "alerts/tracker.h"
-#include "api/cluster.h"
+#include "cluster/cluster.h"
 
 namespace kith {
 

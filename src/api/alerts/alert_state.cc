@@ -4,8 +4,8 @@
 #include <charconv>
 #include <tuple>
 
-#include "api/json.h"
-#include "api/time_text.h"
+#include "base/json.h"
+#include "base/time_text.h"
 #include "failover/policy.h"
 #include "state/action_record.h"
 

@@ -6,8 +6,8 @@
 #include <vector>
 
 #include "alerts/message.h"
-#include "api/cluster.h"
-#include "api/json_fwd.h"
+#include "base/json_fwd.h"
+#include "cluster/cluster.h"
 #include "report/symptom.h"
 
 namespace kith {

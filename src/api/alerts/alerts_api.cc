@@ -6,7 +6,7 @@
 #include "api/alerts/alert_driver.h"
 #include "api/alerts/alert_state.h"
 #include "api/error.h"
-#include "api/json.h"
+#include "base/json.h"
 #include "state/action_record.h"
 
 namespace kith {

@@ -7,8 +7,8 @@
 
 #include <nlohmann/json.hpp>
 
-#include "api/time_text.h"
 #include "api/words.h"
+#include "base/time_text.h"
 #include "overlay/plan/engine_name.h"
 #include "state/run_options.h"
 
@@ -18,7 +18,7 @@ namespace {
 /// The project of a service that belongs to no stack.
 constexpr const char* kDefaultProject = "kith";
 
-// Not api/json.h, whose limits a container with a large port range exceeds.
+// Not base/json.h, whose limits a container with a large port range exceeds.
 using EngineJson = nlohmann::json;
 
 const EngineJson& engine_field(const EngineJson& object, const char* key) {

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "api/json.h"
+#include "base/json.h"
 
 namespace kith {
 

@@ -3,9 +3,9 @@
 #include <algorithm>
 #include <array>
 
-#include "api/json.h"
-#include "api/time_text.h"
 #include "api/words.h"
+#include "base/json.h"
+#include "base/time_text.h"
 
 namespace kith {
 namespace {

@@ -6,7 +6,7 @@
 
 #include "api/cluster_socket/container.h"
 #include "api/filters.h"
-#include "api/json_fwd.h"
+#include "base/json_fwd.h"
 
 namespace kith {
 

@@ -7,10 +7,10 @@
 
 #include "api/cluster_socket/container_json.h"
 #include "api/docker/docker_json.h"
-#include "api/json.h"
 #include "api/lookup.h"
 #include "api/network_json.h"
-#include "api/time_text.h"
+#include "base/json.h"
+#include "base/time_text.h"
 #include "engine/api_version.h"
 
 namespace kith {

@@ -2,7 +2,7 @@
 
 #include <utility>
 
-#include "api/json.h"
+#include "base/json.h"
 #include "engine/docker/container_spec.h"
 
 namespace kith {

@@ -5,8 +5,8 @@
 
 #include "api/docker/docker_json.h"
 #include "api/filters.h"
-#include "api/json.h"
-#include "api/time_text.h"
+#include "base/json.h"
+#include "base/time_text.h"
 #include "engine/api_version.h"
 
 namespace kith {

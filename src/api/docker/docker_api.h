@@ -9,13 +9,13 @@
 #include <utility>
 #include <vector>
 
-#include "api/cluster.h"
 #include "api/docker/engine_memory.h"
 #include "api/error.h"
 #include "api/event_stream.h"
 #include "api/images/spec_pinner.h"
 #include "api/logs/log_stream.h"
 #include "api/route.h"
+#include "cluster/cluster.h"
 #include "io/http_client.h"
 #include "io/http_proxy.h"
 #include "io/http_server.h"

@@ -3,7 +3,6 @@
 #include "api/docker/versions.h"
 #include "api/filters.h"
 #include "api/health/unsent_writes.h"
-#include "api/json.h"
 #include "api/lookup.h"
 #include "api/names.h"
 #include "api/projects/stack_settings.h"
@@ -13,6 +12,7 @@
 #include "api/validate/home_check.h"
 #include "api/validate/posted_data.h"
 #include "api/validate/service_validate.h"
+#include "base/json.h"
 
 namespace kith {
 namespace {

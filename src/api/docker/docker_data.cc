@@ -4,10 +4,10 @@
 #include "api/docker/docker_json.h"
 #include "api/docker/versions.h"
 #include "api/filters.h"
-#include "api/json.h"
-#include "api/time_text.h"
 #include "api/validate/posted_data.h"
 #include "api/validate/posted_json.h"
+#include "base/json.h"
+#include "base/time_text.h"
 
 namespace kith {
 namespace {

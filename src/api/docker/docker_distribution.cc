@@ -6,7 +6,7 @@
 // With `?registry=1`, another agent gets the engine's own answer.
 
 #include "api/docker/docker_api.h"
-#include "api/json.h"
+#include "base/json.h"
 
 namespace kith {
 namespace {

@@ -4,9 +4,9 @@
 
 #include "api/container_names.h"
 #include "api/docker/docker_api.h"
-#include "api/json.h"
 #include "api/lookup.h"
 #include "api/network_json.h"
+#include "base/json.h"
 #include "engine/api_version.h"
 
 namespace kith {

@@ -4,12 +4,12 @@
 #include <algorithm>
 #include <unordered_map>
 
-#include "api/json.h"
 #include "api/port_ranges.h"
 #include "api/service_view.h"
-#include "api/time_text.h"
 #include "api/words.h"
 #include "base/escape.h"
+#include "base/json.h"
+#include "base/time_text.h"
 #include "state/image_pin.h"
 #include "state/job.h"
 #include "state/network_options.h"

@@ -6,7 +6,7 @@
 #include <string_view>
 #include <vector>
 
-#include "api/cluster.h"
+#include "cluster/cluster.h"
 
 namespace kith {
 

@@ -6,9 +6,9 @@
 #include "api/docker/docker_json.h"
 #include "api/docker/versions.h"
 #include "api/filters.h"
-#include "api/json.h"
 #include "api/lookup.h"
 #include "api/network_json.h"
+#include "base/json.h"
 #include "overlay/vxlan/engine_networks.h"
 
 namespace kith {

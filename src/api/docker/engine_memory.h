@@ -6,7 +6,7 @@
 #include <memory>
 #include <string>
 
-#include "api/cluster.h"
+#include "cluster/cluster.h"
 #include "io/http_client.h"
 #include "io/loop.h"
 

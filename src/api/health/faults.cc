@@ -3,13 +3,13 @@
 #include <algorithm>
 #include <array>
 
-#include "api/cluster_storage.h"
 #include "api/health/causes.h"
 #include "api/health/unattended.h"
-#include "api/json.h"
 #include "api/native/public_view.h"
 #include "api/projects/project_checks.h"
 #include "api/projects/stack_settings.h"
+#include "base/json.h"
+#include "cluster/cluster_storage.h"
 #include "failover/policy.h"
 #include "state/daily_labels.h"
 

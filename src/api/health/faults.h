@@ -7,9 +7,9 @@
 #include <span>
 #include <vector>
 
-#include "api/cluster.h"
 #include "api/health/service_health.h"
-#include "api/json_fwd.h"
+#include "base/json_fwd.h"
+#include "cluster/cluster.h"
 #include "report/fault.h"
 
 namespace kith {

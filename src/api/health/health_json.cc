@@ -2,11 +2,11 @@
 
 #include <optional>
 
-#include "api/cluster_storage.h"
 #include "api/health/disk_use.h"
 #include "api/health/service_health.h"
-#include "api/json.h"
 #include "api/projects/project_checks.h"
+#include "base/json.h"
+#include "cluster/cluster_storage.h"
 #include "failover/input.h"
 
 namespace kith {

@@ -2,7 +2,7 @@
 
 #include <string>
 
-#include "api/cluster.h"
+#include "cluster/cluster.h"
 
 namespace kith {
 

@@ -7,8 +7,8 @@
 #include <set>
 #include <utility>
 
-#include "api/json.h"
 #include "api/service_view.h"
+#include "base/json.h"
 #include "base/size_text.h"
 #include "engine/plan.h"
 #include "engine/task.h"

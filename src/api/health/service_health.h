@@ -14,7 +14,7 @@
 #include <string_view>
 #include <vector>
 
-#include "api/json_fwd.h"
+#include "base/json_fwd.h"
 #include "failover/forecast.h"
 #include "report/entries.h"
 

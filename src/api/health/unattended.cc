@@ -4,9 +4,9 @@
 
 #include "api/alerts/alert_state.h"
 #include "api/health/faults.h"
-#include "api/json.h"
 #include "api/restores/restore_record.h"
-#include "api/time_text.h"
+#include "base/json.h"
+#include "base/time_text.h"
 
 namespace kith {
 namespace {

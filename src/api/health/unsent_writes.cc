@@ -3,8 +3,8 @@
 #include <algorithm>
 #include <vector>
 
-#include "api/cluster_storage.h"
 #include "base/listed.h"
+#include "cluster/cluster_storage.h"
 #include "failover/input.h"
 
 namespace kith {

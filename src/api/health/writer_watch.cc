@@ -1,6 +1,6 @@
 #include "api/health/writer_watch.h"
 
-#include "api/cluster_storage.h"
+#include "cluster/cluster_storage.h"
 #include "failover/input.h"
 #include "failover/outside_writers.h"
 

@@ -3,7 +3,7 @@
 #include <memory>
 #include <vector>
 
-#include "api/cluster.h"
+#include "cluster/cluster.h"
 
 namespace kith {
 

@@ -3,10 +3,10 @@
 #include <utility>
 
 #include "api/filters.h"
-#include "api/json.h"
 #include "api/lookup.h"
 #include "api/registry_auth.h"
 #include "api/validate/image_reference.h"
+#include "base/json.h"
 
 namespace kith {
 namespace {

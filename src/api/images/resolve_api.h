@@ -1,6 +1,6 @@
 #pragma once
 
-#include "api/images/image_resolver.h"
+#include "cluster/image_resolver.h"
 #include "io/http_server.h"
 
 namespace kith {

@@ -2,8 +2,8 @@
 
 #include <utility>
 
-#include "api/json.h"
 #include "api/registry_auth.h"
+#include "base/json.h"
 
 namespace kith {
 namespace {

@@ -7,7 +7,7 @@
 #include <string>
 
 #include "api/error.h"
-#include "api/images/image_resolver.h"
+#include "cluster/image_resolver.h"
 
 namespace kith {
 

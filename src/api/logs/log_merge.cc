@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "api/time_text.h"
+#include "base/time_text.h"
 
 namespace kith {
 namespace {

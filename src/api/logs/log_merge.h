@@ -6,10 +6,10 @@
 #include <string_view>
 #include <vector>
 
-#include "api/logs/log_frames.h"
 #include "api/logs/log_progress.h"
 #include "api/logs/log_query.h"
 #include "base/instant.h"
+#include "io/log_frames.h"
 
 namespace kith {
 

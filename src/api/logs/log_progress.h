@@ -7,7 +7,7 @@
 #include <string_view>
 #include <utility>
 
-#include "api/logs/log_frames.h"
+#include "io/log_frames.h"
 
 namespace kith {
 

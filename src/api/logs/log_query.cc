@@ -3,8 +3,8 @@
 #include <algorithm>
 
 #include "api/filters.h"
-#include "api/json.h"
-#include "api/time_text.h"
+#include "base/json.h"
+#include "base/time_text.h"
 
 namespace kith {
 namespace {

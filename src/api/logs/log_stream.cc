@@ -6,10 +6,10 @@
 #include <utility>
 
 #include "api/filters.h"
-#include "api/json.h"
-#include "api/logs/log_frames.h"
 #include "api/logs/log_merge.h"
-#include "api/time_text.h"
+#include "base/json.h"
+#include "base/time_text.h"
+#include "io/log_frames.h"
 #include "io/timer.h"
 
 namespace kith {

@@ -4,8 +4,8 @@
 #include <memory>
 #include <string>
 
-#include "api/cluster.h"
 #include "api/logs/log_query.h"
+#include "cluster/cluster.h"
 #include "io/http_client.h"
 #include "io/http_server.h"
 #include "io/loop.h"

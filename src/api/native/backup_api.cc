@@ -4,7 +4,7 @@
 #include <istream>
 
 #include "api/error.h"
-#include "api/json.h"
+#include "base/json.h"
 #include "io/worker.h"
 
 namespace kith {

@@ -4,7 +4,7 @@
 #include <map>
 #include <memory>
 
-#include "api/cluster.h"
+#include "cluster/cluster.h"
 #include "io/http_server.h"
 #include "state/doc_store.h"
 

@@ -1,12 +1,12 @@
 #include "api/native/check_api.h"
 
-#include "api/json.h"
 #include "api/lookup.h"
 #include "api/network_json.h"
 #include "api/projects/stack_settings.h"
 #include "api/validate/home_check.h"
 #include "api/validate/posted_data.h"
 #include "api/validate/service_validate.h"
+#include "base/json.h"
 
 namespace kith {
 namespace {

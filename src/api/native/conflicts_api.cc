@@ -4,13 +4,13 @@
 #include <utility>
 #include <vector>
 
-#include "api/cluster_storage.h"
 #include "api/error.h"
-#include "api/json.h"
 #include "api/native/native_json.h"
 #include "base/advice.h"
 #include "base/hash.h"
+#include "base/json.h"
 #include "base/shell_word.h"
+#include "cluster/cluster_storage.h"
 #include "state/kinds.h"
 
 namespace kith {

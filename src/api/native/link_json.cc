@@ -3,7 +3,7 @@
 #include <array>
 #include <chrono>
 
-#include "api/json.h"
+#include "base/json.h"
 
 namespace kith {
 namespace {

@@ -6,12 +6,12 @@
 #include <set>
 #include <span>
 
-#include "api/cluster_storage.h"
 #include "api/health/disk_use.h"
 #include "api/health/service_health.h"
 #include "api/health/unattended.h"
 #include "api/native/native_json.h"
 #include "api/service_view.h"
+#include "cluster/cluster_storage.h"
 #include "failover/input.h"
 
 namespace kith {

@@ -2,7 +2,7 @@
 
 #include <string>
 
-#include "api/cluster.h"
+#include "cluster/cluster.h"
 #include "failover/forecast.h"
 
 namespace kith {

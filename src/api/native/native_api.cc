@@ -3,14 +3,12 @@
 #include <algorithm>
 #include <charconv>
 
-#include "api/cluster_storage.h"
 #include "api/filters.h"
 #include "api/health/faults.h"
 #include "api/health/health_json.h"
 #include "api/health/unattended.h"
 #include "api/health/unsent_writes.h"
 #include "api/images/resolve_api.h"
-#include "api/json.h"
 #include "api/lookup.h"
 #include "api/native/check_api.h"
 #include "api/native/conflicts_api.h"
@@ -20,7 +18,9 @@
 #include "api/projects/files_api.h"
 #include "api/projects/project_checks.h"
 #include "api/projects/project_status.h"
-#include "api/time_text.h"
+#include "base/json.h"
+#include "base/time_text.h"
+#include "cluster/cluster_storage.h"
 
 namespace kith {
 namespace {

@@ -3,10 +3,8 @@
 #include <string_view>
 
 #include "api/alerts/alerts_api.h"
-#include "api/cluster.h"
 #include "api/error.h"
 #include "api/event_stream.h"
-#include "api/images/image_resolver.h"
 #include "api/logs/log_stream.h"
 #include "api/native/backup_api.h"
 #include "api/projects/alone_api.h"
@@ -17,6 +15,8 @@
 #include "api/snapshots/snapshots_api.h"
 #include "api/storage/copies_api.h"
 #include "api/storage/storage_api.h"
+#include "cluster/cluster.h"
+#include "cluster/image_resolver.h"
 #include "failover/forecast.h"
 #include "io/http_proxy.h"
 #include "io/http_server.h"

@@ -3,13 +3,13 @@
 #include <map>
 #include <unordered_map>
 
-#include "api/json.h"
 #include "api/native/conflicts_api.h"
 #include "api/native/link_json.h"
 #include "api/registry_auth.h"
 #include "api/service_view.h"
-#include "api/time_text.h"
 #include "api/words.h"
+#include "base/json.h"
+#include "base/time_text.h"
 #include "state/kinds.h"
 #include "state/voters_doc.h"
 

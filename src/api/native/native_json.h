@@ -4,7 +4,7 @@
 #include <string>
 #include <vector>
 
-#include "api/cluster.h"
+#include "cluster/cluster.h"
 
 namespace kith {
 

@@ -1,6 +1,6 @@
 #include "api/native/public_view.h"
 
-#include "api/json.h"
+#include "base/json.h"
 
 namespace kith {
 namespace {

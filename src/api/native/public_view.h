@@ -1,6 +1,6 @@
 #pragma once
 
-#include "api/cluster.h"
+#include "cluster/cluster.h"
 
 namespace kith {
 

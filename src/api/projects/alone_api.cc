@@ -3,9 +3,9 @@
 #include <algorithm>
 #include <utility>
 
-#include "api/cluster_copies.h"
-#include "api/cluster_storage.h"
-#include "api/json.h"
+#include "base/json.h"
+#include "cluster/cluster_copies.h"
+#include "cluster/cluster_storage.h"
 #include "failover/copy_moves.h"
 #include "failover/copy_sets.h"
 #include "failover/input.h"

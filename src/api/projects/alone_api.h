@@ -1,6 +1,6 @@
 #pragma once
 
-#include "api/cluster.h"
+#include "cluster/cluster.h"
 #include "io/http_server.h"
 
 namespace kith {

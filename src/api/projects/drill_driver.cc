@@ -3,12 +3,12 @@
 #include <algorithm>
 #include <utility>
 
-#include "api/cluster_copies.h"
-#include "api/cluster_storage.h"
 #include "api/health/service_health.h"
 #include "api/projects/drill_record.h"
 #include "api/projects/project_checks.h"
 #include "api/projects/project_places.h"
+#include "cluster/cluster_copies.h"
+#include "cluster/cluster_storage.h"
 #include "failover/policy.h"
 #include "state/network_options.h"
 

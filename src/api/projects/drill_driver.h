@@ -5,9 +5,9 @@
 #include <memory>
 #include <string>
 
-#include "api/cluster.h"
 #include "api/error.h"
 #include "api/projects/port_probe.h"
+#include "cluster/cluster.h"
 
 namespace kith {
 

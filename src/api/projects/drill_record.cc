@@ -4,8 +4,8 @@
 #include <array>
 #include <utility>
 
-#include "api/json.h"
 #include "base/bytes.h"
+#include "base/json.h"
 #include "failover/policy.h"
 
 namespace kith {

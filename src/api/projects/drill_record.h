@@ -5,8 +5,8 @@
 #include <map>
 #include <string>
 
-#include "api/cluster.h"
-#include "api/json_fwd.h"
+#include "base/json_fwd.h"
+#include "cluster/cluster.h"
 #include "failover/drill.h"
 
 namespace kith {

@@ -1,9 +1,9 @@
 #include "api/projects/files_api.h"
 
-#include "api/cluster_copies.h"
-#include "api/cluster_storage.h"
-#include "api/json.h"
 #include "api/lookup.h"
+#include "base/json.h"
+#include "cluster/cluster_copies.h"
+#include "cluster/cluster_storage.h"
 
 namespace kith {
 namespace {

@@ -2,12 +2,12 @@
 
 #include <utility>
 
-#include "api/json.h"
 #include "api/lookup.h"
 #include "api/projects/drill_driver.h"
 #include "api/projects/drill_record.h"
 #include "api/projects/project_checks.h"
 #include "api/projects/project_places.h"
+#include "base/json.h"
 
 namespace kith {
 namespace {

@@ -5,7 +5,7 @@
 #include <memory>
 #include <string>
 
-#include "api/cluster.h"
+#include "cluster/cluster.h"
 #include "io/http_server.h"
 #include "io/timer.h"
 

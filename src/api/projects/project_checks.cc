@@ -4,12 +4,12 @@
 #include <set>
 #include <utility>
 
-#include "api/cluster_copies.h"
-#include "api/cluster_storage.h"
 #include "api/health/causes.h"
 #include "api/projects/drill_record.h"
-#include "api/projects/host_evidence.h"
 #include "api/projects/stack_settings.h"
+#include "cluster/cluster_copies.h"
+#include "cluster/cluster_storage.h"
+#include "cluster/host_evidence.h"
 #include "state/daily_labels.h"
 
 namespace kith {

@@ -7,7 +7,7 @@
 #include <string>
 #include <vector>
 
-#include "api/cluster.h"
+#include "cluster/cluster.h"
 #include "failover/forecast.h"
 #include "failover/readiness.h"
 

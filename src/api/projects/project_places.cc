@@ -3,8 +3,8 @@
 #include <algorithm>
 #include <set>
 
-#include "api/cluster_storage.h"
-#include "api/json.h"
+#include "base/json.h"
+#include "cluster/cluster_storage.h"
 #include "engine/plan.h"
 #include "failover/input.h"
 #include "failover/policy.h"

@@ -3,8 +3,8 @@
 #include <string>
 #include <vector>
 
-#include "api/cluster.h"
-#include "api/json_fwd.h"
+#include "base/json_fwd.h"
+#include "cluster/cluster.h"
 
 namespace kith {
 

@@ -5,15 +5,15 @@
 #include <map>
 #include <utility>
 
-#include "api/cluster_copies.h"
-#include "api/cluster_storage.h"
 #include "api/health/causes.h"
 #include "api/health/service_health.h"
 #include "api/health/unattended.h"
-#include "api/json.h"
 #include "api/projects/drill_record.h"
 #include "api/projects/project_checks.h"
 #include "api/projects/stack_settings.h"
+#include "base/json.h"
+#include "cluster/cluster_copies.h"
+#include "cluster/cluster_storage.h"
 #include "failover/next_step.h"
 #include "state/daily_labels.h"
 

@@ -5,11 +5,11 @@
 #include <tuple>
 #include <utility>
 
-#include "api/cluster_copies.h"
-#include "api/cluster_storage.h"
-#include "api/json.h"
 #include "api/projects/project_checks.h"
 #include "api/projects/stack_settings.h"
+#include "base/json.h"
+#include "cluster/cluster_copies.h"
+#include "cluster/cluster_storage.h"
 #include "failover/input.h"
 #include "failover/policy.h"
 

@@ -5,7 +5,7 @@
 #include <vector>
 
 #include "api/error.h"
-#include "api/storage/survey.h"
+#include "cluster/survey.h"
 #include "failover/readiness.h"
 #include "failover/standby_check.h"
 

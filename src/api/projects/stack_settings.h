@@ -4,8 +4,8 @@
 #include <optional>
 #include <string>
 
-#include "api/cluster.h"
 #include "api/validate/service_validate.h"
+#include "cluster/cluster.h"
 #include "state/protection.h"
 
 namespace kith {

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <set>
 
-#include "api/json.h"
+#include "base/json.h"
 #include "snapshots/setting.h"
 #include "state/daily_labels.h"
 #include "state/ingress.h"

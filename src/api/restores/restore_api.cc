@@ -2,14 +2,14 @@
 
 #include <algorithm>
 
-#include "api/cluster_copies.h"
-#include "api/cluster_storage.h"
-#include "api/json.h"
 #include "api/projects/stack_settings.h"
 #include "api/restores/definitions.h"
 #include "api/restores/restore_download.h"
 #include "api/snapshots/snapshot_state.h"
-#include "api/storage/survey.h"
+#include "base/json.h"
+#include "cluster/cluster_copies.h"
+#include "cluster/cluster_storage.h"
+#include "cluster/survey.h"
 #include "io/timer.h"
 
 namespace kith {

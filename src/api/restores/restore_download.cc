@@ -2,10 +2,10 @@
 
 #include <algorithm>
 
-#include "api/cluster_copies.h"
-#include "api/cluster_storage.h"
-#include "api/json.h"
+#include "base/json.h"
 #include "base/size_text.h"
+#include "cluster/cluster_copies.h"
+#include "cluster/cluster_storage.h"
 
 namespace kith {
 namespace {

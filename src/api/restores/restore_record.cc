@@ -2,8 +2,8 @@
 
 #include <algorithm>
 
-#include "api/cluster.h"
 #include "api/restores/definitions.h"
+#include "cluster/cluster.h"
 #include "io/loop.h"
 #include "snapshots/layout.h"
 #include "state/copies_json.h"

@@ -2,9 +2,9 @@
 
 #include <algorithm>
 
-#include "api/json.h"
-#include "api/time_text.h"
+#include "base/json.h"
 #include "base/size_text.h"
+#include "base/time_text.h"
 #include "failover/policy.h"
 #include "io/time_zones.h"
 #include "schedules/service_schedule.h"

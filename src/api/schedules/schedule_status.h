@@ -6,8 +6,8 @@
 #include <string>
 #include <vector>
 
-#include "api/cluster.h"
-#include "api/json_fwd.h"
+#include "base/json_fwd.h"
+#include "cluster/cluster.h"
 #include "report/symptom.h"
 #include "schedules/runs.h"
 

@@ -1,8 +1,8 @@
 #include "api/schedules/schedules_api.h"
 
-#include "api/json.h"
 #include "api/lookup.h"
 #include "api/schedules/schedule_status.h"
+#include "base/json.h"
 #include "schedules/service_schedule.h"
 #include "state/schedule_labels.h"
 

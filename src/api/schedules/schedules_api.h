@@ -2,7 +2,7 @@
 
 #include <string>
 
-#include "api/cluster.h"
+#include "cluster/cluster.h"
 #include "io/http_server.h"
 
 namespace kith {

@@ -1,6 +1,6 @@
 #include "api/snapshots/build_export.h"
 
-#include "api/snapshots/host_calls.h"
+#include "cluster/host_calls.h"
 
 namespace kith {
 

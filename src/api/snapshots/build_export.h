@@ -2,8 +2,8 @@
 
 #include <deque>
 
-#include "api/images/image_lookups.h"
 #include "api/snapshots/restic.h"
+#include "cluster/image_lookups.h"
 
 namespace kith {
 

@@ -2,13 +2,13 @@
 
 #include <array>
 
-#include "api/cluster_copies.h"
-#include "api/cluster_storage.h"
-#include "api/json.h"
 #include "api/snapshots/snapshot_state.h"
-#include "api/time_text.h"
 #include "base/hash.h"
+#include "base/json.h"
 #include "base/size_text.h"
+#include "base/time_text.h"
+#include "cluster/cluster_copies.h"
+#include "cluster/cluster_storage.h"
 
 namespace kith {
 namespace {

@@ -4,7 +4,7 @@
 
 #include "api/restores/definitions.h"
 #include "api/snapshots/build_export.h"
-#include "api/snapshots/host_calls.h"
+#include "cluster/host_calls.h"
 #include "io/timer.h"
 #include "snapshots/plan.h"
 

@@ -1,7 +1,7 @@
 #pragma once
 
-#include "api/snapshots/host_calls.h"
 #include "api/snapshots/restic.h"
+#include "cluster/host_calls.h"
 #include "snapshots/records.h"
 
 namespace kith {

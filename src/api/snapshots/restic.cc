@@ -2,11 +2,11 @@
 
 #include <utility>
 
-#include "api/json.h"
-#include "api/logs/log_frames.h"
-#include "api/snapshots/host_calls.h"
 #include "base/hash.h"
+#include "base/json.h"
 #include "base/size_text.h"
+#include "cluster/host_calls.h"
+#include "io/log_frames.h"
 #include "io/timer.h"
 #include "snapshots/restic_output.h"
 

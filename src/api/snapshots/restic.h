@@ -7,8 +7,8 @@
 #include <string>
 #include <vector>
 
-#include "api/cluster.h"
 #include "base/shell_word.h"
+#include "cluster/cluster.h"
 #include "io/loop.h"
 #include "snapshots/layout.h"
 #include "snapshots/setting.h"

@@ -1,7 +1,7 @@
 #include "api/snapshots/setting_change.h"
 
-#include "api/json.h"
 #include "api/snapshots/snapshot_state.h"
+#include "base/json.h"
 
 namespace kith {
 namespace {

@@ -2,9 +2,9 @@
 
 #include <list>
 
-#include "api/images/image_resolver.h"
-#include "api/snapshots/host_calls.h"
 #include "api/snapshots/restic.h"
+#include "cluster/host_calls.h"
+#include "cluster/image_resolver.h"
 #include "snapshots/records.h"
 
 namespace kith {

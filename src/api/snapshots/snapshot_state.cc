@@ -1,8 +1,8 @@
 #include "api/snapshots/snapshot_state.h"
 
-#include "api/cluster_storage.h"
 #include "api/restores/definitions.h"
 #include "api/restores/restore_record.h"
+#include "cluster/cluster_storage.h"
 #include "failover/input.h"
 #include "io/time_zones.h"
 #include "snapshots/label.h"

@@ -7,7 +7,7 @@
 #include <string>
 #include <vector>
 
-#include "api/cluster.h"
+#include "cluster/cluster.h"
 #include "snapshots/plan.h"
 #include "snapshots/records.h"
 #include "snapshots/setting.h"

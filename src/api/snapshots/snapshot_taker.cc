@@ -1,7 +1,7 @@
 #include "api/snapshots/snapshot_taker.h"
 
-#include "api/json.h"
 #include "api/snapshots/snapshot_state.h"
+#include "base/json.h"
 #include "engine/docker/anonymous_volumes.h"
 #include "engine/docker/container_spec.h"
 

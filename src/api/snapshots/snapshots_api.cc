@@ -1,11 +1,11 @@
 #include "api/snapshots/snapshots_api.h"
 
 #include "api/error.h"
-#include "api/json.h"
 #include "api/snapshots/setting_change.h"
 #include "api/snapshots/snapshot_driver.h"
 #include "api/snapshots/snapshot_state.h"
-#include "api/time_text.h"
+#include "base/json.h"
+#include "base/time_text.h"
 #include "io/time_zones.h"
 
 namespace kith {

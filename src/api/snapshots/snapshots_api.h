@@ -4,7 +4,7 @@
 #include <memory>
 #include <string>
 
-#include "api/cluster.h"
+#include "cluster/cluster.h"
 #include "io/http_server.h"
 
 namespace kith {

@@ -4,11 +4,11 @@
 #include <array>
 #include <utility>
 
-#include "api/cluster_copies.h"
-#include "api/cluster_storage.h"
 #include "api/error.h"
-#include "api/json.h"
+#include "base/json.h"
 #include "base/listed.h"
+#include "cluster/cluster_copies.h"
+#include "cluster/cluster_storage.h"
 
 namespace kith {
 namespace {

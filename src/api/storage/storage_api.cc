@@ -3,13 +3,13 @@
 #include <algorithm>
 #include <utility>
 
-#include "api/cluster_copies.h"
-#include "api/cluster_storage.h"
 #include "api/error.h"
 #include "api/filters.h"
-#include "api/json.h"
 #include "api/projects/protection_plan.h"
 #include "base/advice.h"
+#include "base/json.h"
+#include "cluster/cluster_copies.h"
+#include "cluster/cluster_storage.h"
 #include "failover/input.h"
 #include "failover/outside_writers.h"
 #include "failover/storage_hosts.h"

@@ -5,9 +5,9 @@
 #include <memory>
 #include <string>
 
-#include "api/cluster.h"
 #include "api/storage/storage_json.h"
-#include "api/storage/survey.h"
+#include "cluster/cluster.h"
+#include "cluster/survey.h"
 #include "io/http_server.h"
 
 namespace kith {

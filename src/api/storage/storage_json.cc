@@ -3,10 +3,10 @@
 #include <algorithm>
 #include <tuple>
 
-#include "api/cluster_copies.h"
-#include "api/cluster_storage.h"
-#include "api/json.h"
-#include "api/time_text.h"
+#include "base/json.h"
+#include "base/time_text.h"
+#include "cluster/cluster_copies.h"
+#include "cluster/cluster_storage.h"
 #include "failover/storage_groups.h"
 
 namespace kith {

@@ -3,8 +3,8 @@
 #include <string>
 #include <vector>
 
-#include "api/cluster.h"
-#include "api/storage/survey.h"
+#include "cluster/cluster.h"
+#include "cluster/survey.h"
 #include "failover/outside_writers.h"
 #include "state/lineage.h"
 

@@ -3,8 +3,8 @@
 #include <string>
 #include <vector>
 
-#include "api/cluster.h"
 #include "api/error.h"
+#include "cluster/cluster.h"
 
 namespace kith {
 

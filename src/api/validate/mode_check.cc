@@ -3,8 +3,8 @@
 #include <algorithm>
 #include <array>
 
-#include "api/json.h"
 #include "api/validate/posted_json.h"
+#include "base/json.h"
 #include "state/service_spec.h"
 
 namespace kith {

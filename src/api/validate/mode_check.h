@@ -1,7 +1,7 @@
 #pragma once
 
 #include "api/error.h"
-#include "api/json_fwd.h"
+#include "base/json_fwd.h"
 
 namespace kith {
 

@@ -4,10 +4,10 @@
 #include <cctype>
 
 #include "api/alerts/alert_state.h"
-#include "api/json.h"
 #include "api/validate/posted_json.h"
 #include "api/validate/template_check.h"
 #include "base/bytes.h"
+#include "base/json.h"
 #include "engine/task_data.h"
 #include "snapshots/setting.h"
 

@@ -5,8 +5,8 @@
 #include <string>
 #include <vector>
 
-#include "api/cluster.h"
 #include "api/error.h"
+#include "cluster/cluster.h"
 
 namespace kith {
 

@@ -6,7 +6,7 @@
 #include <utility>
 
 #include "api/error.h"
-#include "api/json.h"
+#include "base/json.h"
 
 namespace kith {
 

@@ -2,9 +2,9 @@
 
 #include <initializer_list>
 
-#include "api/json.h"
 #include "api/validate/posted_json.h"
 #include "base/bytes.h"
+#include "base/json.h"
 #include "base/suggest.h"
 #include "io/time_zones.h"
 #include "schedules/service_schedule.h"

@@ -8,7 +8,6 @@
 #include <set>
 #include <utility>
 
-#include "api/json.h"
 #include "api/port_ranges.h"
 #include "api/validate/image_reference.h"
 #include "api/validate/mode_check.h"
@@ -16,6 +15,7 @@
 #include "api/validate/run_options_check.h"
 #include "api/validate/spec_keys.h"
 #include "api/validate/template_check.h"
+#include "base/json.h"
 #include "state/image_pin.h"
 #include "state/ingress.h"
 #include "state/network_options.h"

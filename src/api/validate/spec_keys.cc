@@ -4,7 +4,7 @@
 #include <map>
 #include <set>
 
-#include "api/json.h"
+#include "base/json.h"
 
 namespace kith {
 namespace {

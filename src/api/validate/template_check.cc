@@ -1,7 +1,7 @@
 #include "api/validate/template_check.h"
 
-#include "api/json.h"
 #include "api/validate/posted_json.h"
+#include "base/json.h"
 #include "engine/task_data.h"
 
 namespace kith {

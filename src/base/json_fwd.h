@@ -1,6 +1,6 @@
 #pragma once
 
-// For headers. Sources that use a value include api/json.h.
+// For headers. Sources that use a value include base/json.h.
 #include <nlohmann/json_fwd.hpp>
 
 namespace kith {

@@ -1,4 +1,4 @@
-#include "api/logs/log_frames.h"
+#include "io/log_frames.h"
 
 #include <algorithm>
 

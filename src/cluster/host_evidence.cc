@@ -1,4 +1,4 @@
-#include "api/projects/host_evidence.h"
+#include "cluster/host_evidence.h"
 
 #include <algorithm>
 #include <utility>

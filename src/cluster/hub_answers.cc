@@ -1,4 +1,4 @@
-#include "api/images/hub_answers.h"
+#include "cluster/hub_answers.h"
 
 #include "base/hash.h"
 

@@ -7,8 +7,8 @@
 #include <utility>
 #include <vector>
 
-#include "api/cluster.h"
-#include "api/json_fwd.h"
+#include "base/json_fwd.h"
+#include "cluster/cluster.h"
 #include "io/http_client.h"
 
 namespace kith {

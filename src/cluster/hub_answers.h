@@ -6,7 +6,7 @@
 #include <string>
 #include <utility>
 
-#include "api/images/image_choice.h"
+#include "cluster/image_choice.h"
 
 namespace kith {
 

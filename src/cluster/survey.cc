@@ -1,11 +1,11 @@
-#include "api/storage/survey.h"
+#include "cluster/survey.h"
 
 #include <algorithm>
 #include <array>
 #include <utility>
 
-#include "api/cluster_storage.h"
-#include "api/json.h"
+#include "base/json.h"
+#include "cluster/cluster_storage.h"
 #include "state/host_facts.h"
 
 namespace kith {

@@ -1,4 +1,4 @@
-#include "api/images/image_choice.h"
+#include "cluster/image_choice.h"
 
 #include <algorithm>
 

@@ -6,7 +6,7 @@
 #include <set>
 #include <vector>
 
-#include "api/storage/survey.h"
+#include "cluster/survey.h"
 
 namespace kith {
 

@@ -5,8 +5,8 @@
 #include <optional>
 #include <string>
 
-#include "api/cluster.h"
-#include "api/images/image_choice.h"
+#include "cluster/cluster.h"
+#include "cluster/image_choice.h"
 #include "io/http_client.h"
 
 namespace kith {

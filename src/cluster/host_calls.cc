@@ -1,8 +1,8 @@
-#include "api/snapshots/host_calls.h"
+#include "cluster/host_calls.h"
 
 #include <random>
 
-#include "api/json.h"
+#include "base/json.h"
 #include "failover/policy.h"
 
 namespace kith {

@@ -1,4 +1,4 @@
-#include "api/json.h"
+#include "base/json.h"
 
 #include <algorithm>
 #include <cctype>

@@ -1,13 +1,13 @@
 #pragma once
 
-// Heavy: for the .cc files of src/api and src/cli alone.
+// Heavy: for .cc files only.
 #include <string>
 #include <string_view>
 
 #include <nlohmann/json.hpp>
 
-#include "api/json_fwd.h"
 #include "base/instant.h"
+#include "base/json_fwd.h"
 #include "base/result.h"
 
 namespace kith {

@@ -8,9 +8,9 @@
 #include <string>
 #include <vector>
 
-#include "api/cluster.h"
-#include "api/images/hub_answers.h"
-#include "api/images/image_choice.h"
+#include "cluster/cluster.h"
+#include "cluster/hub_answers.h"
+#include "cluster/image_choice.h"
 #include "io/loop.h"
 
 namespace kith {

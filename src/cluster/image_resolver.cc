@@ -1,10 +1,10 @@
-#include "api/images/image_resolver.h"
+#include "cluster/image_resolver.h"
 
 #include <algorithm>
 #include <tuple>
 #include <utility>
 
-#include "api/images/image_lookups.h"
+#include "cluster/image_lookups.h"
 #include "io/timer.h"
 
 namespace kith {

@@ -1,8 +1,8 @@
-#include "api/images/image_lookups.h"
+#include "cluster/image_lookups.h"
 
 #include <utility>
 
-#include "api/json.h"
+#include "base/json.h"
 #include "io/http.h"
 
 namespace kith {
