@@ -8,8 +8,8 @@ import sys
 SRC = os.path.join(os.path.dirname(os.path.dirname(os.path.abspath(__file__))), "src")
 
 UNATTENDED = {"alerts", "schedules", "snapshots"}
-EVERYTHING = {"base", "io", "gossip", "lease", "membership", "state", "placement", "failover", "engine", "overlay", "report", "cluster",
-              "api"} | UNATTENDED
+EVERYTHING = {"base", "io", "gossip", "lease", "membership", "state", "placement", "failover", "engine", "overlay", "report", "projects",
+              "cluster", "api"} | UNATTENDED
 MAY_INCLUDE = {
     "base": set(),
     "io": {"base"},
@@ -25,13 +25,14 @@ MAY_INCLUDE = {
     "schedules": {"base", "state", "placement", "failover", "report"},
     "alerts": {"base", "state", "placement", "failover", "report"},
     "snapshots": {"base", "state", "placement", "failover", "report", "schedules"},
-    "cluster": {"base", "io", "state", "placement", "failover", "report"},
+    "projects": {"base", "state", "placement", "failover", "engine", "overlay", "report", "schedules", "snapshots"},
+    "cluster": {"base", "io", "state", "placement", "failover", "report", "projects"},
     "node": EVERYTHING - {"io", "cluster", "api"},
     "api": EVERYTHING - {"api"},
-    "dashboard": {"base", "io", "gossip", "state", "placement", "failover", "engine", "report", "cluster", "api"},
+    "dashboard": {"base", "io", "gossip", "state", "placement", "failover", "engine", "report", "projects", "cluster", "api"},
     "compose": {"base"},
     "volumes": {"base", "io", "gossip", "state"},
-    "cli": {"base", "io", "cluster", "api", "compose", "volumes"} | UNATTENDED,
+    "cli": {"base", "io", "projects", "cluster", "api", "compose", "volumes"} | UNATTENDED,
     "agent": EVERYTHING | {"cli", "dashboard", "node", "volumes"},
 }
 
@@ -46,7 +47,7 @@ SINGLE |= {("engine", f'#include "overlay/nat/{name}.h"') for name in ("nft_batc
 
 # A core takes (input, now) and returns effects: no sockets, clocks, files, threads, chance of its own.
 # Subfolders count by themselves: engine/docker is a driver.
-CORES = ("gossip", "lease", "membership", "placement", "failover", "engine", "overlay/plan", "report", "state", *UNATTENDED)
+CORES = ("gossip", "lease", "membership", "placement", "failover", "engine", "overlay/plan", "report", "state", "projects", *UNATTENDED)
 # All of node/ is a core too. The exception in state/ is the SQLite driver.
 DRIVERS = {"state/persist.cc", "state/persist.h"}
 WORLD = re.compile(r'#include <(uv\.h|thread|mutex|fstream|iostream|random|filesystem|spdlog/.*|sys/socket\.h|unistd\.h)>'

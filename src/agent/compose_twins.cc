@@ -5,10 +5,10 @@
 #include <utility>
 
 #include "agent/log.h"
-#include "api/projects/stack_settings.h"
 #include "base/json.h"
 #include "engine/docker/container_spec.h"
 #include "engine/docker/instances.h"
+#include "projects/project.h"
 #include "volumes/copier/control.h"
 
 namespace kith {

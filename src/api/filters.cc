@@ -7,9 +7,9 @@
 #include <unordered_map>
 
 #include "api/lookup.h"
-#include "api/service_view.h"
 #include "api/words.h"
 #include "base/json.h"
+#include "projects/service_view.h"
 
 namespace kith {
 namespace {

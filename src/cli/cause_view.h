@@ -5,7 +5,7 @@
 #include <string>
 #include <vector>
 
-#include "api/json.h"
+#include "base/json.h"
 #include "cli/commands.h"
 
 namespace kith {

@@ -5,7 +5,6 @@
 #include <filesystem>
 #include <thread>
 
-#include "api/projects/drill_record.h"
 #include "base/listed.h"
 #include "cli/adopted_volumes.h"
 #include "cli/down_command.h"
@@ -21,6 +20,7 @@
 #include "cli/stack_input.h"
 #include "cli/stack_undo.h"
 #include "cli/terminal.h"
+#include "projects/drill_record.h"
 
 namespace kith {
 namespace {

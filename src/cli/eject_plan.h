@@ -18,7 +18,7 @@ struct EjectedService {
   std::string key;
   std::string id = {};  ///< empty: kith does not have it
   Json spec = {};
-  Json place = {};  ///< api/projects/project_places.h
+  Json place = {};  ///< projects/places.h
   VolumesByPath anonymous = {};
 };
 

@@ -8,7 +8,7 @@
 
 namespace kith {
 
-/// api/projects/project_places.h. An empty `to` or `viewer` is this host.
+/// projects/places.h. An empty `to` or `viewer` is this host.
 [[nodiscard]] Result<Json> ask_places(const AgentClient& agent, const std::string& name,
                                       const std::string& to = {}, const std::string& viewer = {});
 

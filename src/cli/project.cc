@@ -6,7 +6,6 @@
 #include <cstdio>
 #include <thread>
 
-#include "api/restores/definitions.h"
 #include "base/bytes.h"
 #include "base/shell_word.h"
 #include "base/size_text.h"
@@ -16,6 +15,7 @@
 #include "cli/terminal.h"
 #include "io/http.h"
 #include "io/loop.h"
+#include "snapshots/definitions.h"
 
 namespace kith {
 namespace {

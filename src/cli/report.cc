@@ -1,8 +1,8 @@
 #include "cli/report.h"
 
-#include "api/time_text.h"
 #include "base/escape.h"
 #include "base/size_text.h"
+#include "base/time_text.h"
 #include "cli/json_path.h"
 #include "cli/table.h"
 #include "cli/terminal.h"

@@ -8,7 +8,6 @@
 #include <filesystem>
 #include <random>
 
-#include "api/restores/definitions.h"
 #include "api/restores/restore_plan.h"
 #include "base/listed.h"
 #include "cli/drill_command.h"
@@ -18,6 +17,7 @@
 #include "cli/restore_project.h"
 #include "cli/terminal.h"
 #include "io/http.h"
+#include "snapshots/definitions.h"
 
 namespace kith {
 namespace {

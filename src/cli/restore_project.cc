@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <thread>
 
-#include "api/restores/definitions.h"
 #include "base/shell_word.h"
 #include "cli/deployed_project.h"
 #include "cli/down_command.h"
@@ -15,6 +14,7 @@
 #include "cli/stack_wait.h"
 #include "cli/terminal.h"
 #include "io/loop.h"
+#include "snapshots/definitions.h"
 
 namespace kith {
 namespace {

@@ -24,7 +24,7 @@ void HostEvidence::refresh(const std::set<NodeId>& hosts, Duration age,
     const auto take = [this, &entry](Survey::Outcome outcome) {
       entry.survey.reset();
       if (!outcome.answers.empty())
-        entry = {std::move(outcome.answers.begin()->second), entry.asked, entry.asked};
+        entry = {{std::move(outcome.answers.begin()->second), entry.asked}, entry.asked};
       timer_.start({});
     };
     entry.survey = std::make_unique<Survey>(
@@ -46,7 +46,7 @@ void HostEvidence::release() {
   for (const auto& done : std::exchange(waiting_, {})) done();
 }
 
-const HostEvidence::Entry* HostEvidence::find(const NodeId& host) const {
+const HostAnswer* HostEvidence::find(const NodeId& host) const {
   const auto at = hosts_.find(host);
   return at == hosts_.end() ? nullptr : &at->second;
 }

@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "cluster/survey.h"
+#include "projects/project.h"
 
 namespace kith {
 
@@ -14,14 +15,6 @@ namespace kith {
 /// when somebody wants a verdict, and nothing is stored, so a dead disk cannot hold back bad news.
 class HostEvidence {
  public:
-  struct Entry {
-    StorageAnswer answer = {};
-    Instant answered = Instant::min();  ///< when the question of `answer` was put
-    Instant asked = Instant::min();
-    Instant awaited_since = kNever;  ///< the first question that has had no answer
-    std::unique_ptr<Survey> survey = {};
-  };
-
   HostEvidence(Loop& loop, Cluster& cluster);
 
   /// Asks those of `hosts` that were last asked `age` ago, and forgets all other hosts. `done` is
@@ -29,9 +22,14 @@ class HostEvidence {
   /// voids the earlier answers.
   void refresh(const std::set<NodeId>& hosts, Duration age, std::function<void()> done);
   /// Null if it was never asked.
-  [[nodiscard]] const Entry* find(const NodeId& host) const;
+  [[nodiscard]] const HostAnswer* find(const NodeId& host) const;
 
  private:
+  struct Entry : HostAnswer {
+    Instant asked = Instant::min();
+    std::unique_ptr<Survey> survey = {};
+  };
+
   static constexpr Duration kPatience = std::chrono::seconds(15);
   /// A host is late after this, or after kShortWait if it has answered within kPatience before.
   static constexpr Duration kWait = std::chrono::seconds(4);

@@ -10,6 +10,7 @@
 #include "cluster/cluster.h"
 #include "io/http_client.h"
 #include "io/timer.h"
+#include "projects/project.h"
 
 namespace kith {
 
@@ -28,11 +29,7 @@ class Survey {
  public:
   static constexpr Duration kPatience = std::chrono::seconds(30);
 
-  struct Outcome {
-    StorageSurvey answers;
-    std::map<NodeId, std::string> silent;  ///< the other hosts: `is down`
-    bool complete = true;                  ///< every host that is up and can answer has
-  };
+  using Outcome = SurveyOutcome;
   /// `done` is never called from inside the constructor, and may destroy this. With `only`, no
   /// other host is asked.
   Survey(Loop& loop, Cluster& cluster, const StorageQuestion& question,

@@ -7,13 +7,11 @@
 #include "api/health/causes.h"
 #include "api/health/disk_use.h"
 #include "api/health/faults.h"
-#include "api/health/service_health.h"
 #include "api/health/unattended.h"
 #include "api/lookup.h"
 #include "api/native/link_json.h"
 #include "api/native/native_json.h"
 #include "api/registry_auth.h"
-#include "api/service_view.h"
 #include "api/words.h"
 #include "base/json.h"
 #include "cluster/cluster_storage.h"
@@ -21,6 +19,8 @@
 #include "engine/plan.h"
 #include "failover/forecast.h"
 #include "failover/policy.h"
+#include "projects/readiness.h"
+#include "projects/service_view.h"
 #include "state/image_pin.h"
 
 namespace kith {

@@ -1,9 +1,11 @@
 #include <doctest/doctest.h>
 
-#include "api/projects/drill_record.h"
+#include "api/projects/drill_driver.h"
 #include "api/projects/port_probe.h"
 #include "base/json.h"
+#include "cluster/cluster_view.h"
 #include "fake_cluster.h"
+#include "projects/drill_record.h"
 
 namespace kith::drill_test {
 
@@ -136,8 +138,8 @@ TEST_CASE_FIXTURE(Drilled, "drill: its record is read back, and fails while its 
   bool stored = false;
   store_drill(cluster, "blog", drill, [&](const Status& done) { stored = done.has_value(); });
   REQUIRE(loop.run_until([&] { return stored; }, 10s));
-  CHECK(stored_drills(cluster).at("blog") == drill);
-  CHECK(drill_json(drill, cluster)["summary"] == "Failed: nas went down during the drill");
+  CHECK(stored_drills(cluster.data(DataKind::kConfig)).at("blog") == drill);
+  CHECK(drill_json(drill, view_of(cluster))["summary"] == "Failed: nas went down during the drill");
 }
 
 TEST_CASE("drill: a probe tells a page from a proxy's error, another protocol and a closed port") {

@@ -1,7 +1,7 @@
 #include <doctest/doctest.h>
 
 #include "base/json.h"
-#include "failover/standby_check.h"
+#include "projects/standby_check.h"
 #include "state/service_spec.h"
 
 namespace kith::protection_test {

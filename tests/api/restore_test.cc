@@ -2,9 +2,9 @@
 
 #include <algorithm>
 
-#include "api/restores/definitions.h"
 #include "api/restores/restore_plan.h"
 #include "base/json.h"
+#include "snapshots/definitions.h"
 #include "state/protection.h"
 
 namespace kith::restore_test {

@@ -1,4 +1,4 @@
-#include "api/health/service_health.h"
+#include "projects/readiness.h"
 
 #include <doctest/doctest.h>
 

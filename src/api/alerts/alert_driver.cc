@@ -5,7 +5,7 @@
 
 #include "api/alerts/alert_facts.h"
 #include "api/alerts/alert_state.h"
-#include "api/projects/project_checks.h"
+#include "cluster/cluster_view.h"
 
 namespace kith {
 namespace {

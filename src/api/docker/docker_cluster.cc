@@ -8,11 +8,11 @@
 #include "api/projects/stack_settings.h"
 #include "api/registry_auth.h"
 #include "api/restores/restore_record.h"
-#include "api/service_view.h"
 #include "api/validate/home_check.h"
 #include "api/validate/posted_data.h"
 #include "api/validate/service_validate.h"
 #include "base/json.h"
+#include "projects/service_view.h"
 
 namespace kith {
 namespace {

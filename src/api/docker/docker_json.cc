@@ -5,11 +5,11 @@
 #include <unordered_map>
 
 #include "api/port_ranges.h"
-#include "api/service_view.h"
 #include "api/words.h"
 #include "base/escape.h"
 #include "base/json.h"
 #include "base/time_text.h"
+#include "projects/service_view.h"
 #include "state/image_pin.h"
 #include "state/job.h"
 #include "state/network_options.h"

@@ -8,8 +8,8 @@
 #include <set>
 #include <utility>
 
-#include "api/service_view.h"
 #include "failover/policy.h"
+#include "projects/service_view.h"
 #include "state/protection.h"
 
 namespace kith {
@@ -382,23 +382,12 @@ std::vector<Fault> find_causes(const Evidence& evidence) {
   return CauseFinder(evidence).run();
 }
 
-bool has_failed(const NodeView& host) {
-  return !is_reachable(host) || (host.engine.present && !host.engine.up);
-}
-
 std::string host_fault_key(const NodeView& host, std::span<const NodeEntry> nodes) {
   const bool replaced =
       !is_reachable(host) && std::ranges::any_of(nodes, [&](const NodeEntry& other) {
         return other.view.name == host.name && is_reachable(other.view);
       });
   return "host/" + (replaced ? host.id.docker_id() : host.name);
-}
-
-bool ends_by_itself(const Reason& reason) {
-  using enum ReasonCode;
-  constexpr std::array kCodes = {kNoStandby,        kStandbyIncomplete, kStorageUnchecked,
-                                 kImageUnconfirmed, kVoterRestarted,    kPolicyChanging};
-  return reason.passing() || std::ranges::count(kCodes, reason.code) != 0;
 }
 
 }  // namespace kith

@@ -5,7 +5,7 @@
 #include <span>
 #include <vector>
 
-#include "api/health/service_health.h"
+#include "projects/readiness.h"
 #include "report/fault.h"
 
 namespace kith {
@@ -25,11 +25,7 @@ struct Evidence {
 /// of its own, so none is lost. A host that has left in order is a cause only if it is missed.
 [[nodiscard]] std::vector<Fault> find_causes(const Evidence& evidence);
 
-/// The host or its Docker is down.
-[[nodiscard]] bool has_failed(const NodeView& host);
 /// The key of its fault. The dead identity of a reinstalled host has a key of its own.
 [[nodiscard]] std::string host_fault_key(const NodeView& host, std::span<const NodeEntry> nodes);
-/// It needs nobody's help, like a first copy.
-[[nodiscard]] bool ends_by_itself(const Reason& reason);
 
 }  // namespace kith

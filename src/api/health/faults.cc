@@ -6,23 +6,23 @@
 #include "api/health/causes.h"
 #include "api/health/unattended.h"
 #include "api/native/public_view.h"
-#include "api/projects/project_checks.h"
-#include "api/projects/stack_settings.h"
 #include "base/json.h"
 #include "cluster/cluster_storage.h"
+#include "cluster/cluster_view.h"
 #include "failover/policy.h"
+#include "projects/protection_checks.h"
 #include "state/daily_labels.h"
 
 namespace kith {
 namespace {
 
-void add_spec_symptoms(const Cluster& cluster, std::span<const ServiceEntry> services,
+void add_spec_symptoms(const ClusterView& view, std::span<const ServiceEntry> services,
                        std::vector<Symptom>& out) {
-  const StackSettings settings(cluster);
+  const auto settings = protection_settings(view.configs);
   for (const ServiceEntry& service : services) {
     const ServiceDoc& doc = service.doc;
     const std::string stack = stack_of(doc.spec);
-    if (settings.find(stack) != nullptr && !doc.spec.labels.contains(kProtectedLabel) &&
+    if (settings.contains(stack) && !doc.spec.labels.contains(kProtectedLabel) &&
         !doc.spec.labels.contains(kOneOffLabel))
       out.push_back(
           {.code = "service_uncovered",
@@ -81,8 +81,9 @@ std::vector<Fault> current_faults(Cluster& cluster, Audience audience, WallTime 
   }
   std::vector<Symptom> others = unattended_symptoms(cluster, now);
   others.insert(others.end(), probed.begin(), probed.end());
-  add_spec_symptoms(cluster, seen.services, others);
-  std::ranges::move(project_symptoms(cluster), std::back_inserter(others));
+  const ClusterView view = view_of(cluster);
+  add_spec_symptoms(view, seen.services, others);
+  std::ranges::move(project_symptoms(view), std::back_inserter(others));
   add_clock_skew(seen.status, others);
 
   std::vector<Fault> faults = seen.faults(others);

@@ -7,9 +7,9 @@
 #include <span>
 #include <vector>
 
-#include "api/health/service_health.h"
 #include "base/json_fwd.h"
 #include "cluster/cluster.h"
+#include "projects/readiness.h"
 #include "report/fault.h"
 
 namespace kith {

@@ -3,11 +3,12 @@
 #include <optional>
 
 #include "api/health/disk_use.h"
-#include "api/health/service_health.h"
-#include "api/projects/project_checks.h"
 #include "base/json.h"
 #include "cluster/cluster_storage.h"
+#include "cluster/cluster_view.h"
 #include "failover/input.h"
+#include "projects/protection_checks.h"
+#include "projects/readiness.h"
 
 namespace kith {
 
@@ -16,7 +17,7 @@ std::string health_json(Cluster& cluster, bool survival, WallTime now) {
   if (cluster.storage() != nullptr) placement.emplace(cluster.storage()->placement());
   auto services = service_health(cluster.services(), cluster.tasks(), cluster.nodes(),
                                  placement ? &*placement : nullptr, now);
-  if (survival && placement) add_survival(services, checked_forecasts(cluster, *placement));
+  if (survival && placement) add_survival(services, checked_forecasts(view_of(cluster)));
   JsonList out;
   for (const ServiceHealth& service : services) out.add(to_json(service));
   return out.finish();

@@ -7,12 +7,12 @@
 #include <span>
 
 #include "api/health/disk_use.h"
-#include "api/health/service_health.h"
 #include "api/health/unattended.h"
 #include "api/native/native_json.h"
-#include "api/service_view.h"
 #include "cluster/cluster_storage.h"
 #include "failover/input.h"
+#include "projects/readiness.h"
+#include "projects/service_view.h"
 
 namespace kith {
 namespace {

@@ -16,11 +16,12 @@
 #include "api/native/native_json.h"
 #include "api/native/public_view.h"
 #include "api/projects/files_api.h"
-#include "api/projects/project_checks.h"
-#include "api/projects/project_status.h"
+#include "api/projects/project_json.h"
 #include "base/json.h"
 #include "base/time_text.h"
 #include "cluster/cluster_storage.h"
+#include "cluster/cluster_view.h"
+#include "projects/protection_checks.h"
 
 namespace kith {
 namespace {
@@ -171,7 +172,7 @@ void NativeApi::metrics(const Call& call) {
   if (cluster_.storage() != nullptr && read_now().mono >= forecasts_until_) {
     refresh_evidence(
         cluster_, [] {}, kEvidenceLasts);  // for the next scrape
-    forecasts_ = checked_forecasts(cluster_, cluster_.storage()->placement());
+    forecasts_ = checked_forecasts(view_of(cluster_));
     forecasts_until_ = read_now().mono + kForecastAge;
   }
   const WallTime now = read_now().wall;
@@ -223,7 +224,7 @@ bool NativeApi::forwarded(const Call& call) {
 void NativeApi::projects(const Call& call) {
   if (forwarded(call)) return;
   refresh_evidence(cluster_, [this, exchange = call.exchange] {
-    exchange->send_json(200, dump(projects_json(cluster_, read_now().wall)));
+    exchange->send_json(200, dump(projects_json(cluster_)));
   });
 }
 

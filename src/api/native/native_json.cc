@@ -6,10 +6,10 @@
 #include "api/native/conflicts_api.h"
 #include "api/native/link_json.h"
 #include "api/registry_auth.h"
-#include "api/service_view.h"
 #include "api/words.h"
 #include "base/json.h"
 #include "base/time_text.h"
+#include "projects/service_view.h"
 #include "state/kinds.h"
 #include "state/voters_doc.h"
 

@@ -3,13 +3,14 @@
 #include <algorithm>
 #include <utility>
 
-#include "api/health/service_health.h"
-#include "api/projects/drill_record.h"
-#include "api/projects/project_checks.h"
-#include "api/projects/project_places.h"
+#include "base/bytes.h"
 #include "cluster/cluster_copies.h"
 #include "cluster/cluster_storage.h"
+#include "cluster/cluster_view.h"
 #include "failover/policy.h"
+#include "projects/drill_record.h"
+#include "projects/protection_checks.h"
+#include "projects/readiness.h"
 #include "state/network_options.h"
 
 namespace kith {
@@ -17,6 +18,13 @@ namespace {
 
 /// Databases and SSH servers ban a client that keeps connecting without logging in.
 constexpr Duration kOpenPortPause = std::chrono::milliseconds(500);
+
+std::vector<ServiceEntry> lasting_services(Cluster& cluster, const std::string& project) {
+  const ClusterView view = view_of(cluster);
+  std::vector<ServiceEntry> out;
+  for (const ServiceEntry* one : project_named(view, project).services) out.push_back(*one);
+  return out;
+}
 
 std::vector<DrillPort> drill_ports(const std::vector<ServiceEntry>& services) {
   std::vector<DrillPort> out;
@@ -80,13 +88,21 @@ std::string move_instead(const Cluster& cluster, const std::string& project, con
 }  // namespace
 
 const CopySet* drilled_set(Cluster& cluster, const std::string& project) {
-  if (cluster.storage() == nullptr) return nullptr;
-  for (const ServiceEntry& service : lasting_services(cluster, project))
-    if (const CopySet* set =
-            cluster.storage()->copies().plan().copy_set_of({service.doc.name, 1, {}});
-        set != nullptr && !set->policy.project.empty())
-      return set;
-  return nullptr;
+  return project_named(view_of(cluster), project).set;
+}
+
+void store_drill(Cluster& cluster, const std::string& project, const Drill& drill,
+                 Cluster::Done done) {
+  const std::string name = drill_config(project);
+  for (const DataEntry& config : cluster.data(DataKind::kConfig))
+    if (config.doc->name == name)
+      return cluster.update_data(DataKind::kConfig, config.doc->id, config.version_index,
+                                 drill_labels(project, drill), std::move(done));
+  cluster.create_data(DataKind::kConfig, name, drill_labels(project, drill),
+                      to_base64(as_bytes(project)), {},
+                      [done = std::move(done)](const Result<std::string>& made) {
+                        done(made ? Status{} : fail(made.error()));
+                      });
 }
 
 Answer<Drill> plan_drill(Cluster& cluster, const std::string& project) {
@@ -107,7 +123,7 @@ Answer<Drill> plan_drill(Cluster& cluster, const std::string& project) {
   if (set.phase != CopySet::Phase::kServing || set.primary != cluster.self())
     return cannot(set.waits ? "it " + set.waits.text()
                             : "it is starting or changing hosts. Try again when that is over");
-  const ProjectChecks checks = check_projects(cluster)[project];
+  const ProjectChecks checks = check_projects(view_of(cluster))[project];
   for (const Objections* list : {&checks.of_services, &checks.of_hosts})
     if (!list->empty()) return cannot(list->front().text);
   if (!checks.of_return.empty())
@@ -165,7 +181,7 @@ void DrillDriver::resume(Drill drill) {
 void DrillDriver::tick() {
   if (editing_) return;
   // The record is gone after `kith eject`, and another host may have begun the next drill.
-  const auto drills = stored_drills(cluster_);
+  const auto drills = stored_drills(cluster_.data(DataKind::kConfig));
   const auto record = drills.find(project_);
   if (record == drills.end() || record->second.id != stored_.id ||
       record->second.home != stored_.home)

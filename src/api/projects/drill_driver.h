@@ -16,6 +16,8 @@ namespace kith {
 [[nodiscard]] Answer<Drill> plan_drill(Cluster& cluster, const std::string& project);
 /// The set that holds a protected project's data; null if there is none.
 [[nodiscard]] const CopySet* drilled_set(Cluster& cluster, const std::string& project);
+void store_drill(Cluster& cluster, const std::string& project, const Drill& drill,
+                 Cluster::Done done);
 
 /// Gathers the facts for one DrillRun, performs its actions and stores its record.
 class DrillDriver : public std::enable_shared_from_this<DrillDriver> {

@@ -4,10 +4,10 @@
 
 #include "api/lookup.h"
 #include "api/projects/drill_driver.h"
-#include "api/projects/drill_record.h"
-#include "api/projects/project_checks.h"
-#include "api/projects/project_places.h"
 #include "base/json.h"
+#include "cluster/cluster_view.h"
+#include "projects/drill_record.h"
+#include "projects/places.h"
 
 namespace kith {
 namespace {
@@ -29,7 +29,7 @@ MovesApi::MovesApi(Loop& loop, Cluster& cluster, Forward forward)
 
 void MovesApi::resume_drills() {
   std::erase_if(drills_, [](const auto& one) { return !one.second->active(); });
-  for (const auto& [project, drill] : stored_drills(cluster_))
+  for (const auto& [project, drill] : stored_drills(cluster_.data(DataKind::kConfig)))
     if (drill.home == cluster_.self() && drill.step != Drill::Step::kDone &&
         !drills_.contains(project) && drills_.size() < kMaxDrills)
       (drills_[project] = std::make_shared<DrillDriver>(loop_, cluster_, project))->resume(drill);
@@ -44,13 +44,13 @@ void MovesApi::begin_drill(const ExchangePtr& exchange) {
   if (project.empty()) return exchange->send_error(400, "name: say which project to drill");
   const auto reply = [this, exchange](const Answer<Drill>& drill) {
     if (!drill) return exchange->send_error(drill.error().status, drill.error().message);
-    exchange->send_json(200, dump(drill_json(*drill, cluster_)));
+    exchange->send_json(200, dump(drill_json(*drill, view_of(cluster_))));
   };
   // A restore can bring back a record with steps left.
   if (!resume_.active()) resume_drills();
-  const auto stored = stored_drills(cluster_);
+  const auto stored = stored_drills(cluster_.data(DataKind::kConfig));
   const auto last = stored.find(project);
-  if (last != stored.end() && drill_runs(last->second, cluster_))
+  if (last != stored.end() && drill_runs(last->second, view_of(cluster_)))
     return last->second.home == cluster_.self() ? reply(last->second)
                                                 : forward_(exchange, last->second.home);
   if (const CopySet* set = drilled_set(cluster_, project);
@@ -66,10 +66,10 @@ void MovesApi::begin_drill(const ExchangePtr& exchange) {
 }
 
 void MovesApi::last_drill(const ExchangePtr& exchange) const {
-  const auto stored = stored_drills(cluster_);
+  const auto stored = stored_drills(cluster_.data(DataKind::kConfig));
   const auto last = stored.find(moves_parameter(exchange, "name"));
-  exchange->send_json(200,
-                      dump(last == stored.end() ? Json() : drill_json(last->second, cluster_)));
+  exchange->send_json(
+      200, dump(last == stored.end() ? Json() : drill_json(last->second, view_of(cluster_))));
 }
 
 void MovesApi::places(const ExchangePtr& exchange) const {
@@ -78,8 +78,9 @@ void MovesApi::places(const ExchangePtr& exchange) const {
   const std::string name = moves_parameter(exchange, "to");
   const auto to = find_node(nodes, name.empty() ? cluster_.self().docker_id() : name);
   if (!to) return exchange->send_error(to.error().status, to.error().message);
-  exchange->send_json(
-      200, dump(project_places(cluster_, moves_parameter(exchange, "name"), (*to)->view)));
+  const ClusterView view = view_of(cluster_);
+  exchange->send_json(200, dump(places_json(project_named(view, moves_parameter(exchange, "name")),
+                                            view, (*to)->view)));
 }
 
 }  // namespace kith

@@ -3,9 +3,9 @@
 #include <functional>
 #include <string>
 
-#include "failover/drill.h"
 #include "io/stream.h"
 #include "io/timer.h"
+#include "projects/drill.h"
 
 namespace kith {
 

@@ -1,25 +1,13 @@
 #include "api/projects/stack_settings.h"
 
-#include <algorithm>
 #include <utility>
+
+#include "projects/project.h"
 
 namespace kith {
 
-std::string stack_of(const ServiceSpec& spec) {
-  const auto label = spec.labels.find(kStackNameLabel);
-  return label == spec.labels.end() ? "" : label->second;
-}
-
-StackSettings::StackSettings(const Cluster& cluster) : cluster_(cluster) {
-  for (const DataEntry& config : cluster.data(DataKind::kConfig)) {
-    const auto stack = config.doc->labels.find(kProtectedStackLabel);
-    if (stack == config.doc->labels.end() ||
-        config.doc->name != protection_config_name(stack->second))
-      continue;
-    if (auto protection = protection_in(config.doc->labels))
-      settings_[stack->second] = std::move(*protection);
-  }
-}
+StackSettings::StackSettings(const Cluster& cluster)
+    : cluster_(cluster), settings_(protection_settings(cluster.data(DataKind::kConfig))) {}
 
 const Protection* StackSettings::find(const std::string& stack) const {
   const auto at = settings_.find(stack);
@@ -30,16 +18,6 @@ void StackSettings::assume(const std::string& stack, Protection protection) {
   settings_[stack] = std::move(protection);
 }
 
-bool StackSettings::witnessed(const std::string& stack) const {
-  const auto member = [](const NodeEntry& node) { return node.view.liveness != Liveness::kLeft; };
-  return std::cmp_greater_equal(std::ranges::count_if(cluster_.nodes(), member),
-                                kHostsForMajority) ||
-         std::ranges::any_of(cluster_.services(), [&](const ServiceEntry& service) {
-           const ServiceSpec& spec = service.doc.spec;
-           return spec.failover == Failover::kMajority && stack_of(spec) == stack;
-         });
-}
-
 Answer<CheckedSpec> StackSettings::apply(Answer<CheckedSpec> checked) const {
   if (!checked || (settings_.empty() && checked->json.find(kProtectedLabel) == std::string::npos))
     return checked;
@@ -47,8 +25,9 @@ Answer<CheckedSpec> StackSettings::apply(Answer<CheckedSpec> checked) const {
   if (!spec) return refuse(400, spec.error().message);
   const std::string stack = stack_of(*spec);
   const Protection* protection = find(stack);
-  const auto json =
-      with_protection(checked->json, protection, protection != nullptr && witnessed(stack));
+  const auto json = with_protection(
+      checked->json, protection,
+      protection != nullptr && is_witnessed(stack, cluster_.nodes(), cluster_.services()));
   if (!json) return refuse(400, json.error().message);
   return *json == checked->json ? checked : check_new_service(*json, {});
 }

@@ -10,21 +10,15 @@
 
 namespace kith {
 
-/// Empty if it is in no stack.
-[[nodiscard]] std::string stack_of(const ServiceSpec& spec);
-
 /// The settings of the protected stacks. Every spec that a client posts passes through them.
 class StackSettings {
  public:
   explicit StackSettings(const Cluster& cluster);
 
-  [[nodiscard]] const std::map<std::string, Protection>& all() const { return settings_; }
   /// Null: it is not protected.
   [[nodiscard]] const Protection* find(const std::string& stack) const;
   /// For a dry run.
   void assume(const std::string& stack, Protection protection);
-  /// Whether `auto` means `majority`. A stack that has it keeps it when a host is removed.
-  [[nodiscard]] bool witnessed(const std::string& stack) const;
 
   /// Passes a refusal on.
   [[nodiscard]] Answer<CheckedSpec> apply(Answer<CheckedSpec> checked) const;

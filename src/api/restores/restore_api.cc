@@ -2,8 +2,7 @@
 
 #include <algorithm>
 
-#include "api/projects/stack_settings.h"
-#include "api/restores/definitions.h"
+#include "api/error.h"
 #include "api/restores/restore_download.h"
 #include "api/snapshots/snapshot_state.h"
 #include "base/json.h"
@@ -11,6 +10,7 @@
 #include "cluster/cluster_storage.h"
 #include "cluster/survey.h"
 #include "io/timer.h"
+#include "snapshots/definitions.h"
 
 namespace kith {
 namespace {
@@ -70,7 +70,7 @@ Result<RestoreSite> restore_site(Cluster& cluster, const std::string& project) {
   site.sets = cluster.storage()->copies().plan().copy_sets;
   site.storage = cluster.storage()->remembered();
   site.copies = cluster.storage()->copies().records();
-  site.witnessed = StackSettings(cluster).witnessed(project);
+  site.witnessed = is_witnessed(project, cluster.nodes(), cluster.services());
   return site;
 }
 

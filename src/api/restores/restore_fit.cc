@@ -2,10 +2,10 @@
 
 #include <algorithm>
 
-#include "api/restores/definitions.h"
 #include "api/restores/restore_plan.h"
 #include "base/json.h"
 #include "placement/constraint.h"
+#include "snapshots/definitions.h"
 #include "state/features.h"
 #include "state/protection.h"
 

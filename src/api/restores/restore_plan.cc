@@ -3,10 +3,10 @@
 #include <algorithm>
 #include <tuple>
 
-#include "api/restores/definitions.h"
 #include "base/size_text.h"
 #include "failover/storage_groups.h"
 #include "placement/constraint.h"
+#include "snapshots/definitions.h"
 #include "state/daily_labels.h"
 #include "state/host_paths.h"
 

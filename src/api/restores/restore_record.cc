@@ -2,9 +2,9 @@
 
 #include <algorithm>
 
-#include "api/restores/definitions.h"
 #include "cluster/cluster.h"
 #include "io/loop.h"
+#include "snapshots/definitions.h"
 #include "snapshots/layout.h"
 #include "state/copies_json.h"
 

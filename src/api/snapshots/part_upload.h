@@ -2,10 +2,10 @@
 
 #include <set>
 
-#include "api/restores/definitions.h"
 #include "api/snapshots/build_export.h"
 #include "cluster/host_calls.h"
 #include "io/timer.h"
+#include "snapshots/definitions.h"
 #include "snapshots/plan.h"
 
 namespace kith {

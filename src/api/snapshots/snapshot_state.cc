@@ -1,10 +1,10 @@
 #include "api/snapshots/snapshot_state.h"
 
-#include "api/restores/definitions.h"
 #include "api/restores/restore_record.h"
 #include "cluster/cluster_storage.h"
 #include "failover/input.h"
 #include "io/time_zones.h"
+#include "snapshots/definitions.h"
 #include "snapshots/label.h"
 #include "state/daily_labels.h"
 

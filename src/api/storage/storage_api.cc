@@ -5,11 +5,12 @@
 
 #include "api/error.h"
 #include "api/filters.h"
-#include "api/projects/protection_plan.h"
+#include "api/projects/project_json.h"
 #include "base/advice.h"
 #include "base/json.h"
 #include "cluster/cluster_copies.h"
 #include "cluster/cluster_storage.h"
+#include "cluster/cluster_view.h"
 #include "failover/input.h"
 #include "failover/outside_writers.h"
 #include "failover/storage_hosts.h"
@@ -149,13 +150,18 @@ void StorageApi::plan(const ExchangePtr& exchange) {
 void StorageApi::plan_protection(const ExchangePtr& exchange) {
   exchange->collect(kMaxBody, [this, exchange](const Bytes& body) {
     if (!admit(exchange)) return;
-    const auto read = ProtectionPlan::read(std::string(as_text(body)), cluster_);
+    const auto read = read_protection_plan(std::string(as_text(body)), cluster_);
     if (!read) return exchange->send_error(read.error().status, read.error().message);
-    survey(read->question(), [exchange, draft = *read](const Survey::Outcome& outcome) mutable {
-      const auto answer = draft.answer(outcome);
-      if (!answer) return exchange->send_error(answer.error().status, answer.error().message);
-      exchange->send_json(200, *answer);
-    });
+    survey(read->question(cluster_.storage()->items_of(read->specs())),
+           [this, exchange, draft = *read](const Survey::Outcome& outcome) mutable {
+             const auto services = cluster_.storage()->preview(draft.specs(), outcome.answers);
+             const auto answer = services ? draft.answer(view_of(cluster_), outcome, *services)
+                                          : fail(services.error());
+             if (!answer)
+               return exchange->send_error(to_api_error(answer.error()).status,
+                                           answer.error().message);
+             exchange->send_json(200, *answer);
+           });
   });
 }
 

@@ -1,4 +1,4 @@
-#include "failover/readiness.h"
+#include "projects/takeover_checks.h"
 
 #include <algorithm>
 #include <utility>

@@ -1,4 +1,4 @@
-#include "failover/standby_check.h"
+#include "projects/standby_check.h"
 
 #include <algorithm>
 #include <array>

@@ -1,15 +1,13 @@
-#include "api/projects/project_places.h"
+#include "projects/places.h"
 
 #include <algorithm>
-#include <set>
+#include <array>
 
 #include "base/json.h"
-#include "cluster/cluster_storage.h"
 #include "engine/plan.h"
 #include "failover/input.h"
 #include "failover/policy.h"
-#include "state/daily_labels.h"
-#include "state/image_pin.h"
+#include "snapshots/definitions.h"
 #include "state/protection.h"
 
 namespace kith {
@@ -17,13 +15,10 @@ namespace {
 
 class PlaceFinder {
  public:
-  PlaceFinder(Cluster& cluster, const NodeId& to)
-      : input_(cluster.storage()->placement()),
-        hosts_(input_.storage),
-        tasks_(cluster.tasks()),
-        to_(to) {}
+  PlaceFinder(const ClusterView& view, const NodeId& to)
+      : input_(*view.placement), hosts_(input_.storage), tasks_(view.tasks), to_(to) {}
 
-  [[nodiscard]] Json describe(const ServiceDoc& doc) const {
+  [[nodiscard]] Place describe(const ServiceDoc& doc) const {
     const ServiceSpec& spec = doc.spec;
     SlotKey slot{doc.name, 1, {}};
     std::set<NodeId> all;
@@ -32,33 +27,33 @@ class PlaceFinder {
     if (is_global(spec)) slot = {doc.name, 0, to_};
     const CopySet* set = input_.plan.copy_set_of(slot);
     const NodeId host = host_of(doc, slot);
-    const auto pin = image_pin_of(doc.spec_json);
     const auto anonymous = anonymous_of(doc, slot);
     const bool spread = is_global(spec) || all.size() > 1 ||
                         (spec.replicas > 1 && input_.plan.group_of(slot).empty() && set == nullptr);
-    return {{"name", doc.name},
-            {"pin", pin ? parse_json(to_json(*pin)).value_or(Json()) : Json()},
-            {"slot", slot.text()},
-            {"host", name_of(host)},
-            {"spread", spread},
-            {"job", is_job(spec)},
-            {"has_data", mounts_data(doc) || !anonymous.empty()},
-            {"movable",
-             spec.mode == ServiceMode::kReplicated && (spec.replicas != 0 || set != nullptr)},
-            {"copied_to", current_standbys(set)},
-            {"state", state_of(set)},
-            {"doubt", doubt_about(host, set)},
-            {"doubted_host", name_of(doubted_host(host, set))},
-            {"binds", binds_of(slot)},
-            {"anonymous", anonymous}};
+    return {
+        .name = doc.name,
+        .pin = image_pin_of(doc.spec_json),
+        .slot = slot,
+        .host = host,
+        .spread = spread,
+        .job = is_job(spec),
+        .has_data = mounts_data(doc) || !anonymous.empty(),
+        .movable = spec.mode == ServiceMode::kReplicated && (spec.replicas != 0 || set != nullptr),
+        .copied_to = current_standbys(set),
+        .state = state_of(set),
+        .doubt = doubt_about(host, set),
+        .doubted_host = doubted_host(host, set),
+        .binds = binds_of(slot),
+        .anonymous = anonymous};
   }
 
- private:
+  /// Also of a host that was removed.
   [[nodiscard]] std::string name_of(const NodeId& node) const {
     const auto host = hosts_.find(node);
     return host ? hosts_.name(*host) : node.none() ? "" : node.docker_id();
   }
 
+ private:
   [[nodiscard]] bool is_up(const NodeId& node) const {
     const auto host = hosts_.find(node);
     return host && hosts_.present(*host);
@@ -116,12 +111,12 @@ class PlaceFinder {
     return out;
   }
 
-  [[nodiscard]] static const char* state_of(const CopySet* set) {
+  [[nodiscard]] static Place::State state_of(const CopySet* set) {
     using enum CopySet::Phase;
     const CopySet::Phase phase = set == nullptr ? kServing : set->phase;
     if (phase == kHandingOver || phase == kPromoting || phase == kArrived || phase == kContested)
-      return "switching";
-    return phase == kCopying ? "copying" : "steady";
+      return Place::State::kSwitching;
+    return phase == kCopying ? Place::State::kCopying : Place::State::kSteady;
   }
 
   [[nodiscard]] NodeId doubted_host(const NodeId& host, const CopySet* set) const {
@@ -169,29 +164,44 @@ class PlaceFinder {
     return any_data ? out : std::set<std::string>{};
   }
 
-  FailoverInput input_;
+  const FailoverInput& input_;
   StorageHosts hosts_;
-  std::vector<TaskRecord> tasks_;
+  const std::vector<TaskRecord>& tasks_;
   NodeId to_;
 };
 
 }  // namespace
 
-std::vector<ServiceEntry> lasting_services(const Cluster& cluster, const std::string& project) {
-  std::vector<ServiceEntry> services = cluster.services();
-  std::erase_if(services, [&](const ServiceEntry& service) {
-    const auto& labels = service.doc.spec.labels;
-    return !labels.contains(kStackNameLabel) || labels.at(kStackNameLabel) != project ||
-           labels.contains(kOneOffLabel);
-  });
-  return services;
+std::vector<Place> places_of(const Project& project, const ClusterView& view, const NodeId& to) {
+  const PlaceFinder finder(view, to);
+  std::vector<Place> out;
+  out.reserve(project.services.size());
+  for (const ServiceEntry* service : project.services) out.push_back(finder.describe(service->doc));
+  return out;
 }
 
-Json project_places(Cluster& cluster, const std::string& project, const NodeView& to) {
-  const PlaceFinder finder(cluster, to.id);
+Json places_json(const Project& project, const ClusterView& view, const NodeView& to) {
+  constexpr std::array kStates = {"steady", "copying", "switching"};
+  const PlaceFinder finder(view, to.id);
   Json services = Json::array();
-  for (const ServiceEntry& service : lasting_services(cluster, project))
-    services.push_back(finder.describe(service.doc));
+  // The services that are in no stack have nothing to do with each other.
+  for (const Place& place :
+       project.name == kClusterProject ? std::vector<Place>() : places_of(project, view, to.id))
+    services.push_back(
+        {{"name", place.name},
+         {"pin", place.pin ? parse_json(to_json(*place.pin)).value_or(Json()) : Json()},
+         {"slot", place.slot.text()},
+         {"host", finder.name_of(place.host)},
+         {"spread", place.spread},
+         {"job", place.job},
+         {"has_data", place.has_data},
+         {"movable", place.movable},
+         {"copied_to", place.copied_to},
+         {"state", kStates.at(static_cast<size_t>(place.state))},
+         {"doubt", place.doubt},
+         {"doubted_host", finder.name_of(place.doubted_host)},
+         {"binds", place.binds},
+         {"anonymous", place.anonymous}});
   return {{"to", to.name}, {"to_id", to.id.docker_id()}, {"services", std::move(services)}};
 }
 

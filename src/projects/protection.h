@@ -9,8 +9,8 @@
 #include <vector>
 
 #include "base/json_fwd.h"
-#include "cluster/cluster.h"
-#include "failover/readiness.h"
+#include "projects/project.h"
+#include "projects/takeover_checks.h"
 #include "state/protection.h"
 
 namespace kith {
@@ -52,11 +52,9 @@ struct ProjectStatus {
   [[nodiscard]] std::string summary() const;
 };
 
-/// By name. Call `refresh_evidence` first. It runs placement once for every host that is up.
-[[nodiscard]] std::vector<ProjectStatus> project_statuses(Cluster& cluster, WallTime now);
+/// By name. It runs placement once for every host that is up.
+[[nodiscard]] std::vector<ProjectStatus> project_statuses(const ClusterView& view);
 
 [[nodiscard]] Json to_json(const ProjectStatus& project);
-/// GET /kith/v1/projects
-[[nodiscard]] Json projects_json(Cluster& cluster, WallTime now);
 
 }  // namespace kith

@@ -1,4 +1,4 @@
-#include "failover/drill.h"
+#include "projects/drill.h"
 
 #include <algorithm>
 #include <cassert>

@@ -6,7 +6,7 @@
 #include <string>
 #include <vector>
 
-#include "cluster/cluster.h"
+#include "report/entries.h"
 
 namespace kith {
 

@@ -1,15 +1,10 @@
-#include "api/projects/project_checks.h"
+#include "projects/protection_checks.h"
 
 #include <algorithm>
 #include <set>
 #include <utility>
 
-#include "api/health/causes.h"
-#include "api/projects/drill_record.h"
-#include "api/projects/stack_settings.h"
-#include "cluster/cluster_copies.h"
-#include "cluster/cluster_storage.h"
-#include "cluster/host_evidence.h"
+#include "projects/drill_record.h"
 #include "state/daily_labels.h"
 
 namespace kith {
@@ -20,18 +15,11 @@ void add_objections(const Objections& more, Objections& out) {
     if (std::ranges::count(out, one.text, &Objection::text) == 0) out.push_back(one);
 }
 
-bool has_standby_sets(Cluster& cluster) {
-  return cluster.storage() != nullptr && !cluster.storage()->copies().plan().copy_sets.empty();
-}
-
 class ProjectChecker {
  public:
-  explicit ProjectChecker(Cluster& cluster)
-      : cluster_(cluster),
-        settings_(cluster),
-        services_(cluster.services()),
-        nodes_(cluster.nodes()) {
-    for (const CopySet& set : cluster.storage()->copies().plan().copy_sets) {
+  explicit ProjectChecker(const ClusterView& view)
+      : view_(view), projects_(all_projects(view)), services_(view.services), nodes_(view.nodes) {
+    for (const CopySet& set : view.copy_sets()) {
       std::set<std::string> stacks;
       for (const ServiceEntry& service : services_)
         if (!set.since.empty() && is_member(set, service) && service.doc.spec.replicas != 0)
@@ -55,8 +43,8 @@ class ProjectChecker {
     for (const Unit& unit : units_) {
       ProjectChecks& checks = out[unit.project];
       const ProjectNeeds needs = needs_of(unit);
-      check_hosts(unit, needs, checks);
-      if (const Protection* setting = settings_.find(unit.project)) {
+      if (view_.evidence) check_hosts(unit, needs, checks);
+      if (const auto& setting = projects_.at(unit.project).setting) {
         checks.of_services = check_services_exist(unit.project, *setting, needs.companions);
         checks.away = away(unit, *setting);
       }
@@ -105,7 +93,7 @@ class ProjectChecker {
   void add_unit(const std::string& project, const CopySet& set) {
     NodeId primary = set.primary;
     if (set.items.empty())
-      for (const TaskRecord& task : cluster_.tasks())
+      for (const TaskRecord& task : view_.tasks)
         if (task.state == TaskState::kRunning && set.has(task.slot)) primary = task.node;
     Unit unit{project, &set};
     for (const NodeEntry& node : nodes_)
@@ -127,16 +115,16 @@ class ProjectChecker {
           (spec.labels.contains(kProtectedLabel) || is_member(*unit.set, service)))
         out.specs.push_back(spec);
     }
-    add_overlays(cluster_, out);
+    add_overlays(view_, out);
     return out;
   }
 
   [[nodiscard]] CheckedHost evidence_of(const NodeEntry& node, Objections& out) const {
-    static const HostEvidence::Entry kUnasked;
-    const HostEvidence::Entry* entry = cluster_.storage()->evidence().find(node.view.id);
+    static const HostAnswer kUnasked;
+    const HostAnswer* entry = view_.evidence(node.view.id);
     if (entry == nullptr) entry = &kUnasked;
     add_objections(
-        check_silence(node.view.name, entry->answered, entry->awaited_since, read_now().mono), out);
+        check_silence(node.view.name, entry->answered, entry->awaited_since, view_.now.mono), out);
     return {node.view.name, entry->answer,
             node.info ? node.info->routes : std::vector<HostRoute>{}};
   }
@@ -168,44 +156,44 @@ class ProjectChecker {
              !set.unfit.contains(node.view.id) && !set.obstacles.contains(node.view.id);
     };
     if (std::ranges::none_of(nodes_, receives)) return {};
-    for (const auto& [project, drill] : stored_drills(cluster_))
-      if (project == unit.project && drill_runs(drill, cluster_)) return {};
+    if (const auto& drill = projects_.at(unit.project).last_drill;
+        drill && drill_runs(*drill, view_))
+      return {};
     return away_warning(unit.project, primary, home);
   }
 
-  Cluster& cluster_;
-  StackSettings settings_;
-  std::vector<ServiceEntry> services_;
-  std::vector<NodeEntry> nodes_;
+  const ClusterView& view_;
+  std::map<std::string, Project> projects_;
+  const std::vector<ServiceEntry>& services_;
+  const std::vector<NodeEntry>& nodes_;
   std::vector<Unit> units_;
 };
 
 }  // namespace
 
-void refresh_evidence(Cluster& cluster, std::function<void()> done, Duration age) {
-  if (!has_standby_sets(cluster)) return done();
-  cluster.storage()->evidence().refresh(ProjectChecker(cluster).hosts(), age, std::move(done));
+std::set<NodeId> checked_hosts(const ClusterView& view) {
+  return ProjectChecker(view).hosts();
 }
 
-std::map<std::string, ProjectChecks> check_projects(Cluster& cluster) {
-  if (!has_standby_sets(cluster)) return {};
-  return ProjectChecker(cluster).run();
+std::map<std::string, ProjectChecks> check_projects(const ClusterView& view) {
+  if (view.copy_sets().empty()) return {};
+  return ProjectChecker(view).run();
 }
 
-Forecasts checked_forecasts(Cluster& cluster, const FailoverInput& placement) {
-  Forecasts out = forecast_services(placement);
-  if (has_standby_sets(cluster)) ProjectChecker(cluster).doubt(out);
+Forecasts checked_forecasts(const ClusterView& view) {
+  Forecasts out = forecast_services(*view.placement);
+  if (!view.copy_sets().empty()) ProjectChecker(view).doubt(out);
   return out;
 }
 
-std::vector<Symptom> project_symptoms(Cluster& cluster) {
+std::vector<Symptom> project_symptoms(const ClusterView& view) {
   const auto has_own_fault = [&](const std::string& host) {
-    return !host.empty() && std::ranges::none_of(cluster.nodes(), [&](const NodeEntry& node) {
+    return !host.empty() && std::ranges::none_of(view.nodes, [&](const NodeEntry& node) {
       return node.view.name == host && !has_failed(node.view);
     });
   };
   std::vector<Symptom> out;
-  for (const auto& [name, checks] : check_projects(cluster)) {
+  for (const auto& [name, checks] : check_projects(view)) {
     for (const Objections* list : {&checks.of_services, &checks.of_hosts})
       for (const Objection& one : *list)
         if (!one.passing && !has_own_fault(one.host))
@@ -221,8 +209,8 @@ std::vector<Symptom> project_symptoms(Cluster& cluster) {
   return out;
 }
 
-void add_overlays(const Cluster& cluster, ProjectNeeds& needs) {
-  for (const NetworkEntry& network : cluster.networks())
+void add_overlays(const ClusterView& view, ProjectNeeds& needs) {
+  for (const NetworkEntry& network : view.networks)
     for (const ServiceSpec& spec : needs.specs)
       if (!network.doc.lan &&
           std::ranges::count(spec.networks, network.doc.id, &NetworkRef::target) != 0)

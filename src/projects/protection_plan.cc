@@ -1,17 +1,14 @@
-#include "api/projects/protection_plan.h"
+#include "projects/protection_plan.h"
 
 #include <algorithm>
 #include <array>
 #include <tuple>
 #include <utility>
 
-#include "api/projects/project_checks.h"
-#include "api/projects/stack_settings.h"
 #include "base/json.h"
-#include "cluster/cluster_copies.h"
-#include "cluster/cluster_storage.h"
 #include "failover/input.h"
 #include "failover/policy.h"
+#include "projects/protection_checks.h"
 
 namespace kith {
 namespace {
@@ -30,7 +27,8 @@ bool is_project_member(const ServiceSpec& spec) {
 Json mount_json(const ProjectMount& mount) {
   constexpr std::array kRoles = {"copied", "project_file", "per_host", "excluded", "too_broad"};
   const bool shared = mount.shared() && mount.role != MountRole::kExcluded;
-  Json out = to_json(mount.item);
+  constexpr std::array kKinds = {"volume", "bind", "network"};
+  Json out = {{"type", kKinds.at(static_cast<size_t>(mount.item.kind))}, {"name", mount.item.name}};
   out.update({{"shown", mount.shown},
               {"role", shared ? "shared" : kRoles.at(static_cast<size_t>(mount.role))},
               {"bytes", mount.facts.bytes},
@@ -40,38 +38,29 @@ Json mount_json(const ProjectMount& mount) {
 
 }  // namespace
 
-Answer<ProtectionPlan> ProtectionPlan::read(const std::string& body, Cluster& cluster) {
-  const auto posted = parse_json(body);
-  if (!posted) return refuse(400, posted.error().message);
-  auto setting = protection_from_json(text_of(member(*posted, "setting")));
-  if (!setting) return refuse(400, setting.error().message);
-  const Json* specs = member(*posted, "specs");
-  if (specs == nullptr || !specs->is_array() || specs->empty())
-    return refuse(400, "specs: must be a list of service specs, each as a string");
-  ProtectionPlan plan(cluster);
-  plan.name_ = text_of(member(*posted, "name"));
-  plan.setting_ = *setting;
-  plan.failover_ = setting->failover != "auto"                    ? setting->failover
-                   : StackSettings(cluster).witnessed(plan.name_) ? "majority"
-                                                                  : "manual";
-  // The forecast is to show what a promotion would find, whoever makes it.
-  setting->failover = plan.failover_ == "manual" ? "eager" : plan.failover_;
-  for (const Json& one : *specs) {
-    const auto checked = check_new_service(text_of(&one), {});
-    if (!checked) return tl::unexpected(checked.error());
-    const auto json = with_protection(checked->json, &*setting, true);
-    if (!json) return refuse(400, json.error().message);
-    auto spec = parse_service_spec(*json);
-    if (!spec) return refuse(400, spec.error().message);
-    plan.add_mounts(*spec, *json);
-    plan.spec_texts_.push_back(*json);
-    plan.specs_.push_back(std::move(*spec));
-  }
-  if (const Json* sizes = member(*posted, "sizes"); sizes != nullptr && sizes->is_object())
-    for (const auto& [item, bytes] : sizes->items())
-      if (bytes.is_number_integer())
-        plan.sizes_[item] = std::clamp<int64_t>(bytes.get<int64_t>(), 0, int64_t{1} << 50);
-  return plan;
+ProtectionPlan::ProtectionPlan(std::string name, Protection setting,
+                               std::map<std::string, int64_t> sizes, const ClusterView& view)
+    : name_(std::move(name)),
+      setting_(std::move(setting)),
+      failover_(setting_.failover != "auto"                      ? setting_.failover
+                : is_witnessed(name_, view.nodes, view.services) ? "majority"
+                                                                 : "manual"),
+      sizes_(std::move(sizes)) {}
+
+Protection ProtectionPlan::assumed_setting() const {
+  Protection out = setting_;
+  out.failover = failover_ == "manual" ? "eager" : failover_;
+  return out;
+}
+
+Status ProtectionPlan::add_service(const std::string& spec_json,
+                                   const std::vector<StorageItem>& items, const ClusterView& view) {
+  auto spec = parse_service_spec(spec_json);
+  if (!spec) return fail(spec.error());
+  add_mounts(*spec, items, view);
+  spec_texts_.push_back(spec_json);
+  specs_.push_back(std::move(*spec));
+  return {};
 }
 
 std::string ProtectionPlan::shown_path(const std::string& path) const {
@@ -79,7 +68,8 @@ std::string ProtectionPlan::shown_path(const std::string& path) const {
   return folder.size() > 1 && path_within(path, folder) ? "." + path.substr(folder.size()) : path;
 }
 
-void ProtectionPlan::add_mounts(const ServiceSpec& spec, const std::string& spec_json) {
+void ProtectionPlan::add_mounts(const ServiceSpec& spec, const std::vector<StorageItem>& items,
+                                const ClusterView& view) {
   using enum StorageItem::Kind;
   const Coverage coverage = coverage_of(spec.labels).value_or(Coverage{});
   const std::string service =
@@ -101,8 +91,9 @@ void ProtectionPlan::add_mounts(const ServiceSpec& spec, const std::string& spec
     } else if (!bound) {
       std::string name =
           source.empty() ? docker_id_from(as_bytes(spec.name + mount.target)) : source;
-      for (const TaskRecord& task : source.empty() ? cluster_->tasks() : std::vector<TaskRecord>{})
-        if (task.slot.service == spec.name && task.anonymous_names.contains(mount.target))
+      for (const TaskRecord& task : view.tasks)
+        if (source.empty() && task.slot.service == spec.name &&
+            task.anonymous_names.contains(mount.target))
           name = task.anonymous_names.at(mount.target);
       add({{kVolume, name},
            anonymous_source(source) ? service + ":" + mount.target : source,
@@ -115,32 +106,29 @@ void ProtectionPlan::add_mounts(const ServiceSpec& spec, const std::string& spec
                           ", which cannot be copied for it. Remove its deploy.mode" +
                           (source.empty() ? "" : ", or add --exclude " + shown_path(source)));
   }
-  for (const StorageItem& item : cluster_->storage()->items_of({&spec_json, 1}))
+  for (const StorageItem& item : items)
     if (item.kind != kVolume) add({item, item.text(), service, MountRole::kHosts});
 }
 
-StorageQuestion ProtectionPlan::question() const {
-  StorageQuestion out{.items = cluster_->storage()->items_of(spec_texts_),
-                      .measure = true,
-                      .users = true,
-                      .host = true};
+StorageQuestion ProtectionPlan::question(std::vector<StorageItem> items) const {
+  StorageQuestion out{.items = std::move(items), .measure = true, .users = true, .host = true};
   for (const ProjectMount& mount : mounts_)
     if (mount.copied() && std::ranges::count(out.items, mount.item) == 0)
       out.items.push_back(mount.item);
   return out;
 }
 
-DataHost ProtectionPlan::host_of(const NodeView& node, const Survey::Outcome& survey) const {
+DataHost ProtectionPlan::host_of(const NodeView& node, const SurveyOutcome& survey) const {
   DataHost out{node.name, node.engine.architecture};
   if (survey.answers.contains(node.id)) out.items = survey.answers.at(node.id).items;
-  const auto& records = cluster_->storage()->copies().records();
-  if (records.contains(node.id))
-    for (const auto& [item, record] : records.at(node.id)->copies) out.copies.push_back(item);
+  for (const StorageView::Host& host : view_->placement->storage.hosts)
+    if (host.id == node.id && host.copies != nullptr)
+      for (const auto& [item, record] : host.copies->copies) out.copies.push_back(item);
   return out;
 }
 
 void ProtectionPlan::check_services(const NodeView& primary) {
-  const std::vector<TaskRecord> tasks = cluster_->tasks();
+  const std::vector<TaskRecord>& tasks = view_->tasks;
   for (const ServiceSpec& spec : specs_) {
     const bool has_volume = std::ranges::any_of(spec.mounts, [](const MountSpec& mount) {
       return mount.type == "volume" && mount.driver_options.empty();
@@ -172,10 +160,10 @@ void ProtectionPlan::complete_needs(const std::set<std::string>& sharing) {
   needs_.name = name_;
   needs_.specs = specs_;
   needs_.planned = true;
-  add_overlays(*cluster_, needs_);
+  add_overlays(*view_, needs_);
   for (const ProjectMount& mount : mounts_)
     if (mount.copied()) needs_.copied.push_back(mount.item);
-  for (const ServiceEntry& service : cluster_->services()) {
+  for (const ServiceEntry& service : view_->services) {
     const std::string stack = stack_of(service.doc.spec);
     if (stack == name_) needs_.planned = false;
     if (stack == name_ || sharing.contains(stack.empty() ? service.doc.name : stack))
@@ -185,11 +173,11 @@ void ProtectionPlan::complete_needs(const std::set<std::string>& sharing) {
 
 std::vector<std::string> ProtectionPlan::refusals_of(const NodeView& primary,
                                                      const NodeView& standby,
-                                                     const Survey::Outcome& survey) const {
+                                                     const SurveyOutcome& survey) const {
   Objections objections;
   if (survey.answers.contains(primary.id)) {
     CheckedHost there{standby.name, survey.answers.at(standby.id)};
-    for (const NodeEntry& node : cluster_->nodes())
+    for (const NodeEntry& node : view_->nodes)
       if (node.view.id == standby.id && node.info) there.routes = node.info->routes;
     objections = check_takeover(needs_, {primary.name, survey.answers.at(primary.id)}, there);
   }
@@ -203,8 +191,8 @@ std::vector<std::string> ProtectionPlan::refusals_of(const NodeView& primary,
   return out;
 }
 
-DataHost ProtectionPlan::choose_standby(const NodeView& primary, const Survey::Outcome& survey) {
-  const FailoverInput placement = cluster_->storage()->placement();
+DataHost ProtectionPlan::choose_standby(const NodeView& primary, const SurveyOutcome& survey) {
+  const FailoverInput& placement = *view_->placement;
   const StorageHosts hosts(placement.storage);
   struct Candidate {
     DataHost host;
@@ -258,7 +246,7 @@ DataHost ProtectionPlan::choose_standby(const NodeView& primary, const Survey::O
 
 std::set<std::string> ProtectionPlan::sharing_stacks() {
   std::set<std::string> out;
-  const FailoverInput placement = cluster_->storage()->placement();
+  const FailoverInput& placement = *view_->placement;
   for (const StorageView::Service& service : placement.storage.services) {
     const std::string stack = stack_of(service.doc->spec);
     if (stack == name_ || is_global(service.doc->spec)) continue;
@@ -273,17 +261,16 @@ std::set<std::string> ProtectionPlan::sharing_stacks() {
   return out;
 }
 
-Answer<std::string> ProtectionPlan::answer(const Survey::Outcome& survey) {
-  const auto services = cluster_->storage()->preview(spec_texts_, survey.answers);
-  if (!services) return tl::unexpected(to_api_error(services.error()));
-  NodeId home = cluster_->self();
+Result<std::string> ProtectionPlan::answer(const ClusterView& view, const SurveyOutcome& survey,
+                                           const std::vector<ServicePreview>& services) {
+  view_ = &view;
+  NodeId home = view.self;
   for (size_t i = 0; i < specs_.size(); ++i)
-    if (is_project_member(specs_[i]) && !(*services)[i].hosts.empty())
-      home = (*services)[i].hosts.front();
-  const std::vector<NodeEntry> nodes = cluster_->nodes();
-  const auto node =
-      std::ranges::find(nodes, home, [](const NodeEntry& one) { return one.view.id; });
-  if (node == nodes.end()) return refuse(503, "this host has not joined its cluster yet");
+    if (is_project_member(specs_[i]) && !services[i].hosts.empty())
+      home = services[i].hosts.front();
+  const NodeEntry* node = view.node(home);
+  if (node == nullptr)
+    return fail(ErrorCode::kUnavailable, "this host has not joined its cluster yet");
   DataHost primary = host_of(node->view, survey);
   for (ProjectMount& mount : mounts_) {
     mount.facts = primary.items[mount.item];
@@ -309,7 +296,7 @@ Answer<std::string> ProtectionPlan::answer(const Survey::Outcome& survey) {
   const DataHost standby = choose_standby(node->view, survey);
   // One of two stacks that share data has to be the first, and cannot fail over alone.
   if (refusals_.empty() && sharing.empty()) {
-    for (const ServicePreview& service : *services)
+    for (const ServicePreview& service : services)
       if (!service.waits.empty() && !service.storage_fault)
         refusals_.push_back(service.name + " cannot start: " + service.waits);
       else if (service.survival == "no" || service.survival == "loses_data")
@@ -319,7 +306,7 @@ Answer<std::string> ProtectionPlan::answer(const Survey::Outcome& survey) {
   Json mounts = Json::array();
   for (const ProjectMount& mount : mounts_) mounts.push_back(mount_json(mount));
   Json witnesses = Json::array();
-  for (const NodeEntry& one : nodes)
+  for (const NodeEntry& one : view.nodes)
     if (is_reachable(one.view) && one.view.id != home && one.view.name != standby.name)
       witnesses.push_back(one.view.name);
   return dump({{"primary", primary.name},

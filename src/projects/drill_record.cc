@@ -1,4 +1,4 @@
-#include "api/projects/drill_record.h"
+#include "projects/drill_record.h"
 
 #include <algorithm>
 #include <array>
@@ -6,7 +6,6 @@
 
 #include "base/bytes.h"
 #include "base/json.h"
-#include "failover/policy.h"
 
 namespace kith {
 namespace {
@@ -15,10 +14,6 @@ constexpr const char* kDrillLabel = "io.kith.drill";
 constexpr std::array<std::string_view, 5> kDrillSteps = {"leaving", "checking_standby", "returning",
                                                          "checking_home", "done"};
 constexpr std::array<std::string_view, 4> kPortAnswers = {"closed", "accepts", "speaks", "serves"};
-
-std::string drill_config(const std::string& project) {
-  return "kith-drill-" + docker_id_from(as_bytes(project));
-}
 
 Json drill_fields(const Drill& drill) {
   const auto in_ms = [](const std::optional<Duration>& time) {
@@ -113,9 +108,13 @@ std::string drill_summary(const Drill& drill) {
 
 }  // namespace
 
-std::map<std::string, Drill> stored_drills(const Cluster& cluster) {
+std::string drill_config(const std::string& project) {
+  return "kith-drill-" + docker_id_from(as_bytes(project));
+}
+
+std::map<std::string, Drill> stored_drills(std::span<const DataEntry> configs) {
   std::map<std::string, Drill> out;
-  for (const DataEntry& config : cluster.data(DataKind::kConfig)) {
+  for (const DataEntry& config : configs) {
     const auto& labels = config.doc->labels;
     if (!labels.contains(kDrillOfLabel) || !labels.contains(kDrillLabel) ||
         config.doc->name != drill_config(labels.at(kDrillOfLabel)))
@@ -126,33 +125,19 @@ std::map<std::string, Drill> stored_drills(const Cluster& cluster) {
   return out;
 }
 
-void store_drill(Cluster& cluster, const std::string& project, const Drill& drill,
-                 Cluster::Done done) {
+std::map<std::string, std::string> drill_labels(const std::string& project, const Drill& drill) {
   Json fields = drill_fields(drill);
   fields.update({{"from_id", drill.home.hex()}, {"to_id", drill.standby.hex()}});
-  const std::map<std::string, std::string> labels = {{kDrillOfLabel, project},
-                                                     {kDrillLabel, dump(fields)}};
-  const std::string name = drill_config(project);
-  for (const DataEntry& config : cluster.data(DataKind::kConfig))
-    if (config.doc->name == name)
-      return cluster.update_data(DataKind::kConfig, config.doc->id, config.version_index, labels,
-                                 std::move(done));
-  cluster.create_data(DataKind::kConfig, name, labels, to_base64(as_bytes(project)), {},
-                      [done = std::move(done)](const Result<std::string>& made) {
-                        done(made ? Status{} : fail(made.error()));
-                      });
+  return {{kDrillOfLabel, project}, {kDrillLabel, dump(fields)}};
 }
 
-bool drill_runs(const Drill& drill, const Cluster& cluster) {
-  return drill.step != Drill::Step::kDone &&
-         std::ranges::any_of(cluster.nodes(), [&](const NodeEntry& node) {
-           return node.view.id == drill.home && is_reachable(node.view);
-         });
+bool drill_runs(const Drill& drill, const ClusterView& view) {
+  return drill.step != Drill::Step::kDone && view.reaches(drill.home);
 }
 
-Json drill_json(const Drill& drill, const Cluster& cluster) {
+Json drill_json(const Drill& drill, const ClusterView& view) {
   Drill shown = drill;
-  const bool runs = drill_runs(drill, cluster);
+  const bool runs = drill_runs(drill, view);
   if (!runs && drill.step != Drill::Step::kDone) {
     shown.step = Drill::Step::kDone;
     shown.ended = drill.started;

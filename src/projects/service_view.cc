@@ -1,4 +1,4 @@
-#include "api/service_view.h"
+#include "projects/service_view.h"
 
 #include <algorithm>
 #include <map>

@@ -1,4 +1,4 @@
-#include "api/restores/definitions.h"
+#include "snapshots/definitions.h"
 
 #include <algorithm>
 #include <set>

@@ -1,38 +1,28 @@
-#include "api/projects/project_status.h"
+#include "projects/protection.h"
 
 #include <algorithm>
 #include <array>
 #include <map>
 #include <utility>
 
-#include "api/health/causes.h"
-#include "api/health/service_health.h"
-#include "api/health/unattended.h"
-#include "api/projects/drill_record.h"
-#include "api/projects/project_checks.h"
-#include "api/projects/stack_settings.h"
 #include "base/json.h"
-#include "cluster/cluster_copies.h"
-#include "cluster/cluster_storage.h"
 #include "failover/next_step.h"
-#include "state/daily_labels.h"
+#include "projects/protection_checks.h"
+#include "snapshots/definitions.h"
 
 namespace kith {
 namespace {
 
 class ProjectJudge {
  public:
-  ProjectJudge(Cluster& cluster, WallTime now)
-      : settings_(cluster),
-        services_(cluster.services()),
-        nodes_(cluster.nodes()),
-        report_(cluster.status()),
-        storage_(cluster.storage()),
-        checks_(check_projects(cluster)) {
-    std::optional<FailoverInput> placement;
-    if (storage_ != nullptr) placement.emplace(storage_->placement());
-    health_ =
-        service_health(services_, cluster.tasks(), nodes_, placement ? &*placement : nullptr, now);
+  explicit ProjectJudge(const ClusterView& view)
+      : view_(view),
+        services_(view.services),
+        report_(view.status()),
+        checks_(check_projects(view)) {
+    std::optional<FailoverInput> placement = view.placement;
+    health_ = service_health(services_, view.tasks, view.nodes, placement ? &*placement : nullptr,
+                             view.now.wall);
     if (!placement || placement->plan.copy_sets.empty()) return;
     // Each start waits a moment for the hosts to look at their storage.
     for (ServiceHealth& service : health_)
@@ -46,23 +36,22 @@ class ProjectJudge {
   }
 
   [[nodiscard]] std::vector<ProjectStatus> all() const {
-    std::map<std::string, std::vector<size_t>> stacks;
-    for (const auto& [name, setting] : settings_.all()) stacks[name];
-    for (size_t i = 0; i < services_.size(); ++i)
-      if (!health_[i].stack.empty() && !services_[i].doc.spec.labels.contains(kOneOffLabel))
-        stacks[health_[i].stack].push_back(i);
     std::vector<ProjectStatus> out;
-    out.reserve(stacks.size());
-    for (const auto& [name, members] : stacks) out.push_back(judge(name, members));
+    for (const auto& [name, project] : all_projects(view_))
+      if (name != kClusterProject && (project.setting || !project.services.empty()))
+        out.push_back(judge(project));
     return out;
   }
 
  private:
   /// Each kind of objection is left out while there is one that may cause it.
-  [[nodiscard]] ProjectStatus judge(const std::string& name,
-                                    const std::vector<size_t>& members) const {
-    ProjectStatus out{name};
-    if (const Protection* setting = settings_.find(name)) out.setting = *setting;
+  [[nodiscard]] ProjectStatus judge(const Project& project) const {
+    const std::string& name = project.name;
+    ProjectStatus out{.name = name, .setting = project.setting};
+    std::vector<size_t> members;
+    members.reserve(project.services.size());
+    for (const ServiceEntry* service : project.services)
+      members.push_back(service - services_.data());
     for (const size_t i : members) describe_service(services_[i].doc.spec, out);
     for (const CopySet& set : sets_)
       if (!set.since.empty() && std::ranges::any_of(set.members, [&](const SlotKey& member) {
@@ -113,21 +102,15 @@ class ProjectJudge {
         out.ports.insert(port.published);
   }
 
-  [[nodiscard]] std::string name_of(const NodeId& id) const {
-    for (const NodeEntry& node : nodes_)
-      if (node.view.id == id) return node.view.name;
-    return id.none() ? "" : id.docker_id();
-  }
-
   void describe_set(const CopySet& set, ProjectStatus& out) const {
     if (out.failover != "manual")
       out.failover = set.leased() ? "majority" : set.fails_over() ? "eager" : "manual";
     out.slot = set.name();
-    out.primary = name_of(set.primary);
+    out.primary = view_.name_of(set.primary);
     out.standbys.clear();
     for (const auto& [node, state] : set.record.standbys) {
-      out.standbys.push_back(name_of(node));
-      const CopyLink* link = link_to(storage_->copies().copier(), set, node);
+      out.standbys.push_back(view_.name_of(node));
+      const CopyLink* link = view_.copier == nullptr ? nullptr : link_to(*view_.copier, set, node);
       if (link != nullptr && link->sends && link->current_at == Instant::min() &&
           link->error.empty() && link->total_bytes > 0)
         out.copying = {std::min(link->read_bytes, link->total_bytes), link->total_bytes};
@@ -185,11 +168,9 @@ class ProjectJudge {
             {"address_not_held", "no host holds " + out.address + ". `kith status` says why"});
   }
 
-  StackSettings settings_;
-  std::vector<ServiceEntry> services_;
-  std::vector<NodeEntry> nodes_;
+  const ClusterView& view_;
+  const std::vector<ServiceEntry>& services_;
   StatusReport report_;
-  ClusterStorage* storage_;
   std::map<std::string, ProjectChecks> checks_;
   std::vector<ServiceHealth> health_;  ///< in the order of `services_`
   std::span<const CopySet> sets_;
@@ -230,8 +211,8 @@ std::string ProjectStatus::summary() const {
   return "is stopped";
 }
 
-std::vector<ProjectStatus> project_statuses(Cluster& cluster, WallTime now) {
-  return ProjectJudge(cluster, now).all();
+std::vector<ProjectStatus> project_statuses(const ClusterView& view) {
+  return ProjectJudge(view).all();
 }
 
 Json to_json(const ProjectStatus& project) {
@@ -262,28 +243,6 @@ Json to_json(const ProjectStatus& project) {
   if (project.copying)
     out["copying"] = {{"read_bytes", project.copying->read_bytes},
                       {"total_bytes", project.copying->total_bytes}};
-  return out;
-}
-
-Json projects_json(Cluster& cluster, WallTime now) {
-  const std::vector<NodeEntry> nodes = cluster.nodes();
-  const auto self = std::ranges::find_if(nodes, &NodeEntry::self);
-  Json out = Json::array();
-  const bool voters_ready = std::ranges::none_of(nodes, [](const NodeEntry& node) {
-    return node.view.liveness == Liveness::kAlive && node.info && node.info->silent_voter;
-  });
-  const std::map<std::string, Drill> drills = stored_drills(cluster);
-  const auto drill_of = [&](const std::string& name) {
-    return drills.contains(name) ? drill_json(drills.at(name), cluster) : Json();
-  };
-  const Unattended unattended = unattended_state(cluster, now);
-  for (const ProjectStatus& project : project_statuses(cluster, now)) {
-    out.emplace_back(to_json(project))
-        .update({{"seen_from", self == nodes.end() ? "" : self->view.name},
-                 {"drill", drill_of(project.name)},
-                 {"voters_ready", voters_ready}});
-    out.back().update(unattended_project_json(unattended, project.name));
-  }
   return out;
 }
 

@@ -74,4 +74,9 @@ void add_survival(std::span<ServiceHealth> services, Forecasts forecasts);
 
 [[nodiscard]] Json to_json(const ServiceHealth& health);
 
+/// The host or its Docker is down.
+[[nodiscard]] bool has_failed(const NodeView& host);
+/// It needs nobody's help, like a first copy.
+[[nodiscard]] bool ends_by_itself(const Reason& reason);
+
 }  // namespace kith

@@ -1,4 +1,4 @@
-#include "api/health/service_health.h"
+#include "projects/readiness.h"
 
 #include <algorithm>
 #include <array>
@@ -7,13 +7,13 @@
 #include <set>
 #include <utility>
 
-#include "api/service_view.h"
 #include "base/json.h"
 #include "base/size_text.h"
 #include "engine/plan.h"
 #include "engine/task.h"
 #include "failover/policy.h"
 #include "overlay/plan/floating.h"
+#include "projects/service_view.h"
 #include "state/daily_labels.h"
 
 namespace kith {
@@ -413,6 +413,17 @@ void add_survival(std::span<ServiceHealth> services, Forecasts forecasts) {
   for (ServiceHealth& service : services)
     if (const auto at = forecasts.find(service.name); at != forecasts.end() && service.running != 0)
       service.forecast = std::move(at->second);
+}
+
+bool has_failed(const NodeView& host) {
+  return !is_reachable(host) || (host.engine.present && !host.engine.up);
+}
+
+bool ends_by_itself(const Reason& reason) {
+  using enum ReasonCode;
+  constexpr std::array kCodes = {kNoStandby,        kStandbyIncomplete, kStorageUnchecked,
+                                 kImageUnconfirmed, kVoterRestarted,    kPolicyChanging};
+  return reason.passing() || std::ranges::count(kCodes, reason.code) != 0;
 }
 
 Json to_json(const ServiceHealth& health) {

@@ -1,0 +1,36 @@
+#include "cluster/cluster_view.h"
+
+#include <utility>
+
+#include "cluster/cluster_copies.h"
+#include "cluster/cluster_storage.h"
+#include "cluster/host_evidence.h"
+#include "projects/protection_checks.h"
+
+namespace kith {
+
+ClusterView view_of(Cluster& cluster) {
+  ClusterView out{.self = cluster.self(),
+                  .now = read_now(),
+                  .nodes = cluster.nodes(),
+                  .services = cluster.services(),
+                  .tasks = cluster.tasks(),
+                  .configs = cluster.data(DataKind::kConfig),
+                  .networks = cluster.networks(),
+                  .status = [&cluster] { return cluster.status(); }};
+  if (ClusterStorage* storage = cluster.storage()) {
+    out.placement.emplace(storage->placement());
+    out.copier = &storage->copies().copier();
+    out.evidence = [storage](const NodeId& host) { return storage->evidence().find(host); };
+  }
+  return out;
+}
+
+void refresh_evidence(Cluster& cluster, std::function<void()> done, Duration age) {
+  if (cluster.storage() == nullptr || cluster.storage()->copies().plan().copy_sets.empty())
+    return done();
+  const std::set<NodeId> hosts = checked_hosts(view_of(cluster));
+  cluster.storage()->evidence().refresh(hosts, age, std::move(done));
+}
+
+}  // namespace kith

@@ -1,0 +1,7 @@
+projects_lib = static_library('projects',
+  files('drill.cc', 'drill_record.cc', 'places.cc', 'project.cc', 'protection.cc', 'protection_checks.cc', 'protection_plan.cc',
+        'readiness.cc', 'service_view.cc', 'standby_check.cc', 'takeover_checks.cc'),
+  include_directories: inc, implicit_include_directories: false, override_options: light + unoptimized,
+  dependencies: [base_json])
+projects = declare_dependency(link_with: projects_lib, include_directories: inc,
+  dependencies: [base_json, state, placement, failover, plan, overlay_plan, snapshots])
