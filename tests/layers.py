@@ -35,6 +35,11 @@ MAY_INCLUDE = {
     "cli": {"base", "io", "projects", "cluster", "api", "compose", "volumes"} | UNATTENDED,
     "agent": EVERYTHING | {"cli", "dashboard", "node", "volumes"},
 }
+# What a feature's driver may include beside what its core may.
+FEATURE_DRIVERS = {
+    "alerts/delivery": {"io", "projects", "cluster"},
+    "snapshots/restic": {"io", "engine", "projects", "cluster"},
+}
 
 # The words that placement shares with both.
 SINGLE = {("engine", '#include "placement/view.h"'), ("overlay", '#include "placement/view.h"')}
@@ -52,6 +57,7 @@ CORES = ("gossip", "lease", "membership", "placement", "failover", "engine", "ov
 DRIVERS = {"state/persist.cc", "state/persist.h"}
 WORLD = re.compile(r'#include <(uv\.h|thread|mutex|fstream|iostream|random|filesystem|spdlog/.*|sys/socket\.h|unistd\.h)>'
                    r'|#include "(io|engine/(docker|guard)|overlay/(?!plan|dns/dns_(feed|zone)))/?'
+                   rf'|#include "({"|".join(FEATURE_DRIVERS)})/'
                    r"|_clock::now\(|\brand\(\)|\bgetenv\(")
 INCLUDE = re.compile(r'^\s*#include "([^"/]+)/')
 # These ask src/failover, and do not judge a policy themselves.
@@ -93,6 +99,7 @@ def main():
             wrong += 1
             continue
         for where, _, files in os.walk(top):
+            allowed = MAY_INCLUDE[folder] | {folder} | FEATURE_DRIVERS.get(os.path.relpath(where, SRC), set())
             for name in sorted(files):
                 if not name.endswith((".h", ".cc")):
                     continue
@@ -104,7 +111,7 @@ def main():
                         if (folder, line.strip()) in SINGLE:
                             continue
                         include = INCLUDE.match(line)
-                        if include and include[1] in MAY_INCLUDE and include[1] not in MAY_INCLUDE[folder] | {folder}:
+                        if include and include[1] in MAY_INCLUDE and include[1] not in allowed:
                             print(f"{at}: {folder} may not include {include[1]}")
                             wrong += 1
                         if folder == "node" and (fault := node_fault(os.path.relpath(path, top), line.split("//")[0])):

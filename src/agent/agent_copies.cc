@@ -2,7 +2,7 @@
 
 #include <utility>
 
-#include "api/restores/restore_record.h"
+#include "snapshots/restore_record.h"
 #include "state/action_record.h"
 
 namespace kith {

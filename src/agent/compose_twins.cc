@@ -72,9 +72,10 @@ void ComposeTwins::event(const std::string& line) {
   if (!spec || stack_of(*spec) != label("project")) return;
   const bool created = text_of(member(json, "Action")) == "create";
   const Coverage coverage = coverage_of(spec->labels).value_or(Coverage{});
-  const StackSettings settings(cluster_);
-  if (const Protection* setting = settings.find(label("project"));
-      setting != nullptr && coverage.member && setting->directory == label("project.working_dir"))
+  const auto settings = protection_settings(cluster_.data(DataKind::kConfig));
+  if (const auto setting = settings.find(label("project"));
+      setting != settings.end() && coverage.member &&
+      setting->second.directory == label("project.working_dir"))
     return end(twin, created);
   ask("GET", "/containers/json?all=1", [this, twin, created, coverage](const std::string& body) {
     const auto all = listed_instances(body).value_or(std::vector<Instance>{});

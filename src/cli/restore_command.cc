@@ -8,7 +8,6 @@
 #include <filesystem>
 #include <random>
 
-#include "api/restores/restore_plan.h"
 #include "base/listed.h"
 #include "cli/drill_command.h"
 #include "cli/json_path.h"
@@ -18,6 +17,7 @@
 #include "cli/terminal.h"
 #include "io/http.h"
 #include "snapshots/definitions.h"
+#include "snapshots/restore_plan.h"
 
 namespace kith {
 namespace {

@@ -4,9 +4,9 @@
 #include <string>
 #include <vector>
 
-#include "api/restores/restore_record.h"
 #include "base/json.h"
 #include "cli/client.h"
+#include "snapshots/restore_record.h"
 
 namespace kith {
 

@@ -3,7 +3,6 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "api/snapshots/part_upload.h"
 #include "base/listed.h"
 #include "base/size_text.h"
 #include "cli/json_path.h"
@@ -11,6 +10,7 @@
 #include "cli/snapshot_env.h"
 #include "cli/table.h"
 #include "cli/terminal.h"
+#include "snapshots/restic/part_upload.h"
 #include "volumes/parents.h"
 
 namespace kith {

@@ -2,9 +2,9 @@
 
 #include <algorithm>
 
-#include "api/restores/restore_plan.h"
 #include "base/json.h"
 #include "snapshots/definitions.h"
+#include "snapshots/restore_plan.h"
 #include "state/protection.h"
 
 namespace kith::restore_test {

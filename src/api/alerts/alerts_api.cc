@@ -3,9 +3,10 @@
 #include <algorithm>
 #include <utility>
 
-#include "api/alerts/alert_driver.h"
-#include "api/alerts/alert_state.h"
+#include "alerts/delivery/alert_delivery.h"
+#include "alerts/delivery/alert_state.h"
 #include "api/error.h"
+#include "api/health/faults.h"
 #include "base/json.h"
 #include "state/action_record.h"
 
@@ -60,27 +61,13 @@ void remove_receiver_versions(Cluster& cluster, const ExchangePtr& exchange,
 }  // namespace
 
 AlertsApi::AlertsApi(Loop& loop, Cluster& cluster)
-    : loop_(loop),
-      cluster_(cluster),
-      curl_(std::make_unique<CurlRunner>(loop)),
-      changed_(loop, [this] { start_or_stop(); }),
-      subscription_(cluster.subscribe([this](const ClusterEvent& event) {
-        if (event.type == "secret" && event.name.starts_with(kReceiverPrefix)) changed_.start({});
-        if (driver_) driver_->notice(event);
-      })) {
-  changed_.start({});
-}
+    : cluster_(cluster),
+      delivery_(std::make_unique<AlertDelivery>(
+          loop, cluster, [&cluster](WallTime now, std::span<const Symptom> probed) {
+            return current_faults(cluster, Audience::kPublic, now, probed);
+          })) {}
 
 AlertsApi::~AlertsApi() = default;
-
-void AlertsApi::start_or_stop() {
-  if (!receiver_secrets(cluster_).empty()) {
-    if (!driver_) driver_ = std::make_shared<AlertDriver>(loop_, cluster_);
-  } else if (std::exchange(driver_, nullptr)) {
-    for (const ActionRecord& record : cluster_.actions(alerts::kRecordName))
-      cluster_.remove_action(record.name, record.host, [](const Status&) {});
-  }
-}
 
 void AlertsApi::list(const ExchangePtr& exchange) const {
   exchange->send_json(200, dump(receivers_json(cluster_)));
@@ -95,7 +82,7 @@ void AlertsApi::put(const ExchangePtr& exchange, const std::string& name) {
     if (const std::string* wanted = exchange->request().query_value("test");
         wanted != nullptr && *wanted == "0")
       return store(exchange, name, setting);
-    send_test(*receiver, [this, exchange, name, setting](Status outcome) {
+    delivery_->send_test(*receiver, [this, exchange, name, setting](Status outcome) {
       if (outcome) return store(exchange, name, setting);
       outcome.error().message += ". Nothing was changed. To add it anyway, use --no-test";
       answer_alerts(exchange, outcome);
@@ -122,26 +109,8 @@ void AlertsApi::remove(const ExchangePtr& exchange, const std::string& name) {
 
 void AlertsApi::test(const ExchangePtr& exchange, const std::string& name) {
   for (const alerts::Receiver& to : alert_site(cluster_).receivers)
-    if (to.name == name) return send_test(to, std::bind_front(answer_alerts, exchange));
+    if (to.name == name) return delivery_->send_test(to, std::bind_front(answer_alerts, exchange));
   answer_alerts(exchange, no_such_receiver(name));
-}
-
-void AlertsApi::send_test(const alerts::Receiver& to, Cluster::Done done) {
-  using enum alerts::Request::Kind;
-  const alerts::Site site = alert_site(cluster_, cluster_.status().cluster);
-  if (site.find(site.self) == nullptr)
-    return done(fail(ErrorCode::kUnavailable, "this host has not joined the cluster yet"));
-  if (curl_->full()) return done(fail(ErrorCode::kUnavailable, "too many tests are under way"));
-  const alerts::Request request{to.is_heartbeat() ? kHeartbeat : kMessage, to,
-                                alerts::test_message(site)};
-  curl_->run(request, [this, name = to.name, host = request.message.sender,
-                       done = std::move(done)](const Status& outcome) {
-    if (!outcome)
-      return done(fail(ErrorCode::kUnavailable,
-                       host + " could not deliver to " + name + ": " + outcome.error().message));
-    if (driver_) driver_->tested(name);
-    done({});
-  });
 }
 
 }  // namespace kith

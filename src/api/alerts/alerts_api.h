@@ -5,17 +5,12 @@
 
 #include "cluster/cluster.h"
 #include "io/http_server.h"
-#include "io/timer.h"
 
 namespace kith {
 
-namespace alerts {
-struct Receiver;
-}
-class AlertDriver;
-class CurlRunner;
+class AlertDelivery;
 
-/// The routes under /kith/v1/alerts. It runs an AlertDriver while there is a receiver.
+/// The routes under /kith/v1/alerts.
 class AlertsApi {
  public:
   AlertsApi(Loop& loop, Cluster& cluster);
@@ -28,16 +23,10 @@ class AlertsApi {
   void test(const ExchangePtr& exchange, const std::string& name);
 
  private:
-  void start_or_stop();
-  void send_test(const alerts::Receiver& to, Cluster::Done done);
   void store(const ExchangePtr& exchange, const std::string& name, const Bytes& setting);
 
-  Loop& loop_;
   Cluster& cluster_;
-  std::unique_ptr<CurlRunner> curl_;
-  std::shared_ptr<AlertDriver> driver_;
-  Timer changed_;
-  std::unique_ptr<Cluster::Subscription> subscription_;
+  std::unique_ptr<AlertDelivery> delivery_;
 };
 
 }  // namespace kith

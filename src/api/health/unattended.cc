@@ -2,11 +2,11 @@
 
 #include <algorithm>
 
-#include "api/alerts/alert_state.h"
+#include "alerts/delivery/alert_state.h"
 #include "api/health/faults.h"
-#include "api/restores/restore_record.h"
 #include "base/json.h"
 #include "base/time_text.h"
+#include "snapshots/restore_record.h"
 
 namespace kith {
 namespace {
@@ -31,8 +31,9 @@ size_t message_receivers(const Cluster& cluster) {
 
 std::vector<Symptom> unattended_symptoms(const Cluster& cluster, WallTime now) {
   std::vector<Symptom> out;
-  for (const auto& part : {restore_symptoms(cluster, now), snapshot_symptoms(cluster, now),
-                           schedule_symptoms(cluster, now), alert_symptoms(cluster)})
+  for (const auto& part :
+       {restore_symptoms(restore_records(cluster)), snapshot_symptoms(cluster, now),
+        schedule_symptoms(cluster, now), alert_symptoms(cluster)})
     out.insert(out.end(), part.begin(), part.end());
   return out;
 }

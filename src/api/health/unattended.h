@@ -6,7 +6,7 @@
 #include <vector>
 
 #include "api/schedules/schedule_status.h"
-#include "api/snapshots/snapshot_state.h"
+#include "snapshots/restic/snapshot_state.h"
 
 namespace kith {
 

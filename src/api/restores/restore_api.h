@@ -8,6 +8,8 @@
 
 namespace kith {
 
+class RestoreSteps;
+
 /// The steps of `kith snapshot restore`: docs/design/restores.md. The body of each is a
 /// RestoreRecord. Each may be repeated, and answers `{"wait": WHY}` if it has to be.
 class RestoreApi {
@@ -19,9 +21,8 @@ class RestoreApi {
   void step(const ExchangePtr& exchange, const std::string& name);
 
  private:
-  class Steps;
   Cluster& cluster_;
-  std::shared_ptr<Steps> steps_;
+  std::shared_ptr<RestoreSteps> steps_;
 };
 
 }  // namespace kith

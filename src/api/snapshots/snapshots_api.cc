@@ -1,12 +1,12 @@
 #include "api/snapshots/snapshots_api.h"
 
 #include "api/error.h"
-#include "api/snapshots/setting_change.h"
-#include "api/snapshots/snapshot_driver.h"
-#include "api/snapshots/snapshot_state.h"
 #include "base/json.h"
 #include "base/time_text.h"
 #include "io/time_zones.h"
+#include "snapshots/restic/setting_change.h"
+#include "snapshots/restic/snapshot_driver.h"
+#include "snapshots/restic/snapshot_state.h"
 
 namespace kith {
 

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <cctype>
 
-#include "api/alerts/alert_state.h"
+#include "alerts/delivery/alert_state.h"
 #include "api/validate/posted_json.h"
 #include "api/validate/template_check.h"
 #include "base/bytes.h"

@@ -1,0 +1,134 @@
+#include "alerts/delivery/alert_facts.h"
+
+#include <algorithm>
+
+#include "base/listed.h"
+#include "cluster/cluster_copies.h"
+#include "cluster/cluster_storage.h"
+#include "failover/forecast.h"
+#include "state/protection.h"
+
+namespace kith {
+namespace {
+
+/// A service outside any project stands for itself.
+std::string project_or_service(const ServiceDoc& doc) {
+  const auto stack = doc.spec.labels.find(kStackNameLabel);
+  return stack == doc.spec.labels.end() ? doc.name : stack->second;
+}
+
+/// The protected projects that run, and would not survive the loss of one more host.
+std::vector<std::string> last_legs(Cluster& cluster) {
+  const Forecasts forecasts = forecast_services(cluster.storage()->placement());
+  std::set<std::string> names;
+  for (const ServiceEntry& service : cluster.services())
+    if (const auto at = forecasts.find(service.doc.name);
+        at != forecasts.end() && at->second.promised && at->second.survival >= Survival::kLosesData)
+      names.insert(project_or_service(service.doc));
+  return {names.begin(), names.end()};
+}
+
+/// Phones cut a long title, and the recovery repeats it. The rest stays in the symptoms.
+void shorten_title(Fault& fault) {
+  if (fault.code == "crash_loop" && !fault.services.empty()) {
+    const std::string& service = fault.services.front();
+    fault.title = service + " keeps failing";
+    fault.symptoms.push_back(
+        {fault.code, service, "`kith logs " + service + "` shows its output."});
+    return;
+  }
+  size_t end = fault.title.find(". ");
+  if (fault.key.starts_with("service/")) end = std::min(end, fault.title.find(": "));
+  if (end == std::string::npos) return;
+  for (Symptom& symptom : fault.symptoms)
+    if (symptom.text == fault.title) symptom.text.erase(0, end + 2);
+  fault.title.erase(end);
+}
+
+alerts::Event failover_event(const Cluster& cluster, const CopySet& set,
+                             const std::string& generation, const std::string& from,
+                             const std::string& to) {
+  std::set<std::string> names;
+  for (const ServiceEntry& service : cluster.services())
+    if (std::ranges::count(set.members, service.doc.name, &SlotKey::service) != 0)
+      names.insert(project_or_service(service.doc));
+  // The seed outlasts a change of the set's members, and differs for new data under an old name.
+  return {.key = "failover/" + std::to_string(set.record.copy.lineage.seed) + "." + generation,
+          .code = alerts::kFailover,
+          .title = listed({names.begin(), names.end()}) + " failed over from " + from + " to " +
+                   to + ".",
+          .host = from};
+}
+
+/// The host that the primary took over from, if it still claims the data. After a move, a drill or
+/// a handover the decisions differ.
+const CopiesDoc* overtaken_primary(const ClusterCopies& copies, const CopySet& set) {
+  const Copy& own = set.record.copy;
+  for (const auto& [host, record] : copies.records())
+    for (const StorageItem& item : set.items)
+      if (const PublishedCopy* old = record->find(item);
+          old != nullptr && host != set.primary && old->copy.role == CopyRole::kPrimary &&
+          old->copy.rank.decisions == own.rank.decisions &&
+          old->copy.rank.generation + 1 == own.rank.generation)
+        return record.get();
+  return nullptr;
+}
+
+}  // namespace
+
+std::vector<Fault> faults_to_send(Cluster& cluster, std::vector<Fault> faults) {
+  std::erase_if(faults, [](const Fault& one) { return one.code == alerts::kRolledBack; });
+  std::optional<std::vector<std::string>> exposed;
+  for (Fault& fault : faults) {
+    shorten_title(fault);
+    const bool host_failed =
+        fault.code == alerts::kHostDown || fault.code == "docker_down" || fault.code == "host_left";
+    if (!host_failed || cluster.storage() == nullptr) continue;
+    if (!exposed) exposed = last_legs(cluster);
+    if (exposed->empty()) continue;
+    fault.symptoms.insert(fault.symptoms.begin(), {fault.code, fault.host,
+                                                   "Until it is back, " + listed(*exposed) +
+                                                       " would not survive the next failure."});
+  }
+  return faults;
+}
+
+std::vector<alerts::Event> events_to_send(Cluster& cluster, WallTime since) {
+  std::vector<alerts::Event> out;
+  for (const ServiceEntry& service : cluster.services())
+    if (const ServiceDoc& doc = service.doc;
+        doc.rolled_back && doc.rollout.step != 0 && doc.updated >= since)
+      out.push_back({"rollback/" + doc.name + "." + std::to_string(doc.rollout.stamp.value),
+                     alerts::kRolledBack,
+                     "The update of " + doc.name + " failed and was rolled back.",
+                     "`kith service ps " + doc.name + "` shows why."});
+  if (cluster.storage() == nullptr) return out;
+  const ClusterCopies& copies = cluster.storage()->copies();
+  for (const CopySet& set : copies.plan().copy_sets) {
+    const CopiesDoc* old = overtaken_primary(copies, set);
+    if (old == nullptr) continue;
+    std::map<NodeId, std::string> names;
+    for (const NodeEntry& node : cluster.nodes()) names[node.view.id] = node.view.name;
+    // A reinstalled host takes over from its own former identity.
+    if (names.contains(old->node) && names[old->node] != names[set.primary])
+      out.push_back(failover_event(cluster, set, std::to_string(set.record.copy.rank.generation),
+                                   names[old->node], names[set.primary]));
+  }
+  return out;
+}
+
+std::optional<alerts::Event> failover_in(const ClusterEvent& event, Cluster& cluster) {
+  if (event.action != "promoted" || !event.attributes.contains("from")) return std::nullopt;
+  const auto& sets = cluster.storage()->copies().plan().copy_sets;
+  const auto set = std::ranges::find(sets, event.name, &CopySet::name);
+  if (set == sets.end()) return std::nullopt;
+  const auto& about = event.attributes;
+  alerts::Event out =
+      failover_event(cluster, *set, about.at("generation"), about.at("from"), about.at("node"));
+  if (about.contains("at_risk"))
+    out.details =
+        "Writes of the last " + about.at("at_risk") + " on " + out.host + " may be missing.";
+  return out;
+}
+
+}  // namespace kith

@@ -1,0 +1,95 @@
+#include "snapshots/restic/local_parts.h"
+
+#include "base/json.h"
+#include "cluster/cluster_copies.h"
+#include "cluster/cluster_storage.h"
+#include "snapshots/restic/snapshot_state.h"
+
+namespace kith {
+namespace {
+
+constexpr const char* kLocalPartsAction = "snapshots/local";
+
+}  // namespace
+
+Result<std::shared_ptr<PartUpload>> LocalParts::start(PartOrder order, SnapshotSink sink) {
+  const auto setting = snapshot_setting(cluster_);
+  if (!setting || setting->repository_id != order.repository_id)
+    return fail(ErrorCode::kUnavailable, "the snapshot setting has just changed. Try again");
+  Project& project = projects_[order.run.project];
+  if (!project.upload.expired())
+    return fail(ErrorCode::kConflict, "another snapshot of it is under way");
+  if (auto names = stored(); names.insert(order.run.project).second) store(names);
+  const auto upload = std::make_shared<PartUpload>(
+      loop_, cluster_, setting->repository, std::move(order), project.exported, std::move(sink));
+  project.upload = upload;
+  return upload;
+}
+
+std::set<std::string> LocalParts::stored() const {
+  std::set<std::string> out;
+  for (const ActionRecord& record : cluster_.actions(kLocalPartsAction))
+    if (record.host == cluster_.self())
+      for (const std::string& name : texts_at(parse_json(record.body).value_or(Json()), "projects"))
+        out.insert(name);
+  return out;
+}
+
+void LocalParts::store(const std::set<std::string>& projects) {
+  const auto ignore = [](const Status&) {};  // the next upload or `tidy` writes it again
+  projects.empty()
+      ? cluster_.remove_action(kLocalPartsAction, cluster_.self(), ignore)
+      : cluster_.write_action(kLocalPartsAction, dump({{"projects", projects}}), ignore);
+}
+
+void LocalParts::tidy() {
+  const auto setting = snapshot_setting(cluster_);
+  const auto covered =
+      setting ? snapshot_log(cluster_, *setting, {}).projects() : std::map<std::string, WallTime>{};
+  std::set<std::string> gone = stored();
+  for (const auto& [name, project] : projects_) gone.insert(name);
+  std::vector<std::string> checkpoints;
+  std::erase_if(gone, [&](const std::string& name) {
+    const SnapshotPlan plan = covered.contains(name)
+                                  ? snapshot_plan(cluster_, name, setting->repository)
+                                  : SnapshotPlan{};
+    const bool stays = !projects_[name].upload.expired() || !plan.obstacle.empty() ||
+                       std::ranges::count(plan.parts, cluster_.self(), &PlannedPart::host) != 0;
+    stays ? checkpoints.push_back(snapshot_work_name(name)) : void(projects_.erase(name));
+    return stays;
+  });
+  std::vector<std::string> volumes;
+  for (const std::string& name : gone) volumes.push_back(builds_volume(name));
+  if (!setting) volumes.emplace_back(kResticCacheVolume);
+  if (gone.empty()) return remove_volumes(volumes, gone);
+  cluster_.storage()->copies().drop_checkpoints(
+      std::move(checkpoints), guard_([this, volumes, gone](const Status& dropped) {
+        if (dropped) remove_volumes(volumes, gone);
+      }));
+}
+
+void LocalParts::remove_volumes(std::vector<std::string> names, const std::set<std::string>& gone) {
+  HttpClient engine = client_of_host(loop_, cluster_, cluster_.self());
+  if (names.empty()) {
+    std::set<std::string> left = stored();
+    if (std::erase_if(left, [&](const auto& name) {
+          return gone.contains(name) && !projects_.contains(name);
+        }) != 0)
+      store(left);
+    // Docker removes a container by itself only once it has run.
+    const Json filters = {{"label", Json::array({kResticLabel})}, {"until", Json::array({"10m"})}};
+    call_ = engine.request(
+        json_request("POST", "/containers/prune?filters=" + percent_encode(dump(filters))), {},
+        [](const Result<HttpResponse>&) {});
+    return;
+  }
+  const std::string target = "/volumes/" + percent_encode(names.back());
+  names.pop_back();
+  call_ = engine.request(json_request("DELETE", target), {},
+                         [this, names, gone](const Result<HttpResponse>& answer) {
+                           if (answer && (answer->status == 204 || answer->status == 404))
+                             remove_volumes(names, gone);
+                         });
+}
+
+}  // namespace kith

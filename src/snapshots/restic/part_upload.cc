@@ -1,0 +1,284 @@
+#include "snapshots/restic/part_upload.h"
+
+#include <array>
+
+#include "base/hash.h"
+#include "base/json.h"
+#include "base/size_text.h"
+#include "base/time_text.h"
+#include "cluster/cluster_copies.h"
+#include "cluster/cluster_storage.h"
+#include "snapshots/restic/snapshot_state.h"
+
+namespace kith {
+namespace {
+
+constexpr std::array<std::string_view, 4> kNewsStates = {"running", "waiting", "good", "failed"};
+constexpr Duration kCheckpointDeadline = std::chrono::hours(24);
+/// restic reads nothing while its packs are on their way, which takes long on a slow uplink.
+constexpr Duration kUploadStall = std::chrono::hours(1);
+/// Above this, a second index in memory costs more than the second that the overlap saves.
+constexpr int64_t kMaxOverlappedBytes = int64_t{4} << 30;
+
+/// The marker's restic derives its key meanwhile, and then waits at the gate.
+constexpr const char* kPartScript = R"sh(
+mark() {
+  restic backup --quiet --host kith --time "$before" --tag "$marker_tags" \
+    --stdin-filename kith-complete --stdin-from-command "$@" >/dev/null
+}
+mkfifo /run/kith/gate
+exec 4<>/run/kith/gate
+{ $overlap && mark -- head -n 1 /run/kith/gate; } 2>/dev/null & marker=$!
+restic backup --json --retry-lock "$patience" --host "$host" --time "$time" --tag "$tags" \
+  --exclude '.kith-restore*' --exclude '.kith-checkpoint-*' "$root"
+echo complete >&4
+wait $marker || mark --retry-lock 10m -- echo complete
+)sh";
+
+/// `2026-11-24 01:22:19`
+std::string restic_time(WallTime at) {
+  return rfc3339(at).substr(0, 19).replace(10, 1, " ");
+}
+
+}  // namespace
+
+std::string SnapshotNews::line() const {
+  return dump({{"state", kNewsStates.at(static_cast<size_t>(state))},
+               {"error", error},
+               {"id", id},
+               {"bytes", bytes},
+               {"total", total},
+               {"uploaded", uploaded},
+               {"left_out", left_out},
+               {"gaps", gaps},
+               {"costly", costly}}) +
+         "\n";
+}
+
+SnapshotNews SnapshotNews::read(std::string_view line) {
+  const Json json = parse_json(line).value_or(Json());
+  const auto* known = std::ranges::find(kNewsStates, text_of(member(json, "state")));
+  if (known == kNewsStates.end()) return {State::kFailed, message_in(std::string(line))};
+  return {static_cast<State>(known - kNewsStates.begin()),
+          text_of(member(json, "error")),
+          text_of(member(json, "id")),
+          count_at(json, "bytes"),
+          count_at(json, "total"),
+          count_at(json, "uploaded"),
+          texts_at(json, "left_out"),
+          json.value("gaps", Json()) == true,
+          json.value("costly", Json()) == true};
+}
+
+std::string snapshot_work_name(const std::string& project) {
+  constexpr size_t kLongest = 64;
+  const bool plain =
+      project.size() <= kLongest && snapshot_root(project).find('%') == std::string::npos;
+  return plain ? project : std::to_string(stable_hash(project));
+}
+
+std::string builds_volume(const std::string& project) {
+  return "kith-restic-builds-" + snapshot_work_name(project);
+}
+
+PartUpload::PartUpload(Loop& loop, Cluster& cluster, Repository repository, PartOrder order,
+                       std::shared_ptr<std::set<std::string>> exported, SnapshotSink sink)
+    : loop_(loop),
+      cluster_(cluster),
+      repository_(std::move(repository)),
+      order_(std::move(order)),
+      exported_(std::move(exported)),
+      sink_(std::move(sink)),
+      name_("backup-" + snapshot_work_name(order_.run.project)),
+      root_(snapshot_root(order_.run.project)),
+      contents_{.anonymous = order_.part.anonymous, .left_out = order_.left_out},
+      watch_(loop, [this] { watch(); }) {
+  watch_.start_repeating(std::chrono::seconds(1));
+  loop.post(guard_([this] { tell({}); }));
+  // The restic of an earlier agent may still read the checkpoint.
+  run_ = ResticRun::remove(loop, cluster, name_, [this](const Status& removed) {
+    removed ? measure() : give_up(removed.error().message);
+  });
+}
+
+void PartUpload::tell(const SnapshotNews& news) {
+  if (news.state == SnapshotNews::State::kFailed) exported_->clear();
+  if (news.ends()) {
+    watch_.stop();
+    export_.reset();
+    run_ = {};
+    guard_ = {};
+  }
+  SnapshotSink{sink_}(news);
+}
+
+void PartUpload::watch() {
+  if (read_now().mono > checkpoint_by_)
+    return give_up("the checkpoint is unfinished after " + span_text(kCheckpointDeadline) +
+                   ". Check the host's disks");
+  if (order_.part.live.empty()) return;
+  // A checkpoint stays as it is, but a move or a restore replaces what restic reads in place.
+  std::vector<FoundVolume> found;
+  for (const ServiceEntry& service : snapshot_services(cluster_, order_.run.project))
+    for (const SlotVolume& volume : order_.part.anonymous)
+      if (volume.service == service.doc.name)
+        found.push_back({volume, service.doc.id, cluster_.self()});
+  const SnapshotPlan plan =
+      snapshot_plan(cluster_, order_.run.project, repository_, std::move(found));
+  if (std::ranges::count(plan.parts, cluster_.self(), &PlannedPart::host) == 0)
+    give_up(plan.obstacle.empty() ? "its data has moved to another host" : plan.obstacle);
+}
+
+void PartUpload::measure() {
+  if (order_.part.if_small.empty()) return take_checkpoint();
+  cluster_.storage()->probe(
+      {.items = order_.part.if_small, .measure = true},
+      guard_([this](Result<StorageAnswer> answer) {
+        if (!answer) return give_up(answer.error().message);
+        for (const StorageItem& item : order_.part.if_small) {
+          const StorageFacts& facts = answer->items[item];
+          const bool there = facts.presence == Presence::kData ||
+                             facts.presence == Presence::kFile ||
+                             facts.presence == Presence::kEmpty;
+          if (there && !facts.partial && facts.bytes <= kMaxReadOnlyBytes)
+            order_.part.items.push_back(item);
+          else
+            contents_.left_out.push_back(
+                item.text() + ": it is read-only, and " +
+                (there ? "larger than " + size_text(kMaxReadOnlyBytes) : "cannot be measured") +
+                "; io.kith.snapshot=live includes it");
+        }
+        take_checkpoint();
+      }));
+}
+
+void PartUpload::take_checkpoint() {
+  if (order_.part.items.empty()) return describe({});
+  checkpoint_by_ = read_now().mono + kCheckpointDeadline;
+  cluster_.storage()->copies().checkpoint(
+      {snapshot_work_name(order_.run.project), order_.part.items, order_.part.live},
+      guard_([this](const Result<Checkpoint>& checkpoint) {
+        checkpoint_by_ = kNever;
+        if (checkpoint) return describe(*checkpoint);
+        const Error& why = checkpoint.error();
+        tell({.state = SnapshotNews::State::kFailed,
+              .error = why.message,
+              .costly = why.code == ErrorCode::kRefused});
+      }));
+}
+
+void PartUpload::describe(const Checkpoint& checkpoint) {
+  // A first checkpoint can take hours, in which the project may have been restored or removed.
+  if (const SnapshotPlan plan = snapshot_plan(cluster_, order_.run.project, repository_);
+      !plan.obstacle.empty())
+    return give_up(plan.obstacle);
+  contents_.trees = checkpoint.trees;
+  for (const DataTree& tree : checkpoint.trees)
+    if (covers(order_.part.read_only, tree.item)) contents_.read_only.push_back(tree.item);
+  for (const StorageItem& item : order_.part.items)
+    if (std::ranges::count(checkpoint.trees, item, &DataTree::item) == 0)
+      contents_.left_out.push_back(item.text() +
+                                   ": it does not exist yet, or is a socket or device");
+  if (order_.index == 1) {
+    auto definitions = definitions_of(cluster_.backup(), order_.run.project);
+    if (!definitions) return give_up(definitions.error().message);
+    definitions_ = std::move(*definitions);
+  }
+  export_builds();
+}
+
+void PartUpload::export_builds() {
+  std::vector<ImagePin>& builds = definitions_.builds;
+  for (; !builds.empty() && exported_->contains(builds.back().key); builds.pop_back())
+    contents_.images.push_back(builds.back().key);
+  if (builds.empty()) return upload(false);
+  export_ = std::make_unique<BuildExport>(
+      loop_, cluster_, repository_,
+      ResticJob{name_, {}, {{builds_volume(order_.run.project), "/images", true}}}, builds.back(),
+      "/" + snapshot_image_path(builds.back().key), [this, &builds](const Status& saved) {
+        if (saved) {
+          exported_->insert(builds.back().key);
+          return export_builds();
+        }
+        const std::string why = "image " + builds.back().name + ": " + saved.error().message;
+        if (saved.error().code != ErrorCode::kNotFound) return give_up("cannot save " + why);
+        contents_.left_out.push_back(why);
+        order_.gaps = true;
+        builds.pop_back();
+        export_builds();
+      });
+}
+
+std::string PartUpload::script(bool after_lock) const {
+  const SnapshotRun& run = order_.run;
+  int64_t bytes = 0;
+  for (const DataTree& tree : contents_.trees) bytes += tree.bytes;
+  // restic finds the unchanged files by host and path. A marker is older, so it is never `latest`.
+  const std::map<std::string, std::string> variables = {
+      {"root", root_},
+
+      {"host", order_.index == 1 ? "kith" : "kith-" + std::to_string(order_.index)},
+      {"time", restic_time(run.at)},
+      {"before", restic_time({run.at.ms - 1000})},
+      {"tags", part_tags(run, order_.index, order_.part.host_name, order_.gaps)},
+      {"marker_tags", marker_tags(run, order_.index)},
+      {"patience", after_lock ? "10m" : "0s"},
+      {"overlap", !after_lock && bytes <= kMaxOverlappedBytes ? "true" : "false"}};
+  std::string out;
+  for (const auto& [name, value] : variables) out += name + "=" + shell_word(value) + "\n";
+  std::string others;
+  for (const std::string& key : contents_.images) {
+    const std::string file = shell_word(root_ + "/" + snapshot_image_path(key));
+    out += "ls " + file + " >/dev/null\n";
+    others += " ! -path " + file;
+  }
+  if (!others.empty()) out += "find \"$root/images\" -type f" + others + " -exec rm {} +\n";
+  return out + (after_lock ? "restic unlock >/dev/null" : "") + kPartScript;
+}
+
+void PartUpload::upload(bool after_lock) {
+  ResticJob job{.name = name_,
+                .script = script(after_lock),
+                .stall = kUploadStall,
+                .impatient = true,
+                .hurried = true};
+  job.on_progress = [this](int64_t bytes, int64_t total) {
+    tell({.bytes = bytes, .total = total});
+  };
+  for (const DataTree& tree : contents_.trees)
+    job.mounts.push_back({tree.path, root_ + "/" + snapshot_path(tree.item)});
+  if (!contents_.images.empty())
+    job.mounts.push_back({builds_volume(order_.run.project), root_ + "/images", true});
+  *exported_ = {contents_.images.begin(), contents_.images.end()};
+  job.files.push_back({root_ + "/" + kContentsFile, to_json(contents_)});
+  if (order_.index == 1) job.files.push_back({root_ + "/" + kDefinitionsFile, definitions_.json});
+  for (const auto& [path, file] : definitions_.files)
+    if (file.kind == ProjectFile::Kind::kFile)
+      job.files.push_back({root_ + "/files" + path, file.text(), file.mode, file.uid, file.gid});
+  run_ = {loop_, cluster_, repository_, std::move(job),
+          [this, after_lock](const Result<std::string>& output) {
+            if (output) return uploaded(*output);
+            if (output.error().code != ErrorCode::kConflict || after_lock)
+              return give_up(output.error().message);
+            upload(true);
+            tell({.error = "a forget, prune or check has locked the repository"});
+          }};
+}
+
+void PartUpload::uploaded(const std::string& output) {
+  const size_t at = std::min(output.rfind(R"({"message_type":"summary")"), output.size());
+  const Json summary = parse_json(output.substr(at, output.find('\n', at) - at)).value_or(Json());
+  const std::string id = short_snapshot_id(text_of(member(summary, "snapshot_id")));
+  if (id.empty()) return give_up("restic has named no snapshot");
+  const int64_t bytes = count_at(summary, "total_bytes_processed");
+  tell({SnapshotNews::State::kGood,
+        {},
+        id,
+        bytes,
+        bytes,
+        count_at(summary, "data_added_packed"),
+        contents_.left_out,
+        order_.gaps});
+}
+
+}  // namespace kith

@@ -1,0 +1,79 @@
+#pragma once
+
+#include <set>
+
+#include "cluster/host_calls.h"
+#include "io/timer.h"
+#include "snapshots/definitions.h"
+#include "snapshots/plan.h"
+#include "snapshots/restic/build_export.h"
+
+namespace kith {
+
+/// How a part, or a whole snapshot, is getting on. As JSON, it is one line of the API's answer.
+struct SnapshotNews {
+  enum class State : uint8_t { kRunning, kWaiting, kGood, kFailed };
+  State state = State::kRunning;  ///< kWaiting: for another snapshot of the project
+  std::string error = {};         ///< before the end: what it waits for
+  std::string id = {};
+  int64_t bytes = 0;  ///< read so far
+  int64_t total = 0;
+  int64_t uploaded = 0;
+  std::vector<std::string> left_out = {};
+  bool gaps = false;    ///< as in Snapshot
+  bool costly = false;  ///< as in Setback
+
+  [[nodiscard]] bool ends() const { return state == State::kGood || state == State::kFailed; }
+  [[nodiscard]] std::string line() const;
+  [[nodiscard]] static SnapshotNews read(std::string_view line);
+  /// Of LocalParts::start.
+  [[nodiscard]] static SnapshotNews refusal(const Error& why) {
+    return {why.code == ErrorCode::kConflict ? State::kWaiting : State::kFailed, why.message};
+  }
+};
+/// Never called from within a call. It may destroy what calls it.
+using SnapshotSink = std::function<void(const SnapshotNews&)>;
+
+/// Of a project's checkpoint, restic job and volume of builds.
+[[nodiscard]] std::string snapshot_work_name(const std::string& project);
+[[nodiscard]] std::string builds_volume(const std::string& project);
+
+/// Stores this host's part of one snapshot. Destroying it cancels it.
+class PartUpload {
+ public:
+  /// `exported`: the keys of the builds that are known to be in the project's volume.
+  PartUpload(Loop& loop, Cluster& cluster, Repository repository, PartOrder order,
+             std::shared_ptr<std::set<std::string>> exported, SnapshotSink sink);
+
+ private:
+  // The steps, in order.
+  void measure();
+  void take_checkpoint();
+  void describe(const Checkpoint& checkpoint);
+  void export_builds();
+  void upload(bool after_lock);
+  void uploaded(const std::string& output);
+
+  [[nodiscard]] std::string script(bool after_lock) const;
+  void watch();
+  void tell(const SnapshotNews& news);
+  void give_up(const std::string& why) { tell({SnapshotNews::State::kFailed, why}); }
+
+  Loop& loop_;
+  Cluster& cluster_;
+  Repository repository_;
+  PartOrder order_;
+  std::shared_ptr<std::set<std::string>> exported_;
+  SnapshotSink sink_;
+  std::string name_;
+  std::string root_;
+  PartContents contents_;
+  Definitions definitions_;
+  Instant checkpoint_by_ = kNever;
+  Timer watch_;
+  std::unique_ptr<BuildExport> export_;
+  ResticRun run_;
+  CallbackGuard guard_;
+};
+
+}  // namespace kith

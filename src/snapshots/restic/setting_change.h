@@ -1,0 +1,56 @@
+#pragma once
+
+#include <list>
+
+#include "cluster/host_calls.h"
+#include "cluster/image_resolver.h"
+#include "snapshots/records.h"
+#include "snapshots/restic/restic.h"
+
+namespace kith {
+
+/// Gives the repository's ID, as this host sees it.
+[[nodiscard]] ResticRun open_repository(Loop& loop, Cluster& cluster, Repository repository,
+                                        ResticRun::Done done);
+/// Removes the secrets whose numbers are below `number`, the oldest first.
+void remove_snapshot_secrets(Cluster& cluster, uint64_t number, const Cluster::Done& done);
+
+/// Tries a setting on every reachable host, and then stores it. The old one holds until then.
+class SettingChange {
+ public:
+  struct Choice {
+    bool tries = true;          ///< false: nothing about the repository has changed
+    bool existing = false;      ///< a missing repository is an error
+    bool force = false;         ///< only this host has to reach it
+    bool default_keep = false;  ///< nobody has chosen the retention
+  };
+  /// With what a user should know. It may destroy the change.
+  using Done = std::function<void(const Result<std::vector<std::string>>&)>;
+
+  SettingChange(Loop& loop, Cluster& cluster, ImageResolver& images, SnapshotSetting setting,
+                Choice choice, Done done);
+
+ private:
+  // The steps, in order.
+  void resolve_image(ImageResolver& images);
+  void open();
+  void initialise();
+  void ask_others();
+  void look_for_snapshots();
+  void store(SnapshotControl control);
+
+  void end(const Status& status);
+
+  Loop& loop_;
+  Cluster& cluster_;
+  SnapshotSetting setting_;
+  Choice choice_;
+  Done done_;
+  bool created_ = false;
+  std::vector<std::string> notes_;
+  std::list<HttpCall> calls_;
+  ResticRun run_;
+  CallbackGuard guard_;
+};
+
+}  // namespace kith

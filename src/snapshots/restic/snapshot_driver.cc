@@ -1,0 +1,187 @@
+#include "snapshots/restic/snapshot_driver.h"
+
+#include "snapshots/restic/snapshot_state.h"
+#include "snapshots/restore_record.h"
+
+namespace kith {
+namespace {
+
+constexpr Duration kSnapshotsAfterStart = std::chrono::seconds(15);
+constexpr Duration kPollWhileDue = std::chrono::seconds(5);
+constexpr Duration kBetweenTidying = std::chrono::hours(1);
+/// Scheduled snapshots take turns, but a first upload of days must not hold up the others.
+constexpr Duration kLongestTurn = std::chrono::minutes(5);
+constexpr size_t kMaxScheduledTakers = 3;
+/// While the repository is out of reach. Later, any host takes the lock for stale.
+constexpr uint32_t kUnlockTries = 30;
+/// After an attempt that has left no record, as on a full disk.
+constexpr Duration kAfterUnrecorded = std::chrono::minutes(10);
+
+}  // namespace
+
+SnapshotDriver::SnapshotDriver(Loop& loop, Cluster& cluster)
+    : loop_(loop),
+      cluster_(cluster),
+      parts_(loop, cluster),
+      unlocks_left_(kUnlockTries),
+      synced_at_(read_now().mono + kSnapshotsAfterStart),
+      timer_(loop, [this] { tick(); }),
+      events_(cluster.subscribe([this](const ClusterEvent& event) {
+        if (event.type != "secret" || !snapshot_secret_number(event.name)) return;
+        upkeep_.reset();  // it may be about another repository, or keep too little
+        attempts_.clear();
+        tidy_at_ = read_now().mono;
+        wake();
+      })) {
+  wake();
+}
+
+void SnapshotDriver::wake() {
+  timer_.start(synced_at_ - read_now().mono);
+}
+
+Status SnapshotDriver::take(const std::string& project, SnapshotKind kind, SnapshotSink sink) {
+  const auto setting = snapshot_setting(cluster_);
+  if (!setting) return fail(setting.error());
+  const SnapshotLog log = snapshot_log(cluster_, *setting, read_now().wall);
+  if (log.control().state == SnapshotControl::State::kUnconfirmed)
+    return fail(ErrorCode::kConflict,
+                "this cluster is new to the repository. Restore what you need, and then run `kith "
+                "snapshot resume`");
+  if (!log.projects().contains(project))
+    return fail(
+        ErrorCode::kNotFound,
+        snapshot_services(cluster_, project).empty()
+            ? "kith does not run the project '" + project + "'. `kith status` lists the projects"
+            : "every service of " + project + " has the label io.kith.snapshot=off");
+  if (takers_.size() >= kMaxTakers)
+    return fail(ErrorCode::kUnavailable, "too many snapshots are under way. Try again later");
+  start(*setting, {project, log.control().series, {}, kind}, std::move(sink));
+  return {};
+}
+
+void SnapshotDriver::start(const SnapshotSetting& setting, SnapshotRun run, SnapshotSink sink) {
+  last_begun_ = read_now().mono;
+  const auto at = takers_.emplace(takers_.end());
+  *at =
+      std::make_unique<SnapshotTaker>(loop_, cluster_, parts_, setting, std::move(run),
+                                      [this, at, sink = std::move(sink)](const SnapshotNews& news) {
+                                        sink(news);
+                                        if (!news.ends()) return;
+                                        takers_.erase(at);
+                                        wake();
+                                      });
+}
+
+void SnapshotDriver::tick() {
+  const Now now = read_now();
+  const auto setting = snapshot_setting(cluster_);
+  if (!setting) {
+    cancel_unwanted({}, false);
+    if (parts_.anything_left()) timer_.start(kClockPoll);
+    if (std::exchange(tidy_at_, kNever) != kNever || parts_.anything_left()) tidy({});
+    return;
+  }
+  const SnapshotLog log = snapshot_log(cluster_, *setting, now.wall);
+  const bool active = log.control().state == SnapshotControl::State::kActive;
+  cancel_unwanted(setting->repository_id, active);
+  if (tidy_at_ == kNever || now.mono >= tidy_at_) {
+    tidy_at_ = now.mono + kBetweenTidying;
+    tidy(log.projects());
+  }
+  if (log.last_scheduled() == WallTime{} || setting->keep.all) unlocks_left_ = 0;
+  unlock(setting->repository);
+  WallTime first{now.wall.ms + kClockPoll.count()};
+  for (const auto& [project, created] : log.projects())
+    if (active) first = std::min(first, log.next(project));
+  const bool due = first <= now.wall;
+  timer_.start(due ? kPollWhileDue : std::chrono::milliseconds(first.ms - now.wall.ms));
+  if ((!due && log.due_upkeep() == Upkeep::kNothing) || cluster_.status().clock_skew.count() != 0)
+    return;
+  due ? begin_snapshot(*setting, log, now) : begin_upkeep(*setting, log, now.mono);
+}
+
+void SnapshotDriver::cancel_unwanted(const std::string& repository_id, bool active) {
+  if (!active || (upkeep_ && restoring(cluster_, {}))) upkeep_.reset();
+  if (!active) attempts_.clear();
+  for (auto next = takers_.begin(); next != takers_.end();) {
+    SnapshotTaker& taker = **next++;
+    if (taker.repository_id() != repository_id ||
+        (!active && taker.run().kind == SnapshotKind::kScheduled))
+      taker.cancel("the snapshot setting has changed");
+  }
+}
+
+bool SnapshotDriver::may_begin(const std::string& what, uint64_t sequence, Instant now) {
+  auto& [tried, not_before] = attempts_[what];
+  if (tried == sequence && now < not_before) return false;
+  tried = sequence;
+  not_before = now + kAfterUnrecorded;
+  return true;
+}
+
+void SnapshotDriver::begin_snapshot(const SnapshotSetting& setting, const SnapshotLog& log,
+                                    Now now) {
+  if (takers_.size() >= kMaxScheduledTakers ||
+      (!takers_.empty() && now.mono < last_begun_ + kLongestTurn))
+    return;
+  std::multimap<WallTime, std::string> due;  // the one that has waited longest first
+  for (const auto& [project, created] : log.projects())
+    if (log.next(project) <= now.wall) due.emplace(log.next(project), project);
+  for (const auto& one : due) {
+    const std::string& project = one.second;
+    const auto same = [&](const auto& taker) { return taker->run().project == project; };
+    if (std::ranges::none_of(takers_, same) &&
+        snapshot_plan(cluster_, project, setting.repository).actor == cluster_.self() &&
+        may_begin(std::string(kProjectActionPrefix) + project, log.record(project).sequence,
+                  now.mono))
+      return start(setting, {project, log.control().series, {}, SnapshotKind::kScheduled},
+                   [](const SnapshotNews&) {});
+  }
+}
+
+/// The exclusive lock of a forget or prune would otherwise stop all snapshots for 30 minutes.
+void SnapshotDriver::unlock(const Repository& repository) {
+  if (unlocks_left_ == 0 || upkeep_ || unlock_ || cluster_.engine_socket().empty()) return;
+  unlock_ = unlock_repository(loop_, cluster_, repository, [this](const Result<std::string>& done) {
+    unlocks_left_ -= done ? unlocks_left_ : std::min(unlocks_left_, 1U);
+    unlock_.reset();
+    if (done) wake();
+  });
+}
+
+bool SnapshotDriver::keeps_repository() const {
+  std::vector<NodeView> nodes;
+  for (const NodeEntry& node : cluster_.nodes()) nodes.push_back(node.view);
+  std::vector<NodeId> hosts;
+  for (const NodeEntry& node : docker_hosts(cluster_)) hosts.push_back(node.view.id);
+  return quorum_of(nodes) == Quorum::kMajority && !hosts.empty() &&
+         rank_hosts(kUpkeepAction, hosts).front() == cluster_.self();
+}
+
+void SnapshotDriver::begin_upkeep(const SnapshotSetting& setting, const SnapshotLog& log,
+                                  Instant now) {
+  if (upkeep_ || unlock_ || !takers_.empty() || restoring(cluster_, {}) || !keeps_repository() ||
+      !may_begin(kUpkeepAction, log.upkeep().sequence, now))
+    return;
+  unlocks_left_ = kUnlockTries;
+  upkeep_ = std::make_unique<RepositoryUpkeep>(loop_, cluster_, setting, log, log.due_upkeep(),
+                                               [this](bool worked) {
+                                                 if (worked) unlocks_left_ = 0;
+                                                 upkeep_.reset();
+                                                 wake();
+                                               });
+}
+
+void SnapshotDriver::tidy(const std::map<std::string, WallTime>& projects) {
+  if (restoring(cluster_, {})) return;  // it removes services, and creates them again
+  if (!cluster_.engine_socket().empty()) parts_.tidy();
+  for (const ActionRecord& record : cluster_.actions(kProjectActionPrefix))
+    if (record.host == cluster_.self() &&
+        !projects.contains(record.name.substr(kProjectActionPrefix.size()))) {
+      attempts_.erase(record.name);
+      cluster_.remove_action(record.name, record.host, [](const Status&) {});
+    }
+}
+
+}  // namespace kith

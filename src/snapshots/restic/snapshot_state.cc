@@ -1,0 +1,99 @@
+#include "snapshots/restic/snapshot_state.h"
+
+#include "cluster/cluster_storage.h"
+#include "failover/input.h"
+#include "io/time_zones.h"
+#include "snapshots/definitions.h"
+#include "snapshots/label.h"
+#include "snapshots/restore_record.h"
+#include "state/daily_labels.h"
+
+namespace kith {
+
+std::map<uint64_t, DataEntry> snapshot_secrets(const Cluster& cluster) {
+  std::map<uint64_t, DataEntry> out;
+  for (const DataEntry& secret : cluster.data(DataKind::kSecret))
+    if (const auto number = snapshot_secret_number(secret.doc->name)) out[*number] = secret;
+  return out;
+}
+
+Result<SnapshotSetting> snapshot_setting(const Cluster& cluster) {
+  const auto secrets = snapshot_secrets(cluster);
+  if (secrets.empty())
+    return fail(ErrorCode::kNotFound,
+                "snapshots are not set up. Run `kith snapshot setup --env-file FILE`");
+  return snapshot_setting_in(*secrets.rbegin()->second.doc);
+}
+
+SnapshotLog snapshot_log(const Cluster& cluster, const SnapshotSetting& setting, WallTime now) {
+  std::map<std::string, WallTime> projects = {{kClusterProject, {}}};
+  for (const ServiceEntry& service : cluster.services()) {
+    const auto& labels = service.doc.spec.labels;
+    if (labels.contains(kOneOffLabel) ||
+        snapshot_modes(service.doc.spec_json).value_or(SnapshotModes{}).all_off())
+      continue;
+    WallTime& created = projects.try_emplace(project_of(labels), service.doc.created).first->second;
+    created = std::min(created, service.doc.created);
+  }
+  // A snapshot at another hour is better than none, on a host that lacks the zone.
+  auto schedule = Schedule::parse(setting.at, setting.timezone, host_time_zone);
+  if (!schedule) schedule = Schedule::parse(setting.at, {}, {});
+  if (!schedule) schedule = Schedule::parse(SnapshotSetting{}.at, {}, {});
+  return {cluster.actions(kSnapshotActions), setting.repository_id, *schedule, std::move(projects),
+          now};
+}
+
+std::vector<ServiceEntry> snapshot_services(const Cluster& cluster, const std::string& project) {
+  std::vector<ServiceEntry> services = cluster.services();
+  std::erase_if(services, [&](const ServiceEntry& service) {
+    const auto& labels = service.doc.spec.labels;
+    return labels.contains(kOneOffLabel) || project_of(labels) != project;
+  });
+  return services;
+}
+
+SnapshotPlan snapshot_plan(Cluster& cluster, const std::string& project,
+                           const Repository& repository, std::vector<FoundVolume> found) {
+  if (restoring(cluster, project))
+    return {.obstacle = "its restore is unfinished. `kith status` shows how to go on"};
+  const std::vector<ServiceEntry> services = snapshot_services(cluster, project);
+  if (services.empty() && project != kClusterProject) return {.obstacle = "it has been removed"};
+  const FailoverInput input = cluster.storage()->placement();
+  SnapshotView view{input.storage,   input.plan,       quorum_of(input.view.nodes), project, {},
+                    cluster.tasks(), std::move(found), repository.folder()};
+  for (const ServiceEntry& service : services) view.services.push_back(&service.doc);
+  return plan_snapshot(view);
+}
+
+SnapshotStatus snapshot_status(const Cluster& cluster, WallTime now) {
+  const auto setting = snapshot_setting(cluster);
+  if (!setting) return {};
+  const SnapshotLog log = snapshot_log(cluster, *setting, now);
+  SnapshotStatus out{std::string(to_string(log.control().state))};
+  for (const auto& [project, created] : log.projects()) {
+    const SnapshotRecord last = log.record(project);
+    out.projects[project] = {last.good.id, last.good.id.empty() ? WallTime{} : last.good.at,
+                             log.next(project), last.setback.count != 0, last.good.left_out};
+  }
+  return out;
+}
+
+std::vector<Symptom> snapshot_symptoms(const Cluster& cluster, WallTime now) {
+  const auto setting = snapshot_setting(cluster);
+  if (setting) return snapshot_log(cluster, *setting, now).symptoms();
+  if (setting.error().code == ErrorCode::kNotFound) return {};
+  return {{"snapshots_paused", "",
+           "No snapshots are taken, because their setting is unreadable. Run `kith snapshot setup "
+           "--env-file FILE`",
+           setting.error().message}};
+}
+
+RestoreRecords restore_records(const Cluster& cluster) {
+  return restore_records(cluster.actions(kRestoreAction), read_now().wall);
+}
+
+bool restoring(const Cluster& cluster, const std::string& project) {
+  return restoring(restore_records(cluster), project, read_now().wall);
+}
+
+}  // namespace kith

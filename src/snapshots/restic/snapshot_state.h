@@ -1,0 +1,55 @@
+#pragma once
+
+// What any host knows of snapshots, from documents and action records alone.
+
+#include <map>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "cluster/cluster.h"
+#include "snapshots/plan.h"
+#include "snapshots/records.h"
+#include "snapshots/restore_record.h"
+#include "snapshots/setting.h"
+
+namespace kith {
+
+/// kNotFound, with the command: snapshots are not set up.
+[[nodiscard]] Result<SnapshotSetting> snapshot_setting(const Cluster& cluster);
+
+/// The secrets that hold a setting, by their numbers.
+[[nodiscard]] std::map<uint64_t, DataEntry> snapshot_secrets(const Cluster& cluster);
+[[nodiscard]] SnapshotLog snapshot_log(const Cluster& cluster, const SnapshotSetting& setting,
+                                       WallTime now);
+/// Of a stack or kClusterProject, without those of `kith run`.
+[[nodiscard]] std::vector<ServiceEntry> snapshot_services(const Cluster& cluster,
+                                                          const std::string& project);
+/// The cluster must have storage.
+[[nodiscard]] SnapshotPlan snapshot_plan(Cluster& cluster, const std::string& project,
+                                         const Repository& repository,
+                                         std::vector<FoundVolume> found = {});
+
+struct ProjectSnapshots {
+  std::string last_id = {};  ///< of the last good one; empty: none
+  WallTime last_at = {};
+  WallTime next = {};   ///< zero: none is planned; in the past: it is due or under way
+  bool failed = false;  ///< the last attempt
+  std::vector<std::string> left_out = {};  ///< of the last good one
+};
+
+struct SnapshotStatus {
+  std::string state = "off";  ///< or `active`, `paused`, `unconfirmed`
+  /// Without those whose services all have io.kith.snapshot=off.
+  std::map<std::string, ProjectSnapshots> projects = {};
+};
+[[nodiscard]] SnapshotStatus snapshot_status(const Cluster& cluster, WallTime now);
+
+/// docs/operations/monitoring.md lists their codes.
+[[nodiscard]] std::vector<Symptom> snapshot_symptoms(const Cluster& cluster, WallTime now);
+
+[[nodiscard]] RestoreRecords restore_records(const Cluster& cluster);
+/// Whether snapshots have to wait. `project` empty: any.
+[[nodiscard]] bool restoring(const Cluster& cluster, const std::string& project);
+
+}  // namespace kith

@@ -1,0 +1,340 @@
+#include "snapshots/restore_plan.h"
+
+#include <algorithm>
+#include <tuple>
+
+#include "base/size_text.h"
+#include "failover/storage_groups.h"
+#include "placement/constraint.h"
+#include "snapshots/definitions.h"
+#include "state/daily_labels.h"
+#include "state/host_paths.h"
+
+namespace kith {
+namespace {
+
+bool takes_data(const NodeView& node) {
+  return node.liveness == Liveness::kAlive && node.runs_tasks;
+}
+
+/// Those with a primary that hold any of the part's data.
+std::vector<const CopySet*> sets_of_part(const PartContents& part, const RestoreSite& site) {
+  std::vector<const CopySet*> out;
+  for (const CopySet& set : site.sets)
+    if (!set.primary.none() && std::ranges::any_of(part.trees, [&](const DataTree& tree) {
+          return covers(set.all_items(), tree.item);
+        }))
+      out.push_back(&set);
+  return out;
+}
+
+std::string pinned_image_text(const ServiceDoc& service) {
+  const auto pin = image_pin_of(service.spec_json);
+  return service.spec.image + (pin && !pin->pending() ? " (" + pin->key + ")" : "");
+}
+
+/// Something else fills a folder or file that an unprotected project only reads, such as
+/// certificates.
+void spare_foreign_folders(RestoreRecord& record, const RestoreSource& source,
+                           const RestoreSite& site) {
+  for (size_t i = 0; i < source.parts.size(); ++i) {
+    const std::string& from = record.parts[i].from;
+    const NodeView* host =
+        site.node(record.renames.contains(from) ? record.renames.at(from) : from);
+    const auto found =
+        site.survey.find(host != nullptr && takes_data(*host) ? host->id : site.self);
+    if (found == site.survey.end()) continue;
+    for (const DataTree& tree : source.parts[i].trees)
+      if (const auto there = found->second.items.find(tree.item);
+          there != found->second.items.end() &&
+          (there->second.presence == Presence::kData ||
+           there->second.presence == Presence::kFile) &&
+          source.only_reads(tree.item) && sets_of_part({{tree}}, site).empty())
+        record.spared.insert(tree.item.name);
+  }
+}
+
+bool name_within(const std::string& name, const std::string& outer) {
+  return name.starts_with('/') ? path_within(clean_path(name), outer) : name == outer;
+}
+
+class RestorePlanner {
+ public:
+  RestorePlanner(RestoreRecord record, const RestoreSource& source, const RestoreSite& site,
+                 FittedDefinitions fitted)
+      : out_{std::move(record)}, source_(source), site_(site), fitted_(std::move(fitted)) {}
+
+  Result<RestorePlan> run() {
+    for (const auto& [name, other] : site_.definitions.services)
+      if (Status free = check_neighbour(other); !free) return fail(free.error());
+    for (size_t i = 0; i < source_.parts.size(); ++i)
+      if (Status placed = place(out_.record.parts[i], source_.parts[i]); !placed)
+        return fail(placed.error());
+    for (const ServiceDoc& service : fitted_.services) describe(service);
+    describe_files();
+    for (const std::string& name : out_.record.spared)
+      out_.lines.push_back("= " + name + " is not taken from this snapshot");
+    for (const PartContents& part : source_.parts)
+      for (const std::string& what : part.left_out)
+        fitted_.notes.insert("not in the snapshot: " + what);
+    for (const std::string& note : fitted_.notes) out_.lines.push_back("  " + note);
+    return std::move(out_);
+  }
+
+ private:
+  /// A service that the restore does not stop must not be in its way.
+  [[nodiscard]] Status check_neighbour(const ServiceDoc& other) const {
+    const std::string& project = out_.record.project;
+    const bool replaced = source_.definitions.services.contains(other.name);
+    if (project_of(other.spec.labels) == project && (replaced || project != kClusterProject))
+      return {};
+    const auto refuse = [&](const std::string& why) {
+      return fail(ErrorCode::kConflict, "service " + other.name + " " + why);
+    };
+    if (replaced) return refuse("exists, and is not part of " + project + ". Remove it first");
+    for (const PartContents& part : source_.parts)
+      if (!is_stopped(other.spec) && !is_job(other.spec) && mounts_part(other, part))
+        return refuse("mounts data of " + project +
+                      " too. Stop it first, or leave that data out with --keep");
+    const auto clash = [](const PortSpec& a, const PortSpec& b) {
+      return a.published != 0 && a.protocol == b.protocol && a.published <= b.last() &&
+             b.published <= a.last() && !a.host_mode && !b.host_mode && a.addresses == b.addresses;
+    };
+    for (const ServiceDoc& own : fitted_.services)
+      if (const auto port = std::ranges::find_first_of(own.spec.ports, other.spec.ports, clash);
+          port != own.spec.ports.end() && own.spec.floating == other.spec.floating)
+        return refuse("publishes port " + std::to_string(port->published) + ", which " + own.name +
+                      " needs. Give it another port first");
+    return {};
+  }
+
+  /// Null if the part's data has no standby copies.
+  Result<const NodeView*> primary_of(const PartContents& contents) {
+    const std::string& project = out_.record.project;
+    const std::string move = "`kith move --stack " + project + " HOST`";
+    const NodeView* primary = nullptr;
+    for (const CopySet* set : sets_of_part(contents, site_)) {
+      const bool fails_over = set->how == CopySet::Succession::kFailover;
+      const NodeView* host = site_.node((fails_over ? set->heir : set->owner()).docker_id());
+      if (host == nullptr || !takes_data(*host))
+        return fail(ErrorCode::kConflict,
+                    "the data of " + project + " is on " +
+                        (host == nullptr ? "a removed host" : host->name + ", which is down") +
+                        ". Promote a standby with " + move +
+                        ". If none is left, run `docker stack rm " + project + "` first");
+      if (set->transfer || (primary != nullptr && primary != host))
+        return fail(
+            ErrorCode::kConflict,
+            "the data of " + project + " is moving, or on several hosts. Run " + move + " first");
+      if (fails_over) out_.promote = host->name;
+      primary = host;
+    }
+    return primary;
+  }
+
+  [[nodiscard]] uint64_t uses_on(const NodeId& node, const PartContents& contents) const {
+    uint64_t sum = 0;
+    if (const auto doc = site_.storage.find(node); doc != site_.storage.end())
+      for (const DataTree& tree : contents.trees)
+        if (const StorageDoc::Kept* kept = doc->second->find(tree.item)) sum += kept->used;
+    return sum;
+  }
+
+  /// Whether another part has data under the same name, as those of a global service have.
+  [[nodiscard]] bool has_twin(const PartContents& contents,
+                              const std::function<bool(const RestorePart&)>& counts) const {
+    for (size_t i = 0; i < source_.parts.size(); ++i)
+      if (&source_.parts[i] != &contents && counts(out_.record.parts[i]) &&
+          std::ranges::find_first_of(contents.trees, source_.parts[i].trees, {}, &DataTree::item,
+                                     &DataTree::item) != contents.trees.end())
+        return true;
+    return false;
+  }
+
+  [[nodiscard]] std::string wanted_host(const RestorePart& part) const {
+    const auto& renames = out_.record.renames;
+    return renames.contains(part.from) ? renames.at(part.from) : part.from;
+  }
+
+  /// Null if each host that would do gets another part's data of the same name.
+  [[nodiscard]] Result<const NodeView*> free_choice(const RestorePart& part,
+                                                    const PartContents& contents) const {
+    const bool named = out_.record.renames.contains(part.from);
+    const bool twins = has_twin(contents, [](const RestorePart&) { return true; });
+    std::vector<const NodeView*> hosts;
+    for (const NodeView& node : fitted_.nodes)
+      if (takes_data(node) && node.availability != Availability::kDrain &&
+          (!named || node.name == wanted_host(part)) &&
+          std::ranges::all_of(fitted_.services, [&](const ServiceDoc& service) {
+            return !mounts_part(service, contents) || may_run_on(service.spec, node);
+          }))
+        hosts.push_back(&node);
+    if (hosts.empty())
+      return fail(ErrorCode::kConflict,
+                  "no host that is up suits the services of " + out_.record.project +
+                      " whose data was on " + part.from + ". Add --host " + part.from +
+                      "=HOST to give its labels and constraints to a host with Docker");
+    std::erase_if(hosts, [&](const NodeView* node) {
+      return has_twin(contents, [&](const RestorePart& other) {
+        return other.host == node->id.docker_id() ||
+               (wanted_host(other) == node->name && wanted_host(part) != node->name);
+      });
+    });
+    if (hosts.empty()) return nullptr;
+    return std::ranges::max(hosts, {}, [&](const NodeView* node) {
+      return std::tuple(twins ? 0 : uses_on(node->id, contents), node->name == part.from,
+                        node->id == site_.self);
+    });
+  }
+
+  Status place(RestorePart& part, const PartContents& contents) {
+    auto host = primary_of(contents);
+    if (host && *host == nullptr) host = free_choice(part, contents);
+    if (!host) return fail(host.error());
+    if (*host == nullptr) {
+      fitted_.notes.insert("the data from " + part.from +
+                           " is not restored, since no host is left for it. Get it with --into");
+      return {};
+    }
+    part.host = (*host)->id.docker_id();
+    if (const NodeView* old = site_.node(part.from);
+        old != nullptr && !takes_data(*old) && !contents.trees.empty())
+      fitted_.notes.insert(part.from + " is down, so the data goes to " + (*host)->name);
+    for (const DataTree& tree : contents.trees) {
+      const auto slot = std::ranges::find(contents.anonymous, tree.item.name, &SlotVolume::name);
+      out_.lines.push_back("~ " +
+                           (slot == contents.anonymous.end() ? tree.item.text()
+                                                             : slot->service + ":" + slot->target) +
+                           " on " + (*host)->name + ", " + size_text(tree.bytes));
+    }
+    return {};
+  }
+
+  void describe(const ServiceDoc& service) {
+    const auto present = site_.definitions.services.find(service.name);
+    const bool created = present == site_.definitions.services.end();
+    const std::string image = pinned_image_text(service);
+    const std::string before = created ? image : pinned_image_text(present->second);
+    out_.lines.push_back((created ? "+ service " : "~ service ") + service.name + ": " + image +
+                         (before == image ? "" : " in place of " + before) +
+                         (is_stopped(service.spec) ? ", stopped" : ""));
+  }
+
+  void describe_files() {
+    const auto files_in = [&](const ParsedDefinitions& all) {
+      const auto secret = all.data.find(bundle_key(out_.record.project));
+      return secret == all.data.end() ? FileTree{}
+                                      : bundle_in(secret->second).value_or(FileBundle{}).files;
+    };
+    const FileTree old = files_in(source_.definitions);
+    const FileTree present = files_in(site_.definitions);
+    for (const auto& [path, file] : old)
+      if (file.digest() != file_at(present, path).digest()) out_.lines.push_back("~ file " + path);
+    if (old.empty() && out_.record.project != kClusterProject)
+      fitted_.notes.insert("not in the snapshot: its Compose files, since it was not protected");
+  }
+
+  RestorePlan out_;
+  const RestoreSource& source_;
+  const RestoreSite& site_;
+  FittedDefinitions fitted_;
+};
+
+}  // namespace
+
+const NodeView* RestoreSite::node(const std::string& name) const {
+  const NodeView* found = nullptr;
+  for (const NodeView& one : nodes)
+    if ((one.name == name || one.id.docker_id() == name) &&
+        (found == nullptr || one.liveness == Liveness::kAlive))
+      found = &one;
+  return found;
+}
+
+RestoreSource RestoreSource::without_spared(const RestoreRecord& record) const {
+  RestoreSource out = *this;
+  for (PartContents& part : out.parts)
+    std::erase_if(part.trees,
+                  [&](const DataTree& tree) { return record.spared.contains(tree.item.name); });
+  return out;
+}
+
+bool RestoreSource::only_reads(const StorageItem& item) const {
+  return std::ranges::any_of(parts, [&](const PartContents& part) {
+    return std::ranges::count(part.read_only, item) != 0;
+  });
+}
+
+SnapshotItem provider_of(const SnapshotItem& item, const std::vector<SnapshotItem>& all) {
+  return std::ranges::min(all, {}, [&](const SnapshotItem& one) {
+    return std::tuple(one.from != item.from || !name_within(item.name, one.name), one.name.size(),
+                      !one.writes, one.live);
+  });
+}
+
+bool mounts_part(const ServiceDoc& service, const PartContents& part) {
+  // The note of a backup has the names that templates and `device` options stand for.
+  std::set<std::string> names;
+  if (service.storage.had_data)
+    for (const auto& [name, data] : *service.storage.had_data) names.insert(name);
+  for (const MountSpec& mount : service.spec.mounts) names.insert(mount.source);
+  for (const std::string& name : names)
+    for (const DataTree& tree : part.trees)
+      if (name_within(name, tree.item.name)) return true;
+  return std::ranges::count(part.anonymous, service.name, &SlotVolume::service) != 0;
+}
+
+bool may_run_on(const ServiceSpec& spec, const NodeView& node) {
+  return fits_platform(spec.platforms, node) &&
+         std::ranges::all_of(spec.constraints, [&](const std::string& text) {
+           const auto constraint = parse_constraint(text);
+           return text == kStoppedConstraint || (constraint && matches(*constraint, node));
+         });
+}
+
+Result<RestorePlan> plan_project_restore(RestoreRecord record, const RestoreSource& source,
+                                         const RestoreSite& site) {
+  for (const auto& [old, name] : record.renames)
+    if (site.node(name) == nullptr)
+      return fail(ErrorCode::kInvalid, "--host " + old + "=" + name +
+                                           ": this cluster has no host " + name +
+                                           ". `kith node ls` lists them");
+  for (RestorePart& part : record.parts) part.host.clear();
+  spare_foreign_folders(record, source, site);
+  const RestoreSource rest = source.without_spared(record);
+  record.decisions = decisions_about(rest, site);
+  auto fitted = fit_definitions(record, rest, site);
+  if (!fitted) return fail(fitted.error());
+  return RestorePlanner(std::move(record), rest, site, std::move(*fitted)).run();
+}
+
+bool has_images_of(const RestoreSource& source, const RestoreSite& site) {
+  return std::ranges::all_of(source.definitions.services, [&](const auto& old) {
+    const auto present = site.definitions.services.find(old.first);
+    // A pin that was pending then is resolved by now.
+    return present != site.definitions.services.end() &&
+           present->second.spec.image == old.second.spec.image &&
+           pinned_image_text(present->second).starts_with(pinned_image_text(old.second));
+  });
+}
+
+Status check_replaced(const RestoreRecord& record, const RestoreSource& source,
+                      const RestoreSite& site) {
+  for (size_t i = 0; i < source.parts.size(); ++i)
+    for (const CopySet* set : sets_of_part(source.parts[i], site))
+      if (set->host.docker_id() != record.parts[i].host)
+        return fail(ErrorCode::kConflict, record.project + " has changed hosts during the restore");
+  return {};
+}
+
+uint64_t decisions_about(const RestoreSource& source, const RestoreSite& site) {
+  uint64_t highest = 0;
+  for (const PartContents& part : source.parts)
+    for (const DataTree& tree : part.trees)
+      for (const auto& [node, doc] : site.copies)
+        if (const PublishedCopy* record = doc->find(tree.item))
+          highest = std::max(highest, record->copy.rank.decisions);
+  return highest;
+}
+
+}  // namespace kith

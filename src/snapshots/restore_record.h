@@ -1,0 +1,78 @@
+#pragma once
+
+// How far the restore of a project has come: docs/design/restores.md.
+
+#include <cstdint>
+#include <map>
+#include <set>
+#include <span>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "base/instant.h"
+#include "base/result.h"
+#include "report/symptom.h"
+#include "state/action_record.h"
+
+namespace kith {
+
+constexpr const char* kRestoreAction = "restore/";
+
+/// What one host had in a snapshot, and where it goes.
+struct RestorePart {
+  std::string restic_id;
+  std::string from;       ///< the name of the host that had it
+  std::string host = {};  ///< the ID of the one that gets it; empty: none does
+};
+
+struct RestoreRecord {
+  enum class Phase : uint8_t {
+    kOver,         ///< finished or abandoned
+    kDownloading,  ///< this attempt has changed nothing
+    kStopping,     ///< all is staged, and on disk
+    kReplacing,    ///< the project is stopped, and its data may not match its definitions
+    kStarting,     ///< data and definitions are the snapshot's
+  };
+  std::string project;
+  uint64_t serial = 0;  ///< of all hosts' records, the highest counts
+  Phase phase = Phase::kOver;
+  std::string id = {};  ///< of this attempt, and of what it stages
+  std::string snapshot = {};
+  std::vector<RestorePart> parts = {};
+  std::map<std::string, std::string> renames = {};  ///< of hosts, by their names in the snapshot
+  std::vector<std::string> running = {};            ///< the services that it has stopped
+  bool mixed = false;  ///< an earlier attempt ended in kStopping or kReplacing
+  /// See `decisions_about`: before the replacement, and from kStarting on after it. A further
+  /// decision may have promoted a copy of the old data.
+  uint64_t decisions = 0;
+  std::set<std::string> spared = {};  ///< volumes and paths of the snapshot that stay as they are
+  bool needs_images = true;           ///< false: one that cannot be had does not stop it
+  WallTime written = {};
+  std::set<std::string> kept = {};  ///< those of `spared` that the user has named
+
+  /// No service of the project may start.
+  [[nodiscard]] bool holds() const {
+    return phase == Phase::kStopping || phase == Phase::kReplacing ||
+           (phase == Phase::kDownloading && mixed);
+  }
+  /// Its command is long gone, and has left a project whose data matches its definitions.
+  [[nodiscard]] bool lapsed(WallTime now) const;
+  /// Whether what it has staged or replaced still serves that new plan.
+  [[nodiscard]] bool continues_as(const RestoreRecord& planned) const;
+  [[nodiscard]] std::string command() const;
+};
+[[nodiscard]] std::string to_json(const RestoreRecord& record);
+[[nodiscard]] Result<RestoreRecord> restore_record_from_json(std::string_view json);
+
+using RestoreRecords = std::map<std::string, RestoreRecord>;
+/// The latest of each project that was ever restored. `actions`: those of kRestoreAction.
+[[nodiscard]] RestoreRecords restore_records(std::span<const ActionRecord> actions, WallTime now);
+/// Whether snapshots have to wait. `project` empty: any.
+[[nodiscard]] bool restoring(const RestoreRecords& records, const std::string& project,
+                             WallTime now);
+/// kConflict if a service with this spec would run while a restore holds its project.
+[[nodiscard]] Status check_not_held(const RestoreRecords& records, const std::string& spec_json);
+[[nodiscard]] std::vector<Symptom> restore_symptoms(const RestoreRecords& records);
+
+}  // namespace kith
