@@ -4,7 +4,7 @@
 #include <thread>
 
 #include "cli/json_path.h"
-#include "cli/project.h"
+#include "cli/projects/project.h"
 #include "cli/report.h"
 #include "cli/stack_commands.h"
 #include "cli/table.h"

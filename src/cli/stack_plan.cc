@@ -9,10 +9,10 @@
 #include "base/advice.h"
 #include "base/network_hints.h"
 #include "cli/json_path.h"
+#include "cli/projects/stack_data.h"
+#include "cli/projects/stack_images.h"
 #include "cli/socket_hint.h"
 #include "cli/spec_diff.h"
-#include "cli/stack_data.h"
-#include "cli/stack_images.h"
 #include "io/http.h"
 #include "state/service_spec.h"
 

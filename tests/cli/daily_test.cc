@@ -1,5 +1,5 @@
-#include "cli/deployed_project.h"
-#include "cli/one_off_spec.h"
+#include "cli/projects/deployed_project.h"
+#include "cli/projects/one_off_spec.h"
 #include "run.h"
 #include "state/service_spec.h"
 

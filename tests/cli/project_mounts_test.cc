@@ -1,11 +1,11 @@
-#include "cli/project_mounts.h"
+#include "cli/projects/project_mounts.h"
 
 #include <doctest/doctest.h>
 
 #include <filesystem>
 #include <fstream>
 
-#include "cli/file_difference.h"
+#include "cli/projects/file_difference.h"
 
 namespace kith::project_mounts_test {
 

@@ -1,4 +1,4 @@
-#include "cli/snapshot_env.h"
+#include "cli/snapshots/snapshot_env.h"
 
 #include <doctest/doctest.h>
 

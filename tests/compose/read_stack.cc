@@ -6,7 +6,7 @@
 #include <iostream>
 #include <string>
 
-#include "cli/stack_input.h"
+#include "cli/projects/stack_input.h"
 
 using kith::compose::Json;
 

@@ -4,7 +4,7 @@
 #include <vector>
 
 #include "cli/json_path.h"
-#include "cli/move_stack.h"
+#include "cli/projects/move_stack.h"
 #include "cli/report.h"
 
 namespace kith::setup {

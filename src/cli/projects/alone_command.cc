@@ -1,0 +1,80 @@
+#include "cli/projects/alone_command.h"
+
+#include <chrono>
+#include <thread>
+
+#include "base/listed.h"
+#include "base/size_text.h"
+#include "cli/json_path.h"
+#include "cli/projects/deployed_project.h"
+#include "cli/projects/project.h"
+#include "cli/report.h"
+#include "cli/terminal.h"
+#include "io/http.h"
+
+namespace kith {
+namespace {
+
+/// A host that has just booted first looks for the others, and then starts its copier.
+Result<Json> ask_alone_plan(const AgentClient& agent, const std::string& project) {
+  const auto until = std::chrono::steady_clock::now() + std::chrono::seconds(30);
+  for (;; std::this_thread::sleep_for(std::chrono::milliseconds(500))) {
+    auto plan = ask_json(agent, "/kith/v1/projects/alone?name=" + percent_encode(project));
+    if (!plan || field(*plan, {"ready"}) == true) return plan;
+    if (std::chrono::steady_clock::now() >= until)
+      return fail("this host's Docker or copier does not answer. `kith doctor` says why");
+  }
+}
+
+std::string own_copy_words(const Json& copy) {
+  if (text(copy, "role") == "none") return "has no data";
+  const std::string replaced = text(copy, "replaced");
+  if (const Json& age = field(copy, {"age_ms"}); age.is_number())
+    return "would start on this host's standby copy, which was last updated " +
+           span_text(std::chrono::milliseconds(age.get<int64_t>())) +
+           " ago. It lacks any later writes" +
+           (replaced.empty() ? "" : ", and is from before " + replaced + " was replaced");
+  return "would start on this host's primary copy, which has every write up to its last stop here. "
+         "No copy is newer, unless another host has taken over since";
+}
+
+}  // namespace
+
+int start_services_alone(const AgentClient& agent, const StackChoice& stack,
+                         const LifecycleChoice& choice, bool yes) {
+  const auto project = DeployedProject::chosen(agent, stack);
+  if (!project) return fail_with(project.error());
+  if (const auto named = project->select(choice.services, DeployedProject::Dependencies::kWith);
+      !named)
+    return fail_with(named.error());
+  const auto plan = ask_alone_plan(agent, project->name);
+  if (!plan) return fail_with(plan.error());
+  const Json& copies = field(*plan, {"copies"});
+  if (copies.empty()) return start_services(agent, stack, choice);
+
+  for (const Json& copy : copies)
+    print_out("%s %s.\n", (copies.size() == 1 ? project->name : text(copy, "slot")).c_str(),
+              own_copy_words(copy).c_str());
+  const auto others = plan->value("unreachable", std::vector<std::string>{});
+  if (!others.empty())
+    print_out(
+        "This host cannot reach %s. If %s runs there too, there will be two histories of its "
+        "data, and only one can stay in use.\n",
+        listed(others).c_str(), project->name.c_str());
+  const std::string question =
+      others.empty() ? "Start it without a majority?"
+                     : (others.size() == 1 ? "Is " : "Are ") + listed(others) + " switched off?";
+  if (!confirm(question, yes)) return 1;
+  for (const Json& copy : copies)
+    if (const auto begun =
+            agent.ask("POST", "/kith/v1/projects/alone?slot=" + percent_encode(text(copy, "slot")));
+        !begun)
+      return fail_with(begun.error());
+  const int status = start_services(agent, stack, choice);
+  if (status == 0)
+    print_out("%s runs alone. Its protection resumes when the other hosts are back.\n",
+              project->name.c_str());
+  return status;
+}
+
+}  // namespace kith

@@ -1,0 +1,104 @@
+#include "cli/projects/drill_command.h"
+
+#include <thread>
+#include <utility>
+
+#include "base/listed.h"
+#include "cli/json_path.h"
+#include "cli/projects/project.h"
+#include "cli/report.h"
+#include "cli/terminal.h"
+#include "io/http.h"
+
+namespace kith {
+namespace {
+
+std::string drill_route(const std::string& name) {
+  return "/kith/v1/projects/drill?name=" + percent_encode(name);
+}
+
+/// Prints each step, and returns the drill once it has ended.
+Result<Json> follow_drill(const AgentClient& agent, const std::string& name, Json drill) {
+  constexpr Duration kAgentReturns = std::chrono::minutes(1);
+  std::string shown;
+  for (Instant heard = read_now().mono; text_at(drill, "result") == "running";) {
+    if (const std::string step = text_at(drill, "summary"); std::exchange(shown, step) != step)
+      print(step + "\n");
+    std::this_thread::sleep_for(std::chrono::milliseconds(250));
+    auto now = ask_json(agent, drill_route(name));
+    if (now && field(*now, {"id"}) >= drill["id"]) {
+      drill = std::move(*now);
+      heard = read_now().mono;
+    } else if (read_now().mono - heard >= kAgentReturns) {
+      return fail((now ? "this host has no record of the drill" : now.error().message) +
+                  ". The drill may go on; run the command again to follow it");
+    }
+  }
+  return drill;
+}
+
+Result<Json> run_drill(const AgentClient& agent, const std::string& name) {
+  const auto begun = agent.ask("POST", drill_route(name));
+  if (!begun) return fail(begun.error());
+  auto drill = parse_json(*begun);
+  if (!drill) return drill;
+  print(name + " restarts on " + text_at(*drill, "to") + ", and again on " +
+        text_at(*drill, "from") + ". The drill goes on without this command.\n");
+  return follow_drill(agent, name, std::move(*drill));
+}
+
+void print_drilled_ports(const Json& drill) {
+  std::vector<std::string> open;
+  std::vector<std::string> closed;
+  for (const Json& port : field(drill, {"ports"})) {
+    const std::string address = text_at(port, "address");
+    (text_at(port, "before") == "closed" ? closed : open)
+        .push_back((address.empty() ? "port " : address + ":") + text(port, "port"));
+  }
+  print(open.empty() ? "It was healthy on both hosts. It publishes no TCP port to try.\n"
+                     : "It was healthy on both hosts, and answered at " + listed(open) + ".\n");
+  if (!closed.empty())
+    print("Not tried, because closed before the drill: " + listed(closed) + ".\n");
+}
+
+}  // namespace
+
+int drill_project(const AgentClient& agent, const StackChoice& choice) {
+  (void)std::setvbuf(stdout, nullptr, _IOLBF, 0);
+  const auto name = project_name(agent, choice);
+  if (!name) return fail_with(name.error(), name.error().code == ErrorCode::kInvalid);
+  const Json earlier = ask_json(agent, drill_route(*name)).value_or(Json());
+  auto drill = run_drill(agent, *name);
+  // The rest of an interrupted drill only brings the project home, and proves nothing.
+  if (drill && field(*drill, {"id"}) == field(earlier, {"id"}) &&
+      field(*drill, {"interrupted"}) == true) {
+    print("That drill was interrupted: " + text_at(*drill, "error") + ". A new one follows.\n");
+    if (const auto ready = await_protected(agent, *name); !ready) return fail_with(ready.error());
+    drill = run_drill(agent, *name);
+  }
+  if (!drill) return fail_with(drill.error());
+  if (text_at(*drill, "result") != "passed") {
+    const std::string home = text_at(*drill, "from");
+    const std::string host = text_at(project_state(agent, *name).value_or(Json()), "primary");
+    return fail_with(
+        "the drill of " + *name + " has failed: " + text_at(*drill, "error") +
+        (host.empty() ? "" : ". Its data is on " + host) +
+        (host.empty() || host == home
+             ? ""
+             : ". Once that is repaired, run `kith move --stack " + *name + " " + home + "`"));
+  }
+  print_drilled_ports(*drill);
+  print(text_at(*drill, "summary") + ".\n");
+  const auto again = await_protected(agent, *name);
+  return again ? 0 : fail_with(again.error());
+}
+
+Status check_no_drill(const AgentClient& agent, const std::string& name) {
+  const auto drill = ask_json(agent, drill_route(name));
+  if (!drill) return fail(drill.error());
+  if (text_at(*drill, "result") != "running") return {};
+  return fail("a drill of " + name +
+              " is under way. In its folder, `kith drill` follows it, and `kith stop` ends it");
+}
+
+}  // namespace kith

@@ -1,0 +1,203 @@
+#include "cli/snapshots/snapshot_commands.h"
+
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "base/listed.h"
+#include "base/size_text.h"
+#include "cli/json_path.h"
+#include "cli/report.h"
+#include "cli/snapshots/snapshot_env.h"
+#include "cli/table.h"
+#include "cli/terminal.h"
+#include "snapshots/restic/part_upload.h"
+#include "volumes/parents.h"
+
+namespace kith {
+namespace {
+
+constexpr const char* kSnapshotSettingRoute = "/kith/v1/snapshots/setting";
+
+/// The agent has the deadlines for restic.
+Result<Json> ask_snapshots(const AgentClient& agent, const char* method, const std::string& target,
+                           std::string body = {}) {
+  const auto answer = agent.ask(method, target, std::move(body), std::chrono::hours(1));
+  return answer ? parse_json(*answer, SIZE_MAX) : fail(answer.error());
+}
+
+/// `2026-11-24 01:22:19`
+std::string snapshot_time(const Json& object, const char* key) {
+  const std::string time = text_at(object, key);
+  return time.size() < 19 ? "-" : time.substr(0, 10) + " " + time.substr(11, 8);
+}
+
+/// Creates it, but not in the place of a disk or share that is not mounted.
+Status prepare_repository_folder(const std::string& folder) {
+  if (Status mounted = volumes::check_parents(folder + "/config", {}); !mounted) return mounted;
+  (void)mkdir(folder.c_str(), 0700);  // the agent says if it is missing
+  return {};
+}
+
+/// Fills in what `setup` leaves open.
+Result<Json> posted_snapshot_setting(const AgentClient& agent, SnapshotSetup& setup) {
+  compose::Values environment;
+  for (char** entry = environ; *entry != nullptr; ++entry)
+    if (const std::string one = *entry; one.find('=') != std::string::npos)
+      environment.emplace(one.substr(0, one.find('=')), one.substr(one.find('=') + 1));
+  Json out = Json::object();
+  if (!setup.env_file.empty()) {
+    const auto content = read_setting_file(setup.env_file);
+    const auto env =
+        content ? read_restic_env(setup.env_file, *content, environment) : fail(content.error());
+    if (!env) return fail(env.error());
+    out = {{"env", env->values}, {"files", env->files}};
+    const Repository repository{env->values};
+    // If the one in use is missing, its disk is more likely unmounted than lost.
+    if (!setup.force &&
+        repository.location() ==
+            text_at(ask_json(agent, kSnapshotSettingRoute).value_or(Json()), "repository"))
+      setup.existing = true;
+    if (const std::string folder = repository.folder(); !folder.empty() && !setup.existing)
+      if (const Status ready = prepare_repository_folder(folder); !ready)
+        return fail(ready.error());
+  }
+  if (!setup.ssh_key.empty() && setup.known_hosts.empty())
+    setup.known_hosts = environment["HOME"] + "/.ssh/known_hosts";
+  for (const auto& [key, path] :
+       {std::pair{"ssh_key", setup.ssh_key}, {"known_hosts", setup.known_hosts}}) {
+    if (path.empty()) continue;
+    const auto content = read_setting_file(path);
+    if (!content) return fail(content.error());
+    out[key] = *content;
+  }
+  for (const auto& [key, value] : {std::pair{"image", setup.image},
+                                   {"at", setup.at},
+                                   {"timezone", setup.timezone},
+                                   {"keep", setup.keep}})
+    if (!value.empty()) out[key] = value;
+  return out;
+}
+
+void print_snapshot_setting(const Json& setting) {
+  for (const std::string& note : texts_at(setting, "notes")) print(note + ".\n");
+  print("Repository: " + text_at(setting, "repository") +
+        "\nImage:      " + text_at(setting, "image") + "\nSchedule:   " + text_at(setting, "at") +
+        " (" + text_at(setting, "timezone") + ")\nKeep:       " + text_at(setting, "keep") + "\n");
+  if (!text_at(setting, "checked").empty())
+    print("Checked:    " + snapshot_time(setting, "checked") + " UTC\n");
+  const std::string state = text_at(setting, "state");
+  if (state == "unconfirmed")
+    return print(
+        "This cluster is new to the repository, and takes no snapshots yet. Restore what you need, "
+        "and then run `kith snapshot resume`.\n");
+  Table table({"PROJECT", "LAST GOOD (UTC)", "NEXT (UTC)"});
+  std::string remarks;
+  for (const Json& project : field(setting, {"projects"})) {
+    const std::string name = text_at(project, "name");
+    table.add({name, snapshot_time(project, "last"), snapshot_time(project, "next")});
+    if (const std::string error = text_at(project, "error"); !error.empty())
+      remarks += "The last snapshot of " + name + " has failed: " + error + "\n";
+    for (const std::string& what : texts_at(project, "left_out"))
+      remarks += "Left out of " + name + ": " + what + "\n";
+  }
+  print("\n" + table.text() + remarks +
+        (state == "paused" ? "Snapshots are paused until `kith snapshot resume`.\n"
+                           : "`kith snapshot create` takes them now.\n"));
+}
+
+}  // namespace
+
+int set_up_snapshots(const AgentClient& agent, const SnapshotSetup& options) {
+  SnapshotSetup setup = options;
+  const auto posted = posted_snapshot_setting(agent, setup);
+  if (!posted) return fail_with(posted.error());
+  const std::string query =
+      std::string("?force=") + (setup.force ? "1" : "0") + (setup.existing ? "&existing=1" : "");
+  const auto setting =
+      posted->empty() ? ask_json(agent, kSnapshotSettingRoute)
+                      : ask_snapshots(agent, "POST", kSnapshotSettingRoute + query, dump(*posted));
+  if (!setting) return fail_with(setting.error());
+  print_snapshot_setting(*setting);
+  return 0;
+}
+
+int switch_snapshots(const AgentClient& agent, const std::string& word) {
+  const auto setting = word == "off" ? ask_snapshots(agent, "DELETE", kSnapshotSettingRoute)
+                                     : ask_snapshots(agent, "POST", "/kith/v1/snapshots/" + word);
+  if (!setting) return fail_with(setting.error());
+  word == "off" ? print(
+                      "Snapshots are off, and the cluster has forgotten the password. The "
+                      "repository is unchanged.\n")
+                : print_snapshot_setting(*setting);
+  return 0;
+}
+
+Result<std::string> take_snapshot(const AgentClient& agent, const std::string& project,
+                                  const std::string& kind) {
+  using enum SnapshotNews::State;
+  const bool terminal = isatty(STDOUT_FILENO) != 0;
+  SnapshotNews last;
+  const Status followed = agent.follow(
+      "/kith/v1/snapshots?project=" + percent_encode(project) + "&kind=" + kind,
+      [&](std::string_view line) {
+        const SnapshotNews before = std::exchange(last, SnapshotNews::read(line));
+        if (!last.ends() && !last.error.empty() && last.error != before.error)
+          print(project + " waits: " + last.error + ".\n");
+        if (terminal) {
+          const std::string read = last.total == 0
+                                       ? "preparing"
+                                       : size_text(last.bytes) + " of " + size_text(last.total);
+          print_out("%-70s", last.state == kRunning ? (project + ": " + read).c_str() : "");
+          rewind_line();
+        }
+        (void)std::fflush(stdout);
+      },
+      "POST");
+  if (last.state != kGood)
+    return fail("no snapshot of " + project +
+                " was taken: " + (followed ? last.error : followed.error().message));
+  print("Snapshot " + last.id + " of " + project + " holds " + size_text(last.total) + "; " +
+        size_text(last.uploaded) + " uploaded.\n");
+  for (const std::string& what : last.left_out) print("Left out: " + what + "\n");
+  if (last.gaps)
+    return fail("snapshot " + last.id + " lacks data or an image that is out of reach");
+  return last.id;
+}
+
+int create_snapshots(const AgentClient& agent, std::vector<std::string> projects) {
+  if (projects.empty()) {
+    const auto setting = ask_json(agent, kSnapshotSettingRoute);
+    if (!setting) return fail_with(setting.error());
+    for (const Json& project : field(*setting, {"projects"}))
+      projects.push_back(text_at(project, "name"));
+  }
+  int status = 0;
+  for (const std::string& project : projects)
+    if (const auto id = take_snapshot(agent, project, "manual"); !id)
+      status = fail_with(id.error());
+  return status;
+}
+
+int show_snapshots(const AgentClient& agent, const std::string& project, bool all, Format format) {
+  const auto list = ask_snapshots(
+      agent, "GET",
+      "/kith/v1/snapshots?project=" + percent_encode(project) + (all ? "&all=1" : ""));
+  if (!list) return fail_with(list.error());
+  if (format == Format::kJson) return report_json(*list);
+  Table table({"ID", "PROJECT", "TIME (UTC)", "KIND", "SIZE", "HOSTS", "NOTE"});
+  for (const Json& one : *list) {
+    std::vector<std::string> hosts;
+    for (const Json& part : field(one, {"parts"})) hosts.push_back(text_at(part, "node"));
+    std::vector<std::string> notes;
+    if (field(one, {"good"}) != true) notes.emplace_back("incomplete");
+    if (field(one, {"gaps"}) == true) notes.emplace_back("with gaps");
+    if (field(one, {"own"}) != true) notes.emplace_back("from another cluster");
+    table.add({text_at(one, "id"), text_at(one, "project"), snapshot_time(one, "time"),
+               text_at(one, "kind"), size_text(count_at(one, "bytes")), listed(hosts),
+               listed(notes)});
+  }
+  print(table.text());
+  return 0;
+}
+
+}  // namespace kith
