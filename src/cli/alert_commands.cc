@@ -7,8 +7,8 @@
 #include <cstring>
 
 #include "alerts/receiver.h"
+#include "base/json_path.h"
 #include "base/size_text.h"
-#include "cli/json_path.h"
 #include "cli/table.h"
 #include "cli/terminal.h"
 #include "io/http.h"

@@ -170,7 +170,7 @@ int restore_from(const AgentClient& agent, const std::string& file, const Restor
   if (!steps) {
     const std::string& why = steps.error().message;
     if (why.starts_with("is ")) return fail_with(file + " " + why);
-    if (steps.error().code != ErrorCode::kRefused)
+    if (!refused(steps.error()))
       return fail_with(why + "; `kith restore --dry-run` shows whether the backup was restored");
     print_err("%s\nkith: nothing was changed\n", why.c_str());
     return 1;

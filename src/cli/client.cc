@@ -25,7 +25,9 @@ Error refusal(int status, const std::string& body) {
             std::string(kUnknownRoute) +
                 ". It may be an older agent, or Docker itself. kith's socket is " +
                 std::string(kDefaultSocket) + "; name it with --socket"};
-  return {ErrorCode::kRefused,
+  return {status == 404   ? ErrorCode::kNotFound
+          : status == 409 ? ErrorCode::kConflict
+                          : ErrorCode::kFailed,
           message.empty() ? "the agent answered with status " + std::to_string(status) : message};
 }
 
@@ -40,7 +42,7 @@ HttpRequest request_to(const std::string& method, const std::string& target) {
 }  // namespace
 
 bool unknown_route(const Error& error) {
-  return error.message.starts_with(kUnknownRoute);
+  return error.code == ErrorCode::kRefused;
 }
 
 Result<Json> ask_json(const AgentClient& agent, const std::string& target) {
@@ -107,14 +109,14 @@ Status AgentClient::read(const std::string& target, const std::function<void(Byt
   HttpClient client(loop, StreamAddress::local(socket_));
   std::optional<Status> ended;
   int status = 0;
-  std::string refused;
+  std::string refusal_body;
   HttpClient::StreamCallbacks callbacks;
   callbacks.on_head = [&](const HttpResponseHead& head) { status = head.status; };
   callbacks.on_data = [&](ByteView bytes) {
     if (status == 200)
       on_bytes(bytes);
-    else if (refused.size() < kMaxRefusal)
-      refused += as_text(bytes);
+    else if (refusal_body.size() < kMaxRefusal)
+      refusal_body += as_text(bytes);
   };
   callbacks.on_end = [&](Status how) { ended = std::move(how); };
   const HttpCall call = client.stream(request_to(method, target), HttpLimits{}, callbacks);
@@ -127,9 +129,44 @@ Status AgentClient::read(const std::string& target, const std::function<void(Byt
     std::_Exit(128 + SIGPIPE);  // as of `kith logs -f | head`
   }
   if (!*ended && status == 0) return fail(explain(ended->error()));
-  if (status != 200) return fail(refusal(status, refused));
+  if (status != 200) return fail(refusal(status, refusal_body));
   if (!*ended) return fail("the agent at " + socket_ + " went away");
   return {};
+}
+
+struct AgentClient::Held::Connection {
+  Loop loop;
+  HttpCall call;
+  int status = 0;
+  std::string received;
+  std::optional<Status> ended;
+};
+
+bool AgentClient::Held::open() const {
+  return connection && !connection->loop.run_until([this] { return connection->ended.has_value(); },
+                                                   std::chrono::milliseconds(1));
+}
+
+Result<AgentClient::Held> AgentClient::hold(const std::string& target, std::string body) const {
+  Held out{.connection = std::make_shared<Held::Connection>()};
+  Held::Connection& own = *out.connection;
+  HttpRequest request = request_to("POST", target);
+  request.body = std::move(body);
+  HttpClient::StreamCallbacks callbacks;
+  callbacks.on_head = [&own](const HttpResponseHead& head) { own.status = head.status; };
+  callbacks.on_data = [&own](ByteView bytes) {
+    if (own.received.size() < kMaxLine) own.received += as_text(bytes);
+  };
+  callbacks.on_end = [&own](Status how) { own.ended = std::move(how); };
+  own.call = HttpClient(own.loop, StreamAddress::local(socket_))
+                 .stream(std::move(request), {.timeout = kPatience}, callbacks);
+  const auto has_line = [&] { return own.status == 200 && own.received.ends_with('\n'); };
+  (void)own.loop.run_until([&] { return own.ended || has_line(); }, kPatience);
+  out.line = own.received;
+  if (has_line()) return out;
+  if (own.status != 0 && own.status != 200) return fail(refusal(own.status, own.received));
+  if (own.ended && !*own.ended) return fail(explain(own.ended->error()));
+  return fail(ErrorCode::kUnavailable, "the agent at " + socket_ + " does not answer");
 }
 
 Status AgentClient::follow(const std::string& target,

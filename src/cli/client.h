@@ -1,6 +1,7 @@
 #pragma once
 
 #include <functional>
+#include <memory>
 #include <string>
 
 #include "base/json_fwd.h"
@@ -17,8 +18,8 @@ class AgentClient {
   static constexpr Duration kPatience = std::chrono::seconds(60);
   static constexpr Duration kForEver = std::chrono::hours(24 * 365);
 
-  /// The body of a 2xx answer. Fails with the agent's own words (kRefused), or with one line that
-  /// names the socket and the mend. `registry_auth`: the X-Registry-Auth to send along, if any.
+  /// The body of a 2xx answer. Fails with the agent's own words (see `refused`), or with one line
+  /// that names the socket and the fix. `registry_auth`: the X-Registry-Auth to send along, if any.
   [[nodiscard]] Result<std::string> ask(const std::string& method, const std::string& target,
                                         std::string body = {}, Duration patience = kPatience,
                                         const std::string& registry_auth = {}) const;
@@ -30,6 +31,15 @@ class AgentClient {
   [[nodiscard]] Status follow(const std::string& target,
                               const std::function<void(std::string_view line)>& on_line,
                               const std::string& method = "GET") const;
+  /// An answer that the agent keeps open. Destroying it closes the connection.
+  struct Held {
+    struct Connection;
+    std::string line = {};  ///< its first
+    std::shared_ptr<Connection> connection = {};
+    [[nodiscard]] bool open() const;
+  };
+  /// POSTs, and returns once the first line of a 200 is there.
+  [[nodiscard]] Result<Held> hold(const std::string& target, std::string body) const;
   [[nodiscard]] const std::string& socket() const { return socket_; }
 
  private:
@@ -37,6 +47,11 @@ class AgentClient {
   std::string socket_;
 };
 
+/// Whether the agent has answered. The code then stands for its status: kNotFound for 404,
+/// kConflict for 409, kRefused for a route that it does not know, and kFailed for any other.
+[[nodiscard]] inline bool refused(const Error& error) {
+  return error.code != ErrorCode::kUnavailable && error.code != ErrorCode::kTooLarge;
+}
 /// Whether `ask` failed because the agent is older than the route.
 [[nodiscard]] bool unknown_route(const Error& error);
 

@@ -7,10 +7,10 @@
 #include <ctime>
 
 #include "base/json.h"
+#include "base/json_path.h"
 #include "base/move_commands.h"
 #include "base/time_text.h"
-#include "cli/deployed_project.h"
-#include "cli/json_path.h"
+#include "cli/projects/deployed_project.h"
 #include "cli/report.h"
 #include "cli/table.h"
 #include "cli/terminal.h"

@@ -3,9 +3,9 @@
 #include <algorithm>
 #include <chrono>
 
+#include "base/json_path.h"
 #include "base/listed.h"
 #include "base/size_text.h"
-#include "cli/json_path.h"
 #include "cli/report.h"
 #include "cli/spec_diff.h"
 #include "cli/terminal.h"

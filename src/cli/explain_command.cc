@@ -5,8 +5,8 @@
 #include <set>
 #include <utility>
 
+#include "base/json_path.h"
 #include "base/listed.h"
-#include "cli/json_path.h"
 #include "cli/report.h"
 #include "cli/terminal.h"
 #include "io/http.h"
@@ -119,7 +119,7 @@ int explain_service(const AgentClient& agent, const std::string& name, Format fo
     }
     auto story = ask_json(agent, "/kith/v1/explain/" + percent_encode(slot));
     // The agent refuses a slot that is no longer placed, such as that of a drained host.
-    if (!story && story.error().code == ErrorCode::kRefused) continue;
+    if (!story && refused(story.error())) continue;
     if (!story) return fail_with(story.error());
     if (!json && stories.empty()) print("\n");
     if (!json) print_replica(*story, slot, runs);

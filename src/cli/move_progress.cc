@@ -9,9 +9,9 @@
 #include <utility>
 
 #include "base/json.h"
+#include "base/json_path.h"
 #include "base/listed.h"
 #include "base/size_text.h"
-#include "cli/json_path.h"
 #include "cli/report.h"
 #include "cli/terminal.h"
 #include "io/http.h"

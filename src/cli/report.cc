@@ -1,9 +1,9 @@
 #include "cli/report.h"
 
 #include "base/escape.h"
+#include "base/json_path.h"
 #include "base/size_text.h"
 #include "base/time_text.h"
-#include "cli/json_path.h"
 #include "cli/table.h"
 #include "cli/terminal.h"
 #include "io/loop.h"

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <thread>
 
-#include "cli/json_path.h"
+#include "base/json_path.h"
 #include "cli/projects/project.h"
 #include "cli/report.h"
 #include "cli/stack_commands.h"

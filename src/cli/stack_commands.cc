@@ -6,7 +6,7 @@
 #include <set>
 #include <sstream>
 
-#include "cli/json_path.h"
+#include "base/json_path.h"
 #include "cli/projects/stack_adopt.h"
 #include "cli/projects/stack_apply.h"
 #include "cli/projects/stack_build.h"

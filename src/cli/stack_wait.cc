@@ -6,8 +6,8 @@
 #include <thread>
 
 #include "base/json.h"
+#include "base/json_path.h"
 #include "base/time_text.h"
-#include "cli/json_path.h"
 #include "cli/report.h"
 #include "cli/terminal.h"
 #include "io/http.h"

@@ -5,10 +5,10 @@
 #include <string_view>
 #include <utility>
 
+#include "base/json_path.h"
 #include "base/listed.h"
 #include "base/time_text.h"
 #include "cli/cause_view.h"
-#include "cli/json_path.h"
 #include "cli/report.h"
 #include "cli/table.h"
 #include "cli/terminal.h"

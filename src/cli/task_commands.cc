@@ -12,8 +12,8 @@
 
 #include "base/escape.h"
 #include "base/json.h"
+#include "base/json_path.h"
 #include "cli/commands.h"
-#include "cli/json_path.h"
 #include "cli/projects/deployed_project.h"
 #include "cli/projects/project.h"
 #include "cli/report.h"

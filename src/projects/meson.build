@@ -1,5 +1,5 @@
 projects_lib = static_library('projects',
-  files('drill.cc', 'drill_record.cc', 'places.cc', 'project.cc', 'protection.cc', 'protection_checks.cc', 'protection_plan.cc',
+  files('drill.cc', 'drill_record.cc', 'lifecycle.cc', 'places.cc', 'project.cc', 'protection.cc', 'protection_checks.cc', 'protection_plan.cc',
         'readiness.cc', 'service_view.cc', 'standby_check.cc', 'takeover_checks.cc'),
   include_directories: inc, implicit_include_directories: false, override_options: light + unoptimized,
   dependencies: [base_json])

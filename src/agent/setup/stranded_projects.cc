@@ -3,7 +3,7 @@
 #include <string>
 #include <vector>
 
-#include "cli/json_path.h"
+#include "base/json_path.h"
 #include "cli/projects/move_stack.h"
 #include "cli/report.h"
 

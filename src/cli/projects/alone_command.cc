@@ -3,9 +3,9 @@
 #include <chrono>
 #include <thread>
 
+#include "base/json_path.h"
 #include "base/listed.h"
 #include "base/size_text.h"
-#include "cli/json_path.h"
 #include "cli/projects/deployed_project.h"
 #include "cli/projects/project.h"
 #include "cli/report.h"

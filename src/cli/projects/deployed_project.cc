@@ -5,8 +5,8 @@
 #include <utility>
 
 #include "api/port_ranges.h"
+#include "base/json_path.h"
 #include "base/listed.h"
-#include "cli/json_path.h"
 #include "cli/projects/project.h"
 #include "io/http.h"
 #include "state/daily_labels.h"

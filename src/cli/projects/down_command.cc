@@ -3,7 +3,7 @@
 #include <csignal>
 #include <thread>
 
-#include "cli/json_path.h"
+#include "base/json_path.h"
 #include "cli/projects/deployed_project.h"
 #include "cli/projects/project.h"
 #include "cli/report.h"

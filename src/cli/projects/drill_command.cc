@@ -3,8 +3,8 @@
 #include <thread>
 #include <utility>
 
+#include "base/json_path.h"
 #include "base/listed.h"
-#include "cli/json_path.h"
 #include "cli/projects/project.h"
 #include "cli/report.h"
 #include "cli/terminal.h"

@@ -5,8 +5,8 @@
 #include <filesystem>
 #include <thread>
 
+#include "base/json_path.h"
 #include "base/listed.h"
-#include "cli/json_path.h"
 #include "cli/projects/adopted_volumes.h"
 #include "cli/projects/down_command.h"
 #include "cli/projects/drill_command.h"

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "cli/json_path.h"
+#include "base/json_path.h"
 #include "cli/projects/stack_build.h"
 #include "cli/terminal.h"
 #include "io/http.h"

@@ -1,20 +1,20 @@
 #include "cli/projects/lifecycle_commands.h"
 
 #include <algorithm>
-#include <charconv>
 #include <csignal>
 #include <functional>
 #include <map>
 #include <set>
 #include <thread>
 
-#include "cli/json_path.h"
+#include "base/json_path.h"
 #include "cli/projects/deployed_project.h"
 #include "cli/projects/project.h"
 #include "cli/report.h"
 #include "cli/stack_wait.h"
 #include "cli/terminal.h"
 #include "io/http.h"
+#include "projects/lifecycle.h"
 #include "state/daily_labels.h"
 
 namespace kith {
@@ -29,45 +29,6 @@ constexpr auto kStopPatience = std::chrono::seconds(60);
 constexpr auto kLastRoundPatience = std::chrono::seconds(30);
 /// A small folder that was replaced reaches the standby within this.
 constexpr auto kNewContentPatience = std::chrono::seconds(10);
-
-// --- Specs -------------------------------------------------------------------------------------
-
-bool wants_no_tasks(const Json& spec) {
-  const Json& constraints = field(spec, {"TaskTemplate", "Placement", "Constraints"});
-  return field(spec, {"Mode", "Replicated", "Replicas"}) == 0 ||
-         std::count(constraints.begin(), constraints.end(), kStoppedConstraint) != 0;
-}
-
-/// `docker service scale` starts a service, and leaves the label.
-bool was_stopped(const Json& spec) {
-  return wants_no_tasks(spec) && field(spec, {"Labels"}).contains(kStoppedLabel);
-}
-
-void mark_stopped(Json& spec, std::optional<uint32_t> grace_s) {
-  if (wants_no_tasks(spec)) return;
-  const bool global = spec["Mode"].contains("Global");
-  const std::string count =
-      global ? "global" : dump(std::exchange(spec["Mode"]["Replicated"]["Replicas"], 0));
-  if (global) spec["TaskTemplate"]["Placement"]["Constraints"].push_back(kStoppedConstraint);
-  spec["Labels"][kStoppedLabel] = count;
-  spec["Labels"].erase(kStopTimeoutLabel);
-  if (grace_s) spec["Labels"][kStopTimeoutLabel] = std::to_string(*grace_s) + "s";
-}
-
-void mark_started(Json& spec) {
-  if (!was_stopped(spec)) return;
-  if (field(spec, {"Mode", "Replicated", "Replicas"}) == 0) {
-    const std::string count = text(spec["Labels"], kStoppedLabel);
-    uint32_t replicas = 1;
-    std::from_chars(count.data(), count.data() + count.size(), replicas);
-    spec["Mode"]["Replicated"]["Replicas"] = replicas;
-  } else {
-    Json& constraints = spec["TaskTemplate"]["Placement"]["Constraints"];
-    constraints.erase(std::find(constraints.begin(), constraints.end(), kStoppedConstraint));
-  }
-  spec["Labels"].erase(kStoppedLabel);
-  spec["Labels"].erase(kStopTimeoutLabel);
-}
 
 // --- Stopping ----------------------------------------------------------------------------------
 
@@ -97,7 +58,7 @@ Status begin_stopping(const AgentClient& agent, const DeployedService& service,
                        [&](Json& spec) { return mark_stopped(spec, grace_s), Status{}; });
   const auto removed = agent.ask("DELETE", "/services/" + service.id);
   // Its own client may have been faster.
-  return removed || removed.error().code == ErrorCode::kRefused ? Status{} : fail(removed.error());
+  return removed || refused(removed.error()) ? Status{} : fail(removed.error());
 }
 
 /// `left` is in start order. Services on which none of the rest depends stop together.

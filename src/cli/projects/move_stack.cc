@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <thread>
 
-#include "cli/json_path.h"
+#include "base/json_path.h"
 #include "cli/move_progress.h"
 #include "cli/projects/drill_command.h"
 #include "cli/projects/project.h"

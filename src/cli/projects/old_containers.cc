@@ -1,7 +1,7 @@
 #include "cli/projects/old_containers.h"
 
+#include "base/json_path.h"
 #include "base/size_text.h"
-#include "cli/json_path.h"
 #include "cli/projects/eject_containers.h"
 #include "cli/terminal.h"
 #include "io/http.h"

@@ -5,7 +5,7 @@
 #include <random>
 #include <set>
 
-#include "cli/json_path.h"
+#include "base/json_path.h"
 #include "cli/projects/deployed_project.h"
 #include "cli/projects/lifecycle_commands.h"
 #include "cli/projects/project.h"

@@ -7,9 +7,9 @@
 #include <thread>
 
 #include "base/bytes.h"
+#include "base/json_path.h"
 #include "base/shell_word.h"
 #include "base/size_text.h"
-#include "cli/json_path.h"
 #include "cli/projects/deployed_project.h"
 #include "cli/projects/stack_input.h"
 #include "cli/terminal.h"

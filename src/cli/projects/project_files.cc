@@ -5,9 +5,9 @@
 #include <set>
 #include <thread>
 
+#include "base/json_path.h"
 #include "base/listed.h"
 #include "base/shell_word.h"
-#include "cli/json_path.h"
 #include "cli/projects/file_difference.h"
 #include "cli/projects/project_mounts.h"
 #include "cli/terminal.h"

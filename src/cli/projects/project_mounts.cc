@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <array>
 
-#include "cli/json_path.h"
+#include "base/json_path.h"
 #include "state/host_paths.h"
 #include "volumes/parents.h"
 #include "volumes/project/file_io.h"

@@ -1,6 +1,6 @@
 // kith protect --off
 
-#include "cli/json_path.h"
+#include "base/json_path.h"
 #include "cli/projects/stack_protection.h"
 #include "cli/report.h"
 #include "cli/stack_wait.h"

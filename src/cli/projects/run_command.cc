@@ -9,8 +9,8 @@
 #include <filesystem>
 #include <thread>
 
+#include "base/json_path.h"
 #include "base/time_text.h"
-#include "cli/json_path.h"
 #include "cli/projects/deployed_project.h"
 #include "cli/projects/one_off_spec.h"
 #include "cli/projects/project.h"
@@ -101,7 +101,7 @@ class OneOff {
 
   void remove() const {
     const auto removed = agent_.ask("DELETE", "/services/" + name_);
-    if (!removed && removed.error().code != ErrorCode::kRefused)
+    if (!removed && !refused(removed.error()))
       print_err("warning: %s. Later, run `docker service rm %s`\n", removed.error().message.c_str(),
                 name_.c_str());
   }

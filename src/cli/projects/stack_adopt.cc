@@ -5,9 +5,9 @@
 #include <future>
 
 #include "base/bytes.h"
+#include "base/json_path.h"
 #include "base/listed.h"
 #include "base/size_text.h"
-#include "cli/json_path.h"
 #include "cli/projects/adopted_volumes.h"
 #include "cli/projects/old_containers.h"
 #include "cli/projects/project.h"

@@ -5,7 +5,7 @@
 #include <map>
 #include <set>
 
-#include "cli/json_path.h"
+#include "base/json_path.h"
 #include "cli/projects/adopted_volumes.h"
 #include "cli/projects/stack_data.h"
 #include "cli/projects/stack_undo.h"

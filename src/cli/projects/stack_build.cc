@@ -30,7 +30,7 @@ constexpr const char* kBuilderLabel = "io.kith.built";
 /// Null if this host has none of that name.
 Result<Json> local_image(const AgentClient& agent, const std::string& name) {
   auto image = ask_json(agent, "/images/" + percent_encode(name) + "/json");
-  if (!image && image.error().message.find("No such image") != std::string::npos) return Json();
+  if (!image && image.error().code == ErrorCode::kNotFound) return Json();
   return image;
 }
 

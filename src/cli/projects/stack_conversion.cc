@@ -5,8 +5,8 @@
 
 #include "base/bytes.h"
 #include "base/ids.h"
+#include "base/json_path.h"
 #include "base/listed.h"
-#include "cli/json_path.h"
 #include "cli/projects/old_containers.h"
 #include "io/http.h"
 #include "state/daily_labels.h"

@@ -66,7 +66,7 @@ Result<bool> has_content(const AgentClient& agent, const Kind& kind, const std::
   Json body = data_body(data);
   body["Name"] = name;
   const auto answer = agent.ask("POST", "/kith/v1/check/" + kind.word + "s", dump(body));
-  if (!answer && answer.error().code != ErrorCode::kRefused) return fail(answer.error());
+  if (!answer && !refused(answer.error())) return fail(answer.error());
   return answer && parse_json(*answer).value_or(Json::object()).value("same", false);
 }
 

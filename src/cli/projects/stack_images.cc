@@ -3,9 +3,9 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/json_path.h"
 #include "base/size_text.h"
 #include "cli/image_platforms.h"
-#include "cli/json_path.h"
 #include "cli/registry_login.h"
 #include "io/http.h"
 

@@ -8,7 +8,7 @@
 #include <filesystem>
 
 #include "base/json.h"
-#include "cli/json_path.h"
+#include "base/json_path.h"
 #include "io/http.h"
 
 extern "C" char** environ;

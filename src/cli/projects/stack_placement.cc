@@ -2,9 +2,9 @@
 
 #include <algorithm>
 
+#include "base/json_path.h"
 #include "base/listed.h"
 #include "base/move_commands.h"
-#include "cli/json_path.h"
 #include "cli/report.h"
 #include "cli/table.h"
 #include "state/protection.h"

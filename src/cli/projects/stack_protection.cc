@@ -8,9 +8,9 @@
 #include <thread>
 
 #include "base/ipv4.h"
+#include "base/json_path.h"
 #include "base/listed.h"
 #include "base/size_text.h"
-#include "cli/json_path.h"
 #include "cli/report.h"
 #include "cli/table.h"
 #include "cli/terminal.h"

@@ -5,7 +5,7 @@
 #include <functional>
 #include <thread>
 
-#include "cli/json_path.h"
+#include "base/json_path.h"
 #include "cli/terminal.h"
 #include "io/http.h"
 

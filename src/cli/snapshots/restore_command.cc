@@ -8,8 +8,8 @@
 #include <filesystem>
 #include <random>
 
+#include "base/json_path.h"
 #include "base/listed.h"
-#include "cli/json_path.h"
 #include "cli/projects/drill_command.h"
 #include "cli/projects/project.h"
 #include "cli/report.h"

@@ -3,8 +3,8 @@
 #include <algorithm>
 #include <thread>
 
+#include "base/json_path.h"
 #include "base/shell_word.h"
-#include "cli/json_path.h"
 #include "cli/projects/deployed_project.h"
 #include "cli/projects/down_command.h"
 #include "cli/projects/lifecycle_commands.h"

@@ -3,9 +3,9 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/json_path.h"
 #include "base/listed.h"
 #include "base/size_text.h"
-#include "cli/json_path.h"
 #include "cli/report.h"
 #include "cli/snapshots/snapshot_env.h"
 #include "cli/table.h"
