@@ -46,6 +46,39 @@ int64_t drill_number(const Json& object, const char* key) {
              : 0;
 }
 
+std::string outage_text(const std::optional<Duration>& outage) {
+  if (!outage) return "an unknown time";
+  const auto tenths = std::chrono::ceil<std::chrono::duration<int64_t, std::deci>>(*outage).count();
+  return std::to_string(tenths / 10) + "." + std::to_string(tenths % 10) + " s";
+}
+
+std::string drill_summary(const Drill& drill) {
+  switch (drill.step) {
+    case Drill::Step::kLeaving:
+      return "Switching to " + drill.standby_name;
+    case Drill::Step::kCheckingStandby:
+      return "Checking it on " + drill.standby_name;
+    case Drill::Step::kReturning:
+      return "Switching back to " + drill.home_name;
+    case Drill::Step::kCheckingHome:
+      return "Checking it on " + drill.home_name;
+    case Drill::Step::kDone:
+      break;
+  }
+  if (!drill.error.empty()) return "Failed: " + drill.error;
+  return "Passed: down for " + outage_text(drill.outage_there) + " on the way to " +
+         drill.standby_name + ", and " + outage_text(drill.outage_back) + " back to " +
+         drill.home_name;
+}
+
+}  // namespace
+
+std::string drill_text(const Drill& drill) {
+  Json fields = drill_fields(drill);
+  fields.update({{"from_id", drill.home.hex()}, {"to_id", drill.standby.hex()}});
+  return dump(fields);
+}
+
 std::optional<Drill> parse_drill(const std::string& text) {
   const Json json = parse_json(text).value_or(Json());
   const auto* step = std::ranges::find(kDrillSteps, text_of(member(json, "step")));
@@ -81,33 +114,6 @@ std::optional<Drill> parse_drill(const std::string& text) {
   return drill;
 }
 
-std::string outage_text(const std::optional<Duration>& outage) {
-  if (!outage) return "an unknown time";
-  const auto tenths = std::chrono::ceil<std::chrono::duration<int64_t, std::deci>>(*outage).count();
-  return std::to_string(tenths / 10) + "." + std::to_string(tenths % 10) + " s";
-}
-
-std::string drill_summary(const Drill& drill) {
-  switch (drill.step) {
-    case Drill::Step::kLeaving:
-      return "Switching to " + drill.standby_name;
-    case Drill::Step::kCheckingStandby:
-      return "Checking it on " + drill.standby_name;
-    case Drill::Step::kReturning:
-      return "Switching back to " + drill.home_name;
-    case Drill::Step::kCheckingHome:
-      return "Checking it on " + drill.home_name;
-    case Drill::Step::kDone:
-      break;
-  }
-  if (!drill.error.empty()) return "Failed: " + drill.error;
-  return "Passed: down for " + outage_text(drill.outage_there) + " on the way to " +
-         drill.standby_name + ", and " + outage_text(drill.outage_back) + " back to " +
-         drill.home_name;
-}
-
-}  // namespace
-
 std::string drill_config(const std::string& project) {
   return "kith-drill-" + docker_id_from(as_bytes(project));
 }
@@ -126,9 +132,7 @@ std::map<std::string, Drill> stored_drills(std::span<const DataEntry> configs) {
 }
 
 std::map<std::string, std::string> drill_labels(const std::string& project, const Drill& drill) {
-  Json fields = drill_fields(drill);
-  fields.update({{"from_id", drill.home.hex()}, {"to_id", drill.standby.hex()}});
-  return {{kDrillOfLabel, project}, {kDrillLabel, dump(fields)}};
+  return {{kDrillOfLabel, project}, {kDrillLabel, drill_text(drill)}};
 }
 
 bool drill_runs(const Drill& drill, const ClusterView& view) {

@@ -13,6 +13,9 @@ namespace kith {
 /// Its value is the project's name.
 constexpr const char* kDrillOfLabel = "io.kith.drill-of";
 
+[[nodiscard]] std::string drill_text(const Drill& drill);
+[[nodiscard]] std::optional<Drill> parse_drill(const std::string& text);
+
 /// By project. One that cannot be read is left out, and the next drill replaces it.
 [[nodiscard]] std::map<std::string, Drill> stored_drills(std::span<const DataEntry> configs);
 /// The name of the config. Its data is the project's name.

@@ -180,13 +180,25 @@ std::vector<Place> places_of(const Project& project, const ClusterView& view, co
   return out;
 }
 
+Status check_in_reach(const Place& place, const std::string& project, const ClusterView& view) {
+  if (place.doubt.empty() || !place.has_data) return {};
+  return fail("the newest data of " + place.name + " is out of reach: " + place.doubt +
+              ". Bring that host back, or " +
+              (place.copied_to.empty()
+                   ? "remove it with `kith node rm " + view.name_of(place.doubted_host) +
+                         "` if it is gone for good"
+                   : "accept the standby's copy with `kith move --stack " + project + " " +
+                         place.copied_to.front() + "`"));
+}
+
 Json places_json(const Project& project, const ClusterView& view, const NodeView& to) {
   constexpr std::array kStates = {"steady", "copying", "switching"};
   const PlaceFinder finder(view, to.id);
   Json services = Json::array();
   // The services that are in no stack have nothing to do with each other.
   for (const Place& place :
-       project.name == kClusterProject ? std::vector<Place>() : places_of(project, view, to.id))
+       project.name == kClusterProject ? std::vector<Place>() : places_of(project, view, to.id)) {
+    const Status reachable = check_in_reach(place, project.name, view);
     services.push_back(
         {{"name", place.name},
          {"pin", place.pin ? parse_json(to_json(*place.pin)).value_or(Json()) : Json()},
@@ -201,8 +213,13 @@ Json places_json(const Project& project, const ClusterView& view, const NodeView
          {"doubt", place.doubt},
          {"doubted_host", finder.name_of(place.doubted_host)},
          {"binds", place.binds},
+         {"out_of_reach", reachable ? "" : reachable.error().message},
          {"anonymous", place.anonymous}});
-  return {{"to", to.name}, {"to_id", to.id.docker_id()}, {"services", std::move(services)}};
+  }
+  return {{"to", to.name},
+          {"to_id", to.id.docker_id()},
+          {"to_key", to.id.hex()},
+          {"services", std::move(services)}};
 }
 
 }  // namespace kith

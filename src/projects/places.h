@@ -41,7 +41,11 @@ struct Place {
 /// In the order of its services. The view must have a placement.
 [[nodiscard]] std::vector<Place> places_of(const Project& project, const ClusterView& view,
                                            const NodeId& to);
-/// GET /kith/v1/projects/places: `{"to", "to_id", "services"}`. Hosts appear by their names.
+/// Fails if a move would start on less than the service's newest data.
+[[nodiscard]] Status check_in_reach(const Place& place, const std::string& project,
+                                    const ClusterView& view);
+/// GET /kith/v1/projects/places: `{"to", "to_id", "to_key", "services"}`. Hosts appear by their
+/// names.
 [[nodiscard]] Json places_json(const Project& project, const ClusterView& view, const NodeView& to);
 
 }  // namespace kith

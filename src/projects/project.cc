@@ -29,6 +29,13 @@ std::span<const CopySet> ClusterView::copy_sets() const {
   return placement ? std::span(placement->plan.copy_sets) : std::span<const CopySet>();
 }
 
+const TransferDoc* ClusterView::last_move(const SlotKey& slot) const {
+  if (!placement) return nullptr;
+  const auto& all = placement->storage.transfers;
+  const auto at = std::ranges::find(all, slot, &TransferDoc::slot);
+  return at == all.end() ? nullptr : *at;
+}
+
 const ServiceEntry* Project::service(const std::string& service_name) const {
   const auto at = std::ranges::find_if(
       services, [&](const ServiceEntry* one) { return one->doc.name == service_name; });
@@ -60,6 +67,9 @@ std::map<std::string, Project> all_projects(const ClusterView& view) {
   for (auto& [name, setting] : protection_settings(view.configs))
     named(name).setting = std::move(setting);
   for (auto& [name, drill] : stored_drills(view.configs)) named(name).last_drill = std::move(drill);
+  for (const Operation& one : view.operations.all)
+    named(one.project).operation = view.operations.latest(one.project);
+  for (const auto& [name, record] : view.operations.restores) named(name).restore = &record;
   return out;
 }
 

@@ -11,13 +11,16 @@
 #include <vector>
 
 #include "failover/input.h"
-#include "projects/drill.h"
+#include "projects/overlap.h"
 #include "projects/readiness.h"
 #include "report/entries.h"
 #include "state/copier_io.h"
 #include "state/protection.h"
 
 namespace kith {
+
+/// Of the config that remembers a service's adopted volumes: the service's name.
+constexpr const char* kAdoptedByLabel = "io.kith.adopted-by";
 
 /// A host's last answer about its containers, networks and kernel.
 struct HostAnswer {
@@ -42,7 +45,9 @@ struct ClusterView {
   std::vector<ServiceEntry> services = {};
   std::vector<TaskRecord> tasks = {};
   std::vector<DataEntry> configs = {};
+  std::vector<DataEntry> secrets = {};  ///< only for an operation's steps
   std::vector<NetworkEntry> networks = {};
+  Operations operations = {};
   std::optional<FailoverInput> placement = {};
   std::function<StatusReport()> status = {};  ///< costly
   const CopierFacts* copier = nullptr;        ///< null: the progress of copies is not shown
@@ -54,6 +59,8 @@ struct ClusterView {
   [[nodiscard]] std::string name_of(const NodeId& id) const;
   [[nodiscard]] bool reaches(const NodeId& id) const;
   [[nodiscard]] std::span<const CopySet> copy_sets() const;
+  /// Null if the slot was never moved with its data.
+  [[nodiscard]] const TransferDoc* last_move(const SlotKey& slot) const;
 };
 
 /// It points into a ClusterView. A project need not have services: it can have only a setting.
@@ -64,6 +71,8 @@ struct Project {
   std::optional<Protection> setting = {};
   const CopySet* set = nullptr;  ///< holds the data that `kith protect` covers
   std::optional<Drill> last_drill = {};
+  const Operation* operation = nullptr;    ///< see Operations::latest
+  const RestoreRecord* restore = nullptr;  ///< its latest
 
   /// Null if the project has no such service.
   [[nodiscard]] const ServiceEntry* service(const std::string& service_name) const;

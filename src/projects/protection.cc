@@ -38,7 +38,9 @@ class ProjectJudge {
   [[nodiscard]] std::vector<ProjectStatus> all() const {
     std::vector<ProjectStatus> out;
     for (const auto& [name, project] : all_projects(view_))
-      if (name != kClusterProject && (project.setting || !project.services.empty()))
+      if (name != kClusterProject &&
+          (project.setting || !project.services.empty() ||
+           (project.operation != nullptr && project.operation->active())))
         out.push_back(judge(project));
     return out;
   }

@@ -4,7 +4,6 @@
 #include <set>
 #include <utility>
 
-#include "projects/drill_record.h"
 #include "state/daily_labels.h"
 
 namespace kith {
@@ -156,9 +155,7 @@ class ProjectChecker {
              !set.unfit.contains(node.view.id) && !set.obstacles.contains(node.view.id);
     };
     if (std::ranges::none_of(nodes_, receives)) return {};
-    if (const auto& drill = projects_.at(unit.project).last_drill;
-        drill && drill_runs(*drill, view_))
-      return {};
+    if (!view_.operations.check(Activity::kMove, unit.project)) return {};
     return away_warning(unit.project, primary, home);
   }
 

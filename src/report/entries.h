@@ -248,6 +248,7 @@ struct StatusReport {
   std::vector<Symptom> symptoms = {};  ///< of the other warnings
   /// How far this host's clock is ahead of most others'. Unless zero, it begins no scheduled work.
   std::chrono::milliseconds clock_skew = {};
+  std::map<std::string, std::string> operations = {};  ///< the progress of this host's, by ID
 
   /// `subject` begins the warning: `service db `.
   void warn(const std::string& subject, const Reason& reason) {

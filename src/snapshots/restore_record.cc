@@ -2,16 +2,10 @@
 
 #include <algorithm>
 
-#include "snapshots/definitions.h"
 #include "snapshots/layout.h"
-#include "state/copies_json.h"
+#include "snapshots/restore_json.h"
 
 namespace kith {
-
-KITH_JSON_ENUM(RestoreRecord::Phase, kStarting)
-KITH_JSON(RestorePart, restic_id, from, host)
-KITH_JSON(RestoreRecord, project, serial, phase, id, snapshot, parts, renames, running, mixed,
-          decisions, spared, needs_images, written, kept)
 
 bool RestoreRecord::lapsed(WallTime now) const {
   constexpr int64_t kHourMs = 3'600'000;
@@ -58,45 +52,6 @@ RestoreRecords restore_records(std::span<const ActionRecord> actions, WallTime n
   for (auto& [project, record] : out)
     if (record.phase == RestoreRecord::Phase::kStarting && record.lapsed(now))
       record.phase = RestoreRecord::Phase::kOver;
-  return out;
-}
-
-bool restoring(const RestoreRecords& records, const std::string& project, WallTime now) {
-  return std::ranges::any_of(records, [&](const auto& one) {
-    const RestoreRecord& record = one.second;
-    return (record.holds() || record.phase == RestoreRecord::Phase::kDownloading) &&
-           !record.lapsed(now) && (project.empty() || one.first == project);
-  });
-}
-
-Status check_not_held(const RestoreRecords& records, const std::string& spec_json) {
-  for (const auto& [project, record] : records) {
-    if (!record.holds()) continue;
-    if (const auto spec = parse_service_spec(spec_json);
-        spec && project_of(spec->labels) == project && !is_stopped(*spec))
-      return fail(ErrorCode::kConflict,
-                  project + " is being restored, so its data may not match its images. `" +
-                      record.command() + "` finishes that, and --abandon gives it up");
-  }
-  return {};
-}
-
-std::vector<Symptom> restore_symptoms(const RestoreRecords& records) {
-  std::vector<Symptom> out;
-  for (const auto& [project, record] : records) {
-    if (record.phase == RestoreRecord::Phase::kOver) continue;
-    const char* state = record.holds() ? ", so none of its services can be started"
-                        : record.phase == RestoreRecord::Phase::kStarting
-                            ? " its checks. The data is back, and is not replaced again"
-                            : "";
-    out.push_back({.code = "restore_unfinished",
-                   .subject = project,
-                   .text = "The restore of " + project + " has not finished" + state +
-                           ". If the command has ended, run `" + record.command() +
-                           "` again, or add --abandon",
-                   .project = project,
-                   .urgency = record.holds() ? Urgency::kLasting : Urgency::kPassing});
-  }
   return out;
 }
 

@@ -12,7 +12,6 @@
 
 #include "base/instant.h"
 #include "base/result.h"
-#include "report/symptom.h"
 #include "state/action_record.h"
 
 namespace kith {
@@ -24,6 +23,7 @@ struct RestorePart {
   std::string restic_id;
   std::string from;       ///< the name of the host that had it
   std::string host = {};  ///< the ID of the one that gets it; empty: none does
+  bool operator==(const RestorePart&) const = default;
 };
 
 struct RestoreRecord {
@@ -50,6 +50,7 @@ struct RestoreRecord {
   bool needs_images = true;           ///< false: one that cannot be had does not stop it
   WallTime written = {};
   std::set<std::string> kept = {};  ///< those of `spared` that the user has named
+  bool operator==(const RestoreRecord&) const = default;
 
   /// No service of the project may start.
   [[nodiscard]] bool holds() const {
@@ -68,11 +69,5 @@ struct RestoreRecord {
 using RestoreRecords = std::map<std::string, RestoreRecord>;
 /// The latest of each project that was ever restored. `actions`: those of kRestoreAction.
 [[nodiscard]] RestoreRecords restore_records(std::span<const ActionRecord> actions, WallTime now);
-/// Whether snapshots have to wait. `project` empty: any.
-[[nodiscard]] bool restoring(const RestoreRecords& records, const std::string& project,
-                             WallTime now);
-/// kConflict if a service with this spec would run while a restore holds its project.
-[[nodiscard]] Status check_not_held(const RestoreRecords& records, const std::string& spec_json);
-[[nodiscard]] std::vector<Symptom> restore_symptoms(const RestoreRecords& records);
 
 }  // namespace kith

@@ -1,0 +1,97 @@
+#include "projects/operation.h"
+
+#include <algorithm>
+#include <array>
+
+#include "projects/drill_record.h"
+#include "snapshots/restore_json.h"
+
+namespace kith {
+
+inline void to_json(nlohmann::json& out, const Drill& drill) {
+  out = drill_text(drill);
+}
+inline void from_json(const nlohmann::json& in, Drill& drill) {
+  const auto parsed = parse_drill(in.get<std::string>());
+  if (!parsed) throw std::invalid_argument("its drill is damaged");
+  drill = *parsed;
+}
+KITH_JSON_ENUM(Operation::Kind, kEject)
+KITH_JSON_ENUM(Operation::State, kFailed)
+KITH_JSON(MoveOrder, to, to_name, data_only, sets_home, slot, transfer, brought)
+KITH_JSON(RestoreOrder, record, begun, earlier, spare_id, reader, running, batch, providers,
+          abandons, intact)
+KITH_JSON(OldContainer, id, name, service, restart_policy, ran, endpoints)
+KITH_JSON(ClusterObject, kind, name)
+KITH_JSON(WayBack, pid, checked, takes_over, new_setting, containers, networks, created, stopped)
+KITH_JSON(Operation, project, kind, id, owner, owner_name, state, step, doing, started, written,
+          patience, within, services, error, notes, drill, move, restore, way_back)
+
+namespace {
+
+constexpr int kOperationFormat = 1;
+
+}  // namespace
+
+bool Operation::attached() const {
+  return state == State::kRunning && step == kCommandStep;
+}
+
+std::string Operation::title() const {
+  constexpr std::array kNouns = {"drill",      "move",       "restore",
+                                 "deployment", "protection", "ejection"};
+  const bool adopts = kind == Kind::kProtect && way_back.takes_over;
+  return std::string("the ") + (adopts ? "adoption" : kNouns.at(static_cast<size_t>(kind))) +
+         " of " + project;
+}
+
+std::string Operation::record_name() const {
+  return kOperationAction + project + "/" + std::string(to_string(kind));
+}
+
+void Operation::add_error(const std::string& text) {
+  if (text.empty() || error.find(text) != std::string::npos) return;
+  error = (error.empty() ? text : error + "; " + text).substr(0, kMaxOperationError);
+}
+
+void Operation::add_note(const std::string& text) {
+  size_t bytes = 0;
+  for (const std::string& note : notes) bytes += note.size();
+  if (bytes < kMaxOperationNotes && std::ranges::count(notes, text) == 0)
+    notes.push_back(text.substr(0, kMaxOperationNotes - bytes));
+}
+
+std::string_view to_string(Operation::Kind kind) {
+  constexpr std::array kWords = {"drill", "move", "restore", "deploy", "protect", "eject"};
+  return kWords.at(static_cast<size_t>(kind));
+}
+
+std::string_view to_string(Operation::State state) {
+  constexpr std::array kWords = {"running", "undoing",     "finished",
+                                 "undone",  "interrupted", "failed"};
+  return kWords.at(static_cast<size_t>(state));
+}
+
+std::string to_json(const Operation& operation) {
+  nlohmann::json out = operation;
+  out["format"] = kOperationFormat;
+  if (operation.kind != Operation::Kind::kDrill) out.erase("drill");
+  if (operation.kind != Operation::Kind::kRestore) out.erase("restore");
+  if (operation.move.to.none()) out.erase("move");
+  if (!operation.by_command()) out.erase("way_back");
+  return json_read::write(out);
+}
+
+Result<Operation> operation_from_json(std::string_view json) {
+  constexpr Duration kLongestPatience = std::chrono::hours(24 * 365);
+  const auto object = json_read::parse_object(json);
+  if (object && object->value("format", nlohmann::json()) != kOperationFormat)
+    return fail(ErrorCode::kInvalid, "an operation: its format is not 1");
+  auto operation = from_json_text<Operation>(json, "an operation");
+  if (!operation) return operation;
+  if (operation->project.empty()) return fail(ErrorCode::kInvalid, "an operation needs a project");
+  operation->patience = std::clamp(operation->patience, Duration{}, kLongestPatience);
+  return operation;
+}
+
+}  // namespace kith

@@ -1,0 +1,166 @@
+#include "projects/overlap.h"
+
+#include <algorithm>
+#include <array>
+#include <tuple>
+#include <utility>
+
+#include "projects/drill_record.h"
+#include "projects/plans.h"
+
+namespace kith {
+namespace {
+
+enum class Overlap : uint8_t { kAllowed, kRefused, kReplaces };
+
+/// What is there already. The first six are operations, in the order of their kinds.
+enum class Present : uint8_t {
+  kDrill,
+  kMove,
+  kRestore,
+  kDeploy,
+  kProtect,
+  kEject,
+  kRestoreHolds,   ///< its data may not match its images
+  kRestoreChecks,  ///< data and images are back
+  kLeftDownload,   ///< a restore that no agent performs
+  kLeftHold,       ///< the same, and it holds the project
+  kUnreadable,
+};
+
+Overlap overlap(Present present, Activity activity) {
+  constexpr Overlap kYes = Overlap::kAllowed;
+  constexpr Overlap kNo = Overlap::kRefused;
+  constexpr Overlap kEnds = Overlap::kReplaces;
+  // clang-format off
+  constexpr std::array<std::array<Overlap, 8>, 11> kTable = {{
+      // drill move   restore deploy protect eject start snapshot
+      {  kNo,  kNo,   kNo,    kYes,  kNo,    kNo,  kYes, kYes},  // kDrill
+      {  kNo,  kEnds, kNo,    kYes,  kNo,    kNo,  kYes, kYes},  // kMove
+      {  kNo,  kNo,   kNo,    kNo,   kNo,    kNo,  kYes, kNo},   // kRestore
+      {  kYes, kYes,  kNo,    kEnds, kEnds,  kNo,  kYes, kYes},  // kDeploy
+      {  kNo,  kNo,   kNo,    kNo,   kNo,    kNo,  kYes, kYes},  // kProtect
+      {  kNo,  kNo,   kNo,    kNo,   kNo,    kNo,  kYes, kYes},  // kEject
+      {  kNo,  kNo,   kNo,    kNo,   kNo,    kNo,  kNo,  kNo},   // kRestoreHolds
+      {  kNo,  kYes,  kNo,    kYes,  kYes,   kNo,  kYes, kYes},  // kRestoreChecks
+      {  kYes, kYes,  kYes,   kYes,  kYes,   kYes, kYes, kNo},   // kLeftDownload
+      {  kNo,  kYes,  kYes,   kNo,   kNo,    kNo,  kNo,  kNo},   // kLeftHold
+      {  kNo,  kNo,   kNo,    kYes,  kNo,    kNo,  kYes, kYes},  // kUnreadable
+  }};
+  // clang-format on
+  return kTable.at(static_cast<size_t>(present)).at(static_cast<size_t>(activity));
+}
+
+Overlap overlap(const Operation& present, Activity activity) {
+  const RestoreOrder& restore = present.restore;
+  if (present.kind == Operation::Kind::kRestore && restore.begun) {
+    if (restore.record.holds()) return overlap(Present::kRestoreHolds, activity);
+    if (restore.record.phase == RestoreRecord::Phase::kStarting)
+      return overlap(Present::kRestoreChecks, activity);
+  }
+  return overlap(static_cast<Present>(present.kind), activity);
+}
+
+std::string in_the_way(const Operation& one) {
+  const std::string of = " -p " + one.project + "`";
+  return one.title() + " is under way on " + one.owner_name + ": " + one.doing +
+         ". `kith operation follow" + of + " follows it, and " +
+         (one.attached() && one.kind != Operation::Kind::kDeploy
+              ? "`kill " + std::to_string(one.way_back.pid) + "` on " + one.owner_name
+              : "`kith operation cancel" + of) +
+         " cancels it";
+}
+
+}  // namespace
+
+Operations Operations::read(std::span<const ActionRecord> operations,
+                            std::span<const ActionRecord> restores,
+                            std::span<const DataEntry> configs, std::set<NodeId> reachable,
+                            WallTime now) {
+  Operations out{
+      .restores = restore_records(restores, now), .reachable = std::move(reachable), .now = now};
+  for (const ActionRecord& record : operations) {
+    auto operation = operation_from_json(record.body);
+    if (operation && operation->record_name() == record.name && operation->owner == record.host) {
+      out.all.push_back(std::move(*operation));
+      continue;
+    }
+    const std::string rest = record.name.substr(std::string_view(kOperationAction).size());
+    out.unreadable.push_back({rest.substr(0, rest.rfind('/')), record});
+  }
+  for (const auto& stored : stored_drills(configs)) {
+    const Drill& drill = stored.second;
+    const auto has_record = [&](const Operation& one) {
+      return one.kind == Operation::Kind::kDrill && one.project == stored.first &&
+             one.drill.id >= drill.id;
+    };
+    const auto damaged = [&](const UnreadableOperation& one) {
+      return one.project == stored.first;
+    };
+    if (drill.step != Drill::Step::kDone && std::ranges::none_of(out.all, has_record) &&
+        std::ranges::none_of(out.unreadable, damaged))
+      out.all.push_back(op::operation_of(stored.first, drill));
+  }
+  std::ranges::sort(out.all, {},
+                    [](const Operation& one) { return std::tie(one.started, one.id); });
+  return out;
+}
+
+const Operation* Operations::latest(const std::string& project) const {
+  const Operation* found = nullptr;
+  for (const Operation& one : all)
+    if (one.project == project && (found == nullptr || live(one) || !live(*found))) found = &one;
+  return found;
+}
+
+Status Operations::check(Activity activity, const std::string& project,
+                         const std::string& within) const {
+  const auto meant = [&](const std::string& name) { return project.empty() || name == project; };
+  for (const Operation& one : all)
+    if (meant(one.project) && live(one) && one.id != within &&
+        overlap(one, activity) == Overlap::kRefused)
+      return fail(ErrorCode::kConflict, in_the_way(one));
+  for (const auto& [name, record] : restores) {
+    const bool downloads =
+        record.phase == RestoreRecord::Phase::kDownloading && !record.lapsed(now);
+    if (meant(name) && (record.holds() || downloads) &&
+        overlap(record.holds() ? Present::kLeftHold : Present::kLeftDownload, activity) ==
+            Overlap::kRefused)
+      return fail(ErrorCode::kConflict,
+                  "the restore of " + name + " is unfinished" +
+                      (record.holds() ? ", so its data may not match its images. `" : ". `") +
+                      record.command() + "` finishes that, and --abandon gives it up");
+  }
+  for (const UnreadableOperation& one : unreadable)
+    if (meant(one.project) && overlap(Present::kUnreadable, activity) == Overlap::kRefused)
+      return fail(ErrorCode::kConflict, "the record of an operation on " + one.project +
+                                            " is unreadable. `kith operation cancel -p " +
+                                            one.project + "` removes it");
+  return {};
+}
+
+std::vector<Operation> Operations::replaced_by(const Operation& begun) const {
+  std::vector<Operation> out;
+  for (const Operation& one : all)
+    if (one.project == begun.project && one.id != begun.within &&
+        (one.state == Operation::State::kFailed ||
+         (one.active() && overlap(one, activity_of(begun.kind)) != Overlap::kAllowed)))
+      out.push_back(one);
+  return out;
+}
+
+const Operation* Operations::rival_of(const Operation& own) const {
+  // No agent can stop a command.
+  const auto rank = [](const Operation& one) {
+    return std::tuple(!one.by_command(), one.started, one.id);
+  };
+  for (const Operation& other : all)
+    if (other.project == own.project && other.owner != own.owner && live(other) &&
+        rank(other) < rank(own) &&
+        (overlap(other, activity_of(own.kind)) != Overlap::kAllowed ||
+         overlap(own, activity_of(other.kind)) != Overlap::kAllowed))
+      return &other;
+  return nullptr;
+}
+
+}  // namespace kith

@@ -1,0 +1,201 @@
+#include "projects/plans.h"
+
+#include <algorithm>
+#include <cassert>
+#include <utility>
+
+#include "snapshots/definitions.h"
+
+namespace kith::op {
+namespace {
+
+using Kind = Operation::Kind;
+using State = Operation::State;
+using RestorePhase = RestoreRecord::Phase;
+
+Plan drill_plan(const Drill& drill) {
+  const PlannedStep back{"returning", "switching back to " + drill.home_name, Return{}, false};
+  const PlannedStep check{"checking_home", "checking it on " + drill.home_name, Check{true}};
+  return {{{"leaving", "switching to " + drill.standby_name, Leave{}},
+           {"checking_standby", "checking it on " + drill.standby_name, Check{false}},
+           back,
+           check},
+          4,
+          {back, check}};
+}
+
+Plan move_plan(const MoveOrder& move) {
+  Plan out{{{"move", "moving to " + move.to_name, Move{}}},
+           1,
+           {{"cancel_move", "cancelling the move to " + move.to_name, CancelMove{}}}};
+  if (!move.data_only)
+    out.steps.push_back({"await_ready", "waiting for its services", AwaitReady{}});
+  if (move.sets_home) out.steps.push_back({"set_home", "changing its home", SetHome{}});
+  return out;
+}
+
+/// SwapData changes nothing unless it succeeds, and Unstage asks the copier whether it has.
+Plan restore_plan(const MoveOrder& promotion) {
+  return {{{"promote", "promoting the standby " + promotion.to_name, Move{}},
+           {"discard", "deleting an earlier download", DiscardEarlier{}},
+           {"download", "downloading", Download{}},
+           // During a long download, a host removes the images again.
+           {"hold", "checking its images", Download{}},
+           {"stop", "stopping its services", Stop{}},
+           {"swap", "replacing its data", SwapData{}, false},
+           {"prune", "removing the services that the snapshot lacks", Prune{}, false},
+           {"define", "restoring its services", Define{}, false},
+           {"await_ready", "waiting for its services", AwaitReady{}},
+           {"await_standby", "waiting for its standby", AwaitStandby{}}},
+          6,
+          {{"unstage", "deleting the download", Unstage{}},
+           {"start", "starting its services again", Start{}},
+           {"await_ready", "waiting for its services", AwaitReady{true}}}};
+}
+
+Plan protect_plan(const WayBack& way_back) {
+  using enum LocalWork::Job;
+  // Only Compose's containers are worth going back to once the services exist.
+  return {{{kCommandStep, "creating its services", Command{}, false},
+           {"cover", "protecting its services", Cover{}},
+           {"await_ready", "waiting for its services", AwaitReady{}},
+           {"retire", "retiring Compose's containers", OnThisHost{kRetire}, false}},
+          way_back.takes_over ? 3U : 1U,
+          {{"remove", "removing its new services", RemoveObjects{}},
+           {"give_back", "starting Compose's containers again", OnThisHost{kGiveBack}}}};
+}
+
+Plan eject_plan() {
+  return {{{kCommandStep, "preparing it for Compose", Command{}, false},
+           {"remove", "removing its services", RemoveObjects{}, false},
+           {"release", "waiting for Docker", OnThisHost{LocalWork::Job::kRelease}, false}},
+          1,
+          {{"start", "starting its services again", Start{}},
+           {"await_ready", "waiting for its services", AwaitReady{true}}}};
+}
+
+Drill::Step drill_step_named(const std::string& name) {
+  using enum Drill::Step;
+  return name == "leaving"            ? kLeaving
+         : name == "checking_standby" ? kCheckingStandby
+         : name == "returning"        ? kReturning
+                                      : kCheckingHome;
+}
+
+/// Older agents and commands know a restore only by the phase of its record.
+void enter_phase(Operation& operation) {
+  static const std::map<std::string, RestorePhase> kPhases = {
+      {"discard", RestorePhase::kDownloading},
+      {"download", RestorePhase::kDownloading},
+      {"hold", RestorePhase::kStopping},
+      {"swap", RestorePhase::kReplacing},
+      {"await_ready", RestorePhase::kStarting}};
+  RestoreOrder& restore = operation.restore;
+  if (operation.state == State::kUndoing) {
+    if (operation.step != "unstage") restore.record.phase = RestorePhase::kOver;
+  } else if (const auto phase = kPhases.find(operation.step); phase != kPhases.end()) {
+    restore.record.phase = std::max(restore.record.phase, phase->second);
+    restore.begun = true;
+  }
+}
+
+Status check_asked(const Operation& asked) {
+  const auto refuse = [](const std::string& why) { return fail(ErrorCode::kInvalid, why); };
+  if (asked.project.find('/') != std::string::npos || asked.record_name().size() > kMaxActionName)
+    return refuse("'" + asked.project + "' is not the name of a project");
+  if (asked.kind == Kind::kMove && asked.move.to.none()) return refuse("a move needs a host");
+  if (asked.project == kClusterProject && !asked.move.to.none())
+    return refuse(
+        "the services that are in no stack do not move together. Move each with `kith move`");
+  if (asked.kind != Kind::kRestore) return {};
+  if (asked.restore.record.project != asked.project)
+    return refuse("the restore is not that of " + asked.project);
+  const auto record = restore_record_from_json(to_json(asked.restore.record));
+  return record ? Status{} : fail(record.error());
+}
+
+}  // namespace
+
+Plan plan_of(const Operation& operation) {
+  switch (operation.kind) {
+    case Kind::kDrill:
+      return drill_plan(operation.drill);
+    case Kind::kMove:
+      return move_plan(operation.move);
+    case Kind::kRestore:
+      return restore_plan(operation.move);
+    case Kind::kProtect:
+      return protect_plan(operation.way_back);
+    case Kind::kEject:
+      return eject_plan();
+    case Kind::kDeploy:
+      break;
+  }
+  return {{{kCommandStep, "updating its services", Command{}}}};
+}
+
+void enter_step(Operation& operation, const PlannedStep& step) {
+  assert(operation.active());
+  operation.step = step.name;
+  operation.doing = step.doing;
+  if (operation.kind == Kind::kRestore) enter_phase(operation);
+  if (operation.kind != Kind::kDrill) return;
+  operation.drill.step = drill_step_named(step.name);
+  operation.drill.error = operation.error;
+}
+
+void end_operation(Operation& operation, State state, WallTime now) {
+  operation.state = state;
+  assert(!operation.active());
+  operation.written = now;
+  // Its data matches its definitions, or is as it was.
+  RestoreRecord& record = operation.restore.record;
+  if (state != State::kFailed && !record.holds()) record.phase = RestorePhase::kOver;
+  if (operation.kind != Kind::kDrill) return;
+  operation.drill.step = Drill::Step::kDone;
+  operation.drill.error = operation.error;
+  operation.drill.ended = now;
+}
+
+int restore_stage(const Operation& operation) {
+  static const std::map<std::string, int> kStages = {
+      {"hold", 1},   {"stop", 1},        {"swap", 1},         {"prune", 2},
+      {"define", 2}, {"await_ready", 3}, {"await_standby", 3}};
+  const auto stage = kStages.find(operation.step);
+  return stage == kStages.end() ? 0 : stage->second;
+}
+
+Result<Operation> accept(Operation asked, const NodeId& owner, const std::string& owner_name,
+                         WallTime now) {
+  if (Status valid = check_asked(asked); !valid) return fail(valid.error());
+  asked.id.clear();
+  asked.owner = owner;
+  asked.owner_name = owner_name;
+  asked.started = asked.written = now;
+  asked.state = asked.restore.abandons ? State::kUndoing : State::kRunning;
+  asked.restore.begun = asked.restore.abandons;
+  const Plan plan = plan_of(asked);
+  // It has run on the restored data since, so that must not be replaced again.
+  const bool only_checks = asked.restore.record.phase == RestorePhase::kStarting;
+  enter_step(asked, asked.restore.abandons ? plan.undo.front()
+                    : only_checks
+                        ? *std::ranges::find(plan.steps, "await_ready", &PlannedStep::name)
+                        : plan.steps.front());
+  return asked;
+}
+
+Operation operation_of(const std::string& project, const Drill& drill) {
+  Operation out{.project = project,
+                .kind = Kind::kDrill,
+                .id = "drill-" + std::to_string(drill.id) + "-" + project,
+                .owner = drill.home,
+                .owner_name = drill.home_name,
+                .started = drill.started,
+                .written = drill.started,
+                .error = drill.error,
+                .drill = drill};
+  enter_step(out, drill_plan(drill).steps.at(static_cast<size_t>(drill.step)));
+  return out;
+}
+
+}  // namespace kith::op
