@@ -23,8 +23,8 @@ node_lib = static_library('node',
         'edits/edit_files.cc', 'projects/files_controller.cc',
         'schedules/run_turns.cc', 'schedules/schedule_controller.cc', 'schedules/service_runner.cc',
         'copies/alone_runs.cc', 'copies/durability_controller.cc', 'store/alone_advice.cc',
-        'copies/ignored_data.cc'),
+        'copies/ignored_data.cc', 'edits/edit_operations.cc', 'projects/operation_controller.cc'),
   include_directories: inc, implicit_include_directories: false, override_options: light,
-  dependencies: [base, gossip, lease, membership, state, placement, failover, plan, overlay_plan, overlay_names, schedules, snapshots])
+  dependencies: [base, gossip, lease, membership, state, placement, failover, plan, overlay_plan, overlay_names, schedules, snapshots, projects])
 node = declare_dependency(link_with: node_lib, include_directories: inc,
-  dependencies: [base, gossip, lease, membership, state, placement, failover, plan, overlay_plan, overlay_names, schedules, snapshots])
+  dependencies: [base, gossip, lease, membership, state, placement, failover, plan, overlay_plan, overlay_names, schedules, snapshots, projects])

@@ -8,12 +8,14 @@
 #include "node/copies/copy_report.h"
 #include "node/copies/durability_controller.h"
 #include "node/edits/drafts.h"
+#include "node/edits/edit_operations.h"
 #include "node/images/image_controller.h"
 #include "node/leases/lease_controller.h"
 #include "node/leases/policy_controller.h"
 #include "node/namespaces/namespace_controller.h"
 #include "node/networks/network_controller.h"
 #include "node/projects/files_controller.h"
+#include "node/projects/operation_controller.h"
 #include "node/projects/witness_controller.h"
 #include "node/queries.h"
 #include "node/rollouts/rollout_controller.h"
@@ -41,6 +43,8 @@ Node::Node(NodeSetup setup, Rng rng, Now now, NodeEffects& out)
       storage_(std::make_shared<StorageController>(core_.context, *tasks_)),
       copies_(std::make_shared<CopyController>(core_.context, *tasks_, *leases_)),
       files_(std::make_shared<FilesController>(core_.context, *tasks_)),
+      operations_(std::make_shared<OperationController>(core_.context,
+                                                        [this](Now at) { return view(at); })),
       next_housekeeping_(now.mono + kHousekeeping) {
   Context& ctx = core_.context;
   ctx.peers = &peers_;
@@ -59,6 +63,7 @@ Node::Node(NodeSetup setup, Rng rng, Now now, NodeEffects& out)
       tasks_,
       networks_,
       images_,
+      operations_,
   };
   for (std::string& warning : core_.store.compatibility().warnings())
     core_.events.note("cluster", "unreadable", {}, core_.setup.name, std::move(warning), now);
@@ -84,6 +89,7 @@ void Node::drain(NodeEffects& out) {
   move_to(core_.out.commands, out.commands);
   move_to(core_.out.images, out.images);
   move_to(core_.out.copier, out.copier);
+  move_to(core_.out.calls, out.calls);
   move_to(core_.out.arp, out.arp);
   if (core_.out.overlay) out.overlay = std::exchange(core_.out.overlay, std::nullopt);
   if (core_.out.names) out.names = std::exchange(core_.out.names, std::nullopt);
@@ -181,6 +187,14 @@ void Node::copier(const CopierFacts& facts, Now now, NodeEffects& out) {
   storage_->data_replaced(facts.replaced);
   files_->handle(facts);
   drain(out);
+}
+
+void Node::answered(uint64_t call, Result<std::string> answer, Now now) {
+  operations_->answered(call, std::move(answer), now);
+}
+
+void Node::signal_operation(const std::string& id, OperationSignal signal, Now now) {
+  operations_->signal(id, signal, now);
 }
 
 bool Node::may_use(std::string_view feature) const {
@@ -386,8 +400,8 @@ void Node::advance(Now now, NodeEffects& out) {
   const bool calm_now = core_.pass.became_calm(now);
   settle_boot(now);
   // Whoever acts looks first: at a copy it has heard of since, for one.
-  const bool due =
-      now.mono >= core_.pass.not_before() || core_.edits.queued() || reconciler().acts(now.mono);
+  const bool due = now.mono >= core_.pass.not_before() || core_.edits.queued() ||
+                   reconciler().acts(now.mono) || operations_->acts(now.mono);
   if ((core_.pass.requested() && due) || calm_now) {
     peers_.key_manager().settle_keys(now);
     look(now);
@@ -454,6 +468,19 @@ Result<Explanation> Node::explain(const SlotKey& slot) const {
 }
 FailoverInput Node::failover_input() const {
   return kith::failover_input(core_.context);
+}
+ClusterView Node::view(Now now) const {
+  return {.self = self(),
+          .now = now,
+          .nodes = nodes(now),
+          .services = services(),
+          .tasks = tasks(),
+          .configs = data(DataKind::kConfig),
+          .secrets = data(DataKind::kSecret),
+          .networks = networks(),
+          .operations = stored_operations(catalog(), documents(), work(), self(), now.wall),
+          .placement = failover_input(),
+          .status = [this, now] { return status(now); }};
 }
 std::vector<ConflictEntry> Node::conflicts() const {
   std::vector<ConflictEntry> all = query::conflicts(core_.context);

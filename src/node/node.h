@@ -19,8 +19,11 @@ class FilesController;
 class ImageController;
 class LeaseController;
 class NetworkController;
+class OperationController;
 class StorageController;
 class TaskController;
+struct ClusterView;
+enum class OperationSignal : uint8_t;
 
 /// One member of a cluster, whole but for the outside world: sockets, clocks, disk and Docker are
 /// the driver's. The same class runs in the agent and in the simulator.
@@ -52,6 +55,9 @@ class Node final : private Peers::Listener {
   void mesh(const MeshFacts& facts, Now now, NodeEffects& out);
   void images(const ImageEvent& event, Now now, NodeEffects& out);
   void copier(const CopierFacts& facts, Now now, NodeEffects& out);
+  /// To an OperationCall. kUnavailable: it may work later.
+  void answered(uint64_t call, Result<std::string> answer, Now now);
+  void signal_operation(const std::string& id, OperationSignal signal, Now now);
   /// The loop woke this much later than it should have.
   void stalled(Duration lag, Now now);
   void advance(Now now, NodeEffects& out);
@@ -107,6 +113,8 @@ class Node final : private Peers::Listener {
   [[nodiscard]] Result<Explanation> explain(const SlotKey& slot) const;
   [[nodiscard]] std::vector<Move> planned_moves() const { return core_.work.planned_moves(); }
   [[nodiscard]] FailoverInput failover_input() const;
+  /// Without the evidence of hosts, and without the copier's progress.
+  [[nodiscard]] ClusterView view(Now now) const;
   [[nodiscard]] std::vector<ConflictEntry> conflicts() const;
   [[nodiscard]] Result<NameReport> name(std::string_view name, std::string_view network) const;
   /// Goes on changing.
@@ -151,6 +159,7 @@ class Node final : private Peers::Listener {
   std::shared_ptr<StorageController> storage_;
   std::shared_ptr<CopyController> copies_;
   std::shared_ptr<FilesController> files_;
+  std::shared_ptr<OperationController> operations_;
   Instant next_housekeeping_;
   bool stopping_ = false;
 };

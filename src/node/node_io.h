@@ -124,6 +124,15 @@ struct AttachDone {
   Result<std::vector<Attachment>> outcome;
 };
 
+namespace op {
+struct Call;
+}
+/// An action of an operation (projects/steps.h); answered by Node::answered with its number.
+struct OperationCall {
+  uint64_t id = 0;
+  std::shared_ptr<const op::Call> what;
+};
+
 /// Where containers ask for names.
 struct NamesServed {
   std::set<Ipv4> addresses;
@@ -140,6 +149,7 @@ struct NodeEffects {
   std::vector<HostCommand> commands;
   std::vector<ImageCommand> images;
   std::vector<CopierCommand> copier;
+  std::vector<OperationCall> calls;
   std::optional<HostOverlay> overlay;  ///< what is to be there from now on
   std::optional<NamesServed> names;
   std::optional<Ruleset> traffic;  ///< where connections go, from now on

@@ -10,6 +10,7 @@
 #include "node/edits/edit_addresses.h"
 #include "node/edits/edit_copies.h"
 #include "node/edits/edit_files.h"
+#include "node/edits/edit_operations.h"
 #include "node/edits/edit_ports.h"
 #include "node/edits/edit_rollout.h"
 #include "node/edits/restored_data.h"
@@ -653,6 +654,8 @@ Result<Drafted> draft(const Edit& edit, const Catalog& catalog, const DocStore& 
   if (const auto* group = std::get_if<WriteVoters>(&edit))
     return Drafted{voters_key(group->voters.group), false, to_json(group->voters), {}};
   if (const auto* action = std::get_if<WriteAction>(&edit)) return make(action->record);
+  if (const auto* change = std::get_if<ChangeOperations>(&edit))
+    return draft_operations(*change, catalog, docs, work, host.self, now, rng);
   return make(std::get<Enrol>(edit), catalog, docs, now);
 }
 

@@ -169,12 +169,24 @@ struct PublishFiles {
 struct WriteAction {
   ActionRecord record;
 };
+struct Operation;
+/// The records of operations, with those of their drills and restores.
+struct ChangeOperations {
+  enum What : uint8_t {
+    kBegin,    ///< all or none. The result has their IDs, with spaces between them.
+    kStep,     ///< the next version of one that this host performs
+    kDismiss,  ///< ends the project's that no host performs, and removes its unreadable records
+  };
+  What what = kBegin;
+  std::vector<std::shared_ptr<const Operation>> operations = {};
+  std::string project = {};
+};
 using Edit =
     std::variant<CreateService, UpdateService, RemoveService, CreateData, UpdateData, RemoveData,
                  CreateNetwork, RemoveNetwork, UpdateNode, RemoveNode, KeyEdit, Enrol, ClaimIndex,
                  MoveNetwork, WriteHomes, RestoreDocuments, MoveHome, WriteVoters, PinImage,
                  EndPolicyChange, WriteStorage, ForgetStorage, MoveSlot, WriteCopies, EndTransfer,
-                 PublishFiles, WriteAction, StartAlone>;
+                 PublishFiles, WriteAction, StartAlone, ChangeOperations>;
 
 /// The document an edit comes to.
 struct Drafted {

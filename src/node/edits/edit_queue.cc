@@ -40,15 +40,22 @@ Edit with_network_ids(Edit edit, const Catalog& catalog) {
 }  // namespace
 
 uint64_t EditQueue::submit(Edit edit, Done done) {
+  if (!done) return ask(std::move(edit), {});
+  return ask(std::move(edit), [done = std::move(done)](const Result<std::string>& outcome) {
+    done(outcome.has_value());
+  });
+}
+
+uint64_t EditQueue::ask(Edit edit, Answered answered) {
   const size_t waiting = edits_.size() + awaiting_voters_.size();
   if (waiting >= kMaxQueuedEdits && !defective(Defect::kEditsWithoutLimit)) return 0;
   edits_.push_back({next_edit_, std::move(edit)});
-  if (done) own_[next_edit_] = std::move(done);
+  if (answered) own_[next_edit_] = std::move(answered);
   return next_edit_++;
 }
 
 void EditQueue::answer(uint64_t edit, Result<std::string> outcome) {
-  if (const auto own = own_.extract(edit)) own.mapped()(outcome.has_value());
+  if (const auto own = own_.extract(edit)) own.mapped()(outcome);
   ctx_.out.edits.push_back({edit, std::move(outcome)});
 }
 

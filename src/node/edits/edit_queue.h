@@ -38,6 +38,7 @@ class EditQueue {
  public:
   static constexpr size_t kMaxQueuedEdits = 256;
   using Done = std::function<void(bool made)>;
+  using Answered = std::function<void(const Result<std::string>& outcome)>;
 
   explicit EditQueue(Context& ctx) : ctx_(ctx) {}
 
@@ -46,6 +47,8 @@ class EditQueue {
   /// EditDone follows. Zero: too many wait. An edit with `done` is the node's own: it is answered
   /// as soon as it is on disk, without waiting for a peer.
   uint64_t submit(Edit edit, Done done = {});
+  /// The node's own edit, for a caller that needs its result or the reason for its refusal.
+  uint64_t ask(Edit edit, Answered answered);
   /// What would become of each if all were made now, one after the other. Nothing changes.
   [[nodiscard]] std::vector<Status> rehearse(const std::vector<Edit>& edits, Now now);
   [[nodiscard]] bool queued() const { return !edits_.empty(); }
@@ -104,7 +107,7 @@ class EditQueue {
   std::deque<PendingEdit> edits_;
   std::vector<PendingEdit> awaiting_voters_;
   std::optional<EditInFlight> editing_;
-  std::map<uint64_t, Done> own_;  ///< by edit
+  std::map<uint64_t, Answered> own_;  ///< by edit
   Receipts receipts_;
 };
 
