@@ -19,6 +19,7 @@
 #include "agent/host_tuning.h"
 #include "agent/identity_file.h"
 #include "agent/log.h"
+#include "agent/operation_calls.h"
 #include "dashboard/dashboard.h"
 #include "engine/docker/task_files.h"
 #include "engine/guard/fence.h"
@@ -108,6 +109,7 @@ Agent::Agent(Loop& loop, const Config& config, std::string name, std::string add
 Agent::~Agent() {
   cluster_socket_.reset();
   dashboard_.reset();
+  calls_.reset();
   api_.reset();
   storage_.reset();
   copies_.reset();
@@ -274,6 +276,11 @@ Status Agent::start() {
   auto server = ApiServer::open(loop_, *this, api);
   if (!server) return fail(server.error());
   api_ = std::move(*server);
+  calls_ = std::make_unique<OperationCalls>(loop_, *this, config_.api.socket,
+                                            [this](uint64_t call, Result<std::string> answer) {
+                                              node_->answered(call, std::move(answer), wake());
+                                              soon();
+                                            });
   dashboard_ = std::make_unique<Dashboard>(
       loop_, *this, *api_, load_logins(config_.data_dir),
       [folder = config_.data_dir](const std::string& text) { return save_logins(folder, text); });
@@ -494,6 +501,7 @@ void Agent::carry_out() {
   if (docker_)
     for (const ImageCommand& command : effects.images) docker_->images().run(command);
   for (const CopierCommand& command : effects.copier) copies_->link().run(command);
+  for (const OperationCall& call : effects.calls) calls_->run(call);
   if (effects.mesh) mesh_->driver().want(std::move(*effects.mesh));
   if (overlay_ && effects.overlay) overlay_->make(std::move(*effects.overlay));
   if (effects.paths) paths_->set(std::move(*effects.paths));

@@ -33,6 +33,7 @@ class AgentCopies;
 class AgentLan;
 class AgentMesh;
 class AgentNames;
+class OperationCalls;
 class ResetDriver;
 class ClusterSocket;
 class Dashboard;
@@ -79,6 +80,9 @@ class Agent final : public Cluster {
   [[nodiscard]] std::vector<ActionRecord> actions(std::string_view prefix) const override;
   void write_action(std::string name, std::string body, Done done) override;
   void remove_action(std::string name, const NodeId& host, Done done) override;
+  void begin_operations(std::vector<Operation> operations, Created done) override;
+  void signal_operation(const std::string& id, OperationSignal signal) override;
+  void dismiss_operations(const std::string& project, Done done) override;
   [[nodiscard]] OwnPorts own_ports() const override;
   [[nodiscard]] std::vector<NetworkEntry> networks() const override;
   void create_network(NewNetwork network, Created done) override;
@@ -216,6 +220,7 @@ class Agent final : public Cluster {
   std::unique_ptr<TrafficDriver> traffic_;
   std::unique_ptr<PathDriver> paths_;
   std::unique_ptr<ResetDriver> resets_;
+  std::unique_ptr<OperationCalls> calls_;
   std::unique_ptr<ApiServer> api_;
   std::unique_ptr<Dashboard> dashboard_;
   std::unique_ptr<ClusterSocket> cluster_socket_;  ///< null on a witness

@@ -13,6 +13,7 @@
 #include "api/health/disk_use.h"
 #include "base/time_text.h"
 #include "overlay/plan/path_peers.h"
+#include "projects/operation.h"
 
 namespace kith {
 namespace {
@@ -173,6 +174,22 @@ void Agent::write_action(std::string name, std::string body, Done done) {
 
 void Agent::remove_action(std::string name, const NodeId& host, Done done) {
   edit(WriteAction{{std::move(name), host, {}}}, then_done(std::move(done)));
+}
+
+void Agent::begin_operations(std::vector<Operation> operations, Created done) {
+  ChangeOperations change;
+  for (Operation& one : operations)
+    change.operations.push_back(std::make_shared<const Operation>(std::move(one)));
+  edit(std::move(change), std::move(done));
+}
+
+void Agent::signal_operation(const std::string& id, OperationSignal signal) {
+  node_->signal_operation(id, signal, wake());
+  soon();
+}
+
+void Agent::dismiss_operations(const std::string& project, Done done) {
+  edit(ChangeOperations{ChangeOperations::kDismiss, {}, project}, then_done(std::move(done)));
 }
 
 OwnPorts Agent::own_ports() const {

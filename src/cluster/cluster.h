@@ -26,6 +26,8 @@
 namespace kith {
 
 class ClusterStorage;
+struct Operation;
+enum class OperationSignal : uint8_t;
 
 /// All that a public route may read. An unauthenticated client gets it through PublicView.
 class ClusterReader {
@@ -95,6 +97,14 @@ class Cluster : public ClusterReader {
   virtual void write_action(std::string name, std::string body, Done done) = 0;
   /// kNotFound: there is none.
   virtual void remove_action(std::string name, const NodeId& host, Done done) = 0;
+  /// This host takes them on, all or none. Gives their IDs, with spaces between them. kConflict:
+  /// another operation is in the way.
+  virtual void begin_operations(std::vector<Operation> operations, Created done) = 0;
+  /// To an operation of this host. It is not stored, so its sender watches the record.
+  virtual void signal_operation(const std::string& id, OperationSignal signal) = 0;
+  /// Ends the project's operations that have failed or whose owner is down, and removes its
+  /// unreadable records. kNotFound: there is none.
+  virtual void dismiss_operations(const std::string& project, Done done) = 0;
   [[nodiscard]] virtual OwnPorts own_ports() const = 0;
   /// Ordered by name.
   [[nodiscard]] virtual std::vector<NetworkEntry> networks() const = 0;

@@ -5,9 +5,18 @@
 #include "cluster/cluster_copies.h"
 #include "cluster/cluster_storage.h"
 #include "cluster/host_evidence.h"
+#include "failover/policy.h"
 #include "projects/protection_checks.h"
 
 namespace kith {
+
+Operations operations_of(const Cluster& cluster) {
+  std::set<NodeId> reachable = {cluster.self()};
+  for (const NodeEntry& node : cluster.nodes())
+    if (is_reachable(node.view)) reachable.insert(node.view.id);
+  return Operations::read(cluster.actions(kOperationAction), cluster.actions(kRestoreAction),
+                          cluster.data(DataKind::kConfig), std::move(reachable), read_now().wall);
+}
 
 ClusterView view_of(Cluster& cluster) {
   ClusterView out{.self = cluster.self(),
@@ -17,6 +26,7 @@ ClusterView view_of(Cluster& cluster) {
                   .tasks = cluster.tasks(),
                   .configs = cluster.data(DataKind::kConfig),
                   .networks = cluster.networks(),
+                  .operations = operations_of(cluster),
                   .status = [&cluster] { return cluster.status(); }};
   if (ClusterStorage* storage = cluster.storage()) {
     out.placement.emplace(storage->placement());

@@ -9,6 +9,7 @@
 
 namespace kith {
 
+[[nodiscard]] Operations operations_of(const Cluster& cluster);
 /// With the evidence at hand.
 [[nodiscard]] ClusterView view_of(Cluster& cluster);
 

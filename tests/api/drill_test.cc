@@ -1,9 +1,9 @@
 #include <doctest/doctest.h>
 
 #include "api/projects/drill_driver.h"
-#include "api/projects/port_probe.h"
 #include "base/json.h"
 #include "cluster/cluster_view.h"
+#include "cluster/port_probe.h"
 #include "fake_cluster.h"
 #include "projects/drill_record.h"
 

@@ -12,7 +12,6 @@
 #include "api/validate/service_validate.h"
 #include "base/json.h"
 #include "projects/service_view.h"
-#include "snapshots/restic/snapshot_state.h"
 
 namespace kith {
 namespace {
@@ -186,7 +185,7 @@ void DockerApi::create_service(const Call& call) {
         generated_name(static_cast<uint64_t>(read_now().wall.ms) + generated_names_++);
     auto checked = StackSettings(cluster_).apply(check_new_service(body, name));
     if (!checked) return reply(exchange, checked.error());
-    if (const Status free = check_not_held(restore_records(cluster_), checked->json); !free)
+    if (const Status free = may_start(cluster_, checked->json); !free)
       return reply(exchange, to_api_error(free.error()));
     if (auto there = check_data_of(checked->json, cluster_); !there)
       return reply(exchange, there.error());
@@ -217,7 +216,7 @@ void DockerApi::update_service(const Call& call, const ServiceEntry& service) {
                                           service.doc.id + " does not have a previous spec"});
   if (rollback) {
     const std::string& previous = service.doc.previous_json;
-    if (const Status free = check_not_held(restore_records(cluster_), previous); !free)
+    if (const Status free = may_start(cluster_, previous); !free)
       return reply(call.exchange, to_api_error(free.error()));
     if (auto there = check_data_of(previous, cluster_); !there)
       return reply(call.exchange, there.error());
@@ -243,7 +242,7 @@ void DockerApi::update_service(const Call& call, const ServiceEntry& service) {
     if (rollback) return update({});
     auto checked = StackSettings(cluster_).apply(check_service_update(body, doc));
     if (!checked) return reply(exchange, checked.error());
-    if (const Status free = check_not_held(restore_records(cluster_), checked->json); !free)
+    if (const Status free = may_start(cluster_, checked->json); !free)
       return reply(exchange, to_api_error(free.error()));
     if (auto kept = check_homes(checked->json, doc, cluster_.nodes()); !kept)
       return reply(exchange, kept.error());

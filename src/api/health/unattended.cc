@@ -6,7 +6,8 @@
 #include "api/health/faults.h"
 #include "base/json.h"
 #include "base/time_text.h"
-#include "snapshots/restore_record.h"
+#include "cluster/cluster_view.h"
+#include "projects/operation_report.h"
 
 namespace kith {
 namespace {
@@ -31,8 +32,11 @@ size_t message_receivers(const Cluster& cluster) {
 
 std::vector<Symptom> unattended_symptoms(const Cluster& cluster, WallTime now) {
   std::vector<Symptom> out;
+  const auto health = [&] {
+    return service_health(cluster.services(), cluster.tasks(), cluster.nodes(), nullptr, now);
+  };
   for (const auto& part :
-       {restore_symptoms(restore_records(cluster)), snapshot_symptoms(cluster, now),
+       {operation_symptoms(operations_of(cluster), health), snapshot_symptoms(cluster, now),
         schedule_symptoms(cluster, now), alert_symptoms(cluster)})
     out.insert(out.end(), part.begin(), part.end());
   return out;

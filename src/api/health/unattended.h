@@ -10,7 +10,7 @@
 
 namespace kith {
 
-/// Those of alerts, schedules, snapshots and restores.
+/// Those of alerts, schedules, snapshots and operations.
 [[nodiscard]] std::vector<Symptom> unattended_symptoms(const Cluster& cluster, WallTime now);
 
 struct Unattended {

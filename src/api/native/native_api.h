@@ -8,7 +8,7 @@
 #include "api/logs/log_stream.h"
 #include "api/native/backup_api.h"
 #include "api/projects/alone_api.h"
-#include "api/projects/moves_api.h"
+#include "api/projects/operations_api.h"
 #include "api/restores/restore_api.h"
 #include "api/route.h"
 #include "api/schedules/schedules_api.h"
@@ -100,12 +100,21 @@ class NativeApi {
   void run_schedule(const Call& call) {
     request_scheduled_run(cluster_, call.argument, call.exchange);
   }
-  void drill(const Call& call) { moves_.drill(call.exchange); }
-  void last_drill(const Call& call) { moves_.last_drill(call.exchange); }
+  void list_operations(const Call& call) {
+    if (!forwarded(call)) operations_.list(call.exchange);
+  }
+  void begin_operations(const Call& call) { operations_.begin(call.exchange); }
+  void signal_operation(const Call& call) {
+    operations_.signal(call.exchange, call.argument,
+                       path_segments(call.exchange->request().path).back());
+  }
+  void cancel_operation(const Call& call) { operations_.cancel(call.exchange); }
+  void drill(const Call& call) { operations_.drill(call.exchange); }
+  void last_drill(const Call& call) { operations_.last_drill(call.exchange); }
   void preview_alone(const Call& call) { preview_alone_start(cluster_, call.exchange); }
   void begin_alone(const Call& call) { start_alone(cluster_, call.exchange); }
   void places(const Call& call) {
-    if (!forwarded(call)) moves_.places(call.exchange);
+    if (!forwarded(call)) operations_.places(call.exchange);
   }
   void list_receivers(const Call& call) { alerts_.list(call.exchange); }
   void put_receiver(const Call& call) { alerts_.put(call.exchange, call.argument); }
@@ -132,7 +141,7 @@ class NativeApi {
   ImageResolver images_;
   StorageApi storage_;
   CopiesApi copies_;
-  MovesApi moves_;
+  OperationsApi operations_;
   AlertsApi alerts_;
   SnapshotsApi snapshots_;
   RestoreApi restores_;

@@ -8,6 +8,7 @@
 #include "cluster/cluster_storage.h"
 #include "cluster/cluster_view.h"
 #include "projects/drill_record.h"
+#include "projects/operation_report.h"
 #include "projects/protection.h"
 
 namespace kith {
@@ -19,6 +20,7 @@ Json projects_json(Cluster& cluster) {
   });
   const Unattended unattended = unattended_state(cluster, view.now.wall);
   const std::map<std::string, Project> projects = all_projects(view);
+  std::map<std::string, std::string> progress = cluster.status().operations;
   Json out = Json::array();
   for (const ProjectStatus& status : project_statuses(view)) {
     const Project& project = projects.at(status.name);
@@ -26,6 +28,9 @@ Json projects_json(Cluster& cluster) {
         .update({{"seen_from", view.node(view.self) == nullptr ? "" : view.name_of(view.self)},
                  {"drill", project.last_drill ? drill_json(*project.last_drill, view) : Json()},
                  {"voters_ready", voters_ready}});
+    const Operation* operation = project.operation;
+    out.back()["operation"] =
+        operation == nullptr ? Json() : operation_json(*operation, view, progress[operation->id]);
     out.back().update(unattended_project_json(unattended, status.name));
   }
   return out;

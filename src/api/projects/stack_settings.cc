@@ -2,7 +2,8 @@
 
 #include <utility>
 
-#include "projects/project.h"
+#include "cluster/cluster_view.h"
+#include "snapshots/definitions.h"
 
 namespace kith {
 
@@ -30,6 +31,12 @@ Answer<CheckedSpec> StackSettings::apply(Answer<CheckedSpec> checked) const {
       protection != nullptr && is_witnessed(stack, cluster_.nodes(), cluster_.services()));
   if (!json) return refuse(400, json.error().message);
   return *json == checked->json ? checked : check_new_service(*json, {});
+}
+
+Status may_start(const Cluster& cluster, const std::string& spec_json) {
+  const auto spec = parse_service_spec(spec_json);
+  if (!spec || is_stopped(*spec)) return {};
+  return operations_of(cluster).check(Activity::kStart, project_of(spec->labels));
 }
 
 }  // namespace kith

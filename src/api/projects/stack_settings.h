@@ -28,4 +28,7 @@ class StackSettings {
   std::map<std::string, Protection> settings_;
 };
 
+/// kConflict if a service with this spec would run while an operation holds its project.
+[[nodiscard]] Status may_start(const Cluster& cluster, const std::string& spec_json);
+
 }  // namespace kith

@@ -2,6 +2,7 @@
 
 #include "api/error.h"
 #include "base/json.h"
+#include "cluster/cluster_view.h"
 #include "snapshots/restic/restore_steps.h"
 #include "snapshots/restic/snapshot_state.h"
 
@@ -43,15 +44,21 @@ void RestoreApi::list(const ExchangePtr& exchange) const {
 void RestoreApi::step(const ExchangePtr& exchange, const std::string& name) {
   if (name != "record" && (cluster_.storage() == nullptr || cluster_.engine_socket().empty()))
     return exchange->send_error(409, "a witness cannot run restic. Use a host with Docker");
-  exchange->collect(kMaxActionBody,
-                    [weak = std::weak_ptr(steps_), exchange, name](const Bytes& body) {
-                      const auto record = restore_record_from_json(as_text(body));
-                      if (!record) return answer_step(exchange, fail(record.error()));
-                      const std::string* folder = exchange->request().query_value("folder");
-                      if (const auto steps = weak.lock())
-                        steps->take(name, *record, folder == nullptr ? "" : *folder,
-                                    std::bind_front(answer_step, exchange));
-                    });
+  exchange->collect(kMaxActionBody, [&cluster = cluster_, weak = std::weak_ptr(steps_), exchange,
+                                     name](const Bytes& body) {
+    const auto record = restore_record_from_json(as_text(body));
+    if (!record) return answer_step(exchange, fail(record.error()));
+    // The command of 0.3.0 takes the steps itself, and writes the record before each.
+    if (const Status free = name == "record"
+                                ? operations_of(cluster).check(Activity::kRestore, record->project)
+                                : Status{};
+        !free)
+      return answer_step(exchange, fail(free.error()));
+    const std::string* folder = exchange->request().query_value("folder");
+    if (const auto steps = weak.lock())
+      steps->take(name, *record, folder == nullptr ? "" : *folder,
+                  std::bind_front(answer_step, exchange));
+  });
 }
 
 }  // namespace kith

@@ -124,7 +124,7 @@ class RestoreSteps::Impl {
   };
 
   void forget() {
-    if (restoring(cluster_, {})) return idle_.start(kRestoreIdle);
+    if (!may_snapshot(cluster_, {})) return idle_.start(kRestoreIdle);
     readings_.clear();
     downloads_.clear();
     removals_.clear();

@@ -102,7 +102,7 @@ void SnapshotDriver::tick() {
 }
 
 void SnapshotDriver::cancel_unwanted(const std::string& repository_id, bool active) {
-  if (!active || (upkeep_ && restoring(cluster_, {}))) upkeep_.reset();
+  if (!active || (upkeep_ && !may_snapshot(cluster_, {}))) upkeep_.reset();
   if (!active) attempts_.clear();
   for (auto next = takers_.begin(); next != takers_.end();) {
     SnapshotTaker& taker = **next++;
@@ -161,8 +161,8 @@ bool SnapshotDriver::keeps_repository() const {
 
 void SnapshotDriver::begin_upkeep(const SnapshotSetting& setting, const SnapshotLog& log,
                                   Instant now) {
-  if (upkeep_ || unlock_ || !takers_.empty() || restoring(cluster_, {}) || !keeps_repository() ||
-      !may_begin(kUpkeepAction, log.upkeep().sequence, now))
+  if (upkeep_ || unlock_ || !takers_.empty() || !may_snapshot(cluster_, {}) ||
+      !keeps_repository() || !may_begin(kUpkeepAction, log.upkeep().sequence, now))
     return;
   unlocks_left_ = kUnlockTries;
   upkeep_ = std::make_unique<RepositoryUpkeep>(loop_, cluster_, setting, log, log.due_upkeep(),
@@ -174,7 +174,7 @@ void SnapshotDriver::begin_upkeep(const SnapshotSetting& setting, const Snapshot
 }
 
 void SnapshotDriver::tidy(const std::map<std::string, WallTime>& projects) {
-  if (restoring(cluster_, {})) return;  // it removes services, and creates them again
+  if (!may_snapshot(cluster_, {})) return;  // it removes services, and creates them again
   if (!cluster_.engine_socket().empty()) parts_.tidy();
   for (const ActionRecord& record : cluster_.actions(kProjectActionPrefix))
     if (record.host == cluster_.self() &&

@@ -1,6 +1,7 @@
 #include "snapshots/restic/snapshot_state.h"
 
 #include "cluster/cluster_storage.h"
+#include "cluster/cluster_view.h"
 #include "failover/input.h"
 #include "io/time_zones.h"
 #include "snapshots/definitions.h"
@@ -54,8 +55,8 @@ std::vector<ServiceEntry> snapshot_services(const Cluster& cluster, const std::s
 
 SnapshotPlan snapshot_plan(Cluster& cluster, const std::string& project,
                            const Repository& repository, std::vector<FoundVolume> found) {
-  if (restoring(cluster, project))
-    return {.obstacle = "its restore is unfinished. `kith status` shows how to go on"};
+  if (const Status free = may_snapshot(cluster, project); !free)
+    return {.obstacle = free.error().message};
   const std::vector<ServiceEntry> services = snapshot_services(cluster, project);
   if (services.empty() && project != kClusterProject) return {.obstacle = "it has been removed"};
   const FailoverInput input = cluster.storage()->placement();
@@ -92,8 +93,8 @@ RestoreRecords restore_records(const Cluster& cluster) {
   return restore_records(cluster.actions(kRestoreAction), read_now().wall);
 }
 
-bool restoring(const Cluster& cluster, const std::string& project) {
-  return restoring(restore_records(cluster), project, read_now().wall);
+Status may_snapshot(const Cluster& cluster, const std::string& project) {
+  return operations_of(cluster).check(Activity::kSnapshot, project);
 }
 
 }  // namespace kith

@@ -49,7 +49,7 @@ struct SnapshotStatus {
 [[nodiscard]] std::vector<Symptom> snapshot_symptoms(const Cluster& cluster, WallTime now);
 
 [[nodiscard]] RestoreRecords restore_records(const Cluster& cluster);
-/// Whether snapshots have to wait. `project` empty: any.
-[[nodiscard]] bool restoring(const Cluster& cluster, const std::string& project);
+/// Fails while an operation holds snapshots up. `project` empty: any.
+[[nodiscard]] Status may_snapshot(const Cluster& cluster, const std::string& project);
 
 }  // namespace kith

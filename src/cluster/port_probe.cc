@@ -1,4 +1,4 @@
-#include "api/projects/port_probe.h"
+#include "cluster/port_probe.h"
 
 #include <utility>
 

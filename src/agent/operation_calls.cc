@@ -1,0 +1,93 @@
+#include "agent/operation_calls.h"
+
+#include <system_error>
+#include <thread>
+#include <utility>
+
+#include "cli/projects/local_work.h"
+#include "cluster/cluster_view.h"
+#include "cluster/host_calls.h"
+#include "cluster/port_probe.h"
+#include "projects/drill_plan.h"
+#include "projects/steps.h"
+
+namespace kith {
+namespace {
+
+constexpr Duration kCallPatience = std::chrono::seconds(60);
+constexpr Duration kPingPatience = std::chrono::seconds(3);
+constexpr Duration kWorkPoll = std::chrono::milliseconds(50);
+
+std::string move_route(const op::RequestMove& move) {
+  std::string route =
+      "/kith/v1/move?slot=" + percent_encode(move.slot.text()) + "&to=" + move.to.docker_id();
+  for (const std::string& bind : move.binds) route += "&bind=" + percent_encode(bind);
+  return route;
+}
+
+}  // namespace
+
+OperationCalls::OperationCalls(Loop& loop, Cluster& cluster, std::string socket, Answered answered)
+    : loop_(loop),
+      cluster_(cluster),
+      socket_(std::move(socket)),
+      answered_(std::move(answered)),
+      poll_(loop, [this] { collect(); }) {}
+
+OperationCalls::~OperationCalls() = default;
+
+void OperationCalls::run(const OperationCall& call) {
+  const op::Action& action = call.what->action;
+  if (const auto* move = std::get_if<op::RequestMove>(&action))
+    return request(call.id, cluster_.self(), json_request("POST", move_route(*move)),
+                   kCallPatience);
+  if (const auto* ping = std::get_if<op::Ping>(&action))
+    return request(call.id, ping->host, json_request("GET", "/kith/v1/keys"), kPingPatience);
+  if (const auto* step = std::get_if<op::RestoreCall>(&action))
+    return request(call.id, step->host,
+                   json_request("POST", "/kith/v1/restores/" + step->step, to_json(step->record)),
+                   std::max(step->patience, kCallPatience));
+  const auto* probe = std::get_if<op::ProbePort>(&action);
+  if (probe == nullptr) return work(call);
+  running_[call.id].probe = std::make_shared<PortProbe>(
+      loop_, drill_endpoint(probe->port, probe->host, view_of(cluster_)), probe->port.before,
+      [this, id = call.id](PortAnswer got) { answer(id, std::to_string(static_cast<int>(got))); });
+}
+
+void OperationCalls::request(uint64_t call, const NodeId& host, HttpRequest asked,
+                             Duration timeout) {
+  HttpClient client = host == cluster_.self() ? HttpClient(loop_, StreamAddress::local(socket_))
+                                              : client_of_host(loop_, cluster_, host);
+  running_[call].request = client.request(
+      std::move(asked), {.timeout = timeout},
+      [this, call](const Result<HttpResponse>& got) { answer(call, body_or_error(got)); });
+}
+
+// It blocks for as long as Docker takes, and talks to this agent as a command would.
+void OperationCalls::work(const OperationCall& call) {
+  const auto outcome = std::make_shared<std::promise<Result<std::string>>>();
+  running_[call.id].work = outcome->get_future();
+  poll_.start_repeating(kWorkPoll);
+  try {
+    std::thread([outcome, what = call.what, socket = socket_] {
+      outcome->set_value(do_local_work(AgentClient(socket), std::get<op::LocalWork>(what->action)));
+    }).detach();
+  } catch (const std::system_error& error) {
+    outcome->set_value(fail(ErrorCode::kUnavailable, error.what()));
+  }
+}
+
+void OperationCalls::collect() {
+  for (auto& [call, running] : running_)
+    if (running.work.valid() && running.work.wait_for(Duration{}) == std::future_status::ready)
+      return answer(call, running.work.get());
+  if (running_.empty()) poll_.stop();
+}
+
+void OperationCalls::answer(uint64_t call, Result<std::string> outcome) {
+  const Answered tell = answered_;
+  running_.erase(call);
+  tell(call, std::move(outcome));
+}
+
+}  // namespace kith

@@ -1,0 +1,180 @@
+#include "api/projects/operations_api.h"
+
+#include <sstream>
+#include <utility>
+
+#include "api/error.h"
+#include "api/lookup.h"
+#include "base/json.h"
+#include "cluster/cluster_view.h"
+#include "cluster/port_probe.h"
+#include "projects/drill_plan.h"
+#include "projects/drill_record.h"
+#include "projects/operation_report.h"
+#include "projects/places.h"
+
+namespace kith {
+namespace {
+
+std::string operation_parameter(const ExchangePtr& exchange, std::string_view key) {
+  const std::string* value = exchange->request().query_value(key);
+  return value == nullptr ? "" : *value;
+}
+
+void refuse_operation(const ExchangePtr& exchange, const Error& error) {
+  exchange->send_error(to_api_error(error).status, error.message);
+}
+
+}  // namespace
+
+struct OperationsApi::PortTrial {
+  Operation drill;
+  std::map<size_t, std::unique_ptr<PortProbe>> probes = {};
+};
+
+void OperationsApi::list(const ExchangePtr& exchange) const {
+  const std::string project = operation_parameter(exchange, "project");
+  const ClusterView view = view_of(cluster_);
+  std::map<std::string, std::string> progress = cluster_.status().operations;
+  JsonList out;
+  for (const Operation& one : view.operations.all) {
+    if (!project.empty() && one.project != project) continue;
+    Json shown = operation_json(one, view, progress[one.id]);
+    shown["record"] = to_json(one);
+    out.add(shown);
+  }
+  exchange->send_json(200, out.finish());
+}
+
+void OperationsApi::begin(const ExchangePtr& exchange) {
+  exchange->collect(kMaxBatch * kMaxActionBody, guard_([this, exchange](const Bytes& body) {
+                      std::vector<Operation> operations;
+                      std::istringstream lines{std::string(as_text(body))};
+                      for (std::string line; std::getline(lines, line);) {
+                        auto one = operation_from_json(line);
+                        if (!one) return refuse_operation(exchange, one.error());
+                        if (one->kind == Operation::Kind::kDrill)
+                          return exchange->send_error(
+                              400, "a drill begins with POST /kith/v1/projects/drill");
+                        operations.push_back(std::move(*one));
+                      }
+                      if (operations.empty() ||
+                          operations.size() > (operations.front().by_command() ? 1 : kMaxBatch))
+                        return exchange->send_error(400, "post one command, or 1 to " +
+                                                             std::to_string(kMaxBatch) +
+                                                             " other operations, each on a line");
+                      begin_all(exchange, std::move(operations));
+                    }));
+}
+
+void OperationsApi::begin_all(const ExchangePtr& exchange, std::vector<Operation> operations) {
+  const Operations present = operations_of(cluster_);
+  for (const Operation& one : operations)
+    if (const Status free = present.check(activity_of(one.kind), one.project, one.within); !free)
+      return refuse_operation(exchange, free.error());
+  if (operation_parameter(exchange, "dry_run") == "1") return exchange->send_json(200, "[]\n");
+  const bool attaches = operations.front().by_command();
+  const auto begun = [this, exchange, attaches](const Result<std::string>& ids) {
+    if (!ids) return refuse_operation(exchange, ids.error());
+    Json list = Json::array();
+    std::istringstream words(*ids);
+    for (std::string id; words >> id;) list.push_back(id);
+    if (!attaches) return exchange->send_json(200, dump(list) + "\n");
+    const auto gone = guard_([this, id = *ids](bool) {
+      cluster_.signal_operation(id, OperationSignal::kGone);
+      if (const auto command = commands_.extract(id)) command.mapped()->abort();
+    });
+    commands_[*ids] = exchange;
+    exchange->on_abort(gone);
+    exchange->begin(200, {{"Content-Type", "application/x-ndjson"}});
+    exchange->write(dump(list) + "\n");
+    if (!exchange->open()) gone(true);
+  };
+  cluster_.begin_operations(std::move(operations), guard_(begun));
+}
+
+void OperationsApi::signal(const ExchangePtr& exchange, const std::string& id,
+                           const std::string& word) {
+  using enum OperationSignal;
+  static const std::map<std::string, OperationSignal> kWords = {
+      {"done", kDone}, {"undo", kUndo}, {"drop", kDrop}};
+  if (!kWords.contains(word)) return exchange->send_error(404, "page not found");
+  cluster_.signal_operation(id, kWords.at(word));
+  exchange->send_json(200, "{}");
+}
+
+void OperationsApi::cancel(const ExchangePtr& exchange) {
+  const std::string project = operation_parameter(exchange, "project");
+  const Operations present = operations_of(cluster_);
+  const Operation* one = present.latest(project);
+  if (one == nullptr || !present.live(*one))
+    return cluster_.dismiss_operations(project, [exchange, project](const Status& done) {
+      if (!done && done.error().code == ErrorCode::kNotFound)
+        return exchange->send_error(404, project + " has no operation to cancel");
+      done ? exchange->send_json(200, "{}") : refuse_operation(exchange, done.error());
+    });
+  if (one->attached() && one->kind != Operation::Kind::kDeploy)
+    return refuse_operation(exchange, present.check(Activity::kEject, project).error());
+  if (one->owner != cluster_.self()) return forward_(exchange, one->owner);
+  cluster_.signal_operation(one->id, OperationSignal::kCancel);
+  exchange->send_json(200, dump({{"id", one->id}}));
+}
+
+void OperationsApi::drill(const ExchangePtr& exchange) {
+  if (operation_parameter(exchange, "name").empty())
+    return exchange->send_error(400, "name: say which project to drill");
+  refresh_evidence(cluster_, guard_([this, exchange] { try_drill(exchange); }), {});
+}
+
+void OperationsApi::try_drill(const ExchangePtr& exchange) {
+  const ClusterView view = view_of(cluster_);
+  const Project project = project_named(view, operation_parameter(exchange, "name"));
+  if (const auto& last = project.last_drill; last && drill_runs(*last, view))
+    return last->home == view.self ? exchange->send_json(200, dump(drill_json(*last, view)))
+                                   : forward_(exchange, last->home);
+  if (const CopySet* set = project.set;
+      set != nullptr && set->phase == CopySet::Phase::kServing && set->primary != view.self)
+    return forward_(exchange, set->primary);
+  if (trials_.contains(project.name))
+    return exchange->send_error(409, "another drill is about to begin. Try again in a moment");
+  auto planned = plan_drill(project, view);
+  if (!planned) return refuse_operation(exchange, planned.error());
+  if (planned->drill.ports.empty()) return begin_drill(exchange, std::move(*planned));
+  PortTrial& trial = *(trials_[project.name] = std::make_shared<PortTrial>(PortTrial{*planned}));
+  for (size_t i = 0; i < trial.drill.drill.ports.size(); ++i)
+    trial.probes[i] = std::make_unique<PortProbe>(
+        loop_, drill_endpoint(trial.drill.drill.ports[i], view.self, view), PortAnswer::kServes,
+        [this, exchange, &trial, i](PortAnswer answer) {
+          trial.drill.drill.ports[i].before = answer;
+          trial.probes.erase(i);
+          if (trial.probes.empty())
+            begin_drill(exchange, trials_.extract(trial.drill.project).mapped()->drill);
+        });
+}
+
+void OperationsApi::begin_drill(const ExchangePtr& exchange, Operation drill) {
+  if (const Status open = check_drill_ports(drill, view_of(cluster_)); !open)
+    return refuse_operation(exchange, open.error());
+  cluster_.begin_operations({std::move(drill)},
+                            guard_([this, exchange](const Result<std::string>& id) {
+                              id ? last_drill(exchange) : refuse_operation(exchange, id.error());
+                            }));
+}
+
+void OperationsApi::last_drill(const ExchangePtr& exchange) const {
+  const ClusterView view = view_of(cluster_);
+  const auto last = project_named(view, operation_parameter(exchange, "name")).last_drill;
+  exchange->send_json(200, dump(last ? drill_json(*last, view) : Json()));
+}
+
+void OperationsApi::places(const ExchangePtr& exchange) const {
+  if (cluster_.storage() == nullptr) return exchange->send_error(404, "page not found");
+  const ClusterView view = view_of(cluster_);
+  const std::string name = operation_parameter(exchange, "to");
+  const auto to = find_node(view.nodes, name.empty() ? view.self.docker_id() : name);
+  if (!to) return exchange->send_error(to.error().status, to.error().message);
+  const Project project = project_named(view, operation_parameter(exchange, "name"));
+  exchange->send_json(200, dump(places_json(project, view, (*to)->view)));
+}
+
+}  // namespace kith
