@@ -8,48 +8,21 @@
 #include "cli/projects/project.h"
 #include "cli/report.h"
 #include "cli/terminal.h"
-#include "state/daily_labels.h"
-#include "state/network_options.h"
+#include "projects/lifecycle.h"
 
 namespace kith {
 namespace {
 
-Status mark_down(Json& spec) {
-  spec["Labels"][kDownLabel] = "true";
-  for (const char* label :
-       {kFloatingLabel, kPortAddressesLabel, kPortFamiliesLabel, kClientIpLabel})
-    spec["Labels"].erase(label);
-  spec.erase("EndpointSpec");
-  spec.erase("Networks");
-  spec["TaskTemplate"].erase("Networks");
-  return {};
-}
-
-}  // namespace
-
+/// Of one that is stopped.
 Status take_service_down(const AgentClient& agent, const DeployedService& service) {
-  if (!service.is_job()) return change_spec(agent, service, mark_down);
+  if (!service.is_job())
+    return change_spec(agent, service, [](Json& spec) { return mark_down(spec), Status{}; });
   // An update would run it again.
   const auto removed = agent.ask("DELETE", "/services/" + service.id);
   return removed ? Status{} : fail(removed.error());
 }
 
-int take_down(const AgentClient& agent, const StackChoice& stack, const LifecycleChoice& choice) {
-  // The terminal may depend on a container that is about to stop, such as a VPN's.
-  for (const int number : {SIGHUP, SIGPIPE}) (void)std::signal(number, SIG_IGN);
-  const auto project = DeployedProject::chosen(agent, stack);
-  if (!project) return fail_with(project.error());
-  if (const int status = stop_services(agent, stack, choice); status != 0) return status;
-  for (const DeployedService& service : project->services)
-    if (const Status down = take_service_down(agent, service); !down)
-      return fail_with(down.error());
-  // As under Compose, a network that something else uses stays.
-  if (const Status removed = remove_stack_networks(agent, project->name); !removed)
-    print_err("warning: %s\n", removed.error().message.c_str());
-  print(project->name + " is down, and keeps all of its data. `kith deploy` starts it again.\n");
-  return 0;
-}
-
+/// Returns once this host's Docker has none of them either, so that Compose can create its own.
 Status remove_stack_networks(const AgentClient& agent, const std::string& name) {
   constexpr Duration kDockerRemoves = std::chrono::seconds(60);
   const auto networks = list_by_label(agent, "/networks", kStackNameLabel + ("=" + name));
@@ -75,6 +48,24 @@ Status remove_stack_networks(const AgentClient& agent, const std::string& name) 
       std::this_thread::sleep_for(std::chrono::milliseconds(100));
     }
   return all;
+}
+
+}  // namespace
+
+int take_down(const AgentClient& agent, const StackChoice& stack, const LifecycleChoice& choice) {
+  // The terminal may depend on a container that is about to stop, such as a VPN's.
+  for (const int number : {SIGHUP, SIGPIPE}) (void)std::signal(number, SIG_IGN);
+  const auto project = DeployedProject::chosen(agent, stack);
+  if (!project) return fail_with(project.error());
+  if (const int status = stop_services(agent, stack, choice); status != 0) return status;
+  for (const DeployedService& service : project->services)
+    if (const Status down = take_service_down(agent, service); !down)
+      return fail_with(down.error());
+  // As under Compose, a network that something else uses stays.
+  if (const Status removed = remove_stack_networks(agent, project->name); !removed)
+    print_err("warning: %s\n", removed.error().message.c_str());
+  print(project->name + " is down, and keeps all of its data. `kith deploy` starts it again.\n");
+  return 0;
 }
 
 }  // namespace kith

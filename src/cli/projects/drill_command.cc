@@ -5,6 +5,7 @@
 
 #include "base/json_path.h"
 #include "base/listed.h"
+#include "cli/projects/operations.h"
 #include "cli/projects/project.h"
 #include "cli/report.h"
 #include "cli/terminal.h"
@@ -44,6 +45,7 @@ Result<Json> run_drill(const AgentClient& agent, const std::string& name) {
   if (!drill) return drill;
   print(name + " restarts on " + text_at(*drill, "to") + ", and again on " +
         text_at(*drill, "from") + ". The drill goes on without this command.\n");
+  explain_interrupt({.project = name, .kind = Operation::Kind::kDrill});
   return follow_drill(agent, name, std::move(*drill));
 }
 
@@ -91,14 +93,6 @@ int drill_project(const AgentClient& agent, const StackChoice& choice) {
   print(text_at(*drill, "summary") + ".\n");
   const auto again = await_protected(agent, *name);
   return again ? 0 : fail_with(again.error());
-}
-
-Status check_no_drill(const AgentClient& agent, const std::string& name) {
-  const auto drill = ask_json(agent, drill_route(name));
-  if (!drill) return fail(drill.error());
-  if (text_at(*drill, "result") != "running") return {};
-  return fail("a drill of " + name +
-              " is under way. In its folder, `kith drill` follows it, and `kith stop` ends it");
 }
 
 }  // namespace kith

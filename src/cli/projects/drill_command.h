@@ -10,7 +10,4 @@ namespace kith {
 /// Begins a drill, or follows the one that runs. 0: it has passed.
 int drill_project(const AgentClient& agent, const StackChoice& choice);
 
-/// Fails while a drill of the project runs, because that would move it back.
-[[nodiscard]] Status check_no_drill(const AgentClient& agent, const std::string& name);
-
 }  // namespace kith

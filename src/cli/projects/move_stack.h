@@ -5,6 +5,7 @@
 
 #include "base/json.h"
 #include "cli/client.h"
+#include "projects/operation.h"
 
 namespace kith {
 
@@ -12,12 +13,12 @@ namespace kith {
 [[nodiscard]] Result<Json> ask_places(const AgentClient& agent, const std::string& name,
                                       const std::string& to = {}, const std::string& viewer = {});
 
-/// Fails if the service, an element of those places, may have newer data than a move would bring.
-[[nodiscard]] Status check_in_reach(const Json& place, const std::string& name);
+/// To the host of those places.
+[[nodiscard]] MoveOrder move_order(const Json& places);
 
 /// Moves the project's data to this host without loss, and waits for no start. It leaves out the
 /// services that cannot move.
-[[nodiscard]] Status fetch_project_data(const AgentClient& agent, const std::string& name);
+[[nodiscard]] Status fetch_project_data(const AgentClient& agent, const Operation& within);
 
 /// `kith move --stack`. With `home`, the host also becomes the home of the protected project.
 int move_stack(const AgentClient& agent, const std::string& name, const std::string& node,

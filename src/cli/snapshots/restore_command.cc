@@ -3,14 +3,13 @@
 #include <sys/stat.h>
 
 #include <algorithm>
-#include <csignal>
 #include <cstring>
 #include <filesystem>
 #include <random>
 
 #include "base/json_path.h"
 #include "base/listed.h"
-#include "cli/projects/drill_command.h"
+#include "cli/projects/operations.h"
 #include "cli/projects/project.h"
 #include "cli/report.h"
 #include "cli/snapshots/restore_project.h"
@@ -43,16 +42,13 @@ class RestoreCommand {
     if (const Status planned = prepare(); !planned) return fail_with(planned.error());
     if (choice_.dry_run) print("Nothing was restored: this was a dry run.\n");
     if (restores_.empty() || choice_.dry_run) return failed_.empty() ? 0 : 1;
-    if (!confirm("Services stop after the download. Replaced data and files are kept. Continue?",
-                 choice_.yes))
-      return 1;
-    // The terminal may depend on a container that is about to stop, such as a VPN's.
-    for (const int number : {SIGHUP, SIGPIPE}) (void)std::signal(number, SIG_IGN);
-    // Projects may share data, or need each other to become healthy.
-    take(&ProjectRestore::download);
-    take(&ProjectRestore::replace);
-    take(&ProjectRestore::define);
-    take(&ProjectRestore::finish);
+    if (Status begun = begin(); !begun)
+      return begun.error().message.empty() ? 1 : fail_with(begun.error());
+    explain_interrupt(restores_.front());
+    if (Status known = follow_operations(agent_, restores_); !known)
+      return fail_with(known.error());
+    for (const Operation& restore : restores_)
+      if (!report_restore(client_, restore)) failed_.insert(restore.project);
     if (text_at(state_, "snapshots") == "unconfirmed")
       print(
           "This cluster takes no snapshots yet. Once the old one is gone for good, run `kith "
@@ -67,20 +63,46 @@ class RestoreCommand {
   }
 
  private:
-  void take(Status (ProjectRestore::*step)()) {
-    for (const auto& [project, provider] : providers_)
-      if (failed_.contains(provider) && !failed_.contains(project))
-        give_up(project, project + " needs data of " + provider + ", which was not restored");
-    for (auto& [name, restore] : restores_)
-      if (const Status done = failed_.contains(name) ? Status{} : (restore.*step)(); !done)
-        give_up(name, done.error().message);
+  /// Unless an earlier command has. A failure without a message was reported already.
+  Status begin() {
+    if (!restores_.front().id.empty()) return {};
+    if (!confirm("Services stop after the download. Replaced data and files are kept. Continue?",
+                 choice_.yes))
+      return fail("");
+    const std::string batch = restores_.size() == 1 ? "" : restores_.front().restore.record.id;
+    for (Operation& restore : restores_) {
+      restore.restore.batch = batch;
+      for (const auto& [project, provider] : providers_)
+        if (project == restore.project) restore.restore.providers.push_back(provider);
+    }
+    return submit_operations(agent_, restores_);
   }
 
-  /// The other projects go on.
+  /// The other projects go on, except those that need its data.
   void give_up(const std::string& project, const std::string& why) {
     fail_with(why);
     failed_.insert(project);
-    if (restores_.contains(project)) restores_.at(project).recover();
+  }
+
+  void drop_dependents() {
+    for (size_t before = 0; std::exchange(before, failed_.size()) != failed_.size();)
+      for (const auto& [project, provider] : providers_)
+        if (failed_.contains(provider) && !failed_.contains(project))
+          give_up(project, project + " needs data of " + provider + ", which was not restored");
+    std::erase_if(restores_, [&](const Operation& one) { return failed_.contains(one.project); });
+  }
+
+  /// The command was repeated, so it only follows.
+  bool finds_running(const std::string& project) {
+    if (choice_.dry_run || !choice_.into.empty()) return false;
+    for (Operation& one : live_operations(agent_, choice_.all ? "" : project))
+      if (one.kind == Operation::Kind::kRestore && one.state == Operation::State::kRunning &&
+          (choice_.snapshot.empty() || choice_.snapshot == one.restore.record.snapshot)) {
+        print("Following " + one.title() + " that an earlier command has begun on " +
+              one.owner_name + "\n");
+        restores_.push_back(std::move(one));
+      }
+    return !restores_.empty();
   }
 
   /// Leaves `restores_` empty if nothing more is to be done.
@@ -96,7 +118,8 @@ class RestoreCommand {
     const auto project = project_name(agent_, here);
     if (!project) return fail("name a project, or add --all. " + project.error().message);
     if (Status known = read_state(); !known) return known;
-    if (choice_.abandon) return ProjectRestore(client_, latest_record(*project)).abandon();
+    if (choice_.abandon) return abandon_restore(client_, *project);
+    if (finds_running(*project)) return {};
     if (Status open = open_repository(); !open) return open;
     const auto projects = choice_.all ? lacking_projects() : std::vector{*project};
     if (!projects) return fail(projects.error());
@@ -117,6 +140,7 @@ class RestoreCommand {
     for (const auto& [name, snapshot] : chosen)
       if (const Status planned = plan(name, snapshot); !planned)
         give_up(name, planned.error().message);
+    drop_dependents();
     return {};
   }
 
@@ -131,7 +155,6 @@ class RestoreCommand {
   }
 
   Status plan(const std::string& project, const Json& snapshot) {
-    if (Status free = check_no_drill(agent_, project); !free) return free;
     RestoreRecord wanted = attempt_at(snapshot);
     wanted.needs_images = !choice_.ignore_missing_images;
     wanted.kept = {choice_.keep.begin(), choice_.keep.end()};
@@ -153,10 +176,11 @@ class RestoreCommand {
       if (shared) providers_.emplace(project, provider.project);
       if (shared || wanted.kept.contains(item.name)) wanted.spared.insert(item.name);
     }
-    ProjectRestore restore(client_, latest_record(project));
-    Status planned = restore.plan(wanted, text_at(snapshot, "time"));
-    if (planned) restores_.emplace(project, std::move(restore));
-    return planned;
+    auto planned =
+        plan_restore_of(client_, latest_record(project), wanted, text_at(snapshot, "time"));
+    if (!planned) return fail(planned.error());
+    restores_.push_back(std::move(*planned));
+    return {};
   }
 
   Status read_state() {
@@ -167,7 +191,6 @@ class RestoreCommand {
     if (!state) return fail(state.error());
     state_ = std::move(*state);
     client_.reader = text_at(state_, "reader");
-    client_.data_hosts = state_.value("data_hosts", size_t{0});
     return {};
   }
 
@@ -285,7 +308,7 @@ class RestoreCommand {
   std::vector<SnapshotItem> items_;
   std::set<std::pair<std::string, std::string>>
       providers_;  ///< a project, and one that brings its data
-  std::map<std::string, ProjectRestore> restores_;
+  std::vector<Operation> restores_;
   std::set<std::string> failed_;
 };
 
