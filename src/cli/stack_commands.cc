@@ -7,6 +7,7 @@
 #include <sstream>
 
 #include "base/json_path.h"
+#include "cli/projects/operations.h"
 #include "cli/projects/stack_adopt.h"
 #include "cli/projects/stack_apply.h"
 #include "cli/projects/stack_build.h"
@@ -229,19 +230,19 @@ Result<std::string> snapshot_before_deploy(const AgentClient& agent, const std::
   return "To bring back the images and data from before this deploy, run:\n  " + command + *id;
 }
 
-int apply_protected(const StackProtection& protection, const std::function<int()>& apply) {
-  const Status stored = protection.commit();
-  if (stored && apply() == 0) return protection.finish();
-  protection.undo();
-  return stored ? 1 : fail_with(stored.error());
-}
-
 }  // namespace
 
 int deploy_stack(const AgentClient& agent, const StackChoice& choice) {
   std::setvbuf(stdout, nullptr, _IOLBF, 0);
   auto stack = prepare_stack(agent, choice);
   if (!stack) return fail_with(stack.error(), stack.error().code == ErrorCode::kInvalid);
+  const auto kind =
+      choice.adopt || choice.protect.asked ? Operation::Kind::kProtect : Operation::Kind::kDeploy;
+  if (!choice.dry_run && choice.within.empty()) {
+    Status free = await_earlier_command(agent, stack->name, kind);
+    if (free) free = check_overlap(agent, {.project = stack->name, .kind = kind});
+    if (!free) return fail_with(free.error());
+  }
   auto project = predecessor(agent, *stack);
   if (!project) return fail_with(project.error());
   const std::string in_the_way = project->in_the_way();
@@ -301,18 +302,12 @@ int deploy_stack(const AgentClient& agent, const StackChoice& choice) {
   }
   if (choice.detach && waits_for_conditions(*stack))
     warn({"with --detach, depends_on only orders the services; its conditions are not awaited"});
-  const auto apply = [&] {
-    const int applied = in_the_way.empty() ? apply_plan(agent, choice, *stack, *plan)
-                                           : adopt_project(agent, choice, *stack, *plan, *project);
-    const Status retired = applied == 0 && adopts ? project->retire() : Status{};
-    return retired ? applied : fail_with(retired.error());
-  };
   if (protection && !confirm_protection(*stack, choice, *plan, *project)) return 1;
   const auto way_back =
       choice.snapshot ? snapshot_before_deploy(agent, stack->name) : std::string();
   if (!way_back)
     return fail_with("there is no snapshot, so nothing was deployed: " + way_back.error().message);
-  const int status = protection ? apply_protected(*protection, apply) : apply();
+  const int status = apply_plan(agent, choice, *stack, *plan, *project, protection);
   if (choice.snapshot && (status != 0 || choice.detach)) print_err("%s\n", way_back->c_str());
   return status;
 }

@@ -36,7 +36,8 @@ struct StackChoice {
   uint32_t timeout_s = 300;  ///< for all to run
   bool force = false;        ///< this host's project files replace newer ones
   ProtectChoice protect = {};
-  bool snapshot = false;  ///< take one before anything changes
+  bool snapshot = false;    ///< take one before anything changes
+  std::string within = {};  ///< the ID of the ejection that this deployment is a part of
 };
 
 /// Makes the cluster as the Compose file says, or leaves it as it is with one line for each thing

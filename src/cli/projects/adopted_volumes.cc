@@ -6,6 +6,7 @@
 #include "base/ids.h"
 #include "base/json_path.h"
 #include "io/http.h"
+#include "projects/project.h"
 
 namespace kith {
 
@@ -41,14 +42,14 @@ Result<std::map<std::string, AdoptedVolumes>> remembered_volumes(const AgentClie
   return out;
 }
 
-Status remember_volumes(const AgentClient& agent, const compose::Stack& stack) {
+Status remember_volumes(const AgentClient& agent, const std::vector<std::string>& names) {
   const auto known = remembered_volumes(agent);
   if (!known) return fail(known.error());
   const auto services = ask_list(agent, "/services");
   if (!services) return fail(services.error());
   for (const Json& service : *services) {
     const std::string name = text_at(field(service, {"Spec"}), "Name");
-    if (std::ranges::count(stack.services, name, &compose::StackService::name) == 0) continue;
+    if (std::ranges::count(names, name) == 0) continue;
     const Json mounts = adopted_mounts(service);
     if (const auto old = known->find(name); old != known->end()) {
       // An update that mounts something else there may still be rolled back.

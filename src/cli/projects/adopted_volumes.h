@@ -6,17 +6,15 @@
 
 #include <map>
 #include <string>
+#include <vector>
 
 #include "base/json.h"
 #include "cli/client.h"
-#include "compose/stack.h"
 
 namespace kith {
 
 /// Of a mount in a service's spec that no file names.
 constexpr const char* kAdoptedLabel = "io.kith.adopted-from";
-/// Of such a config: the service's name.
-constexpr const char* kAdoptedByLabel = "io.kith.adopted-by";
 /// Of the anonymous volumes that kith creates. Compose inherits them at `kith eject`.
 constexpr const char* kOwnVolumePrefix = "kith-volume-";
 
@@ -33,7 +31,8 @@ struct AdoptedVolumes {
 [[nodiscard]] Result<std::map<std::string, AdoptedVolumes>> remembered_volumes(
     const AgentClient& agent);
 
-/// Brings the configs in line with those of the stack's services that exist.
-[[nodiscard]] Status remember_volumes(const AgentClient& agent, const compose::Stack& stack);
+/// Brings the configs in line with those of these services that exist.
+[[nodiscard]] Status remember_volumes(const AgentClient& agent,
+                                      const std::vector<std::string>& names);
 
 }  // namespace kith

@@ -7,20 +7,17 @@
 
 #include "base/json_path.h"
 #include "base/listed.h"
-#include "cli/projects/adopted_volumes.h"
-#include "cli/projects/down_command.h"
-#include "cli/projects/drill_command.h"
 #include "cli/projects/eject_images.h"
 #include "cli/projects/eject_plan.h"
+#include "cli/projects/lifecycle_commands.h"
 #include "cli/projects/move_stack.h"
-#include "cli/projects/old_containers.h"
+#include "cli/projects/operations.h"
 #include "cli/projects/project.h"
 #include "cli/projects/project_files.h"
 #include "cli/projects/stack_input.h"
-#include "cli/projects/stack_undo.h"
 #include "cli/report.h"
 #include "cli/terminal.h"
-#include "projects/drill_record.h"
+#include "projects/lifecycle.h"
 
 namespace kith {
 namespace {
@@ -41,18 +38,42 @@ void print_eject_plan(const EjectPlan& plan) {
           "\n");
 }
 
-/// Each step can be repeated, and nothing is removed before the data is here and at rest.
+Operation ejection_of(const EjectPlan& plan, const compose::Stack& stack) {
+  Operation out{.project = plan.name, .kind = Operation::Kind::kEject};
+  for (const EjectedService& service : plan.services) {
+    out.services.push_back(service.name);
+    if (!service.id.empty() && !wants_no_tasks(service.spec))
+      out.way_back.stopped.push_back(service.name);
+  }
+  for (const compose::StackNetwork& network : stack.networks)
+    if (!network.external) out.way_back.networks[network.name];
+  return out;
+}
+
+/// Each step can be repeated. Once the data is here and at rest, the agent removes the project.
 class Ejection {
  public:
   Ejection(const AgentClient& agent, const StackChoice& choice, const compose::Stack& stack,
-           EjectPlan plan)
-      : agent_(agent), choice_(choice), stack_(stack), name_(stack.name), plan_(std::move(plan)) {}
+           EjectPlan plan, CommandOperation& operation)
+      : agent_(agent),
+        choice_(choice),
+        stack_(stack),
+        name_(stack.name),
+        plan_(std::move(plan)),
+        operation_(operation) {}
 
   Status run() {
-    for (const auto step :
-         {&Ejection::deploy, &Ejection::tag_images, &Ejection::stop_with_data_here,
-          &Ejection::leave_placeholders, &Ejection::remove_services, &Ejection::remove_records})
-      if (Status done = (this->*step)(); !done) return done;
+    Status done;
+    for (const auto step : {&Ejection::deploy, &Ejection::tag_images,
+                            &Ejection::stop_with_data_here, &Ejection::leave_placeholders}) {
+      if (done) done = operation_.held();
+      if (done) done = (this->*step)();
+    }
+    if (!done) fail_with(done.error());
+    if (Status known = operation_.end(done ? OperationSignal::kDone : OperationSignal::kUndo);
+        !known)
+      return known;
+    if (Status removed = outcome_of(operation_.record()); !removed) return removed;
     for (const EjectedService& service : plan_.services)
       for (const auto& [path, volume] : service.anonymous)
         print(path + " of " + service.key + " is the anonymous volume " + volume +
@@ -74,6 +95,7 @@ class Ejection {
     if (!plan_.needs_deploy) return {};
     StackChoice choice = choice_;
     choice.adopt = true;  // Compose may have been tried here, and have left its network
+    choice.within = operation_.record().id;
     return deploy_stack(agent_, choice) == 0 ? plan_again() : fail("the deployment has failed");
   }
 
@@ -110,6 +132,7 @@ class Ejection {
     if (Status here = standby ? Status{} : fetch_data(); !here) return here;
     if (Status current = plan_.setting ? await_project_files(agent_, name_) : Status{}; !current)
       return current;
+    if (Status own = operation_.held(); !own) return own;
     if (Status stopped = stop_project(agent_, name_); !stopped) return stopped;
     if (Status here = fetch_data(); !here) return here;
     // A service may have saved its configuration as it stopped.
@@ -117,7 +140,7 @@ class Ejection {
   }
 
   Status fetch_data() {
-    if (Status moved = fetch_project_data(agent_, name_); !moved) return moved;
+    if (Status moved = fetch_project_data(agent_, operation_.record()); !moved) return moved;
     for (const Instant end = read_now().mono + kHostsAgree;;
          std::this_thread::sleep_for(std::chrono::milliseconds(300))) {
       Status here = plan_again();
@@ -168,50 +191,12 @@ class Ejection {
     return sync_docker_disk(agent_);
   }
 
-  Status remove_services() {
-    if (Status removed = remove_labelled("service", kStackNameLabel, name_); !removed)
-      return removed;
-    for (const EjectedService& service : plan_.services) {
-      Change removal;
-      removal.name = service.name;
-      if (Status gone = await_containers_gone(agent_, removal); !gone) return gone;
-      if (Status gone = remove_retired(agent_, service.name); !gone) return gone;
-    }
-    return remove_stack_networks(agent_, name_);
-  }
-
-  /// The setting goes last, because it says which mounts are no data.
-  Status remove_records() {
-    for (const auto& [kind, label] : {std::pair("secret", kStackNameLabel),
-                                      {"config", kStackNameLabel},
-                                      {"config", kDrillOfLabel}})
-      if (Status removed = remove_labelled(kind, label, name_); !removed) return removed;
-    for (const EjectedService& service : plan_.services)
-      if (Status removed = remove_labelled("config", kAdoptedByLabel, service.name); !removed)
-        return removed;
-    if (Status removed = remove_project_files(agent_, name_); !removed) return removed;
-    return remove_protection(agent_, name_);
-  }
-
-  Status remove_labelled(const std::string& kind, const std::string& label,
-                         const std::string& value) const {
-    const auto objects = list_by_label(agent_, "/" + kind + "s", label + "=" + value);
-    if (!objects) return fail(objects.error());
-    for (const Json& object : *objects) {
-      if (label == kStackNameLabel)
-        print("Removing " + kind + " " + text_of(&field(object, {"Spec", "Name"})) + "\n");
-      if (const auto removed = agent_.ask("DELETE", "/" + kind + "s/" + text_at(object, "ID"));
-          !removed)
-        return fail(removed.error());
-    }
-    return {};
-  }
-
   const AgentClient& agent_;
   const StackChoice& choice_;
   const compose::Stack& stack_;
   std::string name_;
   EjectPlan plan_;
+  CommandOperation& operation_;
 };
 
 }  // namespace
@@ -220,9 +205,12 @@ int eject_project(const AgentClient& agent, const StackChoice& choice, bool yes)
   (void)std::setvbuf(stdout, nullptr, _IOLBF, 0);
   const auto stack = read_stack(agent, choice);
   if (!stack) return fail_with(stack.error(), stack.error().code == ErrorCode::kInvalid);
+  if (const Status idle = await_earlier_command(agent, stack->name, Operation::Kind::kEject); !idle)
+    return fail_with(idle.error());
   auto plan = plan_eject(agent, *stack);
   if (!plan) return fail_with(plan.error());
-  if (const Status free = check_no_drill(agent, stack->name); !free)
+  const Operation ejection = ejection_of(*plan, *stack);
+  if (const Status free = check_overlap(agent, ejection); !free)
     plan->refusals.push_back(free.error().message);
   for (const std::string& refusal : plan->refusals) fail_with(refusal);
   if (!plan->refusals.empty()) return fail_with("nothing was changed");
@@ -236,7 +224,10 @@ int eject_project(const AgentClient& agent, const StackChoice& choice, bool yes)
   const bool copied = plan->setting || !plan->elsewhere.empty();
   std::error_code unknown;
   const std::filesystem::path folder = std::filesystem::current_path(unknown);
-  if (const Status done = Ejection(agent, choice, *stack, std::move(*plan)).run(); !done)
+  auto operation = CommandOperation::begin(agent, ejection);
+  if (!operation) return fail_with(operation.error());
+  if (const Status done = Ejection(agent, choice, *stack, std::move(*plan), *operation).run();
+      !done)
     return fail_with(
         done.error().message + "\n" + stack->name +
         " is not ready for Compose. Run `kith eject` again, or `kith deploy` to stay with kith");

@@ -134,9 +134,9 @@ class EjectPlanner {
 
   void check_deployed(const EjectedService& service) {
     const Json& place = service.place;
-    if (const Status known = check_in_reach(place, plan_.name);
-        !known && doubts_.insert(text_at(place, "doubt")).second)
-      plan_.refusals.push_back(known.error().message);
+    if (const std::string why = text_at(place, "out_of_reach");
+        !why.empty() && doubts_.insert(text_at(place, "doubt")).second)
+      plan_.refusals.push_back(why);
     if (const compose::StackService* written = in_file(service.name)) {
       const std::set<std::string> mounted = data_sources(written->spec);
       for (const std::string& source : data_sources(service.spec))

@@ -3,7 +3,6 @@
 #include "base/json_path.h"
 #include "base/size_text.h"
 #include "cli/projects/eject_containers.h"
-#include "cli/terminal.h"
 #include "io/http.h"
 
 namespace kith {
@@ -40,8 +39,8 @@ Status create_inert_copy(const AgentClient& agent, const Json& inspected, const 
 
 }  // namespace
 
-Status retire_container(const AgentClient& agent, const Json& inspected,
-                        const std::string& service) {
+Result<std::string> retire_container(const AgentClient& agent, const Json& inspected,
+                                     const std::string& service) {
   const std::string id = text_at(inspected, "Id");
   const std::string name = text_at(inspected, "Name").erase(0, 1);
   const std::string copy = "kith-old-" + id.substr(0, 12);
@@ -49,18 +48,15 @@ Status retire_container(const AgentClient& agent, const Json& inspected,
   if (copied) {
     if (const auto gone = agent.ask("DELETE", "/containers/" + id); !gone)
       return fail(gone.error());
-    print("Keeping the files of " + name + " in the stopped container " + copy + "\n");
-    return {};
+    return "Keeping the files of " + name + " in the stopped container " + copy + "\n";
   }
   const std::string renamed = copy + "-original";
   if (name != renamed)
     if (const auto done = agent.ask("POST", "/containers/" + id + "/rename?name=" + renamed); !done)
       return fail(done.error());
-  print("warning: " + name +
-            " is only renamed, and Compose still finds it: " + copied.error().message +
-            ". Save the files that you need, then run `docker rm " + renamed + "`\n",
-        stderr);
-  return {};
+  return "warning: " + name +
+         " is only renamed, and Compose still finds it: " + copied.error().message +
+         ". Save the files that you need, then run `docker rm " + renamed + "`\n";
 }
 
 Json retired_containers(const AgentClient& agent, const std::string& service) {

@@ -13,10 +13,10 @@ namespace kith {
 /// On such a copy: the service that has replaced the container.
 constexpr const char* kReplacedByLabel = "io.kith.replaced-by";
 
-/// Replaces the stopped container, or else only renames it, and prints the result. It can be
-/// repeated after an interruption.
-[[nodiscard]] Status retire_container(const AgentClient& agent, const Json& inspected,
-                                      const std::string& service);
+/// Replaces the stopped container, or else only renames it, and gives a line that says which. It
+/// can be repeated after an interruption.
+[[nodiscard]] Result<std::string> retire_container(const AgentClient& agent, const Json& inspected,
+                                                   const std::string& service);
 
 /// The copies on this host as Docker lists them, the newest first. None without Docker.
 [[nodiscard]] Json retired_containers(const AgentClient& agent, const std::string& service);

@@ -9,7 +9,6 @@
 #include "base/listed.h"
 #include "base/size_text.h"
 #include "cli/projects/adopted_volumes.h"
-#include "cli/projects/old_containers.h"
 #include "cli/projects/project.h"
 #include "cli/terminal.h"
 #include "io/http.h"
@@ -166,7 +165,7 @@ Status ComposeProject::find_networks(const compose::Stack& stack, const std::str
                              " uses it and is not in the file. Add its profile with --profile, "
                              "stop it, or run `docker network disconnect " +
                              wanted->name + " " + text_at(attached, "Name") + "`");
-    networks_.push_back({std::move(*inspected)});
+    networks_.push_back(std::move(*inspected));
   }
   return {};
 }
@@ -226,7 +225,7 @@ std::vector<std::string> ComposeProject::unmounted_files() const {
 
 std::set<std::string> ComposeProject::networks() const {
   std::set<std::string> out;
-  for (const Network& network : networks_) out.insert(text_at(network.inspected, "Name"));
+  for (const Json& network : networks_) out.insert(text_at(network, "Name"));
   return out;
 }
 
@@ -248,9 +247,9 @@ Json ComposeProject::container_of(const std::string& service) const {
 }
 
 std::string ComposeProject::subnet_of(const std::string& network) const {
-  for (const Network& one : networks_)
-    if (const Json& ranges = field(one.inspected, {"IPAM", "Config"});
-        text_at(one.inspected, "Name") == network && !ranges.empty())
+  for (const Json& one : networks_)
+    if (const Json& ranges = field(one, {"IPAM", "Config"});
+        text_at(one, "Name") == network && !ranges.empty())
       return text_at(ranges.front(), "Subnet");
   return {};
 }
@@ -276,9 +275,8 @@ std::string ComposeProject::in_the_way() const {
          ". Add --adopt to take it over with its data";
 }
 
-Status ComposeProject::stop(Container& container) const {
+Status ComposeProject::stop(const Container& container) const {
   const std::string path = "/containers/" + container.id;
-  container.touched = true;
   // First, so that a reboot from here on starts no second writer.
   if (auto done = post(*agent_, path + "/update", {{"RestartPolicy", {{"Name", "no"}}}}); !done)
     return done;
@@ -291,78 +289,45 @@ Status ComposeProject::stop(Container& container) const {
   return stopped ? fail("it is running again") : stopped;
 }
 
-Status ComposeProject::take_over() {
+Status ComposeProject::take_over() const {
   // As Compose does: dependents first, and independent containers side by side.
-  std::map<size_t, std::vector<Container*>, std::greater<>> by_depth;
-  for (Container& container : containers_) by_depth[container.depth].push_back(&container);
+  std::map<size_t, std::vector<const Container*>, std::greater<>> by_depth;
+  for (const Container& container : containers_) by_depth[container.depth].push_back(&container);
   for (const auto& [depth, level] : by_depth) {
     std::vector<std::future<Status>> stops;
-    for (Container* container : level)
+    for (const Container* container : level)
       stops.push_back(std::async([this, container] { return stop(*container); }));
     for (size_t i = 0; i < level.size(); ++i)
       if (const Status done = stops[i].get(); !done)
         return fail("cannot stop container " + level[i]->name + ": " + done.error().message);
   }
-  for (Network& network : networks_) {
-    const std::string name = text_at(network.inspected, "Name");
+  for (const Json& network : networks_) {
+    const std::string name = text_at(network, "Name");
     print_out("Removing bridge network %s\n", name.c_str());
-    if (const auto done = agent_->ask("DELETE", "/networks/" + text_at(network.inspected, "Id"));
-        !done)
+    if (const auto done = agent_->ask("DELETE", "/networks/" + text_at(network, "Id")); !done)
       return fail("cannot remove network " + name + ": " + done.error().message);
-    network.removed = true;
   }
   return {};
 }
 
-Status ComposeProject::restart(const Container& container) const {
-  const std::string path = "/containers/" + container.id;
-  for (const Network& network : networks_) {
-    const std::string name = text_at(network.inspected, "Name");
-    const Json& endpoint =
-        field(container.inspected, {"NetworkSettings", "Networks", name.c_str()});
-    if (!network.removed || endpoint.is_null()) continue;
-    // The container still names the removed network by its id.
-    const std::string of_network = "/networks/" + percent_encode(name);
-    (void)post(*agent_, of_network + "/disconnect", {{"Container", container.id}, {"Force", true}});
-    Json config = Json::object();
-    for (const char* key : {"Aliases", "IPAMConfig", "Links", "DriverOpts"})
-      config[key] = field(endpoint, {key});
-    if (auto done = post(*agent_, of_network + "/connect",
-                         {{"Container", container.id}, {"EndpointConfig", config}});
-        !done)
-      return done;
+WayBack ComposeProject::way_back() const {
+  WayBack out{.takes_over = !in_the_way().empty()};
+  for (const Json& network : networks_)
+    out.networks[text_at(network, "Name")] = dump(creation_of(network));
+  for (const Container& container : containers_) {
+    OldContainer& old = out.containers.emplace_back(OldContainer{
+        container.id, container.name, container.service,
+        dump(field(container.inspected, {"HostConfig", "RestartPolicy"})), container.runs()});
+    for (const auto& [network, endpoint] :
+         field(container.inspected, {"NetworkSettings", "Networks"}).items()) {
+      if (!out.networks.contains(network)) continue;
+      Json config = Json::object();
+      for (const char* key : {"Aliases", "IPAMConfig", "Links", "DriverOpts"})
+        if (!field(endpoint, {key}).is_null()) config[key] = field(endpoint, {key});
+      old.endpoints[network] = dump(config);
+    }
   }
-  const Json& policy = field(container.inspected, {"HostConfig", "RestartPolicy"});
-  if (auto done = post(*agent_, path + "/update", {{"RestartPolicy", policy}}); !done) return done;
-  if (!container.runs()) return {};
-  print_out("Starting container %s\n", container.name.c_str());
-  const Status started = post(*agent_, path + "/start");
-  const auto now = ask_json(*agent_, path + "/json");
-  return now && field(*now, {"State", "Running"}) == true ? Status{} : started;
-}
-
-Status ComposeProject::retire() const {
-  Status all;
-  for (const Container& container : containers_)
-    if (const Status done = retire_container(*agent_, container.inspected, container.service);
-        !done)
-      all = fail(name_ + " runs in kith, but its old container " + container.name +
-                 " could not be replaced: " + done.error().message + ". Run the command again");
-  return all;
-}
-
-std::vector<std::string> ComposeProject::give_back() const {
-  std::vector<std::string> left;
-  for (const Network& network : networks_)
-    if (network.removed)
-      if (auto made = post(*agent_, "/networks/create", creation_of(network.inspected)); !made)
-        left.push_back("network " + text_at(network.inspected, "Name") + ": " +
-                       made.error().message);
-  for (const Container& container : containers_)
-    if (container.touched)
-      if (auto done = restart(container); !done)
-        left.push_back("container " + container.name + ": " + done.error().message);
-  return left;
+  return out;
 }
 
 }  // namespace kith

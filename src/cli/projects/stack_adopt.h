@@ -8,6 +8,7 @@
 #include "base/json.h"
 #include "cli/client.h"
 #include "compose/stack.h"
+#include "projects/operation.h"
 
 namespace kith {
 
@@ -44,12 +45,9 @@ class ComposeProject {
   [[nodiscard]] std::string subnet_of(const std::string& network) const;
 
   /// Stops the containers for good, and removes their networks. Nothing else is removed.
-  [[nodiscard]] Status take_over();
-  /// Undoes as much of `take_over` as was done. The services that replace the containers, and the
-  /// stack's networks, must be gone. Returns what could not be undone.
-  [[nodiscard]] std::vector<std::string> give_back() const;
-  /// Makes the adoption final: see old_containers.h.
-  [[nodiscard]] Status retire() const;
+  [[nodiscard]] Status take_over() const;
+  /// What the agent needs to undo `take_over`, or to make it final.
+  [[nodiscard]] WayBack way_back() const;
 
  private:
   struct Container {
@@ -58,26 +56,20 @@ class ComposeProject {
     std::string service;
     Json inspected;
     size_t depth = 0;  ///< of its chain of dependencies
-    bool touched = false;
 
     [[nodiscard]] bool runs() const;
     /// Docker would start it again at the next boot, even if it is stopped now.
     [[nodiscard]] bool returns() const;
   };
-  struct Network {
-    Json inspected;
-    bool removed = false;
-  };
 
   explicit ComposeProject(const AgentClient& agent) : agent_(&agent) {}
   [[nodiscard]] Status find_networks(const compose::Stack& stack, const std::string& filter);
-  [[nodiscard]] Status stop(Container& container) const;
-  [[nodiscard]] Status restart(const Container& container) const;
+  [[nodiscard]] Status stop(const Container& container) const;
 
   const AgentClient* agent_;
   std::string name_;
   std::vector<Container> containers_;  ///< in the order to start them
-  std::vector<Network> networks_;
+  std::vector<Json> networks_;         ///< as inspected
   std::vector<std::string> obstacles_;
 };
 

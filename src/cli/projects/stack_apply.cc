@@ -4,11 +4,13 @@
 #include <csignal>
 #include <map>
 #include <set>
+#include <thread>
 
 #include "base/json_path.h"
 #include "cli/projects/adopted_volumes.h"
+#include "cli/projects/local_work.h"
+#include "cli/projects/operations.h"
 #include "cli/projects/stack_data.h"
-#include "cli/projects/stack_undo.h"
 #include "cli/report.h"
 #include "cli/stack_wait.h"
 #include "cli/terminal.h"
@@ -29,10 +31,33 @@ void remove_unused_versions(const AgentClient& agent, const Stack& stack) {
       print_out("Removing %s %s\n", old.kind.c_str(), old.name.c_str());
 }
 
+Status check_no_task(const AgentClient& agent, const std::string& service) {
+  const auto tasks = ask_list(agent, "/kith/v1/tasks");
+  if (!tasks) return fail(tasks.error());
+  for (const Json& task : *tasks)
+    if (text_at(task, "service") == service && text_at(task, "state") == "running")
+      return fail(text_at(task, "slot") + " still runs on " + text_at(task, "node"));
+  return check_no_container(agent, service);
+}
+
+/// Of a service that was removed.
+Status await_containers_gone(const AgentClient& agent, const Change& service) {
+  const Json& grace = field(service.body, {"TaskTemplate", "ContainerSpec", "StopGracePeriod"});
+  const Deadline end = std::chrono::steady_clock::now() + std::chrono::seconds(60) +
+                       std::chrono::nanoseconds(grace.is_number() ? grace.get<int64_t>() : 0);
+  for (;; std::this_thread::sleep_for(std::chrono::milliseconds(200)))
+    if (Status gone = check_no_task(agent, service.name);
+        gone || std::chrono::steady_clock::now() >= end)
+      return gone;
+}
+
 class Deployment {
  public:
-  Deployment(const AgentClient& agent, const StackChoice& choice, const Stack& stack)
+  /// `operation` is null if the cluster is too old to know of it.
+  Deployment(const AgentClient& agent, const StackChoice& choice, const Stack& stack,
+             const CommandOperation* operation)
       : agent_(agent),
+        operation_(operation),
         choice_(choice),
         stack_(stack),
         deadline_(std::chrono::steady_clock::now() + std::chrono::seconds(choice.timeout_s)) {}
@@ -49,6 +74,7 @@ class Deployment {
                                        ", which depends on it, and later services are not deployed "
                                        "yet. Run the command again to continue"});
       Status done = await_predecessors(plan, change);
+      if (done && operation_ != nullptr) done = operation_->held();
       if (done) done = apply(change);
       if (!done) {
         print_err("%s: %s; the earlier changes are applied. Run the command again to continue\n",
@@ -166,6 +192,7 @@ class Deployment {
   }
 
   const AgentClient& agent_;
+  const CommandOperation* operation_;
   const StackChoice& choice_;
   const Stack& stack_;
   Deadline deadline_;
@@ -174,12 +201,19 @@ class Deployment {
   std::map<std::string, std::string> made_;
 };
 
+std::vector<std::string> service_names(const Stack& stack) {
+  std::vector<std::string> out;
+  for (const compose::StackService& service : stack.services) out.push_back(service.name);
+  return out;
+}
+
 bool record_adopted_volumes(const AgentClient& agent, const Stack& stack) {
   const auto adopts = [](const compose::StackService& service) {
     return !adopted_mounts({{"Spec", service.spec}}).empty();
   };
-  const Status noted =
-      std::ranges::any_of(stack.services, adopts) ? remember_volumes(agent, stack) : Status{};
+  const Status noted = std::ranges::any_of(stack.services, adopts)
+                           ? remember_volumes(agent, service_names(stack))
+                           : Status{};
   if (!noted)
     print_err(
         "kith: cannot record the adopted volumes: %s. Keep the old containers, and deploy again\n",
@@ -208,40 +242,82 @@ bool warn_of_ports_in_use(const AgentClient& agent, const StackPlan& plan) {
   return open;
 }
 
+Operation operation_for(const StackChoice& choice, const Stack& stack, const StackPlan& plan,
+                        const ComposeProject& project,
+                        const std::optional<StackProtection>& protection) {
+  Operation out{.project = stack.name,
+                .patience = std::chrono::seconds(choice.timeout_s),
+                .within = choice.within};
+  const bool adopts = choice.adopt || choice.protect.asked;
+  if (!adopts && !(protection && protection->is_new())) return out;
+  out.kind = Operation::Kind::kProtect;
+  out.services = service_names(stack);
+  if (adopts) out.way_back = project.way_back();
+  out.way_back.new_setting = protection && protection->is_new();
+  for (const Change& change : plan.changes)
+    if (change.kind == ChangeKind::kCreate)
+      out.way_back.created.push_back({change.what, change.name});
+  return out;
+}
+
+/// The command's own part. Gives what to tell the agent.
+OperationSignal change_cluster(const AgentClient& agent, const StackChoice& choice,
+                               const Stack& stack, StackPlan& plan, const ComposeProject& project,
+                               const CommandOperation* operation) {
+  const bool takes_over = !project.in_the_way().empty();
+  if (takes_over) {
+    // The terminal may depend on a container that is about to stop, such as a VPN's.
+    for (const int number : {SIGHUP, SIGPIPE}) (void)std::signal(number, SIG_IGN);
+    Status stopped = operation->held();
+    if (stopped) stopped = project.take_over();
+    if (!stopped) return fail_with(stopped.error()), OperationSignal::kUndo;
+  }
+  const bool runs = Deployment(agent, choice, stack, operation).run(plan) == 0;
+  if (!runs && takes_over) return OperationSignal::kUndo;
+  const bool open = warn_of_ports_in_use(agent, plan) || takes_over;
+  return record_adopted_volumes(agent, stack) && open && runs ? OperationSignal::kDone
+                                                              : OperationSignal::kDrop;
+}
+
+/// False unless it has finished.
+bool hand_to_agent(CommandOperation& operation, OperationSignal signal) {
+  using enum Operation::State;
+  const Operation& record = operation.record();
+  if (signal == OperationSignal::kUndo) print_err("kith: the adoption failed, and is undone\n");
+  const Status known = operation.end(signal);
+  if (record.kind == Operation::Kind::kDeploy || signal == OperationSignal::kDrop)
+    return signal == OperationSignal::kDone;
+  if (!known) return fail_with(known.error()), false;
+  if (record.state == kUndone && record.way_back.takes_over)
+    print_err("kith: the project runs under Compose again\n");
+  else if (record.state != kFinished)
+    fail_with(outcome_of(record).error());
+  if (record.state == kFailed && record.step == "remove")
+    fail_with(
+        "the old containers stay stopped, so that nothing writes twice. To go back to "
+        "Compose, run `kith eject`");
+  return record.state == kFinished;
+}
+
 }  // namespace
 
 int apply_plan(const AgentClient& agent, const StackChoice& choice, const Stack& stack,
-               StackPlan& plan) {
-  const int status = Deployment(agent, choice, stack).run(plan);
-  const bool open = warn_of_ports_in_use(agent, plan);
-  return record_adopted_volumes(agent, stack) && open ? status : 1;
-}
-
-int adopt_project(const AgentClient& agent, const StackChoice& choice, const Stack& stack,
-                  StackPlan& plan, ComposeProject& project) {
-  // The terminal may depend on a container that is about to stop, such as a VPN's.
-  for (const int number : {SIGHUP, SIGPIPE}) (void)std::signal(number, SIG_IGN);
-  const Status stopped = project.take_over();
-  if (!stopped) fail_with(stopped.error());
-  if (stopped && Deployment(agent, choice, stack).run(plan) == 0) {
-    warn_of_ports_in_use(agent, plan);
-    return record_adopted_volumes(agent, stack) ? 0 : 1;
-  }
-  print_err("kith: the adoption failed, and is undone\n");
-  if (const Status removed = stopped ? remove_created(agent, plan) : Status{}; !removed) {
-    print_err(
-        "kith: %s. The old containers stay stopped, so that nothing writes twice. To go back to "
-        "Compose, run `kith eject`\n",
-        removed.error().message.c_str());
-    return 1;
-  }
-  const std::vector<std::string> left = project.give_back();
-  for (const std::string& line : left) print_err("kith: cannot restore %s\n", line.c_str());
-  print_err("kith: %s\n", left.empty()
-                              ? "the project runs under Compose again"
-                              : "run `docker compose up -d --force-recreate` to start the project "
-                                "again. That deletes the containers' files outside volumes");
-  return 1;
+               StackPlan& plan, const ComposeProject& project,
+               const std::optional<StackProtection>& protection) {
+  const Operation wanted = operation_for(choice, stack, plan, project, protection);
+  const bool takes_over = wanted.way_back.takes_over;
+  auto operation = CommandOperation::begin(agent, wanted);
+  // While hosts run an older kith, only what needs no way back can be done.
+  if (!operation && (takes_over || operation.error().code == ErrorCode::kConflict))
+    return fail_with(operation.error());
+  const Status stored = protection ? protection->commit() : Status{};
+  if (!stored) fail_with(stored.error());
+  const OperationSignal signal = stored ? change_cluster(agent, choice, stack, plan, project,
+                                                         operation ? &*operation : nullptr)
+                                        : OperationSignal::kDrop;
+  if (signal == OperationSignal::kDrop && protection) protection->undo();
+  if (operation ? !hand_to_agent(*operation, signal) : signal != OperationSignal::kDone) return 1;
+  return protection ? protection->finish() : 0;
 }
 
 }  // namespace kith

@@ -25,6 +25,9 @@ class StackProtection {
   /// while a host is down.
   [[nodiscard]] bool promised() const { return choice_->protect.asked || !stored_; }
 
+  /// The stack has no stored setting yet.
+  [[nodiscard]] bool is_new() const { return !stored_; }
+
   /// Has the hosts look at their storage, and completes the setting. `specs`: see `draft_specs`.
   /// Returns what speaks against protection, one line each.
   [[nodiscard]] Result<std::vector<std::string>> assess(const Json& specs);
