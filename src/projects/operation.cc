@@ -20,12 +20,12 @@ KITH_JSON_ENUM(Operation::Kind, kEject)
 KITH_JSON_ENUM(Operation::State, kFailed)
 KITH_JSON(MoveOrder, to, to_name, data_only, sets_home, slot, transfer, brought)
 KITH_JSON(RestoreOrder, record, begun, earlier, spare_id, reader, running, batch, providers,
-          abandons, intact)
+          abandons, defined, intact)
 KITH_JSON(OldContainer, id, name, service, restart_policy, ran, endpoints)
 KITH_JSON(ClusterObject, kind, name)
 KITH_JSON(WayBack, pid, checked, takes_over, new_setting, containers, networks, created, stopped)
-KITH_JSON(Operation, project, kind, id, owner, owner_name, state, step, doing, started, written,
-          patience, within, services, error, notes, drill, move, restore, way_back)
+KITH_JSON(Operation, project, kind, id, owner, owner_name, boot, state, step, doing, started,
+          written, patience, within, services, error, notes, drill, move, restore, way_back)
 
 namespace {
 

@@ -44,6 +44,7 @@ struct RestoreOrder {
   std::vector<std::string> providers =
       {};                 ///< the projects of the batch that bring data of this one
   bool abandons = false;  ///< it only ends `record`
+  bool defined = false;   ///< data and services are the snapshot's
   bool intact = true;     ///< after an undo: the data is as it was
   bool operator==(const RestoreOrder&) const = default;
 };
@@ -96,6 +97,7 @@ struct Operation {
   std::string id = {};
   NodeId owner = {};  ///< the host that accepted it, and alone performs it
   std::string owner_name = {};
+  uint64_t boot = 0;  ///< stands for the start of the agent that accepted it
   State state = State::kRunning;
   std::string step = {};   ///< its name in the plan, or in the plan's undo
   std::string doing = {};  ///< the same for people: `switching to nuc`

@@ -143,7 +143,7 @@ std::vector<Operation> Operations::replaced_by(const Operation& begun) const {
   std::vector<Operation> out;
   for (const Operation& one : all)
     if (one.project == begun.project && one.id != begun.within &&
-        (one.state == Operation::State::kFailed ||
+        ((one.state == Operation::State::kFailed && (begun.by_command() || !one.by_command())) ||
          (one.active() && overlap(one, activity_of(begun.kind)) != Overlap::kAllowed)))
       out.push_back(one);
   return out;
@@ -156,9 +156,8 @@ const Operation* Operations::rival_of(const Operation& own) const {
   };
   for (const Operation& other : all)
     if (other.project == own.project && other.owner != own.owner && live(other) &&
-        rank(other) < rank(own) &&
-        (overlap(other, activity_of(own.kind)) != Overlap::kAllowed ||
-         overlap(own, activity_of(other.kind)) != Overlap::kAllowed))
+        rank(other) < rank(own) && overlap(other, activity_of(own.kind)) != Overlap::kAllowed &&
+        overlap(own, activity_of(other.kind)) != Overlap::kAllowed)
       return &other;
   return nullptr;
 }

@@ -10,6 +10,10 @@
 namespace kith::op {
 namespace {
 
+/// A long step stores its record this often, so that its age tells for how long its owner was away.
+constexpr int64_t kHeartbeatMs = int64_t{10} * 60'000;
+constexpr int64_t kStaleMs = 4 * kHeartbeatMs;
+
 const std::vector<PlannedStep>& course_of(const Plan& plan, const Operation& operation) {
   return operation.state == Operation::State::kUndoing ? plan.undo : plan.steps;
 }
@@ -39,8 +43,10 @@ Runner::Order Runner::advance(const ClusterView& view) {
   if (wanted_ == stored_ && !action_ && wanted_.active()) {
     const Plan plan = plan_of(wanted_);
     const Project project = project_named(view, wanted_.project);
+    const int64_t age_ms = view.now.wall.ms - stored_.written.ms;
+    if (!stale_) stale_ = resumed_ && age_ms > kStaleMs;
     follow(decide(plan, project, view), plan, view.now);
-    if (wanted_ != stored_) {
+    if (wanted_ != stored_ || (age_ms > kHeartbeatMs && !*stale_)) {
       wanted_.written = view.now.wall;
       update_restore_record(project, view);
     }
@@ -61,8 +67,9 @@ Next Runner::decide(const Plan& plan, const Project& project, const ClusterView&
                 Operation::State::kFailed};
   const PlannedStep& step = course_of(plan, wanted_)[at];
   if (auto next = interruption(step, view)) return std::move(*next);
-  Turn turn{wanted_, project, view, memory_, last_served_, std::exchange(answer_, std::nullopt),
-            signal_, resumed_};
+  Turn turn{wanted_, project,      view,
+            memory_, last_served_, std::exchange(answer_, std::nullopt),
+            signal_, resumed_,     stale_ == true};
   if (auto next = wanted_.kind == Operation::Kind::kDrill     ? guard_drill(turn)
                   : wanted_.kind == Operation::Kind::kRestore ? guard_restore(turn)
                                                               : std::nullopt)

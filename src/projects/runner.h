@@ -50,6 +50,7 @@ class Runner {
   Operation stored_;
   Operation wanted_;  ///< `stored_`, or what is to be stored next
   bool resumed_;
+  std::optional<bool> stale_;  ///< see Turn; known from the first decision on
   bool restart_noted_ = false;
   bool busy_ = false;  ///< an order is unanswered
   Instant began_;

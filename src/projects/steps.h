@@ -120,6 +120,7 @@ struct Turn {
   std::optional<Result<std::string>> answer;
   std::optional<OperationSignal> signal;
   bool resumed;  ///< an earlier agent began the operation
+  bool stale;    ///< and ended so long ago that nobody expects it to restart the project
 
   [[nodiscard]] Duration since(Instant then) const {
     return then == kNever ? Duration{} : view.now.mono - then;

@@ -91,6 +91,15 @@ class Removals {
   bool whole_;
 };
 
+/// The setting that the command was to store, with the project's files.
+bool has_setting(const Turn& turn) {
+  const auto is_bundle = [&](const DataEntry& secret) {
+    return has_label(secret.doc->labels, kBundleLabel, turn.project.name);
+  };
+  return !turn.operation.way_back.new_setting ||
+         (turn.project.setting && std::ranges::any_of(turn.view.secrets, is_bundle));
+}
+
 /// Compose's containers would start on outdated data after a failover, and so would Compose after
 /// an ejection.
 Status check_data_here(const Turn& turn) {
@@ -117,7 +126,8 @@ Next advance(const Command& /*step*/, Turn& turn) {
   };
   if (operation.kind == Operation::Kind::kEject)
     operation.services = operation.way_back.stopped;
-  else if (turn.signal == kGone && std::ranges::all_of(operation.services, exists))
+  else if (turn.signal == kGone && has_setting(turn) &&
+           std::ranges::all_of(operation.services, exists))
     return Done{};  // it was only waiting for them
   return Fail{turn.signal == kGone ? kCommandEnded : "its command has failed"};
 }
@@ -159,6 +169,8 @@ Next advance(const RemoveObjects& /*step*/, Turn& turn) {
 Next advance(const OnThisHost& step, Turn& turn) {
   Operation& operation = turn.operation;
   Memory& memory = turn.memory;
+  // The last request of a command that was killed can take effect late.
+  if (step.job == LocalWork::Job::kGiveBack && Removals(turn).next_service()) return Redo{"remove"};
   if (turn.answer && *turn.answer) {
     std::istringstream lines(**turn.answer);
     for (std::string line; std::getline(lines, line);) operation.add_note(line);

@@ -14,8 +14,6 @@ constexpr Duration kArrivalLimit = std::chrono::minutes(10);
 /// Hosts hear of a move, and of its end, one after the other.
 constexpr Duration kHostsAgree = std::chrono::seconds(10);
 constexpr Duration kPingAgain = std::chrono::milliseconds(500);
-/// Later than this after its last step, nobody expects a move to restart the project.
-constexpr int64_t kMoveResumesMs = int64_t{30} * 60'000;
 
 /// Takes one service after the other to the target. `Memory::subject` is the one in hand, and
 /// `Memory::cursor` its stage.
@@ -104,8 +102,7 @@ class Mover {
   Next request(const Place& place) {
     const bool answers = turn_.answer && *turn_.answer;
     if (place.state == Place::State::kSwitching) return wait_for(place, {});
-    if (turn_.resumed && place.state == Place::State::kSteady &&
-        turn_.view.now.wall.ms - turn_.operation.written.ms > kMoveResumesMs)
+    if (turn_.stale && place.state == Place::State::kSteady)
       return Fail{turn_.operation.owner_name + " was down for too long"};
     // Only a user who is there accepts a standby's copy in place of the newest data.
     if (const Status known = check_in_reach(place, turn_.project.name, turn_.view);
@@ -146,7 +143,8 @@ class Mover {
     if (move->decisions > memory_.decisions)
       return Fail{"another `kith move` of " + slot + " has replaced it", kInterrupted};
     const CopySet* set = turn_.view.placement->plan.copy_set_of(place.slot);
-    if (set != nullptr && set->transfer && set->transfer->decisions == move->decisions) {
+    if (set != nullptr && set->transfer && set->transfer->slot == place.slot &&
+        set->transfer->decisions == move->decisions) {
       memory_.entered = turn_.view.now.mono;
       if (set->waits.code != ReasonCode::kPrimaryDown) return Wait{};
       return Fail{turn_.view.name_of(move->from) +
@@ -156,7 +154,9 @@ class Mover {
                   kInterrupted};
     }
     const std::string refused =
-        set != nullptr && set->overtaken ? set->overtaken->refused : move->refused;
+        set != nullptr && set->overtaken && set->overtaken->slot == place.slot
+            ? set->overtaken->refused
+            : move->refused;
     if (!refused.empty()) return Fail{slot + " was not moved: " + refused};
     if (place.host != order_.to && !place.host.none())
       return turn_.overdue(kHostsAgree) ? Next(Fail{"the move of " + slot + " was cancelled"})

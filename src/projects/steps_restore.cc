@@ -97,8 +97,8 @@ std::optional<Next> await_batch(const Turn& turn) {
       continue;
     const bool goes_on = other.state == Operation::State::kRunning;
     const bool provides = std::ranges::count(own.restore.providers, other.project) != 0;
-    if (provides && !goes_on && other.state != Operation::State::kFinished && stage < kLastStage &&
-        restore_stage(other) < kLastStage)
+    const bool restored = other.state == Operation::State::kFinished || other.restore.defined;
+    if (provides && !goes_on && !restored && stage < kLastStage)
       return Fail{"it needs data of " + other.project + ", which was not restored"};
     if (goes_on &&
         std::pair(restore_stage(other), stage == kLastStage ? own.project : other.project) <
@@ -117,8 +117,11 @@ std::optional<Next> guard_restore(Turn& turn) {
       (latest->serial > order.record.serial ||
        (latest->serial == order.record.serial && latest->id != order.record.id)))
     return Fail{"another command has taken it over", Operation::State::kInterrupted};
-  if (order.batch.empty() || turn.operation.state != Operation::State::kRunning)
-    return std::nullopt;
+  if (turn.operation.state != Operation::State::kRunning) return std::nullopt;
+  // The project has had new writes since, which its user has not asked to give up.
+  if (turn.stale && order.record.phase < RestoreRecord::Phase::kReplacing)
+    return Fail{turn.operation.owner_name + " was down for too long"};
+  if (order.batch.empty()) return std::nullopt;
   auto next = await_batch(turn);
   if (next) turn.memory.entered = turn.view.now.mono;
   return next;
@@ -200,6 +203,7 @@ Next advance(const Define& /*step*/, Turn& turn) {
   }
   if (const Json& decisions = field(*done, {"decisions"}); decisions.is_number_unsigned())
     record.decisions = decisions.get<uint64_t>();
+  operation.restore.defined = true;
   return Done{};
 }
 

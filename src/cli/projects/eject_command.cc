@@ -38,7 +38,8 @@ void print_eject_plan(const EjectPlan& plan) {
           "\n");
 }
 
-Operation ejection_of(const EjectPlan& plan, const compose::Stack& stack) {
+Operation ejection_of(const AgentClient& agent, const EjectPlan& plan,
+                      const compose::Stack& stack) {
   Operation out{.project = plan.name, .kind = Operation::Kind::kEject};
   for (const EjectedService& service : plan.services) {
     out.services.push_back(service.name);
@@ -46,7 +47,9 @@ Operation ejection_of(const EjectPlan& plan, const compose::Stack& stack) {
       out.way_back.stopped.push_back(service.name);
   }
   for (const compose::StackNetwork& network : stack.networks)
-    if (!network.external) out.way_back.networks[network.name];
+    if (const auto found = ask_json(agent, "/networks/" + percent_encode(network.name));
+        !network.external && (!found || field(*found, {"Labels", kStackNameLabel}) == plan.name))
+      out.way_back.networks[network.name];
   return out;
 }
 
@@ -209,7 +212,7 @@ int eject_project(const AgentClient& agent, const StackChoice& choice, bool yes)
     return fail_with(idle.error());
   auto plan = plan_eject(agent, *stack);
   if (!plan) return fail_with(plan.error());
-  const Operation ejection = ejection_of(*plan, *stack);
+  const Operation ejection = ejection_of(agent, *plan, *stack);
   if (const Status free = check_overlap(agent, ejection); !free)
     plan->refusals.push_back(free.error().message);
   for (const std::string& refusal : plan->refusals) fail_with(refusal);

@@ -235,8 +235,16 @@ Result<CommandOperation> CommandOperation::begin(const AgentClient& agent, Opera
 }
 
 Status CommandOperation::held() const {
-  if (operation_.kind == Operation::Kind::kDeploy || answer_.open()) return {};
-  return fail("the agent has restarted, and has taken over " + operation_.title());
+  if (operation_.kind == Operation::Kind::kDeploy) return {};
+  if (!answer_.open())
+    return fail("the agent has restarted, and has taken over " + operation_.title());
+  return is_attached() ? Status{} : fail("another command has ended " + operation_.title());
+}
+
+bool CommandOperation::is_attached() const {
+  return std::ranges::any_of(
+      live_operations(*agent_, operation_.project),
+      [&](const Operation& one) { return one.id == operation_.id && one.attached(); });
 }
 
 Status CommandOperation::end(OperationSignal signal) {
@@ -245,6 +253,13 @@ Status CommandOperation::end(OperationSignal signal) {
   (void)agent_->ask("POST", kOperationsRoute + ("/" + operation_.id + "/") +
                                 kWords.at(static_cast<size_t>(signal)));
   answer_ = {};
+  // Nothing is left of a deployment but to free the project for the next command.
+  if (operation_.kind == Operation::Kind::kDeploy) {
+    const Instant end = read_now().mono + std::chrono::seconds(2);
+    while (is_attached() && read_now().mono < end)
+      std::this_thread::sleep_for(std::chrono::milliseconds(10));
+    return {};
+  }
   Status known = follow_operations(*agent_, {&operation_, 1});
   if (operation_.within.empty()) (void)std::signal(SIGINT, SIG_DFL);
   return known;

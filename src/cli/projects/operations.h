@@ -43,7 +43,7 @@ class CommandOperation {
                                                       Operation operation);
 
   [[nodiscard]] const Operation& record() const { return operation_; }
-  /// Fails once the agent has restarted, and so taken over. The command must then change nothing.
+  /// Fails once the agent has taken over, as after a restart. The command must then change nothing.
   [[nodiscard]] Status held() const;
   /// Hands over to the agent, and follows it to the end. `record` then has the outcome.
   [[nodiscard]] Status end(OperationSignal signal);
@@ -51,6 +51,8 @@ class CommandOperation {
  private:
   CommandOperation(const AgentClient& agent, Operation operation, AgentClient::Held answer)
       : agent_(&agent), operation_(std::move(operation)), answer_(std::move(answer)) {}
+
+  [[nodiscard]] bool is_attached() const;
 
   const AgentClient* agent_;
   Operation operation_;

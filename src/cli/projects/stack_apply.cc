@@ -283,13 +283,14 @@ OperationSignal change_cluster(const AgentClient& agent, const StackChoice& choi
 bool hand_to_agent(CommandOperation& operation, OperationSignal signal) {
   using enum Operation::State;
   const Operation& record = operation.record();
-  if (signal == OperationSignal::kUndo) print_err("kith: the adoption failed, and is undone\n");
+
   const Status known = operation.end(signal);
   if (record.kind == Operation::Kind::kDeploy || signal == OperationSignal::kDrop)
     return signal == OperationSignal::kDone;
   if (!known) return fail_with(known.error()), false;
   if (record.state == kUndone && record.way_back.takes_over)
-    print_err("kith: the project runs under Compose again\n");
+    print_err(
+        "kith: the adoption failed, and is undone\nkith: the project runs under Compose again\n");
   else if (record.state != kFinished)
     fail_with(outcome_of(record).error());
   if (record.state == kFailed && record.step == "remove")

@@ -127,7 +127,11 @@ bool report_restore(const RestoreClient& client, const Operation& ended) {
     return covered;
   }
   fail_with(outcome.error());
-  if (ended.state == Operation::State::kUndone)
+  if (const RestoreRecord& earlier = ended.restore.earlier.holds() ? ended.restore.earlier : record;
+      !ended.restore.begun && earlier.holds())
+    print_err("kith: %s stays stopped. `%s` goes on with its restore\n", project.c_str(),
+              earlier.command().c_str());
+  else if (ended.state == Operation::State::kUndone)
     print(project + " is as it was before the restore.\n");
   else if (record.phase == RestoreRecord::Phase::kStarting)
     print_err(

@@ -10,6 +10,7 @@ namespace kith {
 
 Drafting drafting(const Context& ctx) {
   Drafting out{ctx.self(), ctx.setup.overlay, ctx.setup.own_ports()};
+  out.boot = ctx.setup.boot;
   for (const auto& controller : ctx.controllers) controller->describe_drafting(out);
   return out;
 }

@@ -655,7 +655,7 @@ Result<Drafted> draft(const Edit& edit, const Catalog& catalog, const DocStore& 
     return Drafted{voters_key(group->voters.group), false, to_json(group->voters), {}};
   if (const auto* action = std::get_if<WriteAction>(&edit)) return make(action->record);
   if (const auto* change = std::get_if<ChangeOperations>(&edit))
-    return draft_operations(*change, catalog, docs, work, host.self, now, rng);
+    return draft_operations(*change, catalog, docs, work, host, now, rng);
   return make(std::get<Enrol>(edit), catalog, docs, now);
 }
 

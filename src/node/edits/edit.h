@@ -213,6 +213,7 @@ struct Drafting {
   const FormerAddresses* former = nullptr;
   Duration round_trip{};      ///< to a majority of the voters
   Duration shortest_lease{};  ///< that this round trip allows
+  uint64_t boot = 0;          ///< see NodeSetup
 };
 
 /// Checks an edit of one document against what is known and drafts its document. Writes nothing.

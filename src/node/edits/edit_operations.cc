@@ -21,12 +21,13 @@ class OperationDrafts {
   OperationDrafts(const Catalog& catalog, Operations known, Rng& rng)
       : catalog_(catalog), known_(std::move(known)), rng_(rng) {}
 
-  Status begin(const Operation& asked, const NodeId& self) {
-    auto begun = op::accept(asked, self, catalog_.name_of(self), known_.now);
+  Status begin(const Operation& asked, const Drafting& host) {
+    auto begun = op::accept(asked, host.self, catalog_.name_of(host.self), known_.now);
     if (!begun) return fail(begun.error());
     if (Status free = known_.check(activity_of(asked.kind), asked.project, asked.within); !free)
       return free;
     begun->id = random_id();
+    begun->boot = host.boot;
     if (begun->kind == Operation::Kind::kRestore)
       if (Status current = take_record(begun->restore); !current) return current;
     for (Operation& old : known_.replaced_by(*begun))
@@ -153,15 +154,15 @@ Operations stored_operations(const Catalog& catalog, const DocStore& docs, const
 }
 
 Result<Drafted> draft_operations(const ChangeOperations& edit, const Catalog& catalog,
-                                 const DocStore& docs, const Work& work, const NodeId& self,
+                                 const DocStore& docs, const Work& work, const Drafting& host,
                                  WallTime now, Rng& rng) {
   using enum ChangeOperations::What;
-  OperationDrafts drafts(catalog, stored_operations(catalog, docs, work, self, now), rng);
+  OperationDrafts drafts(catalog, stored_operations(catalog, docs, work, host.self, now), rng);
   if (edit.what == kBegin) drafts.sweep();
   if (edit.what == kDismiss) drafts.dismiss(edit.project);
   for (const auto& operation : edit.operations)
     if (const Status drafted =
-            edit.what == kBegin ? drafts.begin(*operation, self) : drafts.step(*operation);
+            edit.what == kBegin ? drafts.begin(*operation, host) : drafts.step(*operation);
         !drafted)
       return fail(drafted.error());
   return drafts.finish();

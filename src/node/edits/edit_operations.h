@@ -12,6 +12,6 @@ namespace kith {
 
 [[nodiscard]] Result<Drafted> draft_operations(const ChangeOperations& edit, const Catalog& catalog,
                                                const DocStore& docs, const Work& work,
-                                               const NodeId& self, WallTime now, Rng& rng);
+                                               const Drafting& host, WallTime now, Rng& rng);
 
 }  // namespace kith

@@ -5,6 +5,7 @@
 
 #include "node/edits/edit_operations.h"
 #include "node/edits/edit_queue.h"
+#include "node/store/disk_queue.h"
 #include "node/store/replica.h"
 
 namespace kith {
@@ -28,7 +29,7 @@ std::optional<Edit> edit_for(const op::Action& action) {
 
 OperationController::OperationController(Context& ctx, Viewer view)
     : ctx_(ctx), view_(std::move(view)) {
-  read_records(true, ctx.now);
+  read_records(ctx.now);
 }
 
 void OperationController::document_changed(const std::string& key, const ServiceDoc* /*before*/,
@@ -38,7 +39,7 @@ void OperationController::document_changed(const std::string& key, const Service
     outdated_ = true;
 }
 
-void OperationController::read_records(bool resumed, Now now) {
+void OperationController::read_records(Now now) {
   outdated_ = false;
   std::set<std::string> active;
   for (Operation& one :
@@ -46,8 +47,7 @@ void OperationController::read_records(bool resumed, Now now) {
     if (one.owner != ctx_.self() || !one.active()) continue;
     const std::string id = *active.insert(one.id).first;
     if (runners_.contains(id)) continue;
-    // After the loss of its database, a host gets its own records back from the others.
-    const bool earlier = resumed || one.started < ctx_.life.started_wall;
+    const bool earlier = one.boot != ctx_.setup.boot;
     runners_.try_emplace(id, std::move(one), earlier, now.mono);
     if (earlier) resuming_.insert(id);
   }
@@ -56,7 +56,7 @@ void OperationController::read_records(bool resumed, Now now) {
 }
 
 void OperationController::signal(const std::string& id, OperationSignal signal, Now now) {
-  if (outdated_) read_records(false, now);
+  if (outdated_) read_records(now);
   if (const auto runner = runners_.find(id); runner != runners_.end())
     runner->second.signal(signal, now.mono);
 }
@@ -69,7 +69,7 @@ void OperationController::answered(uint64_t call, Result<std::string> answer, No
 }
 
 void OperationController::advance(Now now) {
-  if (outdated_) read_records(false, now);
+  if (outdated_) read_records(now);
   if (ctx_.life.booted && now.mono >= ctx_.life.started + kToResume) resuming_.clear();
   if (next_deadline() > now.mono) return;
   // A host that has stalled or is leaving may know less than the others.
@@ -134,7 +134,11 @@ void OperationController::submit(
 }
 
 void OperationController::report(StatusReport& report) const {
-  for (const auto& [id, runner] : runners_) report.operations[id] = runner.progress();
+  for (const auto& [id, runner] : runners_)
+    report.operations[id] =
+        ctx_.disk.fault().empty()
+            ? runner.progress()
+            : ctx_.setup.name + " cannot store its next step: " + ctx_.disk.fault();
 }
 
 }  // namespace kith

@@ -37,7 +37,7 @@ class OperationController final : public Controller {
   /// An agent that has just started hears from the others within this.
   static constexpr Duration kToResume = std::chrono::seconds(5);
 
-  void read_records(bool resumed, Now now);
+  void read_records(Now now);
   void store(const std::string& id, Operation record);
   void act(const std::string& id, op::Action action);
   /// `done` is called unless the operation's runner is gone by then.
