@@ -3,8 +3,8 @@
 #include <algorithm>
 #include <set>
 
+#include "base/json_path.h"
 #include "base/listed.h"
-#include "cli/json_path.h"
 #include "cli/report.h"
 #include "cli/table.h"
 

@@ -62,6 +62,7 @@ const std::map<std::string, std::string>& examples() {
       {"kith man", "kith man | man -l -"},
       {"kith down", "kith down"},
       {"kith drill", "kith drill\nkith drill blog"},
+      {"kith operation", "kith operation\nkith operation follow\nkith operation cancel -p blog"},
       {"kith eject", "kith eject\ndocker compose up -d"},
       {"kith move",
        "kith move --stack shop nas\nkith move web.2 h3\n"
@@ -110,7 +111,9 @@ struct HelpSection {
 };
 
 std::vector<HelpSection> help_sections() {
-  return {{"Protect a project", {"protect", "drill", "snapshot", "eject"}, {"move", "volume"}},
+  return {{"Protect a project",
+           {"protect", "drill", "snapshot", "eject"},
+           {"move", "operation", "volume"}},
           {"Run a project",
            {"deploy", "stop", "down", "logs", "exec", "run"},
            {"start", "restart", "diff", "ps", "cp", "service", "schedule", "images"}},

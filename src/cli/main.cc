@@ -15,6 +15,7 @@
 #include "cli/projects/eject_command.h"
 #include "cli/projects/lifecycle_commands.h"
 #include "cli/projects/move_stack.h"
+#include "cli/projects/operations.h"
 #include "cli/projects/project.h"
 #include "cli/projects/run_command.h"
 #include "cli/report.h"
@@ -764,6 +765,15 @@ class CommandLine {
         ->required();
     move->add_option("NODE", o.node,
                      "The target (default for a replica: the host that placement would choose)");
+    CLI::App* operation =
+        add(app_, "operation", "List, follow or cancel drills, moves and restores", [&o] {
+          const auto name = o.slot.empty() ? o.stack.name : project_name(o.agent(), o.stack);
+          return name ? operation_command(o.agent(), o.slot, *name) : fail_with(name.error());
+        });
+    operation
+        ->add_option("ACTION", o.slot, "follow or cancel (default: list those of all projects)")
+        ->check(CLI::IsMember({"follow", "cancel"}).description(""));
+    project_option(operation);
     add_table(app_, "rebalance", "Spread tasks evenly, including manually rebalanced services",
               [&o] { return rebalance_all(o.agent(), o.dry_run, o.shape()); })
         ->add_flag("--dry-run", o.dry_run, "Only show what would move");

@@ -61,6 +61,9 @@ class ProjectJudge {
           }))
         describe_set(set, out);
     if (!out.setting && out.failover.empty()) return out;
+    for (const NodeEntry& node : view_.nodes)
+      if (node.view.engine.present && node.view.name != out.primary && out.other_host.empty())
+        out.other_host = node.view.name;
 
     const auto count = [&](ServiceState state) {
       return std::ranges::count(members, state, [&](size_t i) { return health_[i].state; });
@@ -188,7 +191,7 @@ std::string_view to_string(ProjectState state) {
 
 std::string ProjectStatus::summary() const {
   const auto lasting = std::ranges::find(objections, false, &Objection::passing);
-  std::string successor = "HOST";
+  std::string successor = other_host;
   if (setting)
     for (const std::string& host : {setting->home, setting->standby})
       if (!host.empty() && host != primary) successor = host;
@@ -199,6 +202,7 @@ std::string ProjectStatus::summary() const {
     case ProjectState::kProtected:
       return "is protected" + (address.empty() ? "" : " at " + address);
     case ProjectState::kManual:
+      if (successor.empty()) return "does not fail over, because no other host runs Docker";
       return "does not fail over by itself. If " + primary + " fails, run `kith move --stack " +
              name + " " + successor + "`";
     case ProjectState::kSyncing:

@@ -46,7 +46,8 @@ struct ProjectStatus {
   std::optional<Duration> lag = {};        ///< known on its primary and standbys
   std::optional<FirstCopy> copying = {};   ///< known on its primary
   std::vector<Objection> objections = {};
-  std::string away = {};  ///< a warning: it is not at its home
+  std::string other_host = {};  ///< any with Docker, for a project without a standby
+  std::string away = {};        ///< a warning: it is not at its home
 
   /// Completes "The project ...".
   [[nodiscard]] std::string summary() const;

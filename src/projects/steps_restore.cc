@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "base/json_path.h"
+#include "base/shell_word.h"
 #include "projects/lifecycle.h"
 #include "projects/places.h"
 #include "projects/plans.h"
@@ -78,12 +79,14 @@ Next call_each(Turn& turn, const std::string& step, const RestoreRecord& record,
 void note_kept(const Json& answer, Operation& operation) {
   const Json& kept = field(answer, {"kept"});
   if (kept.empty()) return;
-  std::string note = "The replaced data is kept on " + text_at(answer, "node") +
-                     " until you delete it with `kith volume rm NAME`:\n";
-  for (const Json& name : kept) note += "  " + text_of(&name) + "\n";
-  operation.add_note(note +
-                     "To get it back, run `kith volume export NAME | kith volume import NEW_NAME` "
-                     "there. Each replaced project file is kept as FILE.kith-kept-ID.");
+  std::string note =
+      "The replaced data is kept on " + text_at(answer, "node") + " until you delete it:\n";
+  for (const Json& one : kept) {
+    const std::string name = text_of(&one);
+    note += "  " + name + "\n    Read it there with `kith volume export " + shell_word(name) +
+            "`, or delete it with `kith volume rm " + shell_word(name) + "`.\n";
+  }
+  operation.add_note(note + "Each replaced project file is kept as FILE.kith-kept-ID.");
 }
 
 /// Projects may share data, or need each other to become healthy. So they finish each stage before

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <tuple>
 
+#include "base/move_commands.h"
 #include "base/size_text.h"
 #include "failover/storage_groups.h"
 #include "placement/constraint.h"
@@ -108,12 +109,22 @@ class RestorePlanner {
     return {};
   }
 
+  /// Those that are up, and have a copy.
+  [[nodiscard]] std::vector<std::string> hosts_with(const CopySet& set) const {
+    std::vector<std::string> out;
+    for (const NodeView& node : site_.nodes)
+      if (takes_data(node) && (node.id == set.primary || set.record.standbys.contains(node.id)))
+        out.push_back(node.name);
+    return out;
+  }
+
   /// Null if the part's data has no standby copies.
   Result<const NodeView*> primary_of(const PartContents& contents) {
     const std::string& project = out_.record.project;
-    const std::string move = "`kith move --stack " + project + " HOST`";
+
     const NodeView* primary = nullptr;
     for (const CopySet* set : sets_of_part(contents, site_)) {
+      const std::string move = move_commands("--stack " + project, hosts_with(*set));
       const bool fails_over = set->how == CopySet::Succession::kFailover;
       const NodeView* host = site_.node((fails_over ? set->heir : set->owner()).docker_id());
       if (host == nullptr || !takes_data(*host))
@@ -169,11 +180,19 @@ class RestorePlanner {
             return !mounts_part(service, contents) || may_run_on(service.spec, node);
           }))
         hosts.push_back(&node);
-    if (hosts.empty())
-      return fail(ErrorCode::kConflict,
-                  "no host that is up suits the services of " + out_.record.project +
-                      " whose data was on " + part.from + ". Add --host " + part.from +
-                      "=HOST to give its labels and constraints to a host with Docker");
+    if (hosts.empty()) {
+      const auto other = std::ranges::find_if(fitted_.nodes, [&](const NodeView& node) {
+        return takes_data(node) && node.name != part.from;
+      });
+      return fail(
+          ErrorCode::kConflict,
+          "no host that is up suits the services of " + out_.record.project +
+              " whose data was on " + part.from +
+              (other == fitted_.nodes.end()
+                   ? ". Add a host with Docker"
+                   : ". Add --host " + part.from + "=" + other->name +
+                         " to give its labels and constraints to that host, or name another"));
+    }
     std::erase_if(hosts, [&](const NodeView* node) {
       return has_twin(contents, [&](const RestorePart& other) {
         return other.host == node->id.docker_id() ||

@@ -216,7 +216,7 @@ def one_command_undoes_a_bad_migration(lab):
 
     home.power_off()
     wait_for(lambda: down(other, "h1"), 90, "h1 is down")
-    assert "--host h1=HOST" in other.cli(*RESTORE.split()[1:], check=False, timeout=200).stderr
+    assert "--host h1=h2" in other.cli(*RESTORE.split()[1:], check=False, timeout=200).stderr
     other.cli(*RESTORE.split()[1:], snapshot_id(failed), "--host", "h1=h2", timeout=400)
     assert state(other) == ["1", "key-1"]
 
