@@ -6,7 +6,7 @@
 #include <utility>
 
 #include "../io/fixture.h"
-#include "api/json.h"
+#include "base/json.h"
 #include "io/http_server.h"
 #include "run.h"
 
