@@ -119,6 +119,16 @@ int list_operations(const AgentClient& agent, const std::string& project) {
   return 0;
 }
 
+/// It may have ended before the user could follow it, or wait for its host.
+std::optional<Operation> last_operation(const AgentClient& agent, const std::string& project) {
+  std::optional<Operation> last;
+  for (const Json& entry : ask_operations(agent, project).value_or(Json::array()))
+    if (auto one = record_in(entry);
+        one && one->kind != Operation::Kind::kDeploy && one->within.empty())
+      last = std::move(*one);
+  return last;
+}
+
 }  // namespace
 
 std::vector<Operation> live_operations(const AgentClient& agent, const std::string& project) {
@@ -276,6 +286,8 @@ int operation_command(const AgentClient& agent, const std::string& verb,
     if (!answer) return fail_with(answer.error());
     const std::string id = text_at(parse_json(*answer).value_or(Json()), "id");
     std::erase_if(live, [&](const Operation& one) { return one.id != id; });
+  } else if (auto last = live.empty() ? last_operation(agent, project) : std::nullopt) {
+    live.push_back(std::move(*last));
   }
   if (live.empty()) return print("No operation on " + project + " is under way.\n"), 0;
   if (const Status known = follow_operations(agent, live); !known) return fail_with(known.error());

@@ -283,7 +283,6 @@ OperationSignal change_cluster(const AgentClient& agent, const StackChoice& choi
 bool hand_to_agent(CommandOperation& operation, OperationSignal signal) {
   using enum Operation::State;
   const Operation& record = operation.record();
-
   const Status known = operation.end(signal);
   if (record.kind == Operation::Kind::kDeploy || signal == OperationSignal::kDrop)
     return signal == OperationSignal::kDone;
@@ -313,9 +312,12 @@ int apply_plan(const AgentClient& agent, const StackChoice& choice, const Stack&
     return fail_with(operation.error());
   const Status stored = protection ? protection->commit() : Status{};
   if (!stored) fail_with(stored.error());
-  const OperationSignal signal = stored ? change_cluster(agent, choice, stack, plan, project,
-                                                         operation ? &*operation : nullptr)
-                                        : OperationSignal::kDrop;
+  OperationSignal signal = stored ? change_cluster(agent, choice, stack, plan, project,
+                                                   operation ? &*operation : nullptr)
+                                  : OperationSignal::kDrop;
+  // An agent that has taken over decides what stays, and the command reports its outcome.
+  if (signal == OperationSignal::kDrop && operation && !operation->held())
+    signal = OperationSignal::kUndo;
   if (signal == OperationSignal::kDrop && protection) protection->undo();
   if (operation ? !hand_to_agent(*operation, signal) : signal != OperationSignal::kDone) return 1;
   return protection ? protection->finish() : 0;
