@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "cluster/cluster_view.h"
+#include "projects/plans.h"
 #include "state/service_spec.h"
 
 namespace kith::test {
@@ -386,6 +388,50 @@ void FakeCluster::remove_action(std::string name, const NodeId& host, Done done)
   std::erase_if(stored_actions,
                 [&](const ActionRecord& one) { return one.name == name && one.host == host; });
   loop_.post([done = std::move(done)] { done({}); });
+}
+
+void FakeCluster::store(const Operation& operation) {
+  remove_action(operation.record_name(), operation.owner, [](const Status&) {});
+  stored_actions.push_back({operation.record_name(), operation.owner, to_json(operation)});
+}
+
+void FakeCluster::interrupt(Operation operation, const std::string& why) {
+  operation.add_error(why);
+  op::end_operation(operation, Operation::State::kInterrupted, read_now().wall);
+  store(operation);
+}
+
+void FakeCluster::begin_operations(std::vector<Operation> operations, Created done) {
+  const Operations known = operations_of(*this);
+  for (Operation& one : operations) {
+    auto begun = op::accept(one, self(), nodes_.front().view.name, known.now);
+    const Status free =
+        begun ? known.check(activity_of(one.kind), one.project, one.within) : fail(begun.error());
+    if (!free) return later([=] { done(fail(free.error())); });
+    one = std::move(*begun);
+  }
+  std::string ids;
+  for (Operation& one : operations) {
+    one.id = "operation" + std::to_string(++index_);
+    for (const Operation& old : known.replaced_by(one)) interrupt(old, "it was replaced");
+    store(one);
+    ids += (ids.empty() ? "" : " ") + one.id;
+  }
+  later([=] { done(ids); });
+}
+
+void FakeCluster::dismiss_operations(const std::string& project, Done done) {
+  const Operations known = operations_of(*this);
+  const std::vector<ActionRecord> before = stored_actions;
+  for (const Operation& one : known.all)
+    if (one.project == project && !known.live(one) &&
+        (one.active() || one.state == Operation::State::kFailed))
+      interrupt(one, "it was cancelled");
+  for (const UnreadableOperation& one : known.unreadable)
+    if (one.project == project) std::erase(stored_actions, one.record);
+  later([done = std::move(done), found = stored_actions != before] {
+    done(found ? Status{} : fail(ErrorCode::kNotFound, "there is no such operation"));
+  });
 }
 
 void FakeCluster::update_node(const NodeId& node, uint64_t expected_index,

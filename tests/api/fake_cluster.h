@@ -59,6 +59,13 @@ class FakeCluster : public Cluster {
   void write_action(std::string name, std::string body, Done done) override;
   void remove_action(std::string name, const NodeId& host, Done done) override;
   std::vector<ActionRecord> stored_actions;
+  /// They stay at their first step.
+  void begin_operations(std::vector<Operation> operations, Created done) override;
+  void signal_operation(const std::string& id, OperationSignal signal) override {
+    signals.emplace_back(id, signal);
+  }
+  void dismiss_operations(const std::string& project, Done done) override;
+  std::vector<std::pair<std::string, OperationSignal>> signals;
   OwnPorts own_ports() const override { return {7117, 7119}; }
   std::vector<NetworkEntry> networks() const override { return networks_; }
   void create_network(NewNetwork network, Created done) override;
@@ -97,6 +104,8 @@ class FakeCluster : public Cluster {
   void note(const std::string& type, const std::string& action, const std::string& id,
             const std::string& name);
   void place(const ServiceEntry& service);
+  void store(const Operation& operation);
+  void interrupt(Operation operation, const std::string& why);
   void later(std::function<void()> call);
 
   Loop& loop_;

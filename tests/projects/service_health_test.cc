@@ -4,10 +4,10 @@
 
 #include <deque>
 
+#include "../api/fake_cluster.h"
 #include "api/health/disk_use.h"
 #include "base/hash.h"
 #include "failover/forecast.h"
-#include "fake_cluster.h"
 
 namespace kith {
 namespace {

@@ -2,7 +2,7 @@
 
 #include <doctest/doctest.h>
 
-#include "fake_cluster.h"
+#include "../api/fake_cluster.h"
 
 namespace kith {
 namespace {
