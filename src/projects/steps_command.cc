@@ -121,6 +121,11 @@ Next advance(const Command& /*step*/, Turn& turn) {
   if (turn.signal == kDone) return operation.way_back.checked = true, Done{};
   if (turn.signal == kDrop || operation.kind == Operation::Kind::kDeploy)
     return Fail{kCommandEnded, Operation::State::kInterrupted};
+  // Nothing shows which of its updates a repeated `kith protect` has made, as with a deployment.
+  if (const WayBack& way = operation.way_back; operation.kind == Operation::Kind::kProtect &&
+                                               turn.signal == kGone && !way.new_setting &&
+                                               way.containers.empty() && !way.takes_over)
+    return Fail{kCommandEnded, Operation::State::kInterrupted};
   const auto exists = [&](const std::string& name) {
     return turn.project.service(name) != nullptr;
   };

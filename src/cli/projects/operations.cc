@@ -12,6 +12,7 @@
 
 #include "base/json_path.h"
 #include "cli/move_progress.h"
+#include "cli/projects/project.h"
 #include "cli/report.h"
 #include "cli/terminal.h"
 #include "io/http.h"
@@ -117,6 +118,13 @@ int list_operations(const AgentClient& agent, const std::string& project) {
   for (const auto& [name, text] : lines) print(text);
   if (lines.empty()) print("No operation is under way.\n");
   return 0;
+}
+
+/// The first copy goes on after the operation that has protected a project.
+std::string copy_progress(const AgentClient& agent, const Operation& operation) {
+  if (operation.kind != Operation::Kind::kProtect) return {};
+  const auto project = project_state(agent, operation.project);
+  return project ? " " + text_at(*project, "summary") + "." : "";
 }
 
 /// It may have ended before the user could follow it, or wait for its host.
@@ -286,16 +294,18 @@ int operation_command(const AgentClient& agent, const std::string& verb,
     if (!answer) return fail_with(answer.error());
     const std::string id = text_at(parse_json(*answer).value_or(Json()), "id");
     std::erase_if(live, [&](const Operation& one) { return one.id != id; });
-  } else if (auto last = live.empty() ? last_operation(agent, project) : std::nullopt) {
-    live.push_back(std::move(*last));
   }
+  // A cancellation has ended one whose host is down at once.
+  if (auto last = live.empty() ? last_operation(agent, project) : std::nullopt;
+      last && (verb != "cancel" || last->state == Operation::State::kInterrupted))
+    live.push_back(std::move(*last));
   if (live.empty()) return print("No operation on " + project + " is under way.\n"), 0;
   if (const Status known = follow_operations(agent, live); !known) return fail_with(known.error());
   int status = 0;
   for (const Operation& one : live) {
     const Status outcome = outcome_of(one);
     if (outcome)
-      print(sentence_of(one.title()) + " has finished.\n");
+      print(sentence_of(one.title()) + " has finished." + copy_progress(agent, one) + "\n");
     else if (verb == "cancel" && one.state != Operation::State::kFailed)
       print(sentence_of(outcome.error().message) + ".\n");
     else

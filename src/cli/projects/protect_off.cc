@@ -1,6 +1,7 @@
 // kith protect --off
 
 #include "base/json_path.h"
+#include "cli/projects/operations.h"
 #include "cli/projects/stack_protection.h"
 #include "cli/report.h"
 #include "cli/stack_wait.h"
@@ -15,6 +16,10 @@ int end_protection(const AgentClient& agent, const StackChoice& choice) {
   if (!setting) return fail_with(setting.error());
   const auto project = project_state(agent, *name);
   if (!project) return fail_with(project.error());
+  if (const Status free =
+          check_overlap(agent, {.project = *name, .kind = Operation::Kind::kProtect});
+      !free)
+    return fail_with(free.error());
   if (*setting) {
     const std::string& address = (*setting)->address;
     print(*name + " stays on " + text_at(*project, "primary") + " without a standby" +

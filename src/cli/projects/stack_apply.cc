@@ -305,10 +305,10 @@ int apply_plan(const AgentClient& agent, const StackChoice& choice, const Stack&
                StackPlan& plan, const ComposeProject& project,
                const std::optional<StackProtection>& protection) {
   const Operation wanted = operation_for(choice, stack, plan, project, protection);
-  const bool takes_over = wanted.way_back.takes_over;
+  const bool replaces = wanted.way_back.takes_over || !wanted.way_back.containers.empty();
   auto operation = CommandOperation::begin(agent, wanted);
   // While hosts run an older kith, only what needs no way back can be done.
-  if (!operation && (takes_over || operation.error().code == ErrorCode::kConflict))
+  if (!operation && (replaces || operation.error().code == ErrorCode::kConflict))
     return fail_with(operation.error());
   const Status stored = protection ? protection->commit() : Status{};
   if (!stored) fail_with(stored.error());

@@ -15,6 +15,16 @@ namespace {
 constexpr int64_t kEndedOperationStaysMs = 3'600'000;
 constexpr size_t kMaxSweptOperations = 16;
 
+/// What nothing undoes when an operation is ended without its owner.
+std::string left_behind(const Operation& operation) {
+  if (operation.way_back.takes_over)
+    return "Compose's containers on " + operation.owner_name +
+           " may stay stopped. When it is back, run `kith protect` in the project's folder there";
+  if (operation.kind == Operation::Kind::kEject)
+    return "its services may stay stopped. `kith start -p " + operation.project + "` starts them";
+  return {};
+}
+
 /// Gathers the documents of one transaction. Of two versions of a document, the later counts.
 class OperationDrafts {
  public:
@@ -33,8 +43,8 @@ class OperationDrafts {
     for (Operation& old : known_.replaced_by(*begun))
       end(std::move(old), "it was replaced by " + begun->title() + " on " + begun->owner_name);
     result_ += (result_.empty() ? "" : " ") + begun->id;
-    // Its steps add to it.
-    return put(*begun, kMaxActionBody - kMaxOperationNotes - 2 * kMaxOperationError);
+    // Its steps add an error, which a drill holds twice.
+    return put(*begun, kMaxActionBody - 3 * kMaxOperationError);
   }
 
   Status step(const Operation& next) {
@@ -85,6 +95,7 @@ class OperationDrafts {
 
   void end(Operation operation, const std::string& why) {
     operation.add_error(why);
+    if (operation.active()) operation.add_error(left_behind(operation));
     if (operation.active())
       op::end_operation(operation, Operation::State::kInterrupted, known_.now);
     else
@@ -93,7 +104,12 @@ class OperationDrafts {
   }
 
   Status put(const Operation& operation, size_t limit) {
-    const std::string body = to_json(operation);
+    std::string body = to_json(operation);
+    if (body.size() > limit) {
+      Operation shorter = operation;
+      shorter.notes.clear();
+      body = to_json(shorter);
+    }
     if (body.size() > limit)
       return fail(ErrorCode::kTooLarge, "the record of " + operation.title() + " would have " +
                                             std::to_string(body.size()) + " bytes, and " +
