@@ -58,17 +58,17 @@ class Notebook:
     def build(host: Host, edition: str) -> None:
         host.import_image(image_tar(), "notebook:1", ('VOLUME ["/cache"]', f"ENV EDITION={edition}"))
 
-    def start(self, host: Host, command: str, socket: str = "") -> "subprocess.Popen[str]":
-        """`kith ...` or `compose ...`, in the project's folder."""
+    def start(self, host: Host, command: str, socket: str = "", binary: Path | None = None) -> "subprocess.Popen[str]":
+        """`kith ...` or `compose ...`, in the project's folder. `binary`: another kith than the host's."""
         program, *arguments = command.split()
-        path = Path(host.binary).absolute() if program == "kith" else versions.compose()
+        path = Path(binary or host.binary).absolute() if program == "kith" else versions.compose()
         env = host.client_env(KITH_SOCKET=socket or host.kith_socket, DOCKER_HOST=f"unix://{host.docker_socket}")
         process: subprocess.Popen[str] = host.spawn("env", "-C", self.folder, str(path), *arguments, env=env, text=True,
                                                     stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
         return process
 
-    def run(self, host: Host, command: str, status: int = 0) -> str:
-        process = self.start(host, command)
+    def run(self, host: Host, command: str, status: int = 0, binary: Path | None = None) -> str:
+        process = self.start(host, command, binary=binary)
         output = process.communicate(timeout=400)[0]
         assert process.returncode == status, output
         return output

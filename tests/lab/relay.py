@@ -1,4 +1,4 @@
-"""A socket between a client and an agent, which ends the agent in the moment it has answered."""
+"""A socket between a client and an agent, which ends the agent or the client in the moment it has answered."""
 
 import os
 import re
@@ -10,10 +10,11 @@ import threading
 
 class KillsUponAnswer:
     """Whatever is asked through `socket` reaches the host's agent. The first answer to a request that `change` matches is its last word:
-    it is killed before the client hears of it. `status`: what that answer was."""
+    it is killed before the client hears of it. `status`: what that answer was. `kill`: what to do instead, after which `killed` is set."""
 
-    def __init__(self, host, change):
-        self.host, self.change, self.status = host, re.compile(change), None
+    def __init__(self, host, change, kill=None):
+        self.host, self.change, self.status = host, re.compile(change, re.S), None
+        self.kill, self.killed = kill or (lambda: host.agent.kill()), threading.Event()
         self.socket = os.path.join(host.dir, "relay.sock")
 
     def __enter__(self):
@@ -34,7 +35,7 @@ class KillsUponAnswer:
         os.unlink(self.socket)
 
     def pass_on(self, client):
-        asked = False
+        asked, request = False, b""
         with socket.socket(socket.AF_UNIX) as agent:
             try:
                 agent.connect(self.host.kith_socket)
@@ -44,10 +45,12 @@ class KillsUponAnswer:
                         if not data:
                             return
                         if side is client:
-                            asked = asked or self.change.match(data)
+                            request += data
+                            asked = asked or self.change.match(data) or self.change.match(request)
                         elif asked and self.status is None:
-                            self.host.agent.kill()
                             self.status = int(data.split()[1])
+                            self.kill()
+                            self.killed.set()
                         (agent if side is client else client).sendall(data)
             except OSError:
                 pass  # one of the two is gone

@@ -64,6 +64,7 @@ QUICK = (
     "moves: a drain does not return",
     "operating: a conflict is shown",
     "operating: status doctor and explain",
+    "operations: an adoption and an ejection end without",
     "names: host names",
     "overlay: network prune honours",
     "overlay: reconnected containers",

@@ -34,7 +34,7 @@ def a_drill_loses_nothing_and_returns_after_a_failed_check(lab):
         os.killpg(command.pid, signal.SIGKILL)
         if step == "checking_standby":
             book.check_and_write(standby, "away")
-            assert "a drill of book is under way" in book.run(home, "kith move --stack book h1", 1)
+            assert "the drill of book is under way on h1" in book.run(home, "kith move --stack book h1", 1)
     said = book.run(standby, "kith drill")
     assert f"answered at {book.address}:8080" in said and "Passed: down for" in said, said
     drill = book.state(witness)["drill"]

@@ -1,16 +1,11 @@
 """`kith down`, `kith move --stack` and `kith eject` keep every kind of data."""
 
-import os
-import re
-import select
-import signal
-import socket
-
 import versions
 from cases import case, down
 from folders import put
 from lab import wait_for
 from notebook import COMPOSE, Notebook
+from operations import kill_command, kill_upon_answer
 
 
 def check_under_compose(book, host, note):
@@ -111,57 +106,33 @@ def an_unprotected_stack_moves_goes_down_and_is_ejected(lab):
     check_under_compose(book, second, "adopted")
 
 
-def relay(client, agent_socket):
-    """Passes one request on. Returns it with the answer, which the client has not got yet."""
-    request = client.recv(1 << 20)
-    length = re.search(rb"(?i)content-length: (\d+)", request)
-    while length and len(request.partition(b"\r\n\r\n")[2]) < int(length[1]):
-        request += client.recv(1 << 20)
-    with socket.socket(socket.AF_UNIX) as agent:
-        agent.settimeout(90)
-        agent.connect(agent_socket)
-        agent.sendall(request)
-        return request.decode(), agent.makefile("rb").read()
-
-
-def eject_one_step(book, host, made):
-    """Kills the command once it has made a change that is not in `made`, and returns that. None: it has finished."""
-    path = f"{host.dir}/relay.sock"
-    with socket.socket(socket.AF_UNIX) as door:
-        door.bind(path)
-        door.listen()
-        command, change = book.start(host, "kith eject --yes", path), None
-        while command.poll() is None and not change:
-            if not select.select([door], [], [], 0.1)[0]:
-                continue
-            with door.accept()[0] as client:
-                request, answer = relay(client, host.kith_socket)
-                step = re.sub(r"[0-9a-f]{64}", "ID", request.partition(" HTTP/")[0])
-                if step in made or not re.match(r"DELETE|POST /(images|services|containers|kith/v1/move)", step):
-                    client.sendall(answer)
-                else:
-                    os.killpg(command.pid, signal.SIGKILL)
-                    change = step
-    os.unlink(path)
-    said = command.communicate()[0]
-    assert change or command.returncode == 0, (made, said)
-    return change
-
-
 @case(hosts=3, agents=False, needs=(versions.compose,), disk_mb=4000, seconds=900)
-def it_is_finished_after_a_kill_or_a_power_cut_at_each_step(lab):
+def it_ends_by_itself_after_a_kill_or_a_power_cut_at_each_step(lab):
     first, second, _ = lab
     book = Notebook(lab)
     book.run(first, "kith protect --yes --profile extras")
     book.check_and_write(first, "protected")
-    second.drive.sync()  # Docker does not sync the layers of a fetched image
-    made = []
-    cuts = {"POST /services": second, "POST /kith/v1/move": first, "POST /containers/create": second, "DELETE /services": second,
-            "DELETE /networks": second, "DELETE /configs": second}
-    while change := eject_one_step(book, second, made):
-        made.append(change)
-        for kind in [kind for kind in cuts if change.startswith(kind)]:
-            cuts[kind].power_off()
-            book.boot(cuts.pop(kind))
-    assert not cuts, made
+
+    def interrupt(request, victim, once_past=""):
+        """The command is killed. `victim`: that host loses its power as well."""
+        def kill(command):
+            kill_command(command)
+            if victim:
+                victim.power_off()
+
+        book.wait_protected(second)
+        second.drive.sync()  # Docker does not sync the layers of a fetched image
+        ejection = kill_upon_answer(book, second, "kith eject --yes", request, kill, once_past)
+        if victim:
+            book.boot(victim)
+        return ejection.outcome()
+
+    stop, move, placeholder = rb"POST /services/\w+/update", rb'POST /kith/v1/operations .*"data_only":true', rb"POST /containers/create"
+    for number, (request, victim) in enumerate(((rb"POST /images", None), (stop, None), (stop, second), (move, first),
+                                                (placeholder, None), (placeholder, second))):
+        assert interrupt(request, victim) == "undone"
+        book.wait_protected(second)
+        book.check_and_write(lab[book.state(second)["primary"]], f"undone-{number}")
+        assert lab.running("book_db", [first, second]) == 1
+    assert interrupt(rb"POST /kith/v1/operations/\w+/done", second, once_past="command") == "finished"
     check_under_compose(book, second, "ejected")

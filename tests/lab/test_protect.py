@@ -9,6 +9,7 @@ from cases import case, down
 from folders import put
 from lab import wait_for
 from notebook import COMPOSE, Notebook
+from operations import wait_idle
 
 
 def containers(host):
@@ -130,17 +131,17 @@ def interrupt_at_each_step(lab, interrupt):
     book.run(home, "compose up -d")
     book.check_and_write(home, "compose")
     home.drive.sync()
-    late = ""
-    for step in ("kept by the cluster", "Stopping container", "Creating network", "Creating service", "book_web: "):
-        if step in late:  # the last interruption has already hit this step
-            continue
+    for number, step in enumerate(("kept by the cluster", "Stopping container", "Creating network", "Creating service", "book_web: ")):
         command = book.start(home, "kith protect --yes")
         seen = []
         assert any(seen.append(line) or step in line for line in command.stdout), (step, seen)
         interrupt(book, command)
-        late = command.stdout.read()
-    book.run(home, "kith protect --yes")
-    assert not home.docker("ps", "-q", "-f", "label=com.docker.compose.oneoff")
+        states = {one["state"] for one in wait_idle(home, "book")}
+        if states == {"finished"}:  # the command may have been further than its output
+            break
+        assert states <= {"undone"} and not home.services(), (step, states)
+        book.check_and_write(home, f"undone-{number}")
+    assert states == {"finished"} and not home.docker("ps", "-aq", "-f", "label=com.docker.compose.oneoff=False")
     primary = lab[book.state(home)["primary"]]
     book.check_and_write(primary, "protected")
     book.wait_protected(primary)

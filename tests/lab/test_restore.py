@@ -4,15 +4,16 @@ import base64
 import concurrent.futures
 import os
 import re
-import signal
 import threading
 
 import outside
+import release
 import versions
 from cases import case, down
 from folders import own_folders, put
 from lab import image_tar, wait_for
 from notebook import COMPOSE, Notebook
+from operations import Started, kill_command
 from outside import RestServer
 from owner import Owner
 from relay import KillsUponAnswer
@@ -32,6 +33,7 @@ def protected_with_snapshot(lab):
     book.run(home, f"kith protect --yes --address {book.address}")
     book.check_and_write(home, "old")
     home.run("sh", "-c", 'chown 12:34 "$0" && chmod 750 "$0"', f"{book.folder}/folder")
+    home.path(f"{book.folder}/folder/bulk").write_bytes(os.urandom(4_000_000))  # so that a slow download lasts
     book.run(home, f"kith snapshot setup --env-file {server.env_file()} --at @yearly")
     return book, server, snapshot_id(book.run(home, "kith snapshot create book"))
 
@@ -45,10 +47,14 @@ def check_restored(book, host):
     assert "restore of book" not in host.cli("status", check=False).stdout
 
 
+def driving_binary():
+    return release.binary("0.3.0")
+
+
 def kill_agent_after(book, host, step):
-    """The command ends with it."""
+    """The command of 0.3.0 drives the steps itself, so its restore stays unfinished."""
     with KillsUponAnswer(host, step) as relay:
-        command = book.start(host, RESTORE, relay.socket)
+        command = book.start(host, RESTORE, relay.socket, driving_binary())
         output = command.communicate(timeout=400)[0]
     assert (command.returncode, relay.status) == (1, 200) and "is unfinished" in output, output
     host.agent.wait()
@@ -122,19 +128,24 @@ def a_new_cluster_fails_over_like_the_old_one(lab):
     check_restored(book, standby)
 
 
-@case(hosts=3, **RESTIC)
-def a_restore_survives_kills_and_a_power_cut(lab):
+@case(hosts=3, **RESTIC | {"needs": (outside.programs, driving_binary)})
+def an_unfinished_restore_is_abandoned_or_continued(lab):
     home, standby, witness = lab
-    book, _, first = protected_with_snapshot(lab)
+    book, server, first = protected_with_snapshot(lab)
     book.build(home, "second")
     book.run(home, "kith deploy")
     book.check_and_write(home, "lost")
 
     assert "name the project first" in book.run(home, f"kith snapshot restore {first}", 1)
-    command = book.start(standby, RESTORE)
-    wait_for(lambda: "restore of book has not finished" in witness.cli("status", check=False).stdout, 120, "it has begun", every=0.3)
-    os.killpg(command.pid, signal.SIGKILL)
-    assert "restor" in book.run(home, "kith snapshot create book", 1)
+    server.slow(50_000)
+    restore = Started(book, standby, RESTORE)
+    restore.wait_step("download")
+    kill_command(restore.command)
+    wait_for(lambda: "restore on h2: downloading" in " ".join(witness.cli("status", check=False).stdout.split()), 30, "status shows it")
+    assert "the restore of book is under way on h2" in book.run(home, "kith snapshot create book", 1)
+    assert "as it was before" in book.run(home, "kith snapshot restore --abandon") and restore.outcome() == "undone"
+    server.slow(None)
+
     kill_agent_after(book, standby, rb"POST /services/\w+/update")
     standby.start_agent(timeout=60)
     assert "as it was before" in book.run(home, "kith snapshot restore --abandon")

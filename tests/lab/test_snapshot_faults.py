@@ -9,6 +9,7 @@ from cases import case, down
 from copies import copier_pid, copies_folder, kept, on_host, volume_path, warnings
 from folders import mount_own_folder, own_folders, put
 from lab import wait_for
+from operations import wait_idle
 from outside import RestServer
 from owner import project_state, wait_protected
 from test_snapshots import NEVER, WITH_RESTIC, finish, listed, restics, snapshot, start, unpack
@@ -131,9 +132,8 @@ def kill_restic(host, _command):
     host.docker("kill", *restics(host))
 
 
-def restart_agent(host, command):
+def restart_agent(host, _command):
     host.kill_agent()
-    command.wait(60)  # a restore goes on if the agent is back before its next request
     host.start_agent(timeout=60)
     wait_for(host.workers, 60, "the agent is back")
 
@@ -189,10 +189,9 @@ def a_restore_leaves_all_old_or_all_new_data_after_kills_and_a_power_cut(lab):
     for fault in (kill_restic, restart_agent):
         command = bank.downloading(host, host)
         fault(host, command)
-        assert not bank.ended(command)
-        bank.check_serves(host, "live")
-        if fault is restart_agent:
-            snapshot(host, "restore", "bank", "--abandon")
+        goes_on = fault is restart_agent
+        assert bank.ended(command) == goes_on
+        bank.check_serves(host, "saved" if goes_on else "live")
 
     def phases():
         return [one["phase"] for one in json.loads(host.path(copies_folder(host) / "ledger.json").read_text())["replacements"]]
@@ -210,12 +209,11 @@ def a_restore_leaves_all_old_or_all_new_data_after_kills_and_a_power_cut(lab):
         else:
             host.power_off()
             bank.boot(host)
-        wait_for(lambda: bank.edition(*bank.places(host)) == fault and host.workers(), 60, "the old data is back", every=0.3)
-        if fault == "power":
-            assert "as it was before" in snapshot(host, "restore", "bank", "--abandon")
-            bank.check_serves(host, fault)
         assert not bank.ended(command)
-        snapshot(host, *RESTORE)
+        if (state := wait_idle(host, "bank")[-1]["state"]) != "finished":
+            assert state == "undone"
+            bank.check_serves(host, fault)
+            snapshot(host, *RESTORE)
         bank.check_serves(host, "saved")
         names = {name for name, _ in set(kept(host)) - set(before)}
         assert len(names) == 3, names
