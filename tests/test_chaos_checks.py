@@ -10,8 +10,8 @@ sys.path.insert(0, str(Path(__file__).parent / "lab"))
 import chaos_checks as checks  # noqa: E402
 import suggestions  # noqa: E402
 from chaos_events import KINDS, plan  # noqa: E402
-from chaos_history import (PROTECTED, SERVICES, Attempt, Command, Event, History, Sighting, Snapshot, Status, Stored, Usage,  # noqa: E402
-                           Write)
+from chaos_history import (PROTECTED, SERVICES, Attempt, Command, Event, History, Operation, Sighting, Snapshot, Status,  # noqa: E402
+                           Stored, Usage, Write)
 
 HOSTS = ["h1", "h2", "h3"]
 ALL_UP = dict.fromkeys(SERVICES, "up")
@@ -210,6 +210,32 @@ class Commands(Check):
         self.assertEqual(suggestions.find(text, "--alone"), "kith start --alone")
         for part in ("docker stop", "kith eject"):
             self.assertRaises(AssertionError, suggestions.find, text, part)
+
+
+class Operations(Check):
+    check = staticmethod(checks.operations_end)
+
+    @staticmethod
+    def ended(kind, killed, state, status):
+        return history(operations=[Operation(5, kind, "diary", killed, state, "no reason", status)])
+
+    def test_it_must_begin_and_end_by_itself(self):
+        self.passes(self.ended("move", "command", "finished", -9))
+        for state in ("running", "undoing", "failed", "interrupted"):
+            self.fails(self.ended("move", "agent", state, 1), f"the move of diary at 5 s, whose agent was killed, is {state}: no reason")
+        self.fails(self.ended("drill", "", "", 1), "the drill of diary at 5 s is not begun")
+
+    def test_only_the_loss_of_what_performs_it_may_undo_it(self):
+        for kind, killed, status in (("protect", "command", -9), ("eject", "command", -9), ("drill", "agent", 1)):
+            self.passes(self.ended(kind, killed, "undone", status))
+        for kind, killed, status in (("protect", "", 1), ("drill", "command", -9), ("restore", "command", -9)):
+            self.fails(self.ended(kind, killed, "undone", status), "is undone")
+
+    def test_a_command_that_lives_reports_the_outcome(self):
+        self.passes(self.ended("eject", "agent", "finished", 0))
+        self.fails(self.ended("eject", "agent", "undone", 0), "is undone, but its command exited with 0")
+        self.fails(self.ended("eject", "", "finished", 1), "is finished, but its command exited with 1")
+        self.fails(self.ended("eject", "agent", "undone", None), "hung")
 
 
 class NoHarm(Check):

@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterator
 from typing import NamedTuple
 
 import suggestions
-from chaos_history import PROJECTS, ROUTES, SERVICES, STACK, Attempt, Event, History, Snapshot, Status, Stored, Write
+from chaos_history import PROJECTS, ROUTES, SERVICES, STACK, Attempt, Event, History, Operation, Snapshot, Status, Stored, Write
 
 FENCE_S = 20  # a lease; docs/design/leases.md
 STATUS_LATE_S = 30
@@ -203,6 +203,23 @@ def commands_work(history: History) -> Verdict:
     return Verdict(f"{len(history.commands)} commands", findings)
 
 
+def _operation_fault(one: Operation) -> str:
+    """A drill, a move and a restore do not need their command. Nothing undoes an operation unless something was killed."""
+    may_be_undone = one.killed == "agent" or (one.killed == "command" and one.kind in ("protect", "eject"))
+    if one.state != "finished" and not (one.state == "undone" and may_be_undone):
+        return f"is {one.state or 'not begun'}: {one.error}"
+    if one.killed == "command" or (one.status is not None and (one.status == 0) == (one.state == "finished")):
+        return ""
+    return f"is {one.state}, but its command {'hung' if one.status is None else f'exited with {one.status}'}"
+
+
+def operations_end(history: History) -> Verdict:
+    return Verdict(f"{len(history.operations)} operations, {sum(bool(one.killed) for one in history.operations)} of them interrupted",
+                   [Finding(f"the {one.kind} of {one.project} at {one.at:.0f} s"
+                            f"{one.killed and f', whose {one.killed} was killed,'} {fault}")
+                    for one in history.operations if (fault := _operation_fault(one))])
+
+
 def no_harm(history: History) -> Verdict:
     """An event in a cluster that is still recovering is not judged: a restart may have either cause, and a voter may be silent."""
     findings, judged = [], 0
@@ -262,4 +279,5 @@ def snapshots_restore(history: History) -> Verdict:
 CHECKS: dict[str, Callable[[History], Verdict]] = {
     "writes": writes_are_kept, "one writer": one_writer, "the forecast is true": forecast_is_true,
     "status is true": status_is_true, "protected is true": protected_is_true, "the owner is right": the_owner_is_right,
-    "commands work": commands_work, "no harm": no_harm, "it heals": it_heals, "snapshots restore": snapshots_restore}
+    "commands work": commands_work, "operations end": operations_end, "no harm": no_harm, "it heals": it_heals,
+    "snapshots restore": snapshots_restore}

@@ -13,6 +13,7 @@ from chaos_history import PROJECTS, PROTECTED, PROXY, ROUTES, SERVICES, STACK, A
 from chaos_workload import NO_ANSWER, UPLOADS, WIKI_DATA, Cluster, short_name
 from docker_http import Engine
 from linux import socket_in
+from operations import ACTIVE
 from systemd_host import SystemdHost
 
 LAN_EVERY_S, LOCAL_EVERY_S, STATUS_EVERY_S = 1, 3, 2
@@ -134,6 +135,8 @@ class Users:
         slots = sorted({project["slot"] for project in projects})
         status.problems += [f"{slot} has no current standby" for slot in slots if current.get(slot, 0) < 2]
         status.problems += [project["summary"] for project in projects if project["protection"] != "protected"]
+        status.problems += [f"{project['name']}: {operation['summary']}" for project in projects
+                            if (operation := project.get("operation")) and operation["state"] in ACTIVE]
         status.protected = [project["name"] for project in projects if project["protection"] == "protected"]
         status.lags = {VOLUMES[volume]: lag for volume, lag in _samples(metrics, "kith_volume_copy_lag_seconds", "volume")
                        if volume in VOLUMES}

@@ -6,6 +6,7 @@ import os
 import random
 from collections.abc import Callable, Iterator, Sequence
 
+import chaos_operations
 import chaos_owner
 from chaos_history import PROJECTS, PROTECTED, ROUTES, STACK
 from chaos_scene import COLD_S, STAYS_OFF, TAKEOVER_S, UNFIT_S, Kind, Loss, Scene, Step
@@ -375,6 +376,7 @@ KINDS = {
     "quiet-port": _quiet(blocked_copier)._replace(hits="none"),
     "quiet-neighbour": _quiet(outside_container)._replace(hits="none"),
     **chaos_owner.KINDS,
+    **chaos_operations.KINDS,
 }
 
 

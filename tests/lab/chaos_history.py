@@ -109,6 +109,19 @@ class Command:
 
 
 @dataclass
+class Operation:
+    """One that the user has begun in a recovered cluster."""
+
+    at: float
+    kind: str
+    project: str
+    killed: str = ""  # "command" or "agent"
+    state: str = ""  # when it ended, or when its time was up; empty: it has not begun
+    error: str = ""
+    status: int | None = None  # of its command; None: that did not end
+
+
+@dataclass
 class Sighting:
     """The owner looks at something, such as the edition of a folder that a service has mounted."""
 
@@ -160,6 +173,7 @@ class History:
     attempts: list[Attempt] = field(default_factory=list)
     statuses: list[Status] = field(default_factory=list)
     commands: list[Command] = field(default_factory=list)
+    operations: list[Operation] = field(default_factory=list)
     sightings: list[Sighting] = field(default_factory=list)
     stored: dict[str, Stored] = field(default_factory=dict)
     snapshots: list[Snapshot] = field(default_factory=list)

@@ -157,12 +157,13 @@ class Cluster:
     def shut_down(self, hosts: list[SystemdHost]) -> None:
         self.lab.each(bare_host.shut_down, hosts)
 
-    def type(self, host: SystemdHost, *argv: str) -> "subprocess.Popen[bytes]":
+    def type(self, host: SystemdHost, *argv: str, project: str = STACK) -> "subprocess.Popen[bytes]":
         """Starts a user's command in the project's folder. Its output goes to `command_log`."""
         settings = {"DOCKER_HOST": f"unix://{host.api_socket}", "PATH": f"{self.lab.client.parent}:/usr/local/bin:/usr/sbin:/usr/bin"}
         with open(self.command_log, "a") as log:
             print(f"{self.history.now():.1f} {host.name}$ {' '.join(argv)}", file=log, flush=True)
-            process: subprocess.Popen[bytes] = host.spawn("env", "-i", "-C", FOLDER, *(f"{key}={value}" for key, value in settings.items()),
+            process: subprocess.Popen[bytes] = host.spawn("env", "-i", "-C", f"{DATA_FOLDER}/{project}",
+                                                          *(f"{key}={value}" for key, value in settings.items()),
                                                           *argv, stdout=log, stderr=log)
         return process
 
