@@ -88,8 +88,11 @@ class Host:
         """Where the lab finds an absolute path of this host."""
         return Path(f"/proc/{self.init.pid}/root{inside}")
 
-    def power_on(self):
+    def power_on(self, mount=None):
+        """`mount` takes the host before Docker starts, and with it the containers that have a restart policy."""
         self._boot()
+        if mount:
+            mount(self)
         self.plug_in()
         self.start_wireguard()
         # Older engines load the module themselves, but take the folder that hides it for the module.

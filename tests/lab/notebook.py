@@ -106,8 +106,7 @@ class Notebook:
         wait_for(caught_up, 150, "the project is protected", every=0.5)
 
     def boot(self, host: Host) -> None:
-        host.power_on()
-        mount_own_folder(host)
+        host.power_on(mount_own_folder)
         for other in self.lab.others(host.name):
             other.run("ip", "neighbour", "flush", "to", host.address)  # a lab host boots with another MAC address
         host.start_agent(timeout=60)
