@@ -61,6 +61,14 @@ Overlap overlap(const Operation& present, Activity activity) {
   return overlap(static_cast<Present>(present.kind), activity);
 }
 
+/// A newer kith may have added the step, and only that one knows how to go on from there.
+bool knows_step(const Operation& one) {
+  if (!one.active()) return true;
+  const op::Plan plan = op::plan_of(one);
+  return std::ranges::count(one.state == Operation::State::kUndoing ? plan.undo : plan.steps,
+                            one.step, &op::PlannedStep::name) != 0;
+}
+
 std::string in_the_way(const Operation& one) {
   const std::string of = " -p " + one.project + "`";
   return one.title() + " is under way on " + one.owner_name + ": " + one.doing +
@@ -81,7 +89,8 @@ Operations Operations::read(std::span<const ActionRecord> operations,
       .restores = restore_records(restores, now), .reachable = std::move(reachable), .now = now};
   for (const ActionRecord& record : operations) {
     auto operation = operation_from_json(record.body);
-    if (operation && operation->record_name() == record.name && operation->owner == record.host) {
+    if (operation && operation->record_name() == record.name && operation->owner == record.host &&
+        knows_step(*operation)) {
       out.all.push_back(std::move(*operation));
       continue;
     }
@@ -150,7 +159,7 @@ std::vector<Operation> Operations::replaced_by(const Operation& begun) const {
 }
 
 const Operation* Operations::rival_of(const Operation& own) const {
-  // No agent can stop a command.
+  // A command does not wait for rivals, so it may have changed something already.
   const auto rank = [](const Operation& one) {
     return std::tuple(!one.by_command(), one.started, one.id);
   };

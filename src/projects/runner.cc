@@ -18,7 +18,6 @@ const std::vector<PlannedStep>& course_of(const Plan& plan, const Operation& ope
   return operation.state == Operation::State::kUndoing ? plan.undo : plan.steps;
 }
 
-/// The size of its course if it is not in it.
 size_t position_in(const Plan& plan, const Operation& operation, const std::string& step) {
   const std::vector<PlannedStep>& course = course_of(plan, operation);
   return std::ranges::find(course, step, &PlannedStep::name) - course.begin();
@@ -61,11 +60,7 @@ Runner::Order Runner::advance(const ClusterView& view) {
 }
 
 Next Runner::decide(const Plan& plan, const Project& project, const ClusterView& view) {
-  const size_t at = position_in(plan, wanted_, wanted_.step);
-  if (at == course_of(plan, wanted_).size())
-    return Fail{"this version of kith does not know its step " + wanted_.step,
-                Operation::State::kFailed};
-  const PlannedStep& step = course_of(plan, wanted_)[at];
+  const PlannedStep& step = course_of(plan, wanted_).at(position_in(plan, wanted_, wanted_.step));
   if (auto next = interruption(step, view)) return std::move(*next);
   Turn turn{wanted_, project,      view,
             memory_, last_served_, std::exchange(answer_, std::nullopt),

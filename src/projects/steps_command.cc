@@ -11,6 +11,8 @@ namespace kith::op {
 namespace {
 
 constexpr Duration kLocalWorkAgain = std::chrono::milliseconds(300);
+/// A command that another host has accepted at the same moment is known within this.
+constexpr Duration kRivalShows = std::chrono::seconds(2);
 constexpr const char* kCommandEnded = "its command has ended before it was done";
 
 bool has_label(const std::map<std::string, std::string>& labels, const char* key,
@@ -117,7 +119,9 @@ Status check_data_here(const Turn& turn) {
 Next advance(const Command& /*step*/, Turn& turn) {
   using enum OperationSignal;
   Operation& operation = turn.operation;
-  if (!turn.signal || turn.signal == kCancel) return Wait{.idle = true};
+  const bool works = !turn.signal || turn.signal == kCancel;
+  const Operation* rival = works ? turn.view.operations.rival_of(operation) : nullptr;
+  if (works && rival == nullptr) return Wait{.idle = turn.overdue(kRivalShows)};
   if (turn.signal == kDone) return operation.way_back.checked = true, Done{};
   if (turn.signal == kDrop || operation.kind == Operation::Kind::kDeploy)
     return Fail{kCommandEnded, Operation::State::kInterrupted};
@@ -134,6 +138,7 @@ Next advance(const Command& /*step*/, Turn& turn) {
   else if (turn.signal == kGone && has_setting(turn) &&
            std::ranges::all_of(operation.services, exists))
     return Done{};  // it was only waiting for them
+  if (rival != nullptr) return Fail{rival->title() + " had begun on " + rival->owner_name};
   return Fail{turn.signal == kGone ? kCommandEnded : "its command has failed"};
 }
 

@@ -111,6 +111,17 @@ std::optional<Next> await_batch(const Turn& turn) {
   return std::nullopt;
 }
 
+/// While the restore holds the project, only its one transaction of definitions starts services.
+bool has_started(const Turn& turn) {
+  bool any = false;
+  for (const std::string& name : turn.operation.restore.running) {
+    const ServiceEntry* service = turn.project.service(name);
+    if (service == nullptr || is_stopped(service->doc.spec)) return false;
+    any = any || !is_job(service->doc.spec);
+  }
+  return any;
+}
+
 }  // namespace
 
 std::optional<Next> guard_restore(Turn& turn) {
@@ -185,6 +196,8 @@ Next advance(const Define& /*step*/, Turn& turn) {
   RestoreRecord& record = operation.restore.record;
   const std::vector<std::string> hosts = hosts_of(record);
   const std::string& host = hosts.empty() ? operation.restore.reader : hosts.front();
+  // It may have failed over since, and its host would then refuse to define it again.
+  if (turn.resumed && !turn.answer && has_started(turn)) turn.memory.cursor = 1;
   const bool defined = turn.memory.cursor > 0;
   // Until this host has them, it would find nothing wrong with the stopped services.
   for (const std::string& name :

@@ -52,6 +52,27 @@ bool is_coming(const ServiceHealth& health) {
          (health.state == ServiceState::kUpdating && health.running < health.desired);
 }
 
+/// Services that are up on another host than its target do not finish a move. If the restart of the
+/// move's owner has taken them there, it moves them again.
+std::optional<Next> after_failover(const Turn& turn) {
+  const MoveOrder& move = turn.operation.move;
+  const CopySet* set = turn.project.set;
+  if (turn.operation.kind != Operation::Kind::kMove || set == nullptr || set->primary.none() ||
+      set->owner() == move.to)
+    return std::nullopt;
+  if (turn.resumed) return Redo{"move"};
+  return Fail{"it has left " + move.to_name + " again, for " + turn.view.name_of(set->owner()),
+              Operation::State::kInterrupted};
+}
+
+/// Its services are up, and a standby has its data.
+bool has_other_risk(const ProjectStatus& status, const Project& project) {
+  const auto of_service = [](const Objection& one) { return one.code.starts_with("service_"); };
+  const auto current = [](const auto& standby) { return standby.second == StandbyState::kCurrent; };
+  return project.set != nullptr && std::ranges::any_of(project.set->record.standbys, current) &&
+         std::ranges::none_of(status.objections, of_service);
+}
+
 }  // namespace
 
 std::optional<Next> retry_edit(Turn& turn) {
@@ -127,6 +148,7 @@ Next advance(const AwaitReady& step, Turn& turn) {
   const Operation& operation = turn.operation;
   Memory& memory = turn.memory;
   if (operation.way_back.checked && operation.state == Operation::State::kRunning) return Done{};
+  if (auto next = after_failover(turn)) return std::move(*next);
   for (const std::string& name : operation.services)
     if (turn.project.service(name) == nullptr && !step.lenient)
       return Fail{"service " + name + " was removed meanwhile", Operation::State::kInterrupted};
@@ -161,6 +183,12 @@ Next advance(const AwaitStandby& /*step*/, Turn& turn) {
   if (status->standbys.empty() && std::ranges::count_if(turn.view.nodes, runs_tasks) < 2) {
     turn.operation.add_note("warning: " + status->name +
                             " has no standby until a second host with Docker joins");
+    return Done{};
+  }
+  // Such as the loss of the host that was the reason for the restore.
+  if (status->state == ProjectState::kAtRisk && has_other_risk(*status, turn.project) &&
+      turn.lasted(memory.failing_since) >= kStaysUpAfterFailure) {
+    turn.operation.add_note("warning: " + status->name + " " + status->summary());
     return Done{};
   }
   if (status->state == ProjectState::kSyncing)

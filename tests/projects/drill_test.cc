@@ -177,6 +177,7 @@ TEST_CASE_FIXTURE(Drilled,
   CHECK(drill().error == "nas restarted during the drill");
   restart();
   CHECK(after(2h).empty());
+  CHECK(after(1s).empty());
   CHECK(drill().step == kDone);
 }
 

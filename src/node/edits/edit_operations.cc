@@ -155,6 +155,18 @@ class OperationDrafts {
   std::string result_;
 };
 
+/// Each is checked against what is stored, and a command holds the connection of only one.
+Status check_batch(const ChangeOperations& edit) {
+  std::set<std::string> projects;
+  for (const auto& one : edit.operations) {
+    if (!projects.insert(one->project).second)
+      return fail(ErrorCode::kInvalid, one->project + " is named twice. Name each project once");
+    if (one->by_command() && edit.operations.size() > 1)
+      return fail(ErrorCode::kInvalid, one->title() + " needs its command. Post it alone");
+  }
+  return {};
+}
+
 }  // namespace
 
 Operations stored_operations(const Catalog& catalog, const DocStore& docs, const Work& work,
@@ -173,6 +185,7 @@ Result<Drafted> draft_operations(const ChangeOperations& edit, const Catalog& ca
                                  const DocStore& docs, const Work& work, const Drafting& host,
                                  WallTime now, Rng& rng) {
   using enum ChangeOperations::What;
+  if (const Status valid = check_batch(edit); !valid) return fail(valid.error());
   OperationDrafts drafts(catalog, stored_operations(catalog, docs, work, host.self, now), rng);
   if (edit.what == kBegin) drafts.sweep();
   if (edit.what == kDismiss) drafts.dismiss(edit.project);
