@@ -45,6 +45,8 @@ class Player {
             world_, at_, rng_);
       case FaultKind::kCopier:
         return copiers_->kill(at_);
+      case FaultKind::kOperation:
+        return;
       case FaultKind::kBlackout:
         return blackout();
       case FaultKind::kWorn:

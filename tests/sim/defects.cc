@@ -81,6 +81,7 @@ std::vector<DefectCase> all() {
        brief(chaos({kCopier}, 3))},
       {Defect::kUninformedVotersCount, "uninformed-voters-count", "lineage",
        chaos(seldom(kWorn), 3), 150},
+      {Defect::kActsBeforeStoring, "acts-before-storing", "operations", chaos({kOperation}, 3)},
   };
 }
 

@@ -56,6 +56,13 @@ class FakeCopiers final : public Checker {
     disks_[host].ledger.at(item).content = ++last_write_;
     disks_[host].volumes.at(item).writes.push_back(last_write_);
   }
+  /// A restore replaces the primary copy. The old data is kept, so this counts as one more write,
+  /// which it gives.
+  uint64_t restore(size_t host, const StorageItem& item, const CopyRank& highest) {
+    note_restore(disks_[host].ledger.at(item), highest, rng_);
+    return disks_[host].volumes.at(item).writes.emplace_back(++last_write_);
+  }
+  [[nodiscard]] bool in_use(size_t host, const StorageItem& item) const;
   /// Hosts whose containers write nothing.
   std::set<size_t> idle;
   /// Hosts whose copiers answer nothing.
@@ -97,7 +104,6 @@ class FakeCopiers final : public Checker {
   void follow_docker(size_t host);
   void step(size_t host);
   void report(size_t host);
-  [[nodiscard]] bool in_use(size_t host, const StorageItem& item) const;
   [[nodiscard]] Folder* locate(size_t host, const StorageItem& item);
   void storage_changed(size_t host);
   void keep(size_t host, const StorageItem& item, std::map<StorageItem, Folder>& from);

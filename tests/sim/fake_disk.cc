@@ -57,6 +57,12 @@ void FakeDisk::crash() {
   waiting_.clear();
 }
 
+void FakeDisk::settle(bool stored) {
+  ++life_;
+  for (const Waiting& one : std::exchange(waiting_, {}))
+    if (stored) apply(one.persist.batch);
+}
+
 void FakeDisk::lose() {
   ++life_;
   waiting_.clear();

@@ -31,6 +31,8 @@ class FakeDisk {
   void write(Persist persist, Written written);
   /// The agent died: nobody waits any more. Each transaction under way came about, or not.
   void crash();
+  /// Before a crash: all transactions under way come about, or none. Nobody is told.
+  void settle(bool stored);
   /// Nothing is left of what it held.
   void lose();
   /// Holds what the other holds, and nothing else.

@@ -42,8 +42,9 @@ enum class FaultKind : uint8_t {
   kCopier,  ///< a copier is killed. With this kind, all edits are of services whose data is copied.
   kBlackout,  ///< all hosts lose power. One may return first, and a user starts its copies alone.
   kWorn,  ///< a disk takes nothing, another host crashes, and after a blackout those two boot first
+  kOperation,  ///< in the place of all others: project_stories.h
 };
-constexpr size_t kFaultKinds = 30;
+constexpr size_t kFaultKinds = 31;
 
 [[nodiscard]] std::string_view name_of(FaultKind kind);
 [[nodiscard]] std::optional<FaultKind> fault_kind(std::string_view name);

@@ -7,6 +7,11 @@ sim_lib = static_library('sim',
   dependencies: [node, sodium, unfuzzed])
 sim = declare_dependency(link_with: sim_lib, dependencies: [node])
 
+# A protected project and its operations.
+sim_projects = static_library('sim_projects',
+  files('check_operations.cc', 'fake_calls.cc', 'fake_restores.cc', 'project_scene.cc', 'project_stories.cc'),
+  dependencies: [sim, unfuzzed], override_options: computing)
+
 # ./run sim
 wrapped = []  # by fake_crypto.cc
 foreach name : ['sign_detached', 'sign_verify_detached', 'scalarmult', 'scalarmult_base', 'aead_xchacha20poly1305_ietf_encrypt',
@@ -20,7 +25,7 @@ if get_option('defects') and not sanitized  # the build for speed
     dependencies: dependency('libtcmalloc_minimal', static: static, include_type: system))
 endif
 sim_program = executable('sim_run', files('fake_crypto.cc', 'huge_pages.cc', 'runs.cc', 'shrink.cc', 'sim_main.cc'),
-  dependencies: [sim, sodium, allocator], link_args: exe_link_args + wrapped)
+  link_with: sim_projects, dependencies: [sim, sodium, allocator], link_args: exe_link_args + wrapped)
 
 test_sim = executable('test_sim',
   files('adversary_absent_test.cc', 'adversary_bomb_test.cc', 'adversary_member_test.cc', 'adversary_newer_test.cc',
@@ -31,3 +36,7 @@ test_sim = executable('test_sim',
 # The longest of all: in two parts, and begun first, so that no core waits for it.
 test('sim', test_sim, args: '--source-file-exclude=*/chaos_test.cc', suite: 'sim', timeout: 600, priority: 1)
 test('sim_chaos', test_sim, args: '--source-file=*/chaos_test.cc', suite: 'sim', timeout: 600, priority: 1)
+
+test('sim_operations', executable('test_operations', files('fake_crypto.cc', 'operations_test.cc'), link_with: sim_projects,
+  dependencies: [sim, sodium, test_deps], link_args: exe_link_args + wrapped, override_options: computing),
+  suite: 'sim', timeout: 600, priority: 1)

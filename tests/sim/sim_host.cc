@@ -232,6 +232,7 @@ void SimHost::carry_out(NodeEffects&& effects) {
   }
   for (TunnelNews& news : effects.tunnels) tunnel_news.push_back(std::move(news));
   for (Persist& persist : effects.persists) {
+    if (writing) writing(persist.batch);
     disk_.write(std::move(persist), [this, life = life_](uint64_t number, const Status& status) {
       if (life != life_) return;
       take([number, status](Node& node, Now now, NodeEffects& out) {
@@ -244,6 +245,8 @@ void SimHost::carry_out(NodeEffects&& effects) {
     engine_.run(command);
   }
   if (copier) std::ranges::for_each(effects.copier, copier);
+  if (images) std::ranges::for_each(effects.images, images);
+  if (calls) std::ranges::for_each(effects.calls, calls);
   if (effects.overlay) make_overlay(*effects.overlay);
   for (const ClusterEvent& event : effects.events) observer_->event(index_, event);
   for (const EditDone& done : effects.edits) observer_->edit_done(index_, done.edit, done.outcome);

@@ -124,6 +124,12 @@ class SimHost final : private NodeWatcher {
   void take(Input input);
   /// Gets the node's commands for its copier.
   std::function<void(const CopierCommand&)> copier;
+  /// Gets its commands about images.
+  std::function<void(const ImageCommand&)> images;
+  /// Gets the calls of its operations.
+  std::function<void(const OperationCall&)> calls;
+  /// Sees each transaction as it is handed to the disk.
+  std::function<void(const StoreBatch&)> writing;
   /// What came of tunnels, for tests that drive some.
   std::vector<TunnelNews> tunnel_news;
 

@@ -35,6 +35,7 @@ constexpr char kHelp[] =
                    clone exit vanish unhealthy engine slowpull badstart flood drain leave noderm
                    rotate storage wipe copier. Edits always come; with `copier` they concern
                    standby copies and moves with data, and the checker `lineage` judges.
+                   `operation`, alone and with --nodes 3: one operation on a project, and one crash.
   --only LIST      of the faults drawn, these by number (what a shrunk run replays)
   --drawn-for N    hosts the faults are drawn for [--nodes]; a host beyond --nodes wraps round
   --seeds COUNT    so many seeds from --seed on, a process each, one a core at a time
@@ -183,6 +184,9 @@ Options parse(int argc, char** argv) {
       refuse(option + " is not understood");
   }
   if (shape.hosts < 1 || shape.hosts > 10'000) refuse("--nodes: 1 to 10000");
+  if (std::ranges::count(shape.kinds, FaultKind::kOperation) != 0 &&
+      (shape.kinds.size() != 1 || shape.hosts != 3))
+    refuse("--faults operation takes no other kind, and needs --nodes 3");
   if (options.seeds == 0) refuse("--seeds: at least 1");
   if (options.seeds > 1 &&
       (!options.history.empty() || !options.digest.empty() || options.schedule))
@@ -352,7 +356,8 @@ int main_of(int argc, char** argv) {
     return true;
   });
   print_judged(judged);
-  if (first_failed && options.shrink) make_smaller(*first_failed, options);
+  const bool scheduled = options.shape.kinds != std::vector{FaultKind::kOperation};
+  if (first_failed && options.shrink && scheduled) make_smaller(*first_failed, options);
   std::printf("%zu seeds, %zu failed\n", options.seeds, failed);
   return failed == 0 ? 0 : 1;
 }
