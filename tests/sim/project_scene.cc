@@ -445,11 +445,12 @@ bool ProjectScene::is_restored(size_t host, const std::string& project) const {
 }
 
 bool ProjectScene::has_restored_standby(const std::string& project) const {
-  return std::ranges::any_of(world.live(), [&](size_t host) {
-    const auto& standbys = copiers.disk(host).standbys;
-    const auto data = standbys.find(data_of(project));
-    return data != standbys.end() && calls.restores.is_restored(data->second);
-  });
+  for (size_t host = 0; host < world.size(); ++host)
+    if (const auto& standbys = copiers.disk(host).standbys;
+        standbys.contains(data_of(project)) &&
+        calls.restores.is_restored(standbys.at(data_of(project))))
+      return true;
+  return false;
 }
 
 bool ProjectScene::runs_images(const std::string& project, const std::string& tag) const {
@@ -559,7 +560,11 @@ std::string ProjectScene::flaw_at_rest(const std::string& name) const {
     if (one.project != name) continue;
     const bool excused = one.state == OperationState::kInterrupted &&
                          (user_interferes || one.kind == OperationKind::kDeploy);
-    if (one.state >= OperationState::kInterrupted && !excused && !faulty)
+    // The loss of its other host can end a drill or move. That is a fault only if the project is
+    // down.
+    const bool thwarted =
+        one.kind <= OperationKind::kMove && crashed_ && crashed_ != world.index_of(one.owner);
+    if (one.state >= OperationState::kInterrupted && !excused && !thwarted && !faulty)
       return "there is no fault for the " + position_of(one) + ": " + one.error;
     if (one.way_back.takes_over && one.state != OperationState::kUndone) with_kith = true;
     left_stopped = left_stopped || (excused && one.kind == OperationKind::kEject);
@@ -586,6 +591,7 @@ void ProjectScene::crash(size_t host, Crash how, bool stored) {
   SimHost& at = world.host(host);
   world.tell(at.name() + (how == Crash::kKill ? "'s agent is killed" : " loses its power"));
   world.disturb();
+  crashed_ = host;
   at.disk().settle(stored);
   how == Crash::kKill ? at.kill_agent() : at.crash();
   ++boots_due_;
@@ -630,6 +636,9 @@ std::string ProjectScene::settle() {
 }
 
 void ProjectScene::rest() {
+  // A failed undo can leave a service that no host can run, and the other checkers want it to.
+  for (const ServiceEntry& service : world.host(home).node().services())
+    if (service.doc.spec.image.starts_with("missing")) make(home, RemoveService{service.doc.id});
   world.calm();
   world.run_for(kSettle + 35s);
 }

@@ -136,6 +136,7 @@ class ProjectScene {
   std::vector<std::string> projects_;
   std::set<size_t> db_hosts_;  ///< on which blog_db has started
   std::list<FakeCommand> commands_;
+  std::optional<size_t> crashed_;
   size_t boots_due_ = 0;
 };
 
