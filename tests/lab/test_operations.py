@@ -84,8 +84,10 @@ def an_adoption_and_an_ejection_end_without_their_command(lab):
     adoption = Started(book, home, PROTECT)
     wait_stopping(book, home)
     os.killpg(adoption.command.pid, signal.SIGINT)
-    said = adoption.output()
-    assert "was undone" in suggestions.attempt(home, suggestions.find(said, "kith operation follow")).output
+    follow = suggestions.find(adoption.output(), "kith operation follow")
+    for _ in ("while it is undone", "afterwards"):
+        followed = suggestions.attempt(home, follow)
+        assert followed.status == 1 and "the adoption of book was undone" in followed.output, followed
     check_runs_once(book, home, "compose", "ctrl-c")
 
     assert kill_upon_answer(book, home, PROTECT, rb"POST /services/create", kill_command).outcome() == "undone"
