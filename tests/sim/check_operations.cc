@@ -123,7 +123,7 @@ void OperationChecker::now_and_then(World& world) {
       const auto& volumes = copiers_.disk(host).volumes;
       const auto data = volumes.find(data_of(service.substr(0, service.find('_'))));
       const bool restored = data != volumes.end() && calls_.restores.is_restored(data->second);
-      expect(world, "images that match their data", !task->image.ends_with(restored ? "2" : "1"),
+      expect(world, "images that match their data", !has_tag(task->image, restored ? "2" : "1"),
              [&] {
                return runs() + " with " + task->image + ", and the data there is " +
                       (restored ? "" : "not ") + "the snapshot's";

@@ -19,9 +19,12 @@ class FakeCalls;
   return {StorageItem::Kind::kVolume, project + "_data"};
 }
 
-/// `image` has a tag of one digit, of which this makes its digest.
+/// All tags have one digest, so that no run waits for a standby to confirm another image.
 [[nodiscard]] inline std::string with_digest(const std::string& image) {
-  return image + "@sha256:" + std::string(64, image.back());
+  return image + "@sha256:" + std::string(64, 'a');
+}
+[[nodiscard]] inline bool has_tag(const std::string& image, const std::string& tag) {
+  return image.find(":" + tag + "@") != std::string::npos;
 }
 
 /// Each host's steps of a restore, as snapshots/restic/restore_steps takes them. It plans and fits

@@ -456,7 +456,7 @@ bool ProjectScene::has_restored_standby(const std::string& project) const {
 bool ProjectScene::runs_images(const std::string& project, const std::string& tag) const {
   const auto host = runs_on(project);
   return host && std::ranges::all_of(world.host(*host).engine().running(), [&](const auto* task) {
-           return !task->slot.service.starts_with(project) || task->image.ends_with(tag);
+           return !task->slot.service.starts_with(project) || has_tag(task->image, tag);
          });
 }
 
