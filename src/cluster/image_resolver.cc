@@ -22,11 +22,17 @@ class ImageResolver::Resolution {
         finished_(std::move(finished)),
         lookups_(loop, cluster, query_.name),
         begun_(read_now().mono),
-        budget_(loop, [this] { out_of_time(); }) {}
+        budget_(loop, [this] { out_of_time(); }),
+        later_(loop, [this] { start(); }) {}
 
   /// `finished` may destroy this, also from inside this call.
   void start() {
+    constexpr Duration kEngineAnswers = std::chrono::seconds(10);
     roster_ = cluster_.nodes();
+    // An agent that has just started has not heard from Docker yet, and would overlook its images.
+    const auto unheard = [](const NodeEntry& node) { return node.self && !node.info; };
+    if (std::ranges::any_of(roster_, unheard) && read_now().mono - begun_ < kEngineAnswers)
+      return later_.start(std::chrono::milliseconds(20));
     for (const NodeEntry& node : roster_)
       if (node.view.liveness == Liveness::kAlive && node.view.engine.up &&
           (!node.self || !cluster_.engine_socket().empty()))
@@ -259,6 +265,7 @@ class ImageResolver::Resolution {
   ImageLookups lookups_;
   Instant begun_;
   Timer budget_;
+  Timer later_;
   std::vector<NodeEntry> roster_;
   std::vector<const NodeEntry*> hosts_;  ///< whose engines can be asked; this one first
   size_t open_ = 0;                      ///< unanswered questions

@@ -2,6 +2,7 @@
 
 #include "../engine/image_engine.h"
 #include "cluster/hub_answers.h"
+#include "io/timer.h"
 #include "server_fixture.h"
 
 namespace kith::test {
@@ -78,6 +79,19 @@ TEST_CASE(
   CHECK(t.own.count("/distribution") == 0);
   t.update(Hosts::spec());
   CHECK(t.bench.ask("GET", "/services/web").body.find("KithImage") == std::string::npos);
+}
+
+TEST_CASE("images: right after the agent's start, a create waits for this host's Docker") {
+  Hosts t;
+  t.own.images = {built('1')};
+  NodeEntry& self = t.bench.cluster.node(0);
+  const NodeEntry heard = self;
+  self.info.reset();
+  self.view.engine.up = false;
+  Timer docker_answers(t.bench.loop, [&] { self = heard; });
+  docker_answers.start(std::chrono::milliseconds(100));
+  t.create();
+  CHECK(t.runs(built('1')));
 }
 
 TEST_CASE("images: without a local image, the registry precedes the other hosts") {
