@@ -3,6 +3,7 @@
 #include <future>
 #include <map>
 #include <thread>
+#include <type_traits>
 #include <utility>
 
 #include "../io/fixture.h"
@@ -18,6 +19,15 @@ struct ScriptedAgent {
   std::string last_target;
 
   Said run(std::vector<std::string> words) {
+    return serve([&](const std::string& socket) {
+      words.insert(words.begin(), {"--socket", socket});
+      return kith(std::move(words));
+    });
+  }
+
+  /// Answers while `use` runs, which gets the socket's path.
+  template <class Use>
+  std::invoke_result_t<Use, std::string> serve(const Use& use) {
     const TempDir dir;
     std::promise<Loop*> started;
     std::thread thread([&] {
@@ -40,11 +50,10 @@ struct ScriptedAgent {
       loop.run();
     });
     Loop* loop = started.get_future().get();
-    words.insert(words.begin(), {"--socket", dir.path("a")});
-    Said said = kith(std::move(words));
+    auto result = use(dir.path("a"));
     loop->post([loop] { loop->stop(); });
     thread.join();
-    return said;
+    return result;
   }
 };
 

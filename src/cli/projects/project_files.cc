@@ -66,11 +66,15 @@ std::vector<std::string> outdated_files(const AgentClient& agent, const ProjectF
   if (!check)
     return {"cannot tell whether the project files on this host are current: " +
             check.error().message + ". To deploy them as they are, add --force"};
+  // An edit that the primary has published since this command began no longer counts as one.
+  const FileTree latest =
+      cluster_files(agent, files.published.project).value_or(ClusterFiles{}).bundle.files;
   for (const std::string& path : changed) {
     const ProjectFile& theirs = file_at(files.published.files, path);
     const ProjectFile& own = file_at(files.bundle.files, path);
     // The copier may have updated it since this command read it.
     if (std::ranges::count(check->edited, path) != 0 || own.same_content(theirs) ||
+        own.same_content(file_at(latest, path)) ||
         root_above(files.published.roots(), path) == nullptr)
       continue;
     const bool edited = std::ranges::count(check->foreign, path) != 0;
