@@ -112,7 +112,7 @@ TEST_CASE_FIXTURE(Projects, "project names: move tells the project from the host
   CHECK(moves({"move", "--stack", "blog", "nas"}).starts_with("name=blog&to=nas"));
   CHECK(moves({"move", "-p", "blog", "nas"}).starts_with("name=blog&to=nas"));
   CHECK(moves({"move", "--stack", "nas"}).starts_with("name=shop&to=nas"));
-  CHECK(error({"move", "--stack", "blog"}).c_str() == Contains("name the host too"));
+  CHECK(error({"move", "--stack", "blog"}).c_str() == Contains("name the host after"));
   CHECK(error({"move", "blog", "nas"}).c_str() == Contains("`kith move --stack blog nas`"));
 }
 

@@ -65,7 +65,8 @@ def the_commands_of_the_page_work(lab):
     for _ in (nuc, pi):
         page.run(page.take("Make a cluster").rstrip() + f" <<< {invitation}")
     assert "Hello from Compose" in page.run(page.take("Protect the project"), typed="y")
-    assert "site is protected" in page.run(page.take("Rehearse"))
+    rehearsal = page.run(page.take("Rehearse"))
+    assert re.search(r"^  site +up +protected +nas +nuc ", rehearsal, re.M), rehearsal
 
     wait_protected(nuc, "site")
     nas.power_off()
