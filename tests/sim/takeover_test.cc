@@ -1,6 +1,8 @@
 // When a standby takes over, and with which writes: docs/design/failover.md.
 
+#include "base/json.h"
 #include "copied.h"
+#include "projects/lifecycle.h"
 
 namespace kith::sim {
 namespace {
@@ -183,6 +185,42 @@ TEST_CASE("sim: a standby from before a replacement takes over only at a user's 
       at.comes_to(old ? at.second : at.first, 45s);
       CHECK(replaced.within(at.data(at.where().front())) == !old);
     }
+}
+
+TEST_CASE("sim: a standby that has copied a replacement before the start may have half of it") {
+  for (const bool copied_again : {false, true}) {
+    CAPTURE(copied_again);
+    Copied at(937, 3, "quorum");
+    const auto set_spec = [&](const Json& spec) {
+      const Node& node = at.world.host(at.first).node();
+      const uint64_t index = index_of(node.documents(), service_key("quorum"));
+      const std::string id = node.catalog().services().at("quorum")->id;
+      REQUIRE(at.world.ask(at.first, UpdateService{id, index, dump(spec)}).result);
+    };
+    Json spec = Json::parse(people::copied_spec("quorum", 2));
+    // Only a protected project keeps its standby while it is stopped.
+    spec["Labels"]["com.docker.stack.namespace"] = "shop";
+    spec["Labels"]["io.kith.protected"] = R"({"member":true,"added":{}})";
+    set_spec(spec);
+    at.world.run_for(30s);
+    mark_stopped(spec, std::nullopt);
+    set_spec(spec);
+    at.world.run_for(30s);
+    REQUIRE(at.where().empty());
+    at.copiers.replace(at.first, at.item);
+    at.world.run_for(5s);
+    at.copiers.blocked = !copied_again;
+    mark_started(spec);
+    set_spec(spec);
+    at.comes_to(at.first);
+    at.world.run_for(3s);
+    at.world.host(at.first).crash();
+    at.copiers.blocked = false;
+    at.world.run_for(70s);
+    CHECK(at.where() == (copied_again ? std::vector{at.second} : std::vector<size_t>{}));
+    at.reboot(at.first);
+    at.comes_to(copied_again ? at.second : at.first, 45s);
+  }
 }
 
 TEST_CASE("sim: a small replacement suspends the failover for one round") {

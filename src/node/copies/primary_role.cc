@@ -81,7 +81,7 @@ void PrimaryRole::update(const CopySet& set, const CopierFacts& facts, const Tas
   idle_since_ = tasks.writes ? kNever : std::min(idle_since_, ctx_.now.mono);
   // Once it is fenced it sends and writes nothing, so its standbys stay as they are.
   const bool fenced = set.relieved && !set.heir.none();
-  watch_content(set, facts);
+  watch_content(set, facts, tasks);
   if (!fenced)
     for (auto& [node, standby] : standbys_) follow_link(set, node, facts, standby);
   listen_for_rivals(set, tasks);
@@ -90,7 +90,12 @@ void PrimaryRole::update(const CopySet& set, const CopierFacts& facts, const Tas
 }
 
 /// A failover to the content from before would undo what the owner has done, however short the lag.
-void PrimaryRole::watch_content(const CopySet& set, const CopierFacts& facts) {
+void PrimaryRole::watch_content(const CopySet& set, const CopierFacts& facts, const Tasks& tasks) {
+  // A round from before the start may have caught the owner half way through an archive.
+  if (tasks.writes && std::exchange(replaced_while_idle_, false)) {
+    edits_ended_ = ctx_.now.mono;
+    for (auto& [node, standby] : standbys_) standby.state = StandbyState::kCopying;
+  }
   for (const StorageItem& item : set.items) {
     const auto copy = facts.copies.find(item);
     if (copy == facts.copies.end()) continue;
@@ -98,6 +103,7 @@ void PrimaryRole::watch_content(const CopySet& set, const CopierFacts& facts) {
     if (std::exchange(contents_.try_emplace(item, content).first->second, content) == content)
       continue;
     content_since_ = ctx_.now.mono;
+    replaced_while_idle_ = !tasks.writes;
     for (auto& [node, standby] : standbys_) standby.state = StandbyState::kCopying;
   }
 }
@@ -116,7 +122,7 @@ void PrimaryRole::follow_link(const CopySet& set, const NodeId& node, const Copi
   const CopyLink* link = link_to(facts, set, node);
   standby.as_at_boot = standby.as_at_boot && !has_run_ && !facts.up;
   // The first round with new content may have begun before this agent learnt of it.
-  const bool measured = link != nullptr && link->current_at != Instant::min() &&
+  const bool measured = link != nullptr && link->current_at > edits_ended_ &&
                         (link->current_at > content_since_ || has_content(set, node));
   if (measured) standby.current_at = link->current_at;
   standby.greeted = standby.greeted || (link != nullptr && link->greeted);

@@ -61,7 +61,7 @@ class PrimaryRole {
   };
 
   [[nodiscard]] bool runs_tasks(const NodeId& node, bool active) const;
-  void watch_content(const CopySet& set, const CopierFacts& facts);
+  void watch_content(const CopySet& set, const CopierFacts& facts, const Tasks& tasks);
   [[nodiscard]] bool has_content(const CopySet& set, const NodeId& node) const;
   void follow_link(const CopySet& set, const NodeId& node, const CopierFacts& facts,
                    Standby& standby) const;
@@ -76,6 +76,8 @@ class PrimaryRole {
   std::map<NodeId, Instant> replaced_;        ///< when: they are not chosen again soon
   std::map<StorageItem, uint64_t> contents_;  ///< tells each item's content from earlier ones
   Instant content_since_ = Instant::min();    ///< when it learnt that the owner has replaced one
+  bool replaced_while_idle_ = false;          ///< and no task has started since
+  Instant edits_ended_ = Instant::min();      ///< when the first task started on such content
   bool heard_;
   NodeId source_;
   Instant idle_since_ = kNever;
