@@ -227,3 +227,14 @@ def an_adopted_anonymous_volume_outlives_its_service_and_the_old_container(lab):
     wait_for(lambda: "h2" in first.ready_nodes(), 30, "it is back")
     done = on_host(first, 'kith deploy -f "$1" shop', file)
     assert done.returncode == 0 and first.cli("exec", "shop_db.1", "cat", "/data/rows") == "years\n", done
+
+
+@case(hosts=1, needs=(versions.compose,), seconds=120)
+def the_file_of_another_folder_does_not_replace_a_project(lab):
+    text = f"services:\n  db:\n    image: {lab.image}\n    volumes: [./data:/data]\n    stop_grace_period: 1s\n"
+    project = Project(lab[0], text)
+    project.compose("up", "-d")
+    put(lab[0], file := f"{os.path.dirname(project.folder)}/wiki/compose.yaml", text)
+    done = on_host(lab[0], 'kith deploy --adopt -f "$1" shop', file)
+    assert done.returncode == 1 and f"Run this command in {project.folder}" in done.stderr, done
+    assert project.old_containers()["shop-db-1"][0] and not lab[0].services()

@@ -68,6 +68,24 @@ std::string project_filter(const std::string& name) {
          percent_encode(dump({{"label", Json::array({kProjectLabel + ("=" + name)})}}));
 }
 
+/// The folder of another Compose file, if the container writes to data there that `stack` lacks.
+std::string folder_left_behind(const Json& container, const compose::Stack& stack) {
+  const std::string folder =
+      text_of(&field(container, {"Config", "Labels", "com.docker.compose.project.working_dir"}));
+  if (std::error_code missing; !std::filesystem::is_directory(folder, missing) ||
+                               std::filesystem::equivalent(folder, stack.directory, missing))
+    return {};
+  std::set<std::string> kept;
+  for (const compose::StackService& service : stack.services)
+    for (const Json& mount : field(service.spec, {"TaskTemplate", "ContainerSpec", "Mounts"}))
+      kept.insert(text_at(mount, "Source"));
+  for (const Json& mount : field(container, {"Mounts"}))
+    if (const std::string source = text_at(mount, "Source");
+        field(mount, {"RW"}) == true && source.starts_with(folder + "/") && !kept.contains(source))
+      return folder;
+  return {};
+}
+
 }  // namespace
 
 std::string namesake_folder(const AgentClient& agent, const compose::Stack& stack) {
@@ -139,6 +157,12 @@ Result<ComposeProject> ComposeProject::find(const AgentClient& agent, const comp
       project.obstacles_.push_back(
           "container " + container.name +
           " is deleted when it stops, so it could not be started again; stop it yourself");
+  for (const Container& container : project.containers_)
+    if (const std::string folder = folder_left_behind(container.inspected, stack);
+        container.runs() && !folder.empty())
+      project.obstacles_.push_back("container " + container.name + " has its data in " + folder +
+                                   ", which the Compose file in " + stack.directory +
+                                   " does not mount. Run this command in " + folder);
   return project;
 }
 
