@@ -212,7 +212,7 @@ Next advance(const CancelMove& /*step*/, Turn& turn) {
     return HandOver{set->transfer->slot, set->primary};
   }
   if (arrived)
-    return Fail{"what has reached " + order.to_name + " stays there",
+    return Fail{"its services that have reached " + order.to_name + " keep running there",
                 Operation::State::kInterrupted};
   return Done{};
 }
