@@ -50,7 +50,7 @@ void OperationCalls::run(const OperationCall& call) {
   const auto* probe = std::get_if<op::ProbePort>(&action);
   if (probe == nullptr) return work(call);
   running_[call.id].probe = std::make_shared<PortProbe>(
-      loop_, drill_endpoint(probe->port, probe->host, view_of(cluster_)), probe->port.before,
+      loop_, drill_endpoint(probe->port, probe->host, cluster_view(cluster_)), probe->port.before,
       [this, id = call.id](PortAnswer got) { answer(id, std::to_string(static_cast<int>(got))); });
 }
 

@@ -18,7 +18,7 @@ Operations operations_of(const Cluster& cluster) {
                           cluster.data(DataKind::kConfig), std::move(reachable), read_now().wall);
 }
 
-ClusterView view_of(Cluster& cluster) {
+ClusterView cluster_view(Cluster& cluster) {
   ClusterView out{.self = cluster.self(),
                   .now = read_now(),
                   .nodes = cluster.nodes(),
@@ -39,7 +39,7 @@ ClusterView view_of(Cluster& cluster) {
 void refresh_evidence(Cluster& cluster, std::function<void()> done, Duration age) {
   if (cluster.storage() == nullptr || cluster.storage()->copies().plan().copy_sets.empty())
     return done();
-  const std::set<NodeId> hosts = checked_hosts(view_of(cluster));
+  const std::set<NodeId> hosts = checked_hosts(cluster_view(cluster));
   cluster.storage()->evidence().refresh(hosts, age, std::move(done));
 }
 

@@ -11,7 +11,7 @@ namespace kith {
 
 [[nodiscard]] Operations operations_of(const Cluster& cluster);
 /// With the evidence at hand.
-[[nodiscard]] ClusterView view_of(Cluster& cluster);
+[[nodiscard]] ClusterView cluster_view(Cluster& cluster);
 
 /// Asks the primaries and standbys, unless that was done within `age`. See HostEvidence::refresh.
 void refresh_evidence(Cluster& cluster, std::function<void()> done,

@@ -201,7 +201,7 @@ TEST_CASE_FIXTURE(Drilled, "drill: its record is read back, and fails while its 
                       [&](const Result<std::string>& done) { stored = done.has_value(); });
   REQUIRE(loop.run_until([&] { return stored; }, 10s));
   CHECK(stored_drills(cluster.data(DataKind::kConfig)).at("blog") == record);
-  CHECK(drill_json(record, view_of(cluster))["summary"] ==
+  CHECK(drill_json(record, cluster_view(cluster))["summary"] ==
         "Failed: nas went down during the drill");
 }
 

@@ -81,7 +81,7 @@ std::vector<Fault> current_faults(Cluster& cluster, Audience audience, WallTime 
   }
   std::vector<Symptom> others = unattended_symptoms(cluster, now);
   others.insert(others.end(), probed.begin(), probed.end());
-  const ClusterView view = view_of(cluster);
+  const ClusterView view = cluster_view(cluster);
   add_spec_symptoms(view, seen.services, others);
   std::ranges::move(project_symptoms(view), std::back_inserter(others));
   add_clock_skew(seen.status, others);

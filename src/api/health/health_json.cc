@@ -17,7 +17,7 @@ std::string health_json(Cluster& cluster, bool survival, WallTime now) {
   if (cluster.storage() != nullptr) placement.emplace(cluster.storage()->placement());
   auto services = service_health(cluster.services(), cluster.tasks(), cluster.nodes(),
                                  placement ? &*placement : nullptr, now);
-  if (survival && placement) add_survival(services, checked_forecasts(view_of(cluster)));
+  if (survival && placement) add_survival(services, checked_forecasts(cluster_view(cluster)));
   JsonList out;
   for (const ServiceHealth& service : services) out.add(to_json(service));
   return out.finish();

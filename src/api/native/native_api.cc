@@ -172,7 +172,7 @@ void NativeApi::metrics(const Call& call) {
   if (cluster_.storage() != nullptr && read_now().mono >= forecasts_until_) {
     refresh_evidence(
         cluster_, [] {}, kEvidenceLasts);  // for the next scrape
-    forecasts_ = checked_forecasts(view_of(cluster_));
+    forecasts_ = checked_forecasts(cluster_view(cluster_));
     forecasts_until_ = read_now().mono + kForecastAge;
   }
   const WallTime now = read_now().wall;

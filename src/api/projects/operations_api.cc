@@ -34,7 +34,7 @@ struct OperationsApi::PortTrial {
 
 void OperationsApi::list(const ExchangePtr& exchange) const {
   const std::string project = operation_parameter(exchange, "project");
-  const ClusterView view = view_of(cluster_);
+  const ClusterView view = cluster_view(cluster_);
   std::map<std::string, std::string> progress = cluster_.status().operations;
   JsonList out;
   for (const Operation& one : view.operations.all) {
@@ -127,7 +127,7 @@ void OperationsApi::drill(const ExchangePtr& exchange) {
 }
 
 void OperationsApi::try_drill(const ExchangePtr& exchange) {
-  const ClusterView view = view_of(cluster_);
+  const ClusterView view = cluster_view(cluster_);
   const Project project = project_named(view, operation_parameter(exchange, "name"));
   if (const auto& last = project.last_drill; last && drill_runs(*last, view))
     return last->home == view.self ? exchange->send_json(200, dump(drill_json(*last, view)))
@@ -153,7 +153,7 @@ void OperationsApi::try_drill(const ExchangePtr& exchange) {
 }
 
 void OperationsApi::begin_drill(const ExchangePtr& exchange, Operation drill) {
-  if (const Status open = check_drill_ports(drill, view_of(cluster_)); !open)
+  if (const Status open = check_drill_ports(drill, cluster_view(cluster_)); !open)
     return refuse_operation(exchange, open.error());
   cluster_.begin_operations({std::move(drill)},
                             guard_([this, exchange](const Result<std::string>& id) {
@@ -162,14 +162,14 @@ void OperationsApi::begin_drill(const ExchangePtr& exchange, Operation drill) {
 }
 
 void OperationsApi::last_drill(const ExchangePtr& exchange) const {
-  const ClusterView view = view_of(cluster_);
+  const ClusterView view = cluster_view(cluster_);
   const auto last = project_named(view, operation_parameter(exchange, "name")).last_drill;
   exchange->send_json(200, dump(last ? drill_json(*last, view) : Json()));
 }
 
 void OperationsApi::places(const ExchangePtr& exchange) const {
   if (cluster_.storage() == nullptr) return exchange->send_error(404, "page not found");
-  const ClusterView view = view_of(cluster_);
+  const ClusterView view = cluster_view(cluster_);
   const std::string name = operation_parameter(exchange, "to");
   const auto to = find_node(view.nodes, name.empty() ? view.self.docker_id() : name);
   if (!to) return exchange->send_error(to.error().status, to.error().message);

@@ -14,7 +14,7 @@
 namespace kith {
 
 Json projects_json(Cluster& cluster) {
-  const ClusterView view = view_of(cluster);
+  const ClusterView view = cluster_view(cluster);
   const bool voters_ready = std::ranges::none_of(view.nodes, [](const NodeEntry& node) {
     return node.view.liveness == Liveness::kAlive && node.info && node.info->silent_voter;
   });
@@ -49,7 +49,7 @@ Answer<ProtectionPlan> read_protection_plan(const std::string& body, Cluster& cl
     for (const auto& [item, bytes] : sizes->items())
       if (bytes.is_number_integer())
         measured[item] = std::clamp<int64_t>(bytes.get<int64_t>(), 0, int64_t{1} << 50);
-  const ClusterView view = view_of(cluster);
+  const ClusterView view = cluster_view(cluster);
   ProtectionPlan plan(text_of(member(*posted, "name")), *setting, std::move(measured), view);
   const Protection assumed = plan.assumed_setting();
   for (const Json& one : *specs) {

@@ -155,7 +155,7 @@ void StorageApi::plan_protection(const ExchangePtr& exchange) {
     survey(read->question(cluster_.storage()->items_of(read->specs())),
            [this, exchange, draft = *read](const Survey::Outcome& outcome) mutable {
              const auto services = cluster_.storage()->preview(draft.specs(), outcome.answers);
-             const auto answer = services ? draft.answer(view_of(cluster_), outcome, *services)
+             const auto answer = services ? draft.answer(cluster_view(cluster_), outcome, *services)
                                           : fail(services.error());
              if (!answer)
                return exchange->send_error(to_api_error(answer.error()).status,
