@@ -98,8 +98,9 @@ def an_adoption_and_an_ejection_end_without_their_command(lab):
     lab.wait_running("book_web", 1, 120)
     kill_command(adoption.command)
     wait_for(lambda: "protect on h1: waiting for its services" in status(other), 30, "status shows the step", every=0.5)
-    refusal = book.run(other, "kith drill -p book", 1)
-    assert "the adoption of book is under way on h1: waiting for its services" in refusal, refusal
+    drill = suggestions.attempt(other, "kith drill -p book")  # the project's folder may not be there yet
+    refusal = drill.output
+    assert drill.status == 1 and "the adoption of book is under way on h1: waiting for its services" in refusal, drill
     home.run("rm", GATE)
     assert "has finished" in suggestions.follow(other, refusal, "kith operation follow")
     check_runs_once(book, home, "kith", "adopted")
