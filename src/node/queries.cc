@@ -263,6 +263,8 @@ StatusReport status(const Context& ctx, const Peers& peers, Now now) {
 std::vector<NodeEntry> nodes(const Context& ctx, Now now) {
   std::vector<NodeEntry> out;
   std::vector<NodeView> views = ctx.work.nodes();
+  // A removal is acknowledged before the next reconcile pass.
+  std::erase_if(views, [&](const auto& view) { return !ctx.catalog.roster().contains(view.id); });
   if (!ctx.catalog.roster().contains(ctx.self())) {  // not enrolled yet: here all the same
     RosterDoc doc;
     doc.node = ctx.self();
