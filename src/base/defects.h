@@ -47,6 +47,7 @@ enum class Defect : uint8_t {
   kForecastIgnoresVoters,  ///< the forecast takes a majority of the voters for granted
   kUninformedVotersCount,  ///< a voter that cannot store which copy is the newest counts like any
   kActsBeforeStoring,      ///< an operation acts on a step before its record is on disk
+  kFreshContainerIgnored,  ///< a round is taken before the agent has recorded a new container
 
   // Of leases: tests/models finds these.
   kLeaseTimedFromReply,        ///< it begins when the majority has answered

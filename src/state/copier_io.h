@@ -13,6 +13,13 @@
 
 namespace kith {
 
+/// Items of a unit that have their own rounds.
+struct LinkPart {
+  std::vector<StorageItem> items;
+  bool joining = false;  ///< its first copy does not count as the link's lag
+  bool operator==(const LinkPart&) const = default;
+};
+
 /// A primary's link to one other host.
 struct SendOrder {
   std::vector<StorageItem> items;
@@ -29,6 +36,8 @@ struct SendOrder {
   bool idle = false;
   bool frozen = false;  ///< their lease has lapsed; like any change, this starts a round at once
   Duration max_lag{};   ///< beyond this the standby does not take over; zero: no limit
+  /// Only of a unit, whose writers are all containers that mount an item.
+  std::vector<LinkPart> parts = {};
   bool operator==(const SendOrder&) const = default;
 };
 
@@ -40,6 +49,7 @@ struct ReceiveOrder {
   std::string from_name = {};
   bool project = false;  ///< the items are a protected project's
   std::string own_name = {};
+  std::vector<LinkPart> parts = {};
   bool operator==(const ReceiveOrder&) const = default;
 };
 

@@ -105,9 +105,10 @@ KITH_JSON(PublishedCopy, copy, since, standbys, stopping, unheard, stale, sent_a
 KITH_JSON(AloneStart, decisions, ended)
 KITH_JSON(CopiesDoc, node, name, port, copies, kept, troubles, files, ignored, alone, lost_branches)
 KITH_JSON(TransferDoc, slot, service_id, from, to, mode, items, decisions, moves, refused)
+KITH_JSON(LinkPart, items, joining)
 KITH_JSON(SendOrder, items, to, address, services, interval, hand_over, verify, idle, frozen,
-          max_lag)
-KITH_JSON(ReceiveOrder, items, from, note_every, from_name, project, own_name)
+          max_lag, parts)
+KITH_JSON(ReceiveOrder, items, from, note_every, from_name, project, own_name, parts)
 KITH_JSON(CopyOrders, sends, receives)
 KITH_JSON(CopyJob, id, kind, items, rank, round, winner, kept, host)
 KITH_JSON(CopyLink, items, peer, sends, greeted, current_at, caught_up, total_bytes, read_bytes,

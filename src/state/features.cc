@@ -11,6 +11,7 @@
 #include "state/daily_labels.h"
 #include "state/engine_options.h"
 #include "state/image_pin.h"
+#include "state/in_place.h"
 #include "state/json_read.h"
 #include "state/lease_label.h"
 #include "state/mesh_record.h"
@@ -120,6 +121,8 @@ constexpr std::array kFeatures = {
     Feature{kAnonymousCopiesFeature, "service/",
             [](const Value& doc) { return doc["storage"]["anonymous"].present(); }},
     Feature{kProjectsFeature, "service/", is_protected},
+    Feature{kInPlaceFeature, "service/",
+            [](const Value& doc) { return doc["spec"]["Labels"][kInPlaceLabel].present(); }},
     Feature{kNetworkFeature, "service/", sets_network_options},
     Feature{kNetworkFeature, kNetworkPrefix, [](const Value& doc) { return doc["lan"].present(); }},
     Feature{"failover-change", "service/", changes_policy},

@@ -30,6 +30,10 @@ struct HostFacts {
   std::map<std::string, Network> networks = {};  ///< by name
   std::vector<Listener> listeners = {};          ///< IPv4
   std::string nftables_fault = {};
+  // Of protection in place.
+  bool gate_proven = false;
+  std::string gate_fault = {};
+  std::set<std::string> served = {};  ///< projects whose containers here belong to a unit
 };
 
 }  // namespace kith

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "base/defects.h"
+#include "state/in_place.h"
 
 namespace kith {
 
@@ -37,6 +38,7 @@ bool rewind_to(Copy& own, const Hash128& found, const Lineage& source) {
 }
 
 bool promotable(const Copies& copies, std::span<const StorageItem> items) {
+  const bool in_parts = std::ranges::any_of(items, is_definition);
   const Copy* first = nullptr;
   for (const StorageItem& item : items) {
     const auto at = copies.find(item);
@@ -46,7 +48,7 @@ bool promotable(const Copies& copies, std::span<const StorageItem> items) {
     if (first == nullptr) first = &copy;
     const bool primary = copy.role == CopyRole::kPrimary;
     if (!copy.whole() || primary != (first->role == CopyRole::kPrimary) ||
-        (!primary && copy.round != first->round))
+        (!primary && !in_parts && copy.round != first->round))
       return false;
   }
   return !items.empty();

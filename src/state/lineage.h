@@ -152,7 +152,7 @@ struct IgnoredData {
 /// closes it. `found`: the digest of its files as they are now. False: it must be set aside.
 [[nodiscard]] bool rewind_to(Copy& own, const Hash128& found, const Lineage& source);
 
-/// Whether these copies are whole, and of one instant.
+/// Whether these copies are whole, and of one instant. Each part of a unit has its own instant.
 [[nodiscard]] bool promotable(const Copies& copies, std::span<const StorageItem> items);
 
 /// Makes it the primary. A copy that was none begins a branch, and one without a history begins

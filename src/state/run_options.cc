@@ -231,7 +231,7 @@ Status read_docker_socket(const std::string& value, RunOptions& out) {
   return {};
 }
 
-constexpr std::array<Known, 40> kKnown = {{{"container-name", nullptr},
+constexpr std::array<Known, 41> kKnown = {{{"container-name", nullptr},
                                            {"floating-ip", nullptr},
                                            {"links", nullptr},
                                            {"one-off", nullptr},
@@ -243,6 +243,7 @@ constexpr std::array<Known, 40> kKnown = {{{"container-name", nullptr},
                                            {"lease", nullptr},
                                            {"volume-copies", nullptr},
                                            {"protected", nullptr},
+                                           {"in-place", nullptr},
                                            {"volume-interval", nullptr},
                                            {"volume-binds", nullptr},
                                            {"volume-delay", nullptr},

@@ -129,6 +129,7 @@ struct StorageNeed {
   bool operator==(const StorageNeed&) const = default;
 };
 
+struct HostUnit;
 /// What the labels `io.kith.volume-*` ask for.
 struct CopyPolicy {
   uint32_t count = 1;  ///< with the primary
@@ -139,6 +140,7 @@ struct CopyPolicy {
   std::vector<StorageItem> binds = {};
   std::string project = {};  ///< the protected stack whose data it runs and fails over with
   std::string standby = {};  ///< the name of the preferred host
+  std::shared_ptr<const HostUnit> unit = {};  ///< null unless it is protected in place
 };
 
 struct StorageNeeds {
@@ -146,7 +148,8 @@ struct StorageNeeds {
   std::vector<StorageNeed> previous;  ///< what only the spec before an update has
   std::vector<std::string> partners;  ///< services whose namespaces its containers join
   CopyPolicy copies = {};
-  /// The listed anonymous volumes. Hosts do not report them: only their copies place a slot.
+  /// The listed anonymous volumes, or the items of a unit. Hosts do not report them: only their
+  /// copies place a slot.
   std::vector<StorageNeed> anonymous = {};
   [[nodiscard]] bool empty() const {
     return items.empty() && previous.empty() && partners.empty() && anonymous.empty() &&

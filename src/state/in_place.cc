@@ -1,0 +1,153 @@
+#include "state/in_place.h"
+
+#include <algorithm>
+#include <cctype>
+
+#include "base/defects.h"
+#include "state/host_paths.h"
+#include "state/in_place_json.h"
+
+namespace kith {
+namespace {
+
+constexpr std::string_view kUnitPrefix = "host-";
+
+/// `host-nas.blog`
+std::string definition_name(const StorageItem& item) {
+  return item.name.substr(item.name.rfind('/') + 1);
+}
+
+}  // namespace
+
+KITH_JSON(UnitProject, folder, containers, ports, items, files, images, writes_share, runs,
+          starting, trouble)
+KITH_JSON(HostUnit, name, origin, all, stay, chosen, skipped, excluded, accepted, projects, behind,
+          shares, joining, task, restore)
+KITH_JSON(Clearance, serial, peers, items)
+
+ImagePin UnitImage::pin() const {
+  return {.name = name, .key = key, .id = id, .built = true, .size = size};
+}
+
+ImagePin UnitImage::lasting_pin() const {
+  ImagePin out = pin();
+  out.digest = digest;
+  out.built = digest.empty();
+  return out;
+}
+
+std::vector<ImagePin> unit_pins(const std::map<std::string, std::string>& labels) {
+  const HostUnit unit = host_unit_in(labels).value_or(HostUnit{});
+  std::vector<ImagePin> out;
+  for (const auto& [name, project] : unit.projects)
+    for (const UnitImage& image : project.images)
+      if (std::ranges::count(out, image.key, &ImagePin::key) == 0)
+        out.push_back(image.lasting_pin());
+  return out;
+}
+
+bool lies_in(const StorageItem& inner, const StorageItem& outer) {
+  return inner.kind == outer.kind && path_within(inner.name, outer.name);
+}
+
+std::vector<StorageItem> outermost(const std::set<StorageItem>& items) {
+  std::vector<StorageItem> out;
+  for (const StorageItem& item : items)
+    if (std::ranges::none_of(out, [&](const StorageItem& one) { return lies_in(item, one); }))
+      out.push_back(item);
+  return out;
+}
+
+StorageItem HostUnit::definition(const std::string& project) const {
+  return {StorageItem::Kind::kPath, kDefinitionsLink + ("/" + name) + "." + project};
+}
+
+std::vector<StorageItem> HostUnit::items() const {
+  std::set<StorageItem> named;
+  for (const auto& [key, project] : projects) {
+    named.insert(definition(key));
+    named.insert(project.items.begin(), project.items.end());
+    named.insert(project.files.begin(), project.files.end());
+  }
+  return outermost(named);
+}
+
+std::vector<std::vector<StorageItem>> HostUnit::parts() const {
+  const std::vector<StorageItem> copied = items();
+  // What only Compose reads keeps the number 0, and is a part of its own.
+  std::vector<size_t> part_of(copied.size());
+  size_t number = 0;
+  for (const auto& [key, project] : projects) {
+    ++number;
+    std::set<StorageItem> own = project.items;
+    own.insert(definition(key));
+    for (size_t i = 0; i < copied.size(); ++i) {
+      if (std::ranges::none_of(own, [&](const auto& one) { return lies_in(one, copied[i]); }))
+        continue;
+      if (const size_t other = part_of[i]; other != 0) std::ranges::replace(part_of, other, number);
+      part_of[i] = number;
+    }
+  }
+  std::vector<std::vector<StorageItem>> out(number + 1);
+  for (size_t i = 0; i < copied.size(); ++i) out[part_of[i]].push_back(copied[i]);
+  std::erase(out, std::vector<StorageItem>{});
+  return out;
+}
+
+std::string unit_name_of(std::string_view host) {
+  constexpr size_t kMost = 40;
+  std::string out(kUnitPrefix);
+  for (const char c : host.substr(0, kMost))
+    out += std::isalnum(static_cast<unsigned char>(c)) != 0 ? c : '-';
+  return out;
+}
+
+bool is_unit_project_name(std::string_view name) {
+  constexpr size_t kMost = 128;
+  return !name.empty() && name.size() <= kMost && std::ranges::all_of(name, [](unsigned char c) {
+    return std::isalnum(c) != 0 || c == '_' || c == '-' || c == '.';
+  });
+}
+
+std::string to_json(const HostUnit& unit) {
+  return json_text(unit);
+}
+
+std::optional<HostUnit> host_unit_in(const std::map<std::string, std::string>& labels) {
+  const auto label = labels.find(kInPlaceLabel);
+  if (label == labels.end()) return std::nullopt;
+  auto unit = from_json_text<HostUnit>(label->second, "a protected host");
+  if (!unit || !unit->name.starts_with(kUnitPrefix) ||
+      unit_name_of(unit->name.substr(kUnitPrefix.size())) != unit->name ||
+      !std::ranges::all_of(unit->projects,
+                           [](const auto& one) { return is_unit_project_name(one.first); }))
+    return std::nullopt;
+  return std::move(*unit);
+}
+
+UnitFiles UnitFiles::of(const StorageItem& definition) {
+  const std::string name = definition_name(definition);
+  return UnitFiles(name.substr(0, name.find('.')));
+}
+
+std::string UnitFiles::clearance(const StorageItem& definition) const {
+  return top + "/cleared." + definition_name(definition);
+}
+
+bool Clearance::allows(const NodeId& peer, const std::vector<StorageItem>& carried,
+                       bool fresh) const {
+  if (fresh && !defective(Defect::kFreshContainerIgnored)) return false;
+  return peers.contains(peer) && std::ranges::all_of(items, [&](const StorageItem& item) {
+           return std::ranges::any_of(carried, [&](const auto& one) { return lies_in(item, one); });
+         });
+}
+
+std::string to_json(const Clearance& clearance) {
+  return json_text(clearance);
+}
+
+Result<Clearance> clearance_from_json(std::string_view json) {
+  return from_json_text<Clearance>(json, "a definition's clearance");
+}
+
+}  // namespace kith
