@@ -26,7 +26,8 @@ class MovePlanner {
     const bool again = set_ != nullptr && set_->transfer && set_->transfer->to == wish_.to;
     if (again && !wish_.no_copy)
       binds.insert(binds.end(), set_->transfer->items.begin(), set_->transfer->items.end());
-    items_ = copied_items(hosts_, group_, binds, true);
+    items_ = set_ != nullptr && set_->policy.unit ? set_->items
+                                                  : copied_items(hosts_, group_, binds, true);
     from_ = source();
     // Asking again follows the move that is under way, unless that cannot go on.
     if (again && !wish_.no_copy && items_ == set_->transfer->items &&
@@ -206,7 +207,7 @@ class MovePlanner {
   }
 
   Planned transfer(TransferDoc::Mode mode) const {
-    if (items_.size() > kMaxCopiedItems)
+    if (items_.size() > kMaxCopiedItems && (set_ == nullptr || !set_->policy.unit))
       return refuse("it has " + std::to_string(items_.size()) +
                     " volumes and folders, and kith copies at most " +
                     std::to_string(kMaxCopiedItems));

@@ -11,6 +11,7 @@
 #include "base/size_text.h"
 #include "failover/policy.h"
 #include "failover/storage_rules.h"
+#include "state/in_place.h"
 
 namespace kith {
 namespace {
@@ -61,6 +62,7 @@ class CopyPlanner {
     for (const StorageUnit& unit : group_) set_.members.push_back({unit.doc().name, unit.slot, {}});
     find_unfit();
     find_primary();
+    drop_joining();
     find_alone();
     judge_transfer();
     set_.highest = highest_rank(view_, set_.all_items());
@@ -109,6 +111,22 @@ class CopyPlanner {
     return false;
   }
 
+  bool joins(const StorageItem& item) const {
+    return set_.policy.unit && set_.policy.unit->joining.contains(item);
+  }
+
+  /// The first copy of one project's new data must not keep a whole host from failing over.
+  void drop_joining() {
+    if (!primary_ ||
+        (hosts_.present(*primary_) && !set_.reached(set_.primary, Unfit::Stage::kGivenUp)))
+      return;
+    for (const auto& [node, state] : set_.record.standbys)
+      if (const auto host = hosts_.find(node))
+        std::erase_if(set_.items, [&](const StorageItem& item) {
+          return joins(item) && whole_standbys(hosts_[*host], {item}).empty();
+        });
+  }
+
   void find_transfer() {
     for (const TransferDoc* transfer : view_.transfers) {
       const auto is_moved = [&](const StorageUnit& unit) {
@@ -127,10 +145,13 @@ class CopyPlanner {
       const auto before = transfer.moves.find(count.first);
       return before != transfer.moves.end() && count.second <= before->second;
     };
+    std::vector<StorageItem> needed = copied_items(hosts_, group_, set_.items, true);
+    if (transfer.mode != TransferDoc::Mode::kCarry)
+      std::erase_if(needed, [&](const StorageItem& item) { return joins(item); });
     if (!transfer.refused.empty() ||
         std::ranges::none_of(move_counts(group_, transfer.slot), unmoved))
       set_.transfer.reset();
-    else if (!std::ranges::includes(transfer.items, copied_items(hosts_, group_, set_.items, true)))
+    else if (!std::ranges::includes(transfer.items, needed))
       overtake("its services have got other volumes meanwhile");
   }
 
@@ -216,6 +237,7 @@ class CopyPlanner {
     std::map<uint32_t, const PublishedCopy*> winners;
     std::map<uint32_t, const PublishedCopy*> losers;
     for (const StorageItem& item : set_.all_items()) {
+      if (joins(item)) continue;  // an earlier primary may still claim it
       const auto standing = [&](uint32_t host) {
         const Copy& copy = claim_of(host, item)->copy;
         return std::tuple(!handover_outdated(host, item), copy.rank.decisions, copy.rank.generation,
@@ -594,6 +616,16 @@ bool CopySet::has(const SlotKey& slot) const {
   return std::ranges::any_of(members, [&](const SlotKey& member) {
     return member.service == slot.service && (member.index == 0 || member.index == slot.index);
   });
+}
+
+std::vector<LinkPart> CopySet::parts() const {
+  std::vector<LinkPart> out;
+  if (!policy.unit) return out;
+  for (std::vector<StorageItem>& part : policy.unit->parts()) {
+    const bool joining = std::ranges::find_first_of(part, policy.unit->joining) != part.end();
+    if (std::ranges::includes(items, part)) out.push_back({std::move(part), joining});
+  }
+  return out;
 }
 
 SlotKey CopySet::slot() const {

@@ -59,7 +59,7 @@ std::vector<DataOwner> data_owners(const StorageView& view, const StoragePlan& p
   std::vector<DataOwner> out;
   for (const StorageView::Service& service : view.services) {
     const ServiceDoc& doc = *service.doc;
-    if (doc.spec.labels.contains(kOneOffLabel)) continue;
+    if (doc.spec.labels.contains(kOneOffLabel) || service.needs->copies.unit) continue;
     std::set<NodeId> hosts;
     for (const StorageView::Task& task : service.tasks) hosts.insert(task.node);
     if (const CopySet* set = plan.copy_set_of({doc.name, 1, {}});

@@ -8,6 +8,7 @@
 #include "failover/policy.h"
 #include "failover/storage_rules.h"
 #include "placement/eligibility.h"
+#include "state/in_place.h"
 
 namespace kith {
 namespace {
@@ -35,6 +36,9 @@ class StoragePlanner {
       if (set) plan_.copy_sets.push_back(*set);
       if (set && !set->host.none())
         plan_copied(group, *set);
+      else if (set && set->policy.unit)
+        follow(group.front(), hosts_.find(set->policy.unit->origin), rules, set->fault,
+               "its containers are there", Start::kAccepted);
       else if (std::ranges::any_of(group, &StorageUnit::pinned))
         plan_pinned(group, rules);
       else if (group.size() > 1)

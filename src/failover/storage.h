@@ -10,6 +10,7 @@
 
 #include "failover/reason.h"
 #include "placement/view.h"
+#include "state/copier_io.h"
 #include "state/copies.h"
 #include "state/records.h"
 #include "state/storage.h"
@@ -150,6 +151,8 @@ struct CopySet {
   [[nodiscard]] bool reached(const NodeId& node, Unfit::Stage stage) const {
     return unfit.contains(node) && unfit.at(node).stage >= stage;
   }
+  /// Empty unless it is a unit.
+  [[nodiscard]] std::vector<LinkPart> parts() const;
   /// The slot that stands for the set in commands.
   [[nodiscard]] SlotKey slot() const;
   [[nodiscard]] std::string name() const { return slot().text(); }
