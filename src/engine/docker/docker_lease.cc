@@ -105,6 +105,7 @@ bool DockerHost::tell_deadlines(std::vector<ContainerInfo>& containers) {
   if (guard_ == nullptr) return true;
   std::vector<std::string> over;
   for (const auto& [id, one] : guard_->guarded()) {
+    if (one.container == kGroup) continue;
     const auto at = std::find_if(containers.begin(), containers.end(),
                                  [&](const ContainerInfo& c) { return c.task_id == one.task; });
     const bool runs = at != containers.end() && at->status != ContainerStatus::kExited;

@@ -5,8 +5,10 @@
 #include <netinet/in.h>
 #include <sched.h>
 #include <sys/stat.h>
+#include <sys/syscall.h>
 #include <unistd.h>
 
+#include <linux/bpf.h>
 #include <linux/netfilter.h>
 
 #include <array>
@@ -108,6 +110,23 @@ bool write_fence_table(NftSocket& socket, uint8_t family, const std::vector<uint
   return socket.send(bytes, batch.last_sequence()).has_value();
 }
 
+int call_bpf(bpf_cmd command, bpf_attr& attributes) {
+  return static_cast<int>(syscall(SYS_bpf, command, &attributes, sizeof attributes));
+}
+
+BoundSocket dropping_program() {
+  // return 0
+  const std::array<bpf_insn, 2> code = {
+      {{BPF_ALU64 | BPF_MOV | BPF_K, 0, 0, 0, 0}, {BPF_JMP | BPF_EXIT, 0, 0, 0, 0}}};
+  bpf_attr load;
+  std::memset(&load, 0, sizeof load);
+  load.prog_type = BPF_PROG_TYPE_CGROUP_SKB;
+  load.insn_cnt = code.size();
+  load.insns = reinterpret_cast<uintptr_t>(code.data());
+  load.license = reinterpret_cast<uintptr_t>("");
+  return BoundSocket(call_bpf(BPF_PROG_LOAD, load));
+}
+
 }  // namespace
 
 std::string fence_fault() {
@@ -196,6 +215,23 @@ bool Fence::drop_packets() const {
 
 bool Fence::pass_packets() const {
   return filter(false);
+}
+
+bool Fence::filter_sockets(bool drops) const {
+  const BoundSocket group = open_to_read(
+      v1_ ? kUnifiedRoot + ("/unified" + group_.substr(std::strlen(kFreezerRoot))) : group_);
+  const BoundSocket program = drops ? dropping_program() : BoundSocket(-1);
+  for (const bpf_attach_type way : {BPF_CGROUP_INET_INGRESS, BPF_CGROUP_INET_EGRESS}) {
+    bpf_attr place;
+    std::memset(&place, 0, sizeof place);
+    place.target_fd = group.fd();
+    place.attach_bpf_fd = program.fd();
+    place.attach_type = way;
+    if (call_bpf(drops ? BPF_PROG_ATTACH : BPF_PROG_DETACH, place) != 0 &&
+        (drops || errno != ENOENT))
+      return false;
+  }
+  return true;
 }
 
 bool Fence::raised() const {

@@ -25,6 +25,9 @@ class Fence {
   [[nodiscard]] bool drop_packets() const;
 
   [[nodiscard]] bool pass_packets() const;
+  /// For the host's own network: drops the packets of the container's sockets, or ends that. It
+  /// needs cgroup v2.
+  [[nodiscard]] bool filter_sockets(bool drops) const;
   /// A container that was paused before stays paused.
   void thaw() const;
 

@@ -16,21 +16,14 @@
 #include <cstring>
 
 #include "engine/guard/fence.h"
+#include "engine/guard/group.h"
 
 namespace kith {
 namespace {
 
 /// A container's control group is named after it, whatever driver the engine uses.
 bool is_of(const char* pid, const std::string& container) {
-  std::array<char, 64> path{};
-  std::snprintf(path.data(), path.size(), "/proc/%s/cgroup", pid);
-  const int fd = open(path.data(), O_RDONLY | O_CLOEXEC);
-  if (fd < 0) return false;
-  std::array<char, 4096> text;
-  const ssize_t size = read(fd, text.data(), text.size());
-  close(fd);
-  return size > 0 && std::string_view(text.data(), static_cast<size_t>(size)).find(container) !=
-                         std::string::npos;
+  return control_groups_of(pid).find(container) != std::string::npos;
 }
 
 std::string_view next_word(std::string_view& rest) {
@@ -48,7 +41,7 @@ bool read_number(std::string_view word, Number& out) {
 
 /// Where the gate of a frozen container is.
 std::string shut_gate(const Guarded& one) {
-  return one.gate + ".shut";
+  return one.gate + kShutSuffix;
 }
 
 }  // namespace
@@ -96,12 +89,24 @@ int guard_socket(const std::string& data_dir, bool bound) {
   return -1;
 }
 
+std::string control_groups_of(const char* pid) {
+  std::array<char, 64> path{};
+  std::snprintf(path.data(), path.size(), "/proc/%s/cgroup", pid);
+  const int fd = open(path.data(), O_RDONLY | O_CLOEXEC);
+  if (fd < 0) return {};
+  std::array<char, 4096> text;
+  const ssize_t size = read(fd, text.data(), text.size());
+  close(fd);
+  return {text.data(), size > 0 ? static_cast<size_t>(size) : 0};
+}
+
 bool runs_in(uint32_t pid, const std::string& container) {
   return is_of(std::to_string(pid).c_str(), container);
 }
 
 // The gate first: a start that has passed it has processes by now.
 bool end_without_engine(const Guarded& one) {
+  if (one.container == kGroup) return end_group(one);
   (void)unlink(one.gate.c_str());
   if (!one.gate.empty()) (void)unlink(shut_gate(one).c_str());
   DIR* all = opendir("/proc");
@@ -123,6 +128,7 @@ bool end_without_engine(const Guarded& one) {
 }
 
 bool freeze_without_engine(const Guarded& one) {
+  if (one.container == kGroup) return freeze_group(one);
   const auto fence = one.freezes ? Fence::of(one.pid, one.container) : std::nullopt;
   if (!fence || fence->killed() || !fence->pause()) return false;
   const bool open = access(one.gate.c_str(), F_OK) == 0;
@@ -133,6 +139,7 @@ bool freeze_without_engine(const Guarded& one) {
 }
 
 bool thaw_without_engine(const Guarded& one) {
+  if (one.container == kGroup) return thaw_group(one);
   const auto fence = Fence::of(one.pid, one.container);
   if (!fence || !fence->raised()) return true;
   (void)rename(shut_gate(one).c_str(), one.gate.c_str());

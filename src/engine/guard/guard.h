@@ -20,6 +20,12 @@ struct Guarded {
   bool freezes = false;  ///< at the deadline, if it can be; a later deadline thaws it
 };
 
+/// In place of a container's ID: see group.h.
+constexpr std::string_view kGroup =
+    "****************************************************************";
+/// Of the gate of a frozen container.
+constexpr const char* kShutSuffix = ".shut";
+
 // Between agent and guard: a SOCK_SEQPACKET socket in data_dir, a line a packet.
 //   watch TASK DEADLINE PID CONTAINER GATE    also instead of what it had; answered: ok TASK
 //   drop TASK
@@ -28,6 +34,8 @@ struct Guarded {
 //   hold TASK DEADLINE PID CONTAINER GATE     as watch, of one that freezes
 //   renew DEADLINE TASK...                    answered: unknown TASK, each; ok -
 //   list also answers, before its end: holds TASK, each; freezes, if this guard can
+// Since 0.4.0:
+//   CONTAINER may be kGroup, and list also answers: groups
 constexpr std::string_view kGuardSocket = "guard.sock";
 constexpr size_t kMaxGuardLine = 4096 + 256;
 
@@ -39,6 +47,8 @@ constexpr size_t kMaxGuardLine = 4096 + 256;
 /// errno, if it cannot be.
 [[nodiscard]] int guard_socket(const std::string& data_dir, bool bound);
 
+/// The text of /proc/PID/cgroup; empty if the process has ended.
+[[nodiscard]] std::string control_groups_of(const char* pid);
 /// Whether the process is one of the container's.
 [[nodiscard]] bool runs_in(uint32_t pid, const std::string& container);
 /// Ends what runs of it, without the engine, and keeps it from being started. False as long as a

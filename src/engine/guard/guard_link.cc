@@ -60,11 +60,12 @@ void GuardLink::take_over(bool freezes) {
   (void)!send(fd, kList.data(), kList.size(), MSG_NOSIGNAL);
   std::array<char, kMaxGuardLine> text;
   pollfd answer{fd, POLLIN, 0};
-  bool outdated = freezes;
+  bool outdated = true;
   while (poll(&answer, 1, kAnswerMs) > 0) {
     const ssize_t size = recv(fd, text.data(), text.size(), 0);
     const std::string_view line(text.data(), static_cast<size_t>(std::max<ssize_t>(size, 0)));
-    if (line == "freezes") outdated = false;
+    if (line == "freezes") freezes = false;
+    if (line == "groups") outdated = freezes;
     if (line.empty() || (line == "end" && !outdated)) break;
     if (line == "end") kill_guard(fd);  // its end of the socket closes next
     if (line.starts_with("holds "))

@@ -130,6 +130,7 @@ class Guard {
       for (const auto& [task, entry] : entries_)
         if (entry.what.freezes) say(client, "holds " + task);
       if (can_freeze_) say(client, "freezes");
+      say(client, "groups");
       say(client, "end");
     }
   }
