@@ -120,7 +120,7 @@ class PrimaryPlace {
           std::ranges::all_of(container.writes, [&](const StorageItem& mount) {
             return mount != item_ && mount.name != copy_.path;
           }))
-        return fail(item_.text() + " was replaced while " + container.service +
+        return fail(item_.text() + " was replaced while " + container.shown() +
                     " writes to a folder in it. Restart that service");
       const auto group = engine.freezer(container);
       if (!group && group.error().code != ErrorCode::kUnavailable)
@@ -134,7 +134,7 @@ class PrimaryPlace {
         users.has_new = users.has_new || fresh.found;
         users.writes_new = users.writes_new || fresh.writable;
         if (old.found && !users.old.writable)
-          users.old = std::move(old), users.old_user = container.service;
+          users.old = std::move(old), users.old_user = container.shown();
         break;
       }
     }

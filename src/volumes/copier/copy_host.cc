@@ -6,19 +6,57 @@
 
 namespace kith::volumes {
 
+void Links::Link::add_up() {
+  whole = {std::move(whole.items), whole.peer, whole.sends, false, kNever, true};
+  whole.verified = UINT64_MAX;
+  const bool all_join = std::ranges::all_of(parts, &Part::joining);
+  for (const auto& [part, joining] : parts) {
+    whole.greeted = whole.greeted || part.greeted;
+    if (!joining || all_join) whole.current_at = std::min(whole.current_at, part.current_at);
+    whole.caught_up = whole.caught_up && part.caught_up;
+    whole.total_bytes += part.total_bytes;
+    whole.read_bytes += part.read_bytes;
+    whole.sent_bytes += part.sent_bytes;
+    whole.pauses += part.pauses;
+    whole.last_pause = std::max(whole.last_pause, part.last_pause);
+    whole.longest_pause = std::max(whole.longest_pause, part.longest_pause);
+    whole.verified = std::min(whole.verified, part.verified);
+    if (whole.error.empty()) whole.lasting = part.lasting;
+    for (const auto text :
+         {&CopyLink::error, &CopyLink::difference, &CopyLink::flaw, &CopyLink::slowed})
+      if ((whole.*text).empty()) whole.*text = part.*text;
+  }
+}
+
 void Links::set_orders(CopyOrders orders, Credentials credentials) {
   const std::lock_guard lock(mutex_);
   orders_ = std::move(orders);
   credentials_ = std::move(credentials);
   auto before = std::exchange(links_, {});
-  const auto keep = [&](const Items& items, const NodeId& peer, bool sends) {
-    const auto known = before.find({items, peer});
-    links_[{items, peer}] = known != before.end() && known->second.sends == sends
-                                ? known->second
-                                : CopyLink{items, peer, sends};
+  // A part's lag outlasts a change of its items, or of those of another part.
+  const auto earlier = [&](CopyLink part) {
+    std::optional<Instant> oldest;
+    for (const auto& [key, link] : before)
+      for (const auto& [old, joining] : link.parts) {
+        if (old.peer != part.peer || old.sends != part.sends) continue;
+        if (old.items == part.items) return old;
+        if (std::ranges::find_first_of(old.items, part.items) != old.items.end())
+          oldest = std::min(oldest.value_or(kNever), old.current_at);
+      }
+    part.current_at = oldest.value_or(part.current_at);
+    return part;
   };
-  for (const SendOrder& order : orders_.sends) keep(order.items, order.to, true);
-  for (const ReceiveOrder& order : orders_.receives) keep(order.items, order.from, false);
+  const auto keep = [&](const auto& order, const NodeId& peer, bool sends) {
+    const auto known = before.find({order.items, peer});
+    const bool stays = known != before.end() && known->second.whole.sends == sends;
+    Link& link = links_[{order.items, peer}] = {stays ? known->second.whole
+                                                      : CopyLink{order.items, peer, sends}};
+    for (const LinkPart& part : order.parts)
+      link.parts.push_back({earlier({part.items, peer, sends}), part.joining});
+    if (!stays && !link.parts.empty()) link.add_up();
+  };
+  for (const SendOrder& order : orders_.sends) keep(order, order.to, true);
+  for (const ReceiveOrder& order : orders_.receives) keep(order, order.from, false);
   changed_();
 }
 
@@ -60,7 +98,7 @@ bool Links::is_user(const StorageItem& item, const std::string& service) const {
   const std::lock_guard lock(mutex_);
   for (const SendOrder& order : orders_.sends)
     if (std::ranges::count(order.items, item) != 0)
-      return std::ranges::count(order.services, service) != 0;
+      return !order.parts.empty() || std::ranges::count(order.services, service) != 0;
   return !service.empty();
 }
 
@@ -72,18 +110,25 @@ bool Links::expects(const NodeId& from, const Items& items) const {
 }
 
 void Links::update(const Items& items, const NodeId& peer,
-                   const std::function<void(CopyLink&)>& change) {
+                   const std::function<void(CopyLink&)>& change, const Items& part) {
   const std::lock_guard lock(mutex_);
   const auto link = links_.find({items, peer});
   if (link == links_.end()) return;
-  change(link->second);
+  std::vector<Part>& parts = link->second.parts;
+  const auto own = std::ranges::find_if(parts, [&](auto& one) { return one.link.items == part; });
+  if (own != parts.end()) {
+    change(own->link);
+    link->second.add_up();
+  } else if (parts.empty() || part == items) {
+    change(link->second.whole);
+  }
   changed_();
 }
 
 std::vector<CopyLink> Links::all() const {
   const std::lock_guard lock(mutex_);
   std::vector<CopyLink> out;
-  for (const auto& [key, link] : links_) out.push_back(link);
+  for (const auto& [key, link] : links_) out.push_back(link.whole);
   return out;
 }
 

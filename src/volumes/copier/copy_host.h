@@ -40,15 +40,28 @@ class Links {
   /// With no items: for any.
   [[nodiscard]] bool expects(const NodeId& from, const Items& items = {}) const;
 
-  /// Does nothing to a link without an order.
-  void update(const Items& items, const NodeId& peer, const std::function<void(CopyLink&)>& change);
+  /// Does nothing to a link without an order. If `part` is a LinkPart of it, that is changed, and
+  /// the link becomes the sum of its parts.
+  void update(const Items& items, const NodeId& peer, const std::function<void(CopyLink&)>& change,
+              const Items& part = {});
   [[nodiscard]] std::vector<CopyLink> all() const;
 
  private:
+  struct Part {
+    CopyLink link;
+    bool joining = false;
+  };
+  struct Link {
+    CopyLink whole;
+    std::vector<Part> parts = {};
+
+    void add_up();
+  };
+
   mutable std::mutex mutex_;
   CopyOrders orders_;
   std::optional<Credentials> credentials_;
-  std::map<std::pair<Items, NodeId>, CopyLink> links_;
+  std::map<std::pair<Items, NodeId>, Link> links_;
   std::function<void()> changed_;
 };
 
@@ -122,6 +135,7 @@ struct CopyHost {
   Links links;
   Displaced displaced;
   ItemLocks locks;
+  std::mutex parts_begin;
   Trackers trackers;
   Bandwidth bandwidth;
   Bandwidth scrub_budget;

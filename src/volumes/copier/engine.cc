@@ -80,7 +80,7 @@ Result<std::string> Engine::ask(const char* method, const std::string& target,
   if (!loop.run_until([&] { return answer.has_value(); }, 2 * limits.timeout) || !*answer)
     return fail("Docker does not answer" + (answer ? ": " + answer->error().message : ""));
   HttpResponse& response = **answer;
-  if (response.status / 100 == 2) return std::move(response.body);
+  if (response.status / 100 == 2 || response.status == 304) return std::move(response.body);
   return fail(response.status == 404 ? ErrorCode::kNotFound : ErrorCode::kFailed,
               "Docker: " + text(at(parsed(response.body), "message")));
 }
@@ -121,7 +121,8 @@ Result<std::vector<Engine::Container>> Engine::running() const {
                                    name.substr(name.starts_with('/') ? 1 : 0),
                                    text(at(at(one, "Labels"), "com.docker.swarm.service.name")),
                                    {},
-                                   {}});
+                                   {},
+                                   at(one, "State") == "restarting"});
     for (const Json& mount : at(one, "Mounts"))
       (at(mount, "RW") == false ? container.reads : container.writes)
           .push_back(Json(text(at(mount, at(mount, "Type") == "volume" ? "Name" : "Source")))

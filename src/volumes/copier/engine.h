@@ -24,7 +24,9 @@ class Engine {
     std::string service;  ///< empty: it is no task
     std::vector<StorageItem> writes;
     std::vector<StorageItem> reads;
+    bool restarting = false;  ///< it has no process
 
+    [[nodiscard]] const std::string& shown() const { return service.empty() ? name : service; }
     /// It has the item, or a folder in it, mounted. `path`: where the item really is.
     [[nodiscard]] bool mounts(const StorageItem& item, const std::string& path,
                               bool writable) const;
@@ -47,10 +49,11 @@ class Engine {
   /// The file that freezes it. kUnavailable: it has just stopped.
   [[nodiscard]] Result<std::string> freezer(const Container& container) const;
 
- private:
+  /// The body of a good answer. kNotFound: 404.
   [[nodiscard]] Result<std::string> ask(const char* method, const std::string& target,
                                         std::string body = {}) const;
 
+ private:
   std::string socket_;
   Duration timeout_ = std::chrono::seconds(30);
 };

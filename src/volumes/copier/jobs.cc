@@ -10,6 +10,7 @@
 #include <filesystem>
 
 #include "io/loop.h"
+#include "state/in_place.h"
 #include "volumes/copier/checkpoints.h"
 #include "volumes/copier/content.h"
 #include "volumes/copier/folder_probe.h"
@@ -95,6 +96,14 @@ Result<bool> needs_installing(CopyHost& host, const StorageItem& item, const Cop
   return ready ? Result<bool>(true) : fail(ready.error());
 }
 
+/// After `compose down -v`, the next `compose up` must be able to make the volume here too.
+void unmark_dropped(CopyHost& host, const Items& unit) {
+  if (std::ranges::none_of(unit, is_definition)) return;
+  for (const auto& [item, copy] : host.ledger.state().copies)
+    if (copy.role == CopyRole::kStandby && copy.whole() && host.links.source_of(item).from.none())
+      host.places.remove_marker(item);
+}
+
 /// `primary`: they must be that already.
 Status promote(CopyHost& host, const CopyJob& job, bool primary) {
   const Copies all = host.ledger.state().copies;
@@ -114,11 +123,13 @@ Status promote(CopyHost& host, const CopyJob& job, bool primary) {
     if (*moves) moving.push_back(item);
   }
   if (Status noted = make_primaries(host, chosen, job.rank); !noted) return noted;
+  unmark_dropped(host, job.items);
   return install_all(host, moving);
 }
 
 /// The copy that the folder which containers use is, or becomes.
-Result<Copy> in_use(CopyHost& host, const StorageItem& item, bool create) {
+Result<Copy> in_use(CopyHost& host, const StorageItem& item, bool create,
+                    Places::Why why = Places::Why::kDiverged) {
   Copy fresh{CopyRole::kPrimary};
   if (!create) (void)open_content(host, item);
   auto known = host.ledger.find(item);
@@ -155,19 +166,23 @@ Result<Copy> in_use(CopyHost& host, const StorageItem& item, bool create) {
   }
   if (!known || same) return fresh;
   // With `create` the primary may be lost, and an unfinished copy all that is left of it.
-  if (Status cleared = known->whole() || create
-                           ? host.places.set_aside(item, known->whole() ? Places::Why::kDiverged
-                                                                        : Places::Why::kDamaged)
-                           : host.places.discard(item);
+  if (Status cleared =
+          known->whole() || create
+              ? host.places.set_aside(item, known->whole() ? why : Places::Why::kDamaged)
+              : host.places.discard(item);
       !cleared)
     return fail(cleared.error());
   return fresh;
 }
 
 Status claim(CopyHost& host, const CopyJob& job) {
+  // The owner of a unit may make a volume again that was deleted on another host.
+  const bool grows = std::ranges::any_of(host.ledger.state().copies, [](const auto& one) {
+    return is_definition(one.first) && one.second.role == CopyRole::kPrimary;
+  });
   Copies chosen;
   for (const StorageItem& item : job.items) {
-    auto copy = in_use(host, item, false);
+    auto copy = in_use(host, item, false, grows ? Places::Why::kReplaced : Places::Why::kDiverged);
     if (!copy) return fail(copy.error());
     chosen[item] = std::move(*copy);
   }
@@ -196,6 +211,7 @@ Status take(CopyHost& host, const CopyJob& job) {
     chosen[item] = std::move(*copy);
   }
   if (Status noted = make_primaries(host, chosen, job.rank); !noted) return noted;
+  unmark_dropped(host, job.items);
   return install_all(host, moving);
 }
 

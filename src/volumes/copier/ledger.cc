@@ -1,6 +1,7 @@
 #include "volumes/copier/ledger.h"
 
 #include "state/copies_json.h"
+#include "state/in_place.h"
 #include "volumes/tree/files.h"
 
 namespace kith::volumes {
@@ -49,9 +50,11 @@ Status Ledger::change(const std::function<Status(LedgerState&)>& edit, Write wri
   const LedgerState before = state();
   LedgerState next = before;
   if (Status edited = edit(next); !edited || next == before) return edited;
-  if (next.copies.size() > std::max(kMaxCopiedItems, before.copies.size()))
+  const bool has_unit = next.copies.size() > kMaxCopiedItems && !identity_of(kInPlaceRun).empty();
+  const size_t most = has_unit ? kMaxInPlaceItems : kMaxCopiedItems;
+  if (next.copies.size() > std::max(most, before.copies.size()))
     return fail(ErrorCode::kInvalid,
-                "a host can have " + std::to_string(kMaxCopiedItems) +
+                "a host can have " + std::to_string(most) +
                     " copied volumes and folders. Remove unused ones with `kith volume rm`");
   if (Status written = replace_file(folder_ + kFile, json_text(next));
       !written && write == Write::kRequired)

@@ -1,6 +1,7 @@
 #include "volumes/copier/messages.h"
 
 #include "state/copies_json.h"
+#include "state/in_place.h"
 
 namespace kith::volumes {
 
@@ -22,7 +23,7 @@ Result<Message> decode_message(std::string_view text) {
   const auto impossible = [](int64_t bytes) { return bytes < 0 || bytes > int64_t{1} << 56; };
   using enum Message::Kind;
   const Message::Kind kind = message->kind;
-  if (count > kMaxCopiedItems || !fits(message->copies, kind == kOffer || kind == kCommit) ||
+  if (count > kMaxInPlaceItems || !fits(message->copies, kind == kOffer || kind == kCommit) ||
       !fits(message->bytes, kind == kSizes) || !fits(message->bases, false) ||
       !fits(message->digests, false) || impossible(message->patched) ||
       std::ranges::any_of(message->bytes, impossible))

@@ -74,8 +74,9 @@ class Preparation {
   Status carry_out() {
     if (reused_) return reuse();
     if (own_)
-      if (Status kept = host_.places.set_aside(
-              item_, damaged_ ? Places::Why::kRepair : Places::Why::kDiverged);
+      if (Status kept = host_.places.set_aside(item_, damaged_      ? Places::Why::kRepair
+                                                      : made_anew() ? Places::Why::kReplaced
+                                                                    : Places::Why::kDiverged);
           !kept)
         return kept;
     if (Status begun = host_.places.begin_standby(
@@ -121,6 +122,14 @@ class Preparation {
   std::optional<Rewind> rewind;
 
  private:
+  /// The owner of a unit has deleted it, and has made another of that name.
+  [[nodiscard]] bool made_anew() const {
+    return own_->role == CopyRole::kStandby && own_->lineage.seed != source_.lineage.seed &&
+           std::ranges::any_of(order_.parts, [&](const LinkPart& part) {
+             return part.joining && std::ranges::count(part.items, item_) != 0;
+           });
+  }
+
   /// If the folder of a known copy is missing, so is its disk. A user who moves one service by hand
   /// chooses the disk for it.
   Status prepare_parents() const {

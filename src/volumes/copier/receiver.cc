@@ -40,7 +40,14 @@ class Receiver {
 
  private:
   void update(const std::function<void(CopyLink&)>& change) {
-    host_.links.update(set_, wire_.peer(), change);
+    host_.links.update(set_, wire_.peer(), change, items_);
+  }
+
+  /// The journal of a handover concerns every part of a unit.
+  Status finish_old_journals() {
+    std::unique_lock alone(host_.parts_begin, std::defer_lock);
+    if (items_ != set_) alone.lock();
+    return finish_journals(host_, items_);
   }
 
   Status begin() {
@@ -48,7 +55,7 @@ class Receiver {
       return fail(ErrorCode::kInvalid,
                   "Docker's userns-remap differs there, so files would get other owners. Configure "
                   "both hosts alike");
-    if (Status finished = finish_journals(host_, items_); !finished) return finished;
+    if (Status finished = finish_old_journals(); !finished) return finished;
     Message greeting{.kind = kGreeting,
                      .items = items_,
                      .copies = own_copies(),

@@ -5,9 +5,11 @@
 #include <algorithm>
 #include <atomic>
 #include <ctime>
+#include <deque>
 #include <thread>
 
 #include "io/loop.h"
+#include "volumes/copier/clearance.h"
 #include "volumes/copier/content.h"
 #include "volumes/copier/item_watch.h"
 #include "volumes/copier/pacing.h"
@@ -34,6 +36,9 @@ constexpr Duration kConfirmEvery = 30s;
 constexpr Duration kLongestQuietInterval = 2s;
 /// A removal from a stopped service's data is sent once it has not grown for this long.
 constexpr Duration kRemovalEnds = 2s;
+constexpr Duration kClearancePoll = 100ms;
+/// A longer wait for a clearance is an error.
+constexpr Duration kClearanceComes = 20s;
 
 bool can_read(const Root& root, const std::string& path) {
   const Fd file = open_file_beneath(root.fd.get(), root.only.empty() ? path : root.only);
@@ -47,7 +52,7 @@ bool can_read(const Root& root, const std::string& path) {
 /// The items of an order that one connection carries. While the standby lacks an added item, that
 /// has a connection of its own, so that its first copy holds up no round of the others.
 struct Share {
-  enum class Kind : uint8_t { kAll, kAdded, kOthers };
+  enum class Kind : uint8_t { kAll, kAdded, kOthers, kPart };
   Kind kind;
   Items items;
   std::atomic<bool>& over;  ///< the added items have arrived
@@ -116,6 +121,7 @@ class Sender final : public OpSink, public InstantImager::Owner {
 
   // InstantImager::Owner
   Status attempt(bool sends) override {
+    if (Status cleared = await_clearance(); !cleared) return cleared;
     Message mark{.kind = kMark, .last = order_.hand_over != 0};
     if (sends) {
       mark.items = items_;
@@ -143,6 +149,7 @@ class Sender final : public OpSink, public InstantImager::Owner {
   Result<std::vector<std::string>> writers() override { return writers_.freezers(); }
   Result<OpenFiles> open_files() override { return writers_.open_files(); }
   Result<bool> taken(Instant at) override {
+    if (!still_cleared()) return false;
     bool latest = true;
     const auto note = [&](LedgerState& state) -> Status {
       if (Status same = check_primary(state); !same) return same;
@@ -178,6 +185,21 @@ class Sender final : public OpSink, public InstantImager::Owner {
   }
 
  private:
+  Status await_clearance() {
+    for (const Instant until = read_now().mono + kClearanceComes;;) {
+      auto now = read_clearances(items_, to_);
+      if (now) return clearances_ = std::move(*now), Status{};
+      update([](CopyLink& link) { link.caught_up = false; });
+      if (read_now().mono >= until) return fail(now.error());
+      quiet_under_.reset();
+      if (Status slept = session_.sleep(kClearancePoll); !slept) return slept;
+    }
+  }
+  [[nodiscard]] bool still_cleared() const {
+    const auto now = read_clearances(items_, to_);
+    return now && *now == clearances_;
+  }
+
   Status keep(Op op) {
     const auto cause = static_cast<KeepCause>(op.offset);
     const bool may_be_a_write = trackers_[op.item]->after_crash &&
@@ -201,10 +223,13 @@ class Sender final : public OpSink, public InstantImager::Owner {
     return {};
   }
   void update(const std::function<void(CopyLink&)>& change) {
-    host_.links.update(set_, to_, change);
+    host_.links.update(set_, to_, change, items_);
   }
 
-  [[nodiscard]] bool has_all() const { return share_.kind == Share::Kind::kAll; }
+  /// Of what the link, or its part of the link, reports on.
+  [[nodiscard]] bool has_all() const {
+    return share_.kind == Share::Kind::kAll || share_.kind == Share::Kind::kPart;
+  }
   [[nodiscard]] bool shows_progress() const { return share_.kind != Share::Kind::kOthers; }
 
   void show(CopyLink& link, const Error& error) {
@@ -219,7 +244,8 @@ class Sender final : public OpSink, public InstantImager::Owner {
 
   [[nodiscard]] std::optional<SendOrder> current_order() const {
     auto order = host_.links.send_order(set_, to_);
-    if (order && !has_all()) order->items = items_, order->hand_over = order->verify = 0;
+    if (order && share_.kind != Share::Kind::kAll) order->items = items_, order->hand_over = 0;
+    if (order && !has_all()) order->verify = 0;
     return order;
   }
 
@@ -365,7 +391,7 @@ class Sender final : public OpSink, public InstantImager::Owner {
                                       .exact = exact_,
                                       .manifests = true,
                                       .parents = parents_of(items_),
-                                      .set = has_all() ? Items{} : set_},
+                                      .set = items_ == set_ ? Items{} : set_},
                                      kGreeting);
     if (!greeting) return fail(greeting.error());
     peer_has_manifests_ = greeting->manifests;
@@ -398,7 +424,8 @@ class Sender final : public OpSink, public InstantImager::Owner {
   /// The items that the standby has no whole copy of, if it follows all others.
   [[nodiscard]] Items find_added() const {
     Items added;
-    for (size_t i = 0; i < theirs_.size() && has_all() && order_.hand_over == 0; ++i) {
+    for (size_t i = 0;
+         i < theirs_.size() && has_all() && order_.parts.empty() && order_.hand_over == 0; ++i) {
       if (!theirs_[i].whole())
         added.push_back(items_[i]);
       else if (!follows(i))
@@ -500,7 +527,7 @@ class Sender final : public OpSink, public InstantImager::Owner {
   /// only an answer shows that the standby still follows this host.
   Result<bool> send_quiet(Instant now) {
     if (first_round_ || quiet_under_ != order_ || now >= confirm_at_ ||
-        now > marked_ + 2 * order_.interval || !wire_->delivered())
+        now > marked_ + 2 * order_.interval || !wire_->delivered() || !still_cleared())
       return false;
     for (size_t i = 0; i < items_.size(); ++i)
       if (host_.ledger.find(items_[i]) != acknowledged_[i]) return false;
@@ -746,6 +773,7 @@ class Sender final : public OpSink, public InstantImager::Owner {
   std::map<size_t, Error> left_out_;  ///< of this round, by item
   std::optional<size_t> failed_item_;
   Items added_;
+  std::vector<uint64_t> clearances_;  ///< before the instant of this round
   std::string content_flaw_;
   std::string shown_;       ///< the last error that it gave the link
   int64_t removed_ = 0;     ///< names, at the last look of a stopped set
@@ -770,9 +798,40 @@ class Sender final : public OpSink, public InstantImager::Owner {
   uint64_t silent_ = 0;  ///< changes under an unchanged stamp, since the last verify
 };
 
+/// A handover closes all copies in one round, and so does the one of a move.
+std::vector<Items> connections_of(const SendOrder& order) {
+  if (order.hand_over != 0 || order.interval == Duration{} || order.parts.empty())
+    return {order.items};
+  std::vector<Items> out;
+  out.reserve(order.parts.size());
+  for (const LinkPart& part : order.parts) out.push_back(part.items);
+  return out;
+}
+
+/// Each part of a unit has a connection, so that a download does not delay a database.
+void send_parts(CopyHost& host, Session& session, const Items& items, const NodeId& to) {
+  std::atomic<bool> never = false;
+  for (auto order = host.links.send_order(items, to); order && session.check();) {
+    const std::vector<Items> connections = connections_of(*order);
+    std::deque<Session> sessions;
+    std::vector<std::jthread> threads;
+    threads.reserve(connections.size());
+    for (const Items& part : connections)
+      threads.emplace_back([&, &own = sessions.emplace_back()] {
+        const Share share{part == items ? Share::Kind::kAll : Share::Kind::kPart, part, never};
+        Sender(host, own, items, to, share).run();
+      });
+    while (session.sleep(1h) && (order = host.links.send_order(items, to)) &&
+           connections_of(*order) == connections)
+      std::ranges::for_each(sessions, &Session::wake);
+    std::ranges::for_each(sessions, &Session::stop);
+  }
+}
+
 }  // namespace
 
 void send_copies(CopyHost& host, Session& session, const Items& items, const NodeId& to) {
+  if (std::ranges::any_of(items, is_definition)) return send_parts(host, session, items, to);
   while (true) {
     std::atomic<bool> over = false;
     const Share all{Share::Kind::kAll, items, over};

@@ -19,10 +19,13 @@ bool concerns(const CopyHost& host, const StorageItem& first, const StorageItem&
   const auto copy = host.ledger.find(item);
   if (item == first) return true;
   if (!own || !copy || copy->role != CopyRole::kStandby) return false;
-  if (copy->round != 0 && own->round != 0) return copy->round == own->round;
+  const bool both_whole = copy->round != 0 && own->round != 0;
+  if (both_whole && copy->round != own->round) return false;
+  // After a handover all parts of a unit are of one round, and each has its own next journal.
   const auto journal = Journal::open(journal_path(host, {first}));
   const auto commit = journal ? decode_message(journal->record()) : fail(journal.error());
-  return commit && std::ranges::count(commit->items, item) != 0;
+  if (commit) return std::ranges::count(commit->items, item) != 0;
+  return both_whole && commit.error().code != ErrorCode::kNotFound;
 }
 
 Status apply_commit(CopyHost& host, const Journal& journal, const Message& commit,

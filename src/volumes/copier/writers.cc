@@ -13,7 +13,8 @@ Status SetWriters::check(bool stopped) const {
   for (size_t i = 0; running && i < order_.items.size(); ++i)
     for (const Engine::Container& container : *running)
       if (container.mounts(order_.items[i], copies_[i].path, true) &&
-          (stopped || std::ranges::count(order_.services, container.service) == 0))
+          (stopped ||
+           (order_.parts.empty() && std::ranges::count(order_.services, container.service) == 0)))
         return fail(ErrorCode::kInvalid,
                     "container " + container.name + " writes to " + order_.items[i].text() +
                         (stopped ? "" : " and is not one of its services") + ". Stop it");
@@ -30,7 +31,10 @@ Result<std::vector<std::string>> SetWriters::freezers(const Engine& engine, bool
   outsiders_.clear();
   std::vector<std::string> out;
   for (const Engine::Container& container : *running) {
-    const bool own = std::ranges::count(order_.services, container.service) != 0;
+    if (container.restarting) continue;
+    bool own = std::ranges::count(order_.services, container.service) != 0;
+    for (size_t i = 0; !own && !order_.parts.empty() && i < order_.items.size(); ++i)
+      own = container.mounts(order_.items[i], copies_[i].path, true);
     bool wanted = own;
     for (size_t i = 0; !own && i < order_.items.size(); ++i)
       if (container.mounts(order_.items[i], copies_[i].path, true))

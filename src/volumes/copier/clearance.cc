@@ -1,0 +1,26 @@
+#include "volumes/copier/clearance.h"
+
+#include "volumes/tree/files.h"
+
+namespace kith::volumes {
+
+Result<std::vector<uint64_t>> read_clearances(const std::vector<StorageItem>& items,
+                                              const NodeId& peer) {
+  std::vector<uint64_t> serials;
+  for (const StorageItem& item : items) {
+    if (!is_definition(item)) continue;
+    const UnitFiles files = UnitFiles::of(item);
+    const std::string project = item.name.substr(item.name.find('.') + 1);
+    // In this order: the agent withdraws a clearance before it takes a container off that list.
+    const bool fresh = has_entries(files.fresh);
+    const auto clearance = clearance_from_json(read_file(files.clearance(item)).value_or(""));
+    if (!clearance || !clearance->allows(peer, items, fresh))
+      return fail(!clearance || fresh
+                      ? "the containers of " + project + " are not recorded yet"
+                      : "an image or a mount of " + project + " has not arrived there yet");
+    serials.push_back(clearance->serial);
+  }
+  return serials;
+}
+
+}  // namespace kith::volumes
