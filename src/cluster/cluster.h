@@ -165,6 +165,11 @@ class Cluster : public ClusterReader {
   /// The newest kMaxRecentEvents, oldest first.
   [[nodiscard]] virtual std::vector<ClusterEvent> recent_events() const = 0;
 
+  /// `request`: a UnitRequest. Gives the plan. `done` may be called from within the call.
+  virtual void protect_host(const std::string& /*request*/, const Created& done) {
+    done(fail(ErrorCode::kInvalid, "this host runs no containers. Run that on a Docker host"));
+  }
+
   /// Null: there is none to ask.
   [[nodiscard]] virtual ClusterStorage* storage() { return nullptr; }
 

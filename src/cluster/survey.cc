@@ -64,7 +64,10 @@ Result<std::vector<StorageItem>> items_from(const Json& list) {
 }
 
 Json host_facts_json(const HostFacts& facts) {
-  Json out = {{"nftables_fault", facts.nftables_fault}};
+  Json out = {{"nftables_fault", facts.nftables_fault},
+              {"gate_proven", facts.gate_proven},
+              {"gate_fault", facts.gate_fault},
+              {"served", facts.served}};
   for (const auto& [name, network] : facts.networks) {
     Json& one = out["networks"].emplace_back(Json{{"name", name},
                                                   {"driver", network.driver},
@@ -79,7 +82,10 @@ Json host_facts_json(const HostFacts& facts) {
 }
 
 HostFacts host_facts_from(const Json& json) {
-  HostFacts out{.nftables_fault = text_of(member(json, "nftables_fault"))};
+  HostFacts out{.nftables_fault = text_of(member(json, "nftables_fault")),
+                .gate_proven = flag_at(json, "gate_proven"),
+                .gate_fault = text_of(member(json, "gate_fault"))};
+  for (const Json& name : list_at(json, "served")) out.served.insert(text_of(&name));
   for (const Json& one : list_at(json, "networks")) {
     HostFacts::Network& network = out.networks[text_of(member(one, "name"))];
     network = {text_of(member(one, "driver")), flag_at(one, "of_kith")};

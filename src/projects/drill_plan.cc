@@ -4,6 +4,7 @@
 
 #include "failover/policy.h"
 #include "projects/protection_checks.h"
+#include "projects/unit_status.h"
 #include "state/network_options.h"
 
 namespace kith {
@@ -11,6 +12,11 @@ namespace {
 
 std::vector<DrillPort> drill_ports(const Project& project) {
   std::vector<DrillPort> out;
+  if (project.unit != nullptr)
+    for (const auto& [name, member] : project.unit->projects)
+      for (const UnitPort& port : member.ports)
+        if (port.protocol == "tcp" && port.address.empty() && out.size() < kMaxDrillPorts)
+          out.push_back({project.setting.value_or(Protection{}).address, port.number});
   for (const ServiceEntry* service : project.services) {
     const ServiceSpec& spec = service->doc.spec;
     for (const PortSpec& port : spec.ports) {
@@ -54,6 +60,10 @@ std::string drill_obstacle(const Project& project, const ClusterView& view) {
   const ProjectChecks checks = check_projects(view)[project.name];
   for (const Objections* list : {&checks.of_services, &checks.of_hosts})
     if (!list->empty()) return list->front().text;
+  if (project.unit != nullptr)
+    for (const auto& [name, member] : project.unit->projects)
+      if (const Objections own = unit_project_objections(project, name, view); !own.empty())
+        return own.front().text;
   if (!checks.of_return.empty()) return "it could not come back: " + checks.of_return.front().text;
   if (const auto unfit = set.unfit.find(set.primary); unfit != set.unfit.end())
     return "its primary reports: " + unfit->second.cause;
@@ -136,6 +146,10 @@ Unhealthy unhealthy_on(const std::string& host, const Project& project, const Cl
     if (!service.reason.empty()) out.text += ": " + service.reason;
     if (out.text.ends_with('.')) out.text.pop_back();
   }
+  if (project.unit == nullptr || !out.text.empty()) return out;
+  for (const auto& [name, member] : project.unit->projects)
+    for (const Objection& one : unit_project_objections(project, name, view))
+      if (one.host.empty() && (out.text.empty() || !one.passing)) out.text = one.text;
   return out;
 }
 

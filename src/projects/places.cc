@@ -37,7 +37,7 @@ class PlaceFinder {
         .host = host,
         .spread = spread,
         .job = is_job(spec),
-        .has_data = mounts_data(doc) || !anonymous.empty(),
+        .has_data = mounts_data(doc) || !anonymous.empty() || (set != nullptr && set->policy.unit),
         .movable = spec.mode == ServiceMode::kReplicated && (spec.replicas != 0 || set != nullptr),
         .copied_to = current_standbys(set),
         .state = state_of(set),
@@ -132,8 +132,9 @@ class PlaceFinder {
     if (set->phase == CopySet::Phase::kSplit) return set->fault.text();
     if (set->reached(host, Unfit::Stage::kGivenUp))
       return "it is on " + name_of(host) + ", and " + set->unfit.at(host).cause;
-    const bool informed =
-        set->phase != CopySet::Phase::kUnheard && quorum_of(input_.view.nodes) == Quorum::kMajority;
+    const bool informed = (set->policy.unit && set->alone == host) ||
+                          (set->phase != CopySet::Phase::kUnheard &&
+                           quorum_of(input_.view.nodes) == Quorum::kMajority);
     for (const auto& [node, state] : set->record.standbys)
       if (!informed && !is_up(node))
         return "its standby " + name_of(node) + " is unreachable, and may have taken over";

@@ -63,6 +63,7 @@ std::map<std::string, Project> all_projects(const ClusterView& view) {
     if (const CopySet* set = view.placement->plan.copy_set_of({service.doc.name, 1, {}});
         set != nullptr && !set->policy.project.empty())
       project.set = set;
+    if (project.set != nullptr) project.unit = project.set->policy.unit.get();
   }
   for (auto& [name, setting] : protection_settings(view.configs))
     named(name).setting = std::move(setting);

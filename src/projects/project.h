@@ -69,7 +69,8 @@ struct Project {
   std::vector<const ServiceEntry*> services = {};  ///< by name
   std::vector<const ServiceEntry*> one_offs = {};  ///< of `kith run`
   std::optional<Protection> setting = {};
-  const CopySet* set = nullptr;  ///< holds the data that `kith protect` covers
+  const CopySet* set = nullptr;    ///< holds the data that `kith protect` covers
+  const HostUnit* unit = nullptr;  ///< it stands for a host that is protected in place
   std::optional<Drill> last_drill = {};
   const Operation* operation = nullptr;    ///< see Operations::latest
   const RestoreRecord* restore = nullptr;  ///< its latest

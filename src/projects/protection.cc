@@ -8,6 +8,7 @@
 #include "base/json.h"
 #include "failover/next_step.h"
 #include "projects/protection_checks.h"
+#include "projects/unit_status.h"
 #include "snapshots/definitions.h"
 
 namespace kith {
@@ -41,7 +42,8 @@ class ProjectJudge {
       if (name != kClusterProject &&
           (project.setting || !project.services.empty() ||
            (project.operation != nullptr && project.operation->active())))
-        out.push_back(judge(project));
+        out.push_back(project.unit == nullptr ? judge(project)
+                                              : unit_status(project, judge(project), view_));
     return out;
   }
 
@@ -198,13 +200,13 @@ std::string ProjectStatus::summary() const {
   if (!standbys.empty()) successor = standbys.front();
   switch (state) {
     case ProjectState::kOff:
-      return "is not protected";
+      return behind.empty() ? "is not protected" : "stays behind in a failover. " + behind;
     case ProjectState::kProtected:
       return "is protected" + (address.empty() ? "" : " at " + address);
     case ProjectState::kManual:
       if (successor.empty()) return "does not fail over, because no other host runs Docker";
-      return "does not fail over by itself. If " + primary + " fails, run `kith move --stack " +
-             name + " " + successor + "`";
+      return "does not fail over by itself. If " + primary + " fails, run `kith move " +
+             (unit.empty() ? "--stack " + name : "--all -p " + unit) + " " + successor + "`";
     case ProjectState::kSyncing:
       return "is not protected yet: " + objections.front().text;
     case ProjectState::kAtRisk:
@@ -243,6 +245,9 @@ Json to_json(const ProjectStatus& project) {
               {"directory", setting.directory},
               {"home", setting.home},
               {"away", project.away},
+              {"unit", project.unit},
+              {"containers", project.containers},
+              {"behind", project.behind},
               {"excluded", setting.excluded}};
   if (project.lag)
     out["lag_ms"] = std::chrono::ceil<std::chrono::milliseconds>(*project.lag).count();

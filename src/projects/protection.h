@@ -48,6 +48,11 @@ struct ProjectStatus {
   std::vector<Objection> objections = {};
   std::string other_host = {};  ///< any with Docker, for a project without a standby
   std::string away = {};        ///< a warning: it is not at its home
+  // Of protection in place.
+  std::string unit = {};  ///< that it belongs to, or is
+  std::set<std::string> containers = {};
+  std::string behind = {};                  ///< why it does not follow its unit
+  std::vector<ProjectStatus> members = {};  ///< of a unit
 
   /// Completes "The project ...".
   [[nodiscard]] std::string summary() const;

@@ -4,6 +4,7 @@
 #include <set>
 #include <utility>
 
+#include "projects/unit_status.h"
 #include "state/daily_labels.h"
 
 namespace kith {
@@ -130,12 +131,17 @@ class ProjectChecker {
 
   void check_hosts(const Unit& unit, const ProjectNeeds& needs, ProjectChecks& out) const {
     const CheckedHost primary = evidence_of(*unit.primary, out.of_hosts);
-    add_objections(check_data_users(needs, primary), out.of_return);
+    const bool in_place = unit.set->policy.unit != nullptr;
+    if (in_place)
+      add_objections(check_gate(primary), out.of_hosts);
+    else
+      add_objections(check_data_users(needs, primary), out.of_return);
     Objections of_standbys;
     for (const NodeEntry* node : unit.standbys) {
       Objections found;
       const CheckedHost standby = evidence_of(*node, found);
       add_objections(check_takeover(needs, primary, standby), found);
+      if (in_place) add_objections(check_gate(standby), found);
       if (found.empty() && needs.copied.empty()) return;
       add_objections(found, of_standbys);
     }
@@ -146,6 +152,8 @@ class ProjectChecker {
   [[nodiscard]] std::string away(const Unit& unit, const Protection& setting) const {
     const CopySet& set = *unit.set;
     if (set.items.empty() || set.phase != CopySet::Phase::kServing) return {};
+    // It goes home by itself, or is elsewhere on purpose.
+    if (set.policy.unit) return {};
     std::vector<std::string> standbys;
     for (const NodeEntry* node : unit.standbys) standbys.push_back(node->view.name);
     const std::string& primary = unit.primary->view.name;
@@ -203,6 +211,9 @@ std::vector<Symptom> project_symptoms(const ClusterView& view) {
       out.push_back(
           {.code = "project_away", .subject = name, .text = checks.away, .project = name});
   }
+  for (const auto& [name, project] : all_projects(view))
+    if (project.unit != nullptr)
+      std::ranges::move(unit_symptoms(project, view), std::back_inserter(out));
   return out;
 }
 

@@ -62,10 +62,10 @@ void check_disks(const std::vector<ProjectMount>& mounts, const DataHost& host, 
           ", and kith copies only one. Mount that elsewhere and bind a folder of it separately" +
           or_exclude(mount));
   }
-  if (copies > kMaxCopiedItems)
+  if (copies > host.most_copies)
     out.push_back(host.name + " would have " + std::to_string(copies) +
                   " copied volumes, folders and files, and the limit is " +
-                  std::to_string(kMaxCopiedItems) + ". Leave some out with --exclude");
+                  std::to_string(host.most_copies) + ". Leave some out with --exclude");
 }
 
 void check_room(const std::vector<ProjectMount>& mounts, const DataHost& host, Refusals& out) {

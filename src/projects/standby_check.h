@@ -5,6 +5,7 @@
 #include <string>
 #include <vector>
 
+#include "state/copies.h"
 #include "state/protection.h"
 #include "state/storage.h"
 
@@ -29,6 +30,7 @@ struct DataHost {
   std::string architecture = {};
   std::map<StorageItem, StorageFacts> items = {};
   std::vector<StorageItem> copies = {};  ///< that its copier keeps, for any project
+  size_t most_copies = kMaxCopiedItems;
 };
 
 /// What no choice of a standby would fix. One line each, with its fix.

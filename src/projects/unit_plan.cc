@@ -1,0 +1,274 @@
+#include "projects/unit_plan.h"
+
+#include <algorithm>
+#include <tuple>
+
+#include "base/json.h"
+#include "failover/storage_groups.h"
+#include "state/host_facts.h"
+
+namespace kith {
+namespace {
+
+constexpr size_t kMaxBehindText = 700;
+
+/// Fits projects onto one standby.
+class UnitFitter {
+ public:
+  UnitFitter(const HostUnit& unit, const NodeId& standby, const ClusterView& view,
+             const SurveyOutcome& survey)
+      : view_(view),
+        survey_(survey),
+        plan_{unit, standby},
+        copied_(unit.items()),
+        here_(data_host(view.self)),
+        there_(data_host(standby)) {}
+
+  UnitPlan fit(const UnitCandidates& added) {
+    // The small ones first, so that a film collection does not take their room.
+    std::vector<std::tuple<bool, int64_t, std::string>> order;
+    for (const auto& [name, candidate] : added) {
+      int64_t& bytes = plan_.bytes[name];
+      for (const ProjectMount& mount : with_new_mounts(candidate))
+        if (mount.copied()) bytes += std::max<int64_t>(mount.facts.bytes, 0);
+      order.emplace_back(!plan_.unit.projects.contains(name), bytes, name);
+    }
+    std::ranges::sort(order);
+    for (const auto& [unlisted, bytes, name] : order) add(name, added.at(name));
+    while (drop_dependent(added)) {
+    }
+    plan_.sd_card = wears_flash(fitted_, here_) || wears_flash(fitted_, there_);
+    return std::move(plan_);
+  }
+
+ private:
+  [[nodiscard]] DataHost data_host(const NodeId& id) const {
+    const NodeEntry* node = view_.node(id);
+    if (node == nullptr || !survey_.answers.contains(id)) return {};
+    DataHost out{node->view.name, node->view.engine.architecture, survey_.answers.at(id).items};
+    out.most_copies = kMaxInPlaceItems;
+    for (const StorageView::Host& host : view_.placement->storage.hosts)
+      if (host.id == id && host.copies != nullptr)
+        for (const auto& [item, record] : host.copies->copies) out.copies.push_back(item);
+    // Such a folder has kith's own markers in it.
+    for (auto& [item, facts] : out.items)
+      if (id != view_.self && facts.presence == Presence::kData &&
+          std::ranges::any_of(out.copies, [&, &outer = item](const StorageItem& copy) {
+            return lies_in(copy, outer);
+          }))
+        facts.presence = Presence::kEmpty;
+    return out;
+  }
+
+  /// `fitted_`, and what the candidate adds to it.
+  [[nodiscard]] std::vector<ProjectMount> with_new_mounts(const UnitCandidate& candidate) const {
+    std::map<StorageItem, ProjectMount> all;
+    for (const auto* list : {&fitted_, &candidate.mounts})
+      for (const ProjectMount& mount : *list)
+        if (!covers(copied_, mount.item)) all.emplace(mount.item, mount);
+    std::vector<StorageItem> outer;
+    std::vector<ProjectMount> out;
+    for (auto& [item, mount] : all) {
+      if (covers(outer, item)) continue;
+      if (here_.items.contains(item)) mount.facts = here_.items.at(item);
+      if (mount.copied()) outer.push_back(item);
+      out.push_back(std::move(mount));
+    }
+    return out;
+  }
+
+  void check_subnets(const UnitCandidate& candidate, const HostFacts& facts,
+                     std::vector<std::string>& out) const {
+    for (const auto& [name, subnet] : candidate.fixed_subnets)
+      for (const auto& [other, network] : facts.networks)
+        for (const Ipv4Prefix& theirs : network.subnets)
+          if (other == name ? theirs != subnet : theirs.overlaps(subnet))
+            out.push_back("It has fixed addresses in " + subnet.text() + ", and network " + other +
+                          " on " + there_.name + " has " + theirs.text() +
+                          ". Give one of them another subnet");
+  }
+
+  void add(const std::string& name, const UnitCandidate& candidate) {
+    HostUnit& unit = plan_.unit;
+    std::vector<ProjectMount> mounts = with_new_mounts(candidate);
+    mounts.push_back({unit.definition(name), "kith's data_dir", name});
+    std::vector<std::string> why = candidate.obstacles;
+    std::ranges::move(primary_refusals(mounts, here_), std::back_inserter(why));
+    if (!there_.name.empty()) {
+      std::ranges::move(standby_refusals(mounts, here_, there_), std::back_inserter(why));
+      // A project that is covered stays so, and status reports these.
+      if (const StorageAnswer& answer = survey_.answers.at(plan_.standby);
+          answer.host && !unit.projects.contains(name)) {
+        for (Objection& one : check_unit_project(name, candidate.summary, {there_.name, answer}))
+          why.push_back(std::move(one.text));
+        check_subnets(candidate, *answer.host, why);
+      }
+    }
+    if (!why.empty()) return leave_behind(name, why);
+    unit.behind.erase(name);
+    unit.accepted.erase(name);
+    UnitProject& project = unit.projects[name] = candidate.summary;
+    for (const ProjectMount& mount : mounts)
+      if (mount.shared() && project.items.erase(mount.item) + project.files.erase(mount.item) != 0)
+        unit.shares.insert(mount.item.name);
+    fitted_ = std::move(mounts);
+  }
+
+  void leave_behind(const std::string& name, const std::vector<std::string>& reasons) {
+    plan_.unit.projects.erase(name);
+    std::string& text = plan_.unit.behind[name] = {};
+    for (const std::string& one : reasons)
+      if (text.size() < kMaxBehindText) text += (text.empty() ? "" : ". ") + one;
+  }
+
+  /// Docker cannot create a container without the one whose network or volumes it uses.
+  bool drop_dependent(const UnitCandidates& added) {
+    for (const auto& [name, candidate] : added)
+      for (const std::string& partner : candidate.partners)
+        if (plan_.unit.projects.contains(name) &&
+            std::ranges::none_of(plan_.unit.projects, [&](const auto& other) {
+              return other.second.containers.contains(partner);
+            })) {
+          leave_behind(name, {"It needs container " + partner +
+                              ", which is gone or not protected. Protect that, or recreate it"});
+          return true;
+        }
+    return false;
+  }
+
+  const ClusterView& view_;
+  const SurveyOutcome& survey_;
+  UnitPlan plan_;
+  const std::vector<StorageItem> copied_;
+  const DataHost here_;
+  const DataHost there_;  ///< nameless if there is no standby to ask
+  std::vector<ProjectMount> fitted_;
+};
+
+}  // namespace
+
+bool are_linked(const UnitCandidate& a, const UnitCandidate& b) {
+  const auto meet = [](const auto& some, const auto& others) {
+    return std::ranges::find_first_of(some, others) != some.end();
+  };
+  const auto overlap = [](const StorageItem& one, const StorageItem& other) {
+    return lies_in(one, other) || lies_in(other, one);
+  };
+  return meet(a.networks, b.networks) || meet(a.partners, b.summary.containers) ||
+         meet(b.partners, a.summary.containers) ||
+         std::ranges::find_first_of(a.summary.items, b.summary.items, overlap) !=
+             a.summary.items.end();
+}
+
+UnitCandidates wanted_by(const HostUnit& unit, const UnitCandidates& all,
+                         std::optional<WallTime> guest_since) {
+  UnitCandidates out;
+  for (size_t before = SIZE_MAX; std::exchange(before, out.size()) != out.size();)
+    for (const auto& [name, one] : all) {
+      if (out.contains(name) || unit.skipped.contains(name)) continue;
+      const bool asked = !guest_since && (unit.all || unit.chosen.contains(name));
+      const auto is_linked = [&, &own = one](const auto& other) {
+        return are_linked(own, other.second);
+      };
+      if (unit.projects.contains(name) || (one.lasts && one.created > guest_since &&
+                                           (asked || std::ranges::any_of(out, is_linked))))
+        out.emplace(name, one);
+    }
+  return out;
+}
+
+bool adds_to(const HostUnit& unit, const std::string& name, const UnitCandidate& candidate) {
+  const auto at = unit.projects.find(name);
+  return at == unit.projects.end() || !candidate.obstacles.empty() ||
+         std::ranges::count(candidate.mounts, MountRole::kTooBroad, &ProjectMount::role) != 0 ||
+         !std::ranges::includes(at->second.items, candidate.summary.items) ||
+         !std::ranges::includes(at->second.files, candidate.summary.files);
+}
+
+StorageQuestion unit_question(const HostUnit& unit, const UnitCandidates& added) {
+  const std::vector<StorageItem> copied = unit.items();
+  std::set<StorageItem> items;
+  for (const auto& [name, candidate] : added)
+    for (const ProjectMount& mount : candidate.mounts)
+      if (!covers(copied, mount.item) && mount.item.name != "/") items.insert(mount.item);
+  return {.items = {items.begin(), items.end()}, .measure = true, .users = true, .host = true};
+}
+
+UnitPlan plan_unit(const HostUnit& unit, const UnitCandidates& added,
+                   const std::vector<NodeId>& standbys, const ClusterView& view,
+                   const SurveyOutcome& survey) {
+  std::vector<UnitPlan> plans;
+  for (const NodeId& standby : standbys)
+    if (survey.answers.contains(standby))
+      plans.push_back(UnitFitter(unit, standby, view, survey).fit(added));
+  if (plans.empty()) return UnitFitter(unit, {}, view, survey).fit(added);
+  return std::ranges::min(plans, {}, [&](const UnitPlan& plan) {
+    const auto& facts = survey.answers.at(plan.standby).host;
+    return std::tuple(!facts || !facts->gate_fault.empty(), plan.unit.behind.size(), plan.sd_card);
+  });
+}
+
+Objections check_unit_project(const std::string& name, const UnitProject& project,
+                              const CheckedHost& standby) {
+  if (!standby.answer.host) return {};
+  const HostFacts& facts = *standby.answer.host;
+  Objections out;
+  for (const StorageUser& user : standby.answer.users) {
+    // What the gate has refused, or an earlier turn has left there, gives way at a takeover.
+    if (user.state == "created" || facts.served.contains(user.project) ||
+        facts.served.contains(user.name) ||
+        (user.project != name && !project.containers.contains(user.name)))
+      continue;
+    out.push_back({"name_taken",
+                   standby.name + " has its own " +
+                       (user.project == name ? "project " + name : "container " + user.name) +
+                       ". Rename or remove that, or leave this one out with --skip " + name,
+                   false, standby.name});
+    break;
+  }
+  for (const UnitPort& port : project.ports)
+    if (std::ranges::any_of(facts.listeners, [&](const HostFacts::Listener& one) {
+          return one.port == port.number && one.protocol == port.protocol &&
+                 (port.address.empty() || one.address.none() || one.address.text() == port.address);
+        }))
+      out.push_back({"port_taken",
+                     "A program on " + standby.name + " listens at port " +
+                         std::to_string(port.number) + "/" + port.protocol +
+                         ". Stop it there, or publish another port",
+                     false, standby.name});
+  return out;
+}
+
+std::set<StorageItem> joining_items(const HostUnit& before, const HostUnit& next,
+                                    const std::vector<StorageItem>& on_standbys) {
+  std::vector<StorageItem> established = before.items();
+  std::erase_if(established, [&](const auto& item) { return before.joining.contains(item); });
+  const std::vector<StorageItem> items = next.items();
+  std::set<StorageItem> out;
+  for (const StorageItem& item : items) {
+    // The standby's definitions need what such a folder takes the place of.
+    const auto overlaps = [&](const auto& old) { return lies_in(old, item) || lies_in(item, old); };
+    if (std::ranges::none_of(established, overlaps) &&
+        !(before.joining.contains(item) && covers(on_standbys, item)))
+      out.insert(item);
+  }
+  // Some item has to tell which host is the primary.
+  return out.size() == items.size() ? std::set<StorageItem>{} : out;
+}
+
+std::string unit_spec(const HostUnit& unit) {
+  return dump({{"Name", unit.service()},
+               {"Labels", {{kStackNameLabel, unit.name}, {kInPlaceLabel, to_json(unit)}}},
+               {"TaskTemplate",
+                {{"ContainerSpec", {{"Image", "protected-in-place"}}},
+                 {"RestartPolicy", {{"Condition", "any"}, {"Delay", 0}}}}},
+               {"Mode", {{"Replicated", {{"Replicas", 1}}}}}});
+}
+
+std::string with_unit(const std::string& spec_json, const HostUnit& unit) {
+  Json spec = Json::parse(spec_json, nullptr, false);
+  spec["Labels"][kInPlaceLabel] = to_json(unit);
+  return dump(spec);
+}
+
+}  // namespace kith

@@ -1,0 +1,278 @@
+#include "projects/unit_request.h"
+
+#include <algorithm>
+
+#include "base/json_path.h"
+#include "failover/copy_sets.h"
+#include "failover/policy.h"
+#include "state/host_facts.h"
+
+namespace kith {
+namespace {
+
+/// Of a unit's JSON. It must fit a service's document, in which its quotes are escaped.
+constexpr size_t kMaxUnitSize = size_t{50} * 1024;
+
+/// Without the projects that kith runs, or protects for another host.
+UnitCandidates unclaimed(UnitCandidates found, const HostUnit& unit, const ClusterView& view) {
+  for (const auto& [name, other] : all_projects(view)) {
+    const bool concerns_this_host =
+        other.set != nullptr &&
+        (other.set->primary == view.self || other.set->record.standbys.contains(view.self));
+    std::erase_if(found, [&, &key = name, &project = other](const auto& one) {
+      return !unit.projects.contains(one.first) &&
+             (project.unit ? concerns_this_host && project.unit->projects.contains(one.first)
+                           : key == one.first && !project.services.empty());
+    });
+  }
+  return found;
+}
+
+}  // namespace
+
+std::string to_json(const UnitRequest& request) {
+  return dump({{"all", request.all},
+               {"project", request.project},
+               {"address", request.address},
+               {"standby", request.standby},
+               {"failover", request.failover},
+               {"skip", request.skip},
+               {"exclude", request.exclude},
+               {"include", request.include},
+               {"stay", request.stay ? Json(*request.stay) : Json()},
+               {"dry_run", request.dry_run}});
+}
+
+Result<UnitRequest> unit_request_from(const std::string& json) {
+  const auto posted = parse_json(json);
+  if (!posted) return fail(posted.error());
+  const auto names = [&](const char* key) {
+    std::set<std::string> out;
+    for (const Json& one : field(*posted, {key})) out.insert(text_of(&one));
+    out.erase("");
+    return out;
+  };
+  const Json& stay = field(*posted, {"stay"});
+  UnitRequest out{field(*posted, {"all"}) == true,
+                  text_at(*posted, "project"),
+                  text_at(*posted, "address"),
+                  text_at(*posted, "standby"),
+                  text_at(*posted, "failover"),
+                  names("skip"),
+                  names("exclude"),
+                  names("include"),
+                  stay.is_boolean() ? std::optional(stay == true) : std::nullopt,
+                  field(*posted, {"dry_run"}) == true};
+  if (!out.all && out.project.empty())
+    return fail(ErrorCode::kInvalid, "name a project, or ask for all");
+  if (!out.address.empty() && out.address != "none" && !Ipv4::parse(out.address))
+    return fail(ErrorCode::kInvalid, "'" + out.address +
+                                         "' is not an IPv4 address. Choose an unused one of the "
+                                         "hosts' LAN, such as 192.168.1.50");
+  if (!std::set<std::string>{"", "auto", "majority", "manual"}.contains(out.failover))
+    return fail(ErrorCode::kInvalid, "--failover " + out.failover +
+                                         " is not offered in place. Use auto, majority or manual");
+  return out;
+}
+
+Result<UnitProposal> UnitProposal::begin(const UnitRequest& request, const ClusterView& view) {
+  const std::string self = view.name_of(view.self);
+  UnitProposal out;
+  out.request_ = request;
+  out.before_ = {unit_name_of(self), view.self};
+  const std::map<std::string, Project> projects = all_projects(view);
+  for (const auto& [name, project] : projects)
+    if (project.unit && project.setting && project.setting->home == self) out.before_.name = name;
+  if (const auto at = projects.find(out.before_.name); at != projects.end()) {
+    const Project& host = at->second;
+    if (!host.unit && !host.services.empty())
+      return fail(ErrorCode::kConflict,
+                  "the stack " + host.name + " has the name that kith needs. Deploy it as another");
+    if (host.unit && !host.set->primary.none() && host.set->owner() != view.self)
+      return fail(ErrorCode::kConflict, "this host's projects run on " +
+                                            view.name_of(host.set->owner()) +
+                                            ". Run `kith move --all " + self + "` first");
+    if (host.unit) out.before_ = *host.unit;
+  }
+  HostUnit& unit = out.unit_ = out.before_;
+  unit.all = unit.all || request.all;
+  unit.stay = request.stay.value_or(unit.stay);
+  if (!request.all) unit.skipped.erase(*unit.chosen.insert(request.project).first);
+  unit.skipped.insert(request.skip.begin(), request.skip.end());
+  unit.excluded.insert(request.exclude.begin(), request.exclude.end());
+  for (const std::string& name : request.include)
+    if (unit.skipped.erase(name) + unit.excluded.erase(name) == 0)
+      out.refusals_.push_back("--include " + name + ": that is neither skipped nor excluded");
+  for (const std::string& name : unit.skipped) unit.projects.erase(name);
+  unit.behind.clear();
+  return out;
+}
+
+StorageQuestion UnitProposal::take(const UnitCandidates& found, const ClusterView& view) {
+  found_ = unclaimed(found, before_, view);
+  std::set<std::string> named = request_.skip;
+  if (!request_.all) named.insert(request_.project);
+  for (const std::string& name : named)
+    if (!found_.contains(name) && !before_.projects.contains(name) &&
+        !before_.skipped.contains(name))
+      refusals_.push_back(project_named(view, name).services.empty()
+                              ? "Docker has no project or container " + name +
+                                    " on this host. `docker compose ls -a` lists the projects"
+                              : "kith runs " + name +
+                                    " itself. Run `kith eject` in its folder first");
+  added_ = wanted_by(unit_, found_, std::nullopt);
+  std::erase_if(added_, [&](const auto& one) { return !adds_to(unit_, one.first, one.second); });
+  return unit_question(unit_, added_);
+}
+
+std::vector<NodeId> UnitProposal::possible_standbys(const ClusterView& view) const {
+  const CopySet* set = project_named(view, unit_.name).set;
+  std::vector<NodeId> out;
+  for (const NodeEntry& node : view.nodes)
+    if (!node.self && is_reachable(node.view) && node.view.engine.present &&
+        node.view.availability == Availability::kActive &&
+        (request_.standby.empty() || request_.standby == node.view.name) &&
+        (set == nullptr || set->record.standbys.empty() ||
+         set->record.standbys.contains(node.view.id)))
+      out.push_back(node.view.id);
+  return out;
+}
+
+UnitDecision UnitProposal::decide(const ClusterView& view, const SurveyOutcome& survey) const {
+  UnitDecision out{plan_unit(unit_, added_, possible_standbys(view), view, survey),
+                   project_named(view, unit_.name).setting.value_or(Protection{}), refusals_};
+  HostUnit& unit = out.plan.unit;
+  const bool is_new = before_.projects.empty();
+  if (is_new) out.setting = {.directory = {}, .home = view.name_of(view.self)};
+  out.setting.standby = view.name_of(out.plan.standby);
+  if (out.plan.sd_card) out.setting.interval = "10s";
+  if (!request_.failover.empty()) out.setting.failover = request_.failover;
+  if (!request_.address.empty())
+    out.setting.address = request_.address == "none" ? "" : request_.address;
+  unit.accepted.clear();
+  for (const auto& [name, why] : unit.behind) unit.accepted.insert(name);
+
+  if (out.plan.standby.none() || !survey.answers.contains(view.self)) {
+    for (const auto& [node, why] : survey.silent)
+      out.refusals.push_back(view.name_of(node) + " " + why + ". Run `kith doctor` there");
+    if (!request_.standby.empty())
+      out.refusals.push_back(
+          "--standby " + request_.standby +
+          (is_new ? " is no other host whose Docker is up and takes tasks. See `kith node ls`"
+                  : " is not the standby that is up. To change it, run `kith eject --all` first"));
+    else if (survey.silent.empty())
+      out.refusals.emplace_back(
+          "A standby needs a second host with Docker. Run `kith invite` here, and `kith install "
+          "--join -` there");
+  }
+  for (const NodeId& host : {view.self, out.plan.standby})
+    if (const auto at = survey.answers.find(host);
+        at != survey.answers.end() && at->second.host && !at->second.host->gate_fault.empty())
+      out.refusals.push_back("On " + view.name_of(host) + ", " + at->second.host->gate_fault);
+  if (!request_.all && unit.behind.contains(request_.project) &&
+      !before_.behind.contains(request_.project))
+    out.refusals.push_back(request_.project + " cannot follow to the standby");
+  else if (unit.projects.empty() && refusals_.empty())
+    out.refusals.emplace_back(unit.behind.empty()
+                                  ? "There is no container to protect. Start a project first"
+                                  : "No project can follow to the standby");
+  if (const size_t size = to_json(unit).size(); size > kMaxUnitSize)
+    out.refusals.push_back("The list of containers, mounts and images takes " +
+                           std::to_string(size) + " bytes, and the limit is " +
+                           std::to_string(kMaxUnitSize) + ". Leave projects out with --skip");
+  out.json = json_of(out, view);
+  return out;
+}
+
+std::string UnitProposal::json_of(const UnitDecision& decision, const ClusterView& view) const {
+  const HostUnit& unit = decision.plan.unit;
+  Json projects = Json::array();
+  std::map<std::string, std::set<std::string>> neighbours;
+  for (const auto& [name, project] : unit.projects) {
+    Json items = Json::array();
+    for (const StorageItem& item : project.items) items.push_back(item.name);
+    const auto bytes = decision.plan.bytes.find(name);
+    projects.push_back({{"name", name},
+                        {"containers", project.containers},
+                        {"items", std::move(items)},
+                        {"bytes", bytes == decision.plan.bytes.end() ? -1 : bytes->second},
+                        {"new", !before_.projects.contains(name)}});
+    for (const auto& [other, candidate] : found_)
+      if (unit.behind.contains(other) && found_.contains(name) &&
+          are_linked(found_.at(name), candidate))
+        neighbours[other].insert(name);
+  }
+  Json behind = Json::array();
+  for (const auto& [name, why] : unit.behind)
+    behind.push_back({{"name", name}, {"reason", why}, {"neighbours", neighbours[name]}});
+  const std::string& failover = decision.setting.failover;
+  return dump({{"name", unit.name},
+               {"primary", view.name_of(view.self)},
+               {"standby", view.name_of(decision.plan.standby)},
+               {"failover", failover != "auto"                                   ? failover
+                            : is_witnessed(unit.name, view.nodes, view.services) ? "majority"
+                                                                                 : "manual"},
+               {"address", decision.setting.address},
+               {"stay", unit.stay},
+               {"projects", std::move(projects)},
+               {"behind", std::move(behind)},
+               {"skipped", unit.skipped},
+               {"excluded", unit.excluded},
+               {"shares", unit.shares},
+               {"refusals", decision.refusals}});
+}
+
+bool may_follow_changes(const Project& host, const ClusterView& view) {
+  const CopySet* set = host.set;
+  if (!host.unit || set->unfit.contains(view.self)) return false;
+  return set->phase == CopySet::Phase::kUnclaimed ||
+         (set->primary == view.self &&
+          (set->phase == CopySet::Phase::kServing || set->phase == CopySet::Phase::kCopying));
+}
+
+UnitChanges changes_of(const HostUnit& unit, const UnitCandidates& found, const Project& host,
+                       const ClusterView& view, WallTime since) {
+  const bool at_home =
+      host.setting ? host.setting->home == view.name_of(view.self) : unit.origin == view.self;
+  UnitChanges out{unit, wanted_by(unit, unclaimed(found, unit, view),
+                                  at_home ? std::nullopt : std::optional(since))};
+  const auto gone = [&](const auto& one) { return !out.added.contains(one.first); };
+  // The last definition stays, since its copies tell which host is the primary.
+  if (std::ranges::all_of(unit.projects, gone))
+    for (auto& [name, project] : out.next.projects) project = {};
+  else
+    std::erase_if(out.next.projects, gone);
+  if (at_home) std::erase_if(out.next.behind, gone);
+  std::erase_if(out.next.accepted, [&](auto& name) { return !out.next.behind.contains(name); });
+  std::erase_if(out.added, [&](const auto& one) {
+    if (adds_to(unit, one.first, one.second)) return unit.accepted.contains(one.first);
+    out.next.projects[one.first] = one.second.summary;
+    return true;
+  });
+  return out;
+}
+
+std::vector<StorageItem> items_on_standbys(const Project& host, const ClusterView& view) {
+  if (host.set == nullptr || host.set->record.standbys.empty()) return {};
+  std::vector<StorageItem> out = host.set->items;
+  for (const StorageView::Host& one : view.placement->storage.hosts)
+    if (host.set->record.standbys.contains(one.id)) out = whole_standbys(one, out);
+  return out;
+}
+
+NodeId last_holder(const std::string& unit,
+                   const std::map<NodeId, std::shared_ptr<const CopiesDoc>>& copies) {
+  const std::string prefix = HostUnit{unit}.definition("").name;
+  NodeId holder;
+  CopyRank highest;
+  for (const auto& [node, doc] : copies)
+    for (const auto& [item, record] : doc->copies)
+      if (item.name.starts_with(prefix) && record.copy.role == CopyRole::kPrimary &&
+          highest.below(record.copy.rank)) {
+        highest = record.copy.rank;
+        holder = node;
+      }
+  return holder;
+}
+
+}  // namespace kith
