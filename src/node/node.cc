@@ -15,6 +15,7 @@
 #include "node/namespaces/namespace_controller.h"
 #include "node/networks/network_controller.h"
 #include "node/projects/files_controller.h"
+#include "node/projects/homecoming_controller.h"
 #include "node/projects/operation_controller.h"
 #include "node/projects/witness_controller.h"
 #include "node/queries.h"
@@ -54,6 +55,7 @@ Node::Node(NodeSetup setup, Rng rng, Now now, NodeEffects& out)
       std::make_shared<PolicyController>(ctx, *tasks_),
       std::make_shared<HomeController>(ctx),
       std::make_shared<WitnessController>(ctx),
+      std::make_shared<HomecomingController>(ctx),
       storage_,
       copies_,
       files_,

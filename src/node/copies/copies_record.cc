@@ -34,7 +34,9 @@ Copy steady(Copy copy, std::vector<uint64_t>& rounds) {
 
 /// Without older branches a copy is kept aside that could have been reused, which loses nothing.
 void fit_copies(CopiesDoc& doc) {
-  const auto too_large = [&] { return to_json(doc).size() > kMaxStorageDoc; };
+  // Only a host with a unit has that many, and then all agents take a large document.
+  const size_t most = kMaxStorageDoc * (doc.copies.size() > kMaxCopiedItems ? 10 : 1);
+  const auto too_large = [&] { return to_json(doc).size() > most; };
   if (!too_large()) return;
   for (KeptCopy& kept : doc.kept) kept.names.clear();
   if (!too_large()) return;

@@ -403,7 +403,7 @@ void CopyController::follow(const CopySet& set, Part& part, CopyOrders& orders) 
     return;
   const auto receive = [&](const std::vector<StorageItem>& items, Duration note_every) {
     orders.receives.push_back({items, set.primary, note_every, ctx_.catalog.name_of(set.primary),
-                               !set.policy.project.empty(), ctx_.setup.name});
+                               !set.policy.project.empty(), ctx_.setup.name, set.parts()});
   };
   if (set.transfer && set.transfer->to == self && set.phase != CopySet::Phase::kFencing) {
     if (set.transfer->mode == TransferDoc::Mode::kCarry) receive(set.transfer->items, {});

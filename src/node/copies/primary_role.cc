@@ -302,7 +302,8 @@ void PrimaryRole::add_orders(const CopySet& set, CopyOrders& orders) const {
          0,
          idle_since_ != kNever,
          frozen_,
-         set.policy.max_lag});
+         set.policy.max_lag,
+         set.parts()});
   }
 }
 

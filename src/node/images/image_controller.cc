@@ -14,6 +14,7 @@
 #include "node/store/replica.h"
 #include "node/store/work.h"
 #include "snapshots/setting.h"
+#include "state/in_place.h"
 
 namespace kith {
 namespace {
@@ -31,6 +32,10 @@ bool runs_current_version(const TaskRecord& task, const ServiceDoc& service) {
 }
 
 }  // namespace
+
+bool lists_image(const NodeInfo* info, const std::string& key) {
+  return info != nullptr && std::ranges::binary_search(info->images, image_mark(key));
+}
 
 ImageController::ImageController(Context& ctx) : ctx_(ctx) {
   for (const auto& [name, service] : ctx.catalog.services()) read_service(name, ctx.now.mono);
@@ -77,7 +82,34 @@ void ImageController::read_snapshot_setting(Instant now) {
   list_by(now + kSettle);
 }
 
+std::vector<std::string> ImageController::unit_entries(const std::string& service) const {
+  std::vector<std::string> out;
+  const std::string prefix = service + "/";
+  for (auto at = services_.lower_bound(prefix);
+       at != services_.end() && at->first.starts_with(prefix); ++at)
+    out.push_back(at->first);
+  return out;
+}
+
+void ImageController::read_unit(const std::string& service, Instant now) {
+  ImagesByService before;
+  for (const std::string& entry : unit_entries(service)) before.insert(services_.extract(entry));
+  ImagesByService current;
+  if (const auto needs = ctx_.catalog.storage_needs().find(service);
+      needs != ctx_.catalog.storage_needs().end() && needs->second->copies.unit)
+    for (const auto& [name, project] : needs->second->copies.unit->projects)
+      for (const UnitImage& image : project.images)
+        current[service + "/" + image.key].current = ImageRequest{image.pin()};
+  // The rounds of a project wait for its new image.
+  if (current != before) {
+    plan_outdated_ = true;
+    plan_at_ = now;
+  }
+  services_.merge(current);
+}
+
 void ImageController::read_service(const std::string& name, Instant now) {
+  read_unit(name, now);
   const auto service = ctx_.catalog.services().find(name);
   const bool exists = service != ctx_.catalog.services().end();
   ServiceImages pins;
@@ -124,7 +156,9 @@ void ImageController::plan(Instant now) {
   if (!plan_) {
     std::map<std::string, ImagePin> pins;
     for (const auto& [name, service] : services_)
-      if (service.current && !service.current->pin.pending()) pins[name] = service.current->pin;
+      if (service.current && !service.current->pin.pending() &&
+          ctx_.catalog.services().contains(name))
+        pins[name] = service.current->pin;
     plan_.emplace(ctx_.work.nodes(), ctx_.work.assignment(), std::move(pins));
     plan_outdated_ = false;
   } else {
@@ -138,7 +172,10 @@ void ImageController::plan(Instant now) {
   for (const CopySet& set : ctx_.work.storage().copy_sets)
     if (set.record.standbys.contains(ctx_.self()) ||
         (set.transfer && set.transfer->to == ctx_.self()))
-      for (const SlotKey& member : set.members) services.insert(member.service);
+      for (const SlotKey& member : set.members) {
+        services.insert(member.service);
+        std::ranges::move(unit_entries(member.service), std::inserter(services, services.end()));
+      }
   want(services, now);
   plan_.reset();
   plan_at_ = plan_outdated_ ? now + kSettle : kNever;
@@ -180,7 +217,8 @@ void ImageController::want(const std::set<std::string>& services, Instant now) {
 /// its edit would override a rollback.
 std::optional<ImageController::Unpinned> ImageController::find_unpinned() const {
   for (const auto& [name, pins] : services_) {
-    if (!pins.current || !pins.current->pin.pending()) continue;
+    if (!pins.current || !pins.current->pin.pending() || !ctx_.catalog.services().contains(name))
+      continue;
     const ServiceDoc& service = *ctx_.catalog.services().at(name);
     const auto targets = ctx_.work.assignment().services.find(name);
     if (is_job(service.spec) || targets == ctx_.work.assignment().services.end() ||
@@ -244,6 +282,10 @@ void ImageController::fetch_next(Instant now) {
       continue;
     }
     const uint64_t size = attempt.over_limit ? std::max<uint64_t>(*attempt.over_limit, 1) : 0;
+    // Without its images a unit is not copied, so only the disk limits them.
+    if (std::ranges::any_of(
+            services_, [&](const auto& one) { return one.first.ends_with("/" + request.pin.key); }))
+      return send(FetchImage{request, UINT64_MAX});
     if (size <= room()) return send(FetchImage{request, room()});
     const uint64_t excess = stock_.unused_bytes() + size - ctx_.setup.images.standby_bytes;
     if (std::string tag = stock_.evictable(excess, wanted_, now); !tag.empty() && may_remove())
@@ -268,10 +310,14 @@ std::vector<uint64_t> ImageController::present() const {
 
 void ImageController::describe_failover(FailoverInput& input) const {
   input.has_image = [this](const std::string& service, const NodeId& host) {
-    const auto pins = services_.find(service);
-    const NodeInfo* info = ctx_.catalog.info(host);
-    return pins != services_.end() && pins->second.current && info != nullptr &&
-           std::ranges::binary_search(info->images, image_mark(pins->second.current->pin.key));
+    const auto has = [&](const std::string& entry) {
+      const auto pins = services_.find(entry);
+      return pins != services_.end() && pins->second.current &&
+             lists_image(ctx_.catalog.info(host), pins->second.current->pin.key);
+    };
+    const CopySet* set = ctx_.work.storage().copy_set_of({service, 1, {}});
+    return set != nullptr && set->policy.unit ? std::ranges::all_of(unit_entries(service), has)
+                                              : has(service);
   };
 }
 

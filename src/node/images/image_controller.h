@@ -58,6 +58,9 @@ class ImageController final : public Controller {
   [[nodiscard]] std::optional<Unpinned> find_unpinned() const;
   [[nodiscard]] std::vector<uint64_t> present() const;
   void read_service(const std::string& name, Instant now);
+  void read_unit(const std::string& service, Instant now);
+  /// The entries of `services_` for the images of a unit, whose names are `SERVICE/KEY`.
+  [[nodiscard]] std::vector<std::string> unit_entries(const std::string& service) const;
   void read_snapshot_setting(Instant now);
   void plan(Instant now);
   void want(const std::set<std::string>& services, Instant now);
@@ -88,5 +91,8 @@ class ImageController final : public Controller {
   std::optional<Unpinned> pinning_;
   Instant pin_not_before_ = Instant::min();
 };
+
+/// Whether the host has published that it has the image with that ImagePin::key.
+[[nodiscard]] bool lists_image(const NodeInfo* info, const std::string& key);
 
 }  // namespace kith

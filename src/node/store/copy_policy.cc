@@ -5,6 +5,7 @@
 #include "base/size_text.h"
 #include "node/store/storage_needs.h"
 #include "state/copies.h"
+#include "state/in_place.h"
 #include "state/protection.h"
 
 namespace kith {
@@ -76,6 +77,15 @@ Result<CopyPolicy> copy_policy(const ServiceDoc& doc, const std::vector<StorageN
     if (Status read = read_label(doc, label, value, policy); !read) return fail(read.error());
     if (count == spec.labels.end())
       return bad_label(label, value, "has no effect without io.kith.volume-copies=2");
+  }
+  if (spec.labels.contains(kInPlaceLabel)) {
+    auto unit = host_unit_in(spec.labels);
+    if (!unit || unit->service() != doc.name || policy.count < 2 || spec.replicas > 1 ||
+        !spec.mounts.empty())
+      return fail(ErrorCode::kInvalid,
+                  "a service with the label io.kith.in-place stands for a protected host. Change "
+                  "it with `kith protect --all`, or end it with `kith eject --all`");
+    policy.unit = std::make_shared<const HostUnit>(std::move(*unit));
   }
   if (policy.count < 2) return policy;
   const auto refuse = [&](const std::string& why) {

@@ -1,0 +1,55 @@
+#include "node/projects/homecoming_controller.h"
+
+#include <algorithm>
+
+#include "node/edits/edit_queue.h"
+#include "node/store/work.h"
+#include "state/in_place.h"
+#include "state/protection.h"
+
+namespace kith {
+
+NodeId HomecomingController::home_of(const CopySet& set) const {
+  const auto config = ctx_.catalog.data().find(
+      data_key(DataKind::kConfig, protection_config_name(set.policy.project)));
+  if (set.primary != ctx_.self() || set.policy.unit->stay || config == ctx_.catalog.data().end())
+    return {};
+  const std::string home = protection_in(config->second->labels).value_or(Protection{}).home;
+  for (const NodeView& node : ctx_.work.nodes())
+    if (node.name == home && node.liveness == Liveness::kAlive && node.runs_tasks &&
+        node.availability == Availability::kActive)
+      return node.id;
+  return {};
+}
+
+void HomecomingController::reconcile(Now now) {
+  const StoragePlan& plan = ctx_.work.storage();
+  std::erase_if(guests_, [&](const auto& one) { return plan.copy_set_of(one.first) == nullptr; });
+  for (const CopySet& set : plan.copy_sets) {
+    if (!set.policy.unit) continue;
+    Guest& guest = guests_[set.slot()];
+    guest.home = home_of(set);
+    const auto move = ctx_.catalog.transfers().find(transfer_key(set.slot()));
+    guest.timing.update(set, move == ctx_.catalog.transfers().end() ? nullptr : move->second.get(),
+                        guest.home, now.mono);
+  }
+}
+
+void HomecomingController::advance(Now now) {
+  for (auto& [slot, guest] : guests_) {
+    if (now.mono < guest.timing.due()) continue;
+    guest.timing.begun(now.mono);
+    const std::string home = ctx_.catalog.name_of(guest.home);
+    ctx_.events.note("cluster", "homecoming", {}, slot.text(),
+                     "the projects of " + home + " are moving back to it", now, {{"node", home}});
+    (void)ctx_.edits.submit(MoveSlot{slot, guest.home});
+  }
+}
+
+Instant HomecomingController::next_deadline() const {
+  Instant next = kNever;
+  for (const auto& [slot, guest] : guests_) next = std::min(next, guest.timing.due());
+  return next;
+}
+
+}  // namespace kith

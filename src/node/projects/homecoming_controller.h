@@ -1,0 +1,32 @@
+#pragma once
+
+#include <map>
+
+#include "failover/homecoming.h"
+#include "node/controller.h"
+
+namespace kith {
+
+/// Moves the projects that this host runs for another one back to it.
+class HomecomingController final : public Controller {
+ public:
+  explicit HomecomingController(Context& ctx) : ctx_(ctx) {}
+
+  void reconcile(Now now) override;
+  void advance(Now now) override;
+  [[nodiscard]] Instant next_deadline() const override;
+
+ private:
+  struct Guest {
+    NodeId home;
+    Homecoming timing;
+  };
+
+  /// None unless it is up, and this host is to send the set there.
+  [[nodiscard]] NodeId home_of(const CopySet& set) const;
+
+  Context& ctx_;
+  std::map<SlotKey, Guest> guests_;
+};
+
+}  // namespace kith
