@@ -26,18 +26,20 @@ MAY_INCLUDE = {
     "alerts": {"base", "state", "placement", "failover", "report"},
     "snapshots": {"base", "state", "placement", "failover", "report", "schedules"},
     "projects": {"base", "state", "placement", "failover", "engine", "overlay", "report", "schedules", "snapshots"},
+    "inplace": {"base", "state"},
     "cluster": {"base", "io", "state", "placement", "failover", "report", "projects"},
     "node": EVERYTHING - {"io", "cluster", "api"},
     "api": EVERYTHING - {"api"},
     "dashboard": {"base", "io", "gossip", "state", "placement", "failover", "engine", "report", "projects", "cluster", "api"},
     "compose": {"base"},
     "volumes": {"base", "io", "gossip", "state"},
-    "cli": {"base", "io", "projects", "cluster", "api", "compose", "volumes"} | UNATTENDED,
-    "agent": EVERYTHING | {"cli", "dashboard", "node", "volumes"},
+    "cli": {"base", "io", "projects", "cluster", "api", "compose", "inplace", "volumes"} | UNATTENDED,
+    "agent": EVERYTHING | {"cli", "dashboard", "inplace", "node", "volumes"},
 }
 # What a feature's driver may include beside what its core may.
 FEATURE_DRIVERS = {
     "alerts/delivery": {"io", "projects", "cluster"},
+    "inplace/docker": {"io", "failover", "projects", "volumes"},
     "snapshots/restic": {"io", "engine", "projects", "cluster"},
 }
 
@@ -52,7 +54,7 @@ SINGLE |= {("engine", f'#include "overlay/nat/{name}.h"') for name in ("nft_batc
 
 # A core takes (input, now) and returns effects: no sockets, clocks, files, threads, chance of its own.
 # Subfolders count by themselves: engine/docker is a driver.
-CORES = ("gossip", "lease", "membership", "placement", "failover", "engine", "overlay/plan", "report", "state", "projects", *UNATTENDED)
+CORES = ("gossip", "lease", "membership", "placement", "failover", "engine", "overlay/plan", "report", "state", "projects", "inplace", *UNATTENDED)
 # All of node/ is a core too. The exception in state/ is the SQLite driver.
 DRIVERS = {"state/persist.cc", "state/persist.h"}
 WORLD = re.compile(r'#include <(uv\.h|thread|mutex|fstream|iostream|random|filesystem|spdlog/.*|sys/socket\.h|unistd\.h)>'

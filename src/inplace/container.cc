@@ -1,0 +1,284 @@
+#include "inplace/container.h"
+
+#include <algorithm>
+#include <array>
+#include <charconv>
+
+#include "base/json_path.h"
+#include "base/time_text.h"
+#include "state/host_paths.h"
+
+namespace kith::inplace {
+namespace {
+
+using Names = std::map<std::string, std::string>;
+
+constexpr std::array kSharedNamespaces = {"NetworkMode", "PidMode", "IpcMode"};
+constexpr std::string_view kOfContainer = "container:";
+constexpr size_t kShortId = 12;
+
+std::vector<std::string> split_at(std::string_view list, char separator) {
+  std::vector<std::string> out;
+  while (!list.empty()) {
+    out.emplace_back(list.substr(0, list.find(separator)));
+    list.remove_prefix(std::min(list.size(), out.back().size() + 1));
+  }
+  return out;
+}
+
+/// Replaces each name or ID of another container in a HostConfig.
+template <class Change>
+void change_partners(Json& host, Change change) {
+  for (const char* key : kSharedNamespaces)
+    if (const std::string mode = text_at(host, key); mode.starts_with(kOfContainer))
+      host[key] = std::string(kOfContainer) + change(mode.substr(kOfContainer.size()));
+  for (Json& entry : host["VolumesFrom"]) {
+    const std::string from = text_of(&entry);
+    const size_t end = std::min(from.find(':'), from.size());
+    entry = change(from.substr(0, end)) + from.substr(end);
+  }
+}
+
+class InspectionReader {
+ public:
+  InspectionReader(const Json& json, const Names& names)
+      : json_(json),
+        names_(names),
+        config_(field(json, {"Config"})),
+        host_(field(json, {"HostConfig"})) {}
+
+  Observed read() {
+    out_.id = text_at(json_, "Id");
+    out_.name = text_at(json_, "Name").substr(1);
+    read_image();
+    read_state();
+    read_labels();
+    read_partners();
+    read_mounts();
+    read_devices();
+    read_ports();
+    config_["Endpoints"] = read_endpoints();
+    config_["HostConfig"] = std::move(host_);
+    out_.body = dump(config_);
+    return std::move(out_);
+  }
+
+ private:
+  [[nodiscard]] std::string label(const std::string& key) const {
+    return text_at(field(config_, {"Labels"}), key.c_str());
+  }
+  [[nodiscard]] std::string compose(const char* key) const {
+    return label(std::string("com.docker.compose.") + key);
+  }
+
+  void read_image() {
+    const std::string name = text_at(config_, "Image");
+    out_.image.id = text_at(json_, "Image");
+    const bool by_id = name.starts_with("sha256:") || out_.image.id.starts_with("sha256:" + name);
+    out_.image.name = by_id ? "untagged:latest" : ImageName::parse(name).tagged();
+    if (!by_id && name.find('@') == std::string::npos) out_.tag = out_.image.name;
+  }
+
+  void read_state() {
+    using enum Observed::State;
+    const Json& state = field(json_, {"State"});
+    const std::string status = text_at(state, "Status");
+    out_.state = status == "created"                         ? kCreated
+                 : status == "restarting"                    ? kRestarting
+                 : status == "running" || status == "paused" ? kRunning
+                                                             : kExited;
+    const std::string health = text_at(field(state, {"Health"}), "Status");
+    out_.health = health == "starting"    ? Health::kStarting
+                  : health == "unhealthy" ? Health::kUnhealthy
+                  : health == "healthy"   ? Health::kHealthy
+                                          : Health::kNone;
+    for (const auto& [key, to] : {std::pair("ExitCode", &out_.exit_code), {"Pid", &out_.pid}})
+      if (const Json& number = field(state, {key}); number.is_number_integer()) number.get_to(*to);
+    out_.error = text_at(state, "Error");
+    out_.created = parse_time(text_at(json_, "Created"), {}).value_or(WallTime{});
+    const std::string policy = text_at(field(host_, {"RestartPolicy"}), "Name");
+    out_.restarts = !policy.empty() && policy != "no";
+    out_.runtime = text_at(host_, "Runtime");
+    host_.erase("ContainerIDFile");
+    host_.erase("ConsoleSize");
+    // Docker turns this into null at a start, where the kernel lacks it.
+    if (field(host_, {"OomKillDisable"}) != true) host_.erase("OomKillDisable");
+  }
+
+  void read_labels() {
+    using enum Observed::Kind;
+    // An image that Compose has built passes the other labels on to any container.
+    const bool composed =
+        !compose("config-hash").empty() && is_unit_project_name(compose("project"));
+    const bool builds = !composed && !out_.restarts &&
+                        text_at(config_, "Image").starts_with("sha256:") &&
+                        field(host_, {"LogConfig", "Type"}) == "none";
+    out_.kind = composed ? kCompose : kLoose;
+    if (builds || compose("oneoff") == "True" || field(host_, {"AutoRemove"}) == true ||
+        (!composed && !is_unit_project_name(out_.name)))
+      out_.kind = kPassing;
+    for (const char* key : {"io.kith.task", "io.kith.restic", "com.docker.swarm.task.id"})
+      if (!label(key).empty()) out_.kind = kOfKith;
+    out_.project = out_.replica = out_.name;
+    if (!composed) return;
+    out_.name = final_name(out_.name);
+    out_.project = compose("project");
+    out_.service = compose("service");
+    out_.replica = out_.service + "/" + compose("container-number");
+    out_.folder = compose("project.working_dir");
+    out_.compose_files =
+        split_at(compose("project.config_files") + "," + compose("project.environment_file"), ',');
+    for (const std::string& entry : split_at(compose("depends_on"), ','))
+      if (const auto words = split_at(entry, ':'); !words.empty())
+        out_.depends_on[words[0]] = words.size() > 1 ? words[1] : "";
+  }
+
+  void read_partners() {
+    change_partners(host_, [&](const std::string& reference) {
+      const auto at = names_.lower_bound(reference);
+      const bool is_id =
+          reference.size() >= kShortId && at != names_.end() && at->first.starts_with(reference);
+      return *out_.partners.insert(is_id ? at->second : reference).first;
+    });
+    // Inspect shows `/db:/web/alias`, and create takes `db:alias`.
+    for (Json& link : host_["Links"]) {
+      const std::string both = text_of(&link);
+      if (!both.starts_with('/')) continue;
+      const std::string partner = both.substr(1, both.find(':') - 1);
+      out_.partners.insert(partner);
+      link = partner + ":" + both.substr(both.rfind('/') + 1);
+    }
+    std::sort(host_["Links"].begin(), host_["Links"].end());
+    // Inspect shows these, and create refuses them.
+    if (text_at(host_, "NetworkMode").starts_with(kOfContainer))
+      for (const char* key : {"Hostname", "Domainname", "ExposedPorts"}) config_.erase(key);
+  }
+
+  /// Anonymous volumes get their names, or another host would make empty ones.
+  void read_mounts() {
+    std::set<std::string> bound;
+    for (const Json& bind : field(host_, {"Binds"}))
+      if (const auto words = split_at(text_of(&bind), ':'); words.size() > 1)
+        bound.insert(clean_path(words[1]));
+    std::map<std::string, Json> declared;
+    for (const Json& mount : field(host_, {"Mounts"}))
+      if (mount.is_object()) declared[clean_path(text_at(mount, "Target"))] = mount;
+    for (const Json& mount : field(json_, {"Mounts"})) {
+      const bool writes = field(mount, {"RW"}) != false;
+      const std::string type = text_at(mount, "Type");
+      const std::string source = std::max<std::string>(clean_path(text_at(mount, "Source")), "/");
+      if (type == "bind") out_.mounts[{StorageItem::Kind::kPath, source}] |= writes;
+      if (type != "volume") continue;
+      const std::string name = text_at(mount, "Name");
+      out_.mounts[{StorageItem::Kind::kVolume, name}] |= writes;
+      const std::string target = clean_path(text_at(mount, "Destination"));
+      if (bound.contains(target)) continue;
+      declared.try_emplace(target, Json{{"Type", type}, {"Target", target}, {"ReadOnly", !writes}})
+          .first->second["Source"] = name;
+    }
+    host_["Mounts"] = Json::array();
+    for (auto& [target, mount] : declared) host_["Mounts"].push_back(std::move(mount));
+  }
+
+  void read_devices() {
+    for (const Json& device : field(host_, {"Devices"}))
+      out_.devices.insert(clean_path(text_at(device, "PathOnHost")));
+    if (out_.runtime == "nvidia" || !field(host_, {"DeviceRequests"}).empty())
+      out_.devices.insert("/dev/nvidiactl");
+  }
+
+  void read_ports() {
+    for (const auto& entry : field(host_, {"PortBindings"}).items())
+      for (const Json& binding : entry.value()) {
+        UnitPort port{entry.key().substr(entry.key().find('/') + 1), 0, text_at(binding, "HostIp")};
+        const std::string digits = text_at(binding, "HostPort");
+        std::from_chars(digits.data(), digits.data() + digits.size(), port.number);
+        if (port.address == "0.0.0.0") port.address.clear();
+        if (port.number != 0) out_.ports.insert(std::move(port));
+      }
+  }
+
+  Json read_endpoints() {
+    Json out = Json::object();
+    config_.erase("MacAddress");
+    for (const auto& entry : field(json_, {"NetworkSettings", "Networks"}).items()) {
+      const std::string& name = entry.key();
+      const Json& seen = entry.value();
+      const std::string id = text_at(seen, "NetworkID");
+      if (const std::string mode = text_at(host_, "NetworkMode");
+          mode.size() >= kShortId && id.starts_with(mode))
+        host_["NetworkMode"] = name;
+      if (name == "host" || name == "none") continue;
+      Json& endpoint = out[name] = Json::object();
+      for (const char* key : {"IPAMConfig", "Links", "DriverOpts", "GwPriority"})
+        if (const Json& value = field(seen, {key}); !value.empty()) endpoint[key] = value;
+      for (const Json& alias : field(seen, {"Aliases"}))
+        if (alias != out_.id.substr(0, kShortId)) endpoint["Aliases"].push_back(alias);
+      // Engines before 28 derive it from the address, which another container may get elsewhere.
+      if (const auto mac = Mac::parse(text_at(seen, "MacAddress"));
+          mac && *mac != Mac::of(Ipv4::parse(text_at(seen, "IPAddress")).value_or(Ipv4{})))
+        endpoint["MacAddress"] = mac->text();
+      if (name == "bridge") continue;
+      out_.networks.insert(name);
+      if (!id.empty()) out_.network_ids.insert(id);
+      if (endpoint.contains("IPAMConfig")) out_.fixed_on.insert(name);
+    }
+    return out;
+  }
+
+  const Json& json_;
+  const Names& names_;
+  Json config_;
+  Json host_;
+  Observed out_;
+};
+
+}  // namespace
+
+std::string final_name(std::string_view name) {
+  const bool temporary =
+      name.size() > kShortId + 1 && name[kShortId] == '_' && from_hex(name.substr(0, kShortId));
+  return std::string(name.substr(temporary ? kShortId + 1 : 0));
+}
+
+Result<Observed> read_container(std::string_view inspection, const Names& names) {
+  const Json json = Json::parse(inspection, nullptr, false);
+  if (!field(json, {"Config"}).is_object() || !field(json, {"HostConfig"}).is_object() ||
+      !text_at(json, "Name").starts_with('/'))
+    return fail(ErrorCode::kInvalid, "Docker's description of a container cannot be read");
+  return InspectionReader(json, names).read();
+}
+
+CreateRequest create_request(const Container& container, const Translation& here) {
+  Json body = Json::parse(container.body, nullptr, false);
+  if (!field(body, {"HostConfig"}).is_object()) return {};
+  const Json endpoints = field(body, {"Endpoints"});
+  body.erase("Endpoints");
+  if (container.tag.empty()) body["Image"] = here.image_id;
+  // Compose recreates a container whose label is not its image's ID, and image stores differ in it.
+  if (field(body, {"Labels", "com.docker.compose.image"}) == container.image.id)
+    body["Labels"]["com.docker.compose.image"] = here.image_id;
+  Json& host = body["HostConfig"];
+  change_partners(host, [&](const std::string& name) {
+    return here.ids.contains(name) ? here.ids.at(name) : name;
+  });
+  for (Json& bindings : host["PortBindings"])
+    for (Json& binding : bindings)
+      if (field(binding, {"HostIp"}) == here.old_address) binding["HostIp"] = here.new_address;
+  const std::string mode = text_at(host, "NetworkMode");
+  std::string first = mode == "default" ? "bridge" : mode;
+  // Its owner has disconnected it from the network that it was created on.
+  if (!endpoints.empty() && !endpoints.contains(first))
+    host["NetworkMode"] = first = endpoints.begin().key();
+  CreateRequest out;
+  for (const auto& entry : endpoints.items())
+    if (entry.key() == first)
+      body["NetworkingConfig"]["EndpointsConfig"][first] = entry.value();
+    else
+      out.connects[entry.key()] =
+          dump({{"Container", container.name}, {"EndpointConfig", entry.value()}});
+  out.body = dump(body);
+  return out;
+}
+
+}  // namespace kith::inplace

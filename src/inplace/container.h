@@ -1,0 +1,91 @@
+#pragma once
+
+// One of the owner's containers: what Docker shows of it, and what creates it again.
+
+#include <cstdint>
+#include <map>
+#include <set>
+#include <string>
+#include <vector>
+
+#include "state/in_place.h"
+#include "state/records.h"
+
+namespace kith::inplace {
+
+/// What is recorded. It has environment values, so only the primary and its standbys hold it.
+struct Container {
+  std::string id = {};
+  std::string name = {};
+  std::string service = {};  ///< of Compose
+  std::string replica = {};  ///< equal in a container and in the one that replaces it
+  /// The JSON of a request that creates it, with all its endpoints. Other containers go by name.
+  std::string body = {};
+  UnitImage image = {};
+  std::string tag = {};  ///< by which it names its image; empty for an ID or a digest
+  std::map<StorageItem, bool> mounts = {};  ///< true: writable
+  std::set<StorageItem> copied = {};        ///< it is not created without these
+  std::set<std::string> networks = {};      ///< that a user has made
+  std::set<UnitPort> ports = {};
+  std::set<std::string> partners = {};  ///< containers whose namespaces, volumes or names it uses
+  std::map<std::string, std::string> depends_on = {};  ///< Compose's conditions, by service
+  bool restarts = false;                               ///< it has a restart policy
+  bool wanted = false;                                 ///< its owner means it to run
+  bool sound = false;                                  ///< it ran, and was not unhealthy
+  std::set<std::string> twins = {};                    ///< the IDs of its equals on other hosts
+  /// Tar archives in base64, of the configs and secrets that Compose has copied into it.
+  std::vector<std::string> injected = {};
+  bool operator==(const Container&) const = default;
+};
+
+struct Observed : Container {
+  enum class State : uint8_t { kCreated, kRunning, kRestarting, kExited };
+  enum class Kind : uint8_t {
+    kCompose,
+    kLoose,
+    kPassing,  ///< of `compose run`, `docker run --rm` or a build: it is fenced, and not recorded
+    kOfKith,
+  };
+  Kind kind = Kind::kLoose;
+  std::string project = {};  ///< of a loose one: its name
+  std::string folder = {};
+  std::vector<std::string> compose_files = {};  ///< and those of --env-file
+  std::set<std::string> devices = {};
+  std::set<std::string> network_ids = {};
+  std::set<std::string> fixed_on = {};  ///< the networks on which it has a fixed address
+  std::string runtime = {};
+  State state = State::kCreated;
+  Health health = Health::kNone;
+  int exit_code = 0;
+  int pid = 0;
+  std::string error = {};  ///< of its last start
+  WallTime created = {};
+
+  [[nodiscard]] bool recordable() const { return kind <= Kind::kLoose; }
+  [[nodiscard]] bool active() const {
+    return state == State::kRunning || state == State::kRestarting;
+  }
+};
+
+/// Compose creates a replacement under a temporary name, and renames it later.
+[[nodiscard]] std::string final_name(std::string_view name);
+
+/// `names`: of all containers, by ID. Of its image it gives only the name and the ID.
+[[nodiscard]] Result<Observed> read_container(std::string_view inspection,
+                                              const std::map<std::string, std::string>& names);
+
+/// What differs on the host that creates a recorded container.
+struct Translation {
+  std::map<std::string, std::string> ids;  ///< of its partners, by name
+  std::string image_id;
+  std::string old_address;
+  std::string new_address;
+};
+struct CreateRequest {
+  std::string body;
+  /// By network. Engines before 25 take only one at the creation.
+  std::map<std::string, std::string> connects;
+};
+[[nodiscard]] CreateRequest create_request(const Container& container, const Translation& here);
+
+}  // namespace kith::inplace

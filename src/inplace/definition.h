@@ -1,0 +1,59 @@
+#pragma once
+
+// A project's containers, as they travel with its data, and what its owner means by a change.
+
+#include <functional>
+#include <span>
+
+#include "inplace/container.h"
+
+namespace kith::inplace {
+
+/// In the folder of HostUnit::definition.
+constexpr const char* kDefinitionFile = "containers.json";
+
+struct Definition {
+  static constexpr int kFormat = 1;
+
+  int format = kFormat;
+  /// Identifies the Docker whose containers these are. Any other has to create them first.
+  std::string author = {};
+  std::string address = {};  ///< of that host
+  std::string folder = {};
+  std::vector<Container> containers = {};  ///< by replica
+  // These outlast `compose down`, so that `compose up` finds them on another host.
+  std::map<std::string, std::string> networks = {};  ///< the requests that create them, by name
+  std::map<std::string, std::string> volumes = {};   ///< the same
+  std::map<std::string, UnitImage> tags = {};        ///< what each means now
+  std::set<StorageItem> items = {};                  ///< as in UnitProject
+  std::set<StorageItem> files = {};
+  bool writes_share = false;
+  bool operator==(const Definition&) const = default;
+
+  [[nodiscard]] UnitProject summary() const;
+  /// Null if there is none.
+  [[nodiscard]] const Container* find(const std::string& id) const;
+};
+[[nodiscard]] std::string to_json(const Definition& definition);
+[[nodiscard]] Result<Definition> definition_from_json(std::string_view json);
+
+/// Whether a stop or the absence of that container can be the owner's. A fence, a boot or a failed
+/// takeover stops containers too.
+using OwnerDecides = std::function<bool(const std::string& id)>;
+
+/// The newest container of each replica, with what is meant to run.
+[[nodiscard]] std::vector<Container> follow(std::span<const Container> before,
+                                            std::span<const Observed* const> now,
+                                            const OwnerDecides& owner_decides);
+
+/// Half of a restart or a recreation looks the same, so this counts only once it has lasted.
+[[nodiscard]] bool stops_one(std::span<const Container> before, std::span<const Container> after);
+constexpr Duration kStopCountsAfter = std::chrono::seconds(3);
+
+/// Whether `one` is to start after `other`, and to stop before it.
+[[nodiscard]] bool needs(const Observed& one, const Observed& other);
+/// `owed`: `other` has yet to be started. `waited`: since the first start of this takeover.
+[[nodiscard]] bool start_waits_for(const Observed& one, const Observed& other, bool owed,
+                                   Duration waited);
+
+}  // namespace kith::inplace

@@ -1,0 +1,153 @@
+#include "inplace/docker/docker_state.h"
+
+#include <atomic>
+#include <thread>
+
+#include "base/json_path.h"
+#include "io/http.h"
+#include "state/host_paths.h"
+
+namespace kith::inplace {
+namespace {
+
+constexpr size_t kMaxDockerThreads = 16;
+constexpr size_t kAnonymousName = 64;
+
+Result<Json> docker_json(const volumes::Engine& engine, const std::string& target) {
+  const auto body = engine.ask("GET", target);
+  if (!body) return fail(body.error());
+  Json json = Json::parse(*body, nullptr, false);
+  if (!json.is_structured()) return fail("Docker's answer to " + target + " cannot be read");
+  return json;
+}
+
+}  // namespace
+
+void in_parallel(size_t count, const std::function<void(size_t)>& work) {
+  std::atomic<size_t> next = 0;
+  const auto take = [&] {
+    for (size_t i = next++; i < count; i = next++) work(i);
+  };
+  std::vector<std::jthread> helpers;
+  while (helpers.size() + 1 < std::min(count, kMaxDockerThreads)) helpers.emplace_back(take);
+  take();
+}
+
+void DockerState::note(Outdated outdated) {
+  outdated_.all = outdated_.all || outdated.all;
+  outdated_.containers.merge(outdated.containers);
+  if (outdated.all || outdated.images) images_.clear();
+}
+
+// Containers first, so that all that they use is listed.
+Status DockerState::refresh() {
+  if (Status read = read_containers(); !read) return read;
+  if (Status read = read_networks(); !read) return read;
+  return read_volumes();
+}
+
+Status DockerState::read_containers() {
+  const auto list = docker_json(engine, "/containers/json?all=1");
+  if (!list) return fail(list.error());
+  std::map<std::string, std::string> names;
+  std::map<std::string, std::string> states;
+  for (const Json& one : *list) {
+    const std::string id = text_at(one, "Id");
+    for (const Json& name : field(one, {"Names"}))
+      if (const std::string path = text_of(&name); path.rfind('/') == 0)
+        names[id] = final_name(path.substr(1));
+    if (const std::string state = text_at(one, "State"); state != "removing" && state != "dead")
+      states[id] = state;
+  }
+  std::erase_if(containers, [&](const auto& one) { return !states.contains(one.first); });
+  for (const auto& [id, state] : states) {
+    if (!outdated_.all && !outdated_.containers.contains(id) && states_[id] == state) continue;
+    const auto body = engine.ask("GET", "/containers/" + id + "/json");
+    auto one = body ? read_container(*body, names) : fail(body.error());
+    if (!one && one.error().code == ErrorCode::kFailed) return fail(one.error());
+    containers.erase(id);
+    if (!one) continue;
+    const auto its = one->recordable() ? image(one->image.id, one->image.name) : one->image;
+    if (!its) return fail(its.error());
+    if (!its->key.empty()) one->image = *its;
+    containers[id] = std::move(*one);
+  }
+  states_ = std::move(states);
+  outdated_ = {};
+  return {};
+}
+
+Status DockerState::read_networks() {
+  const auto list = docker_json(engine, "/networks");
+  if (!list) return fail(list.error());
+  networks.clear();
+  for (const Json& one : *list) {
+    Json request = {{"CheckDuplicate", true}};
+    for (const char* key : {"Name", "Driver", "IPAM", "Internal", "Attachable", "EnableIPv4",
+                            "EnableIPv6", "Options", "Labels"})
+      if (const Json& value = field(one, {key}); !value.is_null()) request[key] = value;
+    Network& network = networks[text_at(one, "Name")] = {text_at(one, "Id"), dump(request)};
+    network.spans_hosts =
+        text_at(one, "Scope") == "swarm" || !field(one, {"Labels", "io.kith.network"}).is_null();
+    for (const Json& range : field(one, {"IPAM", "Config"}))
+      if (!network.subnet) network.subnet = Ipv4Prefix::parse(text_at(range, "Subnet"));
+  }
+  return {};
+}
+
+Status DockerState::read_volumes() {
+  const auto list = docker_json(engine, "/volumes");
+  if (!list) return fail(list.error());
+  volumes.clear();
+  for (const Json& one : field(*list, {"Volumes"})) {
+    const std::string name = text_at(one, "Name");
+    const std::string driver = text_at(one, "Driver");
+    std::map<std::string, std::string> options;
+    for (const auto& option : field(one, {"Options"}).items())
+      options[option.key()] = text_of(&option.value());
+    Volume& volume = volumes[name] = {dump({{"Name", name},
+                                            {"Driver", driver},
+                                            {"DriverOpts", options},
+                                            {"Labels", field(one, {"Labels"})}})};
+    volume.remote = shared_volume(driver, options);
+    volume.plain = !volume.remote && !options.contains("device");
+    volume.anonymous = name.size() == kAnonymousName && from_hex(name);
+    if (!volume.remote && options["device"].starts_with('/'))
+      volume.folder = clean_path(options["device"]);
+  }
+  return {};
+}
+
+const Observed* DockerState::find(const std::string& id) const {
+  const auto at = containers.find(id);
+  return at == containers.end() ? nullptr : &at->second;
+}
+
+std::map<std::string, std::vector<const Observed*>> DockerState::projects() const {
+  std::map<std::string, std::vector<const Observed*>> out;
+  for (const auto& [id, one] : containers)
+    if (one.recordable()) out[one.project].push_back(&one);
+  return out;
+}
+
+Result<UnitImage> DockerState::image(const std::string& reference, const std::string& name) {
+  if (!images_.contains(reference)) {
+    const auto body = engine.ask("GET", "/images/" + percent_encode(reference) + "/json");
+    if (!body && body.error().code != ErrorCode::kNotFound) return fail(body.error());
+    images_[reference] = parse_image_info(body.value_or(""));
+  }
+  std::optional<ImageInfo> info = images_.at(reference);
+  if (!info) return UnitImage{name};
+  const ImagePin known = pin_to_image(name, *info, {}, {});
+  // Its key is then that of its content, and so equal on all hosts.
+  info->tags = info->digests = {};
+  return UnitImage{name, pin_to_image(name, *info, {}, {}).key, info->id, info->size,
+                   known.built ? "" : known.digest};
+}
+
+Status DockerState::remove(const std::string& container) const {
+  const auto removed = engine.ask("DELETE", "/containers/" + container + "?force=1");
+  return removed || removed.error().code == ErrorCode::kNotFound ? Status{} : fail(removed.error());
+}
+
+}  // namespace kith::inplace

@@ -1,0 +1,50 @@
+#pragma once
+
+// What the agent's loop and the thread that talks to Docker tell each other.
+
+#include <memory>
+
+#include "projects/unit_plan.h"
+
+namespace kith::inplace {
+
+/// This host's part in one unit.
+struct UnitOrder {
+  enum class Goal : uint8_t {
+    kApart,    ///< it only keeps its outdated containers from starting
+    kStandBy,  ///< it keeps all of the unit's from starting
+    kHold,     ///< it has the data, and no task
+    kPrepare,  ///< it has a task, and the gate is still shut
+    kServe,
+    kStop,
+    kRelease,  ///< the protection has ended, and it has the newest data
+    kDiscard,  ///< the protection has ended, and another host has
+  };
+  Goal goal = Goal::kApart;
+  std::shared_ptr<const HostUnit> unit = {};  ///< null once the protection has ended
+  std::string task = {};
+  bool first = false;        ///< the protection begins here, with the containers that run
+  std::string runs_on = {};  ///< the name of the primary, if that is another host
+  std::vector<StorageItem> placed = {};                 ///< whose primary copies are here
+  std::map<NodeId, std::set<std::string>> images = {};  ///< the keys that each peer has
+  bool operator==(const UnitOrder&) const = default;
+};
+
+struct HostOrders {
+  std::string host = {};  ///< this one's name
+  std::string docker_root = {};
+  uint64_t docker_starts = 0;
+  std::map<std::string, UnitOrder> units = {};
+  bool operator==(const HostOrders&) const = default;
+};
+
+struct HostReport {
+  /// By unit: all projects of this Docker, if the unit is held or served here.
+  std::map<std::string, Result<UnitCandidates>> units = {};
+  std::map<std::string, std::set<std::string>> served = {};  ///< the projects, by unit
+  bool gate_proven = false;
+  std::string gate_fault = {};
+  Instant again = kNever;
+};
+
+}  // namespace kith::inplace

@@ -1,0 +1,38 @@
+#pragma once
+
+// The gate: a shell script that containerd finds in place of runc. It needs no other file of kith,
+// and passes on every call that does not concern a protected container.
+
+#include <set>
+#include <string>
+#include <vector>
+
+#include "inplace/container.h"
+
+namespace kith::inplace {
+
+constexpr const char* kGateFolder = "/usr/local/sbin";
+constexpr const char* kGatePath = "/usr/local/sbin/runc";
+constexpr std::string_view kGateHead = "#!/bin/sh\n# kith's gate";
+/// The gate refuses a container of this name, and says so, while a file of this name is in `run`.
+constexpr const char* kCanary = "kith-gate-canary";
+constexpr const char* kCanaryRefused = "kith: the gate holds";
+
+/// The containers that need one unit's permit.
+struct GateRule {
+  std::string unit;
+  std::set<std::string> projects = {};  ///< of Compose
+  std::set<std::string> names = {};     ///< of loose containers
+  std::set<StorageItem> items = {};     ///< and any container that mounts one of these
+  std::string refusal = {};
+  bool operator==(const GateRule&) const = default;
+
+  /// As the script decides.
+  [[nodiscard]] bool matches(const Observed& container) const;
+};
+
+/// `run`: kInPlaceRun.
+[[nodiscard]] std::string gate_script(const std::vector<GateRule>& rules,
+                                      const std::string& docker_root, const std::string& run);
+
+}  // namespace kith::inplace
