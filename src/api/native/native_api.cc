@@ -224,7 +224,25 @@ bool NativeApi::forwarded(const Call& call) {
 void NativeApi::projects(const Call& call) {
   if (forwarded(call)) return;
   refresh_evidence(cluster_, [this, exchange = call.exchange] {
-    exchange->send_json(200, dump(projects_json(cluster_)));
+    exchange->send_json(200, dump(projects_json(cluster_, query_of(exchange, "hosts") == "1")));
+  });
+}
+
+void NativeApi::protected_hosts(const Call& call) {
+  if (forwarded(call)) return;
+  if (query_of(call.exchange, "verdict") == "0")
+    return call.exchange->send_json(200, dump(hosts_json(cluster_, false)));
+  refresh_evidence(cluster_, [this, exchange = call.exchange] {
+    exchange->send_json(200, dump(hosts_json(cluster_, true)));
+  });
+}
+
+void NativeApi::protect_host(const Call& call) {
+  call.exchange->collect(StorageApi::kMaxBody, [this, exchange = call.exchange](const Bytes& body) {
+    cluster_.protect_host(std::string(as_text(body)), [exchange](const Result<std::string>& plan) {
+      if (plan) return exchange->send_json(200, *plan);
+      exchange->send_error(to_api_error(plan.error()).status, plan.error().message);
+    });
   });
 }
 

@@ -112,6 +112,8 @@ class NativeApi {
   void drill(const Call& call) { operations_.drill(call.exchange); }
   void last_drill(const Call& call) { operations_.last_drill(call.exchange); }
   void preview_alone(const Call& call) { preview_alone_start(cluster_, call.exchange); }
+  void protected_hosts(const Call& call);
+  void protect_host(const Call& call);
   void begin_alone(const Call& call) { start_alone(cluster_, call.exchange); }
   void places(const Call& call) {
     if (!forwarded(call)) operations_.places(call.exchange);

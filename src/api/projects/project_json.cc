@@ -10,10 +10,24 @@
 #include "projects/drill_record.h"
 #include "projects/operation_report.h"
 #include "projects/protection.h"
+#include "state/in_place.h"
 
 namespace kith {
 
-Json projects_json(Cluster& cluster) {
+namespace {
+
+Json unit_json(const Project& host, const ClusterView& view) {
+  Json names = Json::array();
+  for (const auto& [name, project] : host.unit->projects) names.push_back(name);
+  return {{"name", host.name},
+          {"projects", std::move(names)},
+          {"primary", view.name_of(host.set->owner())},
+          {"serving", host.set->phase == CopySet::Phase::kServing},
+          {"address", host.setting.value_or(Protection{}).address},
+          {"seen_from", view.name_of(view.self)}};
+}
+
+Json verdicts_json(Cluster& cluster, bool units, bool others) {
   const ClusterView view = cluster_view(cluster);
   const bool voters_ready = std::ranges::none_of(view.nodes, [](const NodeEntry& node) {
     return node.view.liveness == Liveness::kAlive && node.info && node.info->silent_voter;
@@ -24,15 +38,39 @@ Json projects_json(Cluster& cluster) {
   Json out = Json::array();
   for (const ProjectStatus& status : project_statuses(view)) {
     const Project& project = projects.at(status.name);
-    out.emplace_back(to_json(status))
-        .update({{"seen_from", view.node(view.self) == nullptr ? "" : view.name_of(view.self)},
-                 {"drill", project.last_drill ? drill_json(*project.last_drill, view) : Json()},
-                 {"voters_ready", voters_ready}});
     const Operation* operation = project.operation;
-    out.back()["operation"] =
-        operation == nullptr ? Json() : operation_json(*operation, view, progress[operation->id]);
-    out.back().update(unattended_project_json(unattended, status.name));
+    Json common = {{"seen_from", view.node(view.self) == nullptr ? "" : view.name_of(view.self)},
+                   {"drill", project.last_drill ? drill_json(*project.last_drill, view) : Json()},
+                   {"voters_ready", voters_ready},
+                   {"operation", operation == nullptr
+                                     ? Json()
+                                     : operation_json(*operation, view, progress[operation->id])}};
+    common.update(unattended_project_json(unattended, status.name));
+    if (project.unit != nullptr ? units : others) out.emplace_back(to_json(status)).update(common);
+    if (project.unit != nullptr && units) out.back().update(unit_json(project, view));
+    if (!others) continue;
+    for (const ProjectStatus& member : status.members) {
+      out.emplace_back(to_json(member)).update(common);
+      if (member.behind.empty()) continue;
+      out.back().update(unattended_project_json(unattended, member.name));
+      out.back().update({{"drill", nullptr}, {"operation", nullptr}});
+    }
   }
+  return out;
+}
+
+}  // namespace
+
+Json projects_json(Cluster& cluster, bool with_units) {
+  return verdicts_json(cluster, with_units, true);
+}
+
+Json hosts_json(Cluster& cluster, bool with_verdicts) {
+  if (with_verdicts) return verdicts_json(cluster, true, false);
+  const ClusterView view = cluster_view(cluster);
+  Json out = Json::array();
+  for (const auto& [name, project] : all_projects(view))
+    if (project.unit != nullptr) out.push_back(unit_json(project, view));
   return out;
 }
 
