@@ -18,6 +18,7 @@
 #include "agent/host_address.h"
 #include "agent/host_tuning.h"
 #include "agent/identity_file.h"
+#include "agent/inplace/agent_in_place.h"
 #include "agent/log.h"
 #include "agent/operation_calls.h"
 #include "dashboard/dashboard.h"
@@ -111,6 +112,7 @@ Agent::~Agent() {
   dashboard_.reset();
   calls_.reset();
   api_.reset();
+  in_place_.reset();
   storage_.reset();
   copies_.reset();
   docker_.reset();
@@ -362,6 +364,10 @@ void Agent::open_cluster_socket() {
       });
 }
 
+void Agent::protect_host(const std::string& request, const Created& done) {
+  in_place_ ? in_place_->protect(request, done) : Cluster::protect_host(request, done);
+}
+
 void Agent::warn_of_keys() const {
   const Keys& keys = node_->keys();
   if (!keys.damage().empty())
@@ -391,30 +397,39 @@ std::string Agent::run() {
                                 std::to_string(config_.gossip.port) + ", Docker API at " +
                                 config_.api.socket);
   if (!config_.engine.docker_socket.empty()) {
-    docker_ = std::make_unique<DockerHost>(loop_, config_.engine.docker_socket,
-                                           [this](const HostEvent& event) {
-                                             log_host_event(event);
-                                             node_->host(event, wake(), effects_);
-                                             cluster_socket_->observe(event);
-                                             if (const auto* up = std::get_if<EngineUp>(&event)) {
-                                               overlay_->engine_up(up->info.api_version);
-                                               lan_->engine_up(up->info.api_version);
-                                               names_->engine_up(config_.engine.docker_socket);
-                                               host_checks_.engine_up(*up);
-                                               storage_->engine_up(*up);
-                                               copies_->engine_up(*up);
-                                             }
-                                             if (std::holds_alternative<EngineDown>(event)) {
-                                               overlay_->engine_down();
-                                               names_->engine_down();
-                                             }
-                                             soon();
-                                           });
+    docker_ =
+        std::make_unique<DockerHost>(loop_, config_.engine.docker_socket, [this](HostEvent event) {
+          in_place_->observe(event);
+          log_host_event(event);
+          node_->host(event, wake(), effects_);
+          cluster_socket_->observe(event);
+          if (const auto* up = std::get_if<EngineUp>(&event)) {
+            overlay_->engine_up(up->info.api_version);
+            lan_->engine_up(up->info.api_version);
+            names_->engine_up(config_.engine.docker_socket);
+            host_checks_.engine_up(*up);
+            storage_->engine_up(*up);
+            copies_->engine_up(*up);
+          }
+          if (std::holds_alternative<EngineDown>(event)) {
+            overlay_->engine_down();
+            names_->engine_down();
+          }
+          soon();
+        });
     guard_ = std::make_unique<GuardLink>(loop_, config_.data_dir, [](const std::string& line) {
       log_line(LogLevel::kError, "majority services: " + line);
     });
     guard_->take_over(fence_fault().empty());
     docker_->guard_with(*guard_);
+    in_place_ = std::make_unique<AgentInPlace>(loop_, *this, *node_, *guard_, config_, address_,
+                                               [this](const HostEvent& event) {
+                                                 log_host_event(event);
+                                                 node_->host(event, wake(), effects_);
+                                                 soon();
+                                               });
+    storage_->add_facts_with(
+        [this](HostFacts& facts, bool plans) { in_place_->describe(facts, plans); });
     // Two agents may have their sockets in one folder.
     docker_->keep_files_in(task_files_dir((std::filesystem::path(config_.api.socket).parent_path() /
                                            ("kith-tasks-" + self().docker_id()))
@@ -492,6 +507,7 @@ void Agent::carry_out() {
   for (Persist& persist : effects.persists) save(std::move(persist));
   if (docker_)
     for (HostCommand& command : effects.commands) {
+      if (in_place_->tasks().run(command)) continue;
       if (auto* task = std::get_if<StartTask>(&command)) cluster_socket_->mount_into(*task);
       if (auto* probe = std::get_if<ProbeStorage>(&command))
         storage_->run(std::move(*probe));
@@ -500,6 +516,7 @@ void Agent::carry_out() {
     }
   if (docker_)
     for (const ImageCommand& command : effects.images) docker_->images().run(command);
+  if (in_place_) in_place_->refresh();
   for (const CopierCommand& command : effects.copier) copies_->link().run(command);
   for (const OperationCall& call : effects.calls) calls_->run(call);
   if (effects.mesh) mesh_->driver().want(std::move(*effects.mesh));

@@ -30,6 +30,7 @@
 namespace kith {
 
 class AgentCopies;
+class AgentInPlace;
 class AgentLan;
 class AgentMesh;
 class AgentNames;
@@ -108,6 +109,7 @@ class Agent final : public Cluster {
   void leave(Leave how, bool force, Done done) override;
   [[nodiscard]] std::unique_ptr<Subscription> subscribe(EventSink sink) override;
   [[nodiscard]] std::vector<ClusterEvent> recent_events() const override;
+  void protect_host(const std::string& request, const Created& done) override;
   [[nodiscard]] ClusterStorage* storage() override { return storage_.get(); }
   [[nodiscard]] std::string engine_socket() const override;
   [[nodiscard]] Result<ByteStream> reach(const NodeId& node) override;
@@ -211,6 +213,7 @@ class Agent final : public Cluster {
   uint64_t next_accepted_ = 2;
   std::unique_ptr<GuardLink> guard_;
   std::unique_ptr<DockerHost> docker_;
+  std::unique_ptr<AgentInPlace> in_place_;  ///< null on a witness
   std::unique_ptr<AgentCopies> copies_;
   std::unique_ptr<AgentStorage> storage_;
   std::unique_ptr<OverlayDriver> overlay_;

@@ -2,6 +2,7 @@
 
 #include <utility>
 
+#include "inplace/docker/host_keeper.h"
 #include "snapshots/restore_record.h"
 #include "state/action_record.h"
 
@@ -20,6 +21,7 @@ AgentCopies::AgentCopies(Loop& loop, Node& node, const Config& config, const Ide
                          CopierLink::Told tell, Submit submit)
     : node_(node),
       submit_(std::move(submit)),
+      data_dir_(config.data_dir),
       setup_{KITH_VERSION,
              config.engine.docker_socket,
              {},
@@ -33,6 +35,14 @@ AgentCopies::AgentCopies(Loop& loop, Node& node, const Config& config, const Ide
       link_(
           loop, config.api.socket + ".cp", [this] { return setup(); }, std::move(tell)),
       data_(loop, node, link_) {}
+
+void AgentCopies::stage(const std::string& id, std::vector<DataTree> trees,
+                        std::function<void(Result<std::vector<DataTree>>)> done) {
+  if (std::ranges::any_of(trees, is_definition, &DataTree::item))
+    if (const Status linked = inplace::link_definitions(data_dir_); !linked)
+      return done(fail(linked.error()));
+  data_.stage(id, std::move(trees), std::move(done));
+}
 
 void AgentCopies::engine_up(const EngineUp& up) {
   setup_.docker_root = up.root_dir;

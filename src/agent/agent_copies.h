@@ -52,9 +52,7 @@ class AgentCopies final : public ClusterCopies {
               std::move(done));
   }
   void stage(const std::string& id, std::vector<DataTree> trees,
-             std::function<void(Result<std::vector<DataTree>>)> done) override {
-    data_.stage(id, std::move(trees), std::move(done));
-  }
+             std::function<void(Result<std::vector<DataTree>>)> done) override;
   void replace(const std::string& id, std::vector<StorageItem> items,
                std::function<void(Result<std::vector<KeptCopy>>)> done) override {
     data_.replace({id, std::move(items), std::move(done)});
@@ -68,6 +66,7 @@ class AgentCopies final : public ClusterCopies {
 
   Node& node_;
   Submit submit_;
+  std::string data_dir_;
   volumes::CopierSetup setup_;  ///< without the keys
   CopierLink link_;
   DataJobs data_;

@@ -77,12 +77,15 @@ void AgentStorage::run(ProbeStorage command) {
 
 void AgentStorage::probe(StorageQuestion question,
                          std::function<void(Result<StorageAnswer>)> done) {
+  const bool plans = question.measure;
   if (probe_)
     return probe_->ask(std::move(question),
-                       [this, done = std::move(done)](Result<StorageAnswer> answer) {
+                       [this, plans, done = std::move(done)](Result<StorageAnswer> answer) {
                          if (answer)
                            answer->lags = copy_lags(copies_.copier(), node_.self(), read_now());
                          if (answer && answer->host) add_kernel_facts(*answer->host);
+                         if (answer && answer->host && more_facts_)
+                           more_facts_(*answer->host, plans);
                          done(std::move(answer));
                        });
   loop_.post([done = std::move(done)] {

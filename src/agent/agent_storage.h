@@ -25,6 +25,8 @@ class AgentStorage final : public ClusterStorage {
 
   void engine_up(const EngineUp& up);
   void run(ProbeStorage command);
+  using MoreFacts = std::function<void(HostFacts& facts, bool for_a_plan)>;
+  void add_facts_with(MoreFacts more) { more_facts_ = std::move(more); }
 
   [[nodiscard]] ClusterCopies& copies() override { return copies_; }
   [[nodiscard]] HostEvidence& evidence() override { return evidence_; }
@@ -62,6 +64,7 @@ class AgentStorage final : public ClusterStorage {
   std::string docker_root_;              ///< empty until Docker has answered
   std::unique_ptr<StorageProbe> probe_;  ///< null for a witness
   HostEvidence evidence_;
+  MoreFacts more_facts_;
   bool nftables_tried_ = false;  ///< with success
 };
 

@@ -8,6 +8,7 @@
 #include "agent/setup/commands.h"
 #include "agent/setup/docker_context.h"
 #include "agent/setup/file_changes.h"
+#include "agent/setup/gate_removal.h"
 #include "agent/setup/invitation.h"
 #include "agent/setup/layout.h"
 #include "agent/setup/preflight.h"
@@ -103,6 +104,7 @@ Status remove_installation(bool force) {
   if (has_unit)
     if (Status stopped = systemctl({"disable", "--now", "kith.service"}); !stopped) return stopped;
   (void)systemctl({"stop", "kith-copier.service", "kith-handover.service"});
+  if (Status removed = remove_gate(config); !removed) return removed;
   FileChanges files;
   for (const Unit& unit : own_units())
     if (const auto text = volumes::read_file(unit.path); text && !is_unedited_unit(*text)) {

@@ -5,8 +5,8 @@ embedded_units = custom_target('embedded_units', input: unit_files + handover_dr
 
 setup_lib = static_library('setup',
   files('docker_context.cc', 'file_changes.cc', 'install.cc', 'invitation.cc', 'layout.cc', 'membership.cc', 'preflight.cc', 'systemd.cc',
-        'stranded_projects.cc'),
+        'stranded_projects.cc', 'gate_removal.cc'),
   embedded_units,
   include_directories: inc, implicit_include_directories: false, override_options: light + unoptimized,
   dependencies: [base, io, json])
-setup = declare_dependency(link_with: setup_lib, include_directories: inc, dependencies: [config, cli, gossip, volumes])
+setup = declare_dependency(link_with: setup_lib, include_directories: inc, dependencies: [config, cli, gossip, volumes, inplace])

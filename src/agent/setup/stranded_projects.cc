@@ -34,8 +34,10 @@ Remainder remainder_of(const Json& nodes) {
 std::string stranding(const Json& project, const Json& places, const Remainder& rest) {
   const std::string name = text_at(project, "name");
   const std::string folder = text_at(project, "directory");
-  const std::string eject = "To hand it back to Docker Compose, run `kith eject` in " +
-                            (folder.empty() ? "its folder" : folder);
+  const std::string eject = !text_at(project, "unit").empty()
+                                ? "To end its protection, run `kith eject --all -p " + name + "`"
+                                : "To hand it back to Docker Compose, run `kith eject` in " +
+                                      (folder.empty() ? "its folder" : folder);
   const bool outvoted = text_at(project, "failover") == "majority" && !rest.majority;
   for (const Json& place : field(places, {"services"})) {
     if (field(place, {"has_data"}) != true || text_at(place, "host") != text_at(places, "to"))
@@ -51,16 +53,21 @@ std::string stranding(const Json& project, const Json& places, const Remainder& 
   if (field(places, {"services"}).empty()) return {};
   if (outvoted)
     return name + " would stop, because the other hosts are no majority. " + eject + " on " +
-           text_at(project, "primary") + ". To keep it in kith, run `kith protect --off " + name +
-           "`";
+           text_at(project, "primary") +
+           (text_at(project, "unit").empty()
+                ? ". To keep it in kith, run `kith protect --off " + name + "`"
+                : "");
   return rest.workers.empty() ? name + " has no other host to run on. " + eject : "";
 }
 
 }  // namespace
 
 Status check_strands_no_project(const AgentClient& agent) {
-  const auto projects = ask_list(agent, "/kith/v1/projects");
+  auto projects = ask_list(agent, "/kith/v1/projects");
   if (!projects) return fail(projects.error());
+  const auto hosts = ask_list(agent, "/kith/v1/hosts");
+  if (!hosts && !unknown_route(hosts.error())) return fail(hosts.error());
+  for (const Json& host : hosts.value_or(Json())) projects->push_back(host);
   const auto nodes = ask_list(agent, "/kith/v1/nodes");
   if (!nodes) return fail(nodes.error());
   std::string lines;

@@ -1,0 +1,249 @@
+#include "agent/inplace/agent_in_place.h"
+
+#include <algorithm>
+
+#include "agent/log.h"
+#include "base/json_path.h"
+#include "inplace/docker/gate.h"
+#include "inplace/docker/marks.h"
+#include "node/images/image_controller.h"
+#include "state/host_facts.h"
+#include "volumes/copier/control.h"
+
+namespace kith {
+namespace {
+
+using UnitGoal = inplace::UnitOrder::Goal;
+
+constexpr const char* kOwnerEvents =
+    R"({"event":["create","start","die","destroy","rename","update","health_status","connect",)"
+    R"("disconnect","tag","untag","pull","import","load","delete"]})";
+/// Docker's events come in bursts.
+constexpr Duration kEventsSettle = std::chrono::milliseconds(100);
+/// For what causes no event, such as a removed folder or gate.
+constexpr Duration kUnitRecheck = std::chrono::seconds(20);
+
+}  // namespace
+
+AgentInPlace::AgentInPlace(Loop& loop, Cluster& cluster, const Node& node, GuardLink& guard,
+                           const Config& config, const std::string& address, UnitTasks::Tell tell)
+    : loop_(loop),
+      cluster_(cluster),
+      node_(node),
+      data_dir_(config.data_dir),
+      docker_(loop, StreamAddress::local(config.engine.docker_socket)),
+      tasks_(loop, guard, std::move(tell), [this] { pass_by(read_now().mono); }),
+      editor_(
+          loop, cluster, config.data_dir,
+          [this](const HostUnit& unit, const UnitEditor::Found& found) {
+            if (!worker().submit([this, unit] { return keeper_.look(unit); }, found))
+              found(fail("Docker does not answer"));
+          },
+          [this] { pass_by(read_now().mono); }),
+      keeper_(config.engine.docker_socket, config.data_dir, node.self().hex(), address),
+      report_{.served = keeper_.served()},
+      timer_(loop, [this] { pass(); }) {}
+
+Worker& AgentInPlace::worker() {
+  if (!worker_) worker_ = std::make_unique<Worker>(loop_);
+  return *worker_;
+}
+
+void AgentInPlace::observe(HostEvent& event) {
+  tasks_.amend(event);
+  if (std::holds_alternative<EngineDown>(event)) docker_up_ = false;
+  const auto* up = std::get_if<EngineUp>(&event);
+  if (up == nullptr) return;
+  docker_up_ = true;
+  docker_apart_ = up->apart;
+  orders_.docker_root = up->root_dir;
+  ++orders_.docker_starts;
+  report_.gate_proven = false;
+  if (!orders_.units.empty()) pass_by(read_now().mono);
+}
+
+void AgentInPlace::protect(const std::string& body, const Cluster::Created& done) {
+  const auto request = unit_request_from(body);
+  if (!request) return done(fail(request.error()));
+  if (!cluster_.may_use(kInPlaceFeature))
+    return done(fail(ErrorCode::kInvalid,
+                     "protecting in place needs kith 0.4.0 on every host. `kith node ls` shows "
+                     "their versions"));
+  editor_.protect(*request, done);
+}
+
+void AgentInPlace::describe(HostFacts& facts, bool plans) const {
+  facts.gate_proven = report_.gate_proven;
+  facts.gate_fault = report_.gate_fault;
+  if (plans && docker_apart_)
+    facts.gate_fault =
+        "its Docker is rootless or Docker Desktop, whose containers kith cannot fence. Use Docker "
+        "Engine as root";
+  if (plans && !facts.gate_proven && facts.gate_fault.empty())
+    facts.gate_fault = inplace::gate_obstacle();
+  for (const auto& [unit, projects] : report_.served)
+    facts.served.insert(projects.begin(), projects.end());
+}
+
+// --- Orders --------------------------------------------------------------------------------------
+
+void AgentInPlace::follow_task(const std::string& unit, inplace::UnitOrder& order) const {
+  using enum UnitTasks::Task::Phase;
+  const auto at = tasks_.by_unit().find(unit);
+  if (at == tasks_.by_unit().end()) return;
+  const auto phase = at->second.phase;
+  order.task = at->second.info.task_id;
+  if (phase >= kStopping)
+    order.goal = UnitGoal::kStop;
+  else if (order.unit)
+    order.goal = phase == kPreparing ? UnitGoal::kPrepare : UnitGoal::kServe;
+}
+
+inplace::UnitOrder AgentInPlace::order_for(const CopySet& set) {
+  const Catalog& catalog = node_.catalog();
+  const NodeId& self = node_.self();
+  inplace::UnitOrder order{.unit = set.policy.unit};
+  order.first = set.phase == CopySet::Phase::kUnclaimed && order.unit->origin == self &&
+                order.unit->task.empty();
+  std::set<NodeId> peers;
+  for (const auto& [node, state] : set.record.standbys) peers.insert(node);
+  if (set.transfer) peers.insert(set.transfer->to);
+  if (peers.contains(self) || set.primary == self) order.goal = UnitGoal::kStandBy;
+  // A restore stops the service, and then replaces its definitions.
+  if (set.primary == self && set.heir.none() &&
+      catalog.services().at(order.unit->service())->spec.replicas != 0)
+    order.goal = UnitGoal::kHold;
+  if (!set.primary.none() && set.owner() != self) order.runs_on = catalog.name_of(set.owner());
+  follow_task(order.unit->name, order);
+  if (order.goal < UnitGoal::kHold) return order;
+  // A restore has brought them to a new cluster.
+  if (set.phase == CopySet::Phase::kUnclaimed && !order.first)
+    order.placed = set.items;
+  else if (const auto own = catalog.copies().find(self); own != catalog.copies().end())
+    for (const StorageItem& item : set.items)
+      if (const PublishedCopy* record = own->second->find(item);
+          record != nullptr && record->copy.role == CopyRole::kPrimary)
+        order.placed.push_back(item);
+  const auto before = orders_.units.find(order.unit->name);
+  for (const NodeId& peer : peers) {
+    std::set<std::string>& keys = order.images[peer];
+    // A peer lists no image for a moment after its agent has started.
+    const auto had = [&](const std::string& key) {
+      return before != orders_.units.end() && before->second.images.contains(peer) &&
+             before->second.images.at(peer).contains(key);
+    };
+    for (const auto& [name, project] : order.unit->projects)
+      for (const UnitImage& image : project.images)
+        if (had(image.key) || lists_image(catalog.info(peer), image.key)) keys.insert(image.key);
+  }
+  return order;
+}
+
+/// For a unit that has no copy set.
+inplace::UnitOrder AgentInPlace::last_order_for(const std::string& unit) {
+  const Catalog& catalog = node_.catalog();
+  const std::string service = HostUnit{unit}.service();
+  inplace::UnitOrder order;
+  if (node_.synced() && !catalog.services().contains(service) &&
+      !catalog.unreadable().contains(service_key(service))) {
+    const NodeId holder = last_holder(unit, catalog.copies());
+    if (holder == node_.self() || (holder.none() && inplace::is_there(UnitFiles(unit).permit))) {
+      tasks_.release(unit);
+      order.goal = UnitGoal::kRelease;
+    } else if (!holder.none()) {
+      order.goal = UnitGoal::kDiscard;
+    }
+  }
+  follow_task(unit, order);
+  return order;
+}
+
+void AgentInPlace::refresh() {
+  std::map<std::string, inplace::UnitOrder> units;
+  for (const CopySet& set : node_.work().storage().copy_sets)
+    if (set.policy.unit && node_.catalog().services().contains(set.policy.unit->service()))
+      units[set.policy.unit->name] = order_for(set);
+  std::set<std::string> known;
+  for (const auto& [unit, projects] : report_.served) known.insert(unit);
+  for (const auto& [unit, task] : tasks_.by_unit()) known.insert(unit);
+  for (const std::string& unit : known)
+    if (!units.contains(unit)) units[unit] = last_order_for(unit);
+  std::erase_if(units, [&](const auto& one) {
+    return one.second.goal == UnitGoal::kApart && !known.contains(one.first);
+  });
+  if (units == orders_.units) return;
+  orders_.host = node_.catalog().name_of(node_.self());
+  if (std::exchange(orders_.units, std::move(units)).empty())
+    if (const Status linked = inplace::link_definitions(data_dir_); !linked)
+      log_line(LogLevel::kError, linked.error().message);
+  pass_by(read_now().mono);
+}
+
+// --- Passes --------------------------------------------------------------------------------------
+
+void AgentInPlace::follow_events() {
+  following_ = outdated_.all = true;
+  event_line_.clear();
+  HttpClient::StreamCallbacks callbacks;
+  callbacks.on_head = [](const HttpResponseHead&) {};
+  callbacks.on_data = [this](ByteView bytes) {
+    for (const std::string& line : volumes::take_lines(event_line_, bytes)) {
+      const Json event = Json::parse(line, nullptr, false);
+      const std::string type = text_at(event, "Type");
+      outdated_.images = outdated_.images || type == "image";
+      outdated_.containers.insert(
+          text_of(type == "container" ? &field(event, {"Actor", "ID"})
+                                      : &field(event, {"Actor", "Attributes", "container"})));
+    }
+    pass_by(read_now().mono + kEventsSettle);
+  };
+  callbacks.on_end = [this](const Status&) { following_ = false; };
+  events_ = docker_.stream(json_request("GET", "/events?filters=" + percent_encode(kOwnerEvents)),
+                           {}, std::move(callbacks));
+}
+
+void AgentInPlace::pass_by(Instant at) {
+  due_ = std::min(due_, at);
+  if (!passing_ && due_ != kNever) timer_.start(due_ - read_now().mono);
+}
+
+void AgentInPlace::pass() {
+  refresh();
+  timer_.stop();
+  due_ = kNever;
+  if (!docker_up_) return;
+  if (orders_.units.empty()) {
+    events_.cancel();
+    following_ = false;
+  } else if (!following_) {
+    follow_events();
+  }
+  passing_ = worker().submit(
+      [this, orders = orders_, outdated = std::exchange(outdated_, {})] {
+        return keeper_.pass(orders, outdated);
+      },
+      [this, orders = orders_](inplace::HostReport report) { passed(orders, std::move(report)); });
+}
+
+void AgentInPlace::passed(const inplace::HostOrders& orders, inplace::HostReport report) {
+  passing_ = false;
+  const inplace::HostReport before = std::exchange(report_, std::move(report));
+  if (orders.docker_starts != orders_.docker_starts) report_.gate_proven = false;
+  for (const auto& [unit, order] : orders.units) {
+    const Result<UnitCandidates>& found = report_.units.at(unit);
+    if (!found && (!before.units.contains(unit) || before.units.at(unit)))
+      log_line(LogLevel::kError, unit + ": " + found.error().message);
+    if (!found && report_.gate_fault.empty())
+      report_.gate_fault = "its containers cannot be recorded: " + found.error().message;
+    tasks_.carried_out(unit, order, found ? Status{} : fail(found.error()));
+    if (const auto task = tasks_.by_unit().find(unit);
+        found && order.goal == UnitGoal::kServe && task != tasks_.by_unit().end() &&
+        task->second.phase == UnitTasks::Task::Phase::kServing &&
+        inplace::is_there(UnitFiles(unit).permit))
+      editor_.follow(*order.unit, *found, order.task, task->second.info.created);
+  }
+  refresh();
+  pass_by(orders_.units.empty() ? kNever : std::min(report_.again, read_now().mono + kUnitRecheck));
+}
+
+}  // namespace kith
