@@ -6,6 +6,7 @@
 #include "base/json.h"
 #include "snapshots/setting.h"
 #include "state/daily_labels.h"
+#include "state/in_place.h"
 #include "state/ingress.h"
 #include "state/network_doc.h"
 #include "state/protection.h"
@@ -36,9 +37,11 @@ class DefinitionPicker {
     for (const DataRef& ref : spec.data) used_.insert(ref.id);
     for (const NetworkRef& ref : spec.networks) used_.insert(ref.target);
     if (!spec.ports.empty()) used_.emplace(kIngressId);
-    if (const auto pin = image_pin_of(doc->spec_json);
-        pin && pin->built && std::ranges::count(out_.builds, pin->key, &ImagePin::key) == 0)
-      out_.builds.push_back(*pin);
+    std::vector<ImagePin> pins = unit_pins(spec.labels);
+    if (const auto pin = image_pin_of(doc->spec_json)) pins.push_back(*pin);
+    for (const ImagePin& pin : pins)
+      if (pin.built && std::ranges::count(out_.builds, pin.key, &ImagePin::key) == 0)
+        out_.builds.push_back(pin);
     return take(document);
   }
 

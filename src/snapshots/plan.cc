@@ -6,6 +6,7 @@
 #include "snapshots/json.h"
 #include "snapshots/label.h"
 #include "state/host_paths.h"
+#include "state/in_place.h"
 #include "state/protection.h"
 
 namespace kith {
@@ -92,6 +93,7 @@ class SnapshotPlanner {
       if (service.doc->id == doc.id)
         for (const StorageNeed& need : service.needs->items) add_need(service, need);
     add_anonymous(doc);
+    if (const auto unit = host_unit_in(doc.spec.labels)) add_unit(doc, *unit);
   }
 
   /// Empty if it is to be stored.
@@ -198,6 +200,16 @@ class SnapshotPlanner {
     const StorageItem item{StorageItem::Kind::kVolume, volume.name};
     if (!wishes_[host].contains(item)) anonymous_[host].push_back(volume);
     wish(host, item, {modes_of(doc).of(volume.target), true, true});
+  }
+
+  void add_unit(const ServiceDoc& doc, const HostUnit& unit) {
+    const NodeId host = home_of(doc, 1, true);
+    if (host.none()) return object("its protection has only just begun");
+    for (const StorageItem& item : unit.items())
+      if (const std::string& folder = view_.repository_folder; path_within(folder, item.name))
+        left_out_[item] = "it holds the repository";
+      else
+        wish(host, item, {SnapshotMode::kInstant, true, true});
   }
 
   void add_anonymous(const ServiceDoc& doc) {

@@ -7,6 +7,7 @@
 #include "snapshots/definitions.h"
 #include "snapshots/restore_plan.h"
 #include "state/features.h"
+#include "state/in_place.h"
 #include "state/protection.h"
 
 namespace kith {
@@ -234,8 +235,27 @@ class DefinitionFitter {
     return dump(spec);
   }
 
+  /// The owner's present choices stay, and so do the projects that are not restored.
+  [[nodiscard]] std::string fit_unit(const ServiceDoc& old, const HostUnit& then) const {
+    HostUnit unit = then;
+    if (now_.services.contains(old.name))
+      unit = host_unit_in(now_.services.at(old.name).spec.labels).value_or(then);
+    for (const auto& [name, project] : then.projects) {
+      if (record_.spared.contains(then.definition(name).name)) continue;
+      unit.projects[name] = project;
+      unit.behind.erase(name);
+      unit.skipped.erase(name);
+    }
+    if (const NodeView* host = site_.node(record_.parts.front().host)) unit.origin = host->id;
+    unit.restore = unit.task = record_.id;
+    Json spec = Json::parse(old.spec_json, nullptr, false);
+    spec["Labels"][kInPlaceLabel] = to_json(unit);
+    return dump(spec);
+  }
+
   Status fit_service(const ServiceDoc& old) {
-    auto json = with_protection(fit_spec(fit_pull_policy(old)),
+    const auto unit = host_unit_in(old.spec.labels);
+    auto json = with_protection(unit ? fit_unit(old, *unit) : fit_spec(fit_pull_policy(old)),
                                 protection_ ? &*protection_ : nullptr, site_.witnessed);
     auto spec = json ? parse_service_spec(*json) : fail(json.error());
     if (!spec) return fail(spec.error());

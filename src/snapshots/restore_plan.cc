@@ -10,6 +10,7 @@
 #include "snapshots/definitions.h"
 #include "state/daily_labels.h"
 #include "state/host_paths.h"
+#include "state/in_place.h"
 
 namespace kith {
 namespace {
@@ -72,9 +73,10 @@ class RestorePlanner {
       if (Status placed = place(out_.record.parts[i], source_.parts[i]); !placed)
         return fail(placed.error());
     for (const ServiceDoc& service : fitted_.services) describe(service);
-    describe_files();
+    if (!in_place_) describe_files();
     for (const std::string& name : out_.record.spared)
-      out_.lines.push_back("= " + name + " is not taken from this snapshot");
+      if (!name.starts_with(kDefinitionsLink))
+        out_.lines.push_back("= " + name + " is not taken from this snapshot");
     for (const PartContents& part : source_.parts)
       for (const std::string& what : part.left_out)
         fitted_.notes.insert("not in the snapshot: " + what);
@@ -220,6 +222,7 @@ class RestorePlanner {
         old != nullptr && !takes_data(*old) && !contents.trees.empty())
       fitted_.notes.insert(part.from + " is down, so the data goes to " + (*host)->name);
     for (const DataTree& tree : contents.trees) {
+      if (is_definition(tree.item)) continue;
       const auto slot = std::ranges::find(contents.anonymous, tree.item.name, &SlotVolume::name);
       out_.lines.push_back("~ " +
                            (slot == contents.anonymous.end() ? tree.item.text()
@@ -229,7 +232,18 @@ class RestorePlanner {
     return {};
   }
 
+  void describe(const HostUnit& unit) {
+    in_place_ = true;
+    for (const auto& [name, project] : unit.projects)
+      if (std::ranges::count(source_.parts.front().trees, unit.definition(name), &DataTree::item) !=
+          0)
+        out_.lines.push_back("~ the containers of " + name + ", with the images that they had");
+    if (site_.definitions.services.contains(unit.service()))
+      fitted_.notes.insert("all projects of " + unit.name + " restart");
+  }
+
   void describe(const ServiceDoc& service) {
+    if (const auto unit = host_unit_in(service.spec.labels)) return describe(*unit);
     const auto present = site_.definitions.services.find(service.name);
     const bool created = present == site_.definitions.services.end();
     const std::string image = pinned_image_text(service);
@@ -257,6 +271,7 @@ class RestorePlanner {
   const RestoreSource& source_;
   const RestoreSite& site_;
   FittedDefinitions fitted_;
+  bool in_place_ = false;
 };
 
 }  // namespace
@@ -297,6 +312,8 @@ bool mounts_part(const ServiceDoc& service, const PartContents& part) {
   if (service.storage.had_data)
     for (const auto& [name, data] : *service.storage.had_data) names.insert(name);
   for (const MountSpec& mount : service.spec.mounts) names.insert(mount.source);
+  if (const auto unit = host_unit_in(service.spec.labels))
+    for (const StorageItem& item : unit->items()) names.insert(item.name);
   for (const std::string& name : names)
     for (const DataTree& tree : part.trees)
       if (name_within(name, tree.item.name)) return true;

@@ -10,6 +10,7 @@
 #include "snapshots/definitions.h"
 #include "snapshots/restic/restore_download.h"
 #include "snapshots/restic/snapshot_state.h"
+#include "state/in_place.h"
 
 namespace kith {
 namespace {
@@ -70,14 +71,26 @@ std::vector<ImageRequest> images_for(const NodeView& host, const FittedDefinitio
                                      const RestoreSource& source) {
   std::vector<ImageRequest> out;
   for (const ServiceDoc& service : fitted.services) {
+    for (ImagePin& pin : unit_pins(service.spec.labels)) out.push_back({std::move(pin)});
     const auto request = image_request_of(service.spec_json);
-    if (!request || service.storage.origin != host.id ||
+    if (!request || service.spec.labels.contains(kInPlaceLabel) ||
+        service.storage.origin != host.id ||
         !request->pin.applies_to(platform_text(host.engine.os, host.engine.architecture)))
       continue;
     if (std::ranges::count(source.parts.front().images, request->pin.key) != 0 ||
         (!is_stopped(service.spec) && may_run_on(service.spec, host)))
       out.push_back(*request);
   }
+  return out;
+}
+
+/// For each project of a unit: the items that go back together with it.
+Json members_json(const HostUnit& unit) {
+  Json out = Json::object();
+  for (const std::vector<StorageItem>& part : unit.parts())
+    for (const auto& [name, project] : unit.projects)
+      if (std::ranges::count(part, unit.definition(name)) != 0)
+        for (const StorageItem& item : part) out[name].push_back(item.name);
   return out;
 }
 
@@ -195,8 +208,10 @@ class RestoreSteps::Impl {
     if (!site) return fail(site.error());
     Json services = Json::array();
     Json running = Json::array();
+    Json members = Json::object();
     for (const auto& [name, service] : call.source->definitions.services) {
       services.push_back(name);
+      if (const auto unit = host_unit_in(service.spec.labels)) members = members_json(*unit);
       if (!is_stopped(service.spec)) running.push_back(name);
     }
     Json items = Json::array();
@@ -209,6 +224,7 @@ class RestoreSteps::Impl {
     call.reply(Json{{"services", services},
                     {"items", items},
                     {"running", running},
+                    {"members", members},
                     {"same_images", has_images_of(*call.source, *site)},
                     {"decisions", decisions_about(*call.source, *site)},
                     {"projects", call.source->projects}});
