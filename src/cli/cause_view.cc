@@ -1,7 +1,9 @@
 #include "cli/cause_view.h"
 
 #include <algorithm>
+#include <map>
 #include <set>
+#include <utility>
 
 #include "base/json_path.h"
 #include "base/listed.h"
@@ -26,12 +28,26 @@ const Json* first_cause(const std::vector<Json>& causes, const Test& test) {
   return at == causes.end() ? nullptr : &*at;
 }
 
+/// Docker runs its containers, so no service speaks for it. Empty if it stays behind.
+std::string state_in_place(const Json& project) {
+  std::string protection = text_at(project, "protection");
+  if (protection == "down" || protection == "stopped") return protection;
+  for (const Json& objection : field(project, {"objections"}))
+    if (text_at(objection, "code") == "service_starting") return "starting";
+  return protection == "off" ? "" : "up";
+}
+
 void add_sentence(std::string& to, const std::string& sentence) {
   if (sentence.empty() || to.find(sentence) != std::string::npos) return;
   to += (to.empty() ? "" : to.ends_with('.') ? " " : ". ") + sentence;
 }
 
 }  // namespace
+
+bool is_fault_in_place(const Json& objection) {
+  const std::string code = text_at(objection, "code");
+  return code == "project_behind" || code == "container_down";
+}
 
 CauseView::CauseView(const Json& faults, const Json& projects, const Json& services, Format format)
     : format_(format) {
@@ -44,7 +60,15 @@ CauseView::CauseView(const Json& faults, const Json& projects, const Json& servi
       for (const Json& symptom : field(fault, {"symptoms"}))
         other_symptoms_ += text_at(symptom, "text") + "\n";
   Table table({"PROJECT", "STATE", "PROTECTION", "HOST", "STANDBY", "NOTE"});
-  for (const Json& project : projects) table.add(row_of(project, services));
+  std::map<std::string, std::string> notes;  // of each unit's previous project
+  for (const Json& project : projects) {
+    std::vector<std::string> row = row_of(project, services);
+    if (const std::string unit = text_at(project, "unit");
+        !unit.empty() && std::exchange(notes[unit], row.back()) == row.back() &&
+        !row.back().empty())
+      row.back() = "As above";
+    table.add(std::move(row));
+  }
   if (!projects.empty()) shown_ = table_ = table.indented();
 }
 
@@ -107,7 +131,10 @@ std::vector<std::string> CauseView::row_of(const Json& project, const Json& serv
   std::string trouble;
   for (const Json& service : services) {
     const std::string name = text_at(service, "name");
-    if (!lists(project, "services", name)) continue;
+    if (!lists(project, "services", name) &&
+        (field(project, {"containers"}).empty() ||
+         text_at(project, "unit") != text_at(service, "stack")))
+      continue;
     state = std::min(state, std::ranges::find(kServiceStates, text_at(service, "state")));
     for (const Json& host : field(service, {"hosts"})) hosts.insert(text_of(&host));
     const std::string reason = text_at(service, "reason");
@@ -115,6 +142,8 @@ std::vector<std::string> CauseView::row_of(const Json& project, const Json& serv
         (trouble.empty() || reason.find('`') != std::string::npos))
       trouble = reason.starts_with(name + ".1 ") ? name + reason.substr(name.size() + 2) : reason;
   }
+  if (!text_at(project, "unit").empty())
+    state = std::ranges::find(kServiceStates, state_in_place(project));
   if (const std::string primary = text_at(project, "primary"); !primary.empty()) hosts = {primary};
   std::string protection = text_at(project, "protection");
   std::ranges::replace(protection, '_', ' ');
@@ -129,7 +158,8 @@ std::vector<std::string> CauseView::row_of(const Json& project, const Json& serv
 
 /// `trouble`: why a service of it waits for a failed host.
 std::string CauseView::note_on(const Json& project, const std::string& trouble) const {
-  const std::string name = text_at(project, "name");
+  const std::string unit = text_at(project, "unit");
+  const std::string name = unit.empty() ? text_at(project, "name") : unit;
   std::string out;
   const auto add = [&](const std::string& sentence, const std::string& before = {}) {
     if (!sentence.empty()) add_sentence(out, before + one_line(sentence, kWarningWidth, format_));
@@ -139,10 +169,12 @@ std::string CauseView::note_on(const Json& project, const std::string& trouble) 
       state == "running" || state == "undoing")
     add(text_at(operation, "summary"));
   add(trouble);
+  add(text_at(project, "behind"), "Stays behind. ");
   if (text_at(project, "protection") == "manual") add(text_at(project, "summary"));
   for (const Json& objection : field(project, {"objections"})) {
     const std::string code = text_at(objection, "code");
     if (code == "service_down" || code == "service_degraded") continue;  // the service says why
+    if (code == "project_behind") continue;
     const Json* cause = of_risk(name, text_at(objection, "text"));
     if (cause == nullptr || !is_host_failure(*cause))
       add(text_at(objection, "text"));

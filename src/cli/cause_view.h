@@ -45,4 +45,7 @@ class CauseView {
   std::string shown_;
 };
 
+/// Whether a project's objection is a fault that no service or warning shows.
+[[nodiscard]] bool is_fault_in_place(const Json& objection);
+
 }  // namespace kith

@@ -177,10 +177,13 @@ void check_projects(const AgentClient& agent, std::vector<Check>& out) {
       const auto says_it = [&](const Check& one) {
         return one.found.find(words) != std::string::npos;
       };
-      if (text(project, "protection") == "at_risk" && !text(project, "directory").empty() &&
+      const std::string unit = text_at(project, "unit");
+      if (is_fault_in_place(objection)) out.push_back({"project", false, words});
+      if (text(project, "protection") == "at_risk" &&
+          !(text(project, "directory") + unit).empty() &&
           text(objection, "code") != "service_degraded" && std::ranges::none_of(out, says_it))
         out.push_back({"failover", false, text(project, "name") + " is at risk: " + words, false,
-                       text(project, "name"), words});
+                       unit.empty() ? text(project, "name") : unit, words});
     }
     if (const std::string away = text_at(project, "away"); !away.empty())
       out.push_back({"warning", true, away, true});

@@ -13,6 +13,7 @@
 #include "cli/projects/down_command.h"
 #include "cli/projects/drill_command.h"
 #include "cli/projects/eject_command.h"
+#include "cli/projects/host_commands.h"
 #include "cli/projects/lifecycle_commands.h"
 #include "cli/projects/move_stack.h"
 #include "cli/projects/operations.h"
@@ -63,6 +64,7 @@ struct Options {
   bool whole_stack = false;
   bool yes = false;
   bool alone = false;
+  bool whole_host = false;
   std::vector<std::string> binds;
   bool orphans = false;
   bool no_trunc = false;
@@ -377,27 +379,44 @@ class CommandLine {
   void protect_command() {
     Options& o = options_;
     ProtectChoice& flags = o.stack.protect;
-    CLI::App* protect =
-        add(app_, "protect", "Make a Compose project survive the loss of its host", [&o, &flags] {
+    CLI::App* protect = add(
+        app_, "protect", "Make this host's containers, or one project, survive its loss",
+        [&o, &flags] {
           flags.asked = true;
+          if (flags.all || flags.in_place) return protect_in_place(o.agent(), o.stack);
+          if (!flags.standby.empty() || !flags.skip.empty() || flags.stay)
+            return fail_with("--standby, --skip and --stay need --all or --in-place");
           return flags.off ? end_protection(o.agent(), o.stack) : deploy_stack(o.agent(), o.stack);
         });
     file_options(protect);
     project_option(protect);
+    protect->add_flag("--all", flags.all, "Protect all containers of this host, as they run");
+    protect
+        ->add_flag("--in-place", flags.in_place, "The same for this project and those linked to it")
+        ->excludes("--all");
+    protect->add_option("--standby", flags.standby, "In place: the host that takes over")
+        ->type_name("HOST");
+    protect->add_option("--skip", flags.skip, "In place: leave this project or container out")
+        ->allow_extra_args(false)
+        ->type_name("NAME");
+    protect->add_flag_callback(
+        "--stay", [&flags] { flags.stay = true; }, "In place: do not move back after a failover");
+    protect->add_flag_callback(
+        "--no-stay", [&flags] { flags.stay = false; }, "Undo --stay");
     protect
         ->add_option("--address", flags.address, "An unused LAN address that follows it, or none")
         ->type_name("IP");
     protect->add_option("--exclude", flags.exclude, "Do not copy this folder, file or volume")
         ->allow_extra_args(false)
         ->type_name("PATH");
-    protect->add_option("--include", flags.include, "Copy an excluded one again")
+    protect->add_option("--include", flags.include, "Undo an --exclude or a --skip")
         ->allow_extra_args(false)
         ->type_name("PATH");
     protect
         ->add_option("--failover", flags.failover, "auto is majority from three hosts, else manual")
         ->check(CLI::IsMember({"auto", "majority", "eager", "manual"}));
     protect->add_flag("--off", flags.off, "End the protection")
-        ->excludes("--address", "--exclude", "--include", "--failover");
+        ->excludes("--address", "--exclude", "--include", "--failover", "--all", "--in-place");
     protect->add_flag("--dry-run", o.stack.dry_run, "Only show the plan");
     protect->add_flag("-y,--yes", flags.yes, "Do not ask");
     protect->add_flag("--force", o.stack.force, "Replace newer or other project files with these");
@@ -735,15 +754,21 @@ class CommandLine {
     Options& o = options_;
     CLI::App* drill = add(app_, "drill", "Switch the project to its standby and back, and check it",
                           [&o] { return drill_project(o.agent(), o.stack); });
-    CLI::App* eject = add(app_, "eject", "Hand the project back to Docker Compose on this host",
-                          [&o] { return eject_project(o.agent(), o.stack, o.yes); });
+    CLI::App* eject = add(
+        app_, "eject", "Hand the project back to Docker Compose on this host",
+        [&o] { return (o.whole_host ? eject_host : eject_project)(o.agent(), o.stack, o.yes); });
     for (CLI::App* command : {drill, eject}) {
       file_options(command);
       project_option(command);
     }
+    eject->add_flag("--all", o.whole_host, "End the protection in place; nothing restarts");
     eject->add_flag("-y,--yes", o.yes, "Do not ask");
     CLI::App* move =
         add(app_, "move", "Move a project or a replica to a host, with its data", [&o] {
+          if (o.whole_host && !o.node.empty())
+            return fail_with("after --all, name only the host: `kith move --all " + o.node + "`");
+          if (o.whole_host) return move_host(o.agent(), o.stack, o.slot, o.new_home);
+          if (o.new_home && !o.whole_stack) return fail_with("--home requires --stack or --all");
           const auto to = move_target(o.agent(), o.stack, o.whole_stack, o.slot, o.node);
           if (!to) return fail_with(to.error());
           return o.stack.name.empty() ? move_slot(o.agent(), o.slot, *to, o.no_copy, o.binds)
@@ -756,8 +781,9 @@ class CommandLine {
         ->type_name("PATH");
     move->add_flag("--stack", o.whole_stack, "Move a whole project, with its folders")
         ->excludes("--no-copy", "--bind");
-    move->add_flag("--home", o.new_home, "Make that host the protected project's home")
-        ->needs("--stack");
+    move->add_flag("--all", o.whole_host, "Move all that is protected in place; name only the host")
+        ->excludes("--no-copy", "--bind", "--stack");
+    move->add_flag("--home", o.new_home, "With --stack or --all: make that host its home");
     project_option(move, "", "with --stack, that of this folder")->excludes("--no-copy", "--bind");
     move->add_option(
             "NAME", o.slot,

@@ -7,6 +7,7 @@
 #include <sstream>
 
 #include "base/json_path.h"
+#include "cli/projects/host_commands.h"
 #include "cli/projects/operations.h"
 #include "cli/projects/stack_adopt.h"
 #include "cli/projects/stack_apply.h"
@@ -34,6 +35,11 @@ using compose::Stack;
 Result<Stack> prepare_stack(const AgentClient& agent, const StackChoice& choice) {
   auto stack = read_stack(agent, choice);
   if (!stack) return stack;
+  if (Status own = check_not_in_place(
+          agent, stack->name,
+          choice.protect.asked ? "`kith protect --in-place`" : "`docker compose up -d` there");
+      !own)
+    return fail(own.error());
   if (auto done = choose_data_versions(agent, *stack); !done) return fail(done.error());
   if (auto done = add_built_platforms(agent, *stack); !done) return fail(done.error());
   return stack;

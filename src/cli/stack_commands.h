@@ -1,6 +1,7 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -17,6 +18,12 @@ struct ProtectChoice {
   std::vector<std::string> include;
   bool off = false;
   bool yes = false;
+  // In place.
+  bool all = false;
+  bool in_place = false;
+  std::string standby = {};
+  std::vector<std::string> skip = {};
+  std::optional<bool> stay = {};
 };
 
 /// Of `kith deploy`, `kith diff` and `kith protect`.

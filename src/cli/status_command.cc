@@ -201,7 +201,11 @@ void print_warnings(const Json& status, CauseView& view, bool verbose, Format fo
   }
   for (const std::string& warning : warnings)
     if (view.of_warning(warning) == nullptr) add(warning);
-  for (const Json& project : field(status, {"projects"})) add(text_at(project, "away"));
+  for (const Json& project : field(status, {"projects"})) {
+    add(text_at(project, "away"));
+    for (const Json& objection : field(project, {"objections"}))
+      if (is_fault_in_place(objection)) add(text_at(objection, "text"));
+  }
   for (const Json& problem : field(status, {"unattended", "problems"})) add(problem_text(problem));
   for (const Json& writer : field(status, {"outside_writers"}))
     add(text_at(writer, "text"), field(writer, {"fault"}) == true ? "WARNING: " : "Note: ");

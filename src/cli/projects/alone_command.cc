@@ -7,6 +7,7 @@
 #include "base/listed.h"
 #include "base/size_text.h"
 #include "cli/projects/deployed_project.h"
+#include "cli/projects/host_commands.h"
 #include "cli/projects/project.h"
 #include "cli/report.h"
 #include "cli/terminal.h"
@@ -42,7 +43,14 @@ std::string own_copy_words(const Json& copy) {
 
 int start_services_alone(const AgentClient& agent, const StackChoice& stack,
                          const LifecycleChoice& choice, bool yes) {
-  const auto project = DeployedProject::chosen(agent, stack);
+  const std::string unit = unit_meant(agent, stack);
+  const auto start = [&] {
+    if (unit.empty()) return start_services(agent, stack, choice);
+    const Status up = await_containers(agent, unit);
+    return up ? 0 : fail_with(up.error());
+  };
+  const auto project =
+      unit.empty() ? DeployedProject::chosen(agent, stack) : DeployedProject::read(agent, unit);
   if (!project) return fail_with(project.error());
   if (const auto named = project->select(choice.services, DeployedProject::Dependencies::kWith);
       !named)
@@ -50,7 +58,7 @@ int start_services_alone(const AgentClient& agent, const StackChoice& stack,
   const auto plan = ask_alone_plan(agent, project->name);
   if (!plan) return fail_with(plan.error());
   const Json& copies = field(*plan, {"copies"});
-  if (copies.empty()) return start_services(agent, stack, choice);
+  if (copies.empty()) return start();
 
   for (const Json& copy : copies)
     print_out("%s %s.\n", (copies.size() == 1 ? project->name : text(copy, "slot")).c_str(),
@@ -70,7 +78,7 @@ int start_services_alone(const AgentClient& agent, const StackChoice& stack,
             agent.ask("POST", "/kith/v1/projects/alone?slot=" + percent_encode(text(copy, "slot")));
         !begun)
       return fail_with(begun.error());
-  const int status = start_services(agent, stack, choice);
+  const int status = start();
   if (status == 0)
     print_out("%s runs alone. Its protection resumes when the other hosts are back.\n",
               project->name.c_str());

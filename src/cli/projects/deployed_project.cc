@@ -7,6 +7,7 @@
 #include "api/port_ranges.h"
 #include "base/json_path.h"
 #include "base/listed.h"
+#include "cli/projects/host_commands.h"
 #include "cli/projects/project.h"
 #include "io/http.h"
 #include "state/daily_labels.h"
@@ -75,6 +76,8 @@ Result<DeployedProject> DeployedProject::chosen(const AgentClient& agent,
                                                 const StackChoice& choice) {
   const auto found = project_name(agent, choice);
   if (!found) return fail(found.error());
+  if (Status own = check_not_in_place(agent, *found, "`docker compose` there"); !own)
+    return fail(own.error());
   auto project = read(agent, *found);
   if (project && project->services.empty() && project->one_offs.empty())
     return fail("project " + *found +

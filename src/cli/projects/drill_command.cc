@@ -5,6 +5,7 @@
 
 #include "base/json_path.h"
 #include "base/listed.h"
+#include "cli/projects/host_commands.h"
 #include "cli/projects/operations.h"
 #include "cli/projects/project.h"
 #include "cli/report.h"
@@ -67,7 +68,8 @@ void print_drilled_ports(const Json& drill) {
 
 int drill_project(const AgentClient& agent, const StackChoice& choice) {
   (void)std::setvbuf(stdout, nullptr, _IOLBF, 0);
-  const auto name = project_name(agent, choice);
+  const std::string unit = unit_meant(agent, choice);
+  const auto name = unit.empty() ? project_name(agent, choice) : unit;
   if (!name) return fail_with(name.error(), name.error().code == ErrorCode::kInvalid);
   const Json earlier = ask_json(agent, drill_route(*name)).value_or(Json());
   auto drill = run_drill(agent, *name);

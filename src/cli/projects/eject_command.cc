@@ -9,6 +9,7 @@
 #include "base/listed.h"
 #include "cli/projects/eject_images.h"
 #include "cli/projects/eject_plan.h"
+#include "cli/projects/host_commands.h"
 #include "cli/projects/lifecycle_commands.h"
 #include "cli/projects/move_stack.h"
 #include "cli/projects/operations.h"
@@ -208,6 +209,8 @@ int eject_project(const AgentClient& agent, const StackChoice& choice, bool yes)
   (void)std::setvbuf(stdout, nullptr, _IOLBF, 0);
   const auto stack = read_stack(agent, choice);
   if (!stack) return fail_with(stack.error(), stack.error().code == ErrorCode::kInvalid);
+  if (const Status own = check_not_in_place(agent, stack->name, way_out_of_unit(stack->name)); !own)
+    return fail_with(own.error());
   if (const Status idle = await_earlier_command(agent, stack->name, Operation::Kind::kEject); !idle)
     return fail_with(idle.error());
   auto plan = plan_eject(agent, *stack);

@@ -1,6 +1,7 @@
 #include "cli/projects/move_stack.h"
 
 #include "base/json_path.h"
+#include "cli/projects/host_commands.h"
 #include "cli/projects/operations.h"
 #include "cli/projects/project.h"
 #include "cli/report.h"
@@ -44,8 +45,11 @@ int move_stack(const AgentClient& agent, const std::string& name, const std::str
     return fail_with("name the host after the project. `kith node ls` lists the hosts");
   const auto places = ask_places(agent, name, node);
   if (!places) return fail_with(places.error());
-  if (field(*places, {"services"}).empty())
-    return fail_with("there is no stack " + name + "; `docker stack ls` lists them");
+  if (field(*places, {"services"}).empty()) {
+    const Status own = check_not_in_place(agent, name, "`kith move --all " + node + "`");
+    return fail_with(own ? "there is no stack " + name + "; `docker stack ls` lists them"
+                         : own.error().message);
+  }
   if (home && !read_protection(agent, name).value_or(std::nullopt))
     return fail_with(name + " is not protected, so it has no home. Leave out --home");
   Operation move{.project = name,

@@ -212,11 +212,14 @@ Status remove_protection(const AgentClient& agent, const std::string& name) {
 
 Result<Json> project_state(const AgentClient& agent, const std::string& name) {
   constexpr Duration kPrimaryAnswers = std::chrono::seconds(3);
-  auto here = find_project(ask_list(agent, "/kith/v1/projects"), name);
+  std::string route = "/kith/v1/projects";
+  auto here = find_project(ask_list(agent, route), name);
+  if (!here && here.error().code == ErrorCode::kNotFound)
+    if (auto unit = find_project(ask_list(agent, route = "/kith/v1/hosts"), name)) here = unit;
   const std::string primary = here ? text_at(*here, "primary") : "";
   if (primary.empty() || primary == text_at(*here, "seen_from")) return here;
   const auto answer =
-      agent.ask("GET", "/kith/v1/projects?node=" + percent_encode(primary), {}, kPrimaryAnswers);
+      agent.ask("GET", route + "?node=" + percent_encode(primary), {}, kPrimaryAnswers);
   if (const auto there = find_project(Json::parse(answer.value_or("[]"), nullptr, false), name))
     for (const char* key : {"copying", "lag_ms"}) (*here)[key] = field(*there, {key});
   return here;
@@ -245,7 +248,9 @@ Result<Json> await_protected(const AgentClient& agent, const std::string& name, 
     std::string message = name + " is not protected yet:";
     for (const Json& objection : field(*project, {"objections"}))
       message += "\n  " + text_at(objection, "text");
-    return fail(message + "\nkith keeps trying. Run `kith protect` again to wait for it");
+    return fail(message + "\nkith keeps trying. Run " +
+                (text_at(*project, "unit").empty() ? "`kith protect` again to wait for it"
+                                                   : "`kith status` to see how far it is"));
   }
 }
 

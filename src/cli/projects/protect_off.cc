@@ -1,6 +1,7 @@
 // kith protect --off
 
 #include "base/json_path.h"
+#include "cli/projects/host_commands.h"
 #include "cli/projects/operations.h"
 #include "cli/projects/stack_protection.h"
 #include "cli/report.h"
@@ -12,6 +13,8 @@ namespace kith {
 int end_protection(const AgentClient& agent, const StackChoice& choice) {
   const auto name = project_name(agent, choice);
   if (!name) return fail_with(name.error(), name.error().code == ErrorCode::kInvalid);
+  if (const Status own = check_not_in_place(agent, *name, way_out_of_unit(*name)); !own)
+    return fail_with(own.error());
   auto setting = read_protection(agent, *name);
   if (!setting) return fail_with(setting.error());
   const auto project = project_state(agent, *name);

@@ -223,6 +223,9 @@ void StackProtection::print_plan(const std::string& runner) const {
                                         : "A failover takes one command.\n";
   if (text_at(plan_, "failover") == "eager")
     text += "With --failover eager, both hosts can run it during a network fault.\n";
+  if (!stored_ && runner.find("Compose") != std::string::npos)
+    text +=
+        "To keep using Docker Compose, with no restart, run `kith protect --in-place` instead.\n";
   print(text);
 }
 

@@ -9,6 +9,7 @@
 
 #include "base/json_path.h"
 #include "base/listed.h"
+#include "cli/projects/host_commands.h"
 #include "cli/projects/operations.h"
 #include "cli/projects/project.h"
 #include "cli/report.h"
@@ -115,8 +116,10 @@ class RestoreCommand {
     }
     StackChoice here;
     here.name = choice_.all ? kClusterProject : choice_.project;
-    const auto project = project_name(agent_, here);
+    auto project = project_name(agent_, here);
     if (!project) return fail("name a project, or add --all. " + project.error().message);
+    if (std::string unit = unit_or_project(agent_, *project); unit != *project)
+      member_ = std::exchange(*project, std::move(unit));
     if (Status known = read_state(); !known) return known;
     if (choice_.abandon) return abandon_restore(client_, *project);
     if (finds_running(*project)) return {};
@@ -151,13 +154,21 @@ class RestoreCommand {
     for (const Json& item : field(*read, {"items"}))
       items_.push_back({record.project, text_at(item, "from"), text_at(item, "name"),
                         field(item, {"writes"}) == true, field(item, {"live"}) == true});
+    if (member_.empty()) return {};
+    const std::vector<std::string> own = strings_in(field(*read, {"members", member_.c_str()}));
+    if (own.empty())
+      return fail("snapshot " + record.snapshot + " is from before " + member_ +
+                  " was protected. `kith snapshot ls` lists the others");
+    for (const SnapshotItem& item : items_)
+      if (std::ranges::count(own, item.name) == 0) of_neighbours_.insert(item.name);
     return {};
   }
 
   Status plan(const std::string& project, const Json& snapshot) {
     RestoreRecord wanted = attempt_at(snapshot);
     wanted.needs_images = !choice_.ignore_missing_images;
-    wanted.kept = {choice_.keep.begin(), choice_.keep.end()};
+    wanted.kept = of_neighbours_;
+    wanted.kept.insert(choice_.keep.begin(), choice_.keep.end());
     if (const RestoreRecord earlier = latest_record(project);
         unfinished(project) && earlier.snapshot == wanted.snapshot &&
         (wanted.kept.empty() || wanted.kept == earlier.kept)) {
@@ -306,6 +317,8 @@ class RestoreCommand {
   Json state_;
   Json snapshots_;  ///< oldest first
   std::vector<SnapshotItem> items_;
+  std::string member_;                   ///< the one project of a unit that is to be restored
+  std::set<std::string> of_neighbours_;  ///< the items of its other projects
   std::set<std::pair<std::string, std::string>>
       providers_;  ///< a project, and one that brings its data
   std::vector<Operation> restores_;

@@ -4,6 +4,7 @@
 #include <thread>
 
 #include "base/json_path.h"
+#include "cli/projects/host_commands.h"
 #include "cli/projects/move_stack.h"
 #include "cli/projects/operations.h"
 #include "cli/projects/project.h"
@@ -30,6 +31,9 @@ void print_added_services(const Json& places, const std::vector<std::string>& re
 /// The agent has waited for the standby, but asks no host for its networks and ports.
 bool report_protection(const RestoreClient& client, const std::string& project) {
   const Json state = project_state(client.agent, project).value_or(Json());
+  if (!text_at(state, "unit").empty())
+    if (const Status up = await_containers(client.agent, project); !up)
+      return fail_with(up.error()), false;
   if (field(state, {"standbys"}).empty()) return true;
   const auto ready = await_protected(client.agent, project, client.patience);
   if (!ready) return fail_with(ready.error()), false;

@@ -6,6 +6,7 @@
 #include "base/json_path.h"
 #include "base/listed.h"
 #include "base/size_text.h"
+#include "cli/projects/host_commands.h"
 #include "cli/report.h"
 #include "cli/snapshots/snapshot_env.h"
 #include "cli/table.h"
@@ -173,7 +174,7 @@ int create_snapshots(const AgentClient& agent, std::vector<std::string> projects
   }
   int status = 0;
   for (const std::string& project : projects)
-    if (const auto id = take_snapshot(agent, project, "manual"); !id)
+    if (const auto id = take_snapshot(agent, unit_or_project(agent, project), "manual"); !id)
       status = fail_with(id.error());
   return status;
 }
@@ -181,7 +182,8 @@ int create_snapshots(const AgentClient& agent, std::vector<std::string> projects
 int show_snapshots(const AgentClient& agent, const std::string& project, bool all, Format format) {
   const auto list = ask_snapshots(
       agent, "GET",
-      "/kith/v1/snapshots?project=" + percent_encode(project) + (all ? "&all=1" : ""));
+      "/kith/v1/snapshots?project=" + percent_encode(unit_or_project(agent, project)) +
+          (all ? "&all=1" : ""));
   if (!list) return fail_with(list.error());
   if (format == Format::kJson) return report_json(*list);
   Table table({"ID", "PROJECT", "TIME (UTC)", "KIND", "SIZE", "HOSTS", "NOTE"});

@@ -1,0 +1,280 @@
+#include "cli/projects/host_commands.h"
+
+#include <algorithm>
+#include <filesystem>
+#include <thread>
+
+#include "base/json_path.h"
+#include "base/listed.h"
+#include "base/size_text.h"
+#include "cli/projects/move_stack.h"
+#include "cli/projects/project.h"
+#include "cli/report.h"
+#include "cli/table.h"
+#include "cli/terminal.h"
+#include "inplace/gate_script.h"
+#include "io/loop.h"
+#include "projects/unit_request.h"
+#include "state/host_paths.h"
+
+namespace kith {
+namespace {
+
+constexpr Duration kHostPoll = std::chrono::milliseconds(300);
+
+/// An agent before 0.4.0 has none.
+Json protected_hosts(const AgentClient& agent) {
+  return ask_list(agent, "/kith/v1/hosts?verdict=0").value_or(Json::array());
+}
+
+bool has_project(const Json& host, const std::string& name) {
+  return text_at(host, "name") == name ||
+         std::ranges::count(strings_in(field(host, {"projects"})), name) != 0;
+}
+
+/// As Compose reads a mount's source: what is no path names a volume.
+std::set<std::string> absolute_sources(const std::vector<std::string>& names) {
+  std::set<std::string> out;
+  for (const std::string& name : names) {
+    std::error_code unknown;
+    const bool path = name.starts_with('.') || name.find('/') != std::string::npos;
+    out.insert(path ? std::max<std::string>(
+                          clean_path(std::filesystem::absolute(name, unknown).string()), "/")
+                    : name);
+  }
+  return out;
+}
+
+/// The name that Compose has given to the containers of this folder.
+Result<std::string> running_project(const AgentClient& agent, const StackChoice& choice) {
+  std::error_code unknown;
+  if (!names_project(choice))
+    for (const Json& one : ask_list(agent, "/containers/json?all=1").value_or(Json()))
+      if (const Json& labels = field(one, {"Labels"}); std::filesystem::equivalent(
+              text_at(labels, "com.docker.compose.project.working_dir"), ".", unknown))
+        return text_at(labels, "com.docker.compose.project");
+  return project_name(agent, choice);
+}
+
+Result<Json> ask_protection(const AgentClient& agent, const UnitRequest& request) {
+  constexpr int kTries = 4;
+  Result<std::string> answer;
+  for (int i = 0; i < kTries; ++i) {
+    answer = agent.ask("POST", "/kith/v1/hosts/protect", to_json(request), std::chrono::minutes(3));
+    if (answer || answer.error().code != ErrorCode::kConflict) break;
+  }
+  if (!answer && unknown_route(answer.error()))
+    return fail("this host's agent is too old to protect in place. Upgrade it with `kith install`");
+  if (!answer) return fail(answer.error());
+  return Json::parse(*answer, nullptr, false);
+}
+
+std::string behind_lines(const Json& plan) {
+  std::string out;
+  for (const Json& one : field(plan, {"behind"})) {
+    out += "Stays behind: " + text_at(one, "name") + ". " + text_at(one, "reason") + ".\n";
+    if (const auto others = strings_in(field(one, {"neighbours"})); !others.empty())
+      out += "  It shares a network or folder with " + listed(others) + ".\n";
+  }
+  return out;
+}
+
+void print_host_plan(const Json& plan) {
+  const std::string primary = text_at(plan, "primary");
+  const std::string standby = text_at(plan, "standby");
+  Table table({"PROJECT", "CONTAINERS", "SIZE", "COPIED"});
+  for (const Json& project : field(plan, {"projects"})) {
+    const auto bytes = project.value("bytes", int64_t{-1});
+    std::vector<std::string> items = strings_in(field(project, {"items"}));
+    for (std::string& item : items)
+      if (constexpr size_t kDockersName = 64; item.size() == kDockersName && from_hex(item))
+        item = "an anonymous volume";
+    table.add({text_at(project, "name"), std::to_string(field(project, {"containers"}).size()),
+               bytes < 0 ? "-" : size_text(bytes), items.empty() ? "no data" : listed(items)});
+  }
+  std::string text = field(plan, {"projects"}).empty() ? "" : table.text() + "\n";
+  text += behind_lines(plan);
+  for (const auto& [key, title] :
+       {std::pair("skipped", "Skipped: "),
+        {"excluded", "Excluded, so a failover finds the standby's own: "},
+        {"shares", "Network shares, which are not copied: "}})
+    if (const auto names = strings_in(field(plan, {key})); !names.empty())
+      text += title + listed(names) + ".\n";
+  if (field(plan, {"refusals"}).empty()) {
+    text += "Docker keeps running these containers on " + primary + ", and " + standby +
+            " is their standby. Nothing restarts.\n"
+            "Files that a container keeps outside its volumes and mounts are not copied.\n"
+            "Both hosts get the script " +
+            inplace::kGatePath + ", which lets these containers start on only one of them.\n";
+    if (text_at(plan, "failover") == "manual") text += "A failover takes one command.\n";
+  }
+  print(text);
+}
+
+int refuse_protection(const Json& plan) {
+  std::string message = "nothing was changed:";
+  for (const std::string& line : strings_in(field(plan, {"refusals"}))) message += "\n- " + line;
+  return fail_with(message);
+}
+
+void print_protected(const Json& host, const Json& plan) {
+  const size_t count = field(host, {"projects"}).size();
+  const std::string address = text_at(host, "address");
+  const std::string standby = listed(strings_in(field(host, {"standbys"})));
+  const bool manual = text_at(host, "protection") == "manual";
+  print(text_at(host, "primary") + ": " + counted(count, "project") +
+        (count == 1 ? " is " : " are ") + (manual ? "copied" : "protected") +
+        (address.empty() ? "" : " at " + address) + ". Standby " + standby + ".\n" +
+        behind_lines(plan));
+  if (manual)
+    print("If this host fails, run `kith move --all " + standby + "` on " + standby +
+          ". With a third host as a witness, that is automatic.\n");
+  print("Keep using Docker and Compose as before. Try a failover with `kith drill`.\n");
+  if (address.empty())
+    print("For an address that survives the host, repeat this command with --address IP.\n");
+  if (field(host, {"alert_receivers"}) == 0)
+    print("To hear of a failover, run `kith alerts add`.\n");
+}
+
+}  // namespace
+
+int protect_in_place(const AgentClient& agent, const StackChoice& choice) {
+  (void)std::setvbuf(stdout, nullptr, _IOLBF, 0);
+  const ProtectChoice& flags = choice.protect;
+  const auto project = flags.all ? Result<std::string>() : running_project(agent, choice);
+  if (!project) return fail_with(project.error());
+  UnitRequest request{flags.all,
+                      *project,
+                      flags.address,
+                      flags.standby,
+                      flags.failover,
+                      {flags.skip.begin(), flags.skip.end()},
+                      absolute_sources(flags.exclude),
+                      absolute_sources(flags.include),
+                      flags.stay,
+                      true};
+  auto plan = ask_protection(agent, request);
+  if (!plan) return fail_with(plan.error());
+  print_host_plan(*plan);
+  if (!field(*plan, {"refusals"}).empty()) return refuse_protection(*plan);
+  if (choice.dry_run) return 0;
+  if (!confirm("Protect them?", flags.yes)) return 1;
+  request.dry_run = false;
+  plan = ask_protection(agent, request);
+  if (!plan) return fail_with(plan.error());
+  if (!field(*plan, {"refusals"}).empty()) return refuse_protection(*plan);
+  const auto host =
+      await_protected(agent, text_at(*plan, "name"), std::chrono::seconds(choice.timeout_s));
+  if (!host) return fail_with(host.error());
+  if (const std::string state = text_at(*host, "protection");
+      state != "protected" && state != "manual")
+    return fail_with(text_at(*host, "summary"));
+  print_protected(*host, *plan);
+  return 0;
+}
+
+Result<Json> chosen_host(const AgentClient& agent, const StackChoice& choice) {
+  const auto hosts = ask_list(agent, "/kith/v1/hosts?verdict=0");
+  if (!hosts && !unknown_route(hosts.error())) return hosts;
+  std::vector<Json> fitting;
+  for (const Json& host : hosts.value_or(Json()))
+    if (choice.name.empty() || has_project(host, choice.name)) fitting.push_back(host);
+  if (fitting.size() == 1) return fitting.front();
+  if (fitting.empty())
+    return fail(ErrorCode::kNotFound,
+                (choice.name.empty() ? "no host is" : choice.name + " is not") +
+                    " protected in place. `kith protect --all` does that");
+  std::vector<std::string> options;
+  options.reserve(fitting.size());
+  for (const Json& host : fitting) options.push_back("-p " + text_at(host, "name"));
+  return fail("several hosts are protected in place. Add one of " + listed(options));
+}
+
+std::string unit_meant(const AgentClient& agent, const StackChoice& choice) {
+  if (protected_hosts(agent).empty()) return {};
+  StackChoice named;
+  named.name = running_project(agent, choice).value_or("");
+  return text_at(chosen_host(agent, named).value_or(Json()), "name");
+}
+
+std::string unit_or_project(const AgentClient& agent, const std::string& project) {
+  for (const Json& host : project.empty() ? Json() : protected_hosts(agent))
+    if (has_project(host, project)) return text_at(host, "name");
+  return project;
+}
+
+Status check_not_in_place(const AgentClient& agent, const std::string& project,
+                          const std::string& instead) {
+  for (const Json& host : protected_hosts(agent))
+    if (has_project(host, project))
+      return fail(project + " is protected in place, and Docker runs it on " +
+                  text_at(host, "primary") + " with that host's other projects. Use " + instead);
+  return {};
+}
+
+Status await_containers(const AgentClient& agent, const std::string& unit) {
+  const Instant until = read_now().mono + std::chrono::minutes(5);
+  for (Instant well_at = read_now().mono;; std::this_thread::sleep_for(kHostPoll)) {
+    const auto host = project_state(agent, unit);
+    if (!host) return fail(host.error());
+    std::string troubles;
+    bool starting = false;
+    for (const Json& objection : field(*host, {"objections"})) {
+      const std::string code = text_at(objection, "code");
+      starting = starting || code == "service_starting" || code == "service_down" ||
+                 code == "service_degraded";
+      if (code == "container_down") troubles += "\n- " + text_at(objection, "text");
+    }
+    const Instant now = read_now().mono;
+    if (troubles.empty()) well_at = now;
+    if (troubles.empty() && !starting) return {};
+    // An application may exit a few times until its database answers.
+    if (now >= until || now - well_at >= std::chrono::seconds(30))
+      return fail(troubles.empty() ? text_at(*host, "summary") : "not all is up:" + troubles);
+  }
+}
+
+int move_host(const AgentClient& agent, const StackChoice& choice, const std::string& node,
+              bool home) {
+  const auto host = chosen_host(agent, choice);
+  if (!host) return fail_with(host.error());
+  if (const int status = move_stack(agent, text_at(*host, "name"), node, home)) return status;
+  const Status up = await_containers(agent, text_at(*host, "name"));
+  return up ? 0 : fail_with(up.error());
+}
+
+int eject_host(const AgentClient& agent, const StackChoice& choice, bool yes) {
+  const auto host = chosen_host(agent, choice);
+  if (!host) return fail_with(host.error());
+  const std::string name = text_at(*host, "name");
+  const std::string here = text_at(*host, "seen_from");
+  const std::string primary = text_at(*host, "primary");
+  const std::string address = text_at(*host, "address");
+  print("kith stops protecting " + listed(strings_in(field(*host, {"projects"}))) + ". " +
+        (primary.empty() || primary == here
+             ? "Their containers keep running.\n"
+             : "They move from " + primary + " to this host first, which restarts them.\n") +
+        (address.empty() ? "" : "The address " + address + " ends.\n"));
+  if (!confirm("Go on?", yes)) return 1;
+  // Only the host with the newest data may keep the containers.
+  if (!primary.empty()) {
+    const auto places = ask_places(agent, name);
+    if (!places) return fail_with(places.error());
+    for (const Json& place : field(*places, {"services"}))
+      if (!text_at(place, "doubt").empty())
+        return fail_with("the newest data may not be here: " + text_at(place, "doubt") +
+                         ". To go on with this host's copy, run `kith start --alone -p " + name +
+                         "` first");
+    if (primary != here || field(*host, {"serving"}) != true)
+      if (const int status = move_host(agent, choice, here, false)) return status;
+  }
+  if (const auto removed = agent.ask("DELETE", "/services/" + HostUnit{name}.service()); !removed)
+    return fail_with(removed.error());
+  if (const Status removed = remove_protection(agent, name); !removed)
+    return fail_with(removed.error());
+  print("They are plain Docker containers on " + here +
+        " again. `kith volume ls` lists the copies that the standby still has.\n");
+  return 0;
+}
+
+}  // namespace kith

@@ -1,0 +1,37 @@
+#pragma once
+
+// The commands for a host that is protected in place.
+
+#include <string>
+
+#include "base/json_fwd.h"
+#include "cli/stack_commands.h"
+
+namespace kith {
+
+/// `kith protect --all` and `--in-place`
+int protect_in_place(const AgentClient& agent, const StackChoice& choice);
+/// `kith eject --all`
+int eject_host(const AgentClient& agent, const StackChoice& choice, bool yes);
+/// `kith move --all`
+int move_host(const AgentClient& agent, const StackChoice& choice, const std::string& node,
+              bool home);
+/// Waits until kith has started the containers of the unit.
+[[nodiscard]] Status await_containers(const AgentClient& agent, const std::string& unit);
+
+/// The entry in GET /kith/v1/hosts that a command on this host means. kNotFound: there is none.
+[[nodiscard]] Result<Json> chosen_host(const AgentClient& agent, const StackChoice& choice);
+/// The unit with the project of `choice`, or outside a project's folder that of `chosen_host`.
+/// Empty if that is not protected in place.
+[[nodiscard]] std::string unit_meant(const AgentClient& agent, const StackChoice& choice);
+/// The name under which the project has its snapshots: that of its unit, or else its own.
+[[nodiscard]] std::string unit_or_project(const AgentClient& agent, const std::string& project);
+/// Fails for a project that Docker runs and kith only protects. `instead`: what to run for it.
+[[nodiscard]] Status check_not_in_place(const AgentClient& agent, const std::string& project,
+                                        const std::string& instead);
+[[nodiscard]] inline std::string way_out_of_unit(const std::string& project) {
+  return "`kith eject --all` for all of them, or add --skip " + project +
+         " to `kith protect --all`";
+}
+
+}  // namespace kith
