@@ -107,7 +107,7 @@ class Dashboard::Server {
                c, [&] { return survival_json(s.cluster_, read_now().wall); }, kSurvivalAge);
          }},
         {{"GET", "/ui/api/projects", kAdmin},
-         [](Server& s, const Call& c) { s.relay(c, "/kith/v1/projects", kProjectsAge); }},
+         [](Server& s, const Call& c) { s.relay(c, "/kith/v1/projects?hosts=1", kProjectsAge); }},
         {{"GET", "/ui/api/primaries", kAdmin}, [](Server& s, const Call& c) { s.primaries(c); }},
         {{"GET", "/ui/api/writers", kAdmin},
          [](Server& s, const Call& c) { s.relay(c, "/kith/v1/storage/writers", kWritersAge); }},

@@ -70,7 +70,7 @@ void survey_primaries(Cluster& cluster, AgentCalls& calls, std::function<void(st
     return node != cluster.self() &&
            std::ranges::count(placement.plan.copy_sets, node, &CopySet::primary) != 0;
   };
-  survey_hosts(cluster, other_primary, {calls, "/kith/v1/projects", std::move(done)});
+  survey_hosts(cluster, other_primary, {calls, "/kith/v1/projects?hosts=1", std::move(done)});
 }
 
 }  // namespace kith

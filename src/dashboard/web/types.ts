@@ -135,6 +135,13 @@ export type Project = {
   excluded: string[];
   directory: string;
   drill: Drill | null;
+  /** Of a protected host, and of each of its projects: the name of the former. */
+  unit?: string;
+  containers?: string[];
+  /** Why it cannot follow its host's other projects. */
+  behind?: string;
+  /** Of a protected host; the client adds them. */
+  members?: Project[];
 };
 
 /** By host id. */

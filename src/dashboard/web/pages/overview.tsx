@@ -6,7 +6,7 @@ import { count, listed, shortName, withoutDigest } from "../text";
 import type { Host, Project, Risk, Risks, Service, State, Usage, Writer } from "../types";
 import { Badge, Card, contains, Empty, EventList, Icon, Meters, Note, Rollout, Search, Sentence } from "../widgets";
 import { Causes } from "./causes";
-import { ProjectHeader, Protection, useProjects } from "./project";
+import { MemberRow, ProjectHeader, Protection, useProjects } from "./project";
 import { LastSnapshot, Runs, Safeguards } from "./unattended";
 
 const SEARCH_FROM = 12;
@@ -18,13 +18,14 @@ type Known = { state: State; projects: Project[]; risks: Risks };
 function Verdict({ state, projects, risks, writers, stale }: Known & { writers: Writer[]; stale: boolean }) {
   const { tone, word } = stale ? UNKNOWN : verdict(state, projects, writers);
   const members = state.hosts.filter((host) => host.state !== "left");
-  const safe = projects.filter((project) => protectionStatus(project, state.hosts).word === "protected").length;
+  const all = projects.flatMap((project) => project.members ?? project);
+  const safe = all.filter((project) => protectionStatus(project, state.hosts).word === "protected").length;
   const unsure = Object.values(risks).filter((risk) => risk.survival === "unknown").length;
   const fragile = Object.values(risks).filter((risk) => risk.survival !== "degraded").length - unsure;
   const stopped = state.services.filter((service) => service.state === "stopped").length;
   const details = [
     `${members.filter((host) => !isSilent(host)).length} of ${count(members.length, "host")} up`,
-    safe > 0 && `${safe} of ${count(projects.length, "project")} protected`,
+    safe > 0 && `${safe} of ${count(all.length, "project")} protected`,
     stopped > 0 && `${count(stopped, "service")} stopped`,
     fragile > 0 && `${count(fragile, "service")} would not survive the loss of a host`,
     unsure > 0 && `${count(unsure, "service")} may not survive the loss of a host`,
@@ -81,9 +82,10 @@ function Stack({ title, services, project, state, risks }: StackProps) {
     <Card title={title} aside={project && <ProjectHeader project={project} state={state} />}>
       {guarded && <Protection project={project} state={state} />}
       <ul class="rows">
-        {services.map((service) => (
-          <ServiceRow key={service.id} service={service} state={state} risk={risks[service.id]} />
-        ))}
+        {project?.members?.map((one) => <MemberRow key={one.name} project={one} host={project} state={state} />) ??
+          services.map((service) => (
+            <ServiceRow key={service.id} service={service} state={state} risk={risks[service.id]} />
+          ))}
       </ul>
       <LastSnapshot stack={services[0]?.stack ?? ""} unattended={state.unattended} />
       {project && !guarded && services.some((service) => risks[service.id]) && (

@@ -25,7 +25,12 @@ export function useProjects(state: State): Polled<Project[]> {
     const there = answers.flatMap((one) => (Array.isArray(one) ? one : [])).find((one) => one.name === project.name);
     return there ? { ...project, lag_ms: project.lag_ms ?? there.lag_ms, copying: there.copying } : project;
   };
-  return { ...own, data: own.data?.filter((project) => project.services.length > 0).map(completed) };
+  const nested = (project: Project): Project =>
+    project.unit
+      ? { ...project, members: own.data?.filter((one) => one.unit === project.unit && one.services.length === 0) }
+      : project;
+  const cards = own.data?.filter((project) => project.services.length > 0);
+  return { ...own, data: cards?.map(completed).map(nested) };
 }
 
 export function ProjectHeader({ project, state }: Props) {
@@ -45,6 +50,29 @@ export function ProjectHeader({ project, state }: Props) {
       </span>
       <Badge status={protectionStatus(project, state.hosts)} />
     </>
+  );
+}
+
+/** A project of a protected host. The card says what concerns all of them. */
+export function MemberRow({ project, host, state }: Props & { host: Project }) {
+  const shared = (text: string) =>
+    host.members?.every((one) => one.behind || one.objections.some((objection) => objection.text === text));
+  const note = project.behind || project.objections.find(({ text }) => !shared(text))?.text;
+  return (
+    <li class="member">
+      <div class="name">
+        <b>{project.name}</b>
+        <small>{project.containers?.join(", ")}</small>
+      </div>
+      <Badge
+        status={project.behind ? { tone: "idle", word: "stays behind" } : protectionStatus(project, state.hosts)}
+      />
+      {note && (
+        <p class="detail">
+          <Sentence text={note} />
+        </p>
+      )}
+    </li>
   );
 }
 
