@@ -80,7 +80,8 @@ class Host:
     # The machine
 
     def _boot(self):
-        self.init = self.lab._init(self.name)
+        os.makedirs(own_sbin := os.path.join(self.dir, "sbin"), exist_ok=True)
+        self.init = self.lab._init(self.name, own_sbin)
         for drive in self.drives:
             drive.mount()
 

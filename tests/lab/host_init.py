@@ -53,6 +53,8 @@ def hide_br_netfilter():
 def main():
     mount(b"proc", b"/proc")
     mount(b"tmpfs", b"/run", b"mode=755")
+    for own_sbin in sys.argv[2:]:  # kith's gate must never replace this machine's runc
+        mount(own_sbin.encode(), b"/usr/local/sbin", flags=MS_BIND)
     replace_resolv_conf()
     new_boot_id()
     hide_br_netfilter()

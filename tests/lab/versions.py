@@ -48,7 +48,7 @@ class Daemon:
 
     def environment(self) -> dict[str, str]:
         floor = {"DOCKER_MIN_API_VERSION": "1.44"} if self.containerd_store else {}
-        return {"PATH": f"{self.program.parent}:{os.environ['PATH']}", **floor}
+        return {"PATH": f"/usr/local/sbin:{self.program.parent}:{os.environ['PATH']}", **floor}
 
 
 @functools.cache
