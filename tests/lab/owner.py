@@ -43,11 +43,13 @@ def wait_protected(host: Host, name: str, timeout: float = 180) -> None:
     wait_for(caught_up, timeout, f"{host.name} calls {name} protected", every=0.5)
 
 
-class Owner:
-    def __init__(self, lab: Lab, application: type[Visitor], compose: Path | None = None) -> None:
-        self.lab, self.application = lab, application
+class Terminal:
+    """A shell with Compose and kith on each host, in a folder that each host has for itself."""
+
+    def __init__(self, lab: Lab, folder: str, compose: Path | None = None) -> None:
+        self.lab = lab
         self.floating = f"{lab.subnet}.50"
-        self.folder = f"{DATA_FOLDER if lab.systemd else own_folders(lab)}/{application.project}"
+        self.folder = f"{DATA_FOLDER if lab.systemd else own_folders(lab)}/{folder}"
         self.commands: list[str] = []
         self.transcript: list[str] = []
         self.installed = False
@@ -66,12 +68,6 @@ class Owner:
         assert old in text, f"{name} on {host.name} lacks '{old}':\n{text}"
         self.file(host, name).write_text(text.replace(old, new))
 
-    def changed_files(self, host: Host) -> list[str]:
-        """Compared with projects/. An empty file there is a database."""
-        source = PROJECTS / self.application.project
-        originals = {str(path.relative_to(source)): path.read_bytes() for path in source.rglob("*") if path.is_file()}
-        return [name for name, content in originals.items() if content and self.file(host, name).read_bytes() != content]
-
     def run(self, host: Host, command: str, text: str = "") -> str:
         """What the terminal shows. `text` is the command's input. A host without the project's folder runs it at home."""
         home, begun = f"{host.dir}/home", time.monotonic()
@@ -87,19 +83,6 @@ class Owner:
             raise CommandFailed([command], process.returncode, output, "")
         return output
 
-    def start_under_compose(self, host: Host) -> Visitor:
-        """Only this host gets the images and the files. The visitor uses its address, and has stored one entry."""
-        for name in self.application.images:
-            host.docker("load", "-i", str(project_images.archive(name)), timeout=COMMAND_S)
-        shutil.copytree(PROJECTS / self.application.project, self.file(host, ""))
-        self.run(host, "docker compose --progress quiet up -d")
-        visitor = self.application(self.lab, host.address)
-        visitor.set_up()
-        visitor.store("under-compose")
-        if host.drive:
-            host.drive.sync()
-        return visitor
-
     def install(self) -> None:
         """On three hosts with systemd. The third becomes a witness."""
         first, second, witness = self.lab
@@ -112,15 +95,38 @@ class Owner:
         self.installed = True
 
     def boot(self, host: Host) -> None:
-        host.power_on()
+        host.power_on(mount=None if self.lab.systemd else mount_own_folder)
         self.lab.on_switch("ip", "neighbour", "flush", "to", host.address)  # a lab host boots with another MAC address
-        if not isinstance(host, SystemdHost):
-            mount_own_folder(host)
-        elif self.installed:
+        if isinstance(host, SystemdHost) and self.installed:
             bare_host.link_socket(host)
         if not self.installed:
             host.start_agent(wait=False)
         wait_for(host.kith.answers, 60, f"the agent answers on {host.name}")
+
+
+class Owner(Terminal):
+    def __init__(self, lab: Lab, application: type[Visitor], compose: Path | None = None) -> None:
+        super().__init__(lab, application.project, compose)
+        self.application = application
+
+    def changed_files(self, host: Host) -> list[str]:
+        """Compared with projects/. An empty file there is a database."""
+        source = PROJECTS / self.application.project
+        originals = {str(path.relative_to(source)): path.read_bytes() for path in source.rglob("*") if path.is_file()}
+        return [name for name, content in originals.items() if content and self.file(host, name).read_bytes() != content]
+
+    def start_under_compose(self, host: Host) -> Visitor:
+        """Only this host gets the images and the files. The visitor uses its address, and has stored one entry."""
+        for name in self.application.images:
+            host.docker("load", "-i", str(project_images.archive(name)), timeout=COMMAND_S)
+        shutil.copytree(PROJECTS / self.application.project, self.file(host, ""))
+        self.run(host, "docker compose --progress quiet up -d")
+        visitor = self.application(self.lab, host.address)
+        visitor.set_up()
+        visitor.store("under-compose")
+        if host.drive:
+            host.drive.sync()
+        return visitor
 
     def database_host(self) -> Host:
         """By the engines. Exactly one must run the database."""

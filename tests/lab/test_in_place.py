@@ -1,0 +1,291 @@
+"""`kith protect --all`: Docker keeps running the containers, and kith records, copies and fences them."""
+
+import signal
+import threading
+from pathlib import Path
+
+import outside
+import suggestions
+import versions
+from cases import case
+from folders import mount_own_folder
+from homelab import GATE, UNIT, Homelab, inspect_all, running, service, shapes, site, starts
+from polling import wait_for
+
+HOME = {"agents": False, "needs": (versions.compose,), "seconds": 500}
+COUNTER = "while :; do echo x >> /data/count; usleep 20000; done &"
+
+
+def assorted(home):
+    """The shapes that a takeover has to reproduce."""
+    home.primary.docker("network", "create", "proxy")
+    home.up("wiki", {
+        "app": site(8001, container_name="wiki", hostname="pages", networks=["default", "proxy"], environment={"TOKEN": "hunter2"},
+                    depends_on={"db": {"condition": "service_healthy"}}, configs=[{"source": "motd", "target": "/etc/wiki/motd"}]),
+        "db": service(volumes=["rows:/rows", "/scratch"], healthcheck={"test": "true", "interval": "1s"},
+                      networks={"default": {"ipv4_address": "172.27.5.9", "aliases": ["store"]}}),
+        "sidecar": service(network_mode="service:app"),
+        "idle": service(),
+    }, volumes={"rows": {}}, configs={"motd": {"content": "welcome"}},
+        networks={"proxy": {"external": True}, "default": {"ipam": {"config": [{"subnet": "172.27.5.0/24"}]}}})
+    home.compose("wiki", "stop idle")
+    home.up("house", {"app": site(8123, network_mode="host")})
+    home.primary.docker("run", "-d", "--name=loose", "--network=proxy", "--restart=always", "-v", "notes:/notes", "lab:1")
+
+
+@case(**HOME)
+def a_host_is_protected_fails_over_and_comes_back(lab):
+    home = Homelab(lab)
+    nas, nuc = home.primary, home.standby
+    assorted(home)
+    before, shape = starts(nas), shapes(nas)
+    assert "Nothing restarts" in home.run(nas, "kith protect --all --dry-run") and not nas.path(GATE).exists()
+    assert "3 projects are protected" in home.protect()
+    assert starts(nas) == before
+    home.run(nas, "docker exec wiki-db-1 sh -c 'echo one > /rows/a; echo two > /scratch/b'; docker exec loose touch /notes/c")
+    home.wait_protected(nas)
+    assert "docker compose up -d" in home.refused(nas, "cd wiki; kith deploy")
+    assert not [path for path in Path(home.witness.data_dir).rglob("*") if path.is_file() and b"hunter2" in path.read_bytes()]
+    assert Path(nuc.data_dir, "definitions").stat().st_mode & 0o077 == 0
+
+    home.cut_power(nas)
+    home.wait_page(8001, "wiki ok")
+    home.wait_page(8123, "house ok")
+    wait_for(lambda: running(nuc) == {name for name, one in shape.items() if one["runs"]}, 60, "all that ran runs on the standby")
+    assert shapes(nuc) == shape
+    assert nuc.docker("exec", "wiki-db-1", "cat", "/rows/a", "/scratch/b").split() == ["one", "two"]
+    assert nuc.docker("exec", "wiki", "sh", "-c", "hostname; cat /etc/wiki/motd").split() == ["pages", "welcome"]
+    assert "172.27.5.9" in nuc.docker("exec", "wiki-sidecar-1", "ping", "-c1", "store")
+    assert "wiki ok" in nuc.docker("exec", "loose", "sh", "-c", "cat /notes/c && wget -qO- wiki:8001")
+    taken = starts(nuc)
+    assert taken["wiki-db-1"][1] < taken["wiki"][1]
+    home.compose("wiki", "up -d app db", nuc)
+    assert starts(nuc) == taken, "Compose does not take the containers for its own"
+    home.write("wiki/data/index.html", "written on the standby", nuc)
+
+    home.boot(nas)
+    home.wait_protected(nuc)
+    assert not running(nas)
+    suggestions.follow(nas, home.refused(nas, "docker start wiki-idle-1"), "kith move", limit=200)
+    assert shapes(nas) == shape and not running(nuc)
+    assert starts(nas)["wiki"][0] == before["wiki"][0], "the host has not got its own container back"
+    home.wait_page(8001, "written on the standby")
+    home.wait_protected(nas)
+
+    before = starts(nas)
+    home.run(nas, "kith eject --all --yes")
+    wait_for(lambda: not nas.path(GATE).exists() and not nuc.path(GATE).exists(), 60, "the gates are gone")
+    assert starts(nas) == before and shapes(nas) == shape and not inspect_all(nuc)
+    nas.docker("restart", "wiki")
+
+
+def count(home, host):
+    return home.file(host, "log/data/count").stat().st_size
+
+
+def fenced(host, name):
+    pid = host.engine.get(f"/containers/{name}/json")["State"]["Pid"]
+    return pid == 0 or "kith-fence" in host.run("cat", f"/proc/{pid}/cgroup")
+
+
+@case(**HOME)
+def nothing_runs_without_the_lease(lab):
+    home = Homelab(lab)
+    nas, nuc = home.primary, home.standby
+    home.up("log", {"app": service(COUNTER, volumes=["./data:/data"]), "web": site(8123, network_mode="host")})
+    home.protect()
+    assert "runs on h1" in home.refused(nuc, "docker run --rm -l com.docker.compose.project=log lab:1 true")
+    nuc.docker("run", "--rm", "lab:1", "true")
+    before = starts(nas)
+    nas.stop_agent()
+    nas.start_agent()
+    home.wait_protected(nas)
+
+    # Nobody has a majority, so the containers freeze and then go on.
+    for host in lab:
+        lab.cut(host.name)
+    wait_for(lambda: fenced(nas, "log-app-1") and fenced(nas, "log-web-1"), 40, "the containers are frozen")
+    wait_for(lambda: "connected" not in nas.run("bash", "-c", "timeout 1 bash -c ': </dev/tcp/127.0.0.1/8123' && echo connected", check=False),
+             10, "the host's network accepts nothing for a frozen container")
+    lab.heal_all()
+    home.wait_protected(nas)
+    home.wait_page(8123, "log ok")
+    assert starts(nas) == before
+
+    # The agent never learns of the container that replaces the first one.
+    nas.stop_agent()
+    home.compose("log", "up -d --force-recreate -t 0 app")
+    wait_for(lambda: "log-app-1" in running(nuc), 90, "the standby takes over")
+    assert fenced(nas, "log-app-1")
+    stopped_at, there = count(home, nas), count(home, nuc)
+    assert "kith:" in home.refused(nas, "cd log; docker compose run --rm app true")
+    assert "kith:" in home.refused(nas, "cd log; docker compose -p renamed up -d app")
+    nas.docker("run", "--rm", "lab:1", "true")
+    nas.power_off()
+    nas.power_on(mount=mount_own_folder)
+    wait_for(lambda: count(home, nuc) > there + 100, 60, "the standby writes on")
+    assert not running(nas) and count(home, nas) == stopped_at
+
+
+MIGRATE = 'if [ "$$(cat /data/schema || echo 0)" -gt $$VERSION ]; then touch /data/corrupt; fi; echo $$VERSION > /data/schema'
+
+
+@case(**HOME)
+def an_old_image_never_starts_on_migrated_data(lab):
+    home = Homelab(lab)
+    nas, nuc = home.primary, home.standby
+    home.release("shop:latest", 1)
+    home.up("shop", {"app": service(MIGRATE, image="shop", volumes=["./data:/data"])})
+    home.up("wiki", {"app": site(8001)})
+    home.protect()
+    home.release("shop:latest", 2)
+    home.compose("shop", "up -d")
+    home.wait_protected(nas)
+
+    # The standby cannot load the third image, and the neighbour's rounds go on meanwhile.
+    scratch = f"{nuc.docker_root}/tmp"
+    nuc.run("mount", "-t", "tmpfs", "-o", "ro", "none", scratch)
+    home.release("shop:latest", 3)
+    home.compose("shop", "up -d")
+    wait_for(lambda: home.file(nas, "shop/data/schema").read_text() == "3\n", 30, "the data is migrated")
+    home.write("wiki/data/index.html", "later")
+    wait_for(lambda: next(home.file(nuc, "").glob(".*wiki/copy/data/index.html")).read_text() == "later", 60, "the neighbour is copied")
+    assert home.projects(nas)["shop"]["protection"] != "protected"
+    home.cut_power(nas)
+    nuc.run("umount", scratch)
+    home.wait_page(8001, "later")
+    wait_for(lambda: "shop-app-1" in running(nuc), 60, "the shop runs")
+    assert nuc.docker("exec", "shop-app-1", "sh", "-c", "echo $VERSION; cat /data/schema; ls /data").split() == \
+        ["2", "2", "index.html", "schema"]
+
+    # The old primary still has a container of another image.
+    home.release("shop:latest", 4, nuc)
+    home.compose("shop", "up -d", nuc)
+    home.boot(nas)
+    home.wait_protected(nuc)
+    home.run(nas, "kith move --all h1")
+    home.compose("shop", "up -d")
+    assert nas.docker("exec", "shop-app-1", "sh", "-c", "echo $VERSION; ls /data").split() == ["4", "index.html", "schema"]
+
+
+@case(**HOME, patient=True)
+def what_cannot_follow_stays_behind_and_new_projects_join(lab):
+    home = Homelab(lab)
+    nas, nuc = home.primary, home.standby
+    home.up("wiki", {"app": site(8001)})
+    home.up("metrics", {"app": service(volumes=["/:/host:ro"])})
+    home.up("clash", {"app": site(8002, container_name="taken", networks={"default": {"ipv4_address": "172.27.5.9"}})},
+            networks={"default": {"ipam": {"config": [{"subnet": "172.27.5.0/24"}]}}})
+    nuc.docker("network", "create", "--subnet=172.27.0.0/16", "own")
+    nuc.docker("run", "-d", "--name=taken", "-p", "8002:80", "lab:1")
+
+    nuc.path(GATE).symlink_to(nuc.daemon.program.parent / "runc")
+    said = home.refused(nas, "kith protect --all --yes --skip typo")
+    for part in ("another program's file", "no project or container typo", "--exclude /", "own container taken", "8002/tcp", "172.27.0.0/16"):
+        assert part in said, (part, said)
+    assert not nas.services() and not nas.path(GATE).exists() and nuc.path(GATE).is_symlink()
+    nuc.path(GATE).unlink()
+
+    assert "1 project is protected" in home.protect()
+    assert not nas.kith.get("/kith/v1/faults")
+    assert "2 projects are protected" in home.protect("--exclude /")
+    home.up("blog", {"app": site(8003)})
+    home.wait_protected(nas, "blog")
+    home.write("films/own", "the standby's", nuc)
+    home.up("films", {"app": site(8004)})
+    wait_for(lambda: "other data" in home.projects(nas)["films"]["behind"], 60, "the project that does not fit is reported")
+    assert "films would stay behind" in home.refused(nas, "kith doctor")
+    before = starts(nas)
+    assert "Passed" in home.run(nas, "kith drill")
+    assert {name for name, start in starts(nas).items() if start == before[name]} == {"taken", "films-app-1"}
+    assert running(nuc) == {"taken"} and home.file(nuc, "films/own").exists()
+
+
+@case(**HOME, hosts=2)
+def with_two_hosts_a_failover_takes_one_command(lab):
+    home = Homelab(lab)
+    nas, nuc = home.primary, home.standby
+    home.up("wiki", {"app": site(8001), "once": service(restart="no")})
+    said = home.protect()
+    nas.restart_docker()
+    wait_for(lambda: running(nas) == {"wiki-app-1", "wiki-once-1"}, 90, "the containers are back after Docker's restart")
+    home.wait_protected(nas)
+    home.cut_power(nas)
+    suggestions.follow(nuc, said, "kith move", limit=200)
+    home.wait_page(8001, "wiki ok")
+    home.boot(nas)
+    home.wait_protected(nuc)
+    assert not running(nas)
+
+
+@case(**HOME)
+def after_a_blackout_a_lone_host_starts_on_request(lab):
+    home = Homelab(lab)
+    nas = home.primary
+    home.up("wiki", {"app": site(8001)})
+    home.protect()
+    lab.cut_power(*lab)
+    home.boot(nas)
+    said = home.refused(nas, "docker start wiki-app-1")
+    assert f"--alone -p {UNIT}" in said
+    suggestions.follow(nas, said, "kith start", limit=200, answer="y\n")
+    assert home.get(8001, address=nas.address) == "wiki ok"
+
+
+@case(**HOME, patient=True)
+def rounds_do_not_disturb_exec_and_others_start_without_kith(lab):
+    home = Homelab(lab)
+    nas = home.primary
+    home.up("log", {"app": service(COUNTER, volumes=["./data:/data"])})
+    home.protect()
+    group = nas.run("sh", "-c", f"find /sys/fs/cgroup -path '*{starts(nas)['log-app-1'][0]}*' -name freezer.state -o "
+                    f"-path '*{starts(nas)['log-app-1'][0]}*' -name cgroup.freeze", check=False).split()
+    state = Path(max(group, key=lambda path: path.endswith("state")))
+    frozen, thawed = ("FROZEN", "THAWED") if state.name == "freezer.state" else ("1", "0")
+    state.write_text(frozen)  # as a round does, for long enough that the command meets it
+    thaw = threading.Timer(3, state.write_text, [thawed])
+    thaw.start()
+    assert nas.docker("exec", "log-app-1", "echo", "dump") == "dump\n"
+    thaw.join()
+
+    nas.agent.send_signal(signal.SIGSTOP)
+    nas.run("sh", "-c", 'rm -r /run/kith; echo garbage > "$0/in-place.json"', nas.data_dir)
+    nas.docker("run", "--rm", "lab:1", "true")
+
+
+@case(**HOME | {"needs": (versions.compose, outside.programs), "seconds": 900}, hosts=2, images=("restic",), patient=True)
+def a_snapshot_undoes_an_update_and_outlives_every_host(lab):
+    home, server = Homelab(lab), outside.RestServer(lab)
+    nas = home.primary
+    assorted(home)
+    home.release("shop:latest", 1)
+    home.up("shop", {"app": service(MIGRATE, image="shop", volumes=["./data:/data"])})
+    nas.docker("exec", "wiki-db-1", "touch", "/rows/a", "/scratch/b")
+    home.protect()
+    shape = shapes(nas)
+    home.run(nas, f"kith snapshot setup --env-file {server.env_file()} --at @yearly; kith snapshot create shop")
+
+    home.release("shop:latest", 2)
+    home.compose("shop", "up -d")
+    nas.docker("image", "prune", "-f")
+    home.write("wiki/data/index.html", "later")
+    home.up("blog", {"app": site(8003)})
+    home.wait_protected(nas, "blog")
+    home.run(nas, "cd shop; kith snapshot restore --yes")
+    assert nas.docker("exec", "shop-app-1", "sh", "-c", "echo $VERSION; cat /data/schema; ls /data").split() == \
+        ["1", "1", "index.html", "schema"]
+    home.wait_page(8001, "later")
+    home.wait_page(8003, "blog ok")
+
+    lab.replace(*lab)
+    home = Homelab(lab)
+    nas, nuc = home.primary, home.standby
+    home.run(nas, f"kith snapshot restore --all --yes --env-file {server.env_file()}")
+    assert shapes(nas) == shape
+    home.wait_page(8001, "wiki ok")
+    nas.docker("exec", "wiki-db-1", "cat", "/rows/a", "/scratch/b")
+    before = starts(nas)
+    home.compose("wiki", "up -d app db")
+    assert starts(nas) == before
+    home.run(nas, "kith move --all h2")
+    assert shapes(nuc) == shape
