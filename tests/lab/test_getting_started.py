@@ -10,6 +10,7 @@ from pathlib import Path
 import versions
 from bare_host import HOME, link_socket, shell, strip
 from cases import case
+from homelab import running
 from host import REPO
 from lab import wait_for
 from owner import DISK_MB, wait_protected
@@ -32,7 +33,7 @@ class Page:
     def run(self, script, typed=None):
         """The standard output. The folder carries over to the host's next block. `typed` is a line of input at a terminal."""
         path = f"PATH={self.lab.client.parent}:/usr/local/bin:/usr/bin:/bin"
-        session = f'cd "$(cat ~/folder)"\n{script}\npwd > ~/folder'
+        session = f'cd "$(cat ~/folder)" 2>&- || cd\n{script}\npwd > ~/folder'
         host = self.lab[re.match(r"# on (.+)", script)[1]]
         with contextlib.ExitStack() as opened:
             keyboard, terminal = (opened.enter_context(open(end, "r+b", buffering=0)) for end in os.openpty())
@@ -64,7 +65,7 @@ def the_commands_of_the_page_work(lab):
     invitation = page.run(page.take("Make a cluster")).split()[-1]
     for _ in (nuc, pi):
         page.run(page.take("Make a cluster").rstrip() + f" <<< {invitation}")
-    assert "Hello from Compose" in page.run(page.take("Protect the project"), typed="y")
+    assert "Hello from Compose" in page.run(page.take("Protect the host"), typed="y")
     rehearsal = page.run(page.take("Rehearse"))
     assert re.search(r"^  site +up +protected +nas +nuc ", rehearsal, re.M), rehearsal
 
@@ -75,9 +76,9 @@ def the_commands_of_the_page_work(lab):
     nas.power_on()
     link_socket(nas)
     wait_protected(nas, "site")
-    assert (nas.engine.running(), nuc.engine.running()) == (0, 1)
+    assert (running(nas), running(nuc)) == (set(), {"site-web-1"})
 
-    page.run(page.take("Go back to Compose"), typed="y")
+    page.run(page.take("End the protection"), typed="y")
     assert wait_for(lambda: shell(pi, f"wget -qO- http://{nas.address}:8080"), 30, "Compose serves the site") == "Hello from kith\n"
     assert not nas.services()
     assert not page.blocks, f"commands that were not run: {page.blocks}"
