@@ -1,6 +1,7 @@
 #include "inplace/docker/recreation.h"
 
 #include <algorithm>
+#include <mutex>
 #include <shared_mutex>
 
 #include "base/json_path.h"
