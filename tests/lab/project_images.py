@@ -56,6 +56,14 @@ IMAGES = {
                config={"Cmd": ["miniflux"], "ExposedPorts": {"8080/tcp": {}}, "User": "65534",
                        "Env": ["PATH=/usr/bin:/bin", "LISTEN_ADDR=0.0.0.0:8080"]}),
         suite="trixie"),
+    "rabbitmq": Image(
+        ("rabbitmq-server", "amqp-tools"),
+        Recipe(programs=("usr/lib/erlang/erts-*/bin/beam.smp", "usr/lib/erlang/erts-*/bin/epmd",
+                         "usr/lib/erlang/lib/crypto-*/priv/lib/crypto.so", "usr/bin/amqp-*"),
+               config={"Cmd": ["sh", "-c", "exec /usr/lib/rabbitmq/lib/*/sbin/rabbitmq-server"], "Volumes": {"/var/lib/rabbitmq": {}},
+                       "Env": ["PATH=/usr/lib/erlang/bin:/usr/bin:/bin", "HOME=/var/lib/rabbitmq", "RABBITMQ_LOGS=-", "ERL_MAX_PORTS=1024",
+                               "RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS=+S 1 +sbwt none +sbwtdcpu none +sbwtdio none"]}),
+        trees=("usr/lib/erlang", "usr/lib/rabbitmq")),
     "postgres-hstore": Image(
         ("postgresql-15",),
         dataclasses.replace(_postgres, programs=(*_postgres.programs, f"{POSTGRES}/lib/hstore.so"),
@@ -71,9 +79,12 @@ def _build(name: str, folder: Path) -> None:
         for top in ("bin", "lib", "lib64"):  # Debian 13 has them only below /usr
             if not (root / top).exists():
                 (root / top).symlink_to(f"usr/{top}")
-        images._assemble(wanted.recipe, root, image)
+        programs = tuple(str(path.relative_to(root)) for pattern in wanted.recipe.programs
+                         for path in (root.glob(pattern) if "*" in pattern else [root / pattern]))
+        images._assemble(dataclasses.replace(wanted.recipe, programs=programs), root, image)
+        dangling = shutil.ignore_patterns(".htaccess", "ca-bundle.crt", "man")  # links out of the tree
         for tree in wanted.trees:
-            shutil.copytree(root / tree, image / tree, ignore=shutil.ignore_patterns(".htaccess", "ca-bundle.crt"))  # links into /etc
+            shutil.copytree(root / tree, image / tree, ignore=dangling, dirs_exist_ok=True)
         for path, file in wanted.files.items():
             images._copy(FILES / file, image / path)
         images._save(name, wanted.recipe.config, image, folder / "image.tar")
