@@ -123,7 +123,10 @@ class CopyPlanner {
     for (const auto& [node, state] : set_.record.standbys)
       if (const auto host = hosts_.find(node))
         std::erase_if(set_.items, [&](const StorageItem& item) {
-          return joins(item) && whole_standbys(hosts_[*host], {item}).empty();
+          const PublishedCopy* source = record_on(hosts_[*primary_], item);
+          return joins(item) &&
+                 (source == nullptr || whole_standbys(hosts_[*host], {item}).empty() ||
+                  record_on(hosts_[*host], item)->copy.lineage.seed != source->copy.lineage.seed);
         });
   }
 

@@ -255,8 +255,19 @@ UnitChanges changes_of(const HostUnit& unit, const UnitCandidates& found, const 
 std::vector<StorageItem> items_on_standbys(const Project& host, const ClusterView& view) {
   if (host.set == nullptr || host.set->record.standbys.empty()) return {};
   std::vector<StorageItem> out = host.set->items;
-  for (const StorageView::Host& one : view.placement->storage.hosts)
-    if (host.set->record.standbys.contains(one.id)) out = whole_standbys(one, out);
+  const auto& hosts = view.placement->storage.hosts;
+  const auto primary = std::ranges::find(hosts, host.set->primary, &StorageView::Host::id);
+  if (primary == hosts.end() || primary->copies == nullptr) return {};
+  for (const StorageView::Host& one : hosts) {
+    if (!host.set->record.standbys.contains(one.id)) continue;
+    out = whole_standbys(one, out);
+    // It may still have a deleted volume of that name.
+    std::erase_if(out, [&](const StorageItem& item) {
+      const PublishedCopy* source = primary->copies->find(item);
+      return source == nullptr ||
+             source->copy.lineage.seed != one.copies->find(item)->copy.lineage.seed;
+    });
+  }
   return out;
 }
 
