@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "base/json_path.h"
+#include "base/shell_word.h"
 #include "failover/copy_sets.h"
 #include "failover/policy.h"
 #include "state/host_facts.h"
@@ -13,7 +14,7 @@ namespace {
 /// Of a unit's JSON. It must fit a service's document, in which its quotes are escaped.
 constexpr size_t kMaxUnitSize = size_t{50} * 1024;
 
-/// Without the projects that kith runs, or protects for another host.
+/// Without the projects that kith runs, or protects for another host. An item has only one set.
 UnitCandidates unclaimed(UnitCandidates found, const HostUnit& unit, const ClusterView& view) {
   for (const auto& [name, other] : all_projects(view)) {
     const bool concerns_this_host =
@@ -24,6 +25,15 @@ UnitCandidates unclaimed(UnitCandidates found, const HostUnit& unit, const Clust
              (project.unit ? concerns_this_host && project.unit->projects.contains(one.first)
                            : key == one.first && !project.services.empty());
     });
+    if (other.set == nullptr || name == unit.name) continue;
+    for (auto& [project, candidate] : found)
+      for (const StorageItem& item : candidate.summary.items)
+        if (std::ranges::any_of(other.set->items, [&](const StorageItem& theirs) {
+              return lies_in(item, theirs) || lies_in(theirs, item);
+            }))
+          candidate.obstacles.push_back(name + " has protected data in " + item.text() +
+                                        " too. Use another name, or leave it out with --exclude " +
+                                        shell_word(item.name));
   }
   return found;
 }

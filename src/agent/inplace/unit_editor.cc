@@ -118,8 +118,8 @@ void UnitEditor::follow(const HostUnit& unit, const UnitCandidates& found, const
                         WallTime since) {
   const ClusterView view = cluster_view(cluster_);
   const Project project = project_named(view, unit.name);
-  if (busy_.contains(unit.name) || !may_follow_changes(project, view))
-    return again_.start(kFollowAgain);
+  // One at a time, or two units on this host could both take a new project.
+  if (!busy_.empty() || !may_follow_changes(project, view)) return again_.start(kFollowAgain);
   UnitChanges changes = changes_of(unit, found, project, view, since);
   changes.next.task = task;
   std::erase_if(misfits_, [&](const auto& one) { return view.now.mono >= one.second.until; });

@@ -142,6 +142,8 @@ class ProjectReader {
     const fs::file_type type = type_at(item.name);
     // The copier reports the loss of a running container's folder.
     const bool lost = type == not_found && container.wanted && covers(placed_, item);
+    for (const StorageItem& outer : before_.items)
+      if (lost && lies_in(item, outer)) copy(outer);  // the owner may have renamed that
     if (type == directory || type == regular || lost)
       copy(*container.copied.insert(item).first);
     else if (type != not_found)
