@@ -114,7 +114,7 @@ bool start_waits_for(const Observed& one, const Observed& other, bool owed, Dura
   if (condition->second == "service_completed_successfully") return true;
   // The first probe may be minutes away, and at a boot Docker starts such a container at once.
   return condition->second == "service_healthy" && other.health == Health::kStarting &&
-         (!one.restarts || waited < 10s);
+         (!one.restarts || waited < 3s);
 }
 
 }  // namespace kith::inplace
