@@ -5,6 +5,7 @@
 #include "failover/copy_sets.h"
 #include "failover/policy.h"
 #include "failover/storage_rules.h"
+#include "state/in_place.h"
 
 namespace kith {
 namespace {
@@ -29,6 +30,9 @@ class MovePlanner {
     items_ = set_ != nullptr && set_->policy.unit ? set_->items
                                                   : copied_items(hosts_, group_, binds, true);
     from_ = source();
+    if (set_ != nullptr && set_->policy.unit && set_->primary.none() &&
+        set_->policy.unit->task.empty() && set_->policy.unit->origin != wish_.to)
+      return refuse("its containers are not recorded yet. Wait until `kith status` shows them");
     // Asking again follows the move that is under way, unless that cannot go on.
     if (again && !wish_.no_copy && items_ == set_->transfer->items &&
         can_send(*hosts_.find(set_->host)))
