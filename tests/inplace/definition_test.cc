@@ -1,0 +1,100 @@
+#include "inplace/definition.h"
+
+#include <doctest/doctest.h>
+
+#include "base/json_path.h"
+
+namespace kith::inplace {
+namespace {
+
+using State = Observed::State;
+
+Observed seen(const std::string& id, State state, int64_t created = 1) {
+  Observed out;
+  out.id = out.body = id;
+  out.replica = "app/1";
+  out.state = state;
+  out.created = {created};
+  return out;
+}
+
+std::vector<Container> after(const std::vector<Container>& before, const std::vector<Observed>& now,
+                             bool owner_decides = true) {
+  std::vector<const Observed*> all;
+  all.reserve(now.size());
+  for (const Observed& one : now) all.push_back(&one);
+  return follow(before, all, [&](const std::string&) { return owner_decides; });
+}
+
+TEST_CASE("in place: only the owner's stop or removal changes what is meant to run") {
+  const auto running = after({}, {seen("a", State::kRunning)});
+  REQUIRE(running.at(0).wanted);
+  CHECK(stops_one(running, after(running, {seen("a", State::kExited)})));
+  CHECK(stops_one(running, after(running, {})));
+  CHECK(after(running, {seen("a", State::kExited)}, false) == running);
+  CHECK(after(running, {}, false) == running);
+  CHECK_FALSE(stops_one(running, after(running, {seen("a", State::kRestarting)})));
+  Observed refused = seen("a", State::kExited);
+  refused.error = "kith: refused";
+  CHECK_FALSE(stops_one(running, after(running, {refused})));
+}
+
+TEST_CASE("in place: half of a recreation records the new container as meant to run") {
+  auto running = after({}, {seen("old", State::kRunning)});
+  running[0].twins = {"elsewhere"};
+  CHECK(after(running, {seen("old", State::kRunning)}) == running);
+  for (const bool owner_decides : {true, false}) {
+    const auto next = after(running, {seen("new", State::kCreated, 2), seen("old", State::kExited)},
+                            owner_decides);
+    REQUIRE(next.size() == 1);
+    CHECK(next[0].id == "new");
+    CHECK(next[0].wanted);
+    CHECK(next[0].twins.empty());
+  }
+  CHECK_FALSE(after({}, {seen("new", State::kCreated)}).at(0).wanted);
+}
+
+constexpr const char* kInspection = R"({
+  "Id": "0123456789abcdef", "Name": "/fedcba987654_shop-app-1", "Image": "sha256:aa",
+  "Created": "2026-01-02T03:04:05.123456789Z", "State": {"Status": "running"},
+  "Config": {"Image": "shop", "Hostname": "vpn", "Labels": {
+    "com.docker.compose.config-hash": "h", "com.docker.compose.project": "shop",
+    "com.docker.compose.service": "app", "com.docker.compose.image": "sha256:aa",
+    "com.docker.compose.depends_on": "db:service_healthy:false"}},
+  "HostConfig": {"NetworkMode": "container:999999999999", "Binds": ["rows:/rows:rw"],
+    "Links": ["/db:/shop-app-1/store"],
+    "PortBindings": {"80/tcp": [{"HostIp": "10.0.0.1", "HostPort": "8080"}]}},
+  "Mounts": [{"Type": "volume", "Name": "rows", "Destination": "/rows", "RW": true},
+             {"Type": "volume", "Name": "f00d", "Destination": "/cache", "RW": true}]})";
+
+TEST_CASE("in place: a container is created again with the other host's IDs and address") {
+  const auto one = read_container(kInspection, {{"9999999999990000", "vpn"}});
+  REQUIRE(one);
+  CHECK(one->name == "shop-app-1");
+  CHECK(one->created.ms == 1'767'323'045'123);
+  CHECK(one->partners == std::set<std::string>{"db", "vpn"});
+  const auto stored = definition_from_json(to_json(Definition{.containers = after({}, {*one})}));
+  REQUIRE(stored);
+  const Json body =
+      Json::parse(create_request(stored->containers.at(0),
+                                 {{{"vpn", "77"}}, "sha256:bb", "10.0.0.1", "10.0.0.2"})
+                      .body);
+  CHECK(text_at(body, "Image") == "shop");
+  CHECK_FALSE(body.contains("Hostname"));
+  CHECK(text_at(body["Labels"], "com.docker.compose.image") == "sha256:bb");
+  const Json& host = body["HostConfig"];
+  CHECK(text_at(host, "NetworkMode") == "container:77");
+  CHECK(dump(host["Links"]) == R"(["db:store"])");
+  CHECK(text_at(host["PortBindings"]["80/tcp"][0], "HostIp") == "10.0.0.2");
+  CHECK(dump(host["Mounts"]) ==
+        R"([{"Type":"volume","Target":"/cache","ReadOnly":false,"Source":"f00d"}])");
+}
+
+TEST_CASE("in place: garbage and a newer format are errors") {
+  for (const char* text : {"", "[]", R"({"Config":1})"}) CHECK_FALSE(read_container(text, {}));
+  for (const char* text : {"", R"({"containers":3})", R"({"format":2})"})
+    CHECK_FALSE(definition_from_json(text));
+}
+
+}  // namespace
+}  // namespace kith::inplace

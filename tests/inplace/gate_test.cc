@@ -1,0 +1,85 @@
+#include <doctest/doctest.h>
+
+#include <cstdlib>
+#include <filesystem>
+#include <fstream>
+
+#include "inplace/gate_script.h"
+#include "volumes/tree/files.h"
+
+namespace kith::inplace {
+namespace {
+
+/// The real script in a folder of its own, in front of a runc that prints its arguments.
+struct GateBench {
+  GateBench() {
+    REQUIRE(mkdtemp(top.data()) != nullptr);
+    const GateRule rule{"host-nas",
+                        {"blog"},
+                        {"loose"},
+                        {{StorageItem::Kind::kPath, "/srv/it's $(a) & \"b\""}},
+                        "it runs on \"nuc\", see `kith status`"};
+    put("gate/runc", gate_script({rule}, top + "/docker", top + "/run"));
+    put("real/runc", "#!/bin/sh\necho \"$@\"\n");
+  }
+  ~GateBench() { (void)volumes::remove_tree(top); }
+  GateBench(const GateBench&) = delete;
+  GateBench& operator=(const GateBench&) = delete;
+
+  void put(const std::string& name, const std::string& text = {}) const {
+    const std::filesystem::path path = top + "/" + name;
+    std::filesystem::create_directories(path.parent_path());
+    std::ofstream(path) << text;
+    std::filesystem::permissions(path, std::filesystem::perms::owner_all);
+  }
+  [[nodiscard]] bool has(const std::string& name) const {
+    return std::filesystem::exists(top + "/run/host-nas/" + name);
+  }
+  /// What the real runc got; empty if the gate has refused.
+  [[nodiscard]] std::string call(const std::string& verb) const {
+    const std::string command = "cd " + top + " && PATH=$PWD/gate:$PWD/real:/usr/bin:/bin " +
+                                "gate/runc --log log " + verb + " --bundle b c1 > out";
+    const int status = std::system(command.c_str());  // NOLINT(cert-env33-c): it tests a script
+    return status == 0 ? volumes::read_file(top + "/out").value_or("") : "";
+  }
+  [[nodiscard]] bool creates(const std::string& record, const std::string& bundle = {}) const {
+    put("docker/containers/c1/config.v2.json", record);
+    put("b/config.json", bundle);
+    return !call("create").empty();
+  }
+
+  std::string top = std::filesystem::temp_directory_path() / "kith-gate-XXXXXX";
+};
+
+constexpr const char* kOfBlog = R"({"com.docker.compose.project":"blog"})";
+
+TEST_CASE_FIXTURE(GateBench, "gate: without a permit it refuses just the unit's containers") {
+  CHECK(call("create") == "--log log create --bundle b c1\n");
+  CHECK(creates(R"({"com.docker.compose.project":"blog2","Name":"/loose2"})"));
+  CHECK_FALSE(creates(kOfBlog));
+  CHECK(volumes::read_file(top + "/log").value_or("") ==
+        R"({"level":"error","msg":"kith: it runs on \"nuc\", see `kith status`"})"
+        "\n");
+  CHECK(has("refused/c1"));
+  CHECK_FALSE(call("kill").empty());
+  CHECK_FALSE(creates(R"({"Name":"/loose"})"));
+  const std::string mount = R"({"source":"/srv/it's $(a) \u0026 \"b\")";
+  CHECK_FALSE(creates("{}", mount + "/db\""));
+  CHECK(creates("{}", mount + "2\""));
+}
+
+TEST_CASE_FIXTURE(GateBench, "gate: what passes is registered, and cannot start once it is shut") {
+  for (const char* name : {"permit", "live/other", "fresh/other", "../exec-waits"})
+    put(std::string("run/host-nas/") + name);
+  REQUIRE(creates(kOfBlog));
+  CHECK(has("live/c1"));
+  CHECK(has("fresh/c1"));
+  CHECK_FALSE(call("start").empty());
+  CHECK(call("exec") == "--log log exec --ignore-paused --bundle b c1\n");
+  std::filesystem::remove(top + "/run/host-nas/permit");
+  CHECK(call("start").empty());
+  CHECK(call("exec") == "--log log exec --bundle b c1\n");
+}
+
+}  // namespace
+}  // namespace kith::inplace

@@ -1,0 +1,113 @@
+#include <doctest/doctest.h>
+
+#include "failover/homecoming.h"
+#include "projects/unit_plan.h"
+
+namespace kith {
+namespace {
+
+using namespace std::chrono_literals;
+
+StorageItem folder(const char* path) {
+  return {StorageItem::Kind::kPath, path};
+}
+
+NodeId host_id(char digit) {
+  return NodeId::from_hex(std::string(NodeId{}.hex().size(), digit)).value_or(NodeId{});
+}
+
+HostUnit three_projects() {
+  HostUnit unit{"host-nas"};
+  unit.projects["films"] = {.items = {folder("/srv/media")}, .files = {folder("/srv/env")}};
+  unit.projects["torrent"] = {.items = {folder("/srv/media/new"), folder("/srv/torrent")}};
+  unit.projects["vault"] = {.items = {folder("/srv/media-keys")}, .files = {folder("/srv/env")}};
+  return unit;
+}
+
+TEST_CASE("unit: projects share their rounds only if they share data") {
+  const HostUnit unit = three_projects();
+  const std::vector<std::vector<StorageItem>> expected = {
+      {folder("/srv/env")},
+      {unit.definition("films"), unit.definition("torrent"), folder("/srv/media"),
+       folder("/srv/torrent")},
+      {unit.definition("vault"), folder("/srv/media-keys")}};
+  CHECK(unit.parts() == expected);
+}
+
+TEST_CASE("unit: a name that could leave its folder is not read") {
+  HostUnit unit = three_projects();
+  CHECK(host_unit_in({{kInPlaceLabel, to_json(unit)}}) == unit);
+  unit.projects["../../etc"];
+  CHECK_FALSE(host_unit_in({{kInPlaceLabel, to_json(unit)}}));
+  CHECK_FALSE(host_unit_in({{kInPlaceLabel, to_json(HostUnit{"host-/.."})}}));
+}
+
+TEST_CASE("unit: a failover does without new items, unless they take the place of old ones") {
+  const HostUnit before = three_projects();
+  CHECK(joining_items({"host-nas"}, before, {}).empty());
+  HostUnit next = before;
+  next.projects["vault"].items.insert(folder("/opt/new"));
+  next.joining = joining_items(before, next, {});
+  CHECK(next.joining == std::set{folder("/opt/new")});
+  CHECK(joining_items(next, next, before.items()) == next.joining);
+  CHECK(joining_items(next, next, next.items()).empty());
+  next.projects["vault"].items = {folder("/srv")};
+  CHECK(joining_items(before, next, {}).empty());
+}
+
+TEST_CASE("unit: a round needs the standby's images and all items of the definition") {
+  const Clearance clearance{1, {host_id('1')}, {folder("/srv/a/db"), folder("/srv/b")}};
+  CHECK(clearance.allows(host_id('1'), {folder("/srv/a"), folder("/srv/b")}));
+  CHECK_FALSE(clearance.allows(host_id('2'), {folder("/srv/a"), folder("/srv/b")}));
+  CHECK_FALSE(clearance.allows(host_id('1'), {folder("/srv/a")}));
+}
+
+TEST_CASE("unit: a standby's own projects do not join the unit that it serves") {
+  HostUnit unit = three_projects();
+  unit.all = true;
+  unit.skipped = {"skipped"};
+  const UnitCandidates all = {{"vault", {.networks = {"proxy"}}},
+                              {"own", {.networks = {"proxy"}, .created = {5}, .lasts = true}},
+                              {"added", {.networks = {"proxy"}, .created = {20}, .lasts = true}},
+                              {"unrelated", {.created = {20}, .lasts = true}},
+                              {"passing", {.created = {20}}},
+                              {"skipped", {.created = {20}, .lasts = true}}};
+  const auto names = [&](std::optional<WallTime> guest_since) {
+    std::string out;
+    for (const auto& [name, one] : wanted_by(unit, all, guest_since)) out += name + " ";
+    return out;
+  };
+  CHECK(names(WallTime{10}) == "added vault ");
+  CHECK(names(std::nullopt) == "added own unrelated vault ");
+  unit.all = false;
+  CHECK(names(std::nullopt) == "added own vault ");
+}
+
+TEST_CASE("homecoming: it follows a failover and not a move, and waits longer each time") {
+  const NodeId home = host_id('1');
+  CopySet set;
+  set.phase = CopySet::Phase::kServing;
+  set.primary = host_id('2');
+  set.candidates = {home};
+  set.record.standbys[home] = StandbyState::kCopying;
+  Homecoming timing;
+  const Instant start = Instant(100h);
+  const auto wait_at = [&](Duration time, const TransferDoc* move = nullptr) {
+    timing.update(set, move, home, start + time);
+    return timing.due() == kNever ? -1 : (timing.due() - start - time) / 1min;
+  };
+  CHECK(wait_at(0min) == -1);
+  set.record.standbys[home] = StandbyState::kCurrent;
+  CHECK(wait_at(1min) == 5);
+  CHECK(wait_at(3min) == 3);
+  timing.begun(start + 6min);
+  CHECK(wait_at(1h) == 10);
+  TransferDoc move;
+  move.to = set.primary;
+  CHECK(wait_at(2h, &move) == -1);
+  move.mode = TransferDoc::Mode::kPromote;
+  CHECK(wait_at(30h, &move) == 5);
+}
+
+}  // namespace
+}  // namespace kith
