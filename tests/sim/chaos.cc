@@ -7,6 +7,7 @@
 #include "check_forecast.h"
 #include "defects.h"
 #include "fake_copiers.h"
+#include "fake_unit.h"
 #include "people.h"
 
 namespace kith::sim {
@@ -20,8 +21,8 @@ constexpr Duration kRest = 5s;
 /// Plays faults on a world. What a fault began it ends itself, at the latest when the chaos does.
 class Player {
  public:
-  Player(World& world, Duration length, FakeCopiers* copiers)
-      : world_(world), copiers_(copiers), end_(world.now() + length) {}
+  Player(World& world, Duration length, FakeCopiers* copiers, FakeUnit* unit)
+      : world_(world), copiers_(copiers), unit_(unit), end_(world.now() + length) {}
 
   void begin(const Fault& fault) {
     at_ = fault.host % world_.size();
@@ -41,9 +42,11 @@ class Player {
   void play(FaultKind kind) {
     switch (kind) {
       case FaultKind::kEdit:
+        if (unit_ != nullptr) return unit_->owner_acts(at_, rng_);
         return (copiers_ != nullptr ? people::edit_copied_service : people::edit_service)(
             world_, at_, rng_);
       case FaultKind::kCopier:
+      case FaultKind::kOwner:
         return copiers_->kill(at_);
       case FaultKind::kOperation:
         return;
@@ -263,6 +266,7 @@ class Player {
 
   World& world_;
   FakeCopiers* copiers_;  ///< null in a run without copies
+  FakeUnit* unit_;
   Instant end_;
   size_t at_ = 0;
   size_t other_ = 0;
@@ -334,17 +338,21 @@ Duration play(World& world, const RunShape& shape, bool stop_at_violation) {
   if (world.size() <= OutlookSampler::kMostHosts) world.watch(std::make_unique<OutlookSampler>());
   FakeCopiers* copiers = nullptr;
   ForecastChecker* forecast = nullptr;
-  if (std::ranges::count(shape.kinds, FaultKind::kCopier) != 0) {
+  const bool in_place = std::ranges::count(shape.kinds, FaultKind::kOwner) != 0;
+  if (in_place || std::ranges::count(shape.kinds, FaultKind::kCopier) != 0) {
     auto checker = std::make_unique<ForecastChecker>();
     forecast = checker.get();
     world.watch(std::move(checker));
     copiers = &add_copiers(world);
   }
+  auto owned = in_place ? std::make_unique<FakeUnit>(world, *copiers) : nullptr;
+  FakeUnit* unit = owned.get();
+  if (in_place) world.watch(std::move(owned));
   world.start_all();
   if (!world.run_until([&] { return world.converged(); }, kMeet))
     world.violated("start", "the hosts do not find each other within 30 s");
   world.run_for(kRest);
-  Player player(world, shape.length, copiers);
+  Player player(world, shape.length, copiers, unit);
   const Instant begun = world.now();
   for (const Fault& fault : schedule_of(shape)) {
     world.run_for(begun + fault.at - world.now());

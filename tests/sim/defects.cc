@@ -82,6 +82,7 @@ std::vector<DefectCase> all() {
       {Defect::kUninformedVotersCount, "uninformed-voters-count", "lineage",
        chaos(seldom(kWorn), 3), 150},
       {Defect::kActsBeforeStoring, "acts-before-storing", "operations", chaos({kOperation}, 3)},
+      {Defect::kFreshContainerIgnored, "fresh-container-ignored", "unit", chaos({kOwner}, 3)},
   };
 }
 

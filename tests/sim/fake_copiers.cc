@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "base/hash.h"
+#include "state/in_place.h"
 
 namespace kith::sim {
 namespace {
@@ -175,10 +176,24 @@ void FakeCopiers::report(size_t host) {
 // --- Places ------------------------------------------------------------------------------------
 
 bool FakeCopiers::in_use(size_t host, const StorageItem& item) const {
+  if (unit_runs) return unit_runs(host);
   return std::ranges::any_of(world_.host(host).engine().containers(), [&](const auto& one) {
     return one.second.info.status == ContainerStatus::kRunning &&
            std::ranges::count(one.second.writes, item) != 0;
   });
+}
+
+Folder& FakeCopiers::create(size_t host, const StorageItem& item) {
+  const auto [at, added] = disks_[host].volumes.try_emplace(item);
+  if (added) at->second.root = std::to_string(rng_.next());
+  if (added) storage_changed(host);
+  return at->second;
+}
+
+uint64_t FakeCopiers::write(size_t host, const StorageItem& item) {
+  Folder& folder = create(host, item);
+  events.written(host, item, ++last_write_);
+  return folder.writes.emplace_back(last_write_);
 }
 
 Folder* FakeCopiers::locate(size_t host, const StorageItem& item) {
@@ -193,7 +208,8 @@ Folder* FakeCopiers::locate(size_t host, const StorageItem& item) {
 void FakeCopiers::storage_changed(size_t host) {
   FakeStorage& storage = world_.host(host).engine().storage();
   for (const auto& [item, presence] : std::map(storage.items()))
-    if (item.kind == StorageItem::Kind::kVolume && !disks_[host].volumes.contains(item))
+    if ((item.kind == StorageItem::Kind::kVolume || is_definition(item)) &&
+        !disks_[host].volumes.contains(item))
       storage.remove(item);
   for (const auto& [item, folder] : disks_[host].volumes) storage.put(item);
   world_.at({}, [this, host] {
@@ -274,16 +290,36 @@ Status FakeCopiers::send(size_t host, const SendOrder& order, Stream& stream, Co
   if (disks_[*peer].read_only || (disks_[host].read_only && !order.idle))
     return fail("a disk is read-only");
   stream.step = Step::kRounds;
-  stream.idle = order.idle;
+  if (std::exchange(stream.idle, order.idle) != order.idle) stream.sent.clear();
   stream.not_before = world_.now() + order.interval;
   link.caught_up = true;
   if (!exact && order.hand_over == 0) return {};
-  if (Status sent = send_image(host, *peer, order.items, stream); !sent) return sent;
+  const auto sent = send_parts(host, *peer, order, stream);
+  if (!sent) return fail(sent.error());
+  link.caught_up = *sent;
+  if (!*sent) return stream.not_before = world_.now(), Status{};
   theirs->second.current_at = world_.host(*peer).now().mono;
   if (rng_.chance(1, 200)) return fail("the acknowledgement was lost");
   link.current_at = world_.host(host).now().mono;
   if (order.hand_over != 0) stream.step = Step::kClose, stream.not_before = Instant::min();
   return {};
+}
+
+Result<bool> FakeCopiers::send_parts(size_t host, size_t peer, const SendOrder& order,
+                                     Stream& stream) {
+  const bool at_once = order.parts.empty() || order.hand_over != 0;
+  if (at_once) stream.sent.clear();
+  bool all = true;
+  for (const LinkPart& part : at_once ? std::vector<LinkPart>{{order.items}} : order.parts) {
+    if ((at_once || rng_.chance(1, 2)) && (!cleared || cleared(host, peer, part.items))) {
+      if (Status sent = send_image(host, peer, part.items, stream); !sent)
+        return fail(sent.error());
+      stream.sent.insert(part.items);
+    }
+    all = all && (part.joining || stream.sent.contains(part.items));
+  }
+  if (all) stream.sent.clear();
+  return all;
 }
 
 Status FakeCopiers::offer(size_t host, size_t peer, const Items& items, bool exact) {

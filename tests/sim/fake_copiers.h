@@ -63,6 +63,13 @@ class FakeCopiers final : public Checker {
     return disks_[host].volumes.at(item).writes.emplace_back(++last_write_);
   }
   [[nodiscard]] bool in_use(size_t host, const StorageItem& item) const;
+  /// Unless it exists.
+  Folder& create(size_t host, const StorageItem& item);
+  /// By something that is no task. Gives the write.
+  uint64_t write(size_t host, const StorageItem& item);
+  /// Of a unit: whether a round may carry these items to the peer, and whether its containers run.
+  std::function<bool(size_t host, size_t peer, const std::vector<StorageItem>&)> cleared;
+  std::function<bool(size_t host)> unit_runs;
   /// Hosts whose containers write nothing.
   std::set<size_t> idle;
   /// Hosts whose copiers answer nothing.
@@ -84,6 +91,7 @@ class FakeCopiers final : public Checker {
     uint64_t round = 0;
     bool exact = false;
     bool idle = false;
+    std::set<Items> sent = {};  ///< parts of a unit
   };
   struct Process {
     uint64_t agent_life = 0;
@@ -111,6 +119,9 @@ class FakeCopiers final : public Checker {
 
   [[nodiscard]] Status send(size_t host, const SendOrder& order, Stream& stream, CopyLink& link);
   [[nodiscard]] Status offer(size_t host, size_t peer, const Items& items, bool exact);
+  /// Whether each part that counts for the lag has had a round since the last time that all had.
+  [[nodiscard]] Result<bool> send_parts(size_t host, size_t peer, const SendOrder& order,
+                                        Stream& stream);
   [[nodiscard]] Status send_image(size_t host, size_t peer, const Items& items, Stream& stream);
 
   [[nodiscard]] Status run(size_t host, const CopyJob& job);

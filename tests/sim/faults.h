@@ -43,8 +43,9 @@ enum class FaultKind : uint8_t {
   kBlackout,  ///< all hosts lose power. One may return first, and a user starts its copies alone.
   kWorn,  ///< a disk takes nothing, another host crashes, and after a blackout those two boot first
   kOperation,  ///< in the place of all others: project_stories.h
+  kOwner,      ///< as kCopier, but all edits are by the owner of a host that is protected in place
 };
-constexpr size_t kFaultKinds = 31;
+constexpr size_t kFaultKinds = 32;
 
 [[nodiscard]] std::string_view name_of(FaultKind kind);
 [[nodiscard]] std::optional<FaultKind> fault_kind(std::string_view name);
