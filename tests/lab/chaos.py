@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Ordinary trouble on real hosts, judged by what a user sees. docs/design/chaos.md describes it.
 
-    tests/lab/chaos.py [--seed N] [--events N] [--hosts 2] [--only KIND,...] [--skip KIND,...] [--plan]
+    tests/lab/chaos.py [--seed N] [--events N] [--hosts 2 | --in-place] [--only KIND,...] [--skip KIND,...] [--plan]
 """
 
 import argparse
@@ -107,7 +107,7 @@ def keep_logs(cluster: Cluster, folder: Path) -> None:
     print(f"the logs are in {folder}")
 
 
-def run(steps: list[Step], hosts: int, logs: Path) -> list[bool]:
+def run(steps: list[Step], hosts: int, logs: Path, in_place: bool) -> list[bool]:
     """Whether each check passed. A run that breaks off counts as one failure."""
     outside.programs()
     versions.compose()
@@ -116,7 +116,7 @@ def run(steps: list[Step], hosts: int, logs: Path) -> list[bool]:
     if steps[0].kind == "upgrade":
         release.last_binary()  # built before the clock starts
     with Lab(hosts, systemd=True, disk_mb=DISK_MB, data_disk_mb=DISK_MB) as lab:
-        cluster = Cluster(lab, History(lab.names, majority=hosts > 2))
+        cluster = Cluster(lab, History(lab.names, majority=hosts > 2, in_place=in_place))
         print(f"second 0 is {cluster.history.began}", flush=True)
         try:
             record(cluster, steps)
@@ -144,10 +144,15 @@ def main() -> int:
     parser.add_argument("--seed", type=int, default=random.SystemRandom().randrange(10**6), metavar="N", help="default: a random one")
     parser.add_argument("--events", type=positive, default=12, metavar="N", help="default: %(default)s")
     parser.add_argument("--hosts", type=int, choices=(2, 3), default=3, help="with 2 there is no witness, and failover is eager")
+    parser.add_argument("--in-place", action="store_true", help="Compose runs the projects, under `kith protect --all`")
     parser.add_argument("--only", type=kinds, default=list(KINDS), metavar="KIND,...", help="draw only these kinds")
     parser.add_argument("--skip", type=kinds, default=[], metavar="KIND,...", help="do not draw these kinds")
     parser.add_argument("--plan", action="store_true", help="print the events and end")
     asked = parser.parse_args()
+    if asked.in_place and asked.hosts == 2:
+        parser.error("--in-place needs three hosts, because two do not fail over by themselves")
+    if asked.in_place:
+        asked.skip.append("upgrade")  # the last release cannot protect in place
     chosen = [kind for kind in KINDS if kind in asked.only and kind not in asked.skip]
     if not chosen:
         parser.error("--skip leaves no kind of event")
@@ -157,7 +162,7 @@ def main() -> int:
         print("\n".join(f"{number}. {describe(step)}" for number, step in enumerate(steps, 1)))
         return 0
     try:
-        results = run(steps, asked.hosts, LOGS / f"seed-{asked.seed}-hosts-{asked.hosts}")
+        results = run(steps, asked.hosts, LOGS / f"seed-{asked.seed}-hosts-{asked.hosts}", asked.in_place)
     except Unavailable as reason:
         print(f"FAILED  {reason}")
         results = [False]

@@ -7,10 +7,11 @@ import itertools
 import re
 import threading
 from collections.abc import Callable, Iterator
+from typing import Any
 
 from chaos_checks import outages
 from chaos_history import PROJECTS, PROTECTED, PROXY, ROUTES, SERVICES, STACK, Attempt, Status, Write
-from chaos_workload import NO_ANSWER, UPLOADS, WIKI_DATA, Cluster, short_name
+from chaos_workload import FOLDER, NO_ANSWER, UPLOADS, WIKI_DATA, Cluster, short_name
 from docker_http import Engine
 from linux import socket_in
 from operations import ACTIVE
@@ -43,6 +44,13 @@ def post(init_pid: int, address: tuple[str, int], path: str) -> tuple[str, str]:
 
 def _samples(metrics: str, name: str, label: str) -> list[tuple[str, float]]:
     return [(key, float(value)) for key, value in re.findall(rf'^{name}\{{.*?\b{label}="([^"]*)".*\}} (\S+)$', metrics, re.M)]
+
+
+def _in_place(service: str, project: dict[str, Any], unit: dict[str, Any]) -> dict[str, Any]:
+    """What status says of a Compose service: the health of its unit, unless its project is worse off."""
+    starting = any(one["code"] == "service_starting" for one in project["objections"])
+    state = project["protection"] if project["protection"] in ("down", "stopped") else "starting" if starting else unit["state"]
+    return unit | {"name": service, "state": state}
 
 
 class Users:
@@ -121,6 +129,9 @@ class Users:
             self._latest.pop(host.name, None)
             return None
         status.warnings = own["warnings"]
+        if self.history.in_place:
+            services = [_in_place(service, project, unit) for project in projects for service in SERVICES for unit in services
+                        if SERVICES[service] == project["name"] and unit["stack"] == project["unit"]]
         for service in services:
             name = short_name(service["name"])
             status.states[name], status.survival[name] = service["state"], service["survival"]
@@ -138,8 +149,9 @@ class Users:
         status.problems += [f"{project['name']}: {operation['summary']}" for project in projects
                             if (operation := project.get("operation")) and operation["state"] in ACTIVE]
         status.protected = [project["name"] for project in projects if project["protection"] == "protected"]
-        status.lags = {VOLUMES[volume]: lag for volume, lag in _samples(metrics, "kith_volume_copy_lag_seconds", "volume")
-                       if volume in VOLUMES}
+        volumes = VOLUMES | ({FOLDER: "app"} if self.history.in_place else {})
+        status.lags = {volumes[volume]: lag for volume, lag in _samples(metrics, "kith_volume_copy_lag_seconds", "volume")
+                       if volume in volumes}
         if self._agents.get(host.name, ("", 0))[0] != own["started"]:
             self._agents[host.name] = (own["started"], status.at)
         self.history.statuses.append(status)

@@ -66,7 +66,7 @@ def survive_alone(scene: Scene) -> None:
     scene.boot(scene.host)
     way_out = "kith start.* --alone" if scene.history.majority else "kith (start|move)"
     for project in PROJECTS:
-        scene.take_advice(scene.host, rf"(?=.*\b{project}){way_out}", unless=functools.partial(served, project))
+        scene.take_advice(scene.host, rf"(?=.*\b{scene.history.unit(project)}){way_out}", unless=functools.partial(served, project))
     scene.event.promised_from = scene.history.now()
     scene.last_until_served()
     scene.history.see(f"routes that fail on {scene.host.name} alone", [], list(filter(scene.users.fails, ROUTES)))
@@ -174,7 +174,8 @@ def mount_late(scene: Scene) -> None:
 def damage_standby(scene: Scene, delete: bool) -> None:
     """On the step's host, or on the other one if that has no standby."""
     volumes = f"{scene.host.docker_root}/kith-copies/copy-{STACK}"
-    targets = {"app": (f"{FOLDER}/.kith-standby-uploads/copy", f"album*/{scene.dice.randint(1, ALBUM_FILES)}"),
+    uploads = f"{DATA_FOLDER}/.kith-standby-{STACK}/copy/uploads" if scene.history.in_place else f"{FOLDER}/.kith-standby-uploads/copy"
+    targets = {"app": (uploads, f"album*/{scene.dice.randint(1, ALBUM_FILES)}"),
                "db": (f"{volumes}_db", "base/5/16[0-9][0-9][0-9]"),  # the table and its indexes
                "notes": (f"{volumes}_notes", "notes.db")}
     for host in sorted(scene.cluster.data_hosts, key=lambda host: host is not scene.host):
@@ -213,9 +214,11 @@ def blocked_copier(scene: Scene) -> Iterator[bool]:
 @contextlib.contextmanager
 def outside_container(scene: Scene) -> Iterator[bool]:
     """A file manager on the primary's uploads, or a backup tool that reads the project's folder on the standby."""
-    mount = f"{UPLOADS}:/data" if scene.host is scene.primary(STACK) else f"{FOLDER}:/data:ro"
+    around = DATA_FOLDER if scene.history.in_place else FOLDER
+    mount = f"{UPLOADS}:/data" if scene.host is scene.primary(STACK) else f"{around}:/data:ro"
     scene.say(f"starts a container with {mount}")
-    scene.host.docker("run", "-d", "--name=neighbour", "--network=none", "-v", mount, scene.lab.image)
+    scene.host.docker("run", "-d", "--name=neighbour", *(["--rm"] if scene.history.in_place else []),
+                      "--network=none", "-v", mount, scene.lab.image)
     yield False
     scene.host.docker("rm", "-f", "neighbour")
 
@@ -278,6 +281,9 @@ def upgrade(scene: Scene) -> None:
 
 
 def deploy_change(scene: Scene, add_volume: bool) -> None:
+    if scene.history.in_place:  # Compose works only on the host that serves
+        scene.last_until_served()
+        scene.aim_at(scene.primary(STACK))
     service = scene.dice.choice([one for one in PROJECTS[STACK].services if one in PROTECTED or not add_volume])
     change, name = scene.cluster.changes["services"].setdefault(service, {}), f"added{len(scene.history.events)}"
     if add_volume:
@@ -307,7 +313,7 @@ def move(scene: Scene) -> None:
     target = next((host for host in scene.cluster.data_hosts if f"db on {host.name}" not in scene.event.before), scene.host)
     scene.say(f"moves the project to {target.name}")
     scene.event.changed = list(PROJECTS[STACK].services)
-    scene.follow(scene.cluster.type(scene.host, "kith", "move", "--stack", STACK, target.name))
+    scene.follow(scene.cluster.type(scene.host, *scene.cluster.move_command(STACK, target).split()))
 
 
 def drain(scene: Scene) -> None:

@@ -166,6 +166,7 @@ class Usage:
 class History:
     hosts: list[str]
     majority: bool  # otherwise the protected services are `eager`
+    in_place: bool = False  # each data host is protected with `kith protect --all`, and Compose runs the projects
     origin: float = field(default_factory=time.monotonic)
     began: str = field(default_factory=lambda: datetime.now().isoformat(" ", "milliseconds"))  # to find a time in the hosts' logs
     events: list[Event] = field(default_factory=list)
@@ -181,6 +182,10 @@ class History:
     unhealed: list[str] = field(default_factory=list)  # what was still wrong when the run stopped waiting
     first_usage: dict[str, Usage] = field(default_factory=dict)
     last_usage: dict[str, Usage] = field(default_factory=dict)
+
+    def unit(self, project: str) -> str:
+        """The name under which it moves, and has its snapshots."""
+        return f"host-{PROJECTS[project].home}" if self.in_place and project in PROJECTS else project
 
     def now(self) -> float:
         return time.monotonic() - self.origin

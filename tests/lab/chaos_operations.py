@@ -8,11 +8,12 @@ import subprocess
 from collections.abc import Iterator
 from typing import Any
 
-from chaos_history import PROJECTS, STACK, Operation
-from chaos_scene import RECOVERY_S, Kind, Scene
+from chaos_history import PROJECTS, SERVICES, STACK, Operation
+from chaos_scene import RECOVERY_S, Kind, Scene, recovers
 from chaos_workload import COMMAND_S
 from folders import put
 from operations import ACTIVE, operations
+from owner import project_state, wait_protected
 from polling import wait_for
 from systemd_host import DATA_FOLDER, SystemdHost
 
@@ -24,12 +25,13 @@ NOTES = "/named/notes /folder/notes"
 def operate(scene: Scene, host: SystemdHost, project: str, kind: str, line: str, may_kill: bool = True) -> bool:
     """Types the command, and waits for the end of its operation. Returns whether that has finished."""
     victim, delay = scene.dice.choice(VICTIMS) if may_kill else "", scene.dice.uniform(0, LASTS_S[kind])
-    earlier, seen = {one["id"] for one in operations(host, project)}, dict[str, Any]()
+    unit = scene.history.unit(project)
+    earlier, seen = {one["id"] for one in operations(host, unit)}, dict[str, Any]()
     record = Operation(scene.history.now(), kind, project)
     scene.history.operations.append(record)
 
     def look() -> dict[str, Any]:
-        seen.update(next((one for one in operations(host, project) if one["kind"] == kind and one["id"] not in earlier), {}))
+        seen.update(next((one for one in operations(host, unit) if one["kind"] == kind and one["id"] not in earlier), {}))
         return seen
 
     scene.say(f"{host.name}:{project}$ {line}")
@@ -70,14 +72,14 @@ def _see_place(scene: Scene, expected: SystemdHost) -> None:
 def drill(scene: Scene) -> None:
     home = scene.primary(STACK)
     scene.event.changed = list(PROJECTS[STACK].services)
-    operate(scene, scene.host, STACK, "drill", "kith drill")
+    operate(scene, scene.host, STACK, "drill", f"kith drill -p {STACK}")
     _see_place(scene, home)
 
 
 def move(scene: Scene) -> None:
     target, = (host for host in scene.cluster.data_hosts if host is not scene.primary(STACK))
     scene.event.changed = list(PROJECTS[STACK].services)
-    if operate(scene, scene.host, STACK, "move", f"kith move --stack {STACK} {target.name}"):
+    if operate(scene, scene.host, STACK, "move", scene.cluster.move_command(STACK, target)):
         _see_place(scene, target)
 
 
@@ -110,6 +112,15 @@ class Diary:
     def run(self, host: SystemdHost, script: str) -> None:
         self.scene.cluster.expect(host, script, self.name)
 
+    def save(self, runner: str) -> str:
+        """Takes a snapshot between two notes, and returns the command that restores it."""
+        host = self.scene.host
+        self.check_and_write(runner, "saved")
+        self.run(host, f"kith snapshot create {self.name}")
+        snapshot = json.loads(host.cli("snapshot", "ls", self.name, "--format", "json", timeout=COMMAND_S))[-1]["id"]
+        self.check_and_write(runner, "changed")
+        return f"kith snapshot restore {self.name} {snapshot} --yes"
+
     def operate(self, host: SystemdHost, kind: str, line: str) -> None:
         """The user tries once more if it was undone."""
         if not operate(self.scene, host, self.name, kind, line):
@@ -117,7 +128,38 @@ class Diary:
             operate(self.scene, host, self.name, kind, line, may_kill=False)
 
 
+def join_unit(scene: Scene) -> Diary:
+    """In place, a new project is protected without a command."""
+    scene.aim_at(scene.primary(STACK))
+    diary = Diary(scene)
+    diary.run(scene.host, "docker compose up -d")
+    diary.check_and_write("Compose", "new")
+    wait_protected(scene.host, diary.name, RECOVERY_S)
+    return diary
+
+
+def join_and_leave(scene: Scene) -> None:
+    diary = join_unit(scene)
+    diary.check_and_write("Compose", "protected")
+    diary.run(scene.host, f"docker compose down -v; rm -r {DATA_FOLDER}/{diary.name}")
+
+
+def restore_in_place(scene: Scene) -> None:
+    diary = join_unit(scene)
+    unit = project_state(scene.host, diary.name)["unit"]
+    scene.event.changed = [service for service, project in SERVICES.items() if scene.history.unit(project) == unit]
+    line = diary.save("Compose")
+    if operate(scene, scene.dice.choice(scene.cluster.data_hosts), unit, "restore", line):
+        diary.notes.remove("changed")
+    if recovers(scene.users):
+        diary.check_and_write("Compose", "restored")
+    for host, _, _ in list(diary.writers()):
+        diary.run(host, f"docker compose down -v; rm -r {DATA_FOLDER}/{diary.name}")
+
+
 def protect_and_eject(scene: Scene) -> None:
+    if scene.history.in_place:
+        return join_and_leave(scene)
     diary, heir = Diary(scene), scene.dice.choice(scene.cluster.data_hosts)
     diary.run(scene.host, "docker compose up -d")
     diary.check_and_write("Compose", "new")
@@ -133,14 +175,12 @@ def protect_and_eject(scene: Scene) -> None:
 
 def restore(scene: Scene) -> None:
     """It takes back exactly the notes after the snapshot, or none. The standby then has the same."""
+    if scene.history.in_place:
+        return restore_in_place(scene)
     diary = Diary(scene)
     diary.run(scene.host, "kith protect --yes")
-    diary.check_and_write("kith", "saved")
-    diary.run(scene.host, f"kith snapshot create {diary.name}")
-    snapshot = json.loads(scene.host.cli("snapshot", "ls", diary.name, "--format", "json", timeout=COMMAND_S))[-1]["id"]
-    diary.check_and_write("kith", "changed")
-    if operate(scene, scene.dice.choice(scene.cluster.data_hosts), diary.name, "restore",
-               f"kith snapshot restore {diary.name} {snapshot} --yes"):
+    line = diary.save("kith")
+    if operate(scene, scene.dice.choice(scene.cluster.data_hosts), diary.name, "restore", line):
         diary.notes.remove("changed")
     diary.check_and_write("kith", "restored")
     standby, = (host for host in scene.cluster.data_hosts if host is not scene.host)

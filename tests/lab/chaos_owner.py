@@ -39,11 +39,11 @@ def while_stopped(scene: Scene, script: str) -> None:
     scene.aim_at(scene.primary(project))
     scene.event.changed = list(PROJECTS[project].services)
     run = functools.partial(scene.cluster.expect, scene.host, project=project)
-    run("kith stop")
+    run(scene.cluster.verb("stop"))
     run(f"data={DATA[project]}; real=$(realpath $data); new={new_edition(scene, DATA[project])}; {script}; sync -f $data/ .")
     scene.last()
     scene.event.promised_from = scene.history.now()
-    run("kith start")
+    run(scene.cluster.verb("start"))
     prove(scene, project)
 
 
@@ -54,7 +54,7 @@ def rebuild(scene: Scene) -> None:
     edition = new_edition(scene, f"{FOLDER}/site")
     scene.cluster.expect(scene.host, f"rm -r site; mkdir site; {BUILD_SITE}; echo {edition} > site/.edition; sync -f .", STACK)
     scene.last()
-    scene.cluster.expect(scene.host, f"kith restart {PROXY}", STACK)
+    scene.cluster.expect(scene.host, scene.cluster.verb(f"restart {PROXY}"), STACK)
     prove(scene, STACK)
 
 
@@ -67,7 +67,7 @@ def clone_again(scene: Scene) -> None:
                                      f"echo {edition} > origin/conf/.edition; rm -r wiki")
     scene.last()
     scene.cluster.expect(scene.host, "mkdir wiki; cp -r origin/. wiki; sync -f .")
-    scene.cluster.expect(scene.host, "kith deploy; kith restart", "wiki")
+    scene.cluster.expect(scene.host, f"{scene.cluster.verb('deploy')}; {scene.cluster.verb('restart')}", "wiki")
     prove(scene, "wiki")
 
 
@@ -83,7 +83,7 @@ def rename_project(scene: Scene) -> None:
     """In a renamed folder, the same file describes another project on the same data. Compose refuses that for its container_name."""
     scene.aim_at(scene.primary("wiki"))
     scene.cluster.expect(scene.host, "mv wiki pages; sed -i s/81:/82:/ pages/compose.yaml")
-    status = scene.cluster.attempt(scene.host, "kith deploy --timeout 30", "pages").status
+    status = scene.cluster.attempt(scene.host, scene.cluster.verb("deploy --timeout 30"), "pages").status
     scene.history.see("the exit status of a deployment from a renamed folder", 1, status)
     count_writers(scene, "wiki")
     scene.cluster.attempt(scene.host, "docker stack rm pages")
@@ -96,7 +96,8 @@ def compose_up(scene: Scene) -> None:
     status = scene.cluster.attempt(scene.host, "docker compose up -d", project).status
     scene.say(f"`docker compose up` of {project} exits with {status}")
     count_writers(scene, project)
-    scene.cluster.attempt(scene.host, "docker compose down", project)
+    if not scene.history.in_place or scene.host is not scene.primary(project):
+        scene.cluster.attempt(scene.host, "docker compose down", project)
 
 
 def archive_by_cron(scene: Scene) -> None:
@@ -110,7 +111,7 @@ def archive_by_cron(scene: Scene) -> None:
     if scene.primary("wiki") is home:
         scene.then("stays-off", STAYS_OFF, home)
     if recovers(scene.users):
-        scene.take_advice(home, rf"kith move --stack (wiki|gallery) {home.name}", unless=archived)
+        scene.take_advice(home, rf"kith move (--stack|--all -p) (wiki|gallery|host-h2) {home.name}", unless=archived)
         scene.history.see(f"whether the archive on {home.name} has the wiki's data", True, archived())
 
 

@@ -60,7 +60,7 @@ class Snapshots:
     def _read(self, snapshot: Snapshot) -> dict[str, Stored]:
         with tempfile.TemporaryDirectory(dir=self.cluster.lab.dir) as folder, contextlib.ExitStack() as started:
             for part in snapshot.parts.values():
-                self.server.restic("restore", "--no-lock", f"{part}:/kith/{STACK}", "--target", folder)
+                self.server.restic("restore", "--no-lock", f"{part}:/kith/{self.history.unit(STACK)}", "--target", folder)
             mounts = [f"--mount=type=bind,source={folder}/{source},target={target}" for source, target in PLACES.items()]
             containers = {}
             for name in set(READERS.values()):

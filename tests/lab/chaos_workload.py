@@ -26,6 +26,7 @@ from systemd_host import DATA_FOLDER, SystemdHost
 SOURCE = Path(__file__).parent / "chaos_stack"
 FOLDER = f"{DATA_FOLDER}/{STACK}"
 OVERRIDE = "compose.override.yaml"
+COMPOSE = "docker -H unix:///run/docker.sock compose"
 IMAGES = ("nginx", "ledger", "postgres", "notes", "redis", "restic")
 DISK_MB = 4000  # background fetches of images leave a reserve free
 CLIENT = "10.77.0.250"
@@ -65,7 +66,7 @@ for _scripts in (SETUP, FILES, ROWS, INTEGRITY):
 def short_name(service: str) -> str:
     """Its name in the Compose file, if it is of one of PROJECTS."""
     project, _, name = service.partition("_")
-    return name if project in PROJECTS else service
+    return name if name and project in PROJECTS else service
 
 
 def read_stored(service: str, inside: Callable[[str], str]) -> Stored:
@@ -121,10 +122,29 @@ class Cluster:
         for folder, (service, _) in EDITIONS.items():
             put(self.lab[PROJECTS[SERVICES[service]].home], f"{folder}/.edition", self.editions[folder])
         self.must_run("sh", "-c", BUILD_SITE)
-        self.lab.each(self._protect_all)
+        self.lab.each(self._protect_host if self.history.in_place else self._protect_all, self.data_hosts)
         for service, script in SETUP.items():
             self.inside(service, script)
         self.lab.each(lambda host: [drive.sync() for drive in host.drives])
+
+    def _protect_host(self, home: SystemdHost) -> None:
+        own = {name: project for name, project in PROJECTS.items() if project.home == home.name}
+        for name, project in own.items():
+            file = home.path(f"{DATA_FOLDER}/{name}/compose.yaml")
+            file.write_text(file.read_text().replace("$$NODE", "$$(cat /host-name)"))  # Compose has no template for it
+            changes = self.changes if name == STACK else {}
+            changes["services"] = {one: {"volumes": ["/etc/hostname:/host-name:ro"]} for one in project.services}
+            put(home, f"{DATA_FOLDER}/{name}/{OVERRIDE}", json.dumps(changes, indent=1))
+            suggestions.run(home, f"{COMPOSE} up -d --wait", f"{DATA_FOLDER}/{name}", 330)
+        address = max(project.address for project in own.values())
+        suggestions.run(home, f"kith protect --all --yes --stay --skip {BYSTANDER} --address {address}", DATA_FOLDER, 330)
+
+    def verb(self, name: str) -> str:
+        """The owner's command for `kith NAME`."""
+        return f"{COMPOSE} {name.replace('deploy', 'up -d')}" if self.history.in_place else f"kith {name}"
+
+    def move_command(self, project: str, to: SystemdHost) -> str:
+        return f"kith move {'--all -p' if self.history.in_place else '--stack'} {self.history.unit(project)} {to.name}"
 
     def _protect_all(self, home: SystemdHost) -> None:
         for name, project in PROJECTS.items():
@@ -162,7 +182,8 @@ class Cluster:
         settings = {"DOCKER_HOST": f"unix://{host.api_socket}", "PATH": f"{self.lab.client.parent}:/usr/local/bin:/usr/sbin:/usr/bin"}
         with open(self.command_log, "a") as log:
             print(f"{self.history.now():.1f} {host.name}$ {' '.join(argv)}", file=log, flush=True)
-            process: subprocess.Popen[bytes] = host.spawn("env", "-i", "-C", f"{DATA_FOLDER}/{project}",
+            folder = f"{DATA_FOLDER}/{project}"  # a standby in place has only a marker there
+            process: subprocess.Popen[bytes] = host.spawn("env", "-i", "-C", folder if os.path.isdir(host.path(folder)) else "/",
                                                           *(f"{key}={value}" for key, value in settings.items()),
                                                           *argv, stdout=log, stderr=log)
         return process
@@ -185,6 +206,8 @@ class Cluster:
     def deploy(self, host: SystemdHost) -> "subprocess.Popen[bytes]":
         """The changes include those of an interrupted deployment on the other host, so the user has merged them."""
         self._save_changes(host)
+        if self.history.in_place:
+            return self.type(host, "env", f"DOCKER_CONFIG={self.lab.dir}/docker-config", *self.verb("deploy").split())
         return self.type(host, "kith", "deploy", *(["--force"] if self.undeployed else []))
 
     def containers(self) -> dict[str, str]:
@@ -193,7 +216,8 @@ class Cluster:
         for host in self.data_hosts:
             with contextlib.suppress(*NO_ANSWER):
                 for one in Engine(host.docker_socket, 10).get("/containers/json"):
-                    if service := one["Labels"].get("com.docker.swarm.service.name"):  # restic's containers have none
+                    label = "com.docker.compose.service" if self.history.in_place else "com.docker.swarm.service.name"
+                    if service := one["Labels"].get(label):  # restic's containers have none
                         found[f"{short_name(service)} on {host.name}"] = one["Id"]
                     elif one["Names"] == [f"/{BYSTANDER}"]:
                         found[f"{BYSTANDER} on {host.name}"] = one["Id"]
@@ -238,7 +262,8 @@ class Cluster:
                 memory[unit] = sum(int(size) for size in re.findall(r"RssAnon:\s+(\d+)", status)) / 1024
         set_aside = [one["path"] for one in host.kith.get("/kith/v1/volumes", sizes="0")["volumes"]
                      if one["node"] == host.name and "path" in one]
-        for_snapshots = [f"{host.docker_root}/kith-copies/checkpoint-{STACK}", f"{host.docker_root}/volumes/kith-restic-builds-{STACK}"]
+        for_snapshots = [f"{host.docker_root}/{place}-{self.history.unit(STACK)}"
+                         for place in ("kith-copies/checkpoint", "volumes/kith-restic-builds")]
         disks = [os.statvfs(host.path(drive.mount_point)) for drive in host.drives]
         return Usage(sum((disk.f_blocks - disk.f_bfree) * disk.f_frsize for disk in disks) / 2**20, _megabytes(host, set_aside), memory,
                      _megabytes(host, for_snapshots))
