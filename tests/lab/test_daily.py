@@ -133,7 +133,9 @@ def another_host_stops_starts_and_enters_the_project(lab):
     follower.terminate()
     detached = away("kith run -p shop -d db").strip()
     assert lab.running(detached) == 1
-    for turn, (terminal, start) in enumerate(((away, "kith start -p shop"), (home, "kith deploy")), 2):
+    # Both hosts may have started it at the deploy, so this volume can have two starts already.
+    earlier = home("kith exec cache cat /data/events").count("start")
+    for turn, (terminal, start) in enumerate(((away, "kith start -p shop"), (home, "kith deploy")), earlier + 1):
         away("kith stop -p shop -t 1")
         assert counts() == [0, 0, 0, 0] and not lab.running(detached)
         assert "4 stopped" in away("kith status")
