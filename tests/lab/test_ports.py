@@ -459,8 +459,8 @@ def tunnels_are_closed_to_strangers(lab):
 
     def gets_in(host):
         before = taken_in()
-        for _ in range(20):
-            host.run(sys.executable, "-c", send)
+        # In one burst, because the counter also has the members' own traffic.
+        host.run(sys.executable, "-c", f"for _ in range(20): {send}")
         return taken_in() - before >= 20
 
     assert gets_in(member), "what a member sends is taken in"
