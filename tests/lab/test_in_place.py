@@ -105,7 +105,8 @@ def nothing_runs_without_the_lease(lab):
     for host in lab:
         lab.cut(host.name)
     wait_for(lambda: fenced(nas, "log-app-1") and fenced(nas, "log-web-1"), 40, "the containers are frozen")
-    wait_for(lambda: "connected" not in nas.run("bash", "-c", "timeout 1 bash -c ': </dev/tcp/127.0.0.1/8123' && echo connected", check=False),
+    connect = "timeout 1 bash -c ': </dev/tcp/127.0.0.1/8123' && echo connected"
+    wait_for(lambda: "connected" not in nas.run("bash", "-c", connect, check=False),
              10, "the host's network accepts nothing for a frozen container")
     lab.heal_all()
     home.wait_protected(nas)
@@ -181,7 +182,8 @@ def what_cannot_follow_stays_behind_and_new_projects_join(lab):
 
     nuc.path(GATE).symlink_to(nuc.daemon.program.parent / "runc")
     said = home.refused(nas, "kith protect --all --yes --skip typo")
-    for part in ("another program's file", "no project or container typo", "--exclude /", "own container taken", "8002/tcp", "172.27.0.0/16"):
+    for part in ("another program's file", "no project or container typo", "--exclude /", "own container taken",
+                 "8002/tcp", "172.27.0.0/16"):
         assert part in said, (part, said)
     assert not nas.services() and not nas.path(GATE).exists() and nuc.path(GATE).is_symlink()
     nuc.path(GATE).unlink()
@@ -216,6 +218,59 @@ def with_two_hosts_a_failover_takes_one_command(lab):
     home.boot(nas)
     home.wait_protected(nuc)
     assert not running(nas)
+
+
+@case(**HOME)
+def with_live_restore_docker_restarts_alone(lab):
+    Path(lab.daemon_config).write_text('{"live-restore": true}')
+    lab.each(lambda host: host.restart_docker(), lab.others("h3"))
+    home = Homelab(lab)
+    nas = home.primary
+    home.up("wiki", {"app": site(8001)})
+    home.protect()
+    before = starts(nas)
+    nas.restart_docker()
+    home.wait_protected(nas)
+    assert starts(nas) == before
+    home.cut_power(nas)
+    home.wait_page(8001, "wiki ok")
+    home.boot(nas)
+    home.wait_protected(home.standby)
+    assert not running(nas)
+
+
+@case(**HOME, hosts=2, patient=True)
+def a_deleted_volume_is_made_anew_on_either_host(lab):
+    home = Homelab(lab)
+    nas, nuc = home.primary, home.standby
+    home.up("shop", {"db": service(volumes=["rows:/rows"])}, volumes={"rows": {}})
+    home.protect()
+    for host in (nas, nuc):
+        nas.docker("exec", "shop-db-1", "touch", "/rows/old")
+        home.wait_protected(nas)
+        home.compose("shop", "down -v")
+        wait_for(lambda: "shop_rows" not in nas.kith_docker("service", "inspect", f"{UNIT}_containers"), 60, "the volume has left")
+        if host is nuc:
+            home.run(nuc, "kith move --all --home h2")
+        home.compose("shop", "up -d", host)
+        wait_for(lambda: home.projects(host)["shop"]["protection"] == "manual", 60, "the new volume is copied", every=0.5)
+        assert host.docker("exec", "shop-db-1", "ls", "/rows") == ""
+        assert "set aside" not in home.run(host, "kith status")
+
+
+@case(**HOME, hosts=2, patient=True)
+def a_project_belongs_to_one_host_even_if_its_folder_is_renamed(lab):
+    home = Homelab(lab)
+    nas, nuc = home.primary, home.standby
+    home.up("wiki", {"app": site(8001)})
+    home.up("blog", {"app": site(8002)}, nuc)
+    home.protect()
+    home.run(nuc, "kith protect --all --yes; kith move --all -p blog h1")
+    home.run(nas, "mv blog pages")
+    home.up("shop", {"app": service(volumes=["./data:/data"])})
+    home.up("both", {"app": service(volumes=["../wiki/data:/wiki", "../blog/data:/blog"])})
+    wait_for(lambda: "protected data" in home.projects(nas)["both"]["behind"], 60, "the project with data of both hosts stays behind")
+    assert {one["name"]: one["projects"] for one in nas.kith.get("/kith/v1/hosts")} == {UNIT: ["shop", "wiki"], "host-h2": ["blog"]}
 
 
 @case(**HOME)
