@@ -125,12 +125,13 @@ class Guard {
       if (at->second.maybe_frozen) (void)thaw_without_engine(at->second.what);
       if (at->second.process >= 0) close(at->second.process);
       entries_.erase(at);
+    } else if (line == "groups") {
+      say(client, "groups");
     } else if (line == "list") {
       for (const auto& [task, entry] : entries_) say(client, guard_line("have", entry.what));
       for (const auto& [task, entry] : entries_)
         if (entry.what.freezes) say(client, "holds " + task);
       if (can_freeze_) say(client, "freezes");
-      say(client, "groups");
       say(client, "end");
     }
   }
