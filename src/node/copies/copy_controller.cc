@@ -290,6 +290,8 @@ void CopyController::watch_fitness(const CopySet& set, Part& part) {
   if (const Unfit* doubt = start_doubt(info); doubt != nullptr && set.owner() == ctx_.self())
     facts.cannot_start = doubt->cause;
   if (!ctx_.engine.up()) facts.cannot_start = "its Docker does not answer";
+  // A unit's containers find each other through Docker's own DNS server.
+  if (!ctx_.engine.up() && set.policy.unit) facts.runs = false;
   part.fitness.update(set, facts, ctx_.now.mono);
 }
 
