@@ -6,7 +6,9 @@ import re
 import subprocess
 from pathlib import Path
 
+import homelab
 import outside
+import versions
 from browser import DESKTOP, PHONE, Browser, chromium
 from cases import case, containers, slots, wait_each_once, wait_known
 from folders import mount_own_folder, own_folders
@@ -404,3 +406,22 @@ def logins_end_text_stays_text_and_a_lost_agent_shows(lab):
     browser.click("button", "Log out")
     wait_for(lambda: nas.cli("ui", "ls", "--format", "json").strip() == "[]", 10, "the login is revoked")
     assert not browser.errors, browser.errors
+
+
+@case(agents=False, names=("nas", "nuc", "pi"), seconds=400, needs=(chromium, versions.compose), patient=True)
+def a_protected_host_is_one_card_with_its_projects(lab):
+    lab[0].write_config(api={"socket": lab[0].kith_socket, "names": ["nas.lan"]})
+    home = homelab.Homelab(lab)
+    home.up("wiki", {"app": homelab.site(8001), "db": homelab.service()})
+    home.up("films", {"app": homelab.site(8002)})
+    home.up("metrics", {"app": homelab.service(volumes=["/:/host:ro"])})
+    home.compose("films", "stop")
+    home.protect()
+    browser = Browser(home.primary)
+    log_in(browser, home.primary)
+    browser.wait_text(".protection", "Standby nuc")
+    for text in ("wiki-app-1, wiki-db-1", "stopped", "stays behind", "--exclude /"):
+        browser.wait_text(".member", text)
+    shoot(browser, "protected-host")
+    assert not browser.errors and not browser.texts(".service")
+    browser.close()
