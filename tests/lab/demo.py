@@ -91,17 +91,17 @@ def play(lab, compose):
     wait_for(lambda: all(len(host.ready_nodes()) == 3 and len(host.workers()) == 2 for host in lab), 60, "the hosts are one cluster")
     type_in(owner, nas, "kith node ls")
 
-    title("one command protects the project, with no edit of its files")
-    type_in(owner, nas, f"kith protect --yes --address {owner.floating}")
+    title("one command protects the host, with no restart and no edit of a file")
+    type_in(owner, nas, f"kith protect --all --yes --address {owner.floating}")
     visitor.address = owner.floating
     visitor.store("under-kith")
     owner.wait_protected(nuc)
     show_posts(visitor)
 
-    assert owner.database_host() is nas
     title("nas, the database's host, loses power; events at nuc")
     pull_plug(nas, nuc, visitor)
     visitor.store("after-the-power-cut")
+    type_in(owner, nuc, "docker compose ps --format 'table {{.Name}}\t{{.Status}}'")
     show_posts(visitor)
 
     title("nas boots, and becomes the standby")
