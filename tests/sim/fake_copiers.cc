@@ -10,6 +10,7 @@ namespace kith::sim {
 namespace {
 
 constexpr Duration kCopierStep = std::chrono::milliseconds(100);
+constexpr Duration kClearanceTimeout = std::chrono::seconds(20);
 
 tl::unexpected<Error> folder_gone(const StorageItem& item) {
   return fail(ErrorCode::kInvalid, item.text() + " was removed or replaced there");
@@ -297,6 +298,8 @@ Status FakeCopiers::send(size_t host, const SendOrder& order, Stream& stream, Co
   const auto sent = send_parts(host, *peer, order, stream);
   if (!sent) return fail(sent.error());
   link.caught_up = *sent;
+  stream.waits_since = *sent ? kNever : std::min(stream.waits_since, world_.now());
+  if (stream.waits_since <= world_.now() - kClearanceTimeout) return fail("it has no clearance");
   if (!*sent) return stream.not_before = world_.now(), Status{};
   theirs->second.current_at = world_.host(*peer).now().mono;
   if (rng_.chance(1, 200)) return fail("the acknowledgement was lost");

@@ -91,7 +91,8 @@ class FakeCopiers final : public Checker {
     uint64_t round = 0;
     bool exact = false;
     bool idle = false;
-    std::set<Items> sent = {};  ///< parts of a unit
+    std::set<Items> sent = {};     ///< parts of a unit
+    Instant waits_since = kNever;  ///< for their clearance
   };
   struct Process {
     uint64_t agent_life = 0;
