@@ -169,7 +169,8 @@ Description describe(const std::string& root) {
   std::map<ino_t, std::string> first_names;
   for (const std::string& path : paths_in(root)) {
     struct stat info {};
-    REQUIRE(lstat(path.c_str(), &info) == 0);
+    // A copier has just renamed it. No other tree has this description.
+    if (lstat(path.c_str(), &info) != 0) return {{path, "is gone"}};
     const std::string name = path.substr(root.size());
     std::string& text = out[name];
     for (const int64_t number : {int64_t{info.st_mode}, int64_t{info.st_uid}, int64_t{info.st_gid},
