@@ -2,6 +2,7 @@
 
 import signal
 import threading
+import time
 from pathlib import Path
 
 import outside
@@ -243,10 +244,12 @@ def with_live_restore_docker_restarts_alone(lab):
 def a_deleted_volume_is_made_anew_on_either_host(lab):
     home = Homelab(lab)
     nas, nuc = home.primary, home.standby
-    home.up("shop", {"db": service(volumes=["rows:/rows"])}, volumes={"rows": {}})
+    home.release("shop:latest", 1)
+    home.up("shop", {"app": service(image="shop"), "db": service(volumes=["rows:/rows"])}, volumes={"rows": {}})
     home.protect()
     for host in (nas, nuc):
         nas.docker("exec", "shop-db-1", "touch", "/rows/old")
+        nas.docker("rm", "-f", "shop-app-1")  # its image must stay known
         home.wait_protected(nas)
         home.compose("shop", "down -v")
         wait_for(lambda: "shop_rows" not in nas.kith_docker("service", "inspect", f"{UNIT}_containers"), 60, "the volume has left")
@@ -344,3 +347,20 @@ def a_snapshot_undoes_an_update_and_outlives_every_host(lab):
     assert starts(nas) == before
     home.run(nas, "kith move --all h2")
     assert shapes(nuc) == shape
+
+
+@case(**HOME | {"seconds": 800}, long=True)
+def the_projects_go_home_by_themselves(lab):
+    home = Homelab(lab)
+    nas, nuc = home.primary, home.standby
+    home.up("wiki", {"app": site(8001)})
+    home.protect()
+    home.cut_power(nas)
+    home.wait_page(8001, "wiki ok")
+    home.write("wiki/data/index.html", "written on the standby", nuc)
+    home.boot(nas)
+    booted = time.monotonic()
+    wait_for(lambda: running(nas) == {"wiki-app-1"}, 480, "the project is at home", every=2)
+    assert time.monotonic() - booted >= 300 and not running(nuc)
+    home.wait_page(8001, "written on the standby")
+    home.wait_protected(nas)

@@ -249,8 +249,12 @@ class ProjectReader {
     std::set<std::string> names;
     for (const Container& container : now_.containers)
       if (!container.tag.empty()) names.insert(container.tag);
+    // The next `compose up` needs the image of a removed container, unless it was updated.
+    std::set<std::string> updated;
+    for (const std::string& name : names)
+      if (!now_.tags.contains(name)) updated.insert(ImageName::parse(name).repository);
     for (const auto& [name, image] : std::exchange(now_.tags, {}))
-      if (now_.containers.empty()) names.insert(name);
+      if (!updated.contains(ImageName::parse(name).repository)) names.insert(name);
     for (const std::string& name : names) {
       const auto image = docker_.image(name, name);
       if (!image) return fail(image.error());
