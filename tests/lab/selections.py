@@ -46,6 +46,7 @@ QUICK = (
     "idle: the binary runs in an empty root",
     "image_store: ",
     "images: a failover runs the deployed image",
+    "in_place: a host is protected",
     "ipv6: hosts of ipv6 addresses only",
     "isolation: a port takes neither",
     "isolation: nor does it",
@@ -100,6 +101,7 @@ QUICK = (
 ON_EVERY_ENGINE = (
     WEB_STACK,
     "docker_restart: docker restarts and its work is back",
+    "in_place: a host is protected",
     "lab: a host runs the chosen versions",
     "logs: logs are rotated",
     "moves: a move takes volumes",
