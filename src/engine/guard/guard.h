@@ -35,7 +35,7 @@ constexpr const char* kShutSuffix = ".shut";
 //   renew DEADLINE TASK...                    answered: unknown TASK, each; ok -
 //   list also answers, before its end: holds TASK, each; freezes, if this guard can
 // Since 0.4.0:
-//   CONTAINER may be kGroup, and list also answers: groups
+//   CONTAINER may be kGroup, if it answers the line `groups` with that line
 constexpr std::string_view kGuardSocket = "guard.sock";
 constexpr size_t kMaxGuardLine = 4096 + 256;
 
