@@ -262,6 +262,21 @@ def a_deleted_volume_is_made_anew_on_either_host(lab):
 
 
 @case(**HOME, hosts=2, patient=True)
+def what_only_compose_run_uses_fails_over_too(lab):
+    home = Homelab(lab)
+    nas, nuc = home.primary, home.standby
+    tools = {name: service(profiles=["tools"], volumes=[f"{name}:/out"]) for name in ("before", "after")}
+    home.up("shop", {"app": site(8001), **tools}, volumes={name: {} for name in tools})
+    home.compose("shop", "run --rm -T before touch /out/one")
+    home.protect()
+    home.compose("shop", "run --rm -T after touch /out/two")
+    home.wait_protected(nas)
+    home.cut_power(nas)
+    home.run(nuc, "kith move --all h2")
+    assert [home.compose("shop", f"run --rm -T {name} ls /out", nuc).strip() for name in tools] == ["one", "two"]
+
+
+@case(**HOME, hosts=2, patient=True)
 def a_project_belongs_to_one_host_even_if_its_folder_is_renamed(lab):
     home = Homelab(lab)
     nas, nuc = home.primary, home.standby

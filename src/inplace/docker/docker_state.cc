@@ -5,6 +5,7 @@
 
 #include "base/json_path.h"
 #include "io/http.h"
+#include "io/standby_marker.h"
 #include "state/host_paths.h"
 
 namespace kith::inplace {
@@ -112,6 +113,8 @@ Status DockerState::read_volumes() {
     volume.remote = shared_volume(driver, options);
     volume.plain = !volume.remote && !options.contains("device");
     volume.anonymous = name.size() == kAnonymousName && from_hex(name);
+    if (!is_standby_marker(text_at(one, "Mountpoint")))
+      volume.project = text_of(&field(one, {"Labels", "com.docker.compose.project"}));
     if (!volume.remote && options["device"].starts_with('/'))
       volume.folder = clean_path(options["device"]);
   }

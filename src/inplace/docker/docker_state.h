@@ -27,7 +27,9 @@ class DockerState {
   struct Volume {
     std::string request;
     std::string folder = {};  ///< of one that is only a name for a folder or a device
-    bool plain = false;       ///< Docker holds its files
+    std::string project =
+        {};              ///< whose Compose has made it, unless it only holds a standby's marker
+    bool plain = false;  ///< Docker holds its files
     bool remote = false;
     bool anonymous = false;
   };

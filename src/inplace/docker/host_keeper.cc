@@ -155,7 +155,7 @@ Result<UnitCandidates> HostKeeper::look(const HostUnit& unit) {
       continue;
     }
     Definition definition{.containers = follow({}, containers, [](auto&) { return true; })};
-    auto candidate = read_project(docker_, unit, {}, definition);
+    auto candidate = read_project(docker_, unit, {}, project, definition);
     if (!candidate) return fail(candidate.error());
     candidate->lasts = candidate->lasts || candidate->summary.runs;
     out[project] = std::move(*candidate);

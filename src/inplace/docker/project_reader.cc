@@ -44,7 +44,7 @@ class ProjectReader {
                 Definition& definition)
       : docker_(docker), unit_(unit), placed_(placed), before_(definition), now_(definition) {}
 
-  Result<UnitCandidate> read() {
+  Result<UnitCandidate> read(const std::string& project) {
     now_.items = now_.files = {};
     now_.writes_share = false;
     for (Container& container : now_.containers)
@@ -52,6 +52,7 @@ class ProjectReader {
         add_container(container, *seen);
       else
         absent_ = true;
+    add_own_volumes(project);
     add_folder();
     keep_what_remains();
     follow_links();
@@ -128,6 +129,17 @@ class ProjectReader {
       add_bind(container, seen, path_item(volume.folder), writes);
     else if (volume.plain)
       copy(*container.copied.insert(item).first);
+  }
+
+  /// Also those that only `compose run` uses, whose container may be gone before it is seen.
+  void add_own_volumes(const std::string& project) {
+    for (const auto& [name, volume] : docker_.volumes) {
+      if (volume.project != project || volume.anonymous) continue;
+      now_.volumes[name] = volume.request;
+      if (const StorageItem item{StorageItem::Kind::kVolume, name};
+          volume.plain && !is_left_out(unit_, item))
+        copy(item);
+    }
   }
 
   void add_bind(Container& container, const Observed& seen, const StorageItem& item, bool writes) {
@@ -282,8 +294,9 @@ bool is_left_out(const HostUnit& unit, const StorageItem& item) {
 }
 
 Result<UnitCandidate> read_project(DockerState& docker, const HostUnit& unit,
-                                   const std::vector<StorageItem>& placed, Definition& definition) {
-  return ProjectReader(docker, unit, placed, definition).read();
+                                   const std::vector<StorageItem>& placed,
+                                   const std::string& project, Definition& definition) {
+  return ProjectReader(docker, unit, placed, definition).read(project);
 }
 
 }  // namespace kith::inplace

@@ -10,6 +10,7 @@ namespace kith::inplace {
 /// part of `definition` up to date. `placed`: the items whose primary copies are here.
 [[nodiscard]] Result<UnitCandidate> read_project(DockerState& docker, const HostUnit& unit,
                                                  const std::vector<StorageItem>& placed,
+                                                 const std::string& project,
                                                  Definition& definition);
 
 /// The owner has excluded it, or it is a network share.

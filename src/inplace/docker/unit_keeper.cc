@@ -173,7 +173,7 @@ Result<UnitCandidates> UnitKeeper::record(const UnitOrder& order, Stops stops) {
     Definition next = known ? definitions_.at(project) : Definition{.author = author_};
     next.address = site_.address;
     next.containers = follow(next.containers, containers, owner_decides);
-    auto candidate = read_project(site_.docker, unit, order.placed, next);
+    auto candidate = read_project(site_.docker, unit, order.placed, project, next);
     if (!candidate) return fail(candidate.error());
     UnitProject& summary = candidate->summary;
     for (const Container& one : next.containers) {
