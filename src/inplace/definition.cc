@@ -58,6 +58,16 @@ UnitProject Definition::summary() const {
   return out;
 }
 
+std::set<std::string> Definition::needed_images(
+    const std::function<bool(const std::string&)>& exists) const {
+  std::set<std::string> out;
+  for (const Container& one : containers)
+    if (exists(one.id)) out.insert(one.image.key);
+  for (const auto& [tag, image] : tags)
+    if (std::ranges::count(containers, tag, &Container::tag) == 0) out.insert(image.key);
+  return out;
+}
+
 const Container* Definition::find(const std::string& id) const {
   const auto at = std::ranges::find(containers, id, &Container::id);
   return at == containers.end() ? nullptr : &*at;

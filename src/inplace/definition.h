@@ -31,6 +31,11 @@ struct Definition {
   bool operator==(const Definition&) const = default;
 
   [[nodiscard]] UnitProject summary() const;
+  /// The keys of the images without which a standby could not run this data: those of the
+  /// containers, and what a tag means that no container has. A mere pull holds up no round.
+  /// `exists`: whether the container of that ID was created here.
+  [[nodiscard]] std::set<std::string> needed_images(
+      const std::function<bool(const std::string&)>& exists) const;
   /// Null if there is none.
   [[nodiscard]] const Container* find(const std::string& id) const;
 };

@@ -54,6 +54,16 @@ TEST_CASE("in place: half of a recreation records the new container as meant to 
   CHECK_FALSE(after({}, {seen("new", State::kCreated)}).at(0).wanted);
 }
 
+TEST_CASE("in place: a round waits for the image of a removed container, and not for a pull") {
+  const auto exists = [](const std::string&) { return true; };
+  Definition shop{
+      .containers = {{.id = "a", .image = {"shop:latest", "old"}, .tag = "shop:latest"}},
+      .tags = {{"shop:latest", {"shop:latest", "new"}}}};
+  CHECK(shop.needed_images(exists) == std::set<std::string>{"old"});
+  shop.containers.clear();
+  CHECK(shop.needed_images(exists) == std::set<std::string>{"new"});
+}
+
 constexpr const char* kInspection = R"({
   "Id": "0123456789abcdef", "Name": "/fedcba987654_shop-app-1", "Image": "sha256:aa",
   "Created": "2026-01-02T03:04:05.123456789Z", "State": {"Status": "running"},

@@ -110,11 +110,10 @@ void UnitKeeper::clear(const UnitOrder& order, const std::string& project) {
   const Definition& definition = definitions_.at(project);
   const StorageItem item = order.unit->definition(project);
   Clearance next{cleared_[item].serial, {}, definition.items};
+  const std::set<std::string> needed = definition.needed_images(
+      [&](const std::string& id) { return site_.docker.find(id) != nullptr; });
   for (const auto& [peer, keys] : order.images)
-    if (std::ranges::all_of(definition.containers, [&, &has = keys](const Container& one) {
-          return has.contains(one.image.key) || site_.docker.find(one.id) == nullptr;
-        }))
-      next.peers.insert(peer);
+    if (std::ranges::includes(keys, needed)) next.peers.insert(peer);
   if (next == cleared_[item]) return;
   next.serial = volumes::random_number();
   std::error_code shows_below;
