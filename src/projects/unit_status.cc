@@ -16,6 +16,14 @@ std::string stays_behind(const HostUnit& unit, const std::string& name) {
          "`";
 }
 
+/// Its rounds, and those of the projects that share data with it, wait for a first copy.
+bool awaits_first_copy(const HostUnit& unit, const std::string& name) {
+  return !unit.joining.empty() && std::ranges::any_of(unit.parts(), [&](const auto& part) {
+    return std::ranges::count(part, unit.definition(name)) != 0 &&
+           std::ranges::find_first_of(part, unit.joining) != part.end();
+  });
+}
+
 }  // namespace
 
 Objections unit_project_objections(const Project& host, const std::string& name,
@@ -33,11 +41,11 @@ Objections unit_project_objections(const Project& host, const std::string& name,
     if (const HostAnswer* evidence = view.evidence(node); evidence && view.reaches(node))
       std::ranges::move(check_unit_project(name, project, {view.name_of(node), evidence->answer}),
                         std::back_inserter(out));
-  for (const StorageItem& item : host.unit->joining)
-    if (project.items.contains(item) || item == host.unit->definition(name)) {
-      out.push_back({"first_copy", "the first copy of " + name + " is under way", true});
-      break;
-    }
+  if (awaits_first_copy(*host.unit, name))
+    out.push_back({"first_copy",
+                   "the first copy of new data is under way. Until it ends, a failover finds " +
+                       name + " as it was before",
+                   true});
   return out;
 }
 
@@ -61,6 +69,7 @@ ProjectStatus unit_status(const Project& host, const ProjectStatus& whole,
     one.containers = project.containers;
     one.services.clear();
     if (out.members.size() > 1) one.away.clear();
+    if (awaits_first_copy(*host.unit, name)) one.lag = out.lag = std::nullopt;
     if (one.setting) one.setting->directory = project.folder;
     for (const UnitPort& port : project.ports)
       if (port.protocol == "tcp" && port.address.empty()) one.ports.insert(port.number);

@@ -112,6 +112,8 @@ struct CopyLink {
   std::string flaw = {};        ///< rounds go on, but a copy lacks something
   std::string slowed = {};      ///< why each round walks all files, with the fix
   Duration longest_pause{};
+  /// Those of joining parts, of which `current_at` says nothing.
+  std::vector<StorageItem> joining = {};
   bool operator==(const CopyLink&) const = default;
 };
 
@@ -142,7 +144,8 @@ struct CopierFacts {
 /// None unless this host has a whole standby or closed copy of the item.
 [[nodiscard]] std::optional<Duration> own_copy_lag(const CopierFacts& facts,
                                                    const StorageItem& item, Now now);
-/// Of this host's standby and closed copies, and of the standbys that it sends to.
+/// Of this host's standby and closed copies, and of the standbys that it sends to. Items that
+/// wait for the first copy of another have none.
 [[nodiscard]] std::vector<CopyLag> copy_lags(const CopierFacts& facts, const NodeId& self, Now now);
 
 }  // namespace kith

@@ -46,6 +46,8 @@ std::vector<CopyLag> copy_lags(const CopierFacts& facts, const NodeId& self, Now
     for (const StorageItem& item : link.items)
       if (link.current_at != Instant::min() && link.sends)
         lags[{item, link.peer}] = now.mono - link.current_at;
+  for (const CopyLink& link : facts.links)
+    for (const StorageItem& item : link.joining) lags.erase({item, link.sends ? link.peer : self});
   std::vector<CopyLag> out;
   for (const auto& [key, lag] : lags) out.push_back({key.first, key.second, lag});
   return out;

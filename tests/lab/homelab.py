@@ -94,7 +94,8 @@ class Homelab(Terminal):
         def caught_up() -> bool:
             waited, (unit,) = time.monotonic() - begun, host.kith.get("/kith/v1/hosts")
             assert unit["primary"] == host.name and {*projects} <= {*unit["projects"]}, unit
-            assert unit["protection"] in ("protected", "manual") and unit["lag_ms"] / 1000 < waited, (unit["summary"], unit["lag_ms"])
+            assert unit["protection"] in ("protected", "manual") and unit["lag_ms"] is not None, unit["summary"]
+            assert unit["lag_ms"] / 1000 < waited, unit["lag_ms"]
             return True
 
         wait_for(caught_up, timeout, f"{host.name} is protected", every=0.5)

@@ -277,6 +277,24 @@ def what_only_compose_run_uses_fails_over_too(lab):
 
 
 @case(**HOME, hosts=2, patient=True)
+def a_project_that_waits_for_a_first_copy_shows_no_lag(lab):
+    lab[0].write_config(volumes={"bandwidth_mbit": 8})
+    home = Homelab(lab)
+    nas = home.primary
+    home.up("wiki", {"app": site(8001)})
+    home.up("films", {"app": site(8002)})
+    home.protect()
+    home.run(nas, "mkdir media; head -c 200M /dev/urandom > media/film")
+    home.up("films", {"app": site(8002, volumes=["./data:/data", "../media:/media"])})
+    wait_for(lambda: "first copy" in home.projects(nas)["films"]["summary"] and home.projects(nas)["wiki"]["lag_ms"], 60, "it is copied")
+    for host in lab:
+        wait_for(lambda: home.projects(host)["films"]["lag_ms"] is None and host.kith.get("/kith/v1/hosts")[0]["lag_ms"] is None,
+                 10, f"{host.name} claims no lag")
+        wait_for(lambda: [word for word in ("wiki", "films") if f'/{word}",node=' in host.kith.raw("GET", "/metrics")[1].decode()]
+                 == ["wiki"], 10, f"the metrics of {host.name} have only the neighbour's lag")
+
+
+@case(**HOME, hosts=2, patient=True)
 def a_project_belongs_to_one_host_even_if_its_folder_is_renamed(lab):
     home = Homelab(lab)
     nas, nuc = home.primary, home.standby

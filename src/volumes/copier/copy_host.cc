@@ -12,7 +12,10 @@ void Links::Link::add_up() {
   const bool all_join = std::ranges::all_of(parts, &Part::joining);
   for (const auto& [part, joining] : parts) {
     whole.greeted = whole.greeted || part.greeted;
-    if (!joining || all_join) whole.current_at = std::min(whole.current_at, part.current_at);
+    if (joining && !all_join)
+      whole.joining.insert(whole.joining.end(), part.items.begin(), part.items.end());
+    else
+      whole.current_at = std::min(whole.current_at, part.current_at);
     whole.caught_up = whole.caught_up && part.caught_up;
     whole.total_bytes += part.total_bytes;
     whole.read_bytes += part.read_bytes;
@@ -53,7 +56,7 @@ void Links::set_orders(CopyOrders orders, Credentials credentials) {
                                                       : CopyLink{order.items, peer, sends}};
     for (const LinkPart& part : order.parts)
       link.parts.push_back({earlier({part.items, peer, sends}), part.joining});
-    if (!stays && !link.parts.empty()) link.add_up();
+    if (!link.parts.empty() && (!stays || !link.whole.joining.empty())) link.add_up();
   };
   for (const SendOrder& order : orders_.sends) keep(order, order.to, true);
   for (const ReceiveOrder& order : orders_.receives) keep(order, order.from, false);
