@@ -49,7 +49,14 @@ bool ImageController::active() const {
 
 bool ImageController::may_remove() const {
   // An unreadable service may need any image.
-  return ctx_.setup.images.cleanup && ctx_.store.compatibility().unreadable_services().empty();
+  return ctx_.setup.images.cleanup && ctx_.store.compatibility().unreadable_services().empty() &&
+         std::ranges::none_of(ctx_.work.storage().copy_sets, [&](const CopySet& set) {
+           // The copy of a unit that is behind may need the images that an update has replaced.
+           const auto own = set.record.standbys.find(ctx_.self());
+           return set.policy.unit && own != set.record.standbys.end() &&
+                  (own->second != StandbyState::kCurrent || !set.policy.unit->joining.empty() ||
+                   set.phase != CopySet::Phase::kServing);
+         });
 }
 
 uint64_t ImageController::room() const {
