@@ -134,10 +134,11 @@ std::string UnitFiles::clearance(const StorageItem& definition) const {
   return top + "/cleared." + definition_name(definition);
 }
 
-bool Clearance::allows(const NodeId& peer, const std::vector<StorageItem>& carried,
+bool Clearance::allows(const std::optional<NodeId>& peer, const std::vector<StorageItem>& carried,
                        bool fresh) const {
   if (fresh && !defective(Defect::kFreshContainerIgnored)) return false;
-  return peers.contains(peer) && std::ranges::all_of(items, [&](const StorageItem& item) {
+  return (!peer || peers.contains(*peer)) &&
+         std::ranges::all_of(items, [&](const StorageItem& item) {
            return std::ranges::any_of(carried, [&](const auto& one) { return lies_in(item, one); });
          });
 }

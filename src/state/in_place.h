@@ -133,9 +133,10 @@ struct Clearance {
   std::set<StorageItem> items = {};  ///< that a round must carry with it
   bool operator==(const Clearance&) const = default;
 
-  /// `fresh`: a container has passed the gate, and may be in no definition.
-  [[nodiscard]] bool allows(const NodeId& peer, const std::vector<StorageItem>& carried,
-                            bool fresh = false) const;
+  /// No `peer`: for a snapshot. `fresh`: a container has passed the gate, and may be in no
+  /// definition.
+  [[nodiscard]] bool allows(const std::optional<NodeId>& peer,
+                            const std::vector<StorageItem>& carried, bool fresh = false) const;
 };
 [[nodiscard]] std::string to_json(const Clearance& clearance);
 [[nodiscard]] Result<Clearance> clearance_from_json(std::string_view json);

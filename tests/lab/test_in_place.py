@@ -1,5 +1,6 @@
 """`kith protect --all`: Docker keeps running the containers, and kith records, copies and fences them."""
 
+import contextlib
 import signal
 import threading
 import time
@@ -344,6 +345,15 @@ def rounds_do_not_disturb_exec_and_others_start_without_kith(lab):
     nas.docker("run", "--rm", "lab:1", "true")
 
 
+@contextlib.contextmanager
+def unrecorded(host, project):
+    """As just after the gate has passed a new container. The agent cannot remove a folder from that list."""
+    mark = f"/run/kith/in-place/{UNIT}/fresh/{project}"
+    host.run("mkdir", mark)
+    yield
+    host.run("rmdir", mark)
+
+
 @case(**HOME | {"needs": (versions.compose, outside.programs), "seconds": 900}, hosts=2, images=("restic",), patient=True)
 def a_snapshot_undoes_an_update_and_outlives_every_host(lab):
     home, server = Homelab(lab), outside.RestServer(lab)
@@ -354,7 +364,10 @@ def a_snapshot_undoes_an_update_and_outlives_every_host(lab):
     nas.docker("exec", "wiki-db-1", "touch", "/rows/a", "/scratch/b")
     home.protect()
     shape = shapes(nas)
-    home.run(nas, f"kith snapshot setup --env-file {server.env_file()} --at @yearly; kith snapshot create shop")
+    home.run(nas, f"kith snapshot setup --env-file {server.env_file()} --at @yearly")
+    with unrecorded(nas, "shop"):
+        assert "not recorded yet" in home.refused(nas, "kith snapshot create shop")
+    home.run(nas, "kith snapshot create shop")
 
     home.release("shop:latest", 2)
     home.compose("shop", "up -d")

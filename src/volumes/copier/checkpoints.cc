@@ -101,8 +101,10 @@ class Checkpointer {
       trees.push_back(
           {part.tree.item, part.source, std::move(*from), part.copy.fd.get(), *part.manifest});
     }
+    std::vector<StorageItem> items;
+    std::ranges::transform(job_.trees, std::back_inserter(items), &DataTree::item);
     const auto image = take_local_image({host_.engine, host_.freezer, host_.places.folder(),
-                                         session_, [this] { return check_sources(); }},
+                                         session_, [this] { return check_sources(); }, items},
                                         std::move(trees));
     if (!image) {
       parts_.clear();

@@ -5,7 +5,7 @@
 namespace kith::volumes {
 
 Result<std::vector<uint64_t>> read_clearances(const std::vector<StorageItem>& items,
-                                              const NodeId& peer) {
+                                              const std::optional<NodeId>& peer) {
   std::vector<uint64_t> serials;
   for (const StorageItem& item : items) {
     if (!is_definition(item)) continue;
@@ -17,7 +17,8 @@ Result<std::vector<uint64_t>> read_clearances(const std::vector<StorageItem>& it
     if (!clearance || !clearance->allows(peer, items, fresh))
       return fail(!clearance || fresh
                       ? "the containers of " + project + " are not recorded yet"
-                      : "an image or a mount of " + project + " has not arrived there yet");
+                      : (peer ? "an image or a mount of " : "a mount of ") + project +
+                            (peer ? " has not arrived there yet" : " was added meanwhile"));
     serials.push_back(clearance->serial);
   }
   return serials;

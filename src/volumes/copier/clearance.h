@@ -1,5 +1,6 @@
 #pragma once
 
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -7,9 +8,14 @@
 
 namespace kith::volumes {
 
-/// A round may carry the definitions among `items` to `peer` if this succeeds with the same value
-/// before and after its instant. Otherwise a container that they lack may have written to the data.
+/// A longer wait for a clearance is an error.
+constexpr Duration kClearanceComes = std::chrono::seconds(20);
+constexpr Duration kClearancePoll = std::chrono::milliseconds(100);
+
+/// An image may have the definitions among `items` if this succeeds with the same value before and
+/// after its instant. Otherwise a container that they lack may have written to the data.
+/// `peer`: the host that gets the image; nothing for a snapshot.
 [[nodiscard]] Result<std::vector<uint64_t>> read_clearances(const std::vector<StorageItem>& items,
-                                                            const NodeId& peer);
+                                                            const std::optional<NodeId>& peer);
 
 }  // namespace kith::volumes

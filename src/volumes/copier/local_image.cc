@@ -4,6 +4,7 @@
 #include <deque>
 
 #include "io/loop.h"
+#include "volumes/copier/clearance.h"
 #include "volumes/tree/applier.h"
 #include "volumes/tree/instant_image.h"
 
@@ -55,6 +56,14 @@ class LocalImager final : public InstantImager::Owner, public OpSink {
   Status progress(int64_t) override { return setup_.session.check(); }
 
   // InstantImager::Owner
+  Status attempt(bool /*sends*/) override {
+    for (const Instant until = read_now().mono + kClearanceComes;;) {
+      auto now = read_clearances(setup_.cleared, std::nullopt);
+      if (now) return clearances_ = std::move(*now), Status{};
+      if (read_now().mono >= until) return fail(now.error());
+      if (Status slept = sleep(kClearancePoll); !slept) return slept;
+    }
+  }
   Result<std::vector<std::string>> writers() override {
     const auto running = setup_.engine.running();
     if (!running) return fail(running.error());
@@ -94,6 +103,8 @@ class LocalImager final : public InstantImager::Owner, public OpSink {
     return setup_.session.check();
   }
   Result<bool> taken(Instant) override {
+    if (const auto now = read_clearances(setup_.cleared, std::nullopt); !now || *now != clearances_)
+      return false;
     image_.taken = read_now().wall;
     const Status valid = setup_.at_instant ? setup_.at_instant() : Status{};
     return valid ? Result<bool>(true) : fail(valid.error());
@@ -118,6 +129,7 @@ class LocalImager final : public InstantImager::Owner, public OpSink {
   std::vector<Changes*> untested_;  ///< a store to a mapped page may move no stamp there
   std::vector<Source> sources_;
   std::map<std::string, std::string> known_;  ///< freezers, by container
+  std::vector<uint64_t> clearances_;
   size_t unchecked_ = 0;
   Instant frozen_at_;
   LocalImage image_;

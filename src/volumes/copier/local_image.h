@@ -33,6 +33,8 @@ struct LocalImageSetup {
   std::string spill_folder;
   Session& session;
   std::function<Status()> at_instant = {};  ///< may refuse the image
+  /// The instant is one at which the definitions among these describe Docker's containers.
+  std::vector<StorageItem> cleared = {};
 };
 
 /// Makes each `into` what its tree was at one instant, durably. It may freeze every container that

@@ -36,9 +36,6 @@ constexpr Duration kConfirmEvery = 30s;
 constexpr Duration kLongestQuietInterval = 2s;
 /// A removal from a stopped service's data is sent once it has not grown for this long.
 constexpr Duration kRemovalEnds = 2s;
-constexpr Duration kClearancePoll = 100ms;
-/// A longer wait for a clearance is an error.
-constexpr Duration kClearanceComes = 20s;
 
 bool can_read(const Root& root, const std::string& path) {
   const Fd file = open_file_beneath(root.fd.get(), root.only.empty() ? path : root.only);
