@@ -34,6 +34,8 @@ std::string state_in_place(const Json& project) {
   if (protection == "down" || protection == "stopped") return protection;
   for (const Json& objection : field(project, {"objections"}))
     if (text_at(objection, "code") == "service_starting") return "starting";
+  for (const Json& why : field(project, {"not_up"}))
+    if (why != "stopped") return "degraded";
   return protection == "off" ? "" : "up";
 }
 
@@ -46,7 +48,7 @@ void add_sentence(std::string& to, const std::string& sentence) {
 
 bool is_fault_in_place(const Json& objection) {
   const std::string code = text_at(objection, "code");
-  return code == "project_behind" || code == "container_down";
+  return code == "project_behind" || code == "container_down" || code == "container_failing";
 }
 
 CauseView::CauseView(const Json& faults, const Json& projects, const Json& services, Format format)
@@ -181,6 +183,11 @@ std::string CauseView::note_on(const Json& project, const std::string& trouble) 
     else if (trouble.empty())
       add(text_at(*cause, "title"));
   }
+  std::vector<std::string> stopped;
+  for (const auto& container : field(project, {"not_up"}).items())
+    if (container.value() == "stopped") stopped.push_back(container.key());
+  if (state_in_place(project) == "up" || state_in_place(project) == "degraded")
+    add(listed(stopped), "Not running: ");
   add(text_at(project, "address"), "Address ");
   add(listed(strings_in(field(project, {"shares_with"}))), "One unit with ");
   add(listed(strings_in(field(project, {"excluded"}))), "Not copied: ");

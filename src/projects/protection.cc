@@ -247,6 +247,7 @@ Json to_json(const ProjectStatus& project) {
               {"away", project.away},
               {"unit", project.unit},
               {"containers", project.containers},
+              {"not_up", project.not_up},
               {"behind", project.behind},
               {"excluded", setting.excluded}};
   if (project.lag)

@@ -3,6 +3,7 @@
 // Whether each stack is protected. `kith protect`, status, doctor and the dashboard all ask here.
 
 #include <cstdint>
+#include <map>
 #include <optional>
 #include <set>
 #include <string>
@@ -51,8 +52,9 @@ struct ProjectStatus {
   // Of protection in place.
   std::string unit = {};  ///< that it belongs to, or is
   std::set<std::string> containers = {};
-  std::string behind = {};                  ///< why it does not follow its unit
-  std::vector<ProjectStatus> members = {};  ///< of a unit
+  std::map<std::string, std::string> not_up = {};  ///< their Ailments, as words
+  std::string behind = {};                         ///< why it does not follow its unit
+  std::vector<ProjectStatus> members = {};         ///< of a unit
 
   /// Completes "The project ...".
   [[nodiscard]] std::string summary() const;

@@ -9,6 +9,26 @@ namespace kith {
 namespace {
 
 constexpr const char* kContainerDown = "container_down";
+constexpr const char* kContainerFailing = "container_failing";
+
+/// Unless kith is still bringing the project up, or has failed to. Its protection does not suffer.
+std::vector<std::string> failing_containers(const UnitProject& project) {
+  std::vector<std::string> out;
+  if (project.starting || !project.trouble.empty()) return out;
+  for (const auto& [name, ailment] : project.not_up)
+    if (ailment != Ailment::kStopped)
+      out.push_back("container " + name +
+                    (ailment == Ailment::kRestarting ? " keeps restarting" : " is unhealthy") +
+                    ". See `docker logs " + name + "`");
+  return out;
+}
+
+/// The unit's document is from the task that runs now.
+bool is_reported(const Project& host, const ClusterView& view) {
+  return std::ranges::any_of(view.tasks, [&](const TaskRecord& task) {
+    return task.id == host.unit->task && task.state == TaskState::kRunning;
+  });
+}
 
 std::string stays_behind(const HostUnit& unit, const std::string& name) {
   return name + " would stay behind in a failover. " + unit.behind.at(name) +
@@ -29,9 +49,7 @@ bool awaits_first_copy(const HostUnit& unit, const std::string& name) {
 Objections unit_project_objections(const Project& host, const std::string& name,
                                    const ClusterView& view) {
   const UnitProject& project = host.unit->projects.at(name);
-  const bool reported = std::ranges::any_of(view.tasks, [&](const TaskRecord& task) {
-    return task.id == host.unit->task && task.state == TaskState::kRunning;
-  });
+  const bool reported = is_reported(host, view);
   if (reported && !project.trouble.empty()) return {{kContainerDown, project.trouble}};
   if (!reported || project.starting) return {{"service_starting", name + " is starting", true}};
   Objections out;
@@ -83,6 +101,11 @@ ProjectStatus unit_status(const Project& host, const ProjectStatus& whole,
       out.state = std::max(out.state, own.passing ? kSyncing : kAtRisk);
     }
     if (!project.runs && one.objections.empty()) one.state = kStopped;
+    if (!is_reported(host, view)) continue;
+    for (const auto& [container, ailment] : project.not_up)
+      one.not_up[container] = to_string(ailment);
+    for (std::string& text : failing_containers(project))
+      one.objections.push_back({kContainerFailing, std::move(text)});
   }
   for (const auto& [name, why] : host.unit->behind) {
     out.members.push_back({.name = name, .unit = host.name, .behind = why});
@@ -103,6 +126,11 @@ std::vector<Symptom> unit_symptoms(const Project& host, const ClusterView& view)
       symptom.text = "a container of " + name + " has not come up. `kith doctor` shows why";
       symptom.output = one.text;
     }
+  for (const auto& [name, project] : host.unit->projects)
+    if (const auto failing = failing_containers(project);
+        !failing.empty() && is_reported(host, view))
+      out.push_back(
+          {.code = kContainerFailing, .subject = name, .text = failing.front(), .project = name});
   for (const auto& [name, why] : host.unit->behind)
     if (!host.unit->accepted.contains(name))
       out.push_back({.code = "project_behind",

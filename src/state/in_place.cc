@@ -1,6 +1,7 @@
 #include "state/in_place.h"
 
 #include <algorithm>
+#include <array>
 #include <cctype>
 
 #include "base/defects.h"
@@ -19,11 +20,17 @@ std::string definition_name(const StorageItem& item) {
 
 }  // namespace
 
+KITH_JSON_ENUM(Ailment, kUnhealthy)
 KITH_JSON(UnitProject, folder, containers, ports, items, files, images, writes_share, runs,
-          starting, trouble)
+          starting, trouble, not_up)
 KITH_JSON(HostUnit, name, origin, all, stay, chosen, skipped, excluded, accepted, projects, behind,
           shares, joining, task, restore)
 KITH_JSON(Clearance, serial, peers, items)
+
+std::string_view to_string(Ailment ailment) {
+  constexpr std::array<std::string_view, 3> kAilments = {"stopped", "restarting", "unhealthy"};
+  return kAilments.at(static_cast<size_t>(ailment));
+}
 
 ImagePin UnitImage::pin() const {
   return {.name = name, .key = key, .id = id, .built = true, .size = size};

@@ -47,6 +47,11 @@ struct UnitImage {
   [[nodiscard]] ImagePin lasting_pin() const;
 };
 
+/// Why a container is not up. Only the first can be its owner's wish.
+enum class Ailment : uint8_t { kStopped, kRestarting, kUnhealthy };
+/// `stopped`, `restarting`, `unhealthy`
+[[nodiscard]] std::string_view to_string(Ailment ailment);
+
 /// A Compose project, or one container of `docker run`.
 struct UnitProject {
   std::string folder = {};
@@ -56,9 +61,10 @@ struct UnitProject {
   std::set<StorageItem> files = {};  ///< outside those, and read only by Compose
   std::set<UnitImage> images = {};
   bool writes_share = false;
-  bool runs = false;         ///< a container of it is meant to
-  bool starting = false;     ///< kith has started one that is not up yet
-  std::string trouble = {};  ///< why kith cannot bring it up
+  bool runs = false;                           ///< a container of it is meant to
+  bool starting = false;                       ///< kith has started one that is not up yet
+  std::string trouble = {};                    ///< why kith cannot bring it up
+  std::map<std::string, Ailment> not_up = {};  ///< by the container's name
   bool operator==(const UnitProject&) const = default;
 };
 

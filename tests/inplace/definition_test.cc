@@ -3,6 +3,7 @@
 #include <doctest/doctest.h>
 
 #include "base/json_path.h"
+#include "inplace/ailments.h"
 
 namespace kith::inplace {
 namespace {
@@ -62,6 +63,25 @@ TEST_CASE("in place: a round waits for the image of a removed container, and not
   CHECK(shop.needed_images(exists) == std::set<std::string>{"old"});
   shop.containers.clear();
   CHECK(shop.needed_images(exists) == std::set<std::string>{"new"});
+}
+
+TEST_CASE("in place: a crash loop is one ailment until a run has lasted") {
+  Ailments ailments;
+  Instant now;
+  const auto step = [&](State state, int exit_code, int seconds) {
+    Observed one = seen("a", state);
+    one.exit_code = exit_code;
+    ailments.update({{one.id, one}}, now += std::chrono::seconds(seconds));
+    return ailments.of(one);
+  };
+  CHECK_FALSE(step(State::kRestarting, 0, 1));
+  CHECK(step(State::kRestarting, 1, 1) == Ailment::kRestarting);
+  CHECK(step(State::kRunning, 0, 60) == Ailment::kRestarting);
+  CHECK(ailments.next_deadline() == now + Ailments::kRecoveredAfter);
+  CHECK_FALSE(step(State::kRunning, 0, 10));
+  CHECK(step(State::kRestarting, 1, 1) == Ailment::kRestarting);
+  CHECK(step(State::kExited, 1, 1) == Ailment::kStopped);
+  CHECK_FALSE(step(State::kRunning, 0, 1));
 }
 
 constexpr const char* kInspection = R"({

@@ -50,6 +50,8 @@ def _in_place(service: str, project: dict[str, Any], unit: dict[str, Any]) -> di
     """What status says of a Compose service: the health of its unit, unless its project is worse off."""
     starting = any(one["code"] == "service_starting" for one in project["objections"])
     state = project["protection"] if project["protection"] in ("down", "stopped") else "starting" if starting else unit["state"]
+    if state == "up":
+        state = next((why for name, why in project["not_up"].items() if name in (service, f"{project['name']}-{service}-1")), state)
     return unit | {"name": service, "state": state}
 
 

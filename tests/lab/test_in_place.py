@@ -1,6 +1,7 @@
 """`kith protect --all`: Docker keeps running the containers, and kith records, copies and fences them."""
 
 import contextlib
+import re
 import signal
 import threading
 import time
@@ -13,6 +14,7 @@ from cases import case
 from folders import mount_own_folder
 from homelab import GATE, UNIT, Homelab, inspect_all, running, service, shapes, site, starts
 from polling import wait_for
+from test_alerts import Phone
 
 HOME = {"agents": False, "needs": (versions.compose,), "seconds": 500}
 COUNTER = "while :; do echo x >> /data/count; usleep 20000; done &"
@@ -293,6 +295,30 @@ def a_project_that_waits_for_a_first_copy_shows_no_lag(lab):
                  10, f"{host.name} claims no lag")
         wait_for(lambda: [word for word in ("wiki", "films") if f'/{word}",node=' in host.kith.raw("GET", "/metrics")[1].decode()]
                  == ["wiki"], 10, f"the metrics of {host.name} have only the neighbour's lag")
+
+
+@case(**HOME | {"needs": (versions.compose, outside.programs)})
+def a_crash_loop_and_a_failover_are_reported_and_a_stop_is_no_fault(lab):
+    home = Homelab(lab)
+    nas, nuc = home.primary, home.standby
+    home.up("wiki", {"app": site(8001), "cron": service(), "db": service("test -e /data/broken && exit 3", volumes=["./data:/data"])})
+    home.protect()
+    phone = Phone(nas, "10s")
+    home.compose("wiki", "stop cron")
+    wait_for(lambda: "Not running: wiki-cron-1" in home.run(nuc, "kith status"), 30, "status names the stopped container")
+    assert not nas.kith.get("/kith/v1/faults")
+
+    home.run(nas, "touch wiki/data/broken; docker restart wiki-db-1")
+    wait_for(lambda: "wiki-db-1 keeps restarting" in home.refused(nuc, "kith doctor"), 60, "doctor names the crash loop", every=1)
+    assert re.search(r"wiki +degraded +protected", nuc.cli("status", check=False).stdout)
+    phone.expect("wiki-db-1 keeps restarting")
+    home.run(nas, "rm wiki/data/broken; docker restart wiki-db-1")
+    wait_for(lambda: not nas.kith.get("/kith/v1/faults"), 60, "the fault ends")
+    phone.expect("wiki")
+    home.wait_protected(nas)
+    home.cut_power(nas)
+    phone.expect("h1")
+    home.wait_page(8001, "wiki ok")
 
 
 @case(**HOME, hosts=2, patient=True)

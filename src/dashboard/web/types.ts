@@ -137,6 +137,7 @@ export type Project = {
   drill: Drill | null;
   /** Of a protected host, and of each of its projects: the name of the former. */
   unit?: string;
+  not_up?: Record<string, string>;
   containers?: string[];
   /** Why it cannot follow its host's other projects. */
   behind?: string;

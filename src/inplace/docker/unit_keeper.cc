@@ -38,6 +38,7 @@ Result<UnitCandidates> UnitKeeper::carry_out(const UnitOrder& order) {
   if (order.goal != Goal::kServe && order.goal != Goal::kStop) {
     starter_.forget();
     stopping_.clear();
+    ailments_ = {};
     definitions_.clear();  // a promotion or a restore may replace them
     create_at_ = Instant::min();
   }
@@ -66,7 +67,7 @@ Result<UnitCandidates> UnitKeeper::carry_out(const UnitOrder& order) {
 }
 
 Instant UnitKeeper::next_deadline() const {
-  Instant next = starter_.next_deadline();
+  Instant next = std::min(starter_.next_deadline(), ailments_.next_deadline());
   if (awaits_permit_) next = std::min(next, read_now().mono + kPermitPoll);
   for (const auto& [project, since] : stopping_) next = std::min(next, since + kStopCountsAfter);
   return uncreated_.empty() || create_at_ == Instant::min() ? next : std::min(next, create_at_);
@@ -155,6 +156,7 @@ Result<UnitCandidates> UnitKeeper::record(const UnitOrder& order, Stops stops) {
   const auto owner_decides = [&](const std::string& id) {
     return stops != Stops::kNotOwners && !owed.contains(id) && !starter_.watches(id);
   };
+  ailments_.update(site_.docker.containers, read_now().mono);
   auto projects = site_.docker.projects();
   for (const auto& [project, summary] : unit.projects) projects[project];
   std::erase_if(stopping_, [&](const auto& one) { return !unit.projects.contains(one.first); });
@@ -178,6 +180,8 @@ Result<UnitCandidates> UnitKeeper::record(const UnitOrder& order, Stops stops) {
     for (const Container& one : next.containers) {
       starter_.describe(one.id, summary);
       summary.starting = summary.starting || (one.wanted && owed.contains(one.id));
+      if (const Observed* seen = site_.docker.find(one.id))
+        if (const auto ailment = ailments_.of(*seen)) summary.not_up[one.name] = *ailment;
     }
     if (uncreated_.contains(project) && !uncreated_.at(project).empty())
       summary.trouble = uncreated_.at(project);

@@ -1,5 +1,6 @@
 #pragma once
 
+#include "inplace/ailments.h"
 #include "inplace/docker/orders.h"
 #include "inplace/docker/recreation.h"
 #include "inplace/docker/starter.h"
@@ -58,6 +59,7 @@ class UnitKeeper {
   const UnitFiles files_;
   UnitMemory& memory_;
   Starter starter_;
+  Ailments ailments_;
   std::string author_;  ///< of the definitions that describe the containers here
   std::set<std::string> fresh_;
   bool was_open_ = false;       ///< the gate, before Docker was read

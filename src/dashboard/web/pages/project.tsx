@@ -58,11 +58,14 @@ export function MemberRow({ project, host, state }: Props & { host: Project }) {
   const shared = (text: string) =>
     host.members?.every((one) => one.behind || one.objections.some((objection) => objection.text === text));
   const note = project.behind || project.objections.find(({ text }) => !shared(text))?.text;
+  const containers = project.containers?.map((name) =>
+    project.not_up?.[name] ? `${name} (${project.not_up[name]})` : name,
+  );
   return (
     <li class="member">
       <div class="name">
         <b>{project.name}</b>
-        <small>{project.containers?.join(", ")}</small>
+        <small>{containers?.join(", ")}</small>
       </div>
       <Badge
         status={project.behind ? { tone: "idle", word: "stays behind" } : protectionStatus(project, state.hosts)}

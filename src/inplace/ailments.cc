@@ -1,0 +1,33 @@
+#include "inplace/ailments.h"
+
+#include <algorithm>
+
+namespace kith::inplace {
+
+void Ailments::update(const std::map<std::string, Observed>& containers, Instant now) {
+  for (const auto& [id, one] : containers) {
+    if (one.state == Observed::State::kRestarting && one.exit_code != 0)
+      recovers_at_[id] = kNever;
+    else if (const auto at = recovers_at_.find(id); at != recovers_at_.end())
+      at->second = std::min(at->second, now + kRecoveredAfter);
+  }
+  std::erase_if(recovers_at_, [&](const auto& one) {
+    const auto at = containers.find(one.first);
+    return at == containers.end() || !at->second.active() || one.second <= now;
+  });
+}
+
+std::optional<Ailment> Ailments::of(const Observed& container) const {
+  if (!container.active()) return Ailment::kStopped;
+  if (recovers_at_.contains(container.id)) return Ailment::kRestarting;
+  if (container.health == Health::kUnhealthy) return Ailment::kUnhealthy;
+  return std::nullopt;
+}
+
+Instant Ailments::next_deadline() const {
+  Instant next = kNever;
+  for (const auto& [id, at] : recovers_at_) next = std::min(next, at);
+  return next;
+}
+
+}  // namespace kith::inplace

@@ -1,0 +1,28 @@
+#pragma once
+
+#include <map>
+#include <optional>
+#include <string>
+
+#include "inplace/container.h"
+
+namespace kith::inplace {
+
+/// Which of the owner's containers are not up. One in a crash loop counts as restarting also while
+/// it runs, so that the unit's document does not change with each try.
+class Ailments {
+ public:
+  /// Docker takes a run of this length for a success too.
+  static constexpr Duration kRecoveredAfter = std::chrono::seconds(10);
+
+  /// `containers`: all, by ID.
+  void update(const std::map<std::string, Observed>& containers, Instant now);
+  /// Nothing if it is up, or still starting.
+  [[nodiscard]] std::optional<Ailment> of(const Observed& container) const;
+  [[nodiscard]] Instant next_deadline() const;
+
+ private:
+  std::map<std::string, Instant> recovers_at_;  ///< of those that have crashed, by ID
+};
+
+}  // namespace kith::inplace
