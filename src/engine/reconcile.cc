@@ -233,6 +233,7 @@ void Reconciler::look(const SlotKey& slot, Now now, ReconcileEffects& out) {
       !awaits_engine(local.tasks.back().record, now.mono))
     end_waiting(local, now, out);
   unguard(slot, local, now.mono, out);
+  guard_in_place(slot, local, now.mono, out);
   follow_fence(local, now, out);
   fire(local, now, out);
   replace_unhealthy(slot, local, now, out);

@@ -224,6 +224,9 @@ class Reconciler {
   void restart(Task& task, LocalSlot& local, Now now, ReconcileEffects& out);
   /// Lets the tasks of a service that has left `majority` run on without a lease.
   void unguard(const SlotKey& slot, LocalSlot& local, Instant now, ReconcileEffects& out) const;
+  /// The task of a protected host has no container, so it can come under a lease while it runs.
+  void guard_in_place(const SlotKey& slot, LocalSlot& local, Instant now,
+                      ReconcileEffects& out) const;
   /// Notes what the watchdog does, and has it kill what may not thaw.
   void follow_fence(LocalSlot& local, Now now, ReconcileEffects& out);
   void excuse_health(Task& task, Instant now) const;

@@ -5,6 +5,7 @@
 
 #include "engine/reconcile.h"
 #include "lease/lease.h"
+#include "state/in_place.h"
 
 namespace kith {
 namespace {
@@ -70,6 +71,17 @@ void Reconciler::unguard(const SlotKey& slot, LocalSlot& local, Instant now,
         std::exchange(task.guarded, false))
       out.commands.push_back(KeepTask{task.record.id, kNever});
   if (std::ranges::none_of(local.tasks, &Task::guarded)) local.until = Instant::min();
+}
+
+void Reconciler::guard_in_place(const SlotKey& slot, LocalSlot& local, Instant now,
+                                ReconcileEffects& out) const {
+  const ServiceDoc* service = local.leased && local.holds(now) ? service_of(slot) : nullptr;
+  if (service == nullptr || !needs_lease(*service) || !service->spec.labels.contains(kInPlaceLabel))
+    return;
+  for (Task& task : local.tasks)
+    if (task.record.service_id == service->id && task.phase == TaskPhase::kRunning &&
+        !std::exchange(task.guarded, true))
+      out.commands.push_back(KeepTask{task.record.id, local.until, local.freezes});
 }
 
 void Reconciler::follow_fence(LocalSlot& local, Now now, ReconcileEffects& out) {

@@ -10,6 +10,7 @@
 
 #include "state/daily_labels.h"
 #include "state/image_pin.h"
+#include "state/in_place.h"
 #include "state/ingress.h"
 #include "state/json_read.h"
 #include "state/network_options.h"
@@ -465,7 +466,8 @@ Result<std::string> task_template_of(std::string_view spec_json) {
   result["HostPorts"] = std::move(host_ports);
   for (const auto& [name, value] : labels)
     if (shapes_container(name)) result["RunOptions"][name] = value;
-  if (labels["io.kith.failover"] == "majority") result["Leased"] = true;  // it mounts a gate
+  if (labels["io.kith.failover"] == "majority" && !labels.contains(kInPlaceLabel))
+    result["Leased"] = true;  // it mounts a gate
   if (const auto pin = image_pin_of(spec_json);
       pin && !pin->pending() && !pin->adopted && root[kImagePinField].present())
     result["Image"] = pin->key;

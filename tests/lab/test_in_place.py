@@ -225,6 +225,23 @@ def with_two_hosts_a_failover_takes_one_command(lab):
 
 
 @case(**HOME)
+def a_witness_joins_without_a_restart_and_brings_the_fence(lab):
+    home = Homelab(lab, agents=False)
+    nas, nuc = home.primary, home.standby
+    lab.start_agents([nas, nuc], timeout=60)
+    home.up("log", {"app": service(COUNTER, volumes=["./data:/data"])})
+    home.protect()
+    before = starts(nas)
+    home.witness.stop_docker()
+    home.witness.start_agent(engine={"docker": "none"}, timeout=60)
+    wait_for(lambda: home.projects(nas)["log"]["protection"] == "protected", 120, "a failover is automatic", every=0.5)
+    assert starts(nas) == before
+    nas.kill_agent()
+    wait_for(lambda: "log-app-1" in running(nuc), 90, "the standby takes over")
+    assert fenced(nas, "log-app-1")
+
+
+@case(**HOME)
 def with_live_restore_docker_restarts_alone(lab):
     Path(lab.daemon_config).write_text('{"live-restore": true}')
     lab.each(lambda host: host.restart_docker(), lab.others("h3"))

@@ -117,10 +117,15 @@ void UnitTasks::keep(const std::string& unit, const KeepTask& command) {
     task.phase = UnitPhase::kEnding;
     return watch_.start({});
   }
-  task.info.run_until = command.run_until;
+  const bool had_lease = std::exchange(task.info.run_until, command.run_until) != kNever;
   task.info.freezes = command.freezes;
   if (command.run_until == kNever) return guard_.release(command.task_id);
-  guard_.renew(command.task_id, command.run_until, command.freezes);
+  if (had_lease) return guard_.renew(command.task_id, command.run_until, command.freezes);
+  guard_.watch(group_of(unit), [this, unit, id = command.task_id](const Status& watched) {
+    if (watched || unit_of(id) != unit) return;
+    tasks_.at(unit).phase = UnitPhase::kEnding;
+    watch_.start({});
+  });
 }
 
 void UnitTasks::carried_out(const std::string& unit, const inplace::UnitOrder& order,
