@@ -23,8 +23,10 @@ struct UnitCandidate {
   std::set<std::string> partners = {};                   ///< names of containers
   std::map<std::string, Ipv4Prefix> fixed_subnets = {};  ///< by network
   std::vector<std::string> obstacles = {};               ///< whatever the standby
-  WallTime created = {};                                 ///< its oldest container
-  bool lasts = false;  ///< it is Compose's, has a restart policy, or has run for a while
+  /// Bytes that containers have written outside their mounts, if that is much. Only for a plan.
+  std::map<std::string, int64_t> unmounted = {};
+  WallTime created = {};  ///< its oldest container
+  bool lasts = false;     ///< it is Compose's, has a restart policy, or has run for a while
 };
 using UnitCandidates = std::map<std::string, UnitCandidate>;
 

@@ -202,11 +202,13 @@ std::string UnitProposal::json_of(const UnitDecision& decision, const ClusterVie
     Json items = Json::array();
     for (const StorageItem& item : project.items) items.push_back(item.name);
     const auto bytes = decision.plan.bytes.find(name);
-    projects.push_back({{"name", name},
-                        {"containers", project.containers},
-                        {"items", std::move(items)},
-                        {"bytes", bytes == decision.plan.bytes.end() ? -1 : bytes->second},
-                        {"new", !before_.projects.contains(name)}});
+    projects.push_back(
+        {{"name", name},
+         {"containers", project.containers},
+         {"items", std::move(items)},
+         {"bytes", bytes == decision.plan.bytes.end() ? -1 : bytes->second},
+         {"unmounted", found_.contains(name) ? Json(found_.at(name).unmounted) : Json::object()},
+         {"new", !before_.projects.contains(name)}});
     for (const auto& [other, candidate] : found_)
       if (unit.behind.contains(other) && found_.contains(name) &&
           are_linked(found_.at(name), candidate))

@@ -43,7 +43,9 @@ def a_host_is_protected_fails_over_and_comes_back(lab):
     nas, nuc = home.primary, home.standby
     assorted(home)
     before, shape = starts(nas), shapes(nas)
-    assert "Nothing restarts" in home.run(nas, "kith protect --all --dry-run") and not nas.path(GATE).exists()
+    nas.docker("exec", "loose", "dd", "if=/dev/urandom", "of=/forgotten.db", "bs=1M", "count=2")
+    plan = home.run(nas, "kith protect --all --dry-run")
+    assert "Nothing restarts" in plan and "lists those of loose (2" in plan and not nas.path(GATE).exists(), plan
     assert "3 projects are protected" in home.protect()
     assert starts(nas) == before
     home.run(nas, "docker exec wiki-db-1 sh -c 'echo one > /rows/a; echo two > /scratch/b'; docker exec loose touch /notes/c")

@@ -79,6 +79,16 @@ std::string behind_lines(const Json& plan) {
   return out;
 }
 
+std::string unmounted_line(const Json& plan) {
+  std::vector<std::string> named;
+  for (const Json& project : field(plan, {"projects"}))
+    for (const auto& one : field(project, {"unmounted"}).items())
+      if (one.value().is_number_integer())
+        named.push_back(one.key() + " (" + size_text(one.value().get<int64_t>()) + ")");
+  return "Files that a container keeps outside its volumes and mounts are not copied." +
+         (named.empty() ? "" : " `docker diff` lists those of " + listed(named) + ".") + "\n";
+}
+
 void print_host_plan(const Json& plan) {
   const std::string primary = text_at(plan, "primary");
   const std::string standby = text_at(plan, "standby");
@@ -102,10 +112,9 @@ void print_host_plan(const Json& plan) {
       text += title + listed(names) + ".\n";
   if (field(plan, {"refusals"}).empty()) {
     text += "Docker keeps running these containers on " + primary + ", and " + standby +
-            " is their standby. Nothing restarts.\n"
-            "Files that a container keeps outside its volumes and mounts are not copied.\n"
-            "Both hosts get the script " +
-            inplace::kGatePath + ", which lets these containers start on only one of them.\n";
+            " is their standby. Nothing restarts.\n" + unmounted_line(plan) +
+            "Both hosts get the script " + inplace::kGatePath +
+            ", which lets these containers start on only one of them.\n";
     if (text_at(plan, "failover") == "manual") text += "A failover takes one command.\n";
   }
   print(text);

@@ -148,6 +148,16 @@ Result<UnitImage> DockerState::image(const std::string& reference, const std::st
                    known.built ? "" : known.digest};
 }
 
+std::map<std::string, int64_t> DockerState::layer_sizes() const {
+  std::map<std::string, int64_t> out;
+  for (const Json& one :
+       docker_json(engine.with_timeout(std::chrono::seconds(10)), "/containers/json?all=1&size=1")
+           .value_or(Json()))
+    if (const Json& size = field(one, {"SizeRw"}); size.is_number_integer())
+      size.get_to(out[text_at(one, "Id")]);
+  return out;
+}
+
 Status DockerState::remove(const std::string& container) const {
   const auto removed = engine.ask("DELETE", "/containers/" + container + "?force=1");
   return removed || removed.error().code == ErrorCode::kNotFound ? Status{} : fail(removed.error());

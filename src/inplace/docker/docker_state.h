@@ -45,6 +45,8 @@ class DockerState {
   [[nodiscard]] std::map<std::string, std::vector<const Observed*>> projects() const;
   /// `reference`: an ID or a tag. Its key is empty if Docker has no such image.
   [[nodiscard]] Result<UnitImage> image(const std::string& reference, const std::string& name);
+  /// Of each container's writable layer, by ID. Empty if Docker takes too long to count.
+  [[nodiscard]] std::map<std::string, int64_t> layer_sizes() const;
   /// It keeps the container's volumes.
   [[nodiscard]] Status remove(const std::string& container) const;
 

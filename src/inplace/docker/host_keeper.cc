@@ -18,6 +18,8 @@ namespace {
 
 constexpr Duration kAfterFailure = std::chrono::seconds(2);
 constexpr Duration kProveAgain = std::chrono::seconds(30);
+/// Less than this outside a container's mounts is mostly PID files and generated settings.
+constexpr int64_t kNotableLayer = 100'000;
 
 }  // namespace
 
@@ -148,6 +150,7 @@ HostReport HostKeeper::pass(const HostOrders& orders, Outdated outdated) {
 Result<UnitCandidates> HostKeeper::look(const HostUnit& unit) {
   docker_.note({.all = true});
   if (Status read = docker_.refresh(); !read) return fail(read.error());
+  std::map<std::string, int64_t> layers = docker_.layer_sizes();
   UnitCandidates out;
   for (const auto& [project, containers] : docker_.projects()) {
     if (unit.skipped.contains(project)) {
@@ -158,6 +161,8 @@ Result<UnitCandidates> HostKeeper::look(const HostUnit& unit) {
     auto candidate = read_project(docker_, unit, {}, project, definition);
     if (!candidate) return fail(candidate.error());
     candidate->lasts = candidate->lasts || candidate->summary.runs;
+    for (const Container& one : definition.containers)
+      if (layers[one.id] >= kNotableLayer) candidate->unmounted[one.name] = layers[one.id];
     out[project] = std::move(*candidate);
   }
   return out;
