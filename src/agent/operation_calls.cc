@@ -8,6 +8,7 @@
 #include "cluster/cluster_view.h"
 #include "cluster/host_calls.h"
 #include "cluster/port_probe.h"
+#include "cluster/site_probe.h"
 #include "projects/drill_plan.h"
 #include "projects/steps.h"
 
@@ -49,9 +50,16 @@ void OperationCalls::run(const OperationCall& call) {
                    std::max(step->patience, kCallPatience));
   const auto* probe = std::get_if<op::ProbePort>(&action);
   if (probe == nullptr) return work(call);
-  running_[call.id].probe = std::make_shared<PortProbe>(
-      loop_, drill_endpoint(probe->port, probe->host, cluster_view(cluster_)), probe->port.before,
-      [this, id = call.id](PortAnswer got) { answer(id, std::to_string(static_cast<int>(got))); });
+  const DrillPort& port = probe->port;
+  const Endpoint to = drill_endpoint(port, probe->host, cluster_view(cluster_));
+  const auto done = [this, id = call.id](PortAnswer got) {
+    answer(id, std::to_string(static_cast<int>(got)));
+  };
+  if (port.site.empty())
+    running_[call.id].probe = std::make_shared<PortProbe>(loop_, to, port.before, done);
+  else
+    running_[call.id].probe = std::make_shared<SiteProbe>(
+        loop_, to, port.site, [port, done](uint16_t status) { done(site_answer(port, status)); });
 }
 
 void OperationCalls::request(uint64_t call, const NodeId& host, HttpRequest asked,

@@ -13,8 +13,6 @@
 
 namespace kith {
 
-class PortProbe;
-
 /// Performs the actions of operations that are no edits: requests to hosts, probes of ports, and
 /// work on this host's Docker.
 class OperationCalls {
@@ -31,7 +29,7 @@ class OperationCalls {
  private:
   struct Running {
     HttpCall request = {};
-    std::shared_ptr<PortProbe> probe = {};
+    std::shared_ptr<void> probe = {};
     std::future<Result<std::string>> work = {};
   };
 

@@ -27,6 +27,7 @@ struct Container {
   std::set<StorageItem> copied = {};        ///< it is not created without these
   std::set<std::string> networks = {};      ///< that a user has made
   std::set<UnitPort> ports = {};
+  std::set<std::string> sites = {};     ///< the host names in its labels for Traefik or Caddy
   std::set<std::string> partners = {};  ///< containers whose namespaces, volumes or names it uses
   std::map<std::string, std::string> depends_on = {};  ///< Compose's conditions, by service
   bool restarts = false;                               ///< it has a restart policy

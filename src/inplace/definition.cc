@@ -10,6 +10,7 @@ namespace {
 
 /// A range of ports must not fill the unit's document.
 constexpr size_t kMaxSummaryPorts = 24;
+constexpr size_t kMaxSummarySites = 64;
 
 /// What its owner can change without a new container. The rest of a body varies with its state.
 Json changeable(const Container& one) {
@@ -41,7 +42,7 @@ Container follow_one(const Container* before, const Observed& now, bool owner_de
 }  // namespace
 
 KITH_JSON(Container, id, name, service, replica, body, image, tag, mounts, copied, networks, ports,
-          partners, depends_on, restarts, wanted, sound, twins, injected)
+          sites, partners, depends_on, restarts, wanted, sound, twins, injected)
 KITH_JSON(Definition, format, author, address, folder, containers, networks, volumes, tags, items,
           files, writes_share)
 
@@ -51,10 +52,12 @@ UnitProject Definition::summary() const {
     out.containers.insert(one.name);
     if (!one.image.key.empty()) out.images.insert(one.image);
     if (one.wanted) out.ports.insert(one.ports.begin(), one.ports.end());
+    if (one.wanted) out.sites.insert(one.sites.begin(), one.sites.end());
     out.runs = out.runs || one.wanted;
   }
   for (const auto& [name, image] : tags) out.images.insert(image);
   while (out.ports.size() > kMaxSummaryPorts) out.ports.erase(std::prev(out.ports.end()));
+  while (out.sites.size() > kMaxSummarySites) out.sites.erase(std::prev(out.sites.end()));
   return out;
 }
 

@@ -24,9 +24,13 @@ struct DrillPort {
   std::string address;  ///< empty: that of the host which runs the project
   uint16_t number = 0;
   PortAnswer before = PortAnswer::kClosed;  ///< it must answer as well after each switch
+  std::string site = {};                    ///< a host name to ask a proxy for
+  uint16_t status = 0;                      ///< of its answer before the drill; 0: there was none
   bool operator==(const DrillPort&) const = default;
 };
 constexpr size_t kMaxDrillPorts = 32;
+constexpr size_t kMaxDrillSites = 64;
+constexpr uint16_t kHttps = 443;
 
 /// The replicated record of a project's last drill. Only `home` changes it while the drill runs.
 struct Drill {

@@ -35,6 +35,22 @@ std::vector<DrillPort> drill_ports(const Project& project) {
   return out;
 }
 
+/// A proxy on port 80 redirects to its other ports.
+void add_sites(const Project& host, std::vector<DrillPort>& ports) {
+  constexpr uint16_t kHttp = 80;
+  const auto published = [&](uint16_t number) {
+    return std::ranges::count(ports, number, &DrillPort::number) != 0;
+  };
+  const uint16_t number = published(kHttps) && !published(kHttp) ? kHttps : kHttp;
+  std::set<std::string> sites;
+  for (const auto& [name, member] : host.unit->projects)
+    for (const std::string& site : member.sites)
+      if (sites.size() < kMaxDrillSites && sites.insert(site).second)
+        ports.push_back({.address = host.setting.value_or(Protection{}).address,
+                         .number = number,
+                         .site = site});
+}
+
 std::string move_instead(const Project& project, const ClusterView& view) {
   for (const NodeEntry& node : view.nodes) {
     const auto runs_there = [&](const TaskRecord& task) {
@@ -90,6 +106,7 @@ Result<Operation> plan_drill(const Project& project, const ClusterView& view) {
               .home_name = view.name_of(set.primary),
               .ports = drill_ports(project),
               .started = view.now.wall};
+  if (project.unit != nullptr) add_sites(project, drill.ports);
   for (const NodeEntry& node : view.nodes) {
     const auto standby = set.record.standbys.find(node.view.id);
     if (standby == set.record.standbys.end() || standby->second != StandbyState::kCurrent ||
@@ -109,10 +126,16 @@ Result<Operation> plan_drill(const Project& project, const ClusterView& view) {
 Status check_drill_ports(const Operation& drill, const ClusterView& view) {
   const std::vector<DrillPort>& ports = drill.drill.ports;
   const auto open = [](const DrillPort& port) { return port.before != PortAnswer::kClosed; };
-  if (ports.empty() || std::ranges::any_of(ports, open)) return {};
+  if (ports.empty() || !ports.front().site.empty() || std::ranges::any_of(ports, open)) return {};
   return cannot_drill(drill.project, "it does not answer at " +
                                          drill_endpoint(ports.front(), view.self, view).text() +
                                          " even now. See `kith logs` in its folder");
+}
+
+PortAnswer site_answer(const DrillPort& port, uint16_t status) {
+  constexpr uint16_t kClientError = 400, kServerError = 500;
+  if (status == 0 || status >= kServerError) return PortAnswer::kClosed;
+  return status < kClientError || status == port.status ? PortAnswer::kServes : PortAnswer::kSpeaks;
 }
 
 Endpoint drill_endpoint(const DrillPort& port, const NodeId& host, const ClusterView& view) {

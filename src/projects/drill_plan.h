@@ -14,6 +14,9 @@ namespace kith {
 /// Once the ports were tried. Many projects publish a port that they do not use, but not only such.
 [[nodiscard]] Status check_drill_ports(const Operation& drill, const ClusterView& view);
 
+/// How well a site has answered with that HTTP status. A proxy answers 404 for a lost route.
+[[nodiscard]] PortAnswer site_answer(const DrillPort& port, uint16_t status);
+
 /// Where the port answers while the project runs on `host`.
 [[nodiscard]] Endpoint drill_endpoint(const DrillPort& port, const NodeId& host,
                                       const ClusterView& view);

@@ -20,10 +20,12 @@ Json drill_fields(const Drill& drill) {
     return time ? Json(*time / std::chrono::milliseconds(1)) : Json();
   };
   Json ports = Json::array();
-  for (const DrillPort& port : drill.ports)
+  for (const DrillPort& port : drill.ports) {
     ports.push_back({{"address", port.address},
                      {"port", port.number},
                      {"before", kPortAnswers.at(static_cast<size_t>(port.before))}});
+    if (!port.site.empty()) ports.back().update({{"site", port.site}, {"status", port.status}});
+  }
   return {{"id", drill.id},
           {"step", kDrillSteps.at(static_cast<size_t>(drill.step))},
           {"from", drill.home_name},
@@ -86,7 +88,7 @@ std::optional<Drill> parse_drill(const std::string& text) {
   const auto standby = NodeId::from_hex(text_of(member(json, "to_id")));
   const Json* ports = member(json, "ports");
   if (step == kDrillSteps.end() || !home || !standby || ports == nullptr ||
-      ports->size() > kMaxDrillPorts)
+      ports->size() > kMaxDrillPorts + kMaxDrillSites)
     return std::nullopt;
   const auto outage = [&](const char* key) -> std::optional<Duration> {
     if (const int64_t ms = drill_number(json, key); ms != 0) return std::chrono::milliseconds(ms);
@@ -107,9 +109,10 @@ std::optional<Drill> parse_drill(const std::string& text) {
   for (const Json& port : *ports) {
     const auto* before = std::ranges::find(kPortAnswers, text_of(member(port, "before")));
     if (before == kPortAnswers.end()) return std::nullopt;
-    drill.ports.push_back({text_of(member(port, "address")),
-                           static_cast<uint16_t>(drill_number(port, "port")),
-                           static_cast<PortAnswer>(before - kPortAnswers.begin())});
+    drill.ports.push_back(
+        {text_of(member(port, "address")), static_cast<uint16_t>(drill_number(port, "port")),
+         static_cast<PortAnswer>(before - kPortAnswers.begin()), text_of(member(port, "site")),
+         static_cast<uint16_t>(drill_number(port, "status"))});
   }
   return drill;
 }

@@ -74,9 +74,11 @@ std::optional<Next> await_ports(Turn& turn, const NodeId& target, Operation::Sta
   if (memory.cursor == ports.size()) return std::nullopt;
   const DrillPort& port = ports[memory.cursor];
   if (turn.since(memory.healthy_since) >= kAnswerLimit)
-    return Fail{"on " + turn.view.name_of(target) + ", " +
-                    drill_endpoint(port, target, turn.view).text() + " does not answer as before",
-                on_failure};
+    return Fail{
+        "on " + turn.view.name_of(target) + ", " +
+            (port.site.empty() ? drill_endpoint(port, target, turn.view).text() : port.site) +
+            " does not answer as before",
+        on_failure};
   if (memory.failing_since != kNever && turn.since(memory.failing_since) < kOpenPortPause)
     return Wait{};
   return ProbePort{target, port};

@@ -21,7 +21,7 @@ std::string definition_name(const StorageItem& item) {
 }  // namespace
 
 KITH_JSON_ENUM(Ailment, kUnhealthy)
-KITH_JSON(UnitProject, folder, containers, ports, items, files, images, writes_share, runs,
+KITH_JSON(UnitProject, folder, containers, ports, sites, items, files, images, writes_share, runs,
           starting, trouble, not_up)
 KITH_JSON(HostUnit, name, origin, all, stay, chosen, skipped, excluded, accepted, projects, behind,
           shares, joining, task, restore)
@@ -114,6 +114,10 @@ bool is_unit_project_name(std::string_view name) {
   return !name.empty() && name.size() <= kMost && std::ranges::all_of(name, [](unsigned char c) {
     return std::isalnum(c) != 0 || c == '_' || c == '-' || c == '.';
   });
+}
+
+bool is_site_name(std::string_view name) {
+  return is_unit_project_name(name) && std::isalnum(static_cast<unsigned char>(name.front())) != 0;
 }
 
 std::string to_json(const HostUnit& unit) {

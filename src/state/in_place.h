@@ -57,6 +57,7 @@ struct UnitProject {
   std::string folder = {};
   std::set<std::string> containers = {};
   std::set<UnitPort> ports = {};
+  std::set<std::string> sites = {};  ///< the host names that a proxy serves for it
   std::set<StorageItem> items = {};  ///< copied at one instant
   std::set<StorageItem> files = {};  ///< outside those, and read only by Compose
   std::set<UnitImage> images = {};
@@ -107,6 +108,7 @@ struct HostUnit {
 /// The `lasting_pin` of each image of that unit.
 [[nodiscard]] std::vector<ImagePin> unit_pins(const std::map<std::string, std::string>& labels);
 [[nodiscard]] bool is_unit_project_name(std::string_view name);
+[[nodiscard]] bool is_site_name(std::string_view name);
 
 [[nodiscard]] inline bool is_definition(const StorageItem& item) {
   return item.name.starts_with(kDefinitionsLink);

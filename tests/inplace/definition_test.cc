@@ -120,6 +120,17 @@ TEST_CASE("in place: a container is created again with the other host's IDs and 
         R"([{"Type":"volume","Target":"/cache","ReadOnly":false,"Source":"f00d"}])");
 }
 
+TEST_CASE("in place: a container's sites are the plain host names in its labels") {
+  Json inspection = Json::parse(kInspection);
+  inspection["Config"]["Labels"].update(
+      {{"traefik.http.routers.a.rule", "Host(`a.lan`) || (Host(`b.lan`, `c.lan`) && Path(`/x`))"},
+       {"traefik.http.routers.b.rule", "HostRegexp(`d.lan`) || Host(`-o`) || Host("},
+       {"caddy_1", "https://e.lan, *.f.lan"},
+       {"caddy_1.reverse_proxy", "g.lan"}});
+  CHECK(read_container(dump(inspection), {})->sites ==
+        std::set<std::string>{"a.lan", "b.lan", "c.lan", "e.lan"});
+}
+
 TEST_CASE("in place: garbage and a newer format are errors") {
   for (const char* text : {"", "[]", R"({"Config":1})"}) CHECK_FALSE(read_container(text, {}));
   for (const char* text : {"", R"({"containers":3})", R"({"format":2})"})

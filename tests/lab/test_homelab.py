@@ -1,6 +1,7 @@
 """Real applications behind Traefik, protected in place on hosts with systemd: from `kith install` to `kith uninstall`."""
 
 import json
+import re
 import shutil
 
 import project_images
@@ -80,6 +81,8 @@ def real_applications_survive_their_host_and_kith(lab):
     assert not outage.faults and starts(nas) == before
     visitor.address = home.floating
     store(nas, visitor, "apricot")
+    home.wait_protected(nas)
+    assert re.search("answered at .*wordpress.lan", said := home.run(nas, "kith drill")), said
     home.wait_protected(nas)
 
     home.cut_power(nas)

@@ -4,6 +4,7 @@
 #include "base/json.h"
 #include "cluster/cluster_view.h"
 #include "cluster/port_probe.h"
+#include "projects/drill_plan.h"
 #include "projects/drill_record.h"
 #include "projects/runner.h"
 
@@ -203,6 +204,14 @@ TEST_CASE_FIXTURE(Drilled, "drill: its record is read back, and fails while its 
   CHECK(stored_drills(cluster.data(DataKind::kConfig)).at("blog") == record);
   CHECK(drill_json(record, cluster_view(cluster))["summary"] ==
         "Failed: nas went down during the drill");
+}
+
+TEST_CASE("drill: a site must give a page, or the status that it gave before") {
+  const DrillPort locked{.address = {}, .site = "vault.lan", .status = 401};
+  CHECK(site_answer(locked, 401) == PortAnswer::kServes);
+  CHECK(site_answer(locked, 200) == PortAnswer::kServes);
+  for (const uint16_t status : std::vector<uint16_t>{0, 404, 502})
+    CHECK(site_answer(locked, status) < PortAnswer::kServes);
 }
 
 TEST_CASE("drill: a probe tells a page from a proxy's error, another protocol and a closed port") {

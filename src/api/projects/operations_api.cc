@@ -8,6 +8,7 @@
 #include "base/json.h"
 #include "cluster/cluster_view.h"
 #include "cluster/port_probe.h"
+#include "cluster/site_probe.h"
 #include "projects/drill_plan.h"
 #include "projects/drill_record.h"
 #include "projects/operation_report.h"
@@ -29,7 +30,7 @@ void refuse_operation(const ExchangePtr& exchange, const Error& error) {
 
 struct OperationsApi::PortTrial {
   Operation drill;
-  std::map<size_t, std::unique_ptr<PortProbe>> probes = {};
+  std::map<size_t, std::shared_ptr<void>> probes = {};
 };
 
 void OperationsApi::list(const ExchangePtr& exchange) const {
@@ -141,15 +142,24 @@ void OperationsApi::try_drill(const ExchangePtr& exchange) {
   if (!planned) return refuse_operation(exchange, planned.error());
   if (planned->drill.ports.empty()) return begin_drill(exchange, std::move(*planned));
   PortTrial& trial = *(trials_[project.name] = std::make_shared<PortTrial>(PortTrial{*planned}));
-  for (size_t i = 0; i < trial.drill.drill.ports.size(); ++i)
-    trial.probes[i] = std::make_unique<PortProbe>(
-        loop_, drill_endpoint(trial.drill.drill.ports[i], view.self, view), PortAnswer::kServes,
-        [this, exchange, &trial, i](PortAnswer answer) {
-          trial.drill.drill.ports[i].before = answer;
-          trial.probes.erase(i);
-          if (trial.probes.empty())
-            begin_drill(exchange, trials_.extract(trial.drill.project).mapped()->drill);
-        });
+  for (size_t i = 0; i < trial.drill.drill.ports.size(); ++i) {
+    DrillPort& port = trial.drill.drill.ports[i];
+    const Endpoint to = drill_endpoint(port, view.self, view);
+    const auto done = [this, exchange, &trial, &port, i](PortAnswer answer) {
+      port.before = answer;
+      trial.probes.erase(i);
+      if (trial.probes.empty())
+        begin_drill(exchange, trials_.extract(trial.drill.project).mapped()->drill);
+    };
+    if (port.site.empty())
+      trial.probes[i] = std::make_shared<PortProbe>(loop_, to, PortAnswer::kServes, done);
+    else
+      trial.probes[i] =
+          std::make_shared<SiteProbe>(loop_, to, port.site, [&port, done](uint16_t status) {
+            port.status = status;
+            done(site_answer(port, status));
+          });
+  }
 }
 
 void OperationsApi::begin_drill(const ExchangePtr& exchange, Operation drill) {

@@ -53,15 +53,24 @@ Result<Json> run_drill(const AgentClient& agent, const std::string& name) {
 void print_drilled_ports(const Json& drill) {
   std::vector<std::string> open;
   std::vector<std::string> closed;
+  std::vector<std::string> silent;
   for (const Json& port : field(drill, {"ports"})) {
     const std::string address = text_at(port, "address");
-    (text_at(port, "before") == "closed" ? closed : open)
-        .push_back((address.empty() ? "port " : address + ":") + text(port, "port"));
+    const std::string site = text_at(port, "site");
+    (text_at(port, "before") != "closed" ? open
+     : site.empty()                      ? closed
+                                         : silent)
+        .push_back(!site.empty()
+                       ? site
+                       : (address.empty() ? "port " : address + ":") + text(port, "port"));
   }
   print(open.empty() ? "It was healthy on both hosts. It publishes no TCP port to try.\n"
                      : "It was healthy on both hosts, and answered at " + listed(open) + ".\n");
   if (!closed.empty())
     print("Not tried, because closed before the drill: " + listed(closed) + ".\n");
+  if (!silent.empty())
+    print("Not tried, because curl is missing or got no page before the drill: " + listed(silent) +
+          ".\n");
 }
 
 }  // namespace
