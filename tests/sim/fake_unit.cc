@@ -164,6 +164,15 @@ void FakeUnit::follow(size_t host, const HostUnit& unit) {
                                           with_unit(service->doc.spec_json, next)});
 }
 
+/// A host whose gate has opened later ends the turn of every other, until that gets a new task.
+void FakeUnit::check_one_writer(size_t host) {
+  const std::string& task = hosts_[host].task;
+  if (turns_.insert(task).second) latest_turn_ = task;
+  expect(world_, "writers", task == latest_turn_, [&] {
+    return world_.host(host).name() + " writes after another host has opened its gate";
+  });
+}
+
 void FakeUnit::now_and_then(World& world) {
   if (world.now() < next_step_) return;
   next_step_ = world.now() + std::chrono::milliseconds(100);
@@ -176,6 +185,7 @@ void FakeUnit::now_and_then(World& world) {
       take_over(host, *unit);
       record(host, *unit);
     }
+    if (gate_open(host) && world.host(host).up()) check_one_writer(host);
     if (gate_open(host) && rng_.chance(1, 4))
       for (const auto& [project, containers] : own.docker) write(host, containers);
     check_standby(host);

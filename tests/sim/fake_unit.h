@@ -7,7 +7,8 @@ namespace kith::sim {
 
 /// A host that is protected in place: its owner, each host's containers and gate, and the steps in
 /// which an agent records them. The gate is open while the unit's task runs and is not fenced.
-/// It checks that no container starts on data of a later version, or without its image or volumes.
+/// It checks that one host writes at a time, and that no container starts on data of a later
+/// version, or without its image or volumes.
 class FakeUnit final : public Checker {
  public:
   FakeUnit(World& world, FakeCopiers& copiers);
@@ -44,6 +45,7 @@ class FakeUnit final : public Checker {
   [[nodiscard]] HostUnit described(size_t host, HostUnit unit);
   void follow(size_t host, const HostUnit& unit);
   void check_standby(size_t host);
+  void check_one_writer(size_t host);
 
   World& world_;
   FakeCopiers& copiers_;
@@ -53,6 +55,8 @@ class FakeUnit final : public Checker {
   std::vector<Host> hosts_;
   std::map<uint64_t, Containers> definitions_;  ///< by the write that stored each
   std::map<uint64_t, uint64_t> versions_;       ///< of each write to a volume
+  std::set<std::string> turns_;                 ///< the tasks whose gates have been open
+  std::string latest_turn_;
   uint64_t last_version_ = 0;
   Instant next_step_ = Instant::min();
 };
