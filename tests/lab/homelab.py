@@ -135,6 +135,11 @@ def running(host: Host) -> set[str]:
     return {min(one["Names"], key=len)[1:] for one in host.engine.get("/containers/json")}
 
 
+def fenced(host: Host, name: str) -> bool:
+    pid = host.engine.get(f"/containers/{name}/json")["State"]["Pid"]
+    return pid == 0 or "kith-fence" in host.run("cat", f"/proc/{pid}/cgroup")
+
+
 def starts(host: Host) -> dict[str, tuple[str, str]]:
     return {name: (one["Id"], one["State"]["StartedAt"]) for name, one in inspect_all(host).items()}
 

@@ -201,10 +201,11 @@ class Host:
     # Docker
 
     def _docker_command(self):
+        parent = ["--cgroup-parent", self.lab.cgroups.docker_parent(self.name)] if self.lab.cgroup_driver == "cgroupfs" else []
         return [*self.daemon.command(), "--config-file", self.lab.daemon_config,
                 "--data-root", self.docker_root, "--exec-root", "/run/docker", "--pidfile", "/run/docker.pid",
                 "-H", f"unix://{self.docker_socket}", "-H", "unix:///run/docker.sock",
-                "--exec-opt", "native.cgroupdriver=cgroupfs", "--cgroup-parent", self.lab.cgroups.docker_parent(self.name),
+                "--exec-opt", f"native.cgroupdriver={self.lab.cgroup_driver}", *parent,
                 "--log-level", "warn", *self.docker_options]
 
     def start_docker(self, wait=True):

@@ -4,16 +4,18 @@ import json
 import re
 import shutil
 
+import outside
 import project_images
 import versions
 from cases import case
-from homelab import GATE, Homelab, inspect_all, shapes, starts
+from homelab import GATE, Homelab, fenced, inspect_all, running, shapes, site, starts
 from owner import DISK_MB, PROJECTS
 from polling import wait_for
 from visitors import Outage, WordPress
 
 IMAGES = (*WordPress.images, "traefik", "postgres", "rabbitmq")
 PROXY = {"proxy": {"external": True}}
+REAL = {"agents": False, "systemd": True, "cgroup_driver": "systemd", "disk_mb": DISK_MB, "seconds": 1500}
 CRON_JOB = "docker exec postgres pg_dump -U postgres"
 # Erlang yields the processor so often that it takes minutes to start on a busy machine.
 NO_YIELD = "echo 'int sched_yield(void) { return 0; }' | cc -shared -nostdlib -xc -o queue/yield.so -"
@@ -69,10 +71,11 @@ def check(home, host, visitor, word):
     assert word in home.run(host, CRON_JOB)
 
 
-@case(agents=False, systemd=True, disk_mb=DISK_MB, needs=(versions.compose, archives), seconds=1500)
+@case(**REAL, needs=(versions.compose, archives))
 def real_applications_survive_their_host_and_kith(lab):
     home = Homelab(lab, agents=False)
     nas, nuc = home.primary, home.standby
+    assert nas.engine.get("/info")["CgroupDriver"] == "systemd"
     visitor = fill(home)
     before, shape = starts(nas), shapes(nas)
     with Outage(visitor, every=1) as outage:
@@ -102,3 +105,43 @@ def real_applications_survive_their_host_and_kith(lab):
     check(home, nas, visitor, "bilberry")
     assert starts(nas) == before and shapes(nas) == shape and not inspect_all(nuc)
     nas.docker("restart", "traefik")
+
+
+@case(**REAL, needs=(versions.compose, archives, outside.programs), images=("restic",))
+def real_applications_return_from_their_snapshot_under_compose(lab):
+    home, server = Homelab(lab, agents=False), outside.RestServer(lab)
+    visitor = fill(home)
+    home.start_agents()
+    home.protect()
+    store(home.primary, visitor, "cherry")
+    shape = shapes(home.primary)
+    home.run(home.primary, f"kith snapshot setup --env-file {server.env_file()} --at @yearly; kith snapshot create")
+
+    lab.replace(*lab)
+    home = Homelab(lab)
+    nas = home.primary
+    home.run(nas, f"kith snapshot restore --all --yes --env-file {server.env_file()}")
+    visitor.address = home.floating
+    check(home, nas, visitor, "cherry")
+    before = starts(nas)
+    for project in ("proxy", "db", "queue", "wordpress"):
+        home.compose(project, "up -d")
+    assert shapes(nas) == shape and starts(nas) == before
+
+
+@case(**REAL, needs=(versions.compose,))
+def the_fence_holds_under_systemd_and_others_start_without_the_binary(lab):
+    home = Homelab(lab)
+    nas, nuc = home.primary, home.standby
+    home.up("wiki", {"app": site(8001)})
+    home.up("other", {"app": site(8002)})
+    home.protect("--skip other")
+    nas.path(nas.run("sh", "-c", "command -v kith").strip()).unlink()
+    nas.kill_agent()
+    wait_for(lambda: "wiki-app-1" in running(nuc), 90, "the standby takes over")
+    assert fenced(nas, "wiki-app-1") and not fenced(nas, "other-app-1")
+    home.cut_power(nas)
+    nas.power_on()
+    wait_for(lambda: running(nas) == {"other-app-1"}, 60, "only the unprotected container starts at the boot")
+    nas.docker("run", "--rm", "lab:1", "true")
+    assert "kith:" in home.refused(nas, "docker start wiki-app-1")

@@ -12,7 +12,7 @@ import suggestions
 import versions
 from cases import case
 from folders import mount_own_folder
-from homelab import GATE, UNIT, Homelab, inspect_all, running, service, shapes, site, starts
+from homelab import GATE, UNIT, Homelab, fenced, inspect_all, running, service, shapes, site, starts
 from polling import wait_for
 from test_alerts import Phone
 
@@ -87,11 +87,6 @@ def a_host_is_protected_fails_over_and_comes_back(lab):
 
 def count(home, host):
     return home.file(host, "log/data/count").stat().st_size
-
-
-def fenced(host, name):
-    pid = host.engine.get(f"/containers/{name}/json")["State"]["Pid"]
-    return pid == 0 or "kith-fence" in host.run("cat", f"/proc/{pid}/cgroup")
 
 
 @case(**HOME)
