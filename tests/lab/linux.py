@@ -177,8 +177,11 @@ class Cgroups:
             time.sleep(0.002)
 
     def thaw_all(self, host=""):
-        """In version 1 a frozen process does not die of SIGKILL."""
-        for folder, _, _ in () if self.v2 else os.walk(f"{self.freezer}/{self.name}/{host}"):
+        """Of a host that is ending. In version 1 a frozen process dies of SIGKILL only now, and without one it would run on."""
+        for folder, _, _ in () if self.v2 else os.walk(f"{self.freezer}/{self.name}/{host}", topdown=False):
+            with contextlib.suppress(OSError), open(f"{folder}/freezer.state") as state, open(f"{folder}/cgroup.procs") as procs:
+                for pid in procs.read().split() if state.read() == "FROZEN\n" else ():
+                    os.kill(int(pid), signal.SIGKILL)
             with contextlib.suppress(OSError), open(f"{folder}/freezer.state", "w") as file:
                 file.write("THAWED")
 

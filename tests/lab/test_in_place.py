@@ -126,7 +126,8 @@ def nothing_runs_without_the_lease(lab):
     nas.power_off()
     nas.power_on(mount=mount_own_folder)
     wait_for(lambda: count(home, nuc) > there + 100, 60, "the standby writes on")
-    assert not running(nas) and count(home, nas) == stopped_at
+    assert not running(nas)
+    assert count(home, nas) == stopped_at
 
 
 MIGRATE = 'if [ "$$(cat /data/schema || echo 0)" -gt $$VERSION ]; then touch /data/corrupt; fi; echo $$VERSION > /data/schema'
