@@ -8,6 +8,7 @@
 namespace kith {
 namespace {
 
+constexpr const char* kFirstCopy = "first_copy";
 constexpr const char* kContainerDown = "container_down";
 constexpr const char* kContainerFailing = "container_failing";
 
@@ -60,7 +61,7 @@ Objections unit_project_objections(const Project& host, const std::string& name,
       std::ranges::move(check_unit_project(name, project, {view.name_of(node), evidence->answer}),
                         std::back_inserter(out));
   if (awaits_first_copy(*host.unit, name))
-    out.push_back({"first_copy",
+    out.push_back({kFirstCopy,
                    "the first copy of new data is under way. Until it ends, a failover finds " +
                        name + " as it was before",
                    true});
@@ -93,7 +94,8 @@ ProjectStatus unit_status(const Project& host, const ProjectStatus& whole,
       if (port.protocol == "tcp" && port.address.empty()) one.ports.insert(port.number);
     if (whole.state == kDown || whole.state == kStopped) continue;
     for (const Objection& own : unit_project_objections(host, name, view)) {
-      one.objections.insert(own.passing ? one.objections.end() : one.objections.begin(), own);
+      const bool leads = !own.passing || own.code == kFirstCopy;
+      one.objections.insert(leads ? one.objections.begin() : one.objections.end(), own);
       one.state = std::max(one.state, own.code == kContainerDown ? kDown
                                       : own.passing              ? kSyncing
                                                                  : kAtRisk);
