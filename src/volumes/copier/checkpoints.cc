@@ -185,7 +185,7 @@ class Checkpointer {
   [[nodiscard]] Status check_sources() const {
     for (const Part& part : parts_) {
       const StorageItem& item = part.tree.item;
-      if (Status settled = host_.ledger.state().check_settled(item); !settled) return settled;
+      if (Status settled = host_.ledger.check_settled(item); !settled) return settled;
       if (identity_of(part.source) != part.identity) return gone(item);
       if (!job_.expectation(item).primary) continue;
       const auto copy = host_.ledger.find(item);

@@ -142,8 +142,7 @@ class PrimaryPlace {
   }
 
   Result<Content> follow() {
-    if (Status settled = host_.ledger.state().check_settled(item_); !settled)
-      return fail(settled.error());
+    if (Status settled = host_.ledger.check_settled(item_); !settled) return fail(settled.error());
     const Disk disk = judge_disk();
     if (disk == Disk::kMissing) return unmounted();
     auto users = find_users();

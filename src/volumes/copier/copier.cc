@@ -253,11 +253,12 @@ class Copier {
     if (!has_agent()) return;
     told_ = false;
     gather_.stop();
-    LedgerState state = host_->ledger.state();
-    std::vector<CopyLink> links = host_->links.all();
     const std::vector<IgnoredData> ignored = host_->rehearsal.ignored();
     if (std::exchange(reported_ignored_, ignored) != ignored) in_full = true;
-    if (!in_full && state == reported_state_ && report_routine(links)) return;
+    const auto is_reported = [&](const LedgerState& state) { return state == reported_state_; };
+    if (!in_full && host_->ledger.ask(is_reported) && report_routine(host_->links.all())) return;
+    LedgerState state = host_->ledger.state();
+    std::vector<CopyLink> links = host_->links.all();
     report_.stop();
     agent_.write(encode(CopierFacts{
         true, fault_, port_, state.copies, state.kept, links, std::exchange(done_, {}),

@@ -108,7 +108,8 @@ Result<std::string> Places::real_path(const StorageItem& item) const {
   }
   auto found = resolved(item.name);
   // The place of a known copy stays good when its owners change, as they do with each role.
-  if (found && *found != item.name && !is_known_place(ledger_.state(), item, *found))
+  if (found && *found != item.name &&
+      !ledger_.ask([&](const LedgerState& state) { return is_known_place(state, item, *found); }))
     found = trusted_path(item.name);
   if (!found) return found;
   const std::string& real = *found;

@@ -255,7 +255,7 @@ Status probe(CopyHost& host, const Items& items) {
     if (!usable && path)
       usable = access(path->c_str(), F_OK) != 0 && vanished() ? Status{}
                                                               : probe_folder(*path, item.text());
-    if (!usable && host.ledger.state().check_settled(item) &&
+    if (!usable && host.ledger.check_settled(item) &&
         host.ledger.find(item).value_or(Copy{}).restored == copy->restored)
       return usable;
   }
@@ -286,7 +286,7 @@ Status run_job(CopyHost& host, const CopyJob& job) {
   using enum CopyJob::Kind;
   const ItemLocks::Hold hold = host.locks.hold(job.items, nullptr);
   for (const StorageItem& item : job.items)
-    if (Status settled = host.ledger.state().check_settled(item); !settled) return settled;
+    if (Status settled = host.ledger.check_settled(item); !settled) return settled;
   // A copy that has no room for its journal can still be deleted.
   if (Status finished = finish_journals(host, job.items); !finished) {
     if (job.kind != kDiscard) return finished;

@@ -55,6 +55,16 @@ class Ledger {
 
   [[nodiscard]] LedgerState state() const;
   [[nodiscard]] std::optional<Copy> find(const StorageItem& item) const;
+  /// Answers a question without a copy of the whole state. It must not call the ledger.
+  template <class Question>
+  [[nodiscard]] auto ask(const Question& question) const {
+    const std::lock_guard lock(mutex_);
+    return question(state_);
+  }
+  /// As in LedgerState.
+  [[nodiscard]] Status check_settled(const StorageItem& item) const {
+    return ask([&](const LedgerState& state) { return state.check_settled(item); });
+  }
   enum class Write : uint8_t { kRequired, kIfPossible };
   /// Durable when it returns. If `edit` or a required write fails, nothing has changed.
   [[nodiscard]] Status change(const std::function<Status(LedgerState&)>& edit,

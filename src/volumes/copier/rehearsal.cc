@@ -68,7 +68,7 @@ Status Rehearsal::run(const std::vector<StorageItem>& items, Instant now) {
 }
 
 Status Rehearsal::check(const StorageItem& item, const Copy& copy, Instant now) {
-  if (Status settled = ledger_.state().check_settled(item); !settled) return settled;
+  if (Status settled = ledger_.check_settled(item); !settled) return settled;
   if (const std::string file = places_.folder() + "/ledger.json"; access(file.c_str(), W_OK) != 0)
     return errno != ENOENT ? errno_fault("write to", file)
                            : fail(file + " was deleted. Run `systemctl restart kith` there");

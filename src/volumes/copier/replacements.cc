@@ -190,7 +190,7 @@ Status sync_staged(CopyHost& host, Replacement& one) {
 }
 
 Status check_swappable(const CopyHost& host, const DataJob& job, const Swap& swap) {
-  if (Status settled = host.ledger.state().check_settled(swap.item); !settled) return settled;
+  if (Status settled = host.ledger.check_settled(swap.item); !settled) return settled;
   if (job.expectation(swap.item).primary &&
       host.ledger.find(swap.item).value_or(Copy{}).role != CopyRole::kPrimary)
     return fail(ErrorCode::kUnavailable, swap.item.text() + " is moving to another host");
