@@ -1,6 +1,7 @@
 #include "volumes/copier/engine.h"
 
 #include <algorithm>
+#include <mutex>
 
 #include "io/http_client.h"
 #include "state/copies_json.h"
@@ -62,6 +63,15 @@ bool Engine::Container::mounts(const StorageItem& item, const std::string& path,
   return std::ranges::any_of(writes, is_it) || (!writable && std::ranges::any_of(reads, is_it));
 }
 
+struct Engine::Listing {
+  std::timed_mutex mutex;  ///< held while Docker is asked
+  Instant asked = Instant::min();
+  std::vector<Container> containers;
+};
+
+Engine::Engine(std::string socket)
+    : socket_(std::move(socket)), listing_(std::make_shared<Listing>()) {}
+
 Engine Engine::with_timeout(Duration timeout) const {
   Engine other = *this;
   other.timeout_ = timeout;
@@ -109,6 +119,18 @@ Status Engine::remove(const std::string& name) const {
 }
 
 Result<std::vector<Engine::Container>> Engine::running() const {
+  const Instant called = read_now().mono;
+  const std::unique_lock lock(listing_->mutex, timeout_);
+  if (!lock) return fail("Docker does not answer");
+  if (listing_->asked > called) return listing_->containers;
+  const Instant asked = read_now().mono;
+  auto listed =
+      with_timeout(std::max<Duration>(timeout_ - (asked - called), timeout_ / 10)).list_running();
+  if (listed) listing_->asked = asked, listing_->containers = *listed;
+  return listed;
+}
+
+Result<std::vector<Engine::Container>> Engine::list_running() const {
   const auto body = ask("GET", "/containers/json");
   if (!body) return fail(body.error());
   const Json list = parsed(*body);

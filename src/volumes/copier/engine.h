@@ -1,6 +1,7 @@
 #pragma once
 
 #include <map>
+#include <memory>
 #include <optional>
 #include <span>
 #include <string>
@@ -32,7 +33,7 @@ class Engine {
                               bool writable) const;
   };
 
-  explicit Engine(std::string socket) : socket_(std::move(socket)) {}
+  explicit Engine(std::string socket);
 
   /// The same Docker, with another timeout.
   [[nodiscard]] Engine with_timeout(Duration timeout) const;
@@ -45,6 +46,7 @@ class Engine {
                                       const std::map<std::string, std::string>& labels) const;
   /// Docker refuses this while even a stopped container names it.
   [[nodiscard]] Status remove(const std::string& name) const;
+  /// As of a moment during the call. Threads that ask at once share an answer.
   [[nodiscard]] Result<std::vector<Container>> running() const;
   /// The file that freezes it. kUnavailable: it has just stopped.
   [[nodiscard]] Result<std::string> freezer(const Container& container) const;
@@ -54,7 +56,12 @@ class Engine {
                                         std::string body = {}) const;
 
  private:
+  struct Listing;
+
+  [[nodiscard]] Result<std::vector<Container>> list_running() const;
+
   std::string socket_;
+  std::shared_ptr<Listing> listing_;
   Duration timeout_ = std::chrono::seconds(30);
 };
 

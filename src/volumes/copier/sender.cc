@@ -615,7 +615,8 @@ class Sender final : public OpSink, public InstantImager::Owner {
     } else if (const Instant now = read_now().mono;
                now >= confirm_at_ || order_.verify != verified_) {
       images_.confirm(*sources);
-      confirm_at_ = now + kConfirmEvery;
+      confirm_at_ =
+          now + kConfirmEvery - now.time_since_epoch() % kConfirmEvery;  // all sets together
     }
     if (Status imaged = images_.take(*sources, *this, overdue); !imaged) return imaged;
     for (const Source& source : *sources)
