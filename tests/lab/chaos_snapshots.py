@@ -5,6 +5,7 @@ import functools
 import json
 import tempfile
 from datetime import datetime
+from pathlib import Path
 from typing import Any
 
 import images
@@ -18,6 +19,11 @@ NEXT_DUE_S = 210  # one that began during the last event may still have to fail
 # In the snapshot, and in the container that reads it.
 PLACES = {f"folders{UPLOADS}": "/uploads", f"volumes/{STACK}_db": "/var/lib/postgresql/data", f"volumes/{STACK}_notes": "/data"}
 READERS = {"app": "sqlite", "db": "postgres", "notes": "sqlite"}  # images
+
+
+def _behind_link(top: Path, source: str) -> Path:
+    """A project's folder holds the owner's link as it is. The snapshot has what that leads to under its own path."""
+    return top / f"folders{(top / source).readlink()}" if (top / source).is_symlink() else top / source
 
 
 class Snapshots:
@@ -61,7 +67,7 @@ class Snapshots:
         with tempfile.TemporaryDirectory(dir=self.cluster.lab.dir) as folder, contextlib.ExitStack() as started:
             for part in snapshot.parts.values():
                 self.server.restic("restore", "--no-lock", f"{part}:/kith/{self.history.unit(STACK)}", "--target", folder)
-            mounts = [f"--mount=type=bind,source={folder}/{source},target={target}" for source, target in PLACES.items()]
+            mounts = [f"--mount=type=bind,source={_behind_link(Path(folder), source)},target={target}" for source, target in PLACES.items()]
             containers = {}
             for name in set(READERS.values()):
                 containers[name] = self.host.docker("run", "-d", "--network=none", *mounts, images.tag(name)).strip()
