@@ -280,6 +280,23 @@ def a_deleted_volume_is_made_anew_on_either_host(lab):
 
 
 @case(**HOME, hosts=2, patient=True)
+def an_image_is_found_after_the_project_that_shared_it_has_been_updated(lab):
+    home = Homelab(lab)
+    nas, nuc = home.primary, home.standby
+    for name in ("first", "second"):
+        home.release(f"{name}:latest", 1)  # one content, and two IDs
+        home.up(name, {"app": service(image=name)})
+        home.protect()
+    home.release("first:latest", 2)
+    home.compose("first", "up -d")
+    home.wait_protected(nas)
+    home.run(nuc, "kith move --all h2")
+    assert running(nuc) == {"first-app-1", "second-app-1"}
+    suggestions.follow(nas, home.run(nas, "kith status"), "kith move --all -p host-h1 h1", limit=200)
+    assert not running(nuc) and not nas.kith.get("/kith/v1/faults")
+
+
+@case(**HOME, hosts=2, patient=True)
 def what_only_compose_run_uses_fails_over_too(lab):
     home = Homelab(lab)
     nas, nuc = home.primary, home.standby

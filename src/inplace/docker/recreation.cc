@@ -144,13 +144,22 @@ class Recreation {
       }
   }
 
+  /// An image is fetched once, under whichever of its names was needed first.
+  Status list_fetched() {
+    const auto list = docker_.engine.ask("GET", "/images/json");
+    if (!list) return fail(list.error());
+    for (const Json& one : Json::parse(*list, nullptr, false))
+      for (const Json& tag : field(one, {"RepoTags"}))
+        if (const std::string key = key_of_fetched_tag(text_of(&tag)); !key.empty())
+          fetched_[key] = text_at(one, "Id");
+    return {};
+  }
+
   /// Empty if this host lacks it.
   Result<std::string> local_id(const UnitImage& image) {
-    std::vector<std::string> references = {image.id, image.pin().fetched_tag(), image.name};
-    // It was fetched under only one of its names.
-    for (const auto& [name, project] : site_.unit.projects)
-      for (const UnitImage& other : project.images)
-        if (other.key == image.key) references.push_back(other.pin().fetched_tag());
+    std::vector<std::string> references = {image.id, image.name};
+    if (fetched_.contains(image.key))
+      references.insert(references.begin() + 1, fetched_.at(image.key));
     for (const std::string& reference : references) {
       const auto found = docker_.image(reference, image.name);
       if (!found) return fail(found.error());
@@ -169,6 +178,7 @@ class Recreation {
 
   /// The owner's next `compose up` must not go back to an older image that a tag means here.
   Status find_images() {
+    if (Status listed = list_fetched(); !listed) return listed;
     for (Job& job : jobs_) {
       const auto id = local_id(job.recorded->image);
       if (!id) return fail(id.error());
@@ -277,7 +287,8 @@ class Recreation {
   Definitions& definitions_;
   std::vector<Job> jobs_;
   std::set<std::string> occupied_;  ///< projects of which this host has containers of its own
-  std::map<std::string, std::string> tags_;  ///< the ID that each is to mean
+  std::map<std::string, std::string> tags_;     ///< the ID that each is to mean
+  std::map<std::string, std::string> fetched_;  ///< IDs, by key
   std::shared_mutex tagging_;
 };
 
