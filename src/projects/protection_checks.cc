@@ -152,8 +152,6 @@ class ProjectChecker {
   [[nodiscard]] std::string away(const Unit& unit, const Protection& setting) const {
     const CopySet& set = *unit.set;
     if (set.items.empty() || set.phase != CopySet::Phase::kServing) return {};
-    // It goes home by itself, or is elsewhere on purpose.
-    if (set.policy.unit) return {};
     std::vector<std::string> standbys;
     for (const NodeEntry* node : unit.standbys) standbys.push_back(node->view.name);
     const std::string& primary = unit.primary->view.name;
@@ -164,6 +162,10 @@ class ProjectChecker {
     };
     if (std::ranges::none_of(nodes_, receives)) return {};
     if (!view_.operations.check(Activity::kMove, unit.project)) return {};
+    if (set.policy.unit)
+      return "The projects of " + home + " run on " + primary + ", so scripts on " + home +
+             " do not find their data. To bring them back now, run `kith move --all -p " +
+             unit.project + " " + home + "`";
     return away_warning(unit.project, primary, home);
   }
 
@@ -197,6 +199,7 @@ std::vector<Symptom> project_symptoms(const ClusterView& view) {
       return node.view.name == host && !has_failed(node.view);
     });
   };
+  const std::map<std::string, Project> projects = all_projects(view);
   std::vector<Symptom> out;
   for (const auto& [name, checks] : check_projects(view)) {
     for (const Objections* list : {&checks.of_services, &checks.of_hosts})
@@ -207,11 +210,12 @@ std::vector<Symptom> project_symptoms(const ClusterView& view) {
                          .text = name + " is at risk. " + one.text,
                          .host = one.host,
                          .project = name});
-    if (!checks.away.empty())
+    // A protected host goes home by itself, or is elsewhere on purpose.
+    if (!checks.away.empty() && projects.at(name).unit == nullptr)
       out.push_back(
           {.code = "project_away", .subject = name, .text = checks.away, .project = name});
   }
-  for (const auto& [name, project] : all_projects(view))
+  for (const auto& [name, project] : projects)
     if (project.unit != nullptr)
       std::ranges::move(unit_symptoms(project, view), std::back_inserter(out));
   return out;
