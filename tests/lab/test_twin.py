@@ -94,7 +94,11 @@ def a_protected_host_behaves_as_a_plain_one(lab):
                 assert found.get(name) in stages, (name, found.get(name), possible[-1].get(name), typed[-6:])
         return True
 
-    wait_for(lambda: nuc.kith.get("/kith/v1/hosts")[0]["primary"] == nuc.name, 90, "the standby takes over")
+    def taken_over():
+        unit, = nuc.kith.get("/kith/v1/hosts")
+        return unit["primary"] == nuc.name and not [one for one in unit["objections"] if one["code"].startswith("service_")]
+
+    wait_for(taken_over, 90, "the standby has taken over")
     wait_for(lambda: all(map(matches, PROJECTS)), 60, "the standby is as the plain host was", every=1)
     for project in PROJECTS:
         home.compose(project, "up -d", nuc)
