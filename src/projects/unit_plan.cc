@@ -166,7 +166,7 @@ UnitCandidates wanted_by(const HostUnit& unit, const UnitCandidates& all,
   for (size_t before = SIZE_MAX; std::exchange(before, out.size()) != out.size();)
     for (const auto& [name, one] : all) {
       if (out.contains(name) || unit.skipped.contains(name)) continue;
-      const bool asked = !guest_since && (unit.all || unit.chosen.contains(name));
+      const bool asked = unit.all || (!guest_since && unit.chosen.contains(name));
       const auto is_linked = [&, &own = one](const auto& other) {
         return are_linked(own, other.second);
       };

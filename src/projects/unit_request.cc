@@ -246,7 +246,13 @@ UnitChanges changes_of(const HostUnit& unit, const UnitCandidates& found, const 
                        const ClusterView& view, WallTime since) {
   const bool at_home =
       host.setting ? host.setting->home == view.name_of(view.self) : unit.origin == view.self;
-  UnitChanges out{unit, wanted_by(unit, unclaimed(found, unit, view),
+  // A host that is protected itself takes its new projects, unless they are linked to its guests.
+  HostUnit asking = unit;
+  for (const auto& [name, other] : at_home ? std::map<std::string, Project>{} : all_projects(view))
+    if (other.unit && other.unit->all && other.setting &&
+        other.setting->home == view.name_of(view.self))
+      asking.all = false;
+  UnitChanges out{unit, wanted_by(asking, unclaimed(found, unit, view),
                                   at_home ? std::nullopt : std::optional(since))};
   const auto gone = [&](const auto& one) { return !out.added.contains(one.first); };
   // The last definition stays, since its copies tell which host is the primary.

@@ -77,9 +77,10 @@ TEST_CASE("unit: a standby's own projects do not join the unit that it serves") 
     for (const auto& [name, one] : wanted_by(unit, all, guest_since)) out += name + " ";
     return out;
   };
-  CHECK(names(WallTime{10}) == "added vault ");
+  CHECK(names(WallTime{10}) == "added unrelated vault ");
   CHECK(names(std::nullopt) == "added own unrelated vault ");
   unit.all = false;
+  CHECK(names(WallTime{10}) == "added vault ");
   CHECK(names(std::nullopt) == "added own vault ");
 }
 

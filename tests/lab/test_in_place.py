@@ -297,6 +297,22 @@ def an_image_is_found_after_the_project_that_shared_it_has_been_updated(lab):
 
 
 @case(**HOME, hosts=2, patient=True)
+def a_project_that_is_created_on_the_standby_goes_home_with_the_others(lab):
+    home = Homelab(lab)
+    nas, nuc = home.primary, home.standby
+    home.up("wiki", {"app": site(8001)})
+    home.up("own", {"app": site(8002)}, nuc)
+    home.protect()
+    home.run(nas, "kith move --all h2")
+    home.compose("own", "up -d --force-recreate", nuc)
+    home.up("notes", {"app": site(8003)}, nuc)
+    home.wait_protected(nuc, "notes")
+    home.run(nas, "kith move --all h1")
+    home.wait_page(8003, "notes ok")
+    assert running(nas) == {"wiki-app-1", "notes-app-1"} and running(nuc) == {"own-app-1"}
+
+
+@case(**HOME, hosts=2, patient=True)
 def what_only_compose_run_uses_fails_over_too(lab):
     home = Homelab(lab)
     nas, nuc = home.primary, home.standby

@@ -24,6 +24,11 @@ std::string definition_file(const HostUnit& unit, const std::string& project) {
   return unit.definition(project).name + "/" + kDefinitionFile;
 }
 
+/// It has a file for each other project that this host had when its task began.
+std::string earlier_projects(const UnitFiles& files) {
+  return files.top + "/earlier";
+}
+
 }  // namespace
 
 void UnitKeeper::begin_pass() {
@@ -176,6 +181,8 @@ Result<UnitCandidates> UnitKeeper::record(const UnitOrder& order, Stops stops) {
     next.containers = follow(next.containers, containers, owner_decides);
     auto candidate = read_project(site_.docker, unit, order.placed, project, next);
     if (!candidate) return fail(candidate.error());
+    // An update gives it new containers, and does not make it a new project.
+    if (is_there(earlier_projects(files_) + "/" + project)) candidate->created = {};
     UnitProject& summary = candidate->summary;
     for (const Container& one : next.containers) {
       starter_.describe(one.id, summary);
@@ -236,6 +243,9 @@ Status UnitKeeper::create(const UnitOrder& order, const std::set<std::string>* o
 Status UnitKeeper::prepare(const UnitOrder& order) {
   if (order.first) return {};
   for (const std::string& id : marks_in(files_.owed)) unmark(files_.owed, id);
+  if (Status removed = volumes::remove_tree(earlier_projects(files_)); !removed) return removed;
+  for (const auto& [project, containers] : site_.docker.projects())
+    if (!order.unit->projects.contains(project)) mark(earlier_projects(files_), project);
   const bool returns = std::ranges::any_of(
       definitions_, [&](const auto& one) { return one.second.author != author_; });
   // Their project has left the unit on another host, so the gate is about to forget them.
