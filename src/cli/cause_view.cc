@@ -34,9 +34,11 @@ std::string state_in_place(const Json& project) {
   if (protection == "down" || protection == "stopped") return protection;
   for (const Json& objection : field(project, {"objections"}))
     if (text_at(objection, "code") == "service_starting") return "starting";
-  for (const Json& why : field(project, {"not_up"}))
+  if (protection == "off") return "";
+  const Json& not_up = field(project, {"not_up"});
+  for (const Json& why : not_up)
     if (why != "stopped") return "degraded";
-  return protection == "off" ? "" : "up";
+  return not_up.size() == field(project, {"containers"}).size() ? "stopped" : "up";
 }
 
 void add_sentence(std::string& to, const std::string& sentence) {

@@ -367,6 +367,8 @@ def a_crash_loop_and_a_failover_are_reported_and_a_stop_is_no_fault(lab):
     home.cut_power(nas)
     phone.expect("h1")
     home.wait_page(8001, "wiki ok")
+    home.compose("wiki", "down", nuc)
+    wait_for(lambda: re.search(r"wiki +stopped +at risk", nuc.cli("status", check=False).stdout), 30, "status shows that nothing runs")
 
 
 @case(**HOME, hosts=2, patient=True)
