@@ -379,6 +379,7 @@ def a_project_belongs_to_one_host_even_if_its_folder_is_renamed(lab):
     home.up("blog", {"app": site(8002)}, nuc)
     home.protect()
     home.run(nuc, "kith protect --all --yes; kith move --all -p blog h1")
+    assert "-p host-h2" in home.refused(nuc, "kith drill")
     home.run(nas, "mv blog pages")
     home.up("shop", {"app": service(volumes=["./data:/data"])})
     home.up("both", {"app": service(volumes=["../wiki/data:/wiki", "../blog/data:/blog"])})

@@ -79,6 +79,9 @@ int drill_project(const AgentClient& agent, const StackChoice& choice) {
   (void)std::setvbuf(stdout, nullptr, _IOLBF, 0);
   const std::string unit = unit_meant(agent, choice);
   const auto name = unit.empty() ? project_name(agent, choice) : unit;
+  if (const auto host = name ? Result<Json>() : chosen_host(agent, choice);
+      !host && host.error().code == ErrorCode::kConflict)
+    return fail_with(host.error());
   if (!name) return fail_with(name.error(), name.error().code == ErrorCode::kInvalid);
   const Json earlier = ask_json(agent, drill_route(*name)).value_or(Json());
   auto drill = run_drill(agent, *name);

@@ -196,7 +196,8 @@ Result<Json> chosen_host(const AgentClient& agent, const StackChoice& choice) {
   std::vector<std::string> options;
   options.reserve(fitting.size());
   for (const Json& host : fitting) options.push_back("-p " + text_at(host, "name"));
-  return fail("several hosts are protected in place. Add one of " + listed(options));
+  return fail(ErrorCode::kConflict,
+              "several hosts are protected in place. Add one of " + listed(options));
 }
 
 std::string unit_meant(const AgentClient& agent, const StackChoice& choice) {

@@ -58,14 +58,14 @@ std::map<std::string, std::set<std::string>> HostKeeper::served() const {
 GateRule HostKeeper::rule_of(const std::string& unit, const UnitOrder& order) {
   GateRule rule = memory_[unit].served;
   rule.unit = unit;
-  rule.refusal = order.runs_on.empty()
-                     ? "this host has yet to learn that it has the newest data of this container, "
-                       "and kith then starts it. If the other hosts are off, run `kith start "
-                       "--alone -p " +
-                           unit + "`"
-                     : "this container's project runs on " + order.runs_on +
-                           ". To run it here, use `kith move --all -p " + unit + " " +
-                           orders_.host + "`";
+  rule.refusal =
+      order.runs_on.empty()
+          ? "this container is moving, or this host has yet to learn that it has the newest "
+            "data. kith then starts it. If `kith status` shows the other hosts as down "
+            "and they are off, run `kith start --alone -p " +
+                unit + "`"
+          : "this container's project runs on " + order.runs_on +
+                ". To run it here, use `kith move --all -p " + unit + " " + orders_.host + "`";
   if (order.goal == UnitOrder::Goal::kApart || order.goal == UnitOrder::Goal::kServe ||
       !order.unit || order.first)
     return rule;

@@ -120,8 +120,11 @@ class PrimaryPlace {
           std::ranges::all_of(container.writes, [&](const StorageItem& mount) {
             return mount != item_ && mount.name != copy_.path;
           }))
-        return fail(item_.text() + " was replaced while " + container.shown() +
-                    " writes to a folder in it. Restart that service");
+        return fail(item_.text() + " was replaced or renamed while " + container.shown() +
+                    " writes to a folder in it. " +
+                    (container.service.empty()
+                         ? "Put the folder back, or run `docker compose up -d` in the new one"
+                         : "Restart that service"));
       const auto group = engine.freezer(container);
       if (!group && group.error().code != ErrorCode::kUnavailable)
         return fail(group.error().message);
