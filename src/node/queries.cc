@@ -16,6 +16,7 @@
 #include "node/store/keys.h"
 #include "node/store/replica.h"
 #include "placement/explain.h"
+#include "state/in_place.h"
 #include "state/job.h"
 
 namespace kith {
@@ -174,6 +175,22 @@ bool removed_since(const Context& ctx, const Conflict& conflict) {
          ctx.catalog.services().at(subject->name)->created > conflict.won.stamp.wall();
 }
 
+/// Two hosts have served a unit. The one that goes on writes again what it finds in Docker.
+bool loses_no_choice(const Context& ctx, const Conflict& conflict) {
+  const auto subject = ctx.catalog.subject_of(conflict.lost.key);
+  if (!subject || subject->type != "service" || !ctx.catalog.services().contains(subject->name))
+    return false;
+  const ServiceSpec& spec = ctx.catalog.services().at(subject->name)->spec;
+  const auto now = host_unit_in(spec.labels);
+  const auto lost = service_from_json(conflict.lost.body);
+  const auto then = now && lost ? host_unit_in(lost->spec.labels) : std::nullopt;
+  const auto choices = [](const HostUnit& unit, const ServiceSpec& its) {
+    return std::tie(unit.all, unit.stay, unit.chosen, unit.skipped, unit.excluded, its.floating,
+                    its.failover);
+  };
+  return now && then && choices(*now, spec) == choices(*then, lost->spec);
+}
+
 }  // namespace
 
 namespace query {
@@ -243,8 +260,9 @@ StatusReport status(const Context& ctx, const Peers& peers, Now now) {
                            std::to_string(member.address.port) + " for UDP too",
                        member.name);
   }
-  const auto lost = std::ranges::count_if(
-      ctx.store.docs().conflicts(), [&](const Conflict* one) { return !removed_since(ctx, *one); });
+  const auto lost = std::ranges::count_if(ctx.store.docs().conflicts(), [&](const Conflict* one) {
+    return !removed_since(ctx, *one) && !loses_no_choice(ctx, *one);
+  });
   if (lost > 0)
     report.warn_here(
         "changes_overwritten", {},
@@ -462,6 +480,7 @@ Result<Explanation> explain(const Context& ctx, const SlotKey& slot) {
 std::vector<ConflictEntry> conflicts(const Context& ctx) {
   std::vector<ConflictEntry> out;
   for (const Conflict* conflict : ctx.store.docs().conflicts()) {
+    if (loses_no_choice(ctx, *conflict)) continue;
     out.push_back(
         {conflict->lost.key, conflict->lost.version.stamp.wall(),
          ctx.catalog.name_of(conflict->lost.version.author), conflict->won.stamp.wall(),

@@ -400,6 +400,20 @@ def after_a_blackout_a_lone_host_starts_on_request(lab):
     suggestions.follow(nas, said, "kith start", limit=200, answer="y\n")
     assert home.get(8001, address=nas.address) == "wiki ok"
 
+    # The others run it too, so both sides record their containers. Only the owner's data is a conflict.
+    home.write("wiki/data/index.html", "alone")
+    home.compose("wiki", "up -d --force-recreate")
+    wait_for(lambda: starts(nas)["wiki-app-1"][0] in Path(nas.data_dir, f"definitions/{UNIT}.wiki/containers.json").read_text(), 30)
+    home.cut_power(nas)
+    lab.each(home.boot, lab.others(nas.name))
+    wait_for(lambda: running(home.standby), 240, "the others take over")
+    home.write("wiki/data/index.html", "with a majority", home.standby)
+    home.boot(nas)
+    wait_for(lambda: "/stacks/wiki@" in nas.cli("volume", "ls"), 120, "one history is set aside")
+    wait_for(lambda: nas.cli("volume", "ls").count(f"{UNIT}.wiki@") == 1, 60, "a definition is set aside")
+    listed = [one["key"] for one in nas.kith.get("/kith/v1/conflicts")]
+    assert len(listed) == 1 and "/stacks/wiki@" in listed[0], listed
+
 
 @case(**HOME, patient=True)
 def rounds_do_not_disturb_exec_and_others_start_without_kith(lab):

@@ -12,6 +12,7 @@
 #include "node/store/work.h"
 #include "state/damaged_copy.h"
 #include "state/data_jobs.h"
+#include "state/in_place.h"
 #include "state/protection.h"
 
 namespace kith {
@@ -198,6 +199,7 @@ void report_copies(const Context& ctx, const CopierFacts& facts, StatusReport& r
   for (const auto& [node, doc] : ctx.catalog.copies())
     for (const KeptCopy& one : doc->kept) {
       if (!ctx.catalog.roster().contains(node)) break;
+      if (is_definition(one.item)) continue;
       if (one.form != KeptCopy::Form::kGoodFiles &&
           std::ranges::count(doc->lost_branches, one.branch) != 0) {
         report.warn("two_histories", one.name(),
@@ -236,6 +238,7 @@ std::vector<ConflictEntry> kept_copies(const Context& ctx) {
   for (const auto& [node, doc] : ctx.catalog.copies()) {
     if (!ctx.catalog.roster().contains(node)) continue;
     for (const KeptCopy& kept : doc->kept) {
+      if (is_definition(kept.item)) continue;  // kith's own record, which expires
       std::string winner;
       for (const CopySet& set : ctx.work.storage().copy_sets)
         if (!set.primary.none() && std::ranges::binary_search(set.items, kept.item))

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "io/loop.h"
+#include "state/in_place.h"
 #include "volumes/copier/content.h"
 #include "volumes/copier/kept.h"
 #include "volumes/copier/preparation.h"
@@ -79,9 +80,10 @@ Status keep_earlier(CopyHost& host, const StorageItem& item, Manifest& manifest)
 
 void expire_earlier(CopyHost& host, WallTime now) {
   for (const KeptCopy& kept : host.ledger.state().kept) {
-    const auto disk = kept.earlier() && !completes_diverged_copy(host, kept)
-                          ? open_root(parent_of(kept.path))
-                          : fail("it stays");
+    const auto disk =
+        is_definition(kept.item) || (kept.earlier() && !completes_diverged_copy(host, kept))
+            ? open_root(parent_of(kept.path))
+            : fail("it stays");
     if (disk && (now.ms - kept.since.ms > kEarlierStays / std::chrono::milliseconds(1) ||
                  (kept.bytes > disk_bytes(disk->get()) / 100 &&
                   usable_bytes(disk->get()) < disk_bytes(disk->get()) / 10)))
