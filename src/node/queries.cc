@@ -175,6 +175,19 @@ bool removed_since(const Context& ctx, const Conflict& conflict) {
          ctx.catalog.services().at(subject->name)->created > conflict.won.stamp.wall();
 }
 
+/// False while a record from before its agent's start says that a task runs. One that the node does
+/// not publish again outlasts its new NodeInfo for a moment.
+bool has_current_tasks(const Context& ctx, const NodeInfo& info, Epoch epoch) {
+  if (info.inventory_epoch < epoch) return false;
+  const auto own = ctx.catalog.tasks().find(info.node);
+  if (info.inventory_size == 0 || own == ctx.catalog.tasks().end()) return true;
+  return std::ranges::none_of(own->second, [&](const auto& task) {
+    const Observed* record = ctx.store.observed().find(info.node, task_key(info.node, task.first));
+    return task.second.record->state == TaskState::kRunning && record != nullptr &&
+           record->epoch < info.inventory_epoch;
+  });
+}
+
 /// Two hosts have served a unit. The one that goes on writes again what it finds in Docker.
 bool loses_no_choice(const Context& ctx, const Conflict& conflict) {
   const auto subject = ctx.catalog.subject_of(conflict.lost.key);
@@ -304,8 +317,8 @@ std::vector<NodeEntry> nodes(const Context& ctx, Now now) {
     }
     if (const Member* member = ctx.members.find(view.id)) {
       entry.address = member->address;
-      if (entry.info && entry.info->inventory_epoch < member->epoch)
-        entry.info->inventory_epoch = 0;  // that record is from before its agent's start
+      if (entry.info && !has_current_tasks(ctx, *entry.info, member->epoch))
+        entry.info->inventory_epoch = 0;
       if (const MeshRecord* mesh = ctx.catalog.mesh(view.id); !mesh || !mesh->behind_nat)
         entry.outside = member->address;
       else if (!mesh->advertise.empty() && mesh->advertise != kNoInbound)

@@ -4,6 +4,8 @@
 #include <set>
 
 #include "people.h"
+#include "projects/project.h"
+#include "projects/readiness.h"
 #include "scenario.h"
 
 namespace kith::sim::lifecycle_test {
@@ -136,6 +138,30 @@ TEST_CASE("sim: all hosts but one are drained at once, and one of these dies") {
   for (size_t i = 0; i < 4; ++i)
     REQUIRE(set_availability(*world, 4, i, Availability::kActive).result);
   rest(*world);
+}
+
+TEST_CASE("sim: no host calls a service up by the records of another from before its boot") {
+  auto world = settled(411, 3);
+  REQUIRE(create_spec(*world, 0, spec_with("agent", R"({"Global":{}})", "a:1")).result);
+  within(*world, 5s, "one each", [&] { return one_on_each_of(*world, "agent", {0, 1, 2}); });
+  world->run_for(10s);
+  const std::string task = world->host(2).engine().running().at(0)->task_id;
+  world->host(2).engine().vanish(task);  // as the task of a protected host, which has no container
+  world->host(2).crash();
+  world->run_for(10s);
+  world->host(2).engine().pace().start_least = 5s;
+  world->host(2).boot();
+  world->start(2);
+  bool claimed = false;
+  within(*world, 30s, "it runs again", [&] {
+    const ClusterView view = world->host(0).node().view(world->host(0).now());
+    const auto health =
+        service_health(view.services, view.tasks, view.nodes, nullptr, view.now.wall).at(0);
+    const bool runs = on(*world, 2, "agent") != 0;
+    claimed = claimed || (!runs && health.state == ServiceState::kUp && health.hosts.size() == 3);
+    return runs;
+  });
+  CHECK_FALSE(claimed);
 }
 
 TEST_CASE("sim: a global service has one copy on each host that is there and not drained") {
