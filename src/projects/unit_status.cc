@@ -24,10 +24,11 @@ std::vector<std::string> failing_containers(const UnitProject& project) {
   return out;
 }
 
-/// The unit's document is from the task that runs now.
+/// The unit's document is from the task that runs now. On a hung disk, an earlier one cannot end.
 bool is_reported(const Project& host, const ClusterView& view) {
   return std::ranges::any_of(view.tasks, [&](const TaskRecord& task) {
-    return task.id == host.unit->task && task.state == TaskState::kRunning;
+    return task.id == host.unit->task && task.state == TaskState::kRunning &&
+           (host.set == nullptr || host.set->host.none() || task.node == host.set->host);
   });
 }
 
