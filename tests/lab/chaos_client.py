@@ -125,8 +125,9 @@ class Users:
     def _read_status(self, host: SystemdHost) -> Status | None:
         agent, status = Engine(host.kith_socket, TIMEOUT_S), Status(self.history.now(), host.name)
         try:
-            metrics = agent.raw("GET", "/metrics")[1].decode()
+            # The lags last: one from before a standby has caught up would contradict the verdict from after it.
             services, own, nodes, projects = (agent.get(f"/kith/v1/{name}") for name in ("health", "status", "nodes", "projects"))
+            metrics = agent.raw("GET", "/metrics")[1].decode()
         except NO_ANSWER:
             self._latest.pop(host.name, None)
             return None
