@@ -10,7 +10,7 @@ import release
 import versions
 from cases import case, containers
 from lab import image_tar, wait_for
-from test_pull import AT, Registry
+from test_pull import AT, Registry, big_image
 from test_upgrade import switch
 
 APP = f"{AT}/app:latest"
@@ -192,3 +192,15 @@ def services_are_pinned_once_every_host_is_upgraded_and_nothing_restarts(lab):
     build(new, "two")
     deploy(new, path)
     wait_version(lab, "own_app", "two", 2)
+
+
+@case(hosts=2, disk_mb=2500, patient=True)
+def an_image_that_was_just_fetched_survives_a_power_cut(lab):
+    first, second = lab
+    first.import_image(big_image(100_000), "own:1")
+    first.kith_docker("service", "create", "-d", "--name=web", "--constraint=node.hostname==h1", "own:1", "/lab/term")
+    wait_for(lambda: "image own:1 is ready" in second.log(), 60, "the other host has fetched the image")
+    second.power_off()
+    second.power_on()
+    tag = second.docker("images", "--format={{.Repository}}:{{.Tag}}", "own").strip()
+    assert second.docker("run", "--rm", tag, "wc", "-c", "/data/noise").split()[0] == "100000"

@@ -1,5 +1,8 @@
 #include "engine/docker/docker_images.h"
 
+#include <fcntl.h>
+#include <unistd.h>
+
 #include <algorithm>
 #include <nlohmann/json.hpp>
 #include <set>
@@ -13,6 +16,16 @@ namespace {
 
 using namespace json_fields;
 using Outcome = ImageFetched::Outcome;
+
+/// Docker does not flush the layers that it unpacks. After a power cut it would still list the
+/// image, with empty files.
+bool flush_images(const ImageStore& store) {
+  const int folder =
+      open(measure_image_disk(store).dir.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+  const bool done = folder >= 0 && syncfs(folder) == 0;
+  if (folder >= 0) close(folder);
+  return done;
+}
 
 /// Not an array unless the engine answered with one.
 Json body_of(const Result<HttpResponse>& answer) {
@@ -151,8 +164,13 @@ void DockerImages::fetch(const ImageRequest& request) {
       request, [](const std::string&, bool) {},
       [this](const Result<std::string>& reference) {
         background_.reset();
-        on_event_(reference ? ImageFetched{Outcome::kFetched}
-                            : ImageFetched{Outcome::kFailed, 0, reference.error().message});
+        if (!reference)
+          return on_event_(ImageFetched{Outcome::kFailed, 0, reference.error().message});
+        const auto flushed = [this, number = fetch_number_](bool /*done*/) {
+          if (number == fetch_number_) on_event_(ImageFetched{Outcome::kFetched});
+        };
+        if (!disk_->submit([store = store_] { return flush_images(store); }, flushed))
+          flushed(false);
       });
 }
 
