@@ -289,6 +289,19 @@ TEST_CASE("sim: a stopped agent hands over only what would fail over") {
   }
 }
 
+TEST_CASE("sim: a standby that could not take the handover of a stopped agent does not take over") {
+  Copied at(937, 3, "quorum");
+  at.world.host(at.second).engine().stop_engine();
+  at.world.run_for(2s);
+  at.world.host(at.first).leave(Leave::kAgentStop);
+  within(at.world, 30s, "its agent has ended", [&] { return !at.world.host(at.first).agent_up(); });
+  at.world.host(at.second).engine().start_engine();
+  at.world.run_for(90s);
+  CHECK(at.where().empty());
+  at.world.start(at.first);
+  at.comes_to(at.first, 40s);
+}
+
 TEST_CASE("sim: a service runs on when both its agents are stopped at once") {
   for (Duration lead{}; lead < 2s; lead += 200ms) {
     CAPTURE(in_seconds(lead));

@@ -43,6 +43,20 @@ bool would_be_taken_over(const Context& ctx, const CopySet& set) {
          });
 }
 
+/// A stopping agent still waits for a standby to catch up.
+bool is_patient(const Context& ctx) {
+  return ctx.now.mono < ctx.life.handover->until - kMaxHandover + kToCatchUp;
+}
+
+/// The agent and its copier stop without a handover, and the containers write on until their lease
+/// ends. A standby that recovered later would take over without those writes.
+bool outruns_standbys(const Context& ctx, const CopySet& set,
+                      const std::optional<PrimaryRole>& role) {
+  return ctx.life.ends_by(Leave::kAgentStop) && set.leased() && set.host == ctx.self() &&
+         !set.record.standbys.empty() && role && !role->hands_over(set) &&
+         !(is_patient(ctx) && would_be_taken_over(ctx, set));
+}
+
 /// Of the copy that the node has published; 0 if there is none.
 uint64_t branch_on(const Context& ctx, const NodeId& node, const StorageItem& item) {
   const auto doc = ctx.catalog.copies().find(node);
@@ -331,7 +345,8 @@ void CopyController::watch_others(const CopySet& set, Part& part) {
     part.owner_lost = ctx_.now;
 
   if (set.heir != ctx_.self()) part.leased_since = kNever;
-  const bool sent_all = ctx_.life.handover && part.role && part.role->sent_all();
+  const bool sent_all = (ctx_.life.handover && part.role && part.role->sent_all()) ||
+                        outruns_standbys(ctx_, set, part.role);
   part.sent_all_since = sent_all ? std::min(part.sent_all_since, now) : kNever;
   part.rival_since = set.rival.none() ? kNever : std::min(part.rival_since, now);
   if (set.rival.none()) part.writes = OwnWrites::kUnchecked;
@@ -425,6 +440,9 @@ void CopyController::add_to_record(const CopySet& set, Part& part, CopiesDoc& do
     PublishedCopy& record = at->second;
     if (record.copy.role == CopyRole::kPrimary) {
       if (part.role) part.role->describe(record, part.fitness.owes_last_round());
+      if (outruns_standbys(ctx_, set, part.role) && tasks_of(set).writes)
+        for (auto& [node, state] : record.standbys)
+          if (state != StandbyState::kCopying) state = StandbyState::kStale;
       record.absent = part.absent.value_or(record.absent);
       record.writes = part.writes;
     }
@@ -696,11 +714,10 @@ bool CopyController::hands_over() const {
   const bool new_agent =
       !ctx_.life.booted || ctx_.now.mono < ctx_.life.started + Lifecycle::kLonely;
   if (new_agent && record_.written() != nullptr) return true;
-  const bool patient = ctx_.now.mono < ctx_.life.handover->until - kMaxHandover + kToCatchUp;
   return std::ranges::any_of(ctx_.work.storage().copy_sets, [&](const CopySet& set) {
     const auto part = parts_.find(set.name());
     const bool starting = part == parts_.end() || !part->second.role;
-    if (patient && (starting || ctx_.life.ends_by(Leave::kAgentStop)) &&
+    if (is_patient(ctx_) && (starting || ctx_.life.ends_by(Leave::kAgentStop)) &&
         would_be_taken_over(ctx_, set))
       return true;
     return part != parts_.end() && !set.host.none() && !ctx_.work.hidden(set.host) &&
@@ -714,10 +731,12 @@ bool CopyController::holds_leave(const CopySet& set, const Part& part) const {
   const bool agent_only = ctx_.life.ends_by(Leave::kAgentStop);
   if (set.host == self) {
     if (part.role && part.role->hands_over(set)) return true;
+    const Duration spread = record_.settled() ? kToSpread : 3 * kToSpread;
+    if (outruns_standbys(ctx_, set, part.role) && part.sent_all_since > ctx_.now.mono - spread)
+      return true;
     // The other agent may have stopped too, in the middle of a handover.
     if (agent_only)
       return set.fails_over() && !tasks_of(set).running && ctx_.now.mono < began + kToRestart;
-    const Duration spread = record_.settled() ? kToSpread : 3 * kToSpread;
     return part.role && !set.items.empty() && part.sent_all_since > ctx_.now.mono - spread;
   }
   if (set.primary == self) return true;
