@@ -3,9 +3,11 @@
 #include <algorithm>
 
 #include "base/json.h"
+#include "projects/drill_plan.h"
 #include "projects/lifecycle.h"
 #include "projects/protection.h"
 #include "projects/steps.h"
+#include "projects/unit_status.h"
 #include "snapshots/definitions.h"
 
 namespace kith::op {
@@ -71,6 +73,16 @@ bool has_other_risk(const ProjectStatus& status, const Project& project) {
   const auto current = [](const auto& standby) { return standby.second == StandbyState::kCurrent; };
   return project.set != nullptr && std::ranges::any_of(project.set->record.standbys, current) &&
          std::ranges::none_of(status.objections, of_service);
+}
+
+/// The task of a protected host runs before its containers do.
+bool containers_start(const Turn& turn) {
+  const Project& host = turn.project;
+  return host.unit != nullptr && any_member_runs(host) &&
+         std::ranges::any_of(host.unit->projects, [&](const auto& one) {
+           const Objections own = unit_project_objections(host, one.first, turn.view);
+           return !own.empty() && own.front().code == "service_starting";
+         });
 }
 
 }  // namespace
@@ -165,6 +177,7 @@ Next advance(const AwaitReady& step, Turn& turn) {
     return Fail{state + " at the timeout. " + (health.reason.empty() ? "" : health.reason + " ") +
                 "`kith service ps " + health.name + "` shows more"};
   }
+  if (containers_start(turn) && !turn.overdue(operation.patience)) return Wait{};
   const Duration steady = memory.failing_since == kNever ? kStaysUp : kStaysUpAfterFailure;
   if (turn.lasted(memory.steady_since) < steady && !operation.services.empty()) return Wait{};
   return Done{};
