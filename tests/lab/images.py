@@ -20,10 +20,11 @@ from downloads import cached, conda_program, output_of, unpack_debian
 APPS = Path(__file__).parent / "apps"
 SUITE = "bookworm"
 PACKAGES = ("busybox-static", "nginx", "postgresql-15", "libpq-dev", "redis-server", "dnsmasq-base", "sqlite3", "mariadb-server-core",
-            "mariadb-client-core")
+            "mariadb-client-core", "liblmdb-dev")
 UNUSED_DEPENDENCIES = ("libllvm", "libz3", "perl", "libperl", "locales", "libc-l10n", "libssl-dev")  # large, and slow to unpack
 POSTGRES = "usr/lib/postgresql/15"
 USERS = {"root": 0, "www-data": 33, "postgres": 999, "nobody": 65534}
+IDLE = ["sh", "-c", "trap exit TERM; sleep 1d & wait"]
 
 
 @dataclasses.dataclass(frozen=True)
@@ -44,7 +45,7 @@ RECIPES = {
         folders=("var/lib/nginx",)),
     "postgres": Recipe(
         programs=(*(f"{POSTGRES}/bin/{name}" for name in ("postgres", "initdb", "psql", "pg_isready", "pg_dump", "pgbench")),
-                  f"{POSTGRES}/lib/plpgsql.so", f"{POSTGRES}/lib/dict_snowball.so", f"{POSTGRES}/lib/amcheck.so"),
+                  *(f"{POSTGRES}/lib/{name}.so" for name in ("plpgsql", "dict_snowball", "amcheck", "libpqwalreceiver"))),
         config={"Entrypoint": ["docker-entrypoint.sh"], "Cmd": ["postgres"], "ExposedPorts": {"5432/tcp": {}}, "StopSignal": "SIGINT",
                 "Env": [f"PATH=/{POSTGRES}/bin:/usr/local/bin:/bin", "PGDATA=/var/lib/postgresql/data"],
                 "Volumes": {"/var/lib/postgresql/data": {}}},
@@ -62,7 +63,8 @@ RECIPES = {
         config={"Cmd": ["redis-server", "--protected-mode", "no"], "ExposedPorts": {"6379/tcp": {}}, "WorkingDir": "/data",
                 "Volumes": {"/data": {}}},
         folders=("data",)),
-    "sqlite": Recipe(programs=("usr/bin/sqlite3",), config={"Cmd": ["sh", "-c", "trap exit TERM; sleep 1d & wait"]}),
+    "sqlite": Recipe(programs=("usr/bin/sqlite3", "usr/bin/busy"), config={"Cmd": IDLE}),
+    "lmdb": Recipe(programs=("usr/bin/accounts",), config={"Cmd": IDLE}),
     "dnsmasq": Recipe(
         programs=("usr/sbin/dnsmasq",),
         config={"Entrypoint": ["dnsmasq", "--keep-in-foreground", "--log-facility=-", "--no-resolv"],
@@ -71,7 +73,7 @@ RECIPES = {
     "webapp": Recipe(programs=("usr/bin/webapp",), config={"Cmd": ["webapp"], "ExposedPorts": {"8000/tcp": {}}}),
     "ledger": Recipe(programs=("usr/bin/ledger",), config={"Cmd": ["ledger"], "ExposedPorts": {"8000/tcp": {}}}),
     "notes": Recipe(
-        programs=("usr/bin/sqlite3",),
+        programs=("usr/bin/sqlite3", "usr/bin/busy"),
         config={"Cmd": ["nc", "-ll", "-p", "8000", "-e", "/usr/bin/notes"], "ExposedPorts": {"8000/tcp": {}}},
         files={"usr/bin/notes": "notes.sh"}),
 }
@@ -170,7 +172,8 @@ def _build_all(folder: Path) -> None:
         unpack_debian(SUITE, PACKAGES, root, dependencies=True, omit=UNUSED_DEPENDENCIES)
         for source in APPS.glob("*.c"):
             subprocess.run(["cc", "-Os", "-s", "-Wall", f"-I{root}/usr/include/postgresql", "-o", root / "usr/bin" / source.stem, source,
-                            next(root.glob("usr/lib/*/libpq.so")), "-Wl,--allow-shlib-undefined"], check=True)
+                            f"-idirafter{root}/usr/include", "-Wl,--as-needed,--allow-shlib-undefined",
+                            *(next(root.glob(f"usr/lib/*/lib{name}.so")) for name in ("pq", "lmdb"))], check=True)
         for name, recipe in RECIPES.items():
             _assemble(recipe, root, Path(scratch, name))
             _save(name, recipe.config, Path(scratch, name), folder / f"{name}.tar")

@@ -14,7 +14,8 @@ if [ "$(id -u)" = 0 ]; then
 fi
 if [ ! -s "$PGDATA/PG_VERSION" ]; then
   printf '%s\n' "${POSTGRES_PASSWORD:?set POSTGRES_PASSWORD or POSTGRES_PASSWORD_FILE}" >/tmp/password
-  TZ=UTC initdb --no-sync --no-instructions --auth=trust --encoding=UTF8 --wal-segsize=1 --pwfile=/tmp/password
+  # shellcheck disable=SC2086 # it holds several arguments
+  TZ=UTC initdb --no-sync --no-instructions --auth=trust --encoding=UTF8 --wal-segsize=1 --pwfile=/tmp/password ${POSTGRES_INITDB_ARGS:-}
   rm /tmp/password
   echo 'host all all all scram-sha-256' >>"$PGDATA/pg_hba.conf"
   echo "listen_addresses = '*'" >>"$PGDATA/postgresql.conf"
