@@ -1,7 +1,9 @@
 #!/usr/bin/env python3
 """Each check of `./run chaos` passes a good history and fails a bad one. A seed fixes the plan."""
 
+import subprocess
 import sys
+import tempfile
 import unittest
 from pathlib import Path
 
@@ -12,6 +14,7 @@ import suggestions  # noqa: E402
 from chaos_events import KINDS, plan  # noqa: E402
 from chaos_history import (PROTECTED, SERVICES, Attempt, Command, Event, History, Operation, Sighting, Snapshot, Status,  # noqa: E402
                            Stored, Usage, Write)
+from polling import wait_for  # noqa: E402
 
 HOSTS = ["h1", "h2", "h3"]
 ALL_UP = dict.fromkeys(SERVICES, "up")
@@ -356,6 +359,28 @@ class Plan(unittest.TestCase):
     def test_kinds_repeat_but_an_upgrade_does_not(self):
         self.assertEqual([step.kind for step in plan(1, 4, HOSTS, ["cable", "upgrade"])], ["upgrade", "cable", "cable", "cable"])
         self.assertEqual(len(plan(1, 4, HOSTS, ["upgrade"])), 1)
+
+
+class BusyFile(unittest.TestCase):
+    def test_a_missed_block_a_torn_block_and_a_short_file_are_found(self):
+        with tempfile.TemporaryDirectory() as folder:
+            program, file = Path(folder, "busy"), Path(folder, "file")
+            subprocess.run(["cc", "-o", program, Path(__file__).parent / "lab/apps/busy.c"], check=True)
+            subprocess.run([program, "create", file], check=True)
+            old = file.read_bytes()
+            first, second = (old.index(step.to_bytes(8, sys.byteorder) * 512) for step in (1, 2))
+            with subprocess.Popen([program, "write", file]) as writer:
+                try:
+                    wait_for(lambda: file.read_bytes()[second:second + 8] != old[second:second + 8], 30, "two steps", every=0.3)
+                finally:
+                    writer.kill()
+            subprocess.run([program, "check", file], check=True)
+            new = file.read_bytes()
+            missed, torn = (new[:first] + old[first:first + size] + new[first + size:] for size in (4096, 512))
+            for content, finding in ((missed, "has step 1 instead of"), (torn, "is torn"), (new[:-1], "cannot read")):
+                file.write_bytes(content)
+                for verb in ("write", "check"):
+                    self.assertIn(finding, subprocess.run([program, verb, file], capture_output=True, text=True, timeout=30).stderr)
 
 
 if __name__ == "__main__":

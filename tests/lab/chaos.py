@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Ordinary trouble on real hosts, judged by what a user sees. docs/design/chaos.md describes it.
 
-    tests/lab/chaos.py [--seed N] [--events N] [--hosts 2 | --in-place] [--only KIND,...] [--skip KIND,...] [--plan]
+    tests/lab/chaos.py [--seed N] [--events N] [--hosts 2 | --in-place] [--busy-file] [--only KIND,...] [--skip KIND,...] [--plan]
 """
 
 import argparse
@@ -107,7 +107,7 @@ def keep_logs(cluster: Cluster, folder: Path) -> None:
     print(f"the logs are in {folder}")
 
 
-def run(steps: list[Step], hosts: int, logs: Path, in_place: bool) -> list[bool]:
+def run(steps: list[Step], hosts: int, logs: Path, in_place: bool, busy_file: bool) -> list[bool]:
     """Whether each check passed. A run that breaks off counts as one failure."""
     outside.programs()
     versions.compose()
@@ -116,7 +116,7 @@ def run(steps: list[Step], hosts: int, logs: Path, in_place: bool) -> list[bool]
     if steps[0].kind == "upgrade":
         release.last_binary()  # built before the clock starts
     with Lab(hosts, systemd=True, disk_mb=DISK_MB, data_disk_mb=DISK_MB) as lab:
-        cluster = Cluster(lab, History(lab.names, majority=hosts > 2, in_place=in_place))
+        cluster = Cluster(lab, History(lab.names, majority=hosts > 2, in_place=in_place, busy_file=busy_file))
         print(f"second 0 is {cluster.history.began}", flush=True)
         try:
             record(cluster, steps)
@@ -145,6 +145,7 @@ def main() -> int:
     parser.add_argument("--events", type=positive, default=12, metavar="N", help="default: %(default)s")
     parser.add_argument("--hosts", type=int, choices=(2, 3), default=3, help="with 2 there is no witness, and failover is eager")
     parser.add_argument("--in-place", action="store_true", help="Compose runs the projects, under `kith protect --all`")
+    parser.add_argument("--busy-file", action="store_true", help="the main project also keeps writing to a file of 24 MB")
     parser.add_argument("--only", type=kinds, default=list(KINDS), metavar="KIND,...", help="draw only these kinds")
     parser.add_argument("--skip", type=kinds, default=[], metavar="KIND,...", help="do not draw these kinds")
     parser.add_argument("--plan", action="store_true", help="print the events and end")
@@ -162,7 +163,7 @@ def main() -> int:
         print("\n".join(f"{number}. {describe(step)}" for number, step in enumerate(steps, 1)))
         return 0
     try:
-        results = run(steps, asked.hosts, LOGS / f"seed-{asked.seed}-hosts-{asked.hosts}", asked.in_place)
+        results = run(steps, asked.hosts, LOGS / f"seed-{asked.seed}-hosts-{asked.hosts}", asked.in_place, asked.busy_file)
     except Unavailable as reason:
         print(f"FAILED  {reason}")
         results = [False]

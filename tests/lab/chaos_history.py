@@ -167,6 +167,7 @@ class History:
     hosts: list[str]
     majority: bool  # otherwise the protected services are `eager`
     in_place: bool = False  # each data host is protected with `kith protect --all`, and Compose runs the projects
+    busy_file: bool = False  # `notes` also keeps writing to a large file
     origin: float = field(default_factory=time.monotonic)
     began: str = field(default_factory=lambda: datetime.now().isoformat(" ", "milliseconds"))  # to find a time in the hosts' logs
     events: list[Event] = field(default_factory=list)

@@ -73,6 +73,8 @@ def recovers(users: Users) -> bool:
         return False
     history.say(f"  recovered: {', '.join(place for place in users.cluster.containers() if place.startswith(('db ', 'wiki ')))}")
     users.cluster.look_at_folders()
+    if history.busy_file:
+        users.cluster.look_at_busy_file()
     return True
 
 

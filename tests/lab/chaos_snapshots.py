@@ -72,7 +72,8 @@ class Snapshots:
             for name in set(READERS.values()):
                 containers[name] = self.host.docker("run", "-d", "--network=none", *mounts, images.tag(name)).strip()
                 started.callback(self.host.docker, "rm", "-f", containers[name])
-            found = {service: read_stored(service, functools.partial(self._inside, containers[name])) for service, name in READERS.items()}
+            found = {service: read_stored(service, functools.partial(self._inside, containers[name]), self.history.busy_file)
+                     for service, name in READERS.items()}
         return found
 
     def _inside(self, container: str, script: str) -> str:

@@ -41,6 +41,7 @@ BUILD_SITE = "head -c 200000 /dev/urandom > site/logo.png"  # too large for a pr
 COMMAND_S = 120
 EAGER_DELAY_S = 20  # instead of 3 minutes, so that a takeover has the same time limit under both policies
 ALBUM_FILES = 40
+BUSY_SERVICE, BUSY_FILE = "notes", "/data/busy"  # see apps/busy.c
 NO_ANSWER = (OSError, http.client.HTTPException, ApiError)
 
 PSQL = "psql -U postgres -qAt -v ON_ERROR_STOP=1 -c"
@@ -69,7 +70,7 @@ def short_name(service: str) -> str:
     return name if name and project in PROJECTS else service
 
 
-def read_stored(service: str, inside: Callable[[str], str]) -> Stored:
+def read_stored(service: str, inside: Callable[[str], str], busy_file: bool) -> Stored:
     """`inside` runs a script in a container with the service's data."""
     found = Stored()
     try:
@@ -80,7 +81,8 @@ def read_stored(service: str, inside: Callable[[str], str]) -> Stored:
             found.rows = inside(ROWS[service]).split()
     except AssertionError as failure:
         return Stored(unreadable=str(failure))
-    found.damage = " ".join(inside(f"({INTEGRITY[service]}) 2>&1 || echo failed").split())[:300]
+    checks = [INTEGRITY[service], *([f"busy check {BUSY_FILE}"] if busy_file and service == BUSY_SERVICE else [])]
+    found.damage = " ".join(word for check in checks for word in inside(f"({check}) 2>&1 || echo failed").split())[:300]
     return found
 
 
@@ -119,13 +121,23 @@ class Cluster:
             host.docker("run", "-d", f"--name={BYSTANDER}", "--restart=always", f"-v={APPDATA}/{BYSTANDER}:/data", self.lab.image)
         for name, project in PROJECTS.items():
             shutil.copytree(SOURCE / name, self.lab[project.home].path(f"{DATA_FOLDER}/{name}"))
+        if self.history.busy_file:
+            self._add_busy_writer()
         for folder, (service, _) in EDITIONS.items():
             put(self.lab[PROJECTS[SERVICES[service]].home], f"{folder}/.edition", self.editions[folder])
         self.must_run("sh", "-c", BUILD_SITE)
         self.lab.each(self._protect_host if self.history.in_place else self._protect_all, self.data_hosts)
         for service, script in SETUP.items():
             self.inside(service, script)
+        if self.history.busy_file:
+            self.inside(BUSY_SERVICE, f"[ -e {BUSY_FILE} ] || busy create {BUSY_FILE}")
         self.lab.each(lambda host: [drive.sync() for drive in host.drives])
+
+    def _add_busy_writer(self) -> None:
+        """It joins a service, because one more service would change the choices of a seed's events."""
+        file = self.lab[PROJECTS[STACK].home].path(f"{FOLDER}/compose.yaml")
+        before, heading, rest = file.read_text().partition(f"\n  {BUSY_SERVICE}:\n")
+        file.write_text(before + heading + rest.replace('[sh, -c, "', f'[sh, -c, "busy write {BUSY_FILE} & ', 1))
 
     def _protect_host(self, home: SystemdHost) -> None:
         own = {name: project for name, project in PROJECTS.items() if project.home == home.name}
@@ -249,10 +261,14 @@ class Cluster:
         for host in self.data_hosts:
             self.history.see(f"the mode of {APPDATA} on {host.name}", "755", f"{host.path(APPDATA).stat().st_mode & 0o7777:o}")
 
+    def look_at_busy_file(self) -> None:
+        found = self.inside(BUSY_SERVICE, f"busy check {BUSY_FILE} 2>&1 && echo intact; pidof busy >/dev/null || echo without a writer")
+        self.history.see("the busy file", "intact", " ".join(found.split()))
+
     def stored(self, service: str) -> Stored:
         if not self.running(service):
             return Stored(unreadable="it runs on no host")
-        return read_stored(service, functools.partial(self.inside, service))
+        return read_stored(service, functools.partial(self.inside, service), self.history.busy_file)
 
     def usage(self, host: SystemdHost) -> Usage:
         memory = {}
