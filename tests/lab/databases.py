@@ -11,8 +11,8 @@ from host import Host
 from lab import Lab, wait_for
 
 
-class Database:
-    """Commits move money between accounts, and add the next number to the table `acks`."""
+class Client:
+    """Each commit adds the next number to the table `acks`."""
 
     image = ""
     folder = "/data"
@@ -21,21 +21,12 @@ class Database:
     commit = ""  # SQL that prints the number once it is committed
     beside = "true"  # more load
 
-    def __init__(self, lab: Lab, *labels: str, hosts: list[Host] | None = None) -> None:
-        self.lab = lab
-        self.hosts = hosts or list(lab)
+    def __init__(self) -> None:
         self.acks: list[tuple[float, int]] = []  # time.monotonic(), number
-        self.tag = lab.each(lambda host: host.add_image(self.image), self.hosts)[0]
-        self.create(*labels)
-        wait_for(lambda: self.sql("select 1") == "1", 90, "the database answers", every=0.2)
-
-    def create(self, *labels: str) -> None:
-        self.hosts[0].kith_docker("service", "create", "-d", "--name", "db", "--no-resolve-image", *self.options,
-                                  "--mount", f"source=db,target={self.folder}", *(f"--label=io.kith.{one}" for one in labels), self.tag)
 
     def place(self) -> tuple[Host, str]:
-        (host, container), = [(host, one) for host in self.hosts if host.dockerd for one in unfenced(host, "db")]
-        return host, container
+        """The database's host and container. Raises ValueError unless exactly one runs."""
+        raise NotImplementedError
 
     def host(self) -> Host:
         host: Host = wait_for(self.place, 60, "db runs on one host")[0]
@@ -101,6 +92,26 @@ class Database:
 
     def check_integrity(self) -> None:
         raise NotImplementedError
+
+
+class Database(Client):
+    """The service `db`. Its commits move money between accounts."""
+
+    def __init__(self, lab: Lab, *labels: str, hosts: list[Host] | None = None) -> None:
+        super().__init__()
+        self.lab = lab
+        self.hosts = hosts or list(lab)
+        self.tag = lab.each(lambda host: host.add_image(self.image), self.hosts)[0]
+        self.create(*labels)
+        wait_for(lambda: self.sql("select 1") == "1", 90, "the database answers", every=0.2)
+
+    def create(self, *labels: str) -> None:
+        self.hosts[0].kith_docker("service", "create", "-d", "--name", "db", "--no-resolve-image", *self.options,
+                                  "--mount", f"source=db,target={self.folder}", *(f"--label=io.kith.{one}" for one in labels), self.tag)
+
+    def place(self) -> tuple[Host, str]:
+        (host, container), = [(host, one) for host in self.hosts if host.dockerd for one in unfenced(host, "db")]
+        return host, container
 
 
 class Postgres(Database):
