@@ -1,5 +1,6 @@
 #include "volumes/tree/file_reader.h"
 
+#include <fcntl.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -10,6 +11,8 @@
 
 namespace kith::volumes {
 namespace {
+
+constexpr uint64_t kReadAhead = 2 * kChunk;
 
 class FileReader {
  public:
@@ -22,6 +25,8 @@ class FileReader {
         holes_(file.fd) {}
 
   Result<Hash128> run() {
+    // The kernel's own readahead makes large folios, and a store to one writes all of it to disk.
+    if (size_ > kBlock) (void)posix_fadvise(file_.fd, 0, 0, POSIX_FADV_RANDOM);
     for (uint64_t chunk = 0; chunk < chunks_in(size_); ++chunk) {
       old_ = stored_.old(chunk);
       if (Status sent = send_chunk(chunk * kChunk, chunk_length(size_, chunk)); !sent)
@@ -60,6 +65,9 @@ class FileReader {
     hashes_.clear();
     for (size_t at = 0; at < length; at += kMaxOpData) {
       const std::span piece(buffer.data(), std::min(kMaxOpData, length - at));
+      if (!file_.skips_holes && start + at + kReadAhead < size_)
+        (void)posix_fadvise(file_.fd, static_cast<off_t>(start + at + kReadAhead), kMaxOpData,
+                            POSIX_FADV_WILLNEED);
       const auto got = file_.skips_holes && holes_.cover(start + at, piece.size())
                            ? Result<size_t>(0U)
                            : read_at(file_.fd, piece, start + at);
