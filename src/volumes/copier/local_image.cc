@@ -91,16 +91,9 @@ class LocalImager final : public InstantImager::Owner, public OpSink {
     return !groups || !groups->empty();
   }
   void frozen(const std::vector<std::string>& groups) override {
-    frozen_at_ = read_now().mono;
     if (untested_.empty()) return;
     const auto files = open_files_of(processes_of(groups));
     for (Changes* changes : untested_) files ? changes->doubt_open(*files) : changes->doubt_all();
-  }
-  Status may_stay_frozen(int spill) override {
-    if (read_now().mono - frozen_at_ > kLongestLocalPause)
-      return pause_too_long(kLongestLocalPause);
-    if (Status fits = spill < 0 ? Status{} : check_room(spill, kChunk); !fits) return fits;
-    return setup_.session.check();
   }
   Result<bool> taken(Instant) override {
     if (const auto now = read_clearances(setup_.cleared, std::nullopt); !now || *now != clearances_)
@@ -131,7 +124,6 @@ class LocalImager final : public InstantImager::Owner, public OpSink {
   std::map<std::string, std::string> known_;  ///< freezers, by container
   std::vector<uint64_t> clearances_;
   size_t unchecked_ = 0;
-  Instant frozen_at_;
   LocalImage image_;
 };
 

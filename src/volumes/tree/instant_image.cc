@@ -19,40 +19,25 @@ constexpr Duration kSlowestFreeze = std::chrono::seconds(2);
 constexpr size_t kHeldInMemory = 8 << 20;
 constexpr int64_t kEnoughToMeasure = 8 << 20;
 
-/// Nothing waits for the network while containers are frozen.
-class HeldOps final : public OpSink {
+tl::unexpected<Error> pause_too_long(Duration longest) {
+  return fail(ErrorCode::kRefused,
+              "reading the files that keep changing needs a pause of more than " +
+                  span_text(longest) + ". Stop the service first");
+}
+
+/// Ends a frozen pass that takes longer than was foreseen.
+class PauseLimit final : public OpSink {
  public:
-  HeldOps(InstantImager::Owner& owner, const std::string& folder)
-      : owner_(owner), folder_(folder) {}
-
-  Status progress(int64_t) override { return owner_.may_stay_frozen(file_.get()); }
-
-  Status put(const Op& op) override {
-    encode(op, buffer_);
-    if (buffer_.size() < kHeldInMemory) return {};
-    if (!file_) file_ = Fd(open(folder_.c_str(), O_TMPFILE | O_RDWR | O_CLOEXEC, 0600));
-    if (!file_ || !write_at(file_.get(), buffer_, spilled_))
-      return errno_fault("write to", folder_);
-    spilled_ += buffer_.size();
-    buffer_.clear();
-    return {};
-  }
-
-  Status send(OpSink& sink) const {
-    if (Status sent = read_ops(file_.get(), 0, spilled_, sink); !sent) return sent;
-    for (ByteView rest = buffer_; !rest.empty();) {
-      const auto op = take_op(rest);
-      if (Status sent = op ? sink.put(*op) : fail(op.error()); !sent) return sent;
-    }
-    return {};
+  PauseLimit(OpSink& next, Duration longest) : next_(next), longest_(longest) {}
+  Status put(const Op& op) override { return next_.put(op); }
+  Status progress(int64_t bytes) override {
+    return read_now().mono - begun_ > longest_ ? pause_too_long(longest_) : next_.progress(bytes);
   }
 
  private:
-  InstantImager::Owner& owner_;
-  const std::string& folder_;
-  Bytes buffer_;
-  Fd file_;
-  uint64_t spilled_ = 0;
+  OpSink& next_;
+  Duration longest_;
+  Instant begun_ = read_now().mono;
 };
 
 double seconds(Duration time) {
@@ -100,16 +85,51 @@ Status send_all(InstantImager::Owner& owner, Sources sources, OpSink& sink, bool
 
 }  // namespace
 
+/// Nothing waits for the network while containers are frozen, or just before.
+class InstantImager::HeldOps final : public OpSink {
+ public:
+  HeldOps(OpSink& sink, const std::string& folder) : sink_(sink), folder_(folder) {}
+
+  Status progress(int64_t) override { return sink_.progress(0); }
+
+  Status put(const Op& op) override {
+    encode(op, buffer_);
+    if (buffer_.size() < kHeldInMemory) return {};
+    if (!file_) file_ = Fd(open(folder_.c_str(), O_TMPFILE | O_RDWR | O_CLOEXEC, 0600));
+    if (file_ && usable_bytes(file_.get()) == 0)
+      return fail(ErrorCode::kTooLarge,
+                  "the disk for " + folder_ + " is nearly full. Free some space");
+    if (!file_ || !write_at(file_.get(), buffer_, spilled_))
+      return errno_fault("write to", folder_);
+    spilled_ += buffer_.size();
+    buffer_.clear();
+    return {};
+  }
+
+  Status send() {
+    const Fd file = std::move(file_);
+    const Bytes last = std::exchange(buffer_, {});
+    if (Status sent = read_ops(file.get(), 0, std::exchange(spilled_, 0), sink_); !sent)
+      return sent;
+    for (ByteView rest = last; !rest.empty();) {
+      const auto op = take_op(rest);
+      if (Status sent = op ? sink_.put(*op) : fail(op.error()); !sent) return sent;
+    }
+    return {};
+  }
+
+ private:
+  OpSink& sink_;
+  const std::string& folder_;
+  Bytes buffer_;
+  Fd file_;
+  uint64_t spilled_ = 0;
+};
+
 Duration thread_time() {
   timespec now{};
   clock_gettime(CLOCK_THREAD_CPUTIME_ID, &now);
   return std::chrono::seconds(now.tv_sec) + Duration(now.tv_nsec);
-}
-
-tl::unexpected<Error> pause_too_long(Duration longest) {
-  return fail(ErrorCode::kRefused,
-              "reading the files that keep changing needs a pause of more than " +
-                  span_text(longest) + ". Stop the service first");
 }
 
 int64_t InstantImager::readable_in(Duration time) const {
@@ -142,7 +162,10 @@ Status InstantImager::pass(Sources sources, OpSink& sink) {
     explicit Counting(OpSink& inner) : next(inner) {}
     Status put(const Op& op) override {
       sent += static_cast<int64_t>(op.bytes.size());
-      return next.put(op);
+      const Instant called = read_now().mono;
+      Status taken = next.put(op);
+      waited += read_now().mono - called;
+      return taken;
     }
     Status progress(int64_t bytes) override {
       read += bytes;
@@ -151,16 +174,19 @@ Status InstantImager::pass(Sources sources, OpSink& sink) {
     OpSink& next;
     int64_t read = 0;
     int64_t sent = 0;
+    Duration waited{};
   } counting(sink);
+  const Instant begun = read_now().mono;
   const Duration before = thread_time();
   const Status done = send_all(owner_, sources, counting, false);
+  sink_is_slow_ = counting.waited > std::max(kPauseBudget, (read_now().mono - begun) / 2);
   // What a pause reads was written a moment ago, so it is in the page cache.
   if (counting.read >= kEnoughToMeasure && counting.sent < counting.read / 4)
     bytes_per_second_ = static_cast<double>(counting.read) / seconds(thread_time() - before);
   return done;
 }
 
-Result<bool> InstantImager::frozen_pass(Sources sources, OpSink& sink, Duration budget) {
+Result<bool> InstantImager::frozen_pass(Sources sources, HeldOps& held, Duration budget) {
   const auto writers = owner_.writers();
   if (!writers)
     return writers.error().code == ErrorCode::kUnavailable ? Result<bool>(false)
@@ -171,7 +197,6 @@ Result<bool> InstantImager::frozen_pass(Sources sources, OpSink& sink, Duration 
   if (writers->empty() && (owner_.needs_freeze() || !std::ranges::all_of(sources, settled)))
     return false;
   list_open_files(sources, false);
-  HeldOps held(owner_, spill_folder_);
   Instant at;
   Duration pause{};
   const Status read = freezer_.while_frozen(
@@ -187,22 +212,23 @@ Result<bool> InstantImager::frozen_pass(Sources sources, OpSink& sink, Duration 
           return budget == owner_.longest_pause()
                      ? pause_too_long(budget)
                      : fail(ErrorCode::kUnavailable, "too much has changed");
-        return send_all(owner_, sources, held, true);
+        PauseLimit limited(held, owner_.longest_pause());
+        return send_all(owner_, sources, limited, true);
       },
       pause, lane_);
   owner_.paused(pause);
   if (!read && read.error().code != ErrorCode::kUnavailable) return fail(read.error());
   // A container that started meanwhile was not frozen.
   const auto after = owner_.writers();
-  const Result<bool> taken = read && after && *after == *writers ? owner_.taken(at) : false;
-  if (!taken) return taken;
-  if (Status sent = held.send(sink); !sent) return fail(sent.error());
-  return taken;
+  return read && after && *after == *writers ? owner_.taken(at) : false;
 }
 
 Status InstantImager::take(Sources sources, OpSink& sink, Instant overdue) {
   constexpr Duration kGiveUp = std::chrono::seconds(30);
   Instant hopeless = kNever;
+  HeldOps held(sink, spill_folder_);
+  int holding = 0;  // so many more passes go to `held`
+  int64_t left = 0;
   for (int passes = 0;; ++passes) {
     const Duration before = thread_time();
     // A frozen pass or a sleep may have come after the last look.
@@ -210,24 +236,35 @@ Status InstantImager::take(Sources sources, OpSink& sink, Instant overdue) {
       if (const auto moved = look(sources); !moved) return fail(moved.error());
     if (Status begun = owner_.attempt(passes > 0); !begun) return begun;
     if (passes > 0)
-      if (Status sent = pass(sources, sink); !sent) return sent;
+      if (Status sent = pass(sources, holding > 0 ? held : sink); !sent) return sent;
     const Instant at = read_now().mono;
     const bool committing = passes > 0 && std::ranges::any_of(sources, is_committing);
     const auto moved = look(sources);
     if (!moved) return fail(moved.error());
-    const bool patient = passes < kPassesForShortPause;
-    const Duration budget = patient         ? kShortPause
-                            : at >= overdue ? owner_.longest_pause()
-                                            : kPauseBudget;
+    const bool may_freeze = passes >= 2;
+    const bool much = moved->bytes > readable_in(kShortPause);
+    const bool stalled = moved->bytes > std::exchange(left, moved->bytes) / 4 * 3 && much;
+    // What was written while a slow link took the last pass is read before the freeze.
+    if (holding == 0 && passes > 0 && much && sink_is_slow_ &&
+        (stalled || passes >= kPassesForShortPause)) {
+      holding = kPassesForShortPause;
+      continue;
+    }
+    if (holding > 0 && --holding > 0 && much && !stalled) continue;
+    const bool patient = passes < kPassesForShortPause && !(may_freeze && stalled);
+    const Duration budget = patient ? kShortPause
+                            : at >= overdue || (stalled && moved->bytes > readable_in(kPauseBudget))
+                                ? owner_.longest_pause()
+                                : kPauseBudget;
     if (budget == owner_.longest_pause() && moved->bytes > readable_in(budget))
       return pause_too_long(budget);
     const Result<bool> taken = committing && !moved->any               ? false
                                : !moved->any && !owner_.needs_freeze() ? owner_.taken(at)
-                               : passes >= 2 && moved->bytes <= readable_in(budget)
-                                   ? frozen_pass(sources, sink, budget)
+                               : may_freeze && moved->bytes <= readable_in(budget)
+                                   ? frozen_pass(sources, held, budget)
                                    : false;
     if (!taken) return fail(taken.error());
-    if (*taken) return {};
+    if (Status sent = *taken || holding == 0 ? held.send() : Status{}; !sent || *taken) return sent;
     if (patient) continue;
     if (at >= hopeless && committing)
       return fail(

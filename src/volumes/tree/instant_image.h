@@ -11,8 +11,6 @@ namespace kith::volumes {
 /// How much processor time this thread has used.
 [[nodiscard]] Duration thread_time();
 
-[[nodiscard]] tl::unexpected<Error> pause_too_long(Duration longest);
-
 /// One tree of a set.
 struct Source {
   Changes& changes;
@@ -22,7 +20,8 @@ struct Source {
 using Sources = std::span<const Source>;
 
 /// Takes images of trees that are being written to, each as of one instant. It freezes the writers
-/// only if passes without that keep finding changes, and only briefly unless the image is overdue.
+/// only if passes without that keep finding changes, and only briefly while more passes promise a
+/// shorter pause.
 class InstantImager {
  public:
   static constexpr Duration kShortPause = std::chrono::milliseconds(10);
@@ -43,8 +42,8 @@ class InstantImager {
     [[nodiscard]] virtual Result<bool> taken(Instant /*at*/) { return true; }
     [[nodiscard]] virtual Status sleep(Duration time) = 0;
     virtual void paused(Duration /*time*/) {}
-    /// Even for an overdue image.
-    [[nodiscard]] virtual Duration longest_pause() const { return std::chrono::hours(1); }
+    /// Even for an overdue image. A longer one would meet the freezer's watchdog.
+    [[nodiscard]] virtual Duration longest_pause() const { return Freezer::kLongest * 9 / 10; }
     /// A look that finds nothing does not show that nothing was written.
     [[nodiscard]] virtual bool needs_freeze() { return false; }
     /// Before the look of a frozen pass.
@@ -53,8 +52,6 @@ class InstantImager {
     [[nodiscard]] virtual bool accepts_race(uint8_t /*item*/) { return false; }
     /// A look or a pass has failed at that tree, or at the sink.
     virtual void failed_at(uint8_t /*item*/) {}
-    /// Often during that pass. `spill`: the file for what it has read; negative if there is none.
-    [[nodiscard]] virtual Status may_stay_frozen(int /*spill*/) { return {}; }
   };
 
   /// What was read during a pause and does not fit in memory goes to a file in `spill_folder`.
@@ -71,15 +68,21 @@ class InstantImager {
   /// As Changes::confirm, with a new list of open files.
   void confirm(Sources sources);
 
+  /// The last pass has spent most of its time waiting for its sink.
+  [[nodiscard]] bool sink_is_slow() const { return sink_is_slow_; }
+
  private:
+  class HeldOps;
+
   void list_open_files(Sources sources, bool anyway);
-  [[nodiscard]] Result<bool> frozen_pass(Sources sources, OpSink& sink, Duration budget);
+  [[nodiscard]] Result<bool> frozen_pass(Sources sources, HeldOps& held, Duration budget);
   [[nodiscard]] int64_t readable_in(Duration time) const;
 
   Owner& owner_;
   const Freezer& freezer_;
   std::string spill_folder_;
   Freezer::Lane lane_;
+  bool sink_is_slow_ = false;
   double bytes_per_second_ = 200e6;  ///< of reading and hashing; a small computer's until measured
 };
 
