@@ -292,10 +292,11 @@ TEST_CASE("pacing: a rest never takes the standby beyond its lag limit") {
     }
     return worst;
   };
-  CHECK(worst_lag(100ms, 50ms, 10min) == 5100ms);  // pauses take 1%
+  CHECK(worst_lag(80ms, 50ms, 10min) == 580ms);     // brief pauses take a tenth
+  CHECK(worst_lag(200ms, 150ms, 10min) == 6200ms);  // and the rest of a longer one 1%
   CHECK(worst_lag(5s, 1s, 20s) < 20s);
   CHECK(worst_lag(5s, 1s, 10min) < 30s);
-  CHECK(worst_lag(40s, 10s, 10min) == 140s);  // pauses take a tenth
+  CHECK(worst_lag(40s, 10s, 10min) == 280s);  // it rests for a third of the limit
   CHECK(worst_lag(40s, 10s, 2min) < 2min);
 }
 

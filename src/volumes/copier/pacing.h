@@ -7,8 +7,8 @@
 
 namespace kith::volumes {
 
-/// How long a sender rests after a round. On average, pauses take at most 1% of the time and
-/// reading a tenth of a core, but the standby's lag takes precedence.
+/// How long a sender rests after a round. On average, pauses and reading take a small share of the
+/// time, but the standby's lag takes precedence: docs/design/volumes.md.
 class Pacing {
  public:
   struct Cost {
@@ -25,18 +25,24 @@ class Pacing {
     const auto within = [&](Duration lag) {
       return round.marked + lag - (round.ended - round.begun) * 3 / 2;
     };
+    const Duration brief = std::min(round.pause, kBriefPause);
     paid_at_ = std::max(paid_at_, round.begun - kMostCredit) +
-               std::max(100 * round.pause, 10 * round.work);
-    // Only a takeover is worth pausing a service for more than a tenth of the time.
-    paid_at_ =
-        std::min(paid_at_, std::max(within(std::max(3 * order.interval, kCurrentFor) * 3 / 4),
-                                    round.begun + 10 * round.pause));
+               std::max(10 * brief + 100 * (round.pause - brief), 5 * round.work);
+    // Only a takeover is worth frequent pauses of seconds, or pausing for over a tenth of the time.
+    if (round.pause < kLongPause)
+      paid_at_ =
+          std::min(paid_at_, std::max(within(std::max(3 * order.interval, kCurrentFor) * 3 / 4),
+                                      round.begun + 10 * round.pause));
     // The lag also grows until a failure is noticed.
-    if (order.max_lag != Duration{}) paid_at_ = std::min(paid_at_, within(order.max_lag / 2));
+    if (order.max_lag != Duration{})
+      paid_at_ = std::min({paid_at_, within(order.max_lag / 2), round.ended + order.max_lag / 3});
     return paid_at_;
   }
 
  private:
+  /// About what a commit takes on a slow disk. A freeze has to wait for one.
+  static constexpr Duration kBriefPause = std::chrono::milliseconds(100);
+  static constexpr Duration kLongPause = std::chrono::seconds(2);
   /// Cheap rounds save up this much time for a costly one.
   static constexpr Duration kMostCredit = std::chrono::seconds(60);
   /// Beyond this and three intervals, a standby counts as lagging.
