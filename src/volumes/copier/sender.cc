@@ -12,6 +12,7 @@
 #include "volumes/copier/clearance.h"
 #include "volumes/copier/content.h"
 #include "volumes/copier/item_watch.h"
+#include "volumes/copier/lag_cause.h"
 #include "volumes/copier/pacing.h"
 #include "volumes/copier/scrubs.h"
 #include "volumes/copier/writers.h"
@@ -113,6 +114,7 @@ class Sender final : public OpSink, public InstantImager::Owner {
       update([&](CopyLink& link) {
         link.read_bytes = std::min(link.read_bytes + bytes, link.total_bytes);
       });
+    if (bytes != 0) show_lag_cause(read_now().mono);
     return session_.check();
   }
 
@@ -128,6 +130,7 @@ class Sender final : public OpSink, public InstantImager::Owner {
         const auto moved =
             left_out_.contains(i) ? Changes::Moved{} : trackers_[i]->changes.last_look();
         changed += moved.bytes;
+        lag_cause_.note(items_[i], image_[i].file, moved, images_.sink_is_slow());
         growth += mark.bytes.emplace_back(moved.growth);
         // The standby can begin to keep only before a round's first op.
         if (!changed_ && !after_restore(i) &&
@@ -233,6 +236,12 @@ class Sender final : public OpSink, public InstantImager::Owner {
     link.error = shown_ = error.message;
     link.lasting = is_lasting(error);
     link.caught_up = false;
+  }
+  /// The standby gets no newer image before `until`.
+  void show_lag_cause(Instant until) {
+    if (first_round_ || !exact_) return;
+    const std::string text = lag_cause_.text(until - round_begun_, order_.interval);
+    if (!text.empty()) update([&](CopyLink& link) { link.slowed = text; });
   }
   /// Not the error of the order's other connection.
   void clear_error(CopyLink& link) const {
@@ -561,14 +570,18 @@ class Sender final : public OpSink, public InstantImager::Owner {
 
   [[nodiscard]] Duration rest_after(Instant begun, Duration work) {
     const Instant now = read_now().mono;
-    return std::max(next_round(begun), pacing_.after({begun, marked_, now, pause_, work}, order_)) -
-           now;
+    const Instant next =
+        std::max(next_round(begun), pacing_.after({begun, marked_, now, pause_, work}, order_));
+    show_lag_cause(std::max(next, now));
+    return next - now;
   }
 
   /// Gives how long to wait.
   Result<Duration> round() {
     const Instant begun = read_now().mono;
     const Duration before = thread_time();
+    round_begun_ = begun;
+    lag_cause_ = {};
     const auto quiet = send_quiet(begun);
     if (!quiet) return fail(quiet.error());
     pause_ = {};
@@ -766,6 +779,8 @@ class Sender final : public OpSink, public InstantImager::Owner {
   int64_t refused_bytes_ = 0;  ///< of a round that the standby could not take
   Instant confirm_at_ = read_now().mono + kConfirmEvery;
   Pacing pacing_;
+  LagCause lag_cause_;
+  Instant round_begun_;
   std::vector<Copy> theirs_;  ///< the standby's records; empty if it is older than 0.4.0
   std::vector<ItemWatch> watches_ = std::vector<ItemWatch>(items_.size());
   std::map<size_t, Error> left_out_;  ///< of this round, by item

@@ -126,7 +126,10 @@ class Changes::Look {
     }
     if (!same_inode && info.st_nlink > 1) add_relatives(path, info.st_ino);
     if (base && base->matches(info)) return;
-    moved.bytes += data_bytes(info) + info.st_size / 1024;  // the hashes of holes are summed too
+    const int64_t bytes =
+        data_bytes(info) + info.st_size / 1024;  // the hashes of holes are summed too
+    moved.bytes += bytes;
+    if (same_inode && bytes > moved.largest.first) moved.largest = {bytes, path};
     moved.growth +=
         std::max<int64_t>(0, data_bytes(info) - static_cast<int64_t>(base ? base->entry.size : 0)) /
         static_cast<int64_t>(std::max<nlink_t>(info.st_nlink, 1));

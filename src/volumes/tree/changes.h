@@ -33,9 +33,10 @@ class Changes {
     int64_t bytes = 0;   ///< that a pass would read, with an allowance for each name
     int64_t growth = 0;  ///< of the copy, if nothing were removed
     int64_t renamed = 0;
-    int64_t removed = 0;     ///< names, also the old ones of renames
-    bool rewritten = false;  ///< a file has another size or modification time
-    bool emptied = false;    ///< all names that the top folder had are gone
+    int64_t removed = 0;                           ///< names, also the old ones of renames
+    bool rewritten = false;                        ///< a file has another size or modification time
+    bool emptied = false;                          ///< all names that the top folder had are gone
+    std::pair<int64_t, std::string> largest = {};  ///< the file with most of `bytes`
   };
 
   /// Without a notifier, each look walks the tree. Both must outlive this.

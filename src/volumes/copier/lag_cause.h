@@ -1,0 +1,24 @@
+#pragma once
+
+#include <string>
+
+#include "state/copier_io.h"
+#include "volumes/tree/changes.h"
+
+namespace kith::volumes {
+
+/// Finds the file that makes one round slow.
+class LagCause {
+ public:
+  /// Before each pass. `single`: the item is that file itself.
+  void note(const StorageItem& item, bool single, const Changes::Moved& moved, bool link_is_slow);
+  /// For CopyLink::slowed. Empty unless a large file accounts for a lag far beyond the interval.
+  [[nodiscard]] std::string text(Duration lag, Duration interval) const;
+
+ private:
+  int64_t bytes_ = 0;
+  std::string file_;
+  bool link_is_slow_ = false;
+};
+
+}  // namespace kith::volumes
