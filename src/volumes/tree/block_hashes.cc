@@ -35,8 +35,20 @@ Hashes BlockHashes::old(uint64_t chunk) {
   return zeros(length);
 }
 
+uint64_t BlockHashes::skip_unchanged() {
+  if (std::min(size_, old_size_) <= kChunk) return 0;
+  skips_ = true;
+  content_ = old_content_;
+  return size_ == old_size_ ? chunks_in(size_) : std::min(size_, old_size_) / kChunk;
+}
+
+Hash128 BlockHashes::summand(uint64_t chunk, const Hashes& hashes) const {
+  return hash_of(packed(hashes), manifest_.seed() + chunk);
+}
+
 void BlockHashes::store(uint64_t chunk, const Hashes& hashes, const Hashes& was) {
-  content_ += size_ <= kBlock ? hashes.front() : hash_of(packed(hashes), manifest_.seed() + chunk);
+  content_ += size_ <= kBlock ? hashes.front() : summand(chunk, hashes);
+  if (skips_ && !was.empty()) content_ -= summand(chunk, was);
   if (size_ <= kBlock || (hashes == was && old_size_ > kBlock)) return;
   if (hashes.size() < kBlocksPerChunk || hashes != zeros(kChunk))
     manifest_.put_hashes(path_, chunk, hashes);
@@ -45,6 +57,8 @@ void BlockHashes::store(uint64_t chunk, const Hashes& hashes, const Hashes& was)
 }
 
 Hash128 BlockHashes::finish() {
+  for (uint64_t chunk = chunks_in(size_); skips_ && chunk < chunks_in(old_size_); ++chunk)
+    content_ -= summand(chunk, old(chunk));
   if (old_size_ > std::max<uint64_t>(size_, kBlock))
     manifest_.erase_hashes(path_, size_ > kBlock ? chunks_in(size_) : 0);
   return content_;

@@ -20,18 +20,23 @@ class BlockHashes {
   [[nodiscard]] Hashes zeros(size_t length);
   /// Empty beyond the old end.
   [[nodiscard]] Hashes old(uint64_t chunk);
+  /// From now on the chunks before the one that it gives need no `store` unless they change.
+  uint64_t skip_unchanged();
   /// Call it for every chunk. `was`: what `old` gave.
   void store(uint64_t chunk, const Hashes& hashes, const Hashes& was);
   /// Gives Entry::content.
   [[nodiscard]] Hash128 finish();
 
  private:
+  [[nodiscard]] Hash128 summand(uint64_t chunk, const Hashes& hashes) const;
+
   Manifest& manifest_;
   std::string path_;
   uint64_t old_size_;
   Hash128 old_content_;
   uint64_t size_;
   Hash128 content_;
+  bool skips_ = false;
   std::optional<Hash128> zero_block_;
   uint64_t zeros_until_ = 0;  ///< the old chunks before this one need no query
 };

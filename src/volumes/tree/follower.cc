@@ -117,6 +117,7 @@ Status Follower::put_entry(const Op& op) {
   const uint64_t size = op.entry.size;
   file_.emplace(File{
       op.path, op.entry, before, {manifest_, op.path, before ? &before->entry : nullptr, size}});
+  file_->resized_from = file_->stored.skip_unchanged();
   load_chunk();
   if (!before || before->entry.size == size) return manifest_.health();
   return overwrite(size, before->entry.size - std::min(size, before->entry.size));
@@ -144,6 +145,7 @@ void Follower::load_chunk() {
 void Follower::advance_to(uint64_t chunk) {
   while (file_->chunk < chunk) {
     file_->stored.store(file_->chunk++, file_->hashes, file_->old);
+    file_->chunk = std::max(file_->chunk, std::min(chunk, file_->resized_from));
     load_chunk();
   }
 }

@@ -39,6 +39,7 @@ class Follower {
     Entry entry;
     std::optional<Known> before;
     BlockHashes stored;
+    uint64_t resized_from = 0;  ///< the first chunk that changes even without an op
     uint64_t chunk = 0;
     Hashes old = {};  ///< of `chunk`
     Hashes hashes = {};
