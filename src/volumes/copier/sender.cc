@@ -37,6 +37,8 @@ constexpr Duration kConfirmEvery = 30s;
 constexpr Duration kLongestQuietInterval = 2s;
 /// A removal from a stopped service's data is sent once it has not grown for this long.
 constexpr Duration kRemovalEnds = 2s;
+/// Beside so many bytes, writing the manifest at once costs little.
+constexpr int64_t kLargeRound = 8 << 20;
 
 bool can_read(const Root& root, const std::string& path) {
   const Fd file = open_file_beneath(root.fd.get(), root.only.empty() ? path : root.only);
@@ -541,7 +543,7 @@ class Sender final : public OpSink, public InstantImager::Owner {
     const auto moved = sources ? images_.look(*sources) : fail(sources.error());
     if (!moved) return fail(moved.error());
     if (moved->any || !quiet_under_ || !content_flaw_.empty()) return false;
-    for (const Source& source : *sources) source.changes.commit();
+    for (const Source& source : *sources) source.changes.commit(Manifest::Write::kLater);
     if (Status sent = wire_->send({.kind = kQuiet, .quiet = now - answered_at_}); !sent)
       return fail(sent.error());
     marked_ = now;
@@ -635,6 +637,7 @@ class Sender final : public OpSink, public InstantImager::Owner {
     for (const Source& source : *sources)
       if (Status sent = source.changes.manifest().send_pending(source.how.item, *this); !sent)
         return sent;
+    const bool routine = !first_round_ && !last && !order_.idle && round_bytes_ < kLargeRound;
     const bool commits = changed_ || last || image_ != acknowledged_;
     quiet_under_.reset();
     if (!commits && left_out_.empty() && peer_has_manifests_ &&
@@ -646,7 +649,7 @@ class Sender final : public OpSink, public InstantImager::Owner {
     std::string flaw = content_flaw_.empty() ? standby_flaw_ : content_flaw_;
     std::string slowed;
     for (const Source& source : *sources) {
-      source.changes.commit();
+      source.changes.commit(routine ? Manifest::Write::kLater : Manifest::Write::kNow);
       watches_[source.how.item].imaged(order_.idle);
       if (const std::string racer = watches_[source.how.item].racer(marked_); !racer.empty()) {
         flaw = items_[source.how.item].text() + " is not copied at one instant, because " + racer +

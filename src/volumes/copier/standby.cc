@@ -157,7 +157,7 @@ Result<bool> rescan(Tracker& tracker, const Root& root, const Copy& copy, OpSink
       },
       &progress);
   tracker.changes.set_at_rest(true);
-  manifest.commit();
+  manifest.commit(Manifest::Write::kLater);
   std::string unreadable;
   if (const Status done = scan(tracker.changes, root, noting, {.unreadable = &unreadable}); !done) {
     if (!repairs || unreadable.empty()) return fail(done.error());

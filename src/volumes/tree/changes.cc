@@ -298,8 +298,8 @@ Suspects Changes::take_suspects() {
   return std::exchange(suspects_, {});
 }
 
-void Changes::commit() {
-  manifest_.commit();
+void Changes::commit(Manifest::Write write) {
+  manifest_.commit(write);
   passed_ = false;
   written_.clear();
 }

@@ -54,7 +54,7 @@ class Changes {
   void suspect_all() { suspects_[""] = true; }
   /// Undoes the manifest's changes since its last commit.
   void roll_back();
-  void commit();
+  void commit(Manifest::Write write = Manifest::Write::kNow);
   [[nodiscard]] bool watched() const { return watch_.has_value(); }
   /// Why each look walks the tree, with the fix; empty if it does not.
   [[nodiscard]] const std::string& slowed() const {

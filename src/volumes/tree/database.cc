@@ -7,6 +7,7 @@
 
 #include <cerrno>
 
+#include "io/loop.h"
 #include "volumes/tree/files.h"
 
 namespace kith::volumes {
@@ -82,14 +83,27 @@ bool Database::can_return_to_disk() const {
   return in_memory_ && takes_writes(path_);
 }
 
-void Database::commit() {
-  Query(*this, "COMMIT").step();
+void Database::begin() {
   Query(*this, "BEGIN").step();
+  Query(*this, "SAVEPOINT committed").step();
+  write_at_ = read_now().mono + kGatherFor;
+  written_changes_ = db_ == nullptr ? 0 : sqlite3_total_changes64(db_);
+}
+
+void Database::commit(Write write) {
+  constexpr int64_t kManyRows = 20'000;
+  if (write == Write::kLater && fault_.empty() && read_now().mono < write_at_ &&
+      sqlite3_total_changes64(db_) < written_changes_ + kManyRows) {
+    Query(*this, "RELEASE committed").step();
+    Query(*this, "SAVEPOINT committed").step();
+    return;
+  }
+  Query(*this, "COMMIT").step();
+  begin();
 }
 
 void Database::roll_back() {
-  Query(*this, "ROLLBACK").step();
-  Query(*this, "BEGIN").step();
+  Query(*this, "ROLLBACK TO committed").step();
 }
 
 void Database::copy_to(const std::string& path) {
@@ -100,7 +114,7 @@ void Database::copy_to(const std::string& path) {
       fault_.empty() && open_alone(path, kReadWrite, other) && copy_pages(db_, other);
   sqlite3_close(other);
   if (!copied) remove(path);
-  Query(*this, "BEGIN").step();
+  begin();
 }
 
 sqlite3_stmt* Database::prepared(const char* sql) {

@@ -6,6 +6,7 @@
 #include <string>
 
 #include "base/bytes.h"
+#include "base/instant.h"
 #include "base/result.h"
 
 struct sqlite3;
@@ -35,7 +36,14 @@ class Database {
   [[nodiscard]] bool corrupt() const { return corrupt_; }
   /// It is in memory, although its disk takes writes again.
   [[nodiscard]] bool can_return_to_disk() const;
-  void commit();
+  /// How long the small changes of many rounds are gathered for one write.
+  static constexpr Duration kGatherFor = std::chrono::seconds(30);
+  enum class Write : uint8_t {
+    kNow,
+    kLater,  ///< by a later commit, unless much has changed. Until then the process's end undoes
+             ///< it.
+  };
+  void commit(Write write = Write::kNow);
   void roll_back();
   /// Commits first. A failure leaves no file.
   void copy_to(const std::string& path);
@@ -74,6 +82,7 @@ class Database {
 
  private:
   [[nodiscard]] sqlite3_stmt* prepared(const char* sql);
+  void begin();
 
   std::string path_;
   bool in_memory_;
@@ -81,6 +90,8 @@ class Database {
   std::map<const char*, sqlite3_stmt*> statements_;
   std::string fault_;
   bool corrupt_ = false;
+  Instant write_at_ = Instant::min();
+  int64_t written_changes_ = 0;  ///< SQLite's count of rows
 };
 
 }  // namespace kith::volumes

@@ -408,7 +408,9 @@ Status scan(Changes& changes, const Root& root, OpSink& sink, const Pass& how) {
   const auto moved = changes.look(root);
   Status done = moved ? send_changes(changes, root, sink, how) : fail(moved.error());
   if (done) done = changes.manifest().send_pending(how.item, sink);
-  done ? changes.commit() : changes.roll_back();
+  done ? changes.commit(std::cmp_less(moved->bytes, kChunk) ? Manifest::Write::kLater
+                                                            : Manifest::Write::kNow)
+       : changes.roll_back();
   return done ? changes.manifest().health() : done;
 }
 

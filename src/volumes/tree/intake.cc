@@ -131,13 +131,13 @@ Status Intake::seal() {
   return follower_.check_bases();
 }
 
-Status Intake::finish() {
+Status Intake::finish(Manifest::Write write) {
   if (Status stamped = follower_.stamp(); !stamped) return stamped;
   for (const auto& [path, why] : std::exchange(refusals_, {}))
     if (manifest_.find(path))
       manifest_.set_flaw(
           path, why + ". Remove that attribute, or keep the copy on a file system that takes it");
-  manifest_.commit();
+  manifest_.commit(write);
   return manifest_.health();
 }
 

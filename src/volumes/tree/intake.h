@@ -31,7 +31,7 @@ class Intake final : public OpSink {
   /// After the last op. Then the manifest has the new digest, and the journal can be committed.
   [[nodiscard]] Status seal();
   /// Once the journal has been applied. Commits the manifest.
-  [[nodiscard]] Status finish();
+  [[nodiscard]] Status finish(Manifest::Write write = Manifest::Write::kNow);
   /// For Applier::refused.
   void note_refusal(const std::string& path, const std::string& why);
   /// The most that applying the journal adds to the tree.

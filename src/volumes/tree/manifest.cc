@@ -106,9 +106,9 @@ bool Manifest::consistent() {
   return sum == digest_ && health();
 }
 
-void Manifest::commit() {
+void Manifest::commit(Write write) {
   if (committed_ != digest_) set_note("digest", std::string(as_text(packed({digest_}))));
-  db_->commit();
+  db_->commit(write);
   committed_ = digest_;
 }
 

@@ -80,7 +80,8 @@ class Manifest {
   [[nodiscard]] bool consistent();
 
   /// Keeps the changes since the last commit, or undoes them.
-  void commit();
+  using Write = Database::Write;
+  void commit(Write write = Write::kNow);
   void roll_back();
   void clear();
 
