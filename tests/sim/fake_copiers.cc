@@ -47,6 +47,11 @@ FakeCopiers::FakeCopiers(World& world)
 }
 
 void FakeCopiers::kill(size_t host) {
+  // The real ledger has reserved sequence numbers, and lacks the digest of the last image.
+  for (auto& [item, copy] : disks_[host].ledger)
+    if (copy.role == CopyRole::kPrimary &&
+        copy.lineage.sequence > copy.lineage.branches.front().fork)
+      copy.lineage.sequence += 1000, copy.digest = copy.lineage.branches.front().digest;
   Process& process = processes_[host];
   const bool same_agent = process.agent_life == world_.host(host).lives();
   Process next;

@@ -45,6 +45,37 @@ std::optional<Copy> Ledger::find(const StorageItem& item) const {
   return at == state_.copies.end() ? std::nullopt : std::optional(at->second);
 }
 
+bool Ledger::is_reserved(const LedgerState& before, LedgerState next) const {
+  for (auto& [item, copy] : next.copies) {
+    const auto old = before.copies.find(item);
+    const auto reserved = reserved_.find(copy.lineage.branch());
+    if (copy.role != CopyRole::kPrimary || old == before.copies.end() ||
+        reserved == reserved_.end() || copy.lineage.sequence >= reserved->second)
+      continue;
+    copy.lineage.sequence = old->second.lineage.sequence;
+    copy.digest = old->second.digest;
+  }
+  // A full disk is reported at once.
+  const auto folder = next == before ? open_root(folder_) : fail("more has changed");
+  return folder && usable_bytes(folder->get()) > 0;
+}
+
+Status Ledger::store(const LedgerState& before, LedgerState next) {
+  constexpr uint64_t kReservedImages = 1000;
+  std::map<uint64_t, uint64_t> reserved;
+  for (auto& [item, copy] : next.copies) {
+    const auto old = before.copies.find(item);
+    if (copy.role == CopyRole::kPrimary && old != before.copies.end() &&
+        (reserved_.contains(copy.lineage.branch()) ||
+         copy.lineage.sequence > old->second.lineage.sequence))
+      reserved[copy.lineage.branch()] = copy.lineage.sequence += kReservedImages;
+  }
+  reserved_.clear();
+  if (Status written = replace_file(folder_ + kFile, json_text(next)); !written) return written;
+  reserved_ = std::move(reserved);
+  return {};
+}
+
 Status Ledger::change(const std::function<Status(LedgerState&)>& edit, Write write) {
   const std::lock_guard writing(writing_);
   const LedgerState before = state();
@@ -56,7 +87,7 @@ Status Ledger::change(const std::function<Status(LedgerState&)>& edit, Write wri
     return fail(ErrorCode::kInvalid,
                 "a host can have " + std::to_string(most) +
                     " copied volumes and folders. Remove unused ones with `kith volume rm`");
-  if (Status written = replace_file(folder_ + kFile, json_text(next));
+  if (Status written = is_reserved(before, next) ? Status{} : store(before, next);
       !written && write == Write::kRequired)
     return written;
   {

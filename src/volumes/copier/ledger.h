@@ -66,16 +66,22 @@ class Ledger {
     return ask([&](const LedgerState& state) { return state.check_settled(item); });
   }
   enum class Write : uint8_t { kRequired, kIfPossible };
-  /// Durable when it returns. If `edit` or a required write fails, nothing has changed.
+  /// Durable when it returns. If `edit` or a required write fails, nothing has changed. For a
+  /// primary's images, the file has a sequence number that lies ahead, so most need no write.
   [[nodiscard]] Status change(const std::function<Status(LedgerState&)>& edit,
                               Write write = Write::kRequired);
   [[nodiscard]] Status put(const StorageItem& item, const Copy& copy);
   [[nodiscard]] Status forget(const StorageItem& item);
 
  private:
+  /// Whether only primaries were imaged, within their reserved numbers.
+  [[nodiscard]] bool is_reserved(const LedgerState& before, LedgerState next) const;
+  [[nodiscard]] Status store(const LedgerState& before, LedgerState next);
+
   std::string folder_;
   mutable std::mutex mutex_;  ///< of `state_`; never held while writing
   std::mutex writing_;
+  std::map<uint64_t, uint64_t> reserved_;  ///< the sequence numbers in the file, by branch
   LedgerState state_;
   std::function<void()> changed_;
 };
