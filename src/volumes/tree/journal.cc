@@ -16,7 +16,7 @@
 namespace kith::volumes {
 namespace {
 
-constexpr size_t kBuffer = 1 << 20;
+constexpr size_t kBuffer = 2 << 20;
 constexpr uint64_t kMaxRecord = 1 << 20;
 constexpr const char* kDraft = ".part";
 /// Says before how many barriers all is durable. 0.2.0 leaves it empty, for one.
@@ -75,6 +75,7 @@ Status JournalWriter::put(const Op& op) {
   const auto renames = [](Op::Kind kind) {
     return kind == Op::Kind::kMove || kind == Op::Kind::kPlace;
   };
+  has_barrier_ = has_barrier_ || renames(op.kind) || op.kind == Op::Kind::kBarrier;
   const Op::Kind before = std::exchange(last_, op.kind);
   if (before != op.kind && before != Op::Kind::kBarrier && op.kind != Op::Kind::kBarrier &&
       (renames(before) || renames(op.kind)))

@@ -24,6 +24,10 @@ class JournalWriter final : public OpSink {
   /// Adds the barriers that renames need.
   [[nodiscard]] Status put(const Op& op) override;
   [[nodiscard]] uint64_t size() const { return size_ + buffer_.size(); }
+  /// Its ops, if they are few, and can be repeated after those of later rounds.
+  [[nodiscard]] std::optional<ByteView> repeatable() const {
+    return fd_ || has_barrier_ ? std::nullopt : std::optional<ByteView>(buffer_);
+  }
   [[nodiscard]] Status commit(std::string_view record);
 
  private:
@@ -33,6 +37,7 @@ class JournalWriter final : public OpSink {
   Fd fd_;
   Bytes buffer_;
   uint64_t size_ = 0;
+  bool has_barrier_ = false;
   Op::Kind last_ = Op::Kind::kBarrier;
   std::unique_ptr<XXH3_state_s, void (*)(XXH3_state_s*)> hash_;
 };
