@@ -16,6 +16,7 @@
 #include "volumes/copier/kept.h"
 #include "volumes/copier/local_image.h"
 #include "volumes/copier/places.h"
+#include "volumes/copier/round_log.h"
 #include "volumes/copier/standby.h"
 #include "volumes/long_paths.h"
 #include "volumes/tree/file_moves.h"
@@ -152,15 +153,23 @@ Result<std::string> path_of(const Site& site) {
   return volume ? Result<std::string>(volume->mountpoint) : fail(volume.error());
 }
 
-/// Locks it. From then on its files stay as they are.
-Result<Copy> hold_standby(const Site& site, int root) {
+/// Locks it. From then on its files stay as they are. Gives the images that they may be, since the
+/// ledger's file lacks the rounds in the log.
+Result<std::vector<Copy>> hold_standby(const Site& site, int root) {
   if (Status alone = lock_standby(root); !alone) return fail(alone.error());
+  std::vector<Copy> images;
+  for (const auto& record : RoundLog(site.places.folder()).load())
+    for (size_t i = 0; i < record->commit.items.size(); ++i)
+      if (record->commit.items[i] == site.item) images.push_back(record->commit.copies[i]);
   const auto state = Ledger::read(site.places.folder());
   if (!state) return fail(state.error());
   const auto own = state->copies.find(site.item);
   if (own == state->copies.end() || !own->second.whole())
     return fail("this host's copy is not complete. Export it on its primary");
-  return own->second;
+  std::erase_if(images,
+                [&](const Copy& one) { return !own->second.lineage.ancestor_of(one.lineage); });
+  images.push_back(own->second);
+  return images;
 }
 
 Status stage(const Site& site, const Freezer& freezer, const std::string& path,
@@ -177,15 +186,15 @@ Status stage(const Site& site, const Freezer& freezer, const std::string& path,
   };
   if (Status exact = check_exact(); !exact) return exact;
   const bool standby = own && own->role == CopyRole::kStandby;
-  const auto image = standby ? hold_standby(site, from->fd.get()) : Copy{};
-  if (!image) return fail(image.error());
+  const auto images = standby ? hold_standby(site, from->fd.get()) : std::vector<Copy>{};
+  if (!images) return fail(images.error());
   const auto all = measure(*from);
   if (!all) return fail(all.error());
   if (const int64_t room = usable_bytes(to->get()); all->allocated > room)
     return fail("an export needs room for a temporary copy of " + size_text(all->allocated) +
                 ", and " + site.places.folder() + " has " + size_text(room) +
                 " to spare. Free some space");
-  Manifest manifest(standby ? image->lineage.seed : random_number());
+  Manifest manifest(standby ? images->back().lineage.seed : random_number());
   Session session;
   std::vector<LocalTree> trees;
   trees.push_back({site.item, path, std::move(*from), to->get(), manifest});
@@ -194,7 +203,7 @@ Status stage(const Site& site, const Freezer& freezer, const std::string& path,
       !taken)
     return fail(taken.error());
   if (Status exact = check_exact(); !exact) return exact;
-  if (standby && manifest.digest() != image->digest)
+  if (standby && std::ranges::count(*images, manifest.digest(), &Copy::digest) == 0)
     return fail(
         "this host's copy is between two rounds, or damaged. Try again, or export it on its "
         "primary. `kith volume export " +

@@ -12,6 +12,7 @@
 #include "volumes/copier/control.h"
 #include "volumes/copier/places.h"
 #include "volumes/copier/rehearsal.h"
+#include "volumes/copier/round_log.h"
 #include "volumes/copier/trackers.h"
 #include "volumes/copier/wire.h"
 #include "volumes/tree/freezer.h"
@@ -132,6 +133,7 @@ struct CopyHost {
   Ledger ledger;
   Places places;
   mutable Rehearsal rehearsal{ledger, places, engine};
+  RoundLog log{places.folder()};
   Links links;
   Displaced displaced;
   ItemLocks locks;

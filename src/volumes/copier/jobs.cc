@@ -292,6 +292,7 @@ Status run_job(CopyHost& host, const CopyJob& job) {
     if (job.kind != kDiscard) return finished;
     for (const StorageItem& item : job.items)
       if (Status noted = abandon_round(host, item); !noted) return noted;
+    for (const StorageItem& item : job.items) host.log.release(host.log.unsettled(item));
   }
   if (job.kind == kPromote || job.kind == kTake)
     for (const StorageItem& item : job.items)

@@ -9,7 +9,7 @@ namespace kith::volumes {
 KITH_JSON(Swap, item, place, stage, aside, file, inside, has_files, labels)
 KITH_JSON_ENUM(Replacement::Phase, kAbandoned)
 KITH_JSON(Replacement, id, phase, boot, swaps, items, kept)
-KITH_JSON(LedgerState, format, copies, kept, home, replacements)
+KITH_JSON(LedgerState, format, copies, kept, home, replacements, settled)
 
 namespace {
 constexpr const char* kFile = "/ledger.json";
@@ -87,7 +87,8 @@ Status Ledger::change(const std::function<Status(LedgerState&)>& edit, Write wri
     return fail(ErrorCode::kInvalid,
                 "a host can have " + std::to_string(most) +
                     " copied volumes and folders. Remove unused ones with `kith volume rm`");
-  if (Status written = is_reserved(before, next) ? Status{} : store(before, next);
+  if (Status written =
+          write == Write::kLater || is_reserved(before, next) ? Status{} : store(before, next);
       !written && write == Write::kRequired)
     return written;
   {

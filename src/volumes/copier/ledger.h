@@ -38,6 +38,8 @@ struct LedgerState {
   std::vector<KeptCopy> kept = {};
   std::string home = {};  ///< the identity and the path of the folder that it was written in
   std::vector<Replacement> replacements = {};
+  /// Of the standbys whose later rounds are durable only in the log: the round that was synced.
+  std::map<StorageItem, uint64_t> settled = {};
   bool operator==(const LedgerState&) const = default;
 
   /// kUnavailable while the item's set may be part old and part restored.
@@ -65,7 +67,11 @@ class Ledger {
   [[nodiscard]] Status check_settled(const StorageItem& item) const {
     return ask([&](const LedgerState& state) { return state.check_settled(item); });
   }
-  enum class Write : uint8_t { kRequired, kIfPossible };
+  enum class Write : uint8_t {
+    kRequired,
+    kIfPossible,
+    kLater,  ///< with any other change, because the log of rounds has this one
+  };
   /// Durable when it returns. If `edit` or a required write fails, nothing has changed. For a
   /// primary's images, the file has a sequence number that lies ahead, so most need no write.
   [[nodiscard]] Status change(const std::function<Status(LedgerState&)>& edit,

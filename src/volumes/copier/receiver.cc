@@ -154,6 +154,10 @@ class Receiver {
     while (all_whole()) {
       if (Status intact = read_now().mono < check_at_ ? Status{} : check_copies(false); !intact)
         return intact;
+      if (read_now().mono >= settle_at_) {
+        settle_at_ = kNever;
+        if (Status settled = settle_log(host_, items_.front()); !settled) return settled;
+      }
       const auto wait = scrubs_.advance();
       if (!wait) return fail(wait.error().message);
       if (wire_.readable(*wait)) break;
@@ -198,9 +202,10 @@ class Receiver {
   Status commit(Round& round, const Message& message) {
     const WallTime taken =
         message.behind ? std::max(current_, own_copies().front().taken) : marked_.wall;
-    if (Status durable = round.commit(message, taken); !durable) return durable;
+    if (Status durable = round.commit(message, taken, round_); !durable) return durable;
     if (!offer_.exact && !flaw().empty()) return fail(ErrorCode::kInvalid, flaw());
     round_ = message.round;
+    settle_at_ = std::min(settle_at_, read_now().mono + Database::kGatherFor);
     if (!message.behind) is_current(marked_);
     noted_at_ = marked_.mono;
     const Status sent = wire_.send({kDone, flaw()});
@@ -272,6 +277,7 @@ class Receiver {
   uint64_t round_ = 0;  ///< the last one that was committed
   WallTime current_;
   Instant check_at_ = read_now().mono + kCheckEvery;
+  Instant settle_at_ = kNever;
   Instant noted_at_ = Instant::min();
 };
 

@@ -144,7 +144,41 @@ Status Round::seal(size_t index, Message& commit) {
   return part.keeper->sync();
 }
 
-Status Round::commit(Message message, WallTime taken) {
+/// It changes nothing that the host publishes, and no other set builds on the round before it.
+bool Round::is_routine(const Message& commit, uint64_t before) const {
+  for (size_t i = 0; i < items_.size(); ++i) {
+    const Copy own = *host_.ledger.find(items_[i]);
+    if (own.round != before || own.rank != commit.copies[i].rank ||
+        own.content != commit.copies[i].content)
+      return false;
+  }
+  return before != 0 && !commit.last && commit.kept.empty();
+}
+
+Status Round::settle() {
+  if (Status settled = settle_log(host_, items_.front()); !settled) return settled;
+  return host_.ledger.find(items_.front())->round == parts_.front().base ? Status{}
+                                                                         : changed_by_others();
+}
+
+Status Round::log(ByteView ops, Message commit) {
+  for (Copy& copy : commit.copies)
+    copy = {.lineage = copy.lineage,
+            .rank = copy.rank,
+            .digest = copy.digest,
+            .taken = copy.taken,
+            .content = copy.content};
+  auto record = host_.log.append(ops, commit);
+  if (record && !*record) {
+    if (Status settled = settle(); !settled) return settled;
+    record = host_.log.append(ops, commit);
+  }
+  if (!record) return fail(record.error());
+  logged_ = std::move(*record);
+  return {};
+}
+
+Status Round::commit(Message message, WallTime taken, uint64_t before) {
   if (Status opened = open(); !opened) return opened;
   if (message.items != items_ || message.round == 0 || !message.bases.empty() ||
       !message.kept.empty())
@@ -153,19 +187,27 @@ Status Round::commit(Message message, WallTime taken) {
     if (Status sealed = seal(i, message); !sealed) return sealed;
     message.copies[i].taken = taken;
   }
-  if (journal_.size() == 0 && message.kept.empty()) return record_round(host_, message, taken);
+  if (const auto ops = journal_.repeatable(); ops && is_routine(message, before))
+    if (Status durable = log(*ops, message); !durable || logged_) return durable;
+  if (Status settled = settle(); !settled) return settled;
+  if (journal_.size() == 0 && message.kept.empty()) return record_round(host_, message);
   return journal_.commit(encode(message));
 }
 
 Status Round::apply() {
-  const auto applied = apply_journal(
-      host_, items_.front(), [&](uint8_t item, const std::string& path, const std::string& why) {
-        parts_[item].intake->note_refusal(path, why);
-      });
-  if (!applied) return fail(applied.error());
-  if (!*applied && journal_.size() != 0) return changed_by_others();
+  const auto refused = [&](uint8_t item, const std::string& path, const std::string& why) {
+    parts_[item].intake->note_refusal(path, why);
+  };
+  if (logged_) {
+    if (Status applied = apply_logged(host_, *logged_, refused); !applied) return applied;
+  } else {
+    const auto applied = apply_journal(host_, items_.front(), refused);
+    if (!applied) return fail(applied.error());
+    if (!*applied && journal_.size() != 0) return changed_by_others();
+  }
+  const auto write = logged_ ? Manifest::Write::kLater : Manifest::Write::kNow;
   for (Part& part : parts_)
-    if (Status finished = part.intake->finish(); !finished) return finished;
+    if (Status finished = part.intake->finish(write); !finished) return finished;
   for (std::optional<Rewind>& rewind : bases_.rewinds) rewind.reset();
   return remove_stages(host_, items_);
 }

@@ -19,8 +19,8 @@ class Round final : public OpSink {
   [[nodiscard]] Status check_room(const Message& mark);
   /// Between two files: makes what was written so far durable.
   [[nodiscard]] Status checkpoint();
-  /// Durable when it returns, but maybe not applied.
-  [[nodiscard]] Status commit(Message message, WallTime taken);
+  /// Durable when it returns, but maybe not applied. `before`: the last round of this connection.
+  [[nodiscard]] Status commit(Message message, WallTime taken, uint64_t before);
   [[nodiscard]] Status apply();
 
  private:
@@ -36,12 +36,16 @@ class Round final : public OpSink {
   [[nodiscard]] Status open();
   [[nodiscard]] Status keep(const Op& op);
   [[nodiscard]] Status seal(size_t index, Message& commit);
+  [[nodiscard]] bool is_routine(const Message& commit, uint64_t before) const;
+  [[nodiscard]] Status settle();
+  [[nodiscard]] Status log(ByteView ops, Message commit);
   [[nodiscard]] Status no_room(size_t index, int64_t needed) const;
 
   CopyHost& host_;
   const Items& items_;
   Bases& bases_;
   JournalWriter journal_;
+  std::shared_ptr<RoundLog::Record> logged_;  ///< in place of the journal
   std::deque<Part> parts_;
   Instant checkpoint_at_;
 };

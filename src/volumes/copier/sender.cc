@@ -551,10 +551,12 @@ class Sender final : public OpSink, public InstantImager::Owner {
     return true;
   }
 
-  /// All quiet sets of a host wake together, so that one report to the agent covers them.
+  /// The sets of a host wake together, so that they share a report to the agent, an answer from
+  /// Docker and a flush on the standby.
   [[nodiscard]] Instant next_round(Instant begun) const {
     return begun + order_.interval -
-           (quiet_under_ ? begun.time_since_epoch() % order_.interval : Duration{});
+           (order_.interval <= kLongestQuietInterval ? begun.time_since_epoch() % order_.interval
+                                                     : Duration{});
   }
 
   /// `mv` to another disk and `rm -r` take a while, and the standby has no use for the remains.

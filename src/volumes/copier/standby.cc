@@ -9,6 +9,7 @@
 #include "volumes/copier/kept.h"
 #include "volumes/tree/imager.h"
 #include "volumes/tree/journal.h"
+#include "volumes/tree/touched.h"
 
 namespace kith::volumes {
 namespace {
@@ -28,22 +29,56 @@ bool concerns(const CopyHost& host, const StorageItem& first, const StorageItem&
   return both_whole && commit.error().code != ErrorCode::kNotFound;
 }
 
-Status apply_commit(CopyHost& host, const Journal& journal, const Message& commit,
-                    const Applier::Refused& refused) {
-  for (const KeptCopy& kept : commit.kept)
-    if (Status landed = land_kept(host, kept); !landed) return landed;
-  const auto roots = open_copies(host, commit.items);
+/// Holds their locks meanwhile.
+Status change_copies(CopyHost& host, const Items& items, const Applier::Refused& refused,
+                     const std::function<Status(Applier&)>& change) {
+  const auto roots = open_copies(host, items);
   if (!roots) return fail(roots.error());
   std::vector<int> fds;
   std::vector<std::string> stages;
   for (size_t i = 0; i < roots->size(); ++i) {
     if (Status alone = lock_standby(fds.emplace_back((*roots)[i].fd.get())); !alone) return alone;
-    stages.push_back(host.places.stage(commit.items[i], *host.ledger.find(commit.items[i])));
+    stages.push_back(host.places.stage(items[i], *host.ledger.find(items[i])));
   }
   Applier applier(std::move(fds), std::move(stages));
   applier.refused = refused;
-  if (Status applied = journal.apply(applier); !applied) return applied;
-  return record_round(host, commit, commit.copies.front().taken);
+  return change(applier);
+}
+
+Status apply_commit(CopyHost& host, const Journal& journal, const Message& commit,
+                    const Applier::Refused& refused) {
+  for (const KeptCopy& kept : commit.kept)
+    if (Status landed = land_kept(host, kept); !landed) return landed;
+  return change_copies(host, commit.items, refused, [&](Applier& applier) {
+    const Status applied = journal.apply(applier);
+    return applied ? record_round(host, commit) : applied;
+  });
+}
+
+Status apply_record(CopyHost& host, RoundLog::Record& record, const Applier::Refused& refused) {
+  return change_copies(host, record.commit.items, refused, [&](Applier& applier) -> Status {
+    if (Status applied = record.read(applier); !applied) return applied;
+    const auto closed = applier.close_file();
+    record.applied = closed.has_value();
+    return closed ? Status{} : fail(closed.error());
+  });
+}
+
+/// The next scan finds an attribute that was left out.
+void ignore_refusal(uint8_t, const std::string&, const std::string&) {}
+
+Status sync_records(CopyHost& host, const RoundLog::Records& records) {
+  Touched touched;
+  for (const auto& record : records) {
+    if (!record->applied)
+      if (Status applied = apply_record(host, *record, ignore_refusal); !applied) return applied;
+    if (Status read = record->read(touched); !read) return read;
+  }
+  const auto roots = open_copies(host, records.back()->commit.items);
+  Status synced = roots ? touched.sync(*roots) : fail(roots.error());
+  // The kernel drops what it could not write.
+  for (const auto& record : records) record->applied = synced.has_value();
+  return synced ? record_round(host, records.back()->commit) : synced;
 }
 
 /// Its folder was deleted, on a disk that is still there.
@@ -66,13 +101,20 @@ Status lock_standby(int root) {
   return {};
 }
 
-Status abandon_round(CopyHost& host, const StorageItem& item) {
+Status abandon_round(CopyHost& host, const StorageItem& item, Ledger::Write write) {
   const uint64_t round = host.ledger.find(item).value_or(Copy{}).round;
-  return host.ledger.change([&](LedgerState& state) {
-    for (auto& [other, copy] : state.copies)
-      if (copy.role == CopyRole::kStandby && copy.round == round) copy.round = 0;
-    return Status{};
-  });
+  return host.ledger.change(
+      [&](LedgerState& state) {
+        for (auto& [other, copy] : state.copies)
+          if (copy.role == CopyRole::kStandby && copy.round == round) {
+            copy.round = 0;
+            // A power cut may have kept the stamps of writes, and not their data.
+            if (state.settled.erase(other) != 0)
+              copy.crash = std::to_string(round), copy.boot = host.boot;
+          }
+        return Status{};
+      },
+      write);
 }
 
 Result<bool> apply_journal(CopyHost& host, const StorageItem& first,
@@ -115,32 +157,92 @@ Status remove_stages(const CopyHost& host, const Items& items) {
 }
 
 Status finish_journals(CopyHost& host, const Items& items) {
-  // The next scan finds an attribute that was left out.
-  const auto unheard = [](uint8_t, const std::string&, const std::string&) {};
+  for (const StorageItem& item : items)
+    if (Status settled = settle_log(host, item); !settled) return settled;
   for (const auto& one : host.ledger.state().copies) {
     if (std::ranges::none_of(
             items, [&](const StorageItem& item) { return concerns(host, one.first, item); }))
       continue;
-    if (const auto applied = apply_journal(host, one.first, unheard); !applied)
+    if (const auto applied = apply_journal(host, one.first, ignore_refusal); !applied)
       return fail(applied.error());
   }
   return remove_stages(host, items);
 }
 
-Status record_round(CopyHost& host, const Message& commit, WallTime taken) {
-  return host.ledger.change([&](LedgerState& state) {
+Status record_round(CopyHost& host, const Message& commit, Ledger::Write write) {
+  const auto record = [&](LedgerState& state) {
     for (size_t i = 0; i < commit.items.size(); ++i) {
       Copy& copy = state.copies[commit.items[i]];
+      if (write == Ledger::Write::kLater)
+        state.settled.try_emplace(commit.items[i], copy.round);
+      else
+        state.settled.erase(commit.items[i]);
+      if (copy.round == commit.round) continue;
       copy.lineage = commit.copies[i].lineage;
       copy.rank = commit.copies[i].rank;
       copy.digest = commit.copies[i].digest;
       copy.content = commit.copies[i].content;
       copy.round = commit.round;
-      copy.taken = taken;
+      copy.taken = commit.copies[i].taken;
       copy.boot.clear();
     }
     return Status{};
-  });
+  };
+  return host.ledger.change(record, write);
+}
+
+Status apply_logged(CopyHost& host, RoundLog::Record& record, const Applier::Refused& refused) {
+  const Status applied = apply_record(host, record, refused);
+  return applied ? record_round(host, record.commit, Ledger::Write::kLater) : applied;
+}
+
+Status settle_log(CopyHost& host, const StorageItem& item) {
+  const RoundLog::Records records = host.log.unsettled(item);
+  if (records.empty()) return {};
+  const Message& last = records.back()->commit;
+  const auto follows = [&](const StorageItem& one) {
+    const auto copy = host.ledger.find(one);
+    return copy && copy->role == CopyRole::kStandby &&
+           (copy->round == last.round || copy->round == last.bases.front());
+  };
+  const auto deleted = [&](const StorageItem& one) { return was_deleted(host, one); };
+  const bool all_follow = std::ranges::all_of(last.items, follows);
+  if (Status done = all_follow ? sync_records(host, records) : fail("a copy has left"); !done) {
+    if (all_follow && std::ranges::none_of(last.items, deleted)) return done;
+    for (const StorageItem& one : last.items)
+      if (Status noted = follows(one) ? abandon_round(host, one) : Status{}; !noted) return noted;
+  }
+  host.log.release(records);
+  return {};
+}
+
+void recover_log(CopyHost& host) {
+  std::map<uint64_t, std::shared_ptr<RoundLog::Record>> by_base;
+  for (const auto& record : host.log.load()) by_base.emplace(record->commit.bases.front(), record);
+  const LedgerState state = host.ledger.state();
+  for (const auto& one : state.copies) {
+    const StorageItem& item = one.first;
+    const uint64_t noted = one.second.round;
+    const auto is_alike = [&](const StorageItem& other) {
+      const auto copy = host.ledger.find(other);
+      return copy && copy->role == CopyRole::kStandby && copy->round == noted;
+    };
+    if (noted == 0 || !is_alike(item) || !host.log.unsettled(item).empty()) continue;
+    uint64_t round = state.settled.contains(item) ? state.settled.at(item) : noted;
+    bool whole = round == noted;
+    RoundLog::Records chain;
+    while (const auto next = by_base.extract(round)) {
+      round = chain.emplace_back(next.mapped())->commit.round;
+      whole = whole || round == noted;
+    }
+    if (whole && chain.empty()) continue;
+    if (whole && std::ranges::all_of(chain.back()->commit.items, is_alike)) {
+      for (const auto& record : chain) host.log.keep(record);
+      (void)record_round(host, chain.back()->commit, Ledger::Write::kLater);
+    } else {
+      (void)abandon_round(host, item, Ledger::Write::kIfPossible);
+    }
+  }
 }
 
 Result<bool> rescan(Tracker& tracker, const Root& root, const Copy& copy, OpSink& progress,

@@ -1,6 +1,7 @@
 #include "volumes/copier/startup.h"
 
 #include "volumes/copier/replacements.h"
+#include "volumes/copier/standby.h"
 
 namespace kith::volumes {
 namespace {
@@ -49,6 +50,7 @@ void review_ledger(CopyHost& host) {
     return Status{};
   };
   (void)host.ledger.change(review, Ledger::Write::kIfPossible);
+  recover_log(host);
 }
 
 void measure_kept(Ledger& ledger) {
