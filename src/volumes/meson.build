@@ -7,7 +7,7 @@ tree_lib = static_library('volume_tree',
         'tree/open_files.cc', 'tree/ops.cc', 'tree/repair.cc', 'tree/root.cc', 'tree/scrubber.cc',
         'tree/touched.cc',
         'ranges/block_set.cc', 'ranges/extent_map.cc', 'ranges/tracepoints.cc', 'ranges/write_trace.cc',
-        'ranges/range_support.cc'),
+        'ranges/range_support.cc', 'ranges/traced_file.cc', 'ranges/changed_ranges.cc'),
   include_directories: inc, implicit_include_directories: false,
   dependencies: [base, io, sqlite, xxhash])
 copier_lib = static_library('copier',

@@ -126,8 +126,10 @@ class Changes::Look {
     }
     if (!same_inode && info.st_nlink > 1) add_relatives(path, info.st_ino);
     if (base && base->matches(info)) return;
-    const int64_t bytes =
+    const int64_t whole =
         data_bytes(info) + info.st_size / 1024;  // the hashes of holes are summed too
+    const TracedFile* traced = base ? owner_.ranges_.find(info.st_ino) : nullptr;
+    const int64_t bytes = traced != nullptr ? traced->estimate(*base, info).value_or(whole) : whole;
     moved.bytes += bytes;
     if (same_inode && bytes > moved.largest.first) moved.largest = {bytes, path};
     moved.growth +=
@@ -173,8 +175,11 @@ class Changes::Look {
   std::set<uint64_t> related_;  ///< inodes whose names are among them
 };
 
-Changes::Changes(Manifest& manifest, Notifier* notifier)
-    : manifest_(manifest), notifier_(notifier), missed_events_(!manifest.empty()) {
+Changes::Changes(Manifest& manifest, Notifier* notifier, RangeSupport* ranges)
+    : manifest_(manifest),
+      notifier_(notifier),
+      ranges_(manifest, ranges),
+      missed_events_(!manifest.empty()) {
   std::istringstream stored(manifest_.note(kOpenNote));
   for (uint64_t inode = 0; stored >> inode;) open_.writable.insert(inode);
 }
@@ -184,7 +189,7 @@ void Changes::set_at_rest(bool at_rest) {
   // A service may have written since the last look, so events count as they do for a primary.
   at_rest_ = false;
   collect();
-  if (at_rest) confirm_all();
+  if (at_rest) ranges_.forget(), confirm_all();
   at_rest_ = at_rest;
   opened_lost_ = true;
 }
@@ -263,6 +268,7 @@ Result<Changes::Moved> Changes::look(const Root& root, bool brief) {
   file_system_ = file_system_of(root.disk());
   if (!brief) renew_watch(root);
   collect();
+  ranges_.collect(read_now().mono);
   const bool blind = !watch_ || (!at_rest_ && !listed_ && opened_lost_);
   missed_events_ = missed_events_ || !watch_;
   if (blind || manifest_.empty()) suspect_all();
@@ -313,8 +319,12 @@ void Changes::roll_back() {
   if (std::exchange(passed_, false)) suspect_all();
 }
 
-Trust Changes::trust_in(const struct stat& info, bool was_unread) const {
+Trust Changes::trust_in(const struct stat& info, bool was_unread) {
   if (at_rest_) return Trust::kConfirmed;
+  // So it is read whole after a restart.
+  if (const TracedFile* traced = ranges_.find(info.st_ino);
+      traced != nullptr && traced->unaudited())
+    return Trust::kRecent;
   if (info.st_ctim.tv_sec >= settled_before(listed_at_.wall)) return Trust::kRecent;
   return (listed_ ? open_.mapped.contains(info.st_ino) : was_unread) ? Trust::kMapped
                                                                      : Trust::kConfirmed;
@@ -329,6 +339,7 @@ void Changes::recheck(const std::function<bool(const Manifest::Known&)>& chosen)
     for (auto row = manifest_.next_with(trust, {}); row;
          row = manifest_.next_with(trust, row->path)) {
       const bool written = open_.writable.contains(row->known.stamp.inode) ||
+                           ranges_.find(row->known.stamp.inode) != nullptr ||
                            (!listed_ && listed_at_.wall != WallTime{});
       if (chosen(row->known))
         manifest_.set_trust(row->path, written ? Trust::kUnread : Trust::kDoubted);
@@ -382,6 +393,7 @@ void Changes::doubt_open(const OpenFiles& files) {
 }
 
 void Changes::doubt_all() {
+  ranges_.forget();
   for (const Trust trust : {Trust::kConfirmed, Trust::kRecent, Trust::kMapped, Trust::kDoubted})
     manifest_.replace_trust(trust, Trust::kUnread);
 }

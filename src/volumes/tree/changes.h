@@ -8,6 +8,7 @@
 #include <string>
 
 #include "base/instant.h"
+#include "volumes/ranges/changed_ranges.h"
 #include "volumes/tree/manifest.h"
 #include "volumes/tree/notifier.h"
 #include "volumes/tree/open_files.h"
@@ -39,10 +40,12 @@ class Changes {
     std::pair<int64_t, std::string> largest = {};  ///< the file with most of `bytes`
   };
 
-  /// Without a notifier, each look walks the tree. Both must outlive this.
-  explicit Changes(Manifest& manifest, Notifier* notifier = nullptr);
+  /// Without a notifier, each look walks the tree. All must outlive this.
+  explicit Changes(Manifest& manifest, Notifier* notifier = nullptr,
+                   RangeSupport* ranges = nullptr);
 
   [[nodiscard]] Manifest& manifest() const { return manifest_; }
+  [[nodiscard]] ChangedRanges& ranges() { return ranges_; }
   /// Only the copier writes to a tree at rest, so its stamps alone count.
   void set_at_rest(bool at_rest);
   [[nodiscard]] bool at_rest() const { return at_rest_; }
@@ -94,7 +97,7 @@ class Changes {
   }
   [[nodiscard]] bool is_open(uint64_t inode) const { return open_.writable.contains(inode); }
   /// Of a settled file that is read now.
-  [[nodiscard]] Trust trust_in(const struct stat& info, bool was_unread) const;
+  [[nodiscard]] Trust trust_in(const struct stat& info, bool was_unread);
 
  private:
   class Look;
@@ -106,6 +109,7 @@ class Changes {
 
   Manifest& manifest_;
   Notifier* notifier_;
+  ChangedRanges ranges_;
   std::optional<Watch> watch_;
   Instant watch_again_at_ = Instant::min();
   std::string unwatched_;

@@ -4,6 +4,7 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <bit>
 #include <cerrno>
 
 #include "volumes/tree/block_hashes.h"
@@ -27,12 +28,17 @@ class FileReader {
   Result<Hash128> run() {
     // The kernel's own readahead makes large folios, and a store to one writes all of it to disk.
     if (size_ > kBlock) (void)posix_fadvise(file_.fd, 0, 0, POSIX_FADV_RANDOM);
-    for (uint64_t chunk = 0; chunk < chunks_in(size_); ++chunk) {
-      old_ = stored_.old(chunk);
-      if (Status sent = send_chunk(chunk * kChunk, chunk_length(size_, chunk)); !sent)
-        return fail(sent.error());
-      stored_.store(chunk, hashes_, old_);
+    BlockSet& blocks = file_.blocks;
+    if (!blocks.all && file_.before->size != size_) {
+      const uint64_t last_kept = std::min(size_, file_.before->size) - 1;
+      blocks.add(last_kept, size_ - last_kept);
     }
+    if (!blocks.all && stored_.skip_unchanged() == 0) blocks = {true};
+    for (const auto& [chunk, bits] : blocks.chunks)
+      if (Status sent = chunk < chunks_in(size_) ? update_chunk(chunk, bits) : Status{}; !sent)
+        return fail(sent.error());
+    for (uint64_t chunk = 0; blocks.all && chunk < chunks_in(size_); ++chunk)
+      if (Status sent = update_chunk(chunk, UINT64_MAX); !sent) return fail(sent.error());
     Entry now = file_.put.entry;
     now.content = stored_.finish();
     if (!file_.announced && (file_.before == nullptr || *file_.before != now))
@@ -55,22 +61,39 @@ class FileReader {
         {.kind = Op::Kind::kZero, .item = file_.put.item, .offset = offset, .length = length});
   }
 
-  Status send_chunk(uint64_t start, size_t length) {
-    if (file_.skips_holes && holes_.cover(start, length)) {
+  Status update_chunk(uint64_t chunk, uint64_t bits) {
+    old_ = stored_.old(chunk);
+    if (old_.size() < kBlocksPerChunk) bits |= UINT64_MAX << old_.size();
+    Status sent = send_chunk(chunk * kChunk, chunk_length(size_, chunk), bits);
+    if (sent) stored_.store(chunk, hashes_, old_);
+    return sent;
+  }
+
+  /// `bits`: the blocks to read.
+  Status send_chunk(uint64_t start, size_t length, uint64_t bits) {
+    if (bits == UINT64_MAX && file_.skips_holes && holes_.cover(start, length)) {
       hashes_ = stored_.zeros(length);
       return hashes_ == old_ ? sink_.progress(0) : send_zeros(start, length);
     }
     // Small pieces stay in the processor's cache between the read and the hash.
     thread_local Bytes buffer(kMaxOpData);
     hashes_.clear();
-    for (size_t at = 0; at < length; at += kMaxOpData) {
-      const std::span piece(buffer.data(), std::min(kMaxOpData, length - at));
-      if (!file_.skips_holes && start + at + kReadAhead < size_)
+    int64_t read = 0;
+    for (size_t at = 0; at < length; at = hashes_.size() * kBlock) {
+      const size_t wanted = static_cast<size_t>(std::countr_one(bits >> hashes_.size())) * kBlock;
+      if (wanted == 0) {
+        hashes_.push_back(old_[hashes_.size()]);
+        continue;
+      }
+      const std::span piece(buffer.data(), std::min({kMaxOpData, wanted, length - at}));
+      read += std::ssize(piece);
+      if (file_.blocks.all && !file_.skips_holes && start + at + kReadAhead < size_)
         (void)posix_fadvise(file_.fd, static_cast<off_t>(start + at + kReadAhead), kMaxOpData,
                             POSIX_FADV_WILLNEED);
-      const auto got = file_.skips_holes && holes_.cover(start + at, piece.size())
-                           ? Result<size_t>(0U)
-                           : read_at(file_.fd, piece, start + at);
+      const auto got =
+          bits == UINT64_MAX && file_.skips_holes && holes_.cover(start + at, piece.size())
+              ? Result<size_t>(0U)
+              : read_at(file_.fd, piece, start + at);
       file_.unreadable = !got && disk_failed();
       if (!got)
         return file_.unreadable ? fail(got.error()) : at_path(file_.put.path, fail(got.error()));
@@ -78,7 +101,7 @@ class FileReader {
       std::ranges::fill(piece.subspan(*got), 0);
       if (Status sent = send_piece(start + at, piece); !sent) return sent;
     }
-    return sink_.progress(static_cast<int64_t>(length));
+    return sink_.progress(read);
   }
 
   Status send_piece(uint64_t start, ByteView piece) {

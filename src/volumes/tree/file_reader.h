@@ -1,5 +1,6 @@
 #pragma once
 
+#include "volumes/ranges/block_set.h"
 #include "volumes/tree/manifest.h"
 
 namespace kith::volumes {
@@ -25,6 +26,7 @@ struct FileToSend {
   /// It goes first if anything is sent or the metadata has changed.
   Op put;
   const Entry* before = nullptr;  ///< null for a new file
+  BlockSet blocks = {true};       ///< that may differ from `before`, apart from those of a new size
   /// Called before `put` if a block differs.
   std::function<Status()> differs = {};
   bool announced = false;   ///< result: `put` was sent

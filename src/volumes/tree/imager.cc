@@ -24,17 +24,10 @@ std::pair<int64_t, int64_t> time_of_day() {
 }
 
 /// From here on, once the clock has ticked, the content is that of the stamp until the stamp moves.
-Status settle(int fd) {
-  // This waits for a write that has moved the stamp and is still copying its data.
-  (void)lseek(fd, 0, SEEK_DATA);
-  // A store to a mapped page that is dirty already moves no stamp. A disk that has turned read-only
-  // flushes nothing, and its last writes must still be read.
-  if (sync_file_range(
-          fd, 0, 0,
-          SYNC_FILE_RANGE_WAIT_BEFORE | SYNC_FILE_RANGE_WRITE | SYNC_FILE_RANGE_WAIT_AFTER) != 0 &&
-      errno != EROFS)
-    return errno_fault("flush", "it");
-  return {};
+Status settle(int fd, TracedFile* traced) {
+  await_writes(fd);
+  if (traced != nullptr) traced->collect(read_now().mono);
+  return flush_pages(fd);
 }
 
 /// One pass over one tree.
@@ -271,7 +264,14 @@ class Imager {
                              : errno_fault("open", "/" + path);
     if (!S_ISREG(info.st_mode) || info.st_ino != inode) return retry(path);
     if (!how_.frozen) wait_for_next_tick(info.st_ctim);
-    if (Status settled = settles_ ? settle(fd.get()) : Status{}; !settled)
+    if (!how_.frozen && !changes_.at_rest() &&
+        (changes_.is_open(inode) ||
+         (known && known->stamp.inode == inode && known->stamp != stamp_of(info))))
+      changes_.ranges().trace(root_, fd.get(), info);
+    TracedFile* const traced =
+        info.st_size < ChangedRanges::kLargeFile ? nullptr : changes_.ranges().find(inode);
+    if (traced != nullptr && !settles_) traced->collect(read_now().mono);
+    if (Status settled = settles_ ? settle(fd.get(), traced) : Status{}; !settled)
       return failed(path, settled.error());
     auto entry = read_entry({fd.get()}, info);
     if (!entry) return failed(path, entry.error());
@@ -281,6 +281,7 @@ class Imager {
                     may_skip_holes(fd.get(), info),
                     {known ? Op::Kind::kPut : Op::Kind::kReplace, how_.item, path, *entry},
                     known ? &known->entry : nullptr};
+    if (traced != nullptr) sent.blocks = traced->plan(fd.get(), known, info);
     if (known)
       sent.differs = [&] {
         struct stat after {};
@@ -295,6 +296,7 @@ class Imager {
                  ? unreadable(path, name, sent.announced ? std::nullopt : known, content.error())
                  : fail(content.error());
     entry->content = *content;
+    if (traced != nullptr) traced->was_read(fd.get(), *entry, stamp_of(info), settles_);
     look_for_race(fd.get());
     note_file(path, recorded(*entry, info), known, info);
     return {};
