@@ -100,6 +100,8 @@ volumes:
   scrub_hours: 168
   # The most that those checks read on this host, in Mbit/s.
   scrub_mbit: 64
+  # on: read only the changed ranges of large files, where the kernel reports them. off: read them whole.
+  ranges: on
 
 api:
   # Docker's API for the whole cluster: DOCKER_HOST=unix:///run/kith/docker.sock

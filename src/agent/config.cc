@@ -327,6 +327,9 @@ std::vector<Entry> schema() {
   all.push_back(
       numeric("volumes.bandwidth_mbit", 0, 0, 1'000'000,
               [](Config& config, uint64_t value) { config.volumes.bandwidth_mbit = value; }));
+  all.push_back(choice("volumes.ranges", {"on", "off"}, [](Config& config, const std::string& v) {
+    config.volumes.ranges = v == "on";
+  }));
   all.push_back(numeric("volumes.scrub_mbit", Config::Volumes{}.scrub_mbit, 1, 1'000'000,
                         [](Config& config, uint64_t value) { config.volumes.scrub_mbit = value; }));
   all.push_back(

@@ -55,6 +55,7 @@ struct Config {
     uint64_t bandwidth_mbit = 0;  ///< 0: no limit
     uint64_t scrub_mbit = 64;
     uint64_t scrub_hours = 168;  ///< 0: no scrubs
+    bool ranges = true;
   } volumes;
 
   struct Log {

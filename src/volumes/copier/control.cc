@@ -17,7 +17,7 @@ KITH_JSON_ENUM(DataJob::Kind, kUnstage)
 KITH_JSON(DataJob, id, kind, name, trees, expected, except, items, highest, refusal)
 KITH_JSON(DataJobEnd, id, error, checkpoint, staged, kept)
 KITH_JSON(CopierSetup, version, engine_socket, docker_root, port, bytes_per_second, cluster,
-          identity, keys, scrub_bytes_per_second, scrub_interval)
+          identity, keys, scrub_bytes_per_second, scrub_interval, ranges)
 KITH_JSON(ControlLine, setup, orders, jobs, files, checks, data)
 KITH_JSON(RoutineFacts, current, probed)
 

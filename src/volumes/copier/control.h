@@ -27,6 +27,7 @@ struct CopierSetup {
   std::vector<std::string> keys;  ///< in base64; the primary first
   int64_t scrub_bytes_per_second = 0;
   Duration scrub_interval{};  ///< zero: no scrubs
+  bool ranges = true;
   bool operator==(const CopierSetup&) const = default;
 };
 

@@ -119,7 +119,7 @@ struct CopyHost {
         ledger(copies_folder(setup.docker_root), std::move(state), changed),
         places(copies_folder(setup.docker_root), ledger, engine),
         links(changed),
-        trackers(places.folder(), most_watches),
+        trackers(places.folder(), most_watches, setup.ranges),
         bandwidth(setup.bytes_per_second),
         scrub_budget(setup.scrub_bytes_per_second),
         scrub_interval(setup.scrub_interval),
@@ -141,6 +141,7 @@ struct CopyHost {
   Trackers trackers;
   Bandwidth bandwidth;
   Bandwidth scrub_budget;
+  Bandwidth audit_budget{2 << 20};
   const Duration scrub_interval;
   const std::string boot;
   const Freezer& freezer;

@@ -14,7 +14,28 @@ Result<Scrubber::Step> Scrubs::step(size_t index) {
   return done;
 }
 
+Status Scrubs::audit(size_t index) {
+  const auto content = open_content(host_, items_[index]);
+  if (!content) return fail(content.error());
+  trackers_[index]->changes.ranges().audit(content->root, read_now().mono);
+  return {};
+}
+
 Result<Duration> Scrubs::advance() {
+  auto wait = advance_scrub();
+  for (size_t i = 1; wait && i <= trackers_.size(); ++i) {
+    const size_t index = (audited_ + i) % trackers_.size();
+    if (!trackers_[index]->changes.ranges().unaudited()) continue;
+    if (const Duration left = next_audit_ - read_now().mono; left > Duration{})
+      return std::min(*wait, left);
+    if (Status done = audit(audited_ = index); !done) return fail(done.error());
+    next_audit_ = read_now().mono + host_.audit_budget.reserve(kChunk);
+    return Duration{};
+  }
+  return wait;
+}
+
+Result<Duration> Scrubs::advance_scrub() {
   constexpr Duration kIdle = std::chrono::seconds(5);
   const Now now = read_now();
   if (now.mono < next_step_) return std::min(kIdle, next_step_ - now.mono);
@@ -30,6 +51,10 @@ Result<Duration> Scrubs::advance() {
 
 Status Scrubs::run_all(const Session& session) {
   for (size_t i = 0; i < trackers_.size(); ++i) {
+    ChangedRanges& ranges = trackers_[i]->changes.ranges();
+    ranges.dismiss_miss();
+    while (ranges.unaudited() && session.check())
+      if (Status done = audit(i); !done) return done;
     trackers_[i]->scrubber.begin_scrub();
     trackers_[i]->changes.suspect_all();
     for (Result<Scrubber::Step> done; !done->verified;) {

@@ -4,7 +4,7 @@
 
 namespace kith::volumes {
 
-/// Runs the scrubbers of one end of a link, within the host's budget.
+/// Runs the scrubbers and the audits of one end of a link, within the host's budgets.
 class Scrubs {
  public:
   /// All must outlive this. `trackers`: by item.
@@ -19,11 +19,15 @@ class Scrubs {
   void settle();
 
  private:
+  [[nodiscard]] Result<Duration> advance_scrub();
+  [[nodiscard]] Status audit(size_t index);
   [[nodiscard]] Result<Scrubber::Step> step(size_t index);
 
   CopyHost& host_;
   const Items& items_;
   const std::vector<TrackerHold>& trackers_;
+  size_t audited_ = 0;  ///< an item
+  Instant next_audit_;
   Instant next_step_ = Instant::min();
   std::map<StorageItem, WallTime> ended_;
 };

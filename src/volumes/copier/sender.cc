@@ -8,6 +8,7 @@
 #include <deque>
 #include <thread>
 
+#include "base/shell_word.h"
 #include "io/loop.h"
 #include "volumes/copier/clearance.h"
 #include "volumes/copier/content.h"
@@ -666,6 +667,9 @@ class Sender final : public OpSink, public InstantImager::Owner {
         flaw = name +
                " is an SQLite database in WAL mode, so its latest commits are not copied. Mount a "
                "folder that holds it";
+      if (const std::string miss = source.changes.ranges().miss(); !miss.empty())
+        flaw = items_[source.how.item].text() + ": " + miss + ", then run `kith volume verify " +
+               shell_word(items_[source.how.item].name) + "`";
       if (slowed.empty()) slowed = source.changes.slowed();
     }
     sent_idle_ = order_.idle;
@@ -736,7 +740,8 @@ class Sender final : public OpSink, public InstantImager::Owner {
 
   Status hand_over() {
     if (Status alone = writers_.check(true); !alone) return alone;
-    for (const TrackerHold& tracker : trackers_) tracker->changes.suspect_all();
+    for (const TrackerHold& tracker : trackers_)
+      tracker->changes.suspect_all(), tracker->changes.ranges().forget();
     if (Status sent = send_image(Instant::min(), true); !sent) return sent;
     // No task starts while this is held, and none has since the order was given.
     const ItemLocks::Hold hold = host_.locks.hold(items_, nullptr);

@@ -30,8 +30,8 @@ void relocate(Manifest& manifest, const std::string& path) {
 
 }  // namespace
 
-Tracker::Tracker(uint64_t seed, const std::string& path, Notifier& notifier)
-    : manifest(seed, path), changes(manifest, &notifier), scrubber(changes, read_now()) {}
+Tracker::Tracker(uint64_t seed, const std::string& path, Notifier& notifier, RangeSupport& ranges)
+    : manifest(seed, path), changes(manifest, &notifier, &ranges), scrubber(changes, read_now()) {}
 
 Trackers::Shelf& Trackers::shelf_of(const StorageItem& item) {
   const std::lock_guard lock(mutex_);
@@ -53,7 +53,7 @@ void Trackers::open(Slot& slot, const Copy& copy) {
     if (corrupt) Database::remove(slot.path);
   }
   if (!slot.tracker)
-    slot.tracker = std::make_unique<Tracker>(copy.lineage.seed, slot.path, notifier_);
+    slot.tracker = std::make_unique<Tracker>(copy.lineage.seed, slot.path, notifier_, ranges_);
   Tracker& tracker = *slot.tracker;
   Manifest& manifest = tracker.manifest;
   const std::string restored = (copy.restored == 0 ? "" : std::to_string(copy.restored)) +
@@ -87,7 +87,7 @@ void Trackers::open_stored(Shelf& shelf, const Copy& copy) {
 }
 
 TrackerHold Trackers::lend(Shelf& shelf, Slot* slot, const Copy& copy) {
-  if (slot == nullptr) return std::make_shared<Tracker>(copy.lineage.seed, "", notifier_);
+  if (slot == nullptr) return std::make_shared<Tracker>(copy.lineage.seed, "", notifier_, ranges_);
   slot->lent = true;
   return {slot->tracker.get(), [&shelf, slot](Tracker* tracker) {
             tracker->changes.roll_back();

@@ -13,7 +13,7 @@ namespace kith::volumes {
 
 /// What the copier knows of one copy's files.
 struct Tracker {
-  Tracker(uint64_t seed, const std::string& path, Notifier& notifier);
+  Tracker(uint64_t seed, const std::string& path, Notifier& notifier, RangeSupport& ranges);
 
   Manifest manifest;
   Changes changes;
@@ -38,8 +38,10 @@ using TrackerHold = std::shared_ptr<Tracker>;
 /// a failover reads the data again.
 class Trackers {
  public:
-  Trackers(std::string folder, size_t most_watches)
-      : folder_(std::move(folder)), notifier_(most_watches) {}
+  Trackers(std::string folder, size_t most_watches, bool ranges)
+      : folder_(std::move(folder)),
+        notifier_(most_watches),
+        ranges_(ranges, folder_ + "/ranges-off") {}
 
   /// For sending to `peer`, which is one of `peers`. With neither: for the copy's only user.
   /// Manifests that were kept for other hosts are reused or deleted.
@@ -74,6 +76,7 @@ class Trackers {
 
   std::string folder_;
   Notifier notifier_;
+  RangeSupport ranges_;
   std::mutex mutex_;
   std::map<StorageItem, Shelf> shelves_;
 };
