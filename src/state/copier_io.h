@@ -110,10 +110,12 @@ struct CopyLink {
   uint64_t verified = 0;        ///< the last SendOrder::verify that is done
   std::string difference = {};  ///< what that has found
   std::string flaw = {};        ///< rounds go on, but a copy lacks something
-  std::string slowed = {};      ///< why each round walks all files, with the fix
+  std::string slowed = {};      ///< why rounds are slow, with the fix
   Duration longest_pause{};
   /// Those of joining parts, of which `current_at` says nothing.
   std::vector<StorageItem> joining = {};
+  bool ranges = false;           ///< large files are read by their changed ranges
+  std::string whole_reads = {};  ///< why some are not
   bool operator==(const CopyLink&) const = default;
 };
 

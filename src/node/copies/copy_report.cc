@@ -155,6 +155,18 @@ void report_set(const Context& ctx, const CopySet& set, const CopierFacts& facts
   report.copy_sets.push_back(std::move(entry));
 }
 
+void report_large_files(const CopierFacts& facts, StatusReport& report) {
+  std::set<std::string> obstacles;
+  for (const CopyLink& link : facts.links)
+    if (!link.whole_reads.empty()) obstacles.insert(link.whole_reads);
+  const bool ranges = std::ranges::any_of(facts.links, &CopyLink::ranges);
+  if (ranges)
+    report.notes.emplace_back("copies from this host read only the changed ranges of large files");
+  for (const std::string& obstacle : obstacles)
+    report.notes.push_back(std::string("copies from this host read ") + (ranges ? "some " : "") +
+                           "large files whole, which makes standbys lag: " + obstacle);
+}
+
 const char* reason_of(const KeptCopy& kept) {
   if (kept.form == KeptCopy::Form::kGoodFiles)
     return kept.diverged ? "files changed in a power cut of the primary"
@@ -195,6 +207,7 @@ void report_copies(const Context& ctx, const CopierFacts& facts, StatusReport& r
       if (set.record.standbys.contains(one.node) && std::ranges::binary_search(set.items, one.item))
         report.copies.push_back({one.item.name, ctx.catalog.name_of(one.node), one.lag});
   }
+  report_large_files(facts, report);
   size_t kept = 0;
   for (const auto& [node, doc] : ctx.catalog.copies())
     for (const KeptCopy& one : doc->kept) {

@@ -21,12 +21,13 @@ void Links::Link::add_up() {
     whole.read_bytes += part.read_bytes;
     whole.sent_bytes += part.sent_bytes;
     whole.pauses += part.pauses;
+    whole.ranges = whole.ranges || part.ranges;
     whole.last_pause = std::max(whole.last_pause, part.last_pause);
     whole.longest_pause = std::max(whole.longest_pause, part.longest_pause);
     whole.verified = std::min(whole.verified, part.verified);
     if (whole.error.empty()) whole.lasting = part.lasting;
-    for (const auto text :
-         {&CopyLink::error, &CopyLink::difference, &CopyLink::flaw, &CopyLink::slowed})
+    for (const auto text : {&CopyLink::error, &CopyLink::difference, &CopyLink::flaw,
+                            &CopyLink::slowed, &CopyLink::whole_reads})
       if ((whole.*text).empty()) whole.*text = part.*text;
   }
 }

@@ -651,6 +651,8 @@ class Sender final : public OpSink, public InstantImager::Owner {
       return sent;
     std::string flaw = content_flaw_.empty() ? standby_flaw_ : content_flaw_;
     std::string slowed;
+    std::string whole_reads;
+    bool ranges = false;
     for (const Source& source : *sources) {
       source.changes.commit(routine ? Manifest::Write::kLater : Manifest::Write::kNow);
       watches_[source.how.item].imaged(order_.idle);
@@ -671,6 +673,8 @@ class Sender final : public OpSink, public InstantImager::Owner {
         flaw = items_[source.how.item].text() + ": " + miss + ", then run `kith volume verify " +
                shell_word(items_[source.how.item].name) + "`";
       if (slowed.empty()) slowed = source.changes.slowed();
+      if (whole_reads.empty()) whole_reads = source.changes.ranges().obstacle();
+      ranges = ranges || source.changes.ranges().in_use();
     }
     sent_idle_ = order_.idle;
     removed_ = 0;
@@ -679,6 +683,7 @@ class Sender final : public OpSink, public InstantImager::Owner {
     update([&](CopyLink& link) {
       if (has_all() && !behind()) link.current_at = marked_;
       link.flaw = flaw, link.slowed = slowed;
+      link.ranges = ranges, link.whole_reads = whole_reads;
       if (left_out_.empty()) return clear_error(link);
       const Error& why = left_out_.begin()->second;
       show(link,
