@@ -15,6 +15,7 @@
 #include <thread>
 
 #include "io/loop.h"
+#include "volumes/tree/exec_hold.h"
 
 namespace kith::volumes {
 namespace {
@@ -178,6 +179,7 @@ Status Freezer::while_frozen(const std::vector<std::string>& freezers, Duration 
   const auto groups =
       lock_groups(freezers, lane == Lane::kRounds ? std::min(patience, kUsualPause) : patience);
   if (!groups) return fail(groups.error());
+  const std::vector<Fd> execs_wait = hold_execs(freezers);
   std::vector<std::string> ours;
   std::string note;
   for (const std::string& freezer : freezers)
