@@ -14,7 +14,7 @@ using Refusals = std::vector<std::string>;
 
 /// The copier checks these again by their magic numbers.
 constexpr auto kStandbyFileSystems =
-    std::to_array<std::string_view>({"ext2", "ext3", "ext4", "xfs", "btrfs"});
+    std::to_array<std::string_view>({"ext2", "ext3", "ext4", "xfs", "btrfs", "zfs"});
 /// A standby needs a tenth more than the data, for its journal and manifest.
 constexpr int64_t kRoomDivisor = 10;
 
@@ -50,7 +50,7 @@ void check_disks(const std::vector<ProjectMount>& mounts, const DataHost& host, 
     else if (!facts.disk.type.empty() &&
              std::ranges::count(kStandbyFileSystems, facts.disk.type) == 0)
       out.push_back(subject + " is on " + facts.disk.type +
-                    ", and standby copies need ext4, XFS or Btrfs. Put it on one of those" +
+                    ", and standby copies need ext4, XFS, Btrfs or ZFS. Put it on one of those" +
                     or_exclude(mount));
     else if (!facts.mount.empty() && facts.mount == mount.item.name)
       out.push_back(subject +

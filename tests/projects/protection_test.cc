@@ -76,12 +76,12 @@ TEST_CASE("protection: a standby gets every refusal at once") {
       mount_at("/dev/nvidiactl", MountRole::kHosts, Presence::kFile),
       mount_at("/mnt/share", MountRole::kData, Presence::kShared),
       mount_at("/tank/films", MountRole::kData, Presence::kData, 4'000'000'000'000)};
-  DataHost standby = bare_standby(mounts, {"zfs", "0:40", 30'000'000'000});
+  DataHost standby = bare_standby(mounts, {"exfat", "0:40", 30'000'000'000});
   standby.architecture = "aarch64";
   const std::vector<std::string> lines = standby_refusals(mounts, {"nas", "x86_64"}, standby);
   const std::vector<std::string> expected = {"pi is aarch64", "the device /dev/ttyUSB0",
                                              "a GPU",         "has not mounted",
-                                             "is on zfs",     "needs 4.4 TB"};
+                                             "is on exfat",   "needs 4.4 TB"};
   REQUIRE(lines.size() == expected.size());
   for (size_t i = 0; i < lines.size(); ++i)
     CHECK_MESSAGE(lines[i].find(expected[i]) != std::string::npos, lines[i]);

@@ -126,8 +126,10 @@ class Changes::Look {
     }
     if (!same_inode && info.st_nlink > 1) add_relatives(path, info.st_ino);
     if (base && base->matches(info)) return;
-    const int64_t whole =
-        data_bytes(info) + info.st_size / 1024;  // the hashes of holes are summed too
+    // The hashes of holes are summed too.
+    const int64_t whole = owner_.file_system_ == FileSystem::kTested
+                              ? data_bytes(info) + info.st_size / 1024
+                              : info.st_size;
     const TracedFile* traced = base ? owner_.ranges_.find(info.st_ino) : nullptr;
     const int64_t bytes = traced != nullptr ? traced->estimate(*base, info).value_or(whole) : whole;
     moved.bytes += bytes;
@@ -242,6 +244,8 @@ void Changes::collect() {
 
 bool Changes::wants_open_files(Now now) {
   collect();
+  if (file_system_ == FileSystem::kZfs && (!opened_.empty() || !manifest_.note(kOpenNote).empty()))
+    return true;
   return opened_lost_ || opened_.size() > kFewOpened ||
          ((!opened_.empty() || lists_again_ || !watch_) &&
           now.mono >= listed_at_.mono + kListEvery);
@@ -284,6 +288,10 @@ Result<Changes::Moved> Changes::look(const Root& root, bool brief) {
     for (const uint64_t inode : open_.writable)
       for (const Manifest::Row& row : manifest_.with_inode(inode)) {
         suspect(row.path);
+        // Only a reading while the writers are frozen is then sure to have all their stores.
+        if (file_system_ == FileSystem::kZfs && row.known.stamped() &&
+            (row.known.trust != Trust::kConfirmed || open_.mapped.contains(inode)))
+          manifest_.set_trust(row.path, Trust::kUnread);
         open_here += std::to_string(inode) + " ";
       }
     manifest_.set_note(kOpenNote, open_here);
@@ -367,7 +375,7 @@ void Changes::confirm_all() {
   collect();
   recheck([](const Manifest::Known&) { return true; });
   // There a store may move no stamp at all, and only closing the file tells of it.
-  if (file_system_ == FileSystem::kFuse || (file_system_ != FileSystem::kTested && missed_events_))
+  if (file_system_ == FileSystem::kFuse || (file_system_ > FileSystem::kZfs && missed_events_))
     doubt_all();
 }
 

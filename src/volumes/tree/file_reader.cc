@@ -120,12 +120,19 @@ class FileReader {
       hashes_.push_back(hash_of(block, seed_));
       const bool same = index < old_.size() && old_[index] == hashes_.back();
       // The bytes decide what is sent: a hole may have been filled, or made, since they were read.
-      const bool empty = !same && zeros(block) && holes_.cover(start + at, block.size());
+      const bool empty =
+          !same && zeros(block) && (is_on_zfs() || holes_.cover(start + at, block.size()));
       if (!same && !empty) continue;
       if (Status sent = send_until(at, at + kBlock); !sent) return sent;
       if (Status sent = same ? Status{} : send_zeros(start + at, block.size()); !sent) return sent;
     }
     return send_until(piece.size(), 0);
+  }
+
+  /// There, asking for a hole syncs the pool, and zeros take no room anyway.
+  bool is_on_zfs() {
+    if (!file_system_) file_system_ = file_system_of(file_.fd);
+    return file_system_ == FileSystem::kZfs;
   }
 
   static bool zeros(ByteView block) {
@@ -138,6 +145,7 @@ class FileReader {
   uint64_t size_;
   BlockHashes stored_;
   Holes holes_;
+  std::optional<FileSystem> file_system_;
   Hashes old_;  ///< of the present chunk
   Hashes hashes_;
 };

@@ -236,6 +236,7 @@ int64_t disk_bytes(int fd) {
 }
 
 FileSystem file_system_of(int fd) {
+  constexpr uint32_t kZfsMagic = 0x2fc12fc1;
   struct statfs info {};
   if (fstatfs(fd, &info) != 0) return FileSystem::kOther;
   switch (static_cast<uint32_t>(info.f_type)) {
@@ -243,6 +244,8 @@ FileSystem file_system_of(int fd) {
     case XFS_SUPER_MAGIC:
     case BTRFS_SUPER_MAGIC:
       return FileSystem::kTested;
+    case kZfsMagic:
+      return FileSystem::kZfs;
     case FUSE_SUPER_MAGIC:
       return FileSystem::kFuse;
     case NFS_SUPER_MAGIC:
@@ -262,10 +265,10 @@ Status check_file_system(int fd, const std::string& path, bool in_use) {
     return fail(ErrorCode::kInvalid, path +
                                          " is on a network file system, which kith does not copy. "
                                          "Mount it on the other hosts too");
-  if (kind == FileSystem::kTested || !in_use) return {};
+  if (kind == FileSystem::kTested || kind == FileSystem::kZfs || !in_use) return {};
   return fail(ErrorCode::kInvalid,
               path +
-                  " is not on ext4, XFS or Btrfs. On other file systems kith keeps no standby "
+                  " is not on ext4, XFS, Btrfs or ZFS. On other file systems kith keeps no standby "
                   "copies, and exports only data that no container writes to. `kith move` works");
 }
 

@@ -81,6 +81,7 @@ class Fd {
 
 enum class FileSystem : uint8_t {
   kTested,  ///< its timestamps are known to reveal every write
+  kZfs,     ///< they reveal all but stores to mapped pages
   kOther,
   kFuse,  ///< its files can change without a notification
   kNetwork,
