@@ -2,8 +2,6 @@
 
 #include <doctest/doctest.h>
 #include <fcntl.h>
-#include <sys/mman.h>
-#include <sys/prctl.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -14,7 +12,7 @@
 #include <future>
 
 #include "../skip.h"
-#include "copiers.h"
+#include "counter.h"
 #include "volumes/copier/jobs.h"
 #include "volumes/copier/local_image.h"
 #include "volumes/tree/file_moves.h"
@@ -143,44 +141,6 @@ struct Project {
                         {.item = path_item(single), .file = true}}};
 };
 
-/// A child process in a control group of its own. It stores a rising number to each file in turn,
-/// through mappings.
-class Counter {
- public:
-  explicit Counter(const std::vector<std::string>& files) {
-    if (mkdir(group_.c_str(), 0755) != 0) return;
-    std::vector<volatile uint64_t*> places;
-    for (const std::string& file : files) {
-      put_file(file, std::string(8, '\0'));
-      const Fd fd(open(file.c_str(), O_RDWR));
-      places.push_back(static_cast<uint64_t*>(
-          mmap(nullptr, 8, PROT_READ | PROT_WRITE, MAP_SHARED, fd.get(), 0)));
-    }
-    if ((pid = fork()) == 0) {
-      prctl(PR_SET_PDEATHSIG, SIGKILL);
-      for (uint64_t number = 1;; ++number, usleep(20))
-        for (volatile uint64_t* place : places) *place = number;
-    }
-    std::ofstream(group_ + "/cgroup.procs") << pid;
-    for (volatile uint64_t* place : places) munmap(const_cast<uint64_t*>(place), 8);
-  }
-  ~Counter() {
-    if (pid > 0) kill(pid, SIGKILL), waitpid(pid, nullptr, 0);
-    rmdir(group_.c_str());
-  }
-  [[nodiscard]] bool runs() const {
-    return (pid > 0 && freezer_of(id, pid)) ||
-           (test::skipped("this needs root and a control group that can be frozen"), false);
-  }
-
-  const std::string id = "kith-test-" + random_id();
-  int pid = 0;
-
- private:
-  std::string group_ =
-      (fs::exists("/sys/fs/cgroup/freezer") ? "/sys/fs/cgroup/freezer/" : "/sys/fs/cgroup/") + id;
-};
-
 }  // namespace
 
 TEST_CASE_FIXTURE(Project, "checkpoint: it follows random changes, damage and reboots") {
@@ -205,7 +165,7 @@ TEST_CASE_FIXTURE(Project, "checkpoint: it follows random changes, damage and re
 
 TEST_CASE_FIXTURE(Project, "checkpoint: an unchanged file is neither read nor touched") {
   if (!on_tested_disk()) return;
-  const Counter idle({});
+  const CountingChild idle({});
   if (!idle.runs()) return;
   host.run_container(idle.id, idle.pid, host.volume);
   constexpr int64_t kSize = 8 << 20;
@@ -300,14 +260,10 @@ TEST_CASE_FIXTURE(Project, "checkpoint: it is one instant where stores move no t
   job.trees = {
       {path_item(mount + "/a")}, {path_item(mount + "/between")}, {path_item(mount + "/b")}};
   put_file(mount + "/between/ballast", random_text(8 << 20, 1));
-  const Counter counter({mount + "/a/count", mount + "/b/count"});
+  const CountingChild counter({mount + "/a/count", mount + "/b/count"});
   if (!counter.runs()) return;
   host.run_container(counter.id, counter.pid, mount + "/a");
-  const auto count = [](const std::string& folder) {
-    uint64_t number = 0;
-    std::memcpy(&number, read_file(folder + "/count")->data(), sizeof number);
-    return number;
-  };
+  const auto count = [](const std::string& folder) { return CountingChild::in(folder + "/count"); };
   {
     // It cannot freeze, so it goes on until it is cancelled.
     const auto frozen_by_another = lock_file(*freezer_of(counter.id, counter.pid));
@@ -346,10 +302,10 @@ TEST_CASE_FIXTURE(Trees, "checkpoint: a pause that would be too long is not begu
 }
 
 TEST_CASE_FIXTURE(Project, "checkpoint: a round neither waits for its pause nor ends it") {
-  const Counter ours({});
-  const Counter other({});
+  const CountingChild ours({});
+  const CountingChild other({});
   if (!ours.runs() || !other.runs()) return;
-  const auto round = [&](const Counter& counter) {
+  const auto round = [&](const CountingChild& counter) {
     Duration pause{};
     return freezer.while_frozen(
         {*freezer_of(counter.id, counter.pid)}, 20s, [] { return Status{}; }, pause);
