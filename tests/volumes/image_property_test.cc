@@ -21,8 +21,8 @@ namespace {
 
 /// What a restart loses, but for the manifest's file.
 struct End {
-  End(const std::string& path, Notifier& notifier)
-      : manifest(7, path), changes(manifest, &notifier) {}
+  End(const std::string& path, Notifier& notifier, RangeSupport& ranges)
+      : manifest(7, path), changes(manifest, &notifier, &ranges) {}
   Manifest manifest;
   Changes changes;
 };
@@ -57,7 +57,7 @@ class Run {
     if (existed && rng_.chance(1, 6))
       put_file(path, random_text(3000, rng_.next()), rng_.below(2) * 4096);
     if (rng_.chance(1, 8)) Database::remove(path);
-    end.emplace(path, notifier_);
+    end.emplace(path, notifier_, ranges_);
   }
 
   std::string any_file() {
@@ -90,6 +90,8 @@ class Run {
     for (size_t i = 0; i < count; ++i) {
       const uint64_t kind = rng_.below(20);
       const std::string file = kind < 2 ? any_file() : "";
+      if (!file.empty() && rng_.chance(1, 2))
+        std::filesystem::resize_file(file, ChangedRanges::kLargeFile + rng_.below(kChunk));
       if (kind == 0 && !file.empty()) mappings_.emplace_back(file);
       if (kind == 1 && !file.empty()) direct_.emplace_back(open(file.c_str(), O_WRONLY | O_DIRECT));
       if (kind < 5 && !mappings_.empty())
@@ -99,6 +101,7 @@ class Run {
       if (mappings_.size() > 3) mappings_.pop_front();
       if (direct_.size() > 2) direct_.pop_front();
       if (rng_.chance(1, 60)) notifier_.lose_events();
+      if (rng_.chance(1, 60)) ranges_.trace.lose_events(true);
     }
   }
 
@@ -191,6 +194,7 @@ class Run {
   Rng rng_;
   Trees trees_;
   Notifier notifier_;
+  RangeSupport ranges_{true, trees_.top + "/off"};
   std::optional<End> primary_;
   std::optional<End> standby_;
   std::deque<Mapping> mappings_;
