@@ -167,6 +167,11 @@ void TestDisk::fail() const {
           0);  // EXT4_IOC_SHUTDOWN
 }
 
+void TestDisk::mount_again() const {
+  REQUIRE(umount(path_.c_str()) == 0);
+  REQUIRE(std::system(("mount -o loop '" + path_ + ".ext4' '" + path_ + "'").c_str()) == 0);
+}
+
 void TestDisk::damage(const std::string& text) const {
   REQUIRE(syncfs(open_root(path_)->get()) == 0);
   const size_t at = read_file(path_ + ".ext4")->find(text);

@@ -85,6 +85,8 @@ class TestDisk {
   void damage(const std::string& text) const;
   /// Nothing more is read or written.
   void fail() const;
+  /// After `fail`, as at the next boot. Nothing on it may be open.
+  void mount_again() const;
 
  private:
   std::string path_;
