@@ -1,0 +1,119 @@
+"""Large busy files: what a round reads, what happens without tracing, and what it must not disturb."""
+
+import concurrent.futures
+import os
+import time
+
+import outside
+from cases import case, create
+from copies import metric, mount_small_disk, wait_standby, warnings
+from folders import own_folders
+from lab import wait_for
+from suggestions import follow
+from test_alerts import Phone
+from test_copies import LABELS
+from test_copy_disks import FOLDER, PHOTO, break_sector
+
+STEADY = "echo $RANDOM | dd of=/data/large bs=4k seek=$((1000 + RANDOM % 50)) conv=notrunc status=none; echo $RANDOM 1<> /data/small"
+SPINNING = "echo $((n+=1)) 1<> /data/large; usleep 2000"
+
+
+def busy_service(host, megabytes, step, *options):
+    host.docker("run", "--rm", "--network=none", "-v", "db:/data", host.lab.image,
+                "sh", "-c", f"head -c {megabytes}m /dev/zero > /data/large")
+    create(host, "db", 1, "sh", "-c", f"trap exit TERM; while :; do {step}; done",
+           options=("--no-resolve-image", "--mount=source=db,target=/data", *LABELS, *options))
+    wait_for(lambda: host.engine.running("db"), 60, "it runs")
+
+
+def doctor(host):
+    return host.cli("doctor", check=False, timeout=60).stdout
+
+
+def next_image(host):
+    begun = time.monotonic()
+    wait_for(lambda: time.monotonic() - begun > metric(host, "kith_volume_copy_lag_seconds"), 120, "copying goes on", every=0.2)
+
+
+def restart_with(host, **volumes):
+    host.stop_agent()
+    host.start_agent(volumes=volumes)
+
+
+@case(hosts=2, systemd=("h1",), seconds=240, patient=True)
+def the_copiers_unit_reads_only_the_changed_ranges(lab):
+    first = lab[0]
+    busy_service(first, 200, f"{STEADY}; usleep 50000")
+    wait_standby(first)
+    wait_for(lambda: "only the changed ranges" in doctor(first), 60, "doctor names the method", every=1)
+    counters = first.path(f"/proc/{first.unit_property('MainPID', 'kith-copier')}/io")
+    before = int(counters.read_text().split()[1])
+    for _ in range(3):
+        next_image(first)
+    assert int(counters.read_text().split()[1]) - before < 200e6
+    assert "equal to the primary" in first.cli("volume", "verify", "db", timeout=90)
+
+
+@case(hosts=2, needs=(outside.programs,), seconds=400, patient=True)
+def a_change_without_an_event_is_repaired_and_raises_an_alert(lab):
+    first, second = lab
+    disk = f"{own_folders(lab)}/disk"
+    lab.each(lambda host: mount_small_disk(host, disk, 200))
+    large, copy = first.path(f"{disk}/data/large"), second.path(f"{disk}/.kith-standby-data/copy/large")
+    large.parent.mkdir()
+    large.write_text("x" * (8 << 20) + PHOTO)
+    create(first, "db", 1, "sh", "-c", f"trap exit TERM; while :; do {STEADY}; usleep 100000; done",
+           options=("--no-resolve-image", f"--mount=type=bind,source={disk}/data,target=/data", *FOLDER))
+    wait_standby(first, f"{disk}/data")
+    wait_for(lambda: "only the changed ranges" in doctor(first), 60, "ranges are in use", every=1)
+    phone = Phone(second, "10s")
+
+    break_sector(first, disk)  # beneath the file system, so no event names it
+    with open(large, "rb") as file:
+        os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+    changed = large.read_bytes()[8 << 20:]
+    assert changed != PHOTO.encode()
+    wait_for(lambda: copy.read_bytes()[8 << 20:] == changed, 60, "the audit sends the block", every=0.5)
+    phone.expect("/large had a change that the kernel did not report")
+    restart_with(first)
+    wait_for(lambda: "large files whole" in doctor(first) and "did not report" in warnings(first), 60, "both outlast a restart", every=1)
+    follow(first, warnings(first), "kith volume verify")
+    wait_for(lambda: "did not report" not in warnings(second), 30, "the fault ends", every=0.5)
+
+
+@case(hosts=2, seconds=400, patient=True)
+def without_ranges_copying_goes_on_and_status_names_the_file(lab):
+    first = lab[0]
+    restart_with(first, ranges="off")
+    busy_service(first, 1000, SPINNING)
+    wait_for(lambda: "large in volume db keeps changing" in warnings(first), 240, "status names the file", every=1)
+    assert "volumes.ranges is off" in doctor(first)
+    next_image(first)
+
+
+@case(hosts=2, seconds=400, patient=True)
+def writes_that_outrun_the_link_are_copied_later_and_status_names_the_file(lab):
+    first = lab[0]
+    restart_with(first, bandwidth_mbit=24)
+    busy_service(first, 24, "dd if=/dev/urandom of=/data/large bs=512k count=1 seek=$((n++ % 48)) conv=notrunc status=none; usleep 80000")
+    wait_for(lambda: "large in volume db changes faster than the link" in warnings(first), 240, "status names the file", every=1)
+    next_image(first)
+
+
+@case(hosts=2, seconds=400, patient=True)
+def no_exec_and_no_health_check_fails_in_a_freeze(lab):
+    first = lab[0]
+    # Many small files make each freeze long enough to be met.
+    busy_service(first, 3, "for i in $(seq 20); do [ -e /data/$i ] || cp /data/large /data/$i; echo $RANDOM 1<> /data/$i; done",
+                 "--health-cmd=true", "--health-interval=200ms", "--health-retries=1")
+    wait_standby(first, lag=30)
+    container, = (one["Id"] for one in first.engine.containers("db"))
+    enough = metric(first, "kith_volume_pauses_total") + 25
+
+    def ask(docker):
+        while metric(first, "kith_volume_pauses_total") < enough:
+            assert docker("exec", container, "echo", "dump") == "dump\n"
+
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        list(pool.map(ask, (first.docker, first.kith_docker)))
+    assert [one["Id"] for one in first.engine.containers("db")] == [container]
