@@ -203,6 +203,23 @@ TEST_CASE_FIXTURE(TwoVolumes,
   CHECK(link.state().error == "");
 }
 
+TEST_CASE_FIXTURE(TwoVolumes,
+                  "content: a volume that is missing after a power cut holds back the others") {
+  if (!start()) return;
+  TestLink(a, b).wait_current();
+  put_file(www + "/upload", "photo");
+  put_file(a.volume + "/rows", "1");
+  fs::rename(www, www + ".away");
+  a.boot += "+";
+  a.restart();
+  const TestLink link(a, b);
+  link.wait_until([&] { return !link.state().error.empty(); });
+  CHECK(link.state().sent_bytes == 0);
+  fs::rename(www + ".away", www);
+  link.wait_equal();
+  CHECK(copied(site, "upload") == "photo");
+}
+
 TEST_CASE_FIXTURE(TwoVolumes, "content: the first copy of an added volume stops no other") {
   if (!start()) return;
   a.items = b.items = {a.item};

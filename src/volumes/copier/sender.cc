@@ -316,6 +316,14 @@ class Sender final : public OpSink, public InstantImager::Owner {
            theirs_[index].lineage.branch() == image_[index].lineage.branch();
   }
 
+  /// The last writes to the other items may depend on this one's, so the standby's image of all of
+  /// them is the better one.
+  [[nodiscard]] bool unused_since_crash(size_t index) {
+    if (!trackers_[index]->after_crash) return false;
+    const auto running = writers();
+    return !running || running->empty();
+  }
+
   /// Without the items that are in trouble, if the others can go on. A handover needs all.
   Result<std::vector<Source>> open_sources(bool checks = false) {
     const auto before = std::exchange(left_out_, {});
@@ -340,7 +348,8 @@ class Sender final : public OpSink, public InstantImager::Owner {
         const TreeSize size = size_of(trackers_[i]->manifest);
         host_.displaced.change(items_[i], [&](Displaced::Item& one) { one.copied = size; });
       }
-      if (!follows(i) || order_.hand_over != 0) return fail(content.error());
+      if (!follows(i) || order_.hand_over != 0 || unused_since_crash(i))
+        return fail(content.error());
     }
     if (out.empty()) return fail(left_out_.begin()->second);
     if (replaced()) return fail("its content was replaced");
