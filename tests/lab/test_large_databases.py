@@ -26,6 +26,7 @@ def busy(lab, databases):
         lab.each(lambda db: db.wait_copied(until, CATCH_UP_S), databases)
         lab.each(lambda db: db.wait_commits(random.randint(1, 20)), databases)
         primary = databases[0].host()
+        assert "only the changed ranges" in " ".join(primary.kith.get("/kith/v1/status")["notes"])  # a miss turns them off
         yield {db: db.acknowledged(db.copied_until(primary)) for db in databases}
 
 
