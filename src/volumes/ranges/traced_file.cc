@@ -53,12 +53,13 @@ std::optional<int64_t> TracedFile::estimate(const Manifest::Known& known,
 
 BlockSet TracedFile::plan(int fd, const std::optional<Manifest::Known>& known,
                           const struct stat& info) {
-  note(extents_.update(fd, static_cast<uint64_t>(info.st_size)));
+  note(moved_ = extents_.update(fd, static_cast<uint64_t>(info.st_size)));
   if (!known || !describes(*known) || lacks_events(info)) dirty_ = {true};
   return dirty_;
 }
 
-void TracedFile::was_read(int fd, const Entry& entry, const Stamp& stamp, bool flushed) {
+void TracedFile::was_read(int fd, const Entry& entry, const Stamp& stamp, const BlockSet& changed,
+                          bool flushed) {
   struct stat after {};
   stamp_after_ = fstat(fd, &after) == 0 ? stamp_of(after) : stamp;
   by_ranges_ = !dirty_.all;
@@ -68,6 +69,12 @@ void TracedFile::was_read(int fd, const Entry& entry, const Stamp& stamp, bool f
   content_ = entry.content;
   if (!flushed) return;
   dirty_ = {};
+  // Extents may have moved during the reading, and can move back before the next map. What was
+  // new in such a reading counts only once a second one agrees.
+  if (stamp_after_ != stamp) {
+    dirty_ = changed;
+    if (!moved_.all) dirty_.add(moved_);
+  }
   for (const auto& [until, blocks] : repeated_) dirty_.add(blocks);
 }
 

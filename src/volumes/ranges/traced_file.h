@@ -26,7 +26,8 @@ class TracedFile {
                                                 const struct stat& info) const;
   [[nodiscard]] BlockSet plan(int fd, const std::optional<Manifest::Known>& known,
                               const struct stat& info);
-  void was_read(int fd, const Entry& entry, const Stamp& stamp, bool flushed);
+  void was_read(int fd, const Entry& entry, const Stamp& stamp, const BlockSet& changed,
+                bool flushed);
 
   /// Not all of it was compared since a change that was read by ranges.
   [[nodiscard]] bool unaudited() const { return unaudited_ != 0; }
@@ -56,6 +57,7 @@ class TracedFile {
   WriteTrace::Follow follow_;
   ExtentMap extents_;
   BlockSet dirty_{true};
+  BlockSet moved_;                        ///< by the extent map of the last `plan`
   std::map<Instant, BlockSet> repeated_;  ///< they stay dirty until a pass after that time
   Instant collected_at_;
   // Of the last reading:

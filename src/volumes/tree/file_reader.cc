@@ -65,8 +65,13 @@ class FileReader {
     old_ = stored_.old(chunk);
     if (old_.size() < kBlocksPerChunk) bits |= UINT64_MAX << old_.size();
     Status sent = send_chunk(chunk * kChunk, chunk_length(size_, chunk), bits);
-    if (sent) stored_.store(chunk, hashes_, old_);
-    return sent;
+    if (!sent) return sent;
+    stored_.store(chunk, hashes_, old_);
+    uint64_t differing = 0;
+    for (size_t i = 0; i < hashes_.size(); ++i)
+      if (i >= old_.size() || hashes_[i] != old_[i]) differing |= uint64_t{1} << i;
+    if (differing != 0) file_.changed.add({.chunks = {{chunk, differing}}});
+    return {};
   }
 
   /// `bits`: the blocks to read.

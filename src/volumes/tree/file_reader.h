@@ -29,6 +29,7 @@ struct FileToSend {
   BlockSet blocks = {true};       ///< that may differ from `before`, apart from those of a new size
   /// Called before `put` if a block differs.
   std::function<Status()> differs = {};
+  BlockSet changed = {};    ///< result: the blocks with a new hash
   bool announced = false;   ///< result: `put` was sent
   bool unreadable = false;  ///< result: the error is the disk's
 };

@@ -296,7 +296,8 @@ class Imager {
                  ? unreadable(path, name, sent.announced ? std::nullopt : known, content.error())
                  : fail(content.error());
     entry->content = *content;
-    if (traced != nullptr) traced->was_read(fd.get(), *entry, stamp_of(info), settles_);
+    if (traced != nullptr)
+      traced->was_read(fd.get(), *entry, stamp_of(info), sent.changed, settles_);
     look_for_race(fd.get());
     note_file(path, recorded(*entry, info), known, info);
     return {};
