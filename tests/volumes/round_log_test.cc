@@ -76,6 +76,24 @@ TEST_CASE_FIXTURE(Logged, "round log: a power cut of the standby loses no acknow
   CHECK(b.kept().empty());
 }
 
+TEST_CASE_FIXTURE(Logged, "round log: no write is repeated through a later hard link") {
+  if (!start()) return;
+  const std::string name = a.volume + "/second";
+  put_file(name, "old");
+  {
+    const TestLink link(a, b);
+    link.wait_current();
+    put_file(name, "new"), link.wait_current();
+    fs::remove(name), link.wait_current();
+    fs::create_hard_link(a.volume + "/rows", name), link.wait_current();
+    change_ledger();
+    disk.fail();
+  }
+  boot_standby();
+  must(finish_journals(*b.copier, b.items));
+  CHECK(difference(describe(a.path()), describe(b.path())) == "");
+}
+
 TEST_CASE_FIXTURE(Logged, "round log: a copy whose log is damaged is not whole until its repair") {
   if (!start()) return;
   {

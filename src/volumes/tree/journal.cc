@@ -75,7 +75,8 @@ Status JournalWriter::put(const Op& op) {
   const auto renames = [](Op::Kind kind) {
     return kind == Op::Kind::kMove || kind == Op::Kind::kPlace;
   };
-  has_barrier_ = has_barrier_ || renames(op.kind) || op.kind == Op::Kind::kBarrier;
+  renames_or_links_ = renames_or_links_ || renames(op.kind) || op.kind == Op::Kind::kBarrier ||
+                      (op.has_entry() && op.entry.kind == Entry::Kind::kHardLink);
   const Op::Kind before = std::exchange(last_, op.kind);
   if (before != op.kind && before != Op::Kind::kBarrier && op.kind != Op::Kind::kBarrier &&
       (renames(before) || renames(op.kind)))

@@ -26,7 +26,7 @@ class JournalWriter final : public OpSink {
   [[nodiscard]] uint64_t size() const { return size_ + buffer_.size(); }
   /// Its ops, if they are few, and can be repeated after those of later rounds.
   [[nodiscard]] std::optional<ByteView> repeatable() const {
-    return fd_ || has_barrier_ ? std::nullopt : std::optional<ByteView>(buffer_);
+    return fd_ || renames_or_links_ ? std::nullopt : std::optional<ByteView>(buffer_);
   }
   [[nodiscard]] Status commit(std::string_view record);
 
@@ -37,7 +37,7 @@ class JournalWriter final : public OpSink {
   Fd fd_;
   Bytes buffer_;
   uint64_t size_ = 0;
-  bool has_barrier_ = false;
+  bool renames_or_links_ = false;
   Op::Kind last_ = Op::Kind::kBarrier;
   std::unique_ptr<XXH3_state_s, void (*)(XXH3_state_s*)> hash_;
 };
