@@ -5,6 +5,7 @@
 #include "../skip.h"
 #include "copiers.h"
 #include "volumes/copier/standby.h"
+#include "volumes/copier/startup.h"
 
 namespace kith::volumes::round_log_test {
 namespace {
@@ -69,7 +70,7 @@ TEST_CASE_FIXTURE(Logged, "round log: a power cut of the standby loses no acknow
     link.reset();
     boot_standby();
     CHECK(b.copy().digest == a.copy().digest);
-    must(finish_journals(*b.copier, b.items));
+    replay_log(*b.copier);
     REQUIRE(difference(describe(a.path()), describe(b.path())) == "");
   }
   b.run({.kind = CopyJob::Kind::kPromote, .items = {}, .rank = {0, 1}});
@@ -134,10 +135,12 @@ TEST_CASE_FIXTURE(Trees, "round log: no set overwrites what another has not sett
   };
   REQUIRE(bool(append("slow", 7)));
   uint64_t round = 100;
-  while (const auto record = append("busy", ++round)) {
-    REQUIRE(round < 200);
+  for (; round < 140; ++round) {
+    const auto record = append("busy", round);
+    REQUIRE(bool(record));
     log.release({record});
   }
+  while (append("busy", ++round)) REQUIRE(round < 200);
   CHECK(RoundLog(outside).load().front()->commit.round == 7);
   log.release(log.unsettled({StorageItem::Kind::kVolume, "slow"}));
   REQUIRE(bool(append("busy", round)));

@@ -147,6 +147,7 @@ class Copier {
                   });
     review_ledger(*host_);
     std::thread([this] {
+      replay_log(*host_);
       for (measure_kept(host_->ledger);; std::this_thread::sleep_for(kTrackersStay)) {
         host_->trackers.close_unused(read_now().mono - kTrackersStay);
         remove_useless_stages(*host_);

@@ -112,7 +112,8 @@ RoundLog::Records RoundLog::load() {
 
 bool RoundLog::make_room(uint64_t bytes) {
   struct stat info {};
-  if (current_ && (current_->failed || fstat(current_->fd.get(), &info) != 0 || info.st_nlink == 0))
+  if (current_ && (current_->failed || current_->written + bytes > kMaxFileBytes ||
+                   fstat(current_->fd.get(), &info) != 0 || info.st_nlink == 0))
     current_.reset();
   for (size_t file = 0; file < files_.size(); ++file) {
     if (!files_[file].expired() || (current_ && current_->written < kLogStep)) continue;
@@ -123,8 +124,7 @@ bool RoundLog::make_room(uint64_t bytes) {
     current_->fd = std::move(fd);
     current_->size = static_cast<uint64_t>(info.st_size);
   }
-  return current_ && current_->written + bytes <= kMaxFileBytes &&
-         std::cmp_greater(usable_bytes(current_->fd.get()), bytes + kLogStep);
+  return current_ && std::cmp_greater(usable_bytes(current_->fd.get()), bytes + kLogStep);
 }
 
 Result<std::shared_ptr<RoundLog::Record>> RoundLog::append(ByteView ops, const Message& commit) {

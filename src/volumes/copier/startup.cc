@@ -53,6 +53,15 @@ void review_ledger(CopyHost& host) {
   recover_log(host);
 }
 
+void replay_log(CopyHost& host) {
+  for (const auto& [item, round] : host.ledger.state().settled) {
+    const RoundLog::Records records = host.log.unsettled(item);
+    if (records.empty()) continue;
+    const ItemLocks::Hold hold = host.locks.hold(records.back()->commit.items, nullptr);
+    (void)settle_log(host, item);  // the next connection or job reports a failure
+  }
+}
+
 void measure_kept(Ledger& ledger) {
   for (const KeptCopy& kept : ledger.state().kept) {
     const auto size = kept.bytes < 0 ? measure(kept.path) : fail("it is known");

@@ -13,4 +13,8 @@ void review_ledger(CopyHost& host);
 /// Of the kept copies that have no size yet. It walks them.
 void measure_kept(Ledger& ledger);
 
+/// Applies the rounds that `review_ledger` has found in the log, so that the files are whole also
+/// without a primary. It may take long.
+void replay_log(CopyHost& host);
+
 }  // namespace kith::volumes
