@@ -14,6 +14,7 @@
 #include "volumes/copier/jobs.h"
 #include "volumes/copier/kept.h"
 #include "volumes/copier/pacing.h"
+#include "volumes/tree/pass_plan.h"
 
 namespace kith::volumes::content_test {
 namespace {
@@ -293,6 +294,26 @@ TEST_CASE("content: an image ignores an unfrozen writer only if that keeps writi
   CHECK(watch.accepts_race("files", begun + 12s));
   CHECK(watch.racer(begun + 13s) == "container files");
   CHECK(watch.racer(begun + 1min) == "");
+}
+
+TEST_CASE("passes: a long freeze comes only once more passes would not shorten it") {
+  // A letter for each look: no pause, a short, the usual or the longest one; H if the next pass is
+  // held.
+  const auto plan = [](const std::vector<int64_t>& looks, bool slow_link = false) {
+    PassPlan passes;
+    std::string out;
+    for (const int64_t bytes : looks) {
+      const auto pause = passes.after({bytes, 10, 100, false, slow_link && !passes.holds_ops()});
+      out += pause == PassPlan::Pause::kNone && passes.holds_ops()
+                 ? 'H'
+                 : "-sul"[static_cast<int>(pause)];
+    }
+    return out;
+  };
+  CHECK(plan({5, 5, 5, 5, 5}) == "--ssu");
+  CHECK(plan({900, 900, 900}) == "--l");
+  CHECK(plan({5, 5, 900, 900, 5}) == "----u");
+  CHECK(plan({200, 400, 800, 700, 90, 8}, true) == "--HHHu");
 }
 
 TEST_CASE("pacing: a rest never takes the standby beyond its lag limit") {

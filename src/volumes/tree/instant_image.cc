@@ -9,11 +9,11 @@
 #include "base/size_text.h"
 #include "io/loop.h"
 #include "volumes/tree/op_file.h"
+#include "volumes/tree/pass_plan.h"
 
 namespace kith::volumes {
 namespace {
 
-constexpr int kPassesForShortPause = 4;
 /// A process freezes when its system call returns, and that may be an fsync on a slow disk.
 constexpr Duration kSlowestFreeze = std::chrono::seconds(2);
 constexpr size_t kHeldInMemory = 8 << 20;
@@ -227,8 +227,7 @@ Status InstantImager::take(Sources sources, OpSink& sink, Instant overdue) {
   constexpr Duration kGiveUp = std::chrono::seconds(30);
   Instant hopeless = kNever;
   HeldOps held(sink, spill_folder_);
-  int holding = 0;  // so many more passes go to `held`
-  int64_t left = 0;
+  PassPlan plan;
   for (int passes = 0;; ++passes) {
     const Duration before = thread_time();
     // A frozen pass or a sleep may have come after the last look.
@@ -236,36 +235,28 @@ Status InstantImager::take(Sources sources, OpSink& sink, Instant overdue) {
       if (const auto moved = look(sources); !moved) return fail(moved.error());
     if (Status begun = owner_.attempt(passes > 0); !begun) return begun;
     if (passes > 0)
-      if (Status sent = pass(sources, holding > 0 ? held : sink); !sent) return sent;
+      if (Status sent = pass(sources, plan.holds_ops() ? held : sink); !sent) return sent;
     const Instant at = read_now().mono;
     const bool committing = passes > 0 && std::ranges::any_of(sources, is_committing);
     const auto moved = look(sources);
     if (!moved) return fail(moved.error());
-    const bool may_freeze = passes >= 2;
-    const bool much = moved->bytes > readable_in(kShortPause);
-    const bool stalled = moved->bytes > std::exchange(left, moved->bytes) / 4 * 3 && much;
-    // What was written while a slow link took the last pass is read before the freeze.
-    if (holding == 0 && passes > 0 && much && sink_is_slow_ &&
-        (stalled || passes >= kPassesForShortPause)) {
-      holding = kPassesForShortPause;
-      continue;
-    }
-    if (holding > 0 && --holding > 0 && much && !stalled) continue;
-    const bool patient = passes < kPassesForShortPause && !(may_freeze && stalled);
-    const Duration budget = patient ? kShortPause
-                            : at >= overdue || (stalled && moved->bytes > readable_in(kPauseBudget))
-                                ? owner_.longest_pause()
-                                : kPauseBudget;
+    using enum PassPlan::Pause;
+    const auto pause = plan.after({moved->bytes, readable_in(kShortPause),
+                                   readable_in(kPauseBudget), at >= overdue, sink_is_slow_});
+    const Duration budget = pause == kLongest ? owner_.longest_pause()
+                            : pause == kUsual ? kPauseBudget
+                                              : kShortPause;
     if (budget == owner_.longest_pause() && moved->bytes > readable_in(budget))
       return pause_too_long(budget);
     const Result<bool> taken = committing && !moved->any               ? false
                                : !moved->any && !owner_.needs_freeze() ? owner_.taken(at)
-                               : may_freeze && moved->bytes <= readable_in(budget)
+                               : pause != kNone && moved->bytes <= readable_in(budget)
                                    ? frozen_pass(sources, held, budget)
                                    : false;
     if (!taken) return fail(taken.error());
-    if (Status sent = *taken || holding == 0 ? held.send() : Status{}; !sent || *taken) return sent;
-    if (patient) continue;
+    if (Status sent = *taken || !plan.holds_ops() ? held.send() : Status{}; !sent || *taken)
+      return sent;
+    if (pause <= kShort) continue;
     if (at >= hopeless && committing)
       return fail(
           "an SQLite database that is mounted as a single file stays locked, and its journal is "
