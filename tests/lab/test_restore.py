@@ -216,7 +216,8 @@ def one_command_undoes_a_bad_migration(lab):
 
     failed = shop.run(home, "kith deploy --snapshot --timeout 30", 1)
     assert home.docker("run", "--rm", "-v", "book_db:/db", "lab:1", "cat", "/db/schema").strip() == "2"
-    assert "was failing before this deploy" in shop.run(home, "kith deploy --snapshot --timeout 10", 1)
+    again = shop.run(home, "kith deploy --snapshot --timeout 10", 1)
+    assert "was failing before this deploy" in again, (failed, again, home.docker("ps", "-a"))
     shop.run(home, failed.splitlines()[-1] + " --yes")
     assert state(home) == ["1", "key-1"]
 
