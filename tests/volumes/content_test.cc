@@ -7,7 +7,7 @@
 #include <filesystem>
 
 #include "../skip.h"
-#include "copiers.h"
+#include "counter.h"
 #include "io/loop.h"
 #include "volumes/copier/earlier.h"
 #include "volumes/copier/item_watch.h"
@@ -219,6 +219,22 @@ TEST_CASE_FIXTURE(TwoVolumes,
   fs::rename(www + ".away", www);
   link.wait_equal();
   CHECK(copied(site, "upload") == "photo");
+}
+
+TEST_CASE_FIXTURE(TwoVolumes,
+                  "content: a busy service is still frozen and copied while Docker hangs") {
+  if (!start()) return;
+  const CountingChild counter({a.volume + "/count"});
+  if (!counter.runs()) return;
+  a.run_container(counter.id, counter.pid, a.volume);
+  TestLink link(a, b);
+  link.change_order([](SendOrder& order) { order.services = {""}; });
+  link.wait_until([&] { return link.state().pauses > 0; });
+  link.wait_current();
+  a.docker_hangs = true;
+  link.wait_until([&, before = link.state().pauses] { return link.state().pauses > before + 3; });
+  link.wait_current();
+  CHECK(link.state().error == "");
 }
 
 TEST_CASE_FIXTURE(TwoVolumes, "content: the first copy of an added volume stops no other") {

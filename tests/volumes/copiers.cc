@@ -67,7 +67,7 @@ void TestHost::serve_docker() const {
         std::string("HTTP/1.1 ") + (containers || std::filesystem::exists(folder) ? "200" : "404") +
         " X\r\nConnection: close\r\nContent-Length: " + std::to_string(body.size()) + "\r\n\r\n" +
         body;
-    (void)send(client.get(), answer.data(), answer.size(), MSG_NOSIGNAL);
+    if (!docker_hangs) (void)send(client.get(), answer.data(), answer.size(), MSG_NOSIGNAL);
     while (read(client.get(), request.data(), request.size()) > 0) {
     }
   }

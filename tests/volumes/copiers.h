@@ -2,6 +2,7 @@
 
 // Two copiers in one process, on loopback, with a Docker that runs nothing.
 
+#include <atomic>
 #include <memory>
 #include <optional>
 #include <thread>
@@ -35,6 +36,7 @@ class TestHost {
   CopierSetup setup;
   std::string boot = "first";
   size_t most_watches = 0;
+  std::atomic<bool> docker_hangs = false;
   std::optional<CopyHost> copier;
 
  private:

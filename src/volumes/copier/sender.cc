@@ -176,7 +176,8 @@ class Sender final : public OpSink, public InstantImager::Owner {
   Status sleep(Duration time) override { return session_.sleep(std::min<Duration>(time, 1s)); }
   bool accepts_race(uint8_t item) override {
     return order_.hand_over == 0 &&
-           watches_[item].accepts_race(writers_.outsider(items_[item]), read_now().mono);
+           watches_[item].accepts_race(writers_.outsider(items_[item]), read_now().mono) &&
+           !writers_.doubt();
   }
   void failed_at(uint8_t item) override { failed_item_ = item; }
   void paused(Duration time) override {

@@ -30,6 +30,7 @@ Result<std::vector<std::string>> SetWriters::freezers(const Engine& engine, bool
   });
   outsiders_.clear();
   std::vector<std::string> out;
+  std::vector<std::string> of_services;
   for (const Engine::Container& container : *running) {
     if (container.restarting) continue;
     bool own = std::ranges::count(order_.services, container.service) != 0;
@@ -44,16 +45,38 @@ Result<std::vector<std::string>> SetWriters::freezers(const Engine& engine, bool
         known_.contains(container.id) ? known_.at(container.id) : engine.freezer(container);
     if (!freezer && own) return fail(freezer.error());
     if (freezer) out.push_back(known_[container.id] = *freezer);
+    if (own) of_services.push_back(*freezer);
   }
+  last_ = std::move(of_services);
+  outdated_ = false;
   return out;
 }
 
-Result<OpenFiles> SetWriters::open_files() {
+Result<std::vector<std::string>> SetWriters::freezers() {
+  if (!last_ && !order_.idle) return freezers(engine_, false);
+  auto groups = ask_briefly(false);
+  if (groups || read_now().mono >= ask_at_) return groups;
+  outdated_ = !order_.idle;
+  return order_.idle ? std::vector<std::string>{} : *last_;
+}
+
+bool SetWriters::doubt() {
+  if (outdated_) last_.reset();
+  return std::exchange(outdated_, false);
+}
+
+Result<std::vector<std::string>> SetWriters::ask_briefly(bool outsiders) {
   constexpr Duration kTimeout = std::chrono::seconds(2);
   const Instant begun = read_now().mono;
   if (begun < ask_at_) return fail("Docker does not answer");
-  const auto groups = freezers(engine_.with_timeout(kTimeout), true);
-  if (read_now().mono - begun >= kTimeout) ask_at_ = begun + 10 * kTimeout;
+  auto groups = freezers(engine_.with_timeout(kTimeout), outsiders);
+  // A timer may fire a little early.
+  if (read_now().mono - begun >= kTimeout * 9 / 10) ask_at_ = begun + 10 * kTimeout;
+  return groups;
+}
+
+Result<OpenFiles> SetWriters::open_files() {
+  const auto groups = ask_briefly(true);
   return groups ? open_files_of(processes_of(*groups)) : fail(groups.error().message);
 }
 

@@ -20,8 +20,12 @@ class SetWriters {
   /// For a move: fails if a container outside the services writes to the set. `stopped`: if any
   /// does.
   [[nodiscard]] Status check(bool stopped) const;
-  /// Of the running containers of the set's services.
-  [[nodiscard]] Result<std::vector<std::string>> freezers() { return freezers(engine_, false); }
+  /// Of the running containers of the set's services. While Docker hangs it starts none, so its
+  /// last answer stands.
+  [[nodiscard]] Result<std::vector<std::string>> freezers();
+  /// Something that is not frozen keeps writing. True if the last answer was an old one: the next
+  /// `freezers` then waits for Docker.
+  [[nodiscard]] bool doubt();
   /// Also of outside containers. Rounds can go on without them, so it does not wait long for
   /// Docker.
   [[nodiscard]] Result<OpenFiles> open_files();
@@ -32,12 +36,15 @@ class SetWriters {
 
  private:
   [[nodiscard]] Result<std::vector<std::string>> freezers(const Engine& engine, bool outsiders);
+  [[nodiscard]] Result<std::vector<std::string>> ask_briefly(bool outsiders);
 
   const Engine& engine_;
   const SendOrder& order_;
   const std::vector<Copy>& copies_;
   std::map<std::string, std::string> known_;  ///< freezers, by container
   std::map<StorageItem, std::string> outsiders_;
+  std::optional<std::vector<std::string>> last_;  ///< the services' freezers
+  bool outdated_ = false;                         ///< `last_` has stood in for an answer
   Instant ask_at_ = Instant::min();
 };
 
