@@ -664,7 +664,9 @@ class Sender final : public OpSink, public InstantImager::Owner {
     std::string whole_reads;
     bool ranges = false;
     for (const Source& source : *sources) {
-      source.changes.commit(routine ? Manifest::Write::kLater : Manifest::Write::kNow);
+      const std::string miss = source.changes.ranges().miss();
+      source.changes.commit(routine && miss.empty() ? Manifest::Write::kLater
+                                                    : Manifest::Write::kNow);
       watches_[source.how.item].imaged(order_.idle);
       if (const std::string racer = watches_[source.how.item].racer(marked_); !racer.empty()) {
         flaw = items_[source.how.item].text() + " is not copied at one instant, because " + racer +
@@ -679,7 +681,7 @@ class Sender final : public OpSink, public InstantImager::Owner {
         flaw = name +
                " is an SQLite database in WAL mode, so its latest commits are not copied. Mount a "
                "folder that holds it";
-      if (const std::string miss = source.changes.ranges().miss(); !miss.empty())
+      if (!miss.empty())
         flaw = items_[source.how.item].text() + ": " + miss + ", then run `kith volume verify " +
                shell_word(items_[source.how.item].name) + "`";
       if (slowed.empty()) slowed = source.changes.slowed();
