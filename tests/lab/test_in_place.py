@@ -466,9 +466,9 @@ def a_snapshot_undoes_an_update_and_outlives_every_host(lab):
     home.write("wiki/data/index.html", "later")
     home.up("blog", {"app": site(8003)})
     home.wait_protected(nas, "blog")
-    home.run(nas, "cd shop; kith snapshot restore --yes")
-    assert nas.docker("exec", "shop-app-1", "sh", "-c", "echo $VERSION; cat /data/schema; ls /data").split() == \
-        ["1", "1", "index.html", "schema"]
+    said = home.run(nas, "cd shop; kith snapshot restore --yes")
+    found = nas.docker("exec", "shop-app-1", "sh", "-c", "echo $VERSION; cat /data/schema; ls /data").split()
+    assert found == ["1", "1", "index.html", "schema"], (found, said)
     home.wait_page(8001, "later")
     home.wait_page(8003, "blog ok")
 

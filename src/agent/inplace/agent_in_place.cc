@@ -109,8 +109,12 @@ inplace::UnitOrder AgentInPlace::order_for(const CopySet& set) {
   for (const auto& [node, state] : set.record.standbys) peers.insert(node);
   if (set.transfer) peers.insert(set.transfer->to);
   if (peers.contains(self) || set.primary == self) order.goal = UnitGoal::kStandBy;
-  // A restore stops the service, and then replaces its definitions.
-  if (set.primary == self && set.heir.none() &&
+  // A restore stops the service, and then replaces its definitions. When it starts the service
+  // again, the plan has the author from before for a moment.
+  const auto needs = catalog.storage_needs().find(order.unit->service());
+  const bool current = needs != catalog.storage_needs().end() && needs->second->copies.unit &&
+                       needs->second->copies.unit->restore == order.unit->restore;
+  if (set.primary == self && set.heir.none() && current &&
       catalog.services().at(order.unit->service())->spec.replicas != 0)
     order.goal = UnitGoal::kHold;
   if (!set.primary.none() && set.owner() != self) order.runs_on = catalog.name_of(set.owner());

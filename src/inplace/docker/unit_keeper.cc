@@ -316,7 +316,10 @@ Result<UnitCandidates> UnitKeeper::serve(const UnitOrder& order) {
 // --- Giving up -----------------------------------------------------------------------------------
 
 Status UnitKeeper::stop(const UnitOrder& order) {
-  if (order.unit) (void)record(order, Stops::kOwners);
+  // A later pass can outlast the task, and would write over the definitions of a restore.
+  if (order.unit && (recorded_stop_ != order.task || !fresh_.empty()) &&
+      record(order, Stops::kOwners))
+    recorded_stop_ = order.task;
   (void)unlink(files_.permit.c_str());
   std::vector<const Observed*> running;
   for (const std::string& id : marks_in(files_.live))

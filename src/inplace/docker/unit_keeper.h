@@ -60,7 +60,8 @@ class UnitKeeper {
   UnitMemory& memory_;
   Starter starter_;
   Ailments ailments_;
-  std::string author_;  ///< of the definitions that describe the containers here
+  std::string recorded_stop_;  ///< a task's ID
+  std::string author_;         ///< of the definitions that describe the containers here
   std::set<std::string> fresh_;
   bool was_open_ = false;       ///< the gate, before Docker was read
   bool awaits_permit_ = false;  ///< to start containers; the watchdog gives it without a word
