@@ -85,7 +85,7 @@ def a_change_without_an_event_is_repaired_and_raises_an_alert(lab):
 def without_ranges_copying_goes_on_and_status_names_the_file(lab):
     first = lab[0]
     restart_with(first, ranges="off")
-    busy_service(first, 1000, SPINNING)
+    busy_service(first, 1000, SPINNING, "--label=io.kith.volume-max-lag=2m")  # which bounds a rest
     wait_for(lambda: "large in volume db keeps changing" in warnings(first), 240, "status names the file", every=1)
     assert "volumes.ranges is off" in doctor(first)
     next_image(first)

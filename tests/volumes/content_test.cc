@@ -352,6 +352,9 @@ TEST_CASE("pacing: a rest never takes the standby beyond its lag limit") {
   CHECK(worst_lag(5s, 1s, 10min) < 30s);
   CHECK(worst_lag(40s, 10s, 10min) == 280s);  // it rests for a third of the limit
   CHECK(worst_lag(40s, 10s, 2min) < 2min);
+
+  const Instant once = Instant{} + 1h;
+  CHECK(Pacing().after({once, once, once + 3s, 2s, 2s}, {}) - once < 30s);
 }
 
 }  // namespace kith::volumes::content_test

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <chrono>
+#include <utility>
 
 #include "state/copier_io.h"
 
@@ -29,7 +30,9 @@ class Pacing {
     paid_at_ = std::max(paid_at_, round.begun - kMostCredit) +
                std::max(10 * brief + 100 * (round.pause - brief), 5 * round.work);
     // Only a takeover is worth frequent pauses of seconds, or pausing for over a tenth of the time.
-    if (round.pause < kLongPause)
+    // A single one, or a wait for a slow disk, says nothing about the next round.
+    const bool reads_long = std::min(round.pause, round.work) >= kLongPause;
+    if (!std::exchange(read_long_, reads_long) || !reads_long)
       paid_at_ =
           std::min(paid_at_, std::max(within(std::max(3 * order.interval, kCurrentFor) * 3 / 4),
                                       round.begun + 10 * round.pause));
@@ -48,6 +51,7 @@ class Pacing {
   /// Beyond this and three intervals, a standby counts as lagging.
   static constexpr Duration kCurrentFor = std::chrono::seconds(30);
 
+  bool read_long_ = false;            ///< in the last round's pause
   Instant paid_at_ = Instant::min();  ///< when the cost of the rounds so far is within its share
 };
 
