@@ -155,9 +155,10 @@ def a_compose_twin_is_removed_while_the_task_is_being_prepared(lab):
 def an_outside_writer_is_named_and_stops_no_round(lab):
     home, standby, _ = lab
     book = Project(lab, "mkdir data media", volumes=["./data:/data", "./media:/media"])
-    # Reading this file takes long enough for the next write to come during each pause.
+    # These files are too small for ranges. Reading them takes long enough for the next write to come during each pause.
     home.docker("run", "-d", "--name", "files", "-v", f"{book.folder}/media:/srv", lab.image, "sh", "-c",
-                "head -c 40000000 /dev/urandom > /srv/film; while :; do echo x >> /srv/film; usleep 300; done")
+                "for i in $(seq 20); do head -c 3m /dev/urandom > /srv/$i; done;"
+                "while :; do for song in /srv/*; do echo $RANDOM 1<> $song; done; usleep 300; done")
     wait_for(lambda: "media is not copied at one instant, because container files" in warnings(standby), 90, "status warns", every=0.5)
     book.inside(home, "echo later > /data/rows")
     wait_for(lambda: book.exported(standby, f"{book.folder}/data", "rows") == "later", 30, "rounds go on", every=1)
