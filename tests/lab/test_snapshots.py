@@ -183,7 +183,7 @@ def data_on_two_hosts_is_good_only_if_both_parts_are(lab):
 def bad_settings_kills_and_a_full_repository_leave_no_good_snapshot_and_no_secret(lab):
     host, = lab
     server, folder = RestServer(lab, login=("kith", "login-7c1d")), own_folders(lab)
-    server.password = "it's $secret \"9b2e\" `id`"
+    server.password = "it's $secret \"zq9W7x\" `id`"
     put(host, f"{folder}/password", server.password + "\r\n")
     env = f"{folder}/env"
     put(host, env, f'# restic\r\nexport RESTIC_REPOSITORY="{server.url()}"\r\nexport RESTIC_PASSWORD_FILE=password\r\n')
@@ -246,7 +246,8 @@ def bad_settings_kills_and_a_full_repository_leave_no_good_snapshot_and_no_secre
     assert not setting(host)["projects"][1]["last"]
 
     seen += [host.log(), Path(host.dir, "docker.log").read_text(), json.dumps(host.kith.get("/secrets")), json.dumps(setting(host))]
-    assert not [text for text in seen if "9b2e" in text or "login-7c1d" in text]
+    leaks = [text for text in seen if "zq9W7x" in text or "login-7c1d" in text]
+    assert not leaks, leaks
 
 
 @case(hosts=1, patient=True, seconds=700, **WITH_RESTIC)
