@@ -243,6 +243,8 @@ class ResticRun::Impl {
           {"NetworkMode", "host"},
           {"UsernsMode", "host"},
           {"SecurityOpt", Json::array({"label=disable"})},
+          // Without it, `trusted.*` attributes are hidden, and `security.*` cannot be set.
+          {"CapAdd", job_.mounts.empty() ? Json::array() : Json::array({"SYS_ADMIN"})},
           {"LogConfig", {{"Type", "none"}}},
           {"CpuShares", 256},
           {"OomScoreAdj", 500},
