@@ -115,7 +115,7 @@ def projects_behave_as_under_compose(lab):
 
 @case(hosts=0, agents=False)
 def the_guide_gives_a_reason_for_each_difference(lab):
-    section = Path(REPO, "docs/guides/compose.md").read_text().split("## Differences from Docker Compose\n")[1].split("\n## ")[0]
+    section = Path(REPO, "docs/reference/compose.md").read_text().split("## Differences from Docker Compose\n")[1].split("\n## ")[0]
     head, _, *lines = [[cell.strip() for cell in line.split("|")[1:-1]] for line in section.splitlines() if line.startswith("|")]
     reasons = {cells[0]: cells[head.index("Reason")] for cells in lines}
     assert all(reasons.values()), reasons
