@@ -18,7 +18,7 @@ from urllib.parse import unquote
 LINK = re.compile(r"\]\(([^)\s]+)[^)]*\)|^\[[^\]]+\]:\s+(\S+)")
 EXTERNAL = re.compile(r"[a-z][a-z0-9+.-]*:")
 # A path from the repository's root, optionally followed by #anchor or by a comma and a quoted heading.
-MANUAL_PATH = re.compile(r'(?<![\w/.-])(docs/[\w/.-]*\w)(?:#([\w-]+)|, "([A-Z][^"]*)")?')
+MANUAL_PATH = re.compile(r'(?<![\w/.-])(docs/[\w/.-]*\w|(?:src|tests)/[\w/]*README\.md)(?:#([\w-]+)|, "([A-Z][^"]*)")?')
 
 
 def prose_lines(page: Path) -> Iterator[tuple[int, str]]:
