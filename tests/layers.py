@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Who may include whom, and what a core may not know: docs/design/overview.md, "Source layout"."""
+"""Who may include whom, and what a core may not know: src/README.md."""
 
 import os
 import re

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Ordinary trouble on real hosts, judged by what a user sees. docs/design/chaos.md describes it.
+"""Ordinary trouble on real hosts, judged by what a user sees. tests/lab/README.md describes it.
 
     tests/lab/chaos.py [--seed N] [--events N] [--hosts 2 | --in-place] [--busy-file] [--only KIND,...] [--skip KIND,...] [--plan]
 """

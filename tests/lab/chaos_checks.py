@@ -1,4 +1,4 @@
-"""The checks of a chaos run, as pure functions of its history. docs/design/chaos.md explains them."""
+"""The checks of a chaos run, as pure functions of its history. tests/lab/README.md explains them."""
 
 import itertools
 import math

@@ -16,7 +16,7 @@ from chaos_workload import COMMAND_S, Cluster
 from polling import wait_for
 from systemd_host import SystemdHost
 
-# How long the client may fail. docs/design/chaos.md names the sources.
+# How long the client may fail. tests/lab/README.md names the sources.
 TAKEOVER_S = 30 + 15  # the lease, and the start of the application
 UNFIT_S = 30 + TAKEOVER_S  # the host is alive, so kith first waits for it
 COLD_S = VOTER_SILENT_S + TAKEOVER_S  # every agent has just started

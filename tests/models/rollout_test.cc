@@ -1,4 +1,4 @@
-// The rolling update without a leader: docs/design/simulator.md, "Protocol models".
+// The rolling update without a leader: tests/sim/README.md, "Protocol models".
 #include "rollout.h"
 
 #include <doctest/doctest.h>

@@ -1,4 +1,4 @@
-# Whole Nodes in virtual time: docs/design/simulator.md.
+# Whole Nodes in virtual time: tests/sim/README.md.
 sim_lib = static_library('sim',
   files('adversary.cc', 'chaos.cc', 'check_addresses.cc', 'check_documents.cc', 'check_growth.cc', 'check_jobs.cc', 'check_leases.cc', 'check_limits.cc', 'check_lineage.cc', 'check_membership.cc',
         'check_placement.cc', 'check_rollouts.cc', 'check_slots.cc', 'check_starts.cc', 'check_stops.cc', 'check_storage.cc', 'check_takeovers.cc', 'checker.cc', 'defects.cc', 'effects_digest.cc', 'event_queue.cc',
