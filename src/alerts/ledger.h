@@ -1,6 +1,6 @@
 #pragma once
 
-// What the hosts have recorded about incidents and their delivery: docs/design/alerts.md.
+// What the hosts have recorded about incidents and their delivery: src/alerts/README.md.
 
 #include <cstdint>
 #include <limits>

@@ -1,6 +1,6 @@
 #pragma once
 
-// Which image a deploy means by a tag. Pure; docs/design/images.md explains the rules.
+// Which image a deploy means by a tag. Pure; src/node/images/README.md explains the rules.
 
 #include <optional>
 #include <string>

@@ -10,7 +10,7 @@
 namespace kith {
 
 /// Adds the dashboard to an ApiServer for as long as it exists: the web client and its routes on
-/// `api.listen`, and the routes of `kith ui` on the socket. See docs/design/dashboard.md.
+/// `api.listen`, and the routes of `kith ui` on the socket. See src/dashboard/README.md.
 class Dashboard {
  public:
   /// May block: it runs on another thread.

@@ -1,6 +1,6 @@
 #pragma once
 
-// Where storage lets each slot run: docs/design/storage.md. A pure function, whose result is an
+// Where storage lets each slot run: src/node/storage/README.md. A pure function, whose result is an
 // input of `assign`.
 
 #include <cstdint>

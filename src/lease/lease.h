@@ -14,7 +14,7 @@
 namespace kith {
 
 // PaxosLease (Trencseni et al., arXiv 1209.4187) with what tests/models showed to be missing:
-// docs/design/leases.md. All times are of the clock of whoever measures them.
+// docs/design/failover.md. All times are of the clock of whoever measures them.
 
 /// L: the longest grant, and the only one that agents before 0.3.0 give.
 constexpr Duration kLeaseTime = std::chrono::seconds(20);

@@ -1,6 +1,6 @@
 #pragma once
 
-// What a drill has found: docs/design/drills.md.
+// What a drill has found: src/projects/README.md.
 
 #include <cstdint>
 #include <optional>

@@ -1,6 +1,6 @@
 #pragma once
 
-// The record of what a command has asked for, and how far that has come: docs/design/operations.md.
+// The record of what a command has asked for, and how far that has come: src/projects/README.md.
 // It is an action record, which is not encrypted, so it holds no secret.
 
 #include <cstdint>

@@ -1,6 +1,6 @@
 #pragma once
 
-// The steps of operations, and what they ask for: docs/design/operations.md. A step decides by what
+// The steps of operations, and what they ask for: src/projects/README.md. A step decides by what
 // it finds, so it can be repeated, and each of its actions too.
 
 #include <optional>

@@ -1,4 +1,4 @@
-// The steps of `kith drill`: docs/design/drills.md.
+// The steps of `kith drill`: src/projects/README.md.
 
 #include <algorithm>
 #include <utility>

@@ -1,4 +1,4 @@
-// The steps of `kith snapshot restore`: docs/design/restores.md. The hosts that get the data do the
+// The steps of `kith snapshot restore`: src/snapshots/README.md. The hosts that get the data do the
 // work, through the routes that they have had since 0.3.0.
 
 #include <algorithm>

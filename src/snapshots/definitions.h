@@ -1,6 +1,6 @@
 #pragma once
 
-// What a snapshot holds beside data: docs/design/restores.md.
+// What a snapshot holds beside data: src/snapshots/README.md.
 
 #include <map>
 #include <string>

@@ -1,6 +1,6 @@
 #pragma once
 
-// What a snapshot becomes in this cluster: docs/design/restores.md. Pure functions.
+// What a snapshot becomes in this cluster: src/snapshots/README.md. Pure functions.
 
 #include <map>
 #include <memory>

@@ -1,6 +1,6 @@
 #pragma once
 
-// How far the restore of a project has come: docs/design/restores.md.
+// How far the restore of a project has come: src/snapshots/README.md.
 
 #include <cstdint>
 #include <map>

@@ -1,6 +1,6 @@
 #pragma once
 
-// A protected project's files, as the cluster keeps them: docs/design/project-files.md.
+// A protected project's files, as the cluster keeps them: src/volumes/project/README.md.
 
 #include <cstdint>
 #include <map>

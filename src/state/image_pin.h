@@ -1,6 +1,6 @@
 #pragma once
 
-// Which image a service version runs. See docs/design/images.md.
+// Which image a service version runs. See src/node/images/README.md.
 
 #include <cstdint>
 #include <optional>

@@ -1,6 +1,6 @@
 #pragma once
 
-// What services need of a host's storage, and what hosts say they have: docs/design/storage.md.
+// What services need of a host's storage, and what hosts say they have: src/node/storage/README.md.
 
 #include <cstdint>
 #include <map>

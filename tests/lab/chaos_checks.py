@@ -8,7 +8,7 @@ from typing import NamedTuple
 import suggestions
 from chaos_history import PROJECTS, ROUTES, SERVICES, STACK, Attempt, Event, History, Operation, Snapshot, Status, Stored, Write
 
-FENCE_S = 20  # a lease; docs/design/leases.md
+FENCE_S = 20  # a lease; docs/design/failover.md#leases
 STATUS_LATE_S = 30
 CLIENT_NOTICES_S = 5  # after a service is up: a request's timeout, the proxy's DNS cache, and the next attempt
 PROOF_S = 30 + 5  # "protected" expires, and the other hosts hear of that

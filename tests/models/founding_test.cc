@@ -1,4 +1,4 @@
-// The first list of a group of voters: docs/design/leases.md.
+// The first list of a group of voters: docs/design/failover.md#leases.
 #include "lease/founding.h"
 
 #include <doctest/doctest.h>

@@ -1,4 +1,4 @@
-// The lease of the `majority` failover: docs/design/leases.md.
+// The lease of the `majority` failover: docs/design/failover.md#leases.
 #include "lease.h"
 
 #include <doctest/doctest.h>

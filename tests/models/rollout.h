@@ -41,7 +41,7 @@ struct RolloutRun {
   int64_t ended_ms = 0;  ///< after the faults
 };
 
-/// The rolling update of src/node/rollouts/README.md for one service on 3 to 5 hosts: two minutes of
+/// The update of src/node/rollouts/README.md for one service on 3 to 5 hosts: two minutes of
 /// edits and faults, then none.
 [[nodiscard]] RolloutRun run_rollout(uint64_t seed, RolloutDefect defect = RolloutDefect::kNone);
 

@@ -1,4 +1,4 @@
-// The rules of docs/design/storage.md that need no second agent. tests/sim has the rest.
+// The rules of src/node/storage/README.md that need no second agent. tests/sim has the rest.
 
 #include "failover/copy_moves.h"
 #include "node/storage/storage_controller.h"

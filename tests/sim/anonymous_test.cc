@@ -1,4 +1,4 @@
-// Standbys and moves of anonymous volumes: docs/design/storage.md.
+// Standbys and moves of anonymous volumes: src/node/storage/README.md.
 
 #include "failover/forecast.h"
 #include "fake_copiers.h"

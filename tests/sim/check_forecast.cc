@@ -12,7 +12,7 @@ namespace {
 constexpr Duration kBeforeFirstLoss = kSettle + std::chrono::seconds(31);
 /// The forecast follows a change within this time.
 constexpr Duration kBetweenLosses = std::chrono::seconds(30);
-/// A lease period, two attempts and a start: docs/design/leases.md. A set without a lease adds its
+/// A lease period, two attempts and a start: src/lease/README.md. A set without a lease adds its
 /// delay.
 constexpr Duration kFailoverBound = std::chrono::seconds(30);
 /// A task that has lost its voters has stopped by then.

@@ -1,4 +1,4 @@
-// The short lease of services with standby copies: docs/design/leases.md.
+// The short lease of services with standby copies: docs/design/failover.md#leases.
 
 #include "copied.h"
 #include "lease/lease.h"

@@ -1,4 +1,4 @@
-// Services follow their data: docs/design/storage.md.
+// Services follow their data: src/node/storage/README.md.
 
 #include "scenario.h"
 

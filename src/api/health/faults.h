@@ -1,6 +1,6 @@
 #pragma once
 
-// What is wrong now: docs/design/faults.md. Status, the dashboard and the alerts all ask here.
+// What is wrong now: src/api/health/README.md. Status, the dashboard and the alerts all ask here.
 
 #include <cstdint>
 #include <optional>

@@ -10,7 +10,7 @@ namespace kith {
 
 class RestoreSteps;
 
-/// The steps of `kith snapshot restore`: docs/design/restores.md. The body of each is a
+/// The steps of `kith snapshot restore`: src/snapshots/README.md. The body of each is a
 /// RestoreRecord. Each may be repeated, and answers `{"wait": WHY}` if it has to be.
 class RestoreApi {
  public:

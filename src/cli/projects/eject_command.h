@@ -5,7 +5,7 @@
 
 namespace kith {
 
-/// `kith eject`: docs/design/drills.md. 0: `docker compose up -d` on this host starts the project
+/// `kith eject`: see README.md here. 0: `docker compose up -d` on this host starts the project
 /// on its newest data.
 int eject_project(const AgentClient& agent, const StackChoice& choice, bool yes);
 

@@ -1,6 +1,6 @@
 #pragma once
 
-// The temporary service of `kith run`: docs/design/tasks.md, "One-off containers".
+// The temporary service of `kith run`: src/engine/docker/README.md, "One-off containers".
 
 #include <string>
 

@@ -1,6 +1,6 @@
 #pragma once
 
-// How commands submit and follow operations: docs/design/operations.md.
+// How commands submit and follow operations: src/projects/README.md.
 
 #include <memory>
 #include <optional>

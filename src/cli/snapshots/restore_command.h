@@ -1,6 +1,6 @@
 #pragma once
 
-// `kith snapshot restore`: docs/guides/restore.md.
+// `kith snapshot restore`: docs/guides/snapshots.md.
 
 #include <cstdint>
 #include <string>

@@ -11,7 +11,7 @@ namespace kith {
 
 /// After a blackout, any majority of the voters starts the copy that its stored records name. This
 /// publishes what this host fails to store, and stops a set while such a majority would start an
-/// outdated copy: docs/design/failover.md, "A voter that cannot write".
+/// outdated copy: src/node/copies/README.md, "A voter that cannot write".
 class DurabilityController final : public Controller {
  public:
   static constexpr Duration kProbeEvery = std::chrono::seconds(10);

@@ -7,7 +7,7 @@
 
 namespace kith {
 
-/// Tells by ARP why the other of two hosts is silent: docs/design/failover.md, "Two hosts".
+/// Tells by ARP why the other of two hosts is silent: src/node/copies/README.md, "Two hosts".
 class PeerCheck {
  public:
   static constexpr int kToAgree = 3;  ///< answers in a row

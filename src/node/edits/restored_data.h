@@ -1,7 +1,7 @@
 #pragma once
 
 // A backup holds no volumes. HomeHistory::had_data keeps its services from starting without them:
-// docs/design/storage.md.
+// src/node/storage/README.md.
 
 #include <string>
 #include <vector>

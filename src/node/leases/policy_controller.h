@@ -9,7 +9,7 @@
 namespace kith {
 
 /// Confirms changes of the failover policy to or from `majority`, and ends each one that all hosts
-/// have confirmed: docs/design/leases.md.
+/// have confirmed: src/lease/README.md.
 class PolicyController final : public Controller {
  public:
   PolicyController(Context& ctx, const LocalTasks& tasks);

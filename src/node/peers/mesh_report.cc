@@ -82,7 +82,7 @@ void Mesh::report_own(const std::vector<Host>& hosts, StatusReport& report) cons
                      "this host cannot encrypt: " + facts_->fault +
                          ". It runs no task that needs encryption, and its containers reach no "
                          "host behind NAT. See "
-                         "docs/guides/encryption.md");
+                         "docs/guides/networking.md#encrypted-networks");
   if (!facts_->firewall.empty())
     report.warn_here("firewall_blocks_tunnels", {},
                      "the firewall may block the tunnels: " + facts_->firewall);

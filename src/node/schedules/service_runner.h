@@ -10,7 +10,7 @@
 
 namespace kith {
 
-/// This host's part in the runs of one service: docs/design/schedules.md. Each step is on disk
+/// This host's part in the runs of one service: src/schedules/README.md. Each step is on disk
 /// before it is taken, so that the next agent repeats none.
 class ServiceRunner {
  public:

@@ -1,7 +1,7 @@
 #pragma once
 
 // A service's document lists the anonymous volumes that are copied, because only a running task
-// shows which ones a slot has: docs/design/storage.md.
+// shows which ones a slot has: src/node/storage/README.md.
 
 #include <optional>
 #include <vector>

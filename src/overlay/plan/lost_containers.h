@@ -11,7 +11,7 @@
 namespace kith {
 
 /// Decides when a container of another host is gone, so that connections to it must end:
-/// docs/design/overlay.md, "Connections to a lost task".
+/// src/overlay/nat/README.md, "Connections to a lost task".
 class LostContainers {
  public:
   /// Without a replacement a reset gains little, and TCP outlasts a short outage.

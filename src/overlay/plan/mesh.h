@@ -1,6 +1,6 @@
 #pragma once
 
-// The WireGuard tunnels between hosts: docs/design/encryption.md. A node works out a MeshPlan, its
+// The WireGuard tunnels between hosts: docs/design/overlay.md. A node works out a MeshPlan, its
 // driver answers with MeshFacts, and the overlay follows the resulting Ways.
 
 #include <cstdint>

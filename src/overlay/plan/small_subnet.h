@@ -1,6 +1,6 @@
 #pragma once
 
-// Addresses in a subnet that is too small to give each host a part: docs/design/overlay.md, "Small
+// Addresses in a subnet that is too small to give each host a part: src/overlay/README.md, "Small
 // subnets".
 
 #include <map>

@@ -11,7 +11,7 @@
 
 namespace kith {
 
-/// This host's part in restores: docs/design/restores.md. Each step may be repeated.
+/// This host's part in restores: src/snapshots/README.md. Each step may be repeated.
 class RestoreSteps {
  public:
   /// kUnavailable: repeat the step. So does an answer with `running`, whose `wait` is the progress.

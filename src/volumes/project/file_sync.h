@@ -1,7 +1,7 @@
 #pragma once
 
 // Compares a host's project files with the cluster's, by what it last saw in place:
-// docs/design/project-files.md. `folder` holds that memory.
+// src/volumes/project/README.md. `folder` holds that memory.
 
 #include <string>
 
