@@ -38,7 +38,7 @@ QUICK = (
     "encryption: a banned host",
     "floating: a bad address",
     "generic: a gpu",
-    "getting_started: ",
+    "getting_started: the commands of the page",
     "host_setup: a mounted api socket",
     "host_setup: doctor names an old a new",
     "host_setup: published ports pass the nftables backend",

@@ -1,4 +1,4 @@
-"""Runs the commands of docs/getting-started.md on hosts with systemd. The test does only what the page describes in prose."""
+"""Runs the commands of both tutorials on hosts with systemd. Besides those, a test does only what its page describes in prose."""
 
 import contextlib
 import os
@@ -7,21 +7,22 @@ import shutil
 import subprocess
 from pathlib import Path
 
+import outside
 import versions
-from bare_host import HOME, link_socket, shell, strip
+from bare_host import HOME, download, link_socket, shell, strip
 from cases import case
-from homelab import running
+from homelab import Homelab, running, site
 from host import REPO
 from lab import wait_for
 from owner import DISK_MB, wait_protected
 
 
 class Page:
-    """The page's code blocks, in order. The first line of each names its host: `# on nas`."""
+    """The page's code blocks, in order. The first line of each names its host: `# on nas`, or `# on every host`."""
 
-    def __init__(self, lab):
+    def __init__(self, lab, path):
         self.lab = lab
-        sections = re.split(r"^## ", Path(REPO, "docs/getting-started.md").read_text(), flags=re.M)
+        sections = re.split(r"^## ", Path(REPO, path).read_text(), flags=re.M)
         self.blocks = [(section.split("\n")[0], script) for section in sections
                        for script in re.findall(r"^```\w*\n(.*?)^```", section, flags=re.M | re.S)]
 
@@ -30,11 +31,11 @@ class Page:
         assert found == heading, f"the page's next commands are under '{found}', not '{heading}'"
         return script
 
-    def run(self, script, typed=None):
+    def run(self, script, typed=None, host=None):
         """The standard output. The folder carries over to the host's next block. `typed` is a line of input at a terminal."""
         path = f"PATH={self.lab.client.parent}:/usr/local/bin:/usr/bin:/bin"
         session = f'cd "$(cat ~/folder)" 2>&- || cd\n{script}\npwd > ~/folder'
-        host = self.lab[re.match(r"# on (.+)", script)[1]]
+        host = host or self.lab[re.match(r"# on (.+)", script)[1]]
         with contextlib.ExitStack() as opened:
             keyboard, terminal = (opened.enter_context(open(end, "r+b", buffering=0)) for end in os.openpty())
             keyboard.write(f"{typed}\n".encode())
@@ -43,6 +44,11 @@ class Page:
             output, error = process.communicate(timeout=180)
         assert process.returncode == 0, f"{script}{output}{error}"
         return output
+
+    def run_everywhere(self, script):
+        assert script.startswith("# on every host\n"), script
+        for host in self.lab:
+            self.run(script, host=host)
 
 
 def prepare(host):
@@ -56,7 +62,7 @@ def prepare(host):
       needs=(versions.compose,))
 def the_commands_of_the_page_work(lab):
     nas, nuc, pi = lab
-    page = Page(lab)
+    page = Page(lab, "docs/getting-started.md")
     lab.each(prepare)
     pi.stop_docker()
     nas.docker("tag", "lab/nginx:1", "nginx")  # a user's host would pull it
@@ -82,3 +88,62 @@ def the_commands_of_the_page_work(lab):
     assert wait_for(lambda: shell(pi, f"wget -qO- http://{nas.address}:8080"), 30, "Compose serves the site") == "Hello from kith\n"
     assert not nas.services()
     assert not page.blocks, f"commands that were not run: {page.blocks}"
+
+
+def replicas(*hosts):
+    return [len(host.docker("ps", "-q", "--filter", "name=web").split()) for host in hosts]
+
+
+@case(names=("h1", "h2", "h3"), agents=False, systemd=True, images=("nginx",), subnet="10.0.0", seconds=400, needs=(versions.compose,))
+def the_commands_of_the_cluster_tutorial_work(lab):
+    h1, h2, h3 = lab
+    page = Page(lab, "docs/guides/cluster.md")
+    lab.each(prepare)
+    lab.each(lambda host: host.docker("tag", "lab/nginx:1", "nginx"))  # a user's host would pull it
+
+    page.run(page.take("Write the file"))
+    for host in (h2, h3):
+        download(host, h1.path(f"{HOME}/kith.yaml"))
+    page.run_everywhere(page.take("Start the agents"))
+    listing = page.take("Start the agents")
+    wait_for(lambda: page.run(listing).count(" Ready ") == 3, 30, "docker node ls shows three ready hosts", every=0.5)
+
+    assert "</html>" in page.run(page.take("Run a service"))
+    assert replicas(h1, h2, h3) == [1, 1, 1]
+
+    h1.power_off()
+    wait_for(lambda: sum(replicas(h2, h3)) == 3, 60, "the lost replica runs elsewhere", every=0.5)
+    assert "h1 is down" in page.run(page.take("Lose a host"))
+    assert replicas(h2, h3) == [2, 2]
+    assert h3.docker("exec", h3.docker("ps", "-q").split()[0], "sh", "-c", "echo $GREETING") == "hello\n"
+    h1.power_on()
+    wait_for(lambda: replicas(h1) != [0], 120, "the host gets its share back", every=1)
+
+    page.run(page.take("Remove the service"))
+    wait_for(lambda: replicas(h1, h2, h3) == [0, 0, 0], 60, "the replicas are gone", every=0.5)
+    assert not page.blocks, f"commands that were not run: {page.blocks}"
+
+
+@case(hosts=3, agents=False, systemd=True, disk_mb=DISK_MB, images=("restic",), seconds=900, needs=(versions.compose, outside.programs))
+def a_new_user_restores_a_file_and_replaces_a_dead_host(lab):
+    """The steps of docs/guides/snapshots.md#restore-a-file and docs/guides/failover.md#replace-a-dead-host."""
+    home, server = Homelab(lab), outside.RestServer(lab)
+    nas, nuc = home.primary, home.standby
+    home.up("blog", {"app": site(8001)})
+    home.protect()
+    home.run(nas, f"kith snapshot setup --env-file {server.env_file()} --at @yearly; kith snapshot create")
+    home.write("blog/data/index.html", "a mistake")
+    home.run(nas, f"kith snapshot restore blog --into {HOME}/old")
+    home.run(nas, f"cp {HOME}/old/folders{home.folder}/blog/data/index.html blog/data/")
+    home.wait_page(8001, "blog ok")
+
+    home.wait_protected(nas, "blog")
+    nas, = lab.replace(nas)
+    home.wait_page(8001, "blog ok")
+    strip(nas)
+    shell(nas, f"./kith install --name {nas.name} --join -", home.run(nuc, "kith invite 2>/dev/null"))
+    home.run(nuc, f"kith node rm {nas.name}")
+    home.wait_protected(nuc, "blog", timeout=300)
+    home.run(nuc, f"kith move --all {nas.name}")
+    assert running(nas) == {"blog-app-1"}
+    home.wait_page(8001, "blog ok")
