@@ -6,6 +6,7 @@
 #include "copiers.h"
 #include "volumes/copier/standby.h"
 #include "volumes/copier/startup.h"
+#include "volumes/tree/new_pages.h"
 
 namespace kith::volumes::round_log_test {
 namespace {
@@ -120,6 +121,49 @@ TEST_CASE_FIXTURE(
   a.run({.kind = CopyJob::Kind::kRetire, .items = {}, .winner = {b.copy().lineage}});
   CHECK(a.kept().empty());
   CHECK(b.kept().empty());
+}
+
+TEST_CASE_FIXTURE(Logged, "round log: it has only the pages that differ, and they outlast a cut") {
+  if (!start()) return;
+  {
+    const TestLink link(a, b);
+    link.wait_current();
+    put_file(a.volume + "/rows", "first", 5'000), link.wait_current();
+    put_file(a.volume + "/rows", "second", 13'000), link.wait_current();
+    const auto record = b.copier->log.unsettled(b.item).back();
+    CHECK(record->end - record->begin < 5'000);
+    change_ledger();
+    disk.fail();
+  }
+  boot_standby();
+  replay_log(*b.copier);
+  CHECK(difference(describe(a.path()), describe(b.path())) == "");
+}
+
+TEST_CASE_FIXTURE(Trees, "round log: a page that its own round has changed is never left out") {
+  const std::string old = random_text(kBlock, 1);
+  const std::string other = random_text(kBlock, 2);
+  const Entry file{.kind = Entry::Kind::kFile, .mode = 0600, .size = kBlock};
+  put_file(copy + "/in/rows", old);
+  Bytes ops;
+  const auto write = [&](Op::Kind kind, const std::string& text) {
+    encode({.kind = kind, .path = "in/rows", .entry = file}, ops);
+    encode({.kind = Op::Kind::kData, .bytes = as_bytes(text)}, ops);
+  };
+  SUBCASE("by a write") {
+    write(Op::Kind::kPut, other);
+  }
+  SUBCASE("by a new file") {
+    write(Op::Kind::kReplace, other);
+  }
+  SUBCASE("by a removal") {
+    encode({.kind = Op::Kind::kRemove, .path = "in"}, ops);
+  }
+  write(Op::Kind::kPut, old);
+  CHECK(only_new_pages(ops, {copy_fd.get()}).value() == ops);
+  ops.clear();
+  write(Op::Kind::kPut, old);
+  CHECK(only_new_pages(ops, {copy_fd.get()}).value().size() < 200);
 }
 
 TEST_CASE_FIXTURE(Trees, "round log: no set overwrites what another has not settled") {

@@ -4,6 +4,7 @@
 #include "io/loop.h"
 #include "volumes/copier/kept.h"
 #include "volumes/copier/standby.h"
+#include "volumes/tree/new_pages.h"
 
 namespace kith::volumes {
 namespace {
@@ -168,10 +169,14 @@ Status Round::log(ByteView ops, Message commit) {
             .digest = copy.digest,
             .taken = copy.taken,
             .content = copy.content};
-  auto record = host_.log.append(ops, commit);
+  std::vector<int> roots;
+  for (const Part& part : parts_) roots.push_back(part.root.fd.get());
+  const auto fewer = only_new_pages(ops, roots);
+  if (!fewer) return fail(fewer.error());
+  auto record = host_.log.append(*fewer, commit);
   if (record && !*record) {
     if (Status settled = settle(); !settled) return settled;
-    record = host_.log.append(ops, commit);
+    record = host_.log.append(*fewer, commit);
   }
   if (!record) return fail(record.error());
   logged_ = std::move(*record);
