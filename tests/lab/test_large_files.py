@@ -91,6 +91,22 @@ def without_ranges_copying_goes_on_and_status_names_the_file(lab):
     next_image(first)
 
 
+@case(hosts=2, systemd=("h1",), seconds=400, patient=True)
+def a_copier_that_may_not_trace_reads_whole_files_and_doctor_says_why(lab):
+    first = lab[0]
+    (first.units / "kith-copier.service.d").mkdir(exist_ok=True)
+    (first.units / "kith-copier.service.d" / "confined.conf").write_text("[Service]\nSystemCallFilter=~perf_event_open:EPERM\n")
+    first.systemctl("daemon-reload")
+    first.systemctl("restart", "kith-copier")
+    busy_service(first, 100, SPINNING)
+    wait_standby(first, lag=60)
+    wait_for(lambda: "large files whole" in doctor(first), 60, "doctor names the method", every=1)
+    assert "not permitted" in doctor(first)
+    for _ in range(2):
+        next_image(first)
+    assert "equal to the primary" in first.cli("volume", "verify", "db", timeout=120)
+
+
 @case(hosts=2, seconds=400, patient=True)
 def writes_that_outrun_the_link_are_copied_later_and_status_names_the_file(lab):
     first = lab[0]

@@ -13,7 +13,7 @@ class LagCause {
   /// Before each pass. `single`: the item is that file itself.
   void note(const StorageItem& item, bool single, const Changes::Moved& moved, bool link_is_slow);
   /// For CopyLink::slowed. Empty unless a large file accounts for a lag far beyond the interval.
-  [[nodiscard]] std::string text(Duration lag, Duration interval) const;
+  [[nodiscard]] std::string text(Duration lag, Duration interval, Duration pause) const;
 
  private:
   int64_t bytes_ = 0;

@@ -244,7 +244,7 @@ class Sender final : public OpSink, public InstantImager::Owner {
   /// The standby gets no newer image before `until`.
   void show_lag_cause(Instant until) {
     if (first_round_ || !exact_) return;
-    const std::string text = lag_cause_.text(until - round_begun_, order_.interval);
+    const std::string text = lag_cause_.text(until - round_begun_, order_.interval, pause_);
     if (!text.empty()) update([&](CopyLink& link) { link.slowed = text; });
   }
   /// Not the error of the order's other connection.
