@@ -116,6 +116,8 @@ struct CopyLink {
   std::vector<StorageItem> joining = {};
   bool ranges = false;           ///< large files are read by their changed ranges
   std::string whole_reads = {};  ///< why some are not
+  /// A disk is lost with writes that the standby lacks, so later writes to other disks stay here.
+  bool held = false;
   bool operator==(const CopyLink&) const = default;
 };
 

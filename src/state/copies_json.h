@@ -113,7 +113,7 @@ KITH_JSON(CopyOrders, sends, receives)
 KITH_JSON(CopyJob, id, kind, items, rank, round, winner, kept, host)
 KITH_JSON(CopyLink, items, peer, sends, greeted, current_at, caught_up, total_bytes, read_bytes,
           sent_bytes, pauses, last_pause, error, lasting, verified, difference, flaw, slowed,
-          longest_pause, joining, ranges, whole_reads)
+          longest_pause, joining, ranges, whole_reads, held)
 KITH_JSON(CopyJobEnd, id, error, lasting, differs)
 KITH_JSON(CopierFacts, up, fault, port, copies, kept, links, done, files, checked, replaced,
           ignored)

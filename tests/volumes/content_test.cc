@@ -222,6 +222,47 @@ TEST_CASE_FIXTURE(TwoVolumes,
 }
 
 TEST_CASE_FIXTURE(TwoVolumes,
+                  "content: a disk that dies with unsent writes holds back the others") {
+  fs::create_directories(www);  // for its Docker, whose thread does not see the mount
+  const TestDisk disk(a.root + "/volumes/www", 16);
+  if (!disk.mounted()) return test::skipped("this needs root and loop devices");
+  if (!start()) return;
+  TestLink(a, b).wait_current();
+  put_file(www + "/upload", "photo");
+  put_file(a.volume + "/rows", "1");
+  disk.fail();
+  TestLink link(a, b);
+  link.wait_until([&] { return link.state().held || copied(a.item, "rows") == "1"; });
+  CHECK(link.state().error.ends_with("stays at the same instant"));
+  CHECK(copied(a.item, "rows") == "0");
+  CHECK(promotable(b.copier->ledger.state().copies, b.items));
+}
+
+TEST_CASE_FIXTURE(Trees, "content: a tree at rest has no writes to lose") {
+  put_file(source + "/upload", "photo");
+  copy_directly();
+  REQUIRE_FALSE(moved());
+  list_open_files(changes);
+  CHECK_FALSE(changes.may_differ());
+  put_file(source + "/upload", "other");
+  CHECK(changes.may_differ());
+}
+
+TEST_CASE("content: lost writes hold back the others until the services have run on for long") {
+  const Instant begun = Instant{} + 1h;
+  const Instant late = begun + ItemWatch::kLongestHold;
+  const auto lost = [] { return true; };
+  ItemWatch watch;
+  CHECK(watch.holds_back(lost, false, begun));
+  CHECK(watch.holds_back(lost, true, late));  // as in a takeover
+  CHECK_FALSE(watch.holds_back(lost, false, late));
+  CHECK_FALSE(watch.holds_back(lost, true, late));
+  watch.imaged(false);
+  CHECK_FALSE(watch.holds_back([] { return false; }, false, late));
+  CHECK_FALSE(watch.holds_back(lost, false, late));
+}
+
+TEST_CASE_FIXTURE(TwoVolumes,
                   "content: a busy service is still frozen and copied while Docker hangs") {
   if (!start()) return;
   const CountingChild counter({a.volume + "/count"});

@@ -1,6 +1,7 @@
 #include "volumes/copier/content.h"
 
 #include <fcntl.h>
+#include <unistd.h>
 
 #include <algorithm>
 #include <cerrno>
@@ -8,6 +9,7 @@
 
 #include "base/size_text.h"
 #include "io/loop.h"
+#include "volumes/copier/folder_probe.h"
 #include "volumes/copier/mounts.h"
 #include "volumes/parents.h"
 
@@ -270,6 +272,15 @@ Result<std::string> find_disk(CopyHost& host, const StorageItem& item, const Cop
   if (copy.mount.empty() && !host.places.locate(item, copy).empty())
     (void)open_content(host, item);  // records the mount
   return PrimaryPlace(host, item, copy).disk();
+}
+
+bool disk_is_lost(CopyHost& host, const StorageItem& item, const Copy& copy) {
+  const auto path = find_disk(host, item, copy);
+  if (!path || path->empty()) return !path;
+  const Status usable = probe_folder(*path, item.text());
+  // The owner may have removed the folder just now.
+  return !usable && usable.error().code == ErrorCode::kInvalid &&
+         (access(path->c_str(), F_OK) == 0 || !vanished());
 }
 
 TreeSize size_of(Manifest& manifest) {

@@ -32,6 +32,9 @@ enum class Occasion : uint8_t {
 [[nodiscard]] Result<std::string> find_disk(CopyHost& host, const StorageItem& item,
                                             const Copy& copy);
 
+/// Whether that disk is missing, has failed or is read-only.
+[[nodiscard]] bool disk_is_lost(CopyHost& host, const StorageItem& item, const Copy& copy);
+
 /// Its `bytes`, `written` and `files`.
 [[nodiscard]] TreeSize size_of(Manifest& manifest);
 

@@ -22,6 +22,7 @@ void Links::Link::add_up() {
     whole.sent_bytes += part.sent_bytes;
     whole.pauses += part.pauses;
     whole.ranges = whole.ranges || part.ranges;
+    whole.held = whole.held || part.held;
     whole.last_pause = std::max(whole.last_pause, part.last_pause);
     whole.longest_pause = std::max(whole.longest_pause, part.longest_pause);
     whole.verified = std::min(whole.verified, part.verified);

@@ -239,6 +239,7 @@ class Sender final : public OpSink, public InstantImager::Owner {
   void show(CopyLink& link, const Error& error) {
     link.error = shown_ = error.message;
     link.lasting = is_lasting(error);
+    link.held = held_;
     link.caught_up = false;
   }
   /// The standby gets no newer image before `until`.
@@ -249,7 +250,7 @@ class Sender final : public OpSink, public InstantImager::Owner {
   }
   /// Not the error of the order's other connection.
   void clear_error(CopyLink& link) const {
-    if (has_all() || link.error == shown_) link.error.clear();
+    if (has_all() || link.error == shown_) link.error.clear(), link.held = false;
   }
 
   [[nodiscard]] std::optional<SendOrder> current_order() const {
@@ -325,10 +326,19 @@ class Sender final : public OpSink, public InstantImager::Owner {
     return !running || running->empty();
   }
 
+  /// The same holds if its disk is lost with writes that the standby lacks.
+  [[nodiscard]] bool holds_back(size_t index) {
+    const auto lost_writes = [&] {
+      return items_.size() > 1 && trackers_[index]->changes.may_differ() &&
+             disk_is_lost(host_, items_[index], image_[index]);
+    };
+    return watches_[index].holds_back(lost_writes, order_.idle, read_now().mono);
+  }
+
   /// Without the items that are in trouble, if the others can go on. A handover needs all.
   Result<std::vector<Source>> open_sources(bool checks = false) {
     const auto before = std::exchange(left_out_, {});
-    displaced_ = false;
+    displaced_ = held_ = false;
     content_flaw_.clear();
     std::vector<Source> out;
     for (size_t i = 0; i < items_.size(); ++i) {
@@ -351,6 +361,11 @@ class Sender final : public OpSink, public InstantImager::Owner {
       }
       if (!follows(i) || order_.hand_over != 0 || unused_since_crash(i))
         return fail(content.error());
+      if ((held_ = holds_back(i)))
+        return fail(ErrorCode::kInvalid,
+                    content.error().message +
+                        ". Its last writes are missing there, so the other data stays at the same "
+                        "instant");
     }
     if (out.empty()) return fail(left_out_.begin()->second);
     if (replaced()) return fail("its content was replaced");
@@ -818,6 +833,7 @@ class Sender final : public OpSink, public InstantImager::Owner {
   std::string shown_;       ///< the last error that it gave the link
   int64_t removed_ = 0;     ///< names, at the last look of a stopped set
   bool displaced_ = false;  ///< an item is not at its path
+  bool held_ = false;       ///< an item holds back the others
   bool sink_failed_ = false;
   bool peer_has_manifests_ = false;
   bool commit_refused_ = false;

@@ -242,6 +242,12 @@ void Changes::collect() {
   if (at_rest_ || opened_.size() > Notices::kMaxOpened) opened_.clear();
 }
 
+bool Changes::may_differ() {
+  collect();
+  return !watch_ || !suspects_.empty() || !opened_.empty() || !stored_to_.empty() ||
+         !manifest_.note(kOpenNote).empty();
+}
+
 bool Changes::wants_open_files(Now now) {
   collect();
   if (file_system_ == FileSystem::kZfs && (!opened_.empty() || !manifest_.note(kOpenNote).empty()))

@@ -58,6 +58,8 @@ class Changes {
   /// Undoes the manifest's changes since its last commit.
   void roll_back();
   void commit(Manifest::Write write = Manifest::Write::kNow);
+  /// False only if the tree is known to equal the manifest. It does not touch the tree's disk.
+  [[nodiscard]] bool may_differ();
   [[nodiscard]] bool watched() const { return watch_.has_value(); }
   /// Why each look walks the tree, with the fix; empty if it does not.
   [[nodiscard]] const std::string& slowed() const {
