@@ -6,6 +6,7 @@ from bare_host import shut_down
 from cases import case
 from copies import kept, metric, volume_path, wait_commits_copied, wait_standby, warnings
 from databases import Postgres, Sqlite
+from folders import own_folders
 from lab import wait_for
 from test_moves import IMAGES
 from test_ports import web
@@ -22,11 +23,11 @@ def start_with_witness(lab):
     wait_for(lambda: all(len(host.ready_nodes()) == 3 and len(host.workers()) == 2 for host in lab), 60, "all are one cluster")
 
 
-def protect(host, *labels):
+def protect(host, *labels, options=()):
     """The service `db`, whose data starts on that host. Returns its standby."""
     host.docker("run", "--rm", "--network", "none", "-v", "db:/data", host.lab.image, "sh", "-c", "echo years > /data/rows")
     host.kith_docker("service", "create", "-d", "--no-resolve-image", "--name", "db", "--mount", "src=db,dst=/data",
-                     *(f"--label=io.kith.{label}" for label in labels), host.lab.image)
+                     *(f"--label=io.kith.{label}" for label in labels), *options, host.lab.image)
     return wait_standby(host, lag=60, timeout=90)
 
 
@@ -100,6 +101,23 @@ def a_dead_disk_is_reported_and_its_service_fails_over(lab):
     wait_for(lambda: "h1 cannot run it: the disk for" in warnings(witness) and health(witness)["state"] != "up",
              20, "status names the cause")
     assert rows_after_takeover(second, 75) == ["years"]
+
+
+@case(hosts=3, agents=False, seconds=300, disk_mb=400, data_disk_mb=100)
+def no_row_outlives_its_file_when_one_of_two_disks_dies(lab):
+    first, second, witness = lab
+    uploads = f"{own_folders(lab)}/uploads"
+    first.run("mkdir", uploads)
+    start_with_witness(lab)
+    mount = f"--mount=type=bind,src={uploads},dst=/uploads"
+    assert protect(first, *MAJORITY, "volume-interval=1s", "volume-binds=/uploads", options=[mount]) is second
+    wait_for(lambda: health(witness)["survival"] == "yes", 90, "it would fail over", every=0.5)
+    first.docker("exec", "-d", first.engine.containers("db")[0]["Id"], "sh", "-c",
+                 "while usleep 20000; do echo > /uploads/$((n += 1)) && sync /uploads/$n && echo $n >> /data/rows; done")
+    wait_for(lambda: len(inside(first, "cat /data/rows")) > 150, 60, "it writes", every=0.3)
+    first.data_drive.fail()
+    years, *rows = rows_after_takeover(second, 75)
+    assert rows and set(rows) - set(inside(second, "ls /uploads")) == set()
 
 
 @case(hosts=3, agents=False, seconds=300)

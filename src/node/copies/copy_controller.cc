@@ -286,6 +286,11 @@ std::vector<Unfit> CopyController::unfit() const {
 
 void CopyController::watch_fitness(const CopySet& set, Part& part) {
   if (set.items.empty()) return;
+  const auto holds_writes = [&](const CopyLink& link) {
+    return link.held && std::ranges::find_first_of(link.items, set.items) != link.items.end();
+  };
+  part.fitness.set_held(tasks_of(set).writes && std::ranges::any_of(facts_.links, holds_writes),
+                        ctx_.now.mono);
   if (facts_.up && part.fitness.probe_due(ctx_.now.mono)) {
     part.fitness.probe_sent(ctx_.now.mono);
     send({.kind = CopyJob::Kind::kProbe, .items = set.items},

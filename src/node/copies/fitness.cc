@@ -7,6 +7,10 @@
 
 namespace kith {
 
+void Fitness::set_held(bool held, Instant now) {
+  if (!std::exchange(writes_held_, held) && held) next_probe_ = std::min(next_probe_, now);
+}
+
 void Fitness::probe_sent(Instant now) {
   ++unanswered_;
   asked_at_ = std::min(asked_at_, now);
@@ -37,6 +41,8 @@ void Fitness::update(const CopySet& set, const Facts& facts, Instant now) {
     return;
   }
   since_ = std::min(since_, now);
+  if (writes_held_ && probed_.lasting && now - since_ >= kPatienceWhileHeld)
+    since_ = std::min(since_, now - kPatience);
   Unfit::Stage stage = Unfit::Stage::kWatching;
   if (set.owner() == facts.self && now - since_ >= kPatience) {
     const bool fenced = facts.stopped || (unfit_ && unfit_->stage == Unfit::Stage::kFenced);

@@ -13,6 +13,8 @@ namespace kith {
 class Fitness {
  public:
   static constexpr Duration kPatience = std::chrono::seconds(30);
+  /// While each write of the services adds to what a takeover loses.
+  static constexpr Duration kPatienceWhileHeld = std::chrono::seconds(2);
   static constexpr Duration kProbeEvery = std::chrono::seconds(5);
 
   static constexpr const char* kSilence = "its disk or its copier does not answer";
@@ -35,6 +37,8 @@ class Fitness {
   [[nodiscard]] bool probe_due(Instant now) const {
     return unanswered_ < kMostProbes && now >= next_probe_;
   }
+  /// Whether the copier holds back the writes of running containers: CopyLink::held.
+  void set_held(bool held, Instant now);
   void probe_sent(Instant now);
   /// `end`: null if the copier has stopped, which says nothing about the disk.
   void probe_ended(const CopyJobEnd* end, Instant now);
@@ -57,6 +61,7 @@ class Fitness {
   int unanswered_ = 0;
   Instant asked_at_ = kNever;  ///< for the first time since the last answer
   bool disk_failed_ = false;
+  bool writes_held_ = false;
   Instant next_probe_ = Instant::min();
   CopyJobEnd probed_;
   std::optional<Unfit> unfit_;
