@@ -87,26 +87,33 @@ std::vector<Request> Alerter::tick(Facts facts, Now now) {
   return out;
 }
 
-void Alerter::answered(const Request& request, const Status& outcome, Now now) {
+void Alerter::answered(const Request& request, const Outcome& outcome, Now now) {
   const std::string& name = request.to.name;
   Turn& turn = turns_.at(name);
   assert(turn.busy);
   turn.busy = false;
+  const bool throttled =
+      outcome.kind == Outcome::Kind::kThrottled && request.kind != Request::Kind::kMessage;
+  turn.throttled = throttled ? turn.throttled + 1 : 0;
+  if (throttled && turn.throttled <= kMaxThrottled) return;
   switch (request.kind) {
+    case Request::Kind::kTest:
+    case Request::Kind::kCheck:
+      return;
     case Request::Kind::kHeartbeat: {
       const auto last = own_.attempts.find(name);
       const bool worked = last == own_.attempts.end() || last->second.error.empty();
-      if (worked != outcome.has_value()) note_attempt(name, outcome, now);
+      if (worked != outcome.accepted()) note_attempt(name, outcome, now);
       return;
     }
     case Request::Kind::kProbe:
-      if (!outcome) return note_attempt(name, outcome, now);
+      if (!outcome.accepted()) return note_attempt(name, outcome, now);
       turn.not_before = now.mono + kRejoin;
       turn.unreachable = false;
       return;
     case Request::Kind::kMessage:
       note_attempt(name, outcome, now);
-      if (!outcome) return;
+      if (!outcome.accepted()) return;
       for (Message::Item item : request.message.items) {
         item.incident.told[name] = item.incident.step();
         own_.incidents.try_emplace(item.id, item.incident).first->second.merge(item.incident);
@@ -114,14 +121,15 @@ void Alerter::answered(const Request& request, const Status& outcome, Now now) {
   }
 }
 
-void Alerter::note_attempt(const std::string& receiver, const Status& outcome, Now now) {
+void Alerter::note_attempt(const std::string& receiver, const Outcome& outcome, Now now) {
   Turn& turn = turns_[receiver];
   Attempt& own = own_.attempts[receiver];
   own.number = std::max(own.number, turn.last.number) + 1;
-  own.failures = outcome ? 0 : turn.last.failures + 1;
-  own.error = outcome ? "" : outcome.error().message;
-  if (outcome) own.delivered = now.wall;
-  turn.unreachable = !outcome && outcome.error().code == ErrorCode::kUnavailable;
+  own.failures = outcome.accepted() ? 0 : turn.last.failures + 1;
+  own.error = outcome.error;
+  own.answer = outcome.answer;
+  if (outcome.accepted()) own.delivered = now.wall;
+  turn.unreachable = outcome.kind == Outcome::Kind::kUnreachable;
   turn.since.reset();
 }
 

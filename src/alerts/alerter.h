@@ -34,13 +34,15 @@ class Alerter {
   /// For the host before this one to send, and for its record to arrive.
   static constexpr Duration kTurn = kRequestTimeout + 2 * kTick;
   static constexpr Duration kMaxBackoff = std::chrono::minutes(5);
+  /// Heartbeats and tests that may be throttled in a row before that is a failure.
+  static constexpr uint32_t kMaxThrottled = 2;
   static constexpr size_t kMaxDone = 100;  ///< finished incidents that a record remembers
 
   explicit Alerter(Record stored) : own_(std::move(stored)) {}
 
   /// Answer each request with `answered`. There is one at a time for each receiver.
   [[nodiscard]] std::vector<Request> tick(Facts facts, Now now);
-  void answered(const Request& request, const Status& outcome, Now now);
+  void answered(const Request& request, const Outcome& outcome, Now now);
   /// A test has reached the receiver, so waiting alerts need not back off any more.
   void tested(const std::string& receiver, Now now) { note_attempt(receiver, {}, now); }
 
@@ -55,6 +57,7 @@ class Alerter {
     size_t place = 0;
     Attempt last;              ///< of any host
     bool unreachable = false;  ///< the last request got no answer
+    uint32_t throttled = 0;    ///< heartbeats and tests in a row
     Instant not_before = Instant::min();
   };
 
@@ -63,7 +66,7 @@ class Alerter {
   void forget_old(const Facts& facts);
   [[nodiscard]] bool message_due(const Site& site, const Delivery& delivery, Turn& turn,
                                  Instant now) const;
-  void note_attempt(const std::string& receiver, const Status& outcome, Now now);
+  void note_attempt(const std::string& receiver, const Outcome& outcome, Now now);
 
   Record own_;
   Tracker tracker_;

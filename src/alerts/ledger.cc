@@ -100,6 +100,7 @@ std::string to_json(const Record& record) {
                                {"number", one.number},
                                {"failures", one.failures},
                                {"error", one.error},
+                               {"answer", one.answer},
                                {"delivered", one.delivered.ms}});
   json_read::Json& list = out["incidents"] = json_read::Json::array();
   for (const bool done : {false, true})
@@ -131,6 +132,7 @@ Record record_from_json(std::string_view body) {
     one["number"].read_number(attempt.number, 0, kMaxCount);
     one["failures"].read_number(attempt.failures, 0, kMaxCount);
     one["error"].read(attempt.error);
+    one["answer"].read(attempt.answer);
     one["delivered"].read_number(attempt.delivered.ms, 0, kMaxTimeMs);
   });
   return out;
@@ -172,7 +174,7 @@ Delivery delivery_to(const Receiver& receiver, const Records& records, const Inc
     out.error = "no reachable host has curl";
   else if (receiver.is_heartbeat() ? failed.size() == out.senders.size()
                                    : out.waiting != 0 && out.last.failures >= out.senders.size())
-    out.error = out.last.error;
+    std::tie(out.error, out.answer) = std::tie(out.last.error, out.last.answer);
   return out;
 }
 

@@ -11,6 +11,7 @@
 #include <string_view>
 #include <vector>
 
+#include "alerts/outcome.h"
 #include "alerts/receiver.h"
 #include "base/ids.h"
 
@@ -77,6 +78,7 @@ struct Attempt {
   uint32_t failures = 0;    ///< in a row, of all hosts
   std::string error = {};   ///< empty: it succeeded
   WallTime delivered = {};  ///< this host's last success
+  std::string answer = {};  ///< see Outcome
   bool operator==(const Attempt&) const = default;
 };
 
@@ -105,6 +107,7 @@ struct Delivery {
   WallTime delivered;  ///< of any host
   size_t waiting = 0;  ///< incidents
   std::string error;   ///< why no host can deliver; empty: that is not known
+  std::string answer;  ///< the server's reason for `error`
 };
 [[nodiscard]] Delivery delivery_to(const Receiver& receiver, const Records& records,
                                    const Incidents& incidents, std::span<const Host> hosts);

@@ -16,7 +16,7 @@ namespace {
 constexpr size_t kMaxHeadline = 200;
 constexpr size_t kMaxContext = 140;
 constexpr size_t kMaxSignature = 160;
-constexpr size_t kMaxText = 3900;      // ntfy takes 4,096 bytes
+constexpr size_t kMaxText = 3900;      // ntfy and Telegram take 4,096
 constexpr size_t kMaxChatText = 1900;  // Discord takes 2,000 characters
 
 std::string utc_minute(WallTime at) {
@@ -136,7 +136,8 @@ Message compose(const Site& site, const Receiver& to, const Incidents& incidents
     return paragraph(to, item,
                      site.reaches(item.incident.host) && !unwell.contains(item.incident.host));
   };
-  size_t room = (to.format == Format::kSlack ? kMaxChatText : kMaxText) - end.size();
+  const bool chat = to.format == Format::kSlack || to.format == Format::kDiscord;
+  size_t room = (chat ? kMaxChatText : kMaxText) - end.size();
   // Headlines take precedence over all details but the first, so that one cause stays one message.
   const auto brief = [&](const Message::Item& item) {
     return item.id == owed.front().id ? full(item) : headline(item) + "\n\n";

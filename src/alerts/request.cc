@@ -4,7 +4,6 @@
 
 #include <algorithm>
 #include <cctype>
-#include <charconv>
 
 #include <nlohmann/json.hpp>
 
@@ -39,12 +38,20 @@ std::string header_text(const std::string& text) {
   return plain ? text : "=?UTF-8?B?" + to_base64(as_bytes(text)) + "?=";
 }
 
+bool is_urgent(const Message& message) {
+  return message.status <= Message::Status::kEvent;
+}
+
+/// Gotify's app shows nothing for its default of 0. It plays a sound from 4, and vibrates from 8.
+int gotify_priority(const Message& message) {
+  return is_urgent(message) ? 8 : 5;
+}
+
 std::string ntfy_options(const Receiver& to, const Message& message) {
-  const bool urgent = message.status <= Message::Status::kEvent;
   const bool good = message.status >= Message::Status::kResolved && !message.others_open;
   const std::string title = default_header(to, "Title", header_text(message.title));
   return default_header(to, "Content-Type", "text/plain; charset=utf-8") + title +
-         default_header(to, "Priority", urgent ? "high" : "default") +
+         default_header(to, "Priority", is_urgent(message) ? "high" : "default") +
          default_header(to, "Tags", good ? "white_check_mark" : "warning") +
          option("data-raw", message.text.substr(title.empty() ? 0 : message.in_title));
 }
@@ -59,6 +66,25 @@ json_read::Json slack_body(const Message& message) {
     before = static_cast<unsigned char>(c);
   }
   return {{"text", text}, {"mrkdwn", false}, {"unfurl_links", false}};
+}
+
+/// Discord reads all text as Markdown, except in a code block.
+json_read::Json discord_body(const Message& message) {
+  std::string text = "```\n";
+  for (const char c : message.text) text += c == '`' && text.back() == '`' ? '\'' : c;
+  return {{"content", text + "\n```"}, {"allowed_mentions", {{"parse", json_read::Json::array()}}}};
+}
+
+/// Without `wait`, Discord reports no error for a message that it fails to save.
+std::string discord_url(const Receiver& to) {
+  constexpr std::string_view kSlackRoute = "/slack";
+  const std::string url = to.url.substr(0, to.url.find('#'));
+  const size_t mark = url.find('?');
+  std::string out = url.substr(0, mark);
+  if (out.ends_with(kSlackRoute)) out.resize(out.size() - kSlackRoute.size());
+  const std::string query = mark == url.npos ? "" : url.substr(mark + 1);
+  if (query.find("wait=") != query.npos) return out + "?" + query;
+  return out + "?wait=true" + (query.empty() ? "" : "&" + query);
 }
 
 json_read::Json webhook_body(const Message& message) {
@@ -78,37 +104,24 @@ json_read::Json webhook_body(const Message& message) {
           {"status", to_string(message.status)},
           {"title", message.title},
           {"message", message.text},
+          {"priority", gotify_priority(message)},
           {"alerts", list}};
 }
 
-/// From curl(1), EXIT CODES.
-std::string curl_failure(int status) {
-  switch (status) {
-    case 3:
-      return "the URL is malformed";
-    case 5:
-      return "the proxy's name could not be resolved";
-    case 6:
-      return "the server's name could not be resolved";
-    case 7:
-      return "the server refused the connection, or is unreachable";
-    case 28:
-      return "the server did not answer in time";
-    case 35:
-      return "the TLS handshake failed";
-    case 52:
-    case 55:
-    case 56:
-      return "the server closed the connection";
-    case 51:
-    case 60:
-      return "the server's certificate is not trusted, or the host's clock is wrong";
-    case 77:
-      return "the package ca-certificates is not installed";
-    case 127:
-      return "curl is not installed";
+json_read::Json json_body(Format format, const Message& message) {
+  switch (format) {
+    case Format::kSlack:
+      return slack_body(message);
+    case Format::kDiscord:
+      return discord_body(message);
+    case Format::kGotify:
+      return {{"title", message.title},
+              {"message", message.text.substr(message.in_title)},
+              {"priority", gotify_priority(message)}};
+    case Format::kTelegram:  // the URL's query names the chat
+      return {{"text", message.text}};
     default:
-      return "curl exited with status " + std::to_string(status);
+      return webhook_body(message);
   }
 }
 
@@ -116,32 +129,18 @@ std::string curl_failure(int status) {
 
 std::string curl_config(const Request& request) {
   const Receiver& to = request.to;
+  // Older curls limit only an answer that announces its size. The rate limits any other.
   std::string out = "silent\ngloboff\n" + option("proto", "=http,https") +
                     option("max-time", std::to_string(kRequestTimeout.count())) +
-                    option("output", "/dev/null") + option("write-out", "%{http_code}");
-  if (request.kind == Request::Kind::kProbe) return out + "head\n" + option("url", to.origin());
-  out += option("url", to.url);
+                    option("max-filesize", "1M") + option("limit-rate", "256K") +
+                    option("write-out", "\n%{http_code}");
+  if (request.is_probe()) return out + "head\n" + option("url", to.origin());
+  out += option("url", to.format == Format::kDiscord ? discord_url(to) : to.url);
   for (const std::string& header : to.headers) out += option("header", header);
-  if (request.kind == Request::Kind::kHeartbeat) return out;
+  if (to.is_heartbeat()) return out;
   if (to.format == Format::kNtfy) return out + ntfy_options(to, request.message);
-  const auto body = to.format == Format::kSlack ? slack_body : webhook_body;
   return out + default_header(to, "Content-Type", "application/json") +
-         option("data-raw", json_read::write(body(request.message)));
-}
-
-Status curl_outcome(Request::Kind kind, int status, std::string_view output) {
-  int http = 0;
-  std::from_chars(output.data(), output.data() + output.size(), http);
-  // Some proxies close the connection for a path that they do not serve.
-  const bool reached = http != 0 || status == 52 || status == 56 || status == 92;
-  if (http / 100 == 2 || (kind == Request::Kind::kProbe && reached)) return {};
-  if (status != 0) return fail(ErrorCode::kUnavailable, curl_failure(status));
-  const char* hint = http / 100 == 3              ? " (a redirect; give the final URL)"
-                     : http == 401 || http == 403 ? " (check the token or password)"
-                     : http == 404                ? " (check the URL)"
-                     : http == 429                ? " (too many requests)"
-                                                  : "";
-  return fail(ErrorCode::kRefused, "the server answered HTTP " + std::to_string(http) + hint);
+         option("data-raw", json_read::write(json_body(to.format, request.message)));
 }
 
 }  // namespace kith::alerts

@@ -16,15 +16,17 @@ struct Request {
     kMessage,
     kHeartbeat,
     kProbe,  ///< asks whether the server is reachable, and triggers nothing there
+    kTest,   ///< a test message, or an extra heartbeat
+    kCheck,  ///< a probe for which no message waits
   };
   Kind kind;
   Receiver to;
   Message message = {};
+
+  [[nodiscard]] bool is_probe() const { return kind == Kind::kProbe || kind == Kind::kCheck; }
 };
 
-/// The input of `curl -q -K -`.
+/// The input of `curl -q -K -`. It prints the answer's body, and then a line with its status.
 [[nodiscard]] std::string curl_config(const Request& request);
-/// By curl's exit status and output. Its own error text may quote the URL, and is never used.
-[[nodiscard]] Status curl_outcome(Request::Kind kind, int status, std::string_view output);
 
 }  // namespace kith::alerts

@@ -6,6 +6,7 @@
 #include <cstdio>
 #include <cstring>
 
+#include "alerts/outcome.h"
 #include "alerts/receiver.h"
 #include "base/json_path.h"
 #include "base/size_text.h"
@@ -47,7 +48,7 @@ Result<std::string> read_receiver_address(const std::string& path) {
   const int error = std::ferror(file) != 0 ? errno : 0;
   if (file != stdin) std::fclose(file);
   if (error != 0) return fail(path + ": " + std::strerror(error));
-  return text;
+  return alerts::address_in_file(std::move(text));
 }
 
 }  // namespace
@@ -61,8 +62,10 @@ int add_receiver(const AgentClient& agent, const ReceiverOptions& options) {
                         {"address", *address},
                         {"delay", options.delay},
                         {"every", options.every}};
-  const auto added =
-      ask_receiver(agent, "PUT", options.name, options.no_test ? "?test=0" : "", dump(setting));
+  const auto receiver = alerts::parse_receiver(options.name, dump(setting));
+  if (!receiver) return report_alerts_error(receiver.error());
+  const auto added = ask_receiver(agent, "PUT", options.name, options.no_test ? "?test=0" : "",
+                                  to_setting(*receiver));
   if (!added) return report_alerts_error(added.error());
   print_out("Saved %s. %s\n", options.name.c_str(),
             options.no_test     ? "Check it with `kith alerts test`."
@@ -82,7 +85,7 @@ int list_receivers(const AgentClient& agent, Format format) {
   for (const Json& one : *receivers) {
     const bool beats = one.contains("every_ms");
     const std::chrono::milliseconds span(one.value(beats ? "every_ms" : "delay_ms", int64_t{0}));
-    const std::string error = text(one, "error");
+    const std::string error = alerts::with_answer(text(one, "error"), text(one, "answer"));
     table.add({text(one, "name"), text(one, "format"),
                (beats ? "every " : "after ") + span_text(span), text(one, "waiting"),
                text(one, "delivered"), text(one, "state") + (error.empty() ? "" : ": " + error)});

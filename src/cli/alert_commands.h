@@ -10,7 +10,7 @@ namespace kith {
 struct ReceiverOptions {
   std::string name;
   std::string file = "-";  ///< with the URL and the headers
-  std::string format = "ntfy";
+  std::string format;      ///< empty: the URL decides
   bool heartbeat = false;
   std::string delay;  ///< empty: the default
   std::string every;

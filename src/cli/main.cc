@@ -336,7 +336,9 @@ class CommandLine {
     put->add_option("FILE", o.receiver.file, "The URL, then one header per line (default: stdin)");
     CLI::Option* heartbeat = put->add_flag("--heartbeat", o.receiver.heartbeat,
                                            "Request the URL regularly while alerts work");
-    put->add_option("--format", o.receiver.format, "ntfy (default), slack or json")
+    put->add_option(
+           "--format", o.receiver.format,
+           "ntfy, gotify, discord, telegram, slack or json (default: by the URL, else ntfy)")
         ->excludes(heartbeat);
     put->add_option("--delay", o.receiver.delay, "How long a fault must last; default 2m")
         ->excludes(heartbeat);

@@ -132,6 +132,7 @@ constexpr std::array kFeatures = {
             [](const Value& doc) { return doc["spec"]["Labels"][kOneOffLabel].present(); }},
     Feature{kUnattendedFeature, kActionPrefix, [](const Value&) { return false; }},
     Feature{kUnattendedFeature, "service/", has_schedule},
+    Feature{"alert-formats", kActionPrefix, [](const Value&) { return false; }},
     Feature{"small-subnets", kNetworkPrefix,
             [](const Value& doc) { return doc["bridges"].present(); }},
     Feature{"undivided-subnets", kNetworkPrefix,

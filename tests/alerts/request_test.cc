@@ -53,11 +53,111 @@ data-raw = "@here \"\nurl = \\ <!channel> & db@1"
   CHECK(plain_line("äääää", 8) == "ää...");
 }
 
-TEST_CASE("alerts: only a 2xx answer is a delivery") {
-  CHECK(curl_outcome(Request::Kind::kMessage, 0, "204"));
-  for (const char* answer : {"301", "401", "429", "500", "000", ""})
-    CHECK(!curl_outcome(Request::Kind::kMessage, 0, answer));
-  CHECK(curl_outcome(Request::Kind::kProbe, 0, "404"));
+TEST_CASE("alerts: a file reads the same however it was saved, and is stored in the plain form") {
+  const std::string plain = "https://example/a\nToken: b";
+  std::string little = "\xff\xfe";
+  std::string big = "\xfe\xff";
+  for (const char c : plain + "\r\n") {
+    little += {c, '\0'};
+    big += {'\0', c};
+  }
+  for (const std::string& file :
+       {"\ufeff" + plain, std::string("https://example/a\u00a0\r\nToken:\tb\r\n"),
+        std::string("# phone\n\"https://example/a\" \n\nToken: b"), little, big}) {
+    const std::string stored = to_setting(receiver_at(address_in_file(file).value()).value());
+    CHECK(nlohmann::json::parse(stored)["address"] == plain);
+    CHECK(parse_receiver("phone", stored).value().delay == std::chrono::minutes(2));
+  }
+  CHECK(!address_in_file(little + "\xe4" + '\0'));
+  CHECK(!address_in_file(little + std::string(kMaxAddressBytes, '\0')));
+}
+
+const std::string kDiscordUrl = "https://discord.example/api/webhooks/123456789012345678/sesame";
+
+TEST_CASE("alerts: without a format, the URL decides") {
+  for (const auto& [address, format] : std::map<std::string, Format>{
+           {"https://example/message", Format::kNtfy},
+           {"https://example/api/webhooks/7/a", Format::kNtfy},
+           {"https://hc-ping.com/a/fail", Format::kNtfy},
+           {"https://example/gotify/message?token=a", Format::kGotify},
+           {"https://example/message\nx-gotify-key: a", Format::kGotify},
+           {kDiscordUrl + "?thread_id=1", Format::kDiscord},
+           {"https://example/bot1:a/sendMessage?chat_id=2", Format::kTelegram},
+           {"https://hooks.slack.com/services/a", Format::kSlack}})
+    CHECK_MESSAGE(receiver_at(address, "").value().format == format, address);
+  CHECK(receiver_at(kDiscordUrl, "slack").value().format == Format::kSlack);
+  CHECK(receiver_at("https://hc-ping.com/a", "").error().message.ends_with("Add --heartbeat"));
+  CHECK(!receiver_at("https://example?token=a", "gotify"));
+}
+
+TEST_CASE("alerts: Gotify gets a priority that rings, and Discord a message that it confirms") {
+  const auto sends = [](const std::string& url, const char* format, Message::Status status,
+                        const std::string& part) {
+    const Message message{.status = status, .text = "@all ```a_b_ > c"};
+    return curl_config({Request::Kind::kMessage, receiver_at(url, format).value(), message})
+               .find(part) != std::string::npos;
+  };
+  using enum Message::Status;
+  for (const char* format : {"gotify", "json"}) {
+    CHECK(sends("https://example/message", format, kFiring, R"(\"priority\":8)"));
+    CHECK(sends("https://example/message", format, kTest, R"(\"priority\":5)"));
+  }
+  CHECK(sends(kDiscordUrl + "/slack?thread_id=1", "", kTest, "/sesame?wait=true&thread_id=1\""));
+  CHECK(sends(kDiscordUrl, "", kTest,
+              R"({\"parse\":[]},\"content\":\"```\\n@all `'`a_b_ > c\\n```\"})"));
+  CHECK(sends("https://example/bot1:a/sendMessage", "", kTest, R"(a_b_ > c\"})"));
+}
+
+TEST_CASE("alerts: the answer's body decides too, and its reason is kept without the secrets") {
+  using enum Outcome::Kind;
+  struct Row {
+    const char* format;
+    const char* output;
+    Outcome::Kind kind;
+    const char* answer = "";
+  };
+  for (const auto& [format, output, kind, answer] :
+       std::vector<Row>{{"json", "\n204", kAccepted},
+                        {"json", "<html>\n200", kAccepted},
+                        {"json", "\n301", kRefused},
+                        {"json", "\n000", kUnreachable},
+                        {"json", "", kUnreachable},
+                        {"json", "<html>sorry\n500", kRefused},
+                        {"json", "Cannot POST /message?token=sesame\n404", kRefused,
+                         "Cannot POST /message?token=*"},
+                        {"json", "wrong key s3cret\x1b\nmore\n403", kRefused, "wrong key *\\u001b"},
+                        {"slack",
+                         R"({"ok":false,"error":"no_channel"})"
+                         "\n200",
+                         kRefused, "no_channel"},
+                        {"heartbeat", "OK\n200", kAccepted},
+                        {"heartbeat", "OK (not found)\n\n200", kRefused, "OK (not found)"},
+                        {"heartbeat", "OK (rate limited)\n200", kThrottled, "OK (rate limited)"},
+                        {"gotify",
+                         R"({"id":7})"
+                         "\n200",
+                         kAccepted},
+                        {"gotify", "<html>Log in\n200", kRefused},
+                        {"gotify",
+                         R"({"error":"Unauthorized","errorDescription":"no token"})"
+                         "\n401",
+                         kRefused, "no token"},
+                        {"discord",
+                         R"({"message":"Slow down","retry_after":1})"
+                         "\n429",
+                         kThrottled, "Slow down"},
+                        {"telegram",
+                         R"({"ok":true})"
+                         "\n200",
+                         kAccepted}}) {
+    CAPTURE(std::string(output));
+    const auto to = receiver_at("https://example/message?token=sesame\nKey: s3cret", format);
+    const Outcome outcome = curl_outcome({Request::Kind::kMessage, to.value()}, 0, output);
+    CHECK(outcome.kind == kind);
+    CHECK(outcome.answer == answer);
+    CHECK(outcome.error.empty() == outcome.accepted());
+  }
+  CHECK(curl_outcome({Request::Kind::kProbe, {}}, 0, "HTTP/1.1 404\r\n\r\n\n404").accepted());
 }
 
 TEST_CASE("alerts: a damaged record loses only what is unreadable") {

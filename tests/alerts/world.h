@@ -134,10 +134,9 @@ class World {
       const Now now{Instant(1s * seconds_), {self.clock_ms + seconds_ * 1000}};
       for (const Request& request : std::exchange(self.under_way, {})) {
         const bool arrives = self.uplink && !broken.contains(request.to.name);
-        if (arrives && request.kind != Request::Kind::kProbe)
-          got[request.to.name].push_back(request.message);
-        self.agent->answered(
-            request, curl_outcome(request.kind, arrives ? 0 : 7, arrives ? "200" : "000"), now);
+        if (arrives && !request.is_probe()) got[request.to.name].push_back(request.message);
+        self.agent->answered(request,
+                             curl_outcome(request, arrives ? 0 : 7, arrives ? "200" : "000"), now);
       }
       if (ticks) {
         sync(self);

@@ -29,20 +29,21 @@ void AlertDelivery::start_or_stop() {
 }
 
 void AlertDelivery::send_test(const alerts::Receiver& to, Cluster::Done done) {
-  using enum alerts::Request::Kind;
   const alerts::Site site = alert_site(cluster_, cluster_.status().cluster);
   if (site.find(site.self) == nullptr)
     return done(fail(ErrorCode::kUnavailable, "this host has not joined the cluster yet"));
   if (curl_.full()) return done(fail(ErrorCode::kUnavailable, "too many tests are under way"));
-  const alerts::Request request{to.is_heartbeat() ? kHeartbeat : kMessage, to,
-                                alerts::test_message(site)};
-  curl_.run(request, [this, name = to.name, host = request.message.sender,
-                      done = std::move(done)](const Status& outcome) {
-    if (!outcome)
-      return done(fail(ErrorCode::kUnavailable,
-                       host + " could not deliver to " + name + ": " + outcome.error().message));
-    if (driver_) driver_->tested(name);
-    done({});
+  const alerts::Request request{alerts::Request::Kind::kTest, to, alerts::test_message(site)};
+  curl_.run(request, [this, request, done = std::move(done)](const alerts::Outcome& outcome) {
+    if (outcome.accepted() && driver_) driver_->tested(request.to.name);
+    if (outcome.accepted()) return done({});
+    std::string message = request.message.sender + " could not deliver to " + request.to.name +
+                          ": " + alerts::with_answer(outcome.error, outcome.answer);
+    if (const auto evident = request.to.evident_format();
+        evident && *evident != request.to.format && *evident != alerts::Format::kHeartbeat &&
+        outcome.kind == alerts::Outcome::Kind::kRefused)
+      message += ". The URL suggests --format " + std::string(to_string(*evident));
+    done(fail(ErrorCode::kUnavailable, message));
   });
 }
 

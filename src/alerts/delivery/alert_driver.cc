@@ -64,7 +64,7 @@ void AlertDriver::tick() {
       if (auto failover = failover_in(event, cluster_)) facts.events.push_back(*failover);
   }
   for (const alerts::Request& request : alerter_.tick(facts, now))
-    curl_.run(request, [this, request](const Status& outcome) {
+    curl_.run(request, [this, request](const alerts::Outcome& outcome) {
       alerter_.answered(request, outcome, read_now());
       store();
     });

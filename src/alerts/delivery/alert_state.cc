@@ -91,7 +91,8 @@ std::vector<Symptom> alert_symptoms(const Cluster& cluster) {
                      .text = std::string(to.is_heartbeat() ? "Heartbeats" : "Alerts") +
                              " cannot be delivered to " + to.name + ": " + delivery.error +
                              ". Check it with `kith alerts test " + to.name +
-                             "`, or replace it with `kith alerts add`."});
+                             "`, or replace it with `kith alerts add`.",
+                     .output = delivery.answer});
   for (const alerts::Host& host : site.hosts)
     if (records.contains(host.id) && !records.at(host.id).has_curl)
       out.push_back(
@@ -124,6 +125,7 @@ Json receivers_json(const Cluster& cluster) {
                     (beats ? to.every : site.delay()) / std::chrono::milliseconds(1)},
                    {"state", state},
                    {"error", delivery.error},
+                   {"answer", delivery.answer},
                    {"waiting", delivery.waiting},
                    {"delivered", dated ? Json(rfc3339(delivery.delivered)) : Json()},
                    {"senders", senders}});

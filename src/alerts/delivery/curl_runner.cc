@@ -20,19 +20,20 @@ bool curl_installed() {
 }
 
 void CurlRunner::run(const alerts::Request& request, Done done) {
-  const auto outcome = std::make_shared<std::promise<Status>>();
+  using alerts::Outcome;
+  const auto outcome = std::make_shared<std::promise<Outcome>>();
   running_.push_back({outcome->get_future(), std::move(done)});
   timer_.start_repeating(kPoll);
-  if (!curl_installed())
-    return outcome->set_value(alerts::curl_outcome(request.kind, kNoSuchProgram, ""));
+  if (!curl_installed()) return outcome->set_value(curl_outcome(request, kNoSuchProgram, ""));
   try {
-    std::thread([outcome, kind = request.kind, config = alerts::curl_config(request)] {
-      const auto end = run_command({"curl", "-q", "-K", "-"}, config);
-      outcome->set_value(end ? alerts::curl_outcome(kind, end->status, end->output)
-                             : Status(fail(end.error())));
+    std::thread([outcome, request] {
+      const auto end = run_command({"curl", "-q", "-K", "-"}, curl_config(request));
+      outcome->set_value(end ? curl_outcome(request, end->status, end->output)
+                             : Outcome{Outcome::Kind::kUnreachable, end.error().message});
     }).detach();
   } catch (const std::system_error& error) {
-    outcome->set_value(fail(std::string("curl could not be started: ") + error.what()));
+    outcome->set_value(
+        {Outcome::Kind::kUnreachable, std::string("curl could not be started: ") + error.what()});
   }
 }
 

@@ -16,7 +16,7 @@ namespace kith {
 class CurlRunner {
  public:
   static constexpr size_t kMaxRunning = 2 * alerts::kMaxReceivers;
-  using Done = std::function<void(const Status&)>;
+  using Done = std::function<void(const alerts::Outcome&)>;
 
   explicit CurlRunner(Loop& loop) : timer_(loop, [this] { collect(); }) {}
 
@@ -27,7 +27,7 @@ class CurlRunner {
  private:
   static constexpr Duration kPoll = std::chrono::milliseconds(20);
   struct Running {
-    std::future<Status> outcome;
+    std::future<alerts::Outcome> outcome;
     Done done;
   };
 

@@ -34,11 +34,15 @@ uint32_t receiver_version(const Cluster& cluster, const std::string& name) {
   return version;
 }
 
-Status may_add_receiver(const Cluster& cluster, const std::string& name) {
+Status may_add_receiver(const Cluster& cluster, const alerts::Receiver& receiver) {
   if (!cluster.may_use(kUnattendedFeature))
     return fail(ErrorCode::kConflict,
                 "a host's kith is too old for alerts. Upgrade every host first");
-  if (receiver_version(cluster, name) == 0 &&
+  if (receiver.format > alerts::Format::kHeartbeat && !cluster.may_use(alerts::kFormatsFeature))
+    return fail(ErrorCode::kConflict, "a host's kith is too old for the format " +
+                                          std::string(to_string(receiver.format)) +
+                                          ". Upgrade every host first, or choose another --format");
+  if (receiver_version(cluster, receiver.name) == 0 &&
       alert_receiver_count(cluster) >= alerts::kMaxReceivers)
     return fail(ErrorCode::kTooLarge, "there are " + std::to_string(alerts::kMaxReceivers) +
                                           " receivers already. Remove one with `kith alerts rm`");
@@ -77,24 +81,25 @@ void AlertsApi::put(const ExchangePtr& exchange, const std::string& name) {
   exchange->collect(kMaxReceiverSetting, [this, exchange, name](const Bytes& setting) {
     const auto receiver = alerts::parse_receiver(name, as_text(setting));
     if (!receiver) return answer_alerts(exchange, fail(receiver.error()));
-    if (const Status allowed = may_add_receiver(cluster_, name); !allowed)
+    if (const Status allowed = may_add_receiver(cluster_, *receiver); !allowed)
       return answer_alerts(exchange, allowed);
     if (const std::string* wanted = exchange->request().query_value("test");
         wanted != nullptr && *wanted == "0")
-      return store(exchange, name, setting);
-    delivery_->send_test(*receiver, [this, exchange, name, setting](Status outcome) {
-      if (outcome) return store(exchange, name, setting);
+      return store(exchange, *receiver);
+    delivery_->send_test(*receiver, [this, exchange, to = *receiver](Status outcome) {
+      if (outcome) return store(exchange, to);
       outcome.error().message += ". Nothing was changed. To add it anyway, use --no-test";
       answer_alerts(exchange, outcome);
     });
   });
 }
 
-void AlertsApi::store(const ExchangePtr& exchange, const std::string& name, const Bytes& setting) {
+void AlertsApi::store(const ExchangePtr& exchange, const alerts::Receiver& receiver) {
+  const std::string& name = receiver.name;
   const uint32_t old = receiver_version(cluster_, name);
   cluster_.create_data(DataKind::kSecret,
                        std::string(kReceiverPrefix) + name + "." + std::to_string(old + 1), {},
-                       to_base64(setting), {},
+                       to_base64(as_bytes(to_setting(receiver))), {},
                        [&cluster = cluster_, exchange, name, old](const Result<std::string>& id) {
                          if (!id) return answer_alerts(exchange, fail(id.error()));
                          remove_receiver_versions(cluster, exchange, name, old);

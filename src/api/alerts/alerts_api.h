@@ -9,6 +9,9 @@
 namespace kith {
 
 class AlertDelivery;
+namespace alerts {
+struct Receiver;
+}
 
 /// The routes under /kith/v1/alerts.
 class AlertsApi {
@@ -23,7 +26,7 @@ class AlertsApi {
   void test(const ExchangePtr& exchange, const std::string& name);
 
  private:
-  void store(const ExchangePtr& exchange, const std::string& name, const Bytes& setting);
+  void store(const ExchangePtr& exchange, const alerts::Receiver& receiver);
 
   Cluster& cluster_;
   std::unique_ptr<AlertDelivery> delivery_;
