@@ -39,6 +39,7 @@ std::vector<Request> Alerter::tick(Facts facts, Now now) {
   const Duration elapsed = resumed ? Duration{} : now.mono - *last_tick_;
   last_tick_ = now.mono;
   await_sync(site, resumed, now.mono);
+  tester_.follow(site, own_.access);
 
   own_.has_curl = facts.has_curl;
   facts.records[site.self] = own_;
@@ -62,19 +63,23 @@ std::vector<Request> Alerter::tick(Facts facts, Now now) {
   for (const Receiver& to : site.receivers) {
     const Delivery delivery = delivery_to(to, facts.records, incidents, site.hosts);
     Turn& turn = turns_[to.name];
+    if (std::exchange(turn.setting, to.id) != to.id) turn.not_before = Instant::min();
     if (std::exchange(turn.last, delivery.last) != delivery.last || delivery.waiting == 0)
       turn.since.reset();
     if (turn.busy || now.mono < turn.not_before) continue;
-    if (to.is_heartbeat()) {
-      if (!failing.empty() || !beats(site.self, delivery)) continue;
+    const bool withheld = to.is_heartbeat() && !failing.empty();
+    if (to.is_heartbeat() && !withheld && beats(site.self, delivery)) {
       turn.not_before = now.mono + to.every;
       out.push_back({Request::Kind::kHeartbeat, to});
     } else if (!message_due(site, delivery, turn, now.mono)) {
+      if (delivery.waiting != 0 || withheld) continue;
       // Failures with alerts that were withdrawn, or that another side has sent, delay no later
       // one.
-      if (delivery.waiting == 0 && delivery.last.failures != 0 && own_.attempts.contains(to.name))
+      if (delivery.last.failures != 0 && own_.attempts.contains(to.name))
         own_.attempts[to.name].failures = 0;
-      continue;
+      const std::optional<Request> test = tester_.due(site, to, own_.access, now.mono);
+      if (!test) continue;
+      out.push_back(*test);
     } else if (turn.unreachable && !site.is_majority(site.reach())) {
       // When a cable is plugged in again, the receiver answers before the other hosts do.
       out.push_back({Request::Kind::kProbe, to});
@@ -96,6 +101,7 @@ void Alerter::answered(const Request& request, const Outcome& outcome, Now now) 
       outcome.kind == Outcome::Kind::kThrottled && request.kind != Request::Kind::kMessage;
   turn.throttled = throttled ? turn.throttled + 1 : 0;
   if (throttled && turn.throttled <= kMaxThrottled) return;
+  tester_.note(request, outcome, own_.access, now.mono);
   switch (request.kind) {
     case Request::Kind::kTest:
     case Request::Kind::kCheck:
@@ -121,6 +127,12 @@ void Alerter::answered(const Request& request, const Outcome& outcome, Now now) 
   }
 }
 
+void Alerter::tested(const Request& request, const Outcome& outcome, Now now) {
+  if (outcome.kind == Outcome::Kind::kThrottled) return;
+  tester_.note(request, outcome, own_.access, now.mono);
+  if (outcome.accepted()) note_attempt(request.to.name, outcome, now);
+}
+
 void Alerter::note_attempt(const std::string& receiver, const Outcome& outcome, Now now) {
   Turn& turn = turns_[receiver];
   Attempt& own = own_.attempts[receiver];
@@ -140,6 +152,7 @@ void Alerter::await_sync(const Site& site, bool resumed, Instant now) {
   const bool reunited = !std::ranges::includes(reached_, reached);
   reached_ = std::move(reached);
   if (resumed) resumed_ = now;
+  if (reunited) tester_.retry_soon(own_.access, now);
   const bool searching = !site.is_majority(site.reach()) && now + kSync <= resumed_ + kRejoin;
   if (!resumed && !reunited && !searching) return;
   // A host that keeps coming and going must not silence the alert about it.

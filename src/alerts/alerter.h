@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "alerts/request.h"
+#include "alerts/tester.h"
 #include "alerts/tracker.h"
 
 namespace kith::alerts {
@@ -43,8 +44,8 @@ class Alerter {
   /// Answer each request with `answered`. There is one at a time for each receiver.
   [[nodiscard]] std::vector<Request> tick(Facts facts, Now now);
   void answered(const Request& request, const Outcome& outcome, Now now);
-  /// A test has reached the receiver, so waiting alerts need not back off any more.
-  void tested(const std::string& receiver, Now now) { note_attempt(receiver, {}, now); }
+  /// For a test that a user has asked for. After a success, waiting alerts need not back off.
+  void tested(const Request& request, const Outcome& outcome, Now now);
 
   /// It includes the incidents of removed hosts, whose records may go once it is stored.
   [[nodiscard]] const Record& record() const { return own_; }
@@ -52,6 +53,7 @@ class Alerter {
  private:
   /// This host's wait for its turn with one receiver.
   struct Turn {
+    std::string setting;  ///< Receiver::id
     bool busy = false;
     std::optional<Instant> since;
     size_t place = 0;
@@ -70,6 +72,7 @@ class Alerter {
 
   Record own_;
   Tracker tracker_;
+  Tester tester_;
   std::map<std::string, Turn> turns_;
   std::set<NodeId> reached_;
   std::optional<Instant> last_tick_;

@@ -102,6 +102,13 @@ std::string to_json(const Record& record) {
                                {"error", one.error},
                                {"answer", one.answer},
                                {"delivered", one.delivered.ms}});
+  for (const auto& [receiver, one] : record.access)
+    out["access"].push_back({{"to", receiver},
+                             {"setting", one.setting},
+                             {"proof", one.proof},
+                             {"outcome", one.last.kind},
+                             {"error", one.last.error},
+                             {"answer", one.last.answer}});
   json_read::Json& list = out["incidents"] = json_read::Json::array();
   for (const bool done : {false, true})
     for (const auto& [id, one] : record.incidents)
@@ -135,7 +142,26 @@ Record record_from_json(std::string_view body) {
     one["answer"].read(attempt.answer);
     one["delivered"].read_number(attempt.delivered.ms, 0, kMaxTimeMs);
   });
+  top["access"].for_each([&](const Value& one) {
+    std::string to;
+    if (!one["to"].read(to)) return;
+    Access& access = out.access[to];
+    one["setting"].read(access.setting);
+    one["proof"].read_number(access.proof, 0, static_cast<int64_t>(Access::Proof::kDelivered));
+    one["outcome"].read_number(access.last.kind, 0,
+                               static_cast<int64_t>(Outcome::Kind::kThrottled));
+    one["error"].read(access.last.error);
+    one["answer"].read(access.last.answer);
+  });
   return out;
+}
+
+Access access_of(const NodeId& host, const Receiver& to, const Records& records) {
+  const auto record = records.find(host);
+  if (record == records.end()) return {};
+  const auto found = record->second.access.find(to.name);
+  const bool present = found != record->second.access.end() && found->second.setting == to.id;
+  return present ? found->second : Access{};
 }
 
 Incidents merged(const Records& records) {
@@ -170,11 +196,16 @@ Delivery delivery_to(const Receiver& receiver, const Records& records, const Inc
     out.waiting = std::ranges::count_if(
         incidents, [&](const auto& one) { return one.second.owed_to(receiver.name); });
 
+  const auto last = [&](const NodeId& host) { return access_of(host, receiver, records).last; };
   if (out.senders.empty())
     out.error = "no reachable host has curl";
   else if (receiver.is_heartbeat() ? failed.size() == out.senders.size()
                                    : out.waiting != 0 && out.last.failures >= out.senders.size())
     std::tie(out.error, out.answer) = std::tie(out.last.error, out.last.answer);
+  else if (std::ranges::none_of(out.senders,
+                                [&](const NodeId& host) { return last(host).accepted(); }))
+    std::tie(out.error, out.answer) =
+        std::pair(last(out.senders[0]).error, last(out.senders[0]).answer);
   return out;
 }
 

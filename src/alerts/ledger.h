@@ -82,14 +82,28 @@ struct Attempt {
   bool operator==(const Attempt&) const = default;
 };
 
+/// Whether one host can deliver to one receiver, as far as its requests have shown.
+struct Access {
+  /// The most that has ever worked. The numbers are stored.
+  enum class Proof : uint8_t { kNone, kConnected, kDelivered };
+  std::string setting = {};  ///< Receiver::id
+  Proof proof = Proof::kNone;
+  Outcome last = {};
+  bool operator==(const Access&) const = default;
+};
+
 /// One host's action record.
 struct Record {
   Incidents incidents;                      ///< those that it has changed
   std::map<std::string, Attempt> attempts;  ///< by receiver
+  std::map<std::string, Access> access;     ///< by receiver; agents before 0.4.0 record none
   bool has_curl = true;
   bool operator==(const Record&) const = default;
 };
 using Records = std::map<NodeId, Record>;
+
+/// Without proof or failure if the host has recorded nothing about the present setting.
+[[nodiscard]] Access access_of(const NodeId& host, const Receiver& to, const Records& records);
 
 /// At most kMaxActionBody bytes. Details are left out first, then whole incidents.
 [[nodiscard]] std::string to_json(const Record& record);
@@ -115,6 +129,7 @@ struct Delivery {
 // Codes of faults and events.
 constexpr const char* kHostDown = "host_down";
 constexpr const char* kUndelivered = "alert_undelivered";
+constexpr const char* kCannotAlert = "host_cannot_alert";
 constexpr const char* kNoCurl = "no_curl";
 constexpr const char* kFailover = "failover";
 constexpr const char* kRolledBack = "rolled_back";

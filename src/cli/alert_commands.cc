@@ -2,17 +2,21 @@
 
 #include <unistd.h>
 
+#include <algorithm>
 #include <cerrno>
 #include <cstdio>
 #include <cstring>
+#include <thread>
 
 #include "alerts/outcome.h"
 #include "alerts/receiver.h"
 #include "base/json_path.h"
+#include "base/listed.h"
 #include "base/size_text.h"
 #include "cli/table.h"
 #include "cli/terminal.h"
 #include "io/http.h"
+#include "io/loop.h"
 
 namespace kith {
 namespace {
@@ -51,6 +55,92 @@ Result<std::string> read_receiver_address(const std::string& path) {
   return alerts::address_in_file(std::move(text));
 }
 
+/// The names of a receiver's hosts that are in this state.
+std::vector<std::string> hosts_in_state(const Json& receiver, const char* state) {
+  std::vector<std::string> out;
+  for (const Json& host : field(receiver, {"hosts"}))
+    if (text(host, "state") == state) out.push_back(text(host, "name"));
+  return out;
+}
+
+std::string failure_of(const Json& one) {
+  return alerts::with_answer(text(one, "error"), text(one, "answer"));
+}
+
+/// The receiver once every reachable host has tested it. An older agent never does.
+Result<Json> await_host_tests(const AgentClient& agent, const std::string& name) {
+  constexpr Duration kHostsTest = std::chrono::seconds(45);
+  const Instant deadline = read_now().mono + kHostsTest;
+  for (;; std::this_thread::sleep_for(std::chrono::milliseconds(250))) {
+    const auto receivers = ask_list(agent, kAlertsRoute);
+    if (!receivers) return receivers;
+    const auto found = std::find_if(receivers->begin(), receivers->end(),
+                                    [&](const Json& one) { return text(one, "name") == name; });
+    if (found == receivers->end()) return fail(name + " was removed meanwhile");
+    if (hosts_in_state(*found, "untested").empty() || read_now().mono >= deadline) return *found;
+  }
+}
+
+int report_host_tests(const AgentClient& agent, const std::string& name) {
+  const auto receiver = await_host_tests(agent, name);
+  if (!receiver) return report_alerts_error(receiver.error());
+  if (field(*receiver, {"hosts"}).size() < 2) return 0;
+  for (const auto& [state, label] : {std::pair{"delivered", "Delivered from"},
+                                     {"connected", "Only the connection was tested from"},
+                                     {"down", "Down, and tested on its return:"},
+                                     {"untested", "No result yet, or an older kith:"}})
+    if (const auto names = hosts_in_state(*receiver, state); !names.empty())
+      print_out("%s %s\n", label, listed(names).c_str());
+  const auto failing = hosts_in_state(*receiver, "failing");
+  if (failing.empty() && hosts_in_state(*receiver, "untested").empty()) return 0;
+  (void)std::fflush(stdout);
+  for (const Json& host : field(*receiver, {"hosts"}))
+    if (text(host, "state") == "failing")
+      print_err("kith: %s cannot deliver to %s: %s\n", text(host, "name").c_str(), name.c_str(),
+                failure_of(host).c_str());
+  print_err(
+      "kith: a host's failure is sent only if another host can deliver. %s `kith alerts test %s`\n",
+      failing.empty() ? "Check that with" : "Fix this, then run", name.c_str());
+  return failing.empty() ? 0 : 1;
+}
+
+std::string receiver_state_text(const Json& receiver) {
+  std::string out = text(receiver, "state");
+  if (!text(receiver, "error").empty()) return out + ": " + failure_of(receiver);
+  const auto failing = hosts_in_state(receiver, "failing");
+  for (const Json& host : field(receiver, {"hosts"}))
+    if (!failing.empty() && text(host, "name") == failing.front())
+      out += "; " + listed(failing) + " cannot deliver: " + failure_of(host);
+  const auto untested = hosts_in_state(receiver, "untested");
+  return untested.empty() ? out : out + "; not tested from " + listed(untested);
+}
+
+/// An empty `node` is this host. Prints a failure.
+bool send_test_from(const AgentClient& agent, const std::string& name, const std::string& node) {
+  const auto sent = ask_receiver(agent, "POST", name, "/test?node=" + percent_encode(node));
+  if (!sent) report_alerts_error(sent.error());
+  return sent.has_value();
+}
+
+bool test_from_all_hosts(const AgentClient& agent, const Json& receiver) {
+  const std::string name = text(receiver, "name");
+  std::vector<std::string> delivered;
+  bool good = true;
+  for (const Json& host : field(receiver, {"hosts"})) {
+    const std::string node = text(host, "name");
+    if (text(host, "state") == "down")
+      print_err("kith: %s is down, and was not tested\n", node.c_str());
+    else if (send_test_from(agent, name, node))
+      delivered.push_back(node);
+    else
+      good = false;
+  }
+  if (!delivered.empty())
+    print_out("%s: delivered %sfrom %s\n", name.c_str(), good ? "" : "only ",
+              listed(delivered).c_str());
+  return good;
+}
+
 }  // namespace
 
 int add_receiver(const AgentClient& agent, const ReceiverOptions& options) {
@@ -71,7 +161,8 @@ int add_receiver(const AgentClient& agent, const ReceiverOptions& options) {
             options.no_test     ? "Check it with `kith alerts test`."
             : options.heartbeat ? "It has accepted the first heartbeat."
                                 : "It has accepted a test message.");
-  return 0;
+  (void)std::fflush(stdout);
+  return options.no_test ? 0 : report_host_tests(agent, options.name);
 }
 
 int list_receivers(const AgentClient& agent, Format format) {
@@ -85,10 +176,9 @@ int list_receivers(const AgentClient& agent, Format format) {
   for (const Json& one : *receivers) {
     const bool beats = one.contains("every_ms");
     const std::chrono::milliseconds span(one.value(beats ? "every_ms" : "delay_ms", int64_t{0}));
-    const std::string error = alerts::with_answer(text(one, "error"), text(one, "answer"));
     table.add({text(one, "name"), text(one, "format"),
                (beats ? "every " : "after ") + span_text(span), text(one, "waiting"),
-               text(one, "delivered"), text(one, "state") + (error.empty() ? "" : ": " + error)});
+               text(one, "delivered"), receiver_state_text(one)});
   }
   print(table.text());
   return 0;
@@ -106,20 +196,26 @@ int remove_receivers(const AgentClient& agent, const std::vector<std::string>& n
 
 int test_receivers(const AgentClient& agent, std::vector<std::string> names,
                    const std::string& node) {
-  if (names.empty()) {
-    const auto receivers = ask_list(agent, kAlertsRoute);
-    if (!receivers) return report_alerts_error(receivers.error());
+  const auto receivers = ask_list(agent, kAlertsRoute);
+  if (!receivers) return report_alerts_error(receivers.error());
+  if (names.empty())
     for (const Json& one : *receivers) names.push_back(text(one, "name"));
-  }
   if (names.empty())
     return report_alerts_error(
         {ErrorCode::kNotFound, "there is no receiver. Add one with `kith alerts add`"});
   int status = 0;
-  for (const std::string& name : names)
-    if (const auto sent = ask_receiver(agent, "POST", name, "/test?node=" + percent_encode(node)))
+  for (const std::string& name : names) {
+    // An agent before 0.4.0 lists no hosts.
+    const auto found = std::find_if(receivers->begin(), receivers->end(), [&](const Json& one) {
+      return text(one, "name") == name && field(one, {"hosts"}).size() > 1;
+    });
+    if (node.empty() && found != receivers->end())
+      status = test_from_all_hosts(agent, *found) ? status : 1;
+    else if (send_test_from(agent, name, node))
       print_out("%s: delivered\n", name.c_str());
     else
-      status = report_alerts_error(sent.error());
+      status = 1;
+  }
   return status;
 }
 

@@ -20,7 +20,7 @@ struct ReceiverOptions {
 int add_receiver(const AgentClient& agent, const ReceiverOptions& options);
 int list_receivers(const AgentClient& agent, Format format);
 int remove_receivers(const AgentClient& agent, const std::vector<std::string>& names);
-/// Without names, all of them. `node` sends; empty: this host.
+/// Without names, all of them. `node` sends; empty: every host.
 int test_receivers(const AgentClient& agent, std::vector<std::string> names,
                    const std::string& node);
 

@@ -330,7 +330,7 @@ class CommandLine {
   void alert_commands() {
     Options& o = options_;
     CLI::App& alerts = group("alerts", "Send faults and failovers to a phone or a chat");
-    CLI::App* put = add(alerts, "add", "Test a receiver, then add or replace it",
+    CLI::App* put = add(alerts, "add", "Add or replace a receiver, and test it from every host",
                         [&o] { return add_receiver(o.agent(), o.receiver); });
     put->add_option("NAME", o.receiver.name, "A name of your choice")->required();
     put->add_option("FILE", o.receiver.file, "The URL, then one header per line (default: stdin)");
@@ -350,10 +350,10 @@ class CommandLine {
     add(alerts, "rm", "Remove receivers", [&o] { return remove_receivers(o.agent(), o.names); })
         ->add_option("NAME", o.names, "As `kith alerts ls` shows them")
         ->required();
-    CLI::App* test = add(alerts, "test", "Send a test message",
+    CLI::App* test = add(alerts, "test", "Send a test message from every host",
                          [&o] { return test_receivers(o.agent(), o.names, o.node); });
     test->add_option("NAME", o.names, "The receivers (default: all)");
-    test->add_option("--node", o.node, "The host that sends it (default: this one)");
+    test->add_option("--node", o.node, "Only from this host");
   }
 
   void key_commands() {

@@ -9,7 +9,7 @@ const Event kBlogFailover{"failover/1", kFailover, "blog failed over", "", "h0"}
 TEST_CASE("alerts: a power cut of the sender gives one message and one recovery") {
   for (const uint8_t hosts : std::array<uint8_t, 3>{2, 3, 7}) {
     World world(hosts);
-    CHECK(world.writes == 0);
+    CHECK(world.writes <= 2 * hosts);  // what each has found out about the receiver
     world.cut_power(0);
     world.run(5s);
     world.hosts[1].events = {kBlogFailover};
@@ -107,7 +107,9 @@ TEST_CASE("alerts: a receiver's outage loses nothing, delays no other, and stops
   world.receivers = {{"phone"}, {"chat", Format::kSlack}, {"watch", Format::kHeartbeat}};
   world.run(10min);
   CHECK(world.got["watch"].size() == 10);
-  CHECK(world.writes == 0);
+  const int writes = world.writes;
+  world.run(3h);
+  CHECK(world.writes == writes);
   world.broken = {"phone"};
   world.faults = {fault_named("web")};
   world.run(4min);
@@ -116,7 +118,7 @@ TEST_CASE("alerts: a receiver's outage loses nothing, delays no other, and stops
   world.faults.clear();
   for (size_t host = 0; host < 3; ++host) world.start(host);
   world.run(1h);
-  CHECK(world.writes < 30);
+  CHECK(world.writes - writes < 30);
   CHECK(world.got["watch"].empty());
   world.broken.clear();
   world.run(10min);

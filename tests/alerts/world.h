@@ -25,6 +25,7 @@ class World {
     std::optional<Alerter> agent = Alerter({});
     int side = 0;  ///< of a partition
     bool uplink = true;
+    bool banned = false;  ///< by the receivers, which answer it with 403
     bool curl = true;
     bool disk_full = false;
     bool removed = false;
@@ -78,6 +79,10 @@ class World {
   [[nodiscard]] Delivery delivery(size_t host) const {
     const Machine& one = hosts[host];
     return delivery_to(receivers[0], one.disk, merged(one.disk), facts_of(one).site.hosts);
+  }
+  /// As the last host knows it.
+  [[nodiscard]] Access access(size_t host) const {
+    return access_of(hosts[host].host.id, receivers[0], hosts.back().disk);
   }
 
   std::vector<Machine> hosts;
@@ -133,10 +138,11 @@ class World {
       if (!self.agent || (!ticks && self.under_way.empty())) continue;
       const Now now{Instant(1s * seconds_), {self.clock_ms + seconds_ * 1000}};
       for (const Request& request : std::exchange(self.under_way, {})) {
-        const bool arrives = self.uplink && !broken.contains(request.to.name);
-        if (arrives && !request.is_probe()) got[request.to.name].push_back(request.message);
-        self.agent->answered(request,
-                             curl_outcome(request, arrives ? 0 : 7, arrives ? "200" : "000"), now);
+        const bool reached = self.uplink && !broken.contains(request.to.name);
+        if (reached && !self.banned && !request.is_probe())
+          got[request.to.name].push_back(request.message);
+        const char* http = !reached ? "000" : self.banned ? "403" : "200";
+        self.agent->answered(request, curl_outcome(request, reached ? 0 : 7, http), now);
       }
       if (ticks) {
         sync(self);

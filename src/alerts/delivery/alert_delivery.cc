@@ -35,7 +35,7 @@ void AlertDelivery::send_test(const alerts::Receiver& to, Cluster::Done done) {
   if (curl_.full()) return done(fail(ErrorCode::kUnavailable, "too many tests are under way"));
   const alerts::Request request{alerts::Request::Kind::kTest, to, alerts::test_message(site)};
   curl_.run(request, [this, request, done = std::move(done)](const alerts::Outcome& outcome) {
-    if (outcome.accepted() && driver_) driver_->tested(request.to.name);
+    if (driver_) driver_->tested(request, outcome);
     if (outcome.accepted()) return done({});
     std::string message = request.message.sender + " could not deliver to " + request.to.name +
                           ": " + alerts::with_answer(outcome.error, outcome.answer);

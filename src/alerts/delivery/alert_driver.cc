@@ -36,13 +36,15 @@ AlertDriver::AlertDriver(Loop& loop, Cluster& cluster, FaultSource faults)
 
 void AlertDriver::notice(const ClusterEvent& event) {
   if (event.action == "promoted") promotions_.push_back(event);
+  // `kith alerts add` waits for this host's test.
+  if (event.type == "secret" && event.name.starts_with(kReceiverPrefix)) timer_.start({});
   // The next update would erase the trace of a rollback.
   const auto update = event.attributes.find("updatestate.new");
   if (update != event.attributes.end() && update->second.starts_with("rollback")) timer_.start({});
 }
 
-void AlertDriver::tested(const std::string& receiver) {
-  alerter_.tested(receiver, read_now());
+void AlertDriver::tested(const alerts::Request& request, const alerts::Outcome& outcome) {
+  alerter_.tested(request, outcome, read_now());
   store();
 }
 

@@ -22,7 +22,7 @@ class AlertDriver : public std::enable_shared_from_this<AlertDriver> {
   AlertDriver(Loop& loop, Cluster& cluster, FaultSource faults);
 
   void notice(const ClusterEvent& event);
-  void tested(const std::string& receiver);
+  void tested(const alerts::Request& request, const alerts::Outcome& outcome);
 
  private:
   void tick();

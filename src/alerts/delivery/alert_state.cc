@@ -16,7 +16,9 @@ std::map<std::string, Result<alerts::Receiver>> newest_receivers(const Cluster& 
   std::map<std::string, Result<alerts::Receiver>> out;
   for (const ReceiverSecret& secret : receiver_secrets(cluster)) {
     const Bytes setting = from_base64(secret.doc->data).value_or(Bytes());
-    out.insert_or_assign(secret.name, alerts::parse_receiver(secret.name, as_text(setting)));
+    auto receiver = alerts::parse_receiver(secret.name, as_text(setting));
+    if (receiver) receiver->id = secret.doc->id;
+    out.insert_or_assign(secret.name, std::move(receiver));
   }
   return out;
 }
@@ -39,6 +41,44 @@ std::vector<ReceiverState> receiver_states(const Cluster& cluster, const alerts:
       state.delivery.error = "its setting is unreadable";
   }
   return out;
+}
+
+bool lacks_curl(const alerts::Host& host, const alerts::Records& records) {
+  return records.contains(host.id) && !records.at(host.id).has_curl;
+}
+
+/// For a receiver that other hosts can deliver to.
+void add_failing_hosts(const alerts::Receiver& to, const alerts::Site& site,
+                       const alerts::Records& records, std::vector<Symptom>& out) {
+  for (const alerts::Host& host : site.hosts) {
+    const alerts::Access access = access_of(host.id, to, records);
+    if (access.last.accepted() || lacks_curl(host, records)) continue;
+    // What has worked before is likely to work again, as after an outage of the uplink.
+    const bool worked = access.proof != alerts::Access::Proof::kNone;
+    out.push_back({.code = alerts::kCannotAlert,
+                   .subject = host.name + "/" + to.name,
+                   .text = host.name + " cannot deliver to " + to.name + ": " + access.last.error +
+                           ". Fix that on " + host.name + ", then run `kith alerts test --node " +
+                           host.name + " " + to.name + "`.",
+                   .output = access.last.answer,
+                   .host = host.name,
+                   .urgency = worked ? Urgency::kPassing : Urgency::kLasting});
+  }
+}
+
+Json host_access_json(const alerts::Host& host, const alerts::Receiver& to,
+                      const alerts::Records& records) {
+  using enum alerts::Access::Proof;
+  const alerts::Access access = access_of(host.id, to, records);
+  const std::string error = lacks_curl(host, records) ? "curl is not installed" : access.last.error;
+  return {{"name", host.name},
+          {"state", !host.reachable              ? "down"
+                    : !error.empty()             ? "failing"
+                    : access.proof == kDelivered ? "delivered"
+                    : access.proof == kConnected ? "connected"
+                                                 : "untested"},
+          {"error", error},
+          {"answer", access.last.answer}};
 }
 
 }  // namespace
@@ -93,8 +133,10 @@ std::vector<Symptom> alert_symptoms(const Cluster& cluster) {
                              ". Check it with `kith alerts test " + to.name +
                              "`, or replace it with `kith alerts add`.",
                      .output = delivery.answer});
+    else
+      add_failing_hosts(to, site, records, out);
   for (const alerts::Host& host : site.hosts)
-    if (records.contains(host.id) && !records.at(host.id).has_curl)
+    if (lacks_curl(host, records))
       out.push_back(
           {.code = alerts::kNoCurl,
            .subject = host.name,
@@ -105,7 +147,8 @@ std::vector<Symptom> alert_symptoms(const Cluster& cluster) {
 
 Json receivers_json(const Cluster& cluster) {
   const alerts::Site site = alert_site(cluster);
-  const auto states = receiver_states(cluster, site, alert_records(cluster));
+  const alerts::Records records = alert_records(cluster);
+  const auto states = receiver_states(cluster, site, records);
   const bool undelivered = std::ranges::any_of(states, [](const ReceiverState& one) {
     return !one.receiver.is_heartbeat() && !one.delivery.error.empty();
   });
@@ -114,9 +157,15 @@ Json receivers_json(const Cluster& cluster) {
     const bool beats = to.is_heartbeat();
     Json senders = Json::array();
     for (const NodeId& host : delivery.senders) senders.push_back(site.find(host)->name);
+    Json hosts = Json::array();
+    bool degraded = false;
+    for (const alerts::Host& host : site.hosts)
+      if (hosts.emplace_back(host_access_json(host, to, records)).at("state") == "failing")
+        degraded = true;
     const char* state = !delivery.error.empty() ? "failing"
                         : beats && undelivered  ? "withheld"
                         : delivery.waiting != 0 ? "sending"
+                        : degraded              ? "degraded"
                                                 : "ok";
     const bool dated = !beats && delivery.delivered != WallTime{};
     out.push_back({{"name", to.name},
@@ -128,7 +177,8 @@ Json receivers_json(const Cluster& cluster) {
                    {"answer", delivery.answer},
                    {"waiting", delivery.waiting},
                    {"delivered", dated ? Json(rfc3339(delivery.delivered)) : Json()},
-                   {"senders", senders}});
+                   {"senders", senders},
+                   {"hosts", hosts}});
   }
   return out;
 }

@@ -79,13 +79,15 @@ void AlertsApi::list(const ExchangePtr& exchange) const {
 
 void AlertsApi::put(const ExchangePtr& exchange, const std::string& name) {
   exchange->collect(kMaxReceiverSetting, [this, exchange, name](const Bytes& setting) {
-    const auto receiver = alerts::parse_receiver(name, as_text(setting));
+    auto receiver = alerts::parse_receiver(name, as_text(setting));
     if (!receiver) return answer_alerts(exchange, fail(receiver.error()));
     if (const Status allowed = may_add_receiver(cluster_, *receiver); !allowed)
       return answer_alerts(exchange, allowed);
+    receiver->tested_by.clear();
     if (const std::string* wanted = exchange->request().query_value("test");
         wanted != nullptr && *wanted == "0")
       return store(exchange, *receiver);
+    receiver->tested_by = cluster_.self().hex();
     delivery_->send_test(*receiver, [this, exchange, to = *receiver](Status outcome) {
       if (outcome) return store(exchange, to);
       outcome.error().message += ". Nothing was changed. To add it anyway, use --no-test";

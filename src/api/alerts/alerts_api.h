@@ -20,7 +20,8 @@ class AlertsApi {
   ~AlertsApi();
 
   void list(const ExchangePtr& exchange) const;
-  /// Unless `?test=0`, it stores nothing before the receiver has accepted a test.
+  /// Unless `?test=0`, it stores nothing before the receiver has accepted a test. The other
+  /// hosts then send theirs, and `list` shows the results.
   void put(const ExchangePtr& exchange, const std::string& name);
   void remove(const ExchangePtr& exchange, const std::string& name);
   void test(const ExchangePtr& exchange, const std::string& name);

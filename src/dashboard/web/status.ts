@@ -125,6 +125,7 @@ const LAPSES: Record<string, string> = {
   snapshot_overdue: "a snapshot is overdue",
   restore_unfinished: "a restore is unfinished",
   alert_undelivered: "alerts are not delivered",
+  host_cannot_alert: "a host cannot send alerts",
   no_curl: "a host cannot send alerts",
 };
 

@@ -61,7 +61,7 @@ export function LastSnapshot({ stack, unattended }: { stack: string; unattended:
 
 function alertStatus({ alert_receivers, problems }: Unattended): Status {
   if (alert_receivers === 0) return NOT_SET_UP;
-  if (problems.some(({ code }) => code === "alert_undelivered" || code === "no_curl"))
+  if (problems.some(({ code }) => ["alert_undelivered", "host_cannot_alert", "no_curl"].includes(code)))
     return { tone: "warn", word: "failing" };
   return { tone: "good", word: count(alert_receivers, "receiver") };
 }
