@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <array>
+#include <cctype>
 #include <charconv>
 #include <cmath>
 
@@ -48,6 +49,16 @@ std::string word_list(std::initializer_list<std::string_view> words) {
   std::string out;
   for (const std::string_view word : words) out += (out.empty() ? "" : ", ") + std::string(word);
   return out;
+}
+
+/// `x-kith` in any letter case, or a slip of it that holds one of its keys.
+bool means_extension(const Member& member) {
+  std::string key = member.key;
+  for (char& c : key) c = static_cast<char>(std::tolower(static_cast<unsigned char>(c)));
+  if (key == "x-kith") return true;
+  return !nearest(key, {"x-kith"}).empty() && member.value.kind == Node::Kind::kMap &&
+         std::ranges::any_of(std::array{"protect", "address", "failover", "exclude"},
+                             [&](const char* own) { return member.value.find(own) != nullptr; });
 }
 
 }  // namespace
@@ -270,13 +281,20 @@ void Field::only(const std::vector<std::string>& keys) const {
   if (node_->kind != Node::Kind::kMap)
     return refuse_value("a group of keys; write `name: ...` below it");
   for (const Member& member : node_->members) {
+    const std::string path = path_.empty() ? member.key : path_ + "." + member.key;
+    if (path != "x-kith" && member.key.starts_with("x-") && means_extension(member))
+      faults_->warn(member.place, path,
+                    path_.empty() ? "is ignored; did you mean `x-kith`?"
+                                  : "is ignored here; `x-kith` belongs at the top level, beside "
+                                    "`services`, and applies to the whole project");
     if (member.key.starts_with("x-") || std::ranges::find(keys, member.key) != keys.end()) continue;
-    const std::string meant = nearest(member.key, keys);
+    const std::string meant =
+        path_.empty() && means_extension(member) ? "x-kith" : nearest(member.key, keys);
     std::string why =
         meant.empty() ? "no such key here" : "no such key; did you mean `" + meant + "`?";
     if (member.key.find(kNoBreakSpace) != std::string::npos)
       why = "has a no-break space (U+00A0); replace it with an ordinary space";
-    faults_->add(member.place, path_.empty() ? member.key : path_ + "." + member.key, why);
+    faults_->add(member.place, path, why);
   }
 }
 

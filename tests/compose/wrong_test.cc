@@ -204,6 +204,22 @@ TEST_CASE("wrong: what is no YAML is told where to look") {
   }
 }
 
+TEST_CASE("wrong: an x-kith that is misplaced or misspelt is not ignored silently") {
+  const auto warned = [](const std::string& compose) {
+    const Stack stack = stack_of(compose);
+    return stack.warnings.empty() ? "" : stack.warnings.front();
+  };
+  CHECK(has(warned(web("    x-kith: {protect: true}\n")),
+            "compose.yaml:4: services.web.x-kith: is ignored here; `x-kith` belongs at the top"));
+  CHECK(has(warned(web("    deploy: {x-kith: {protect: true}}\n")), "is ignored here"));
+  for (const std::string key : {"x-Kith", "x-kiht", "x-keith"})
+    CHECK(has(warned(web(key + ": {protect: true}\n")), key + ": is ignored; did you mean"));
+  for (const std::string key : {"X-Kith", "x_kith"})
+    CHECK(has(Folder(web(key + ": {protect: true}\n")).wrong(), "did you mean `x-kith`?"));
+  for (const char* own : {"x-kith: {protect: true}\n", "x-with: {a: b}\n", "x-kith-labels: {}\n"})
+    CHECK(warned(web(own)) == "");
+}
+
 TEST_CASE("wrong: everything is said at once, up to a bound") {
   const std::string two = Folder(web("    tty: x\n    imag: y\n")).wrong();
   CHECK(has(two, "compose.yaml:4: "));
