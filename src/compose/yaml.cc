@@ -150,10 +150,23 @@ class Reader {
   Faults& faults_;
 };
 
+/// Whether the line has a value such as `*/5 * * * *` or `@daily`, which is no alias either.
+bool needs_quotes(const std::string& text, int line) {
+  std::istringstream lines(text);
+  std::string words;
+  for (int at = 0; at < line; ++at) std::getline(lines, words);
+  for (const char* before : {": ", "- "})
+    for (const char* start : {"*/", "* ", "*.", "@"})
+      if (words.find(std::string(before) + start) != words.npos) return true;
+  return false;
+}
+
 /// Where the parser only says what it expected.
 std::string advice_at(const std::string& text, int line) {
   for (const OddBlank& blank : find_odd_blanks(text))
     if (blank.line >= line - 1 && blank.line <= line) return blank.advice;
+  if (needs_quotes(text, line))
+    return "put a value that begins with * or @ in quotes, as in \"*/5 * * * *\"";
   return "look here and at the line before for its indentation, a quote or bracket that is not "
          "closed, and a `key: value` without its space";
 }

@@ -196,6 +196,10 @@ TEST_CASE("wrong: each file that cannot be") {
 TEST_CASE("wrong: what is no YAML is told where to look") {
   for (const auto& [yaml, words] : std::vector<std::pair<std::string, std::string>>{
            {"services:\n\tweb: x\n", "; line 2 is indented with a tab"},
+           {web("    labels:\n      io.kith.schedule: */5 * * * *\n"), "* or @ in quotes"},
+           {web("    labels:\n      io.kith.schedule: * * * * *\n    tty: true\n"),
+            "* or @ in quotes"},
+           {web("    labels:\n      io.kith.schedule: @daily\n"), "* or @ in quotes"},
            {web("    tty: [true\n"), "; look here and at the line before for its indentation"}}) {
     const std::string wrong = Folder(yaml).wrong();
     INFO(wrong);
