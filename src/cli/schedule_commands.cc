@@ -1,6 +1,9 @@
 #include "cli/schedule_commands.h"
 
 #include <algorithm>
+#include <cstdlib>
+#include <ctime>
+#include <filesystem>
 #include <thread>
 
 #include "base/json_path.h"
@@ -9,7 +12,10 @@
 #include "cli/stack_commands.h"
 #include "cli/table.h"
 #include "cli/terminal.h"
+#include "compose/stack.h"
 #include "io/loop.h"
+#include "schedules/cron.h"
+#include "state/schedule_labels.h"
 
 namespace kith {
 namespace {
@@ -68,7 +74,57 @@ int print_run_log(const AgentClient& agent, const Json& schedule) {
   return status;
 }
 
+std::string both_days_warning(const std::string& cron) {
+  return "'" + cron +
+         "' runs only on days that match both day fields, because one begins with *. If either is "
+         "enough, write that one as a range, such as 1-31/2";
+}
+
+/// Empty if this host keeps UTC all year.
+std::string local_zone_name() {
+  constexpr std::time_t kHalfYear = std::time_t{182} * 86'400;
+  tzset();
+  bool differs = false;
+  for (const std::time_t quarter : {0, 1, 2, 3}) {
+    const std::time_t time = std::time(nullptr) + quarter * kHalfYear / 2;
+    std::tm parts{};
+    differs = differs || (localtime_r(&time, &parts) != nullptr && parts.tm_gmtoff != 0);
+  }
+  if (!differs) return {};
+  constexpr std::string_view kFolder = "zoneinfo/";
+  std::error_code ignored;
+  const char* given = std::getenv("TZ");
+  std::string name =
+      given != nullptr ? given : std::filesystem::read_symlink("/etc/localtime", ignored).string();
+  if (const size_t at = name.find(kFolder); at != name.npos) name.erase(0, at + kFolder.size());
+  const bool named = name.find('/') != name.npos && name.find_first_of(":,") == name.npos;
+  return named ? name : "AREA/CITY";
+}
+
+std::string schedule_label(const compose::StackService& service, const std::string& label) {
+  for (const char* labels : {"/Labels/", "/TaskTemplate/ContainerSpec/Labels/"})
+    if (const compose::Json::json_pointer at(labels + label); service.spec.contains(at))
+      return service.spec.at(at).get<std::string>();
+  return {};
+}
+
 }  // namespace
+
+std::vector<std::string> schedule_warnings(const compose::Stack& stack) {
+  std::vector<std::string> out;
+  for (const compose::StackService& service : stack.services) {
+    const std::string times = schedule_label(service, kScheduleLabel);
+    const auto cron = parse_cron(times);
+    if (!cron) continue;  // the agent says why
+    if (cron->needs_both_days()) out.push_back(service.at + ": " + both_days_warning(times));
+    if (cron->every_hour() || !schedule_label(service, kTimeZoneLabel).empty()) continue;
+    if (const std::string zone = local_zone_name(); !zone.empty())
+      out.push_back(service.at + ": '" + times +
+                    "' is in UTC, and not in this host's time as under cron. Add the label `" +
+                    kTimeZoneLabel + ": " + zone + "`, or set that to UTC");
+  }
+  return out;
+}
 
 int list_schedules(const AgentClient& agent, const std::string& project, Format format) {
   const auto all = schedules_of(agent, project);
@@ -84,6 +140,11 @@ int list_schedules(const AgentClient& agent, const std::string& project, Format 
                                                : "overdue"});
   }
   print(table.text());
+  (void)std::fflush(stdout);
+  for (const Json& one : *all)
+    if (const auto cron = parse_cron(text(one, "schedule")); cron && cron->needs_both_days())
+      print_err("warning: %s: %s\n", text(one, "service").c_str(),
+                both_days_warning(text(one, "schedule")).c_str());
   return 0;
 }
 

@@ -11,6 +11,7 @@
 #include "base/network_hints.h"
 #include "cli/projects/stack_data.h"
 #include "cli/projects/stack_images.h"
+#include "cli/schedule_commands.h"
 #include "cli/socket_hint.h"
 #include "cli/spec_diff.h"
 #include "io/http.h"
@@ -66,6 +67,7 @@ class Planner {
     images_.finish(plan_);
     plan_.warnings.insert(plan_.warnings.begin(), stack_.warnings.begin(), stack_.warnings.end());
     std::ranges::move(cluster_socket_hints(stack_), std::back_inserter(plan_.warnings));
+    std::ranges::move(schedule_warnings(stack_), std::back_inserter(plan_.warnings));
     return std::move(plan_);
   }
 

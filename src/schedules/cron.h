@@ -20,6 +20,10 @@ struct Cron {
 
   bool operator==(const Cron&) const = default;
   [[nodiscard]] bool every_hour() const { return hours == (uint64_t{1} << 24) - 1; }
+  /// Both day fields leave days out, and both have to match, as for `*/2` with `mon`.
+  [[nodiscard]] bool needs_both_days() const {
+    return !either_day && days != (uint64_t{1} << 32) - 2 && weekdays != (1U << 7) - 1;
+  }
 };
 
 /// Five fields, or a word such as `@daily`. Refuses a date that never comes, such as 30 February.

@@ -21,8 +21,8 @@ std::vector<std::string> shown_lines(const ProjectFile& file) {
 }
 
 /// How many lines of each to skip until both go on alike; all, if that is too far.
-std::pair<size_t, size_t> next_match(std::span<const std::string> a,
-                                     std::span<const std::string> b) {
+std::pair<size_t, size_t> lines_to_skip(std::span<const std::string> a,
+                                        std::span<const std::string> b) {
   for (size_t skipped = 0; skipped <= kMaxDifferingLines; ++skipped)
     for (size_t i = 0; i <= skipped && i < a.size(); ++i)
       if (skipped - i < b.size() && a[i] == b[skipped - i]) return {i, skipped - i};
@@ -43,7 +43,7 @@ std::string file_difference(const ProjectFile& before, const ProjectFile& after)
       out += sign + std::to_string(at + 1) + ": " + lines[at].substr(0, kMaxDifferingWidth);
   };
   for (size_t i = 0, j = 0; i < a.size() || j < b.size(); ++i, ++j) {
-    auto [removed, added] = next_match(std::span(a).subspan(i), std::span(b).subspan(j));
+    auto [removed, added] = lines_to_skip(std::span(a).subspan(i), std::span(b).subspan(j));
     while (removed-- != 0) show("\n    - ", a, i++);
     while (added-- != 0) show("\n    + ", b, j++);
   }
