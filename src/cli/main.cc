@@ -795,12 +795,18 @@ class CommandLine {
                      "The target (default for a replica: the host that placement would choose)");
     CLI::App* operation =
         add(app_, "operation", "List, follow or cancel drills, moves and restores", [&o] {
+          if (!o.slot.empty() && o.slot != "follow" && o.slot != "cancel") {
+            if (!o.stack.name.empty() || !project_state(o.agent(), o.slot)) {
+              print_err("kith: '%s' is not follow, cancel or a known project\n", o.slot.c_str());
+              return 2;
+            }
+            o.stack.name = std::exchange(o.slot, {});
+          }
           const auto name = o.slot.empty() ? o.stack.name : project_name(o.agent(), o.stack);
           return name ? operation_command(o.agent(), o.slot, *name) : fail_with(name.error());
         });
-    operation
-        ->add_option("ACTION", o.slot, "follow or cancel (default: list those of all projects)")
-        ->check(CLI::IsMember({"follow", "cancel"}).description(""));
+    operation->add_option("ACTION", o.slot,
+                          "follow or cancel (default: list those of all projects)");
     project_option(operation);
     add_table(app_, "rebalance", "Spread tasks evenly, including manually rebalanced services",
               [&o] { return rebalance_all(o.agent(), o.dry_run, o.shape()); })

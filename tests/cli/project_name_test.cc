@@ -103,6 +103,16 @@ TEST_CASE_FIXTURE(Projects, "project names: listings show all projects unless on
         Contains("`kith schedule run blog_web`"));
 }
 
+TEST_CASE_FIXTURE(Projects, "project names: operation tells the project from the action") {
+  agent.answers["/kith/v1/projects"].push_back({{"name", "blog"}});
+  agent.answers["/kith/v1/operations"] = Json::array();
+  CHECK(agent.run({"operation", "blog"}).status == 0);
+  CHECK(agent.last_target == "/kith/v1/operations?project=blog");
+  CHECK(error({"operation", "abort"}).c_str() ==
+        Contains("is not follow, cancel or a known project"));
+  CHECK(agent.run({"operation", "blog", "-p", "shop"}).status == 2);
+}
+
 TEST_CASE_FIXTURE(Projects, "project names: move tells the project from the host") {
   const auto moves = [&](const Words& words) {
     agent.run(words);
