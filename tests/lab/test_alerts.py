@@ -2,6 +2,7 @@
 
 import contextlib
 import json
+import sys
 import time
 from pathlib import Path
 
@@ -19,23 +20,44 @@ TURN_S = 35  # by then a second host would have sent too
 def add(host, name, address, *options, check=True):
     file = Path(host.dir, "receiver")
     file.write_text(address)
-    return host.cli("alerts", "add", name, str(file), *options, check=check)
+    return host.cli("alerts", "add", name, str(file), *options, check=check, timeout=120)
 
 
 def receivers(host):
     return {one["name"]: one for one in json.loads(host.cli("alerts", "ls", "--format", "json"))}
 
 
+def is_test(message):
+    return message["message"].startswith("This is a test")
+
+
+class Services(outside.Server):
+    """Imitates Gotify, Discord, Telegram and Healthchecks."""
+
+    port = 80
+
+    def _commands(self):
+        (self.dir / "token").write_text(SECRET)
+        (self.dir / "accepted").touch()
+        return [[sys.executable, str(Path(__file__).with_name("receiver_mock.py")), str(self.port), str(self.dir)]]
+
+    def accepted(self, service):
+        return [one for one in map(json.loads, (self.dir / "accepted").read_text().splitlines()) if one["service"] == service]
+
+
 class Phone:
-    """Reads each message of the receiver `phone` once."""
+    """Reads each message of the receiver `phone` once, except the hosts' tests."""
 
     def __init__(self, host, delay):
         self.ntfy, self.read = Ntfy(host.lab), 0
         add(host, "phone", f"{self.ntfy.url(SECRET)}\nX-Token: {SECRET}\n", "--delay", delay)
-        self.expect("This is a test")
+        assert self.testers() and not self.unread()
+
+    def testers(self):
+        return sorted(one["message"].split("Sent by ")[1].split()[0] for one in self.ntfy.messages(SECRET) if is_test(one))
 
     def unread(self):
-        return [f"{one['title']}\n{one['message']}" for one in self.ntfy.messages(SECRET)[self.read:]]
+        return [f"{one['title']}\n{one['message']}" for one in self.ntfy.messages(SECRET) if not is_test(one)][self.read:]
 
     def expect(self, *words):
         message = wait_for(self.unread, 240, f"a message with {words}", every=1)[0]
@@ -191,6 +213,69 @@ def bad_input_changes_nothing_and_rollbacks_and_crash_loops_are_sent(lab):
     host.cli("alerts", "rm", "phone", "chat")
     assert not receivers(host) and not host.kith_docker("secret", "ls", "-q").strip()
     assert "there is no receiver phone" in host.cli("alerts", "rm", "phone", check=False).stderr
+
+
+@case(hosts=3, agents=False, patient=True, needs=(outside.programs,), seconds=700)
+def a_host_that_cannot_deliver_is_named_also_if_it_joins_later(lab):
+    first, second, late = lab
+    lab.start_agents([first, second], timeout=60)
+    phone = Phone(first, "10s")
+    assert phone.testers() == ["h1", "h2"]
+
+    phone.ntfy.ignore(second)
+    added = add(first, "phone", phone.ntfy.url(SECRET), "--delay", "10s", check=False)
+    assert added.returncode == 1 and "Saved phone" in added.stdout, added
+    assert "h2 cannot deliver to phone: the server did not answer in time" in added.stderr, added
+    tested = first.cli("alerts", "test", check=False, timeout=90)
+    assert tested.returncode == 1 and "delivered only from h1" in tested.stdout and "h2 could not deliver" in tested.stderr, tested
+    phone.expect("] h2 cannot deliver to phone", "`kith alerts test --node h2 phone`", "Sent by h1")
+
+    phone.ntfy.ignore(late)
+    assert second.cli("alerts", "test", timeout=90) == "phone: delivered from h1 and h2\n"
+    phone.expect("] Resolved: h2 cannot deliver")
+    late.start_agent(timeout=60)
+    wait_for(lambda: "degraded; h3 cannot deliver: the server did not answer" in first.cli("alerts", "ls"), 120, "ls names h3", every=1)
+    doctor = first.cli("doctor", check=False, timeout=90)
+    assert doctor.returncode == 1 and "h3 cannot deliver to phone" in doctor.stdout, doctor
+    phone.expect("] h3 cannot deliver to phone")
+
+    first.power_off()
+    phone.expect("] h1 is down", "Sent by h2")
+
+
+@case(hosts=1, patient=True, needs=(outside.programs,), seconds=400)
+def gotify_discord_telegram_and_healthchecks_take_their_own_urls(lab):
+    host, = lab
+    services = Services(lab)
+    at = f"http://{services.address}"
+    discord = f"{at}/api/webhooks/123456789012345678"
+    for address, options, why in ((f"{at}/message?token=not{SECRET}", (), "valid access token"),
+                                  (f"{at}/login/message?token={SECRET}", (), "not that of a gotify server"),
+                                  (f"{discord}/not{SECRET}", (), "Invalid Webhook Token"),
+                                  (f"{discord}/{SECRET}", ("--format", "slack"), 'empty message". The URL suggests --format discord'),
+                                  (f"{at}/bot1:{SECRET}/sendMessage", (), "chat_id is empty"),
+                                  (f"{at}/ping/not{SECRET}", ("--heartbeat",), "knows no such check"),
+                                  (f"{at}/{SECRET}", (), '"Cannot POST /*"')):
+        refused = add(host, "wrong", address, *options, check=False)
+        assert refused.returncode == 1 and why in refused.stderr and SECRET not in refused.stderr, refused
+    assert not receivers(host)
+
+    add(host, "gotify", f"\ufeff{at}/message\r\nX-Gotify-Key:\t{SECRET}\r\n")
+    add(host, "discord", f"{discord}/{SECRET}")
+    add(host, "telegram", f"{at}/bot1:{SECRET}/sendMessage?chat_id=7")
+    add(host, "watch", f"{at}/ping/{SECRET}", "--heartbeat", "--every", "2s")
+    create(host, "crash_loop", 1, "sh", "-c", "exit 3", options=("--restart-delay", "1s"))
+    names = ("gotify", "discord", "telegram")
+    wait_for(lambda: all(len(services.accepted(name)) == 2 for name in names), 120, "each has a test and an alert", every=1)
+    assert [one["priority"] for one in services.accepted("gotify")] == [5, 8]
+    gotify, discord, telegram = (services.accepted(name)[1] for name in names)
+    assert gotify["title"].endswith("crash_loop keeps failing") and gotify["message"].startswith("crash_loop.1 "), gotify
+    assert discord["waits"] and discord["allowed_mentions"] == {"parse": []} and discord["content"].startswith("```\ncrash_loop"), discord
+    assert telegram["chat_id"] == "7" and telegram["text"].startswith("crash_loop keeps failing"), telegram
+
+    (services.dir / "token").write_text("deleted")
+    wait_for(lambda: receivers(host)["watch"]["answer"] == "OK (not found)", 60, "the deleted check is noticed", every=1)
+    assert "Heartbeats cannot be delivered to watch: Healthchecks knows no such check" in host.cli("status", check=False).stdout
 
 
 @case(hosts=3, agents=False, long=True, needs=(outside.programs,), seconds=900)
