@@ -19,6 +19,16 @@ TEST_CASE("snapshot env: a password is taken as it was meant") {
     CHECK(with_password(line).value_or(ResticEnv{}).values["RESTIC_PASSWORD"] == password);
 }
 
+TEST_CASE("snapshot env: a value that a comment may have cut short is named, and not quoted") {
+  auto env = with_password("RESTIC_PASSWORD=sesame #open").value();
+  CHECK(env.values["RESTIC_PASSWORD"] == "sesame");
+  REQUIRE(env.warnings.size() == 1);
+  CHECK(env.warnings[0].starts_with("restic.env: RESTIC_PASSWORD ends before its ` #`"));
+  CHECK(env.warnings[0].find("sesame") == std::string::npos);
+  for (const char* line : {"RESTIC_PASSWORD='a #b' # note", "RESTIC_PASSWORD=a#b"})
+    CHECK(with_password(line).value().warnings.empty());
+}
+
 TEST_CASE("snapshot env: a doubtful password is refused, and not quoted") {
   for (const char* rest :
        {"=top$secret", "=top$$secret", "=$(cat secret)", "=`cat secret`", "='secret",

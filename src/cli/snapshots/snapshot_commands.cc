@@ -51,6 +51,7 @@ Result<Json> posted_snapshot_setting(const AgentClient& agent, SnapshotSetup& se
     const auto env =
         content ? read_restic_env(setup.env_file, *content, environment) : fail(content.error());
     if (!env) return fail(env.error());
+    for (const std::string& line : env->warnings) print_err("warning: %s\n", line.c_str());
     out = {{"env", env->values}, {"files", env->files}};
     const Repository repository{env->values};
     // If the one in use is missing, its disk is more likely unmounted than lost.

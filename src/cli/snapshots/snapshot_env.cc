@@ -77,6 +77,12 @@ Result<ResticEnv> read_restic_env(const std::string& path, std::string_view text
     return fail(path +
                 ": programs differ on the $, ` or \\ in RESTIC_PASSWORD. Put the password in "
                 "single quotes, or use RESTIC_PASSWORD_FILE");
+  // systemd and `docker run --env-file` would keep the rest of such a line.
+  for (const auto& [name, value] : values)
+    if (text.find(name + "=" + value + " #") != text.npos)
+      out.warnings.push_back(path + ": " + name +
+                             " ends before its ` #`, which begins a comment. If that is part of "
+                             "the value, put the value in single quotes");
   for (const char* name :
        {"RESTIC_PASSWORD_FILE", "RESTIC_REPOSITORY_FILE", "RESTIC_CACERT", "RESTIC_TLS_CLIENT_CERT",
         "SSL_CERT_FILE", "GOOGLE_APPLICATION_CREDENTIALS", "AWS_SHARED_CREDENTIALS_FILE",

@@ -1,6 +1,8 @@
 #pragma once
 
+#include <string>
 #include <string_view>
+#include <vector>
 
 #include "base/result.h"
 #include "compose/variables.h"
@@ -11,6 +13,7 @@ namespace kith {
 struct ResticEnv {
   compose::Values values;
   compose::Values files;  ///< the text of those that variables name
+  std::vector<std::string> warnings = {};
 };
 
 /// `-` is standard input. No error quotes the content.
