@@ -2,7 +2,9 @@
 
 #include <algorithm>
 
+#include "base/suggest.h"
 #include "compose/parts.h"
+#include "compose/paths.h"
 #include "compose/project.h"
 
 namespace kith::compose {
@@ -59,6 +61,8 @@ class Loader {
     for (StackService& service : stack_.services) default_restart(service, top["services"]);
     for (const StackService& service : stack_.services) check_depends(service, top["services"]);
     for (const StackService& service : stack_.services) check_schedule(service, top["services"]);
+    for (const StackService& service : stack_.services)
+      check_snapshot_paths(service, top["services"]);
     check_names(top["services"]);
     if (faults_.any()) return;
     sort_services(top["services"]);
@@ -183,6 +187,36 @@ class Loader {
           "io.kith.schedule would stop this service between runs, but " + sign +
           ". To run a command inside it, add io.kith.schedule-exec. To "
           "run it only on schedule, set `restart: \"no\"`");
+  }
+
+  /// `live` applies to whole mounts. A path that is like none may be a volume of the image.
+  static void check_snapshot_paths(const StackService& service, const Field& services) {
+    const Json::json_pointer own("/Labels/io.kith.snapshot");
+    const Json& container = service.spec["TaskTemplate"]["ContainerSpec"];
+    const std::string label =
+        (service.spec.contains(own) ? service.spec : container).value(own, "");
+    const auto plain = [](std::string path) { return path.erase(path.find_last_not_of('/') + 1); };
+    std::vector<std::string> targets;
+    for (const Json& mount : container.value("Mounts", Json::array()))
+      targets.push_back(plain(mount.value("Target", "")));
+    std::ranges::sort(targets, std::ranges::greater{});  // an inner one first
+    const Field from = services[service.key];
+    const Field labels = (service.spec.contains(own) ? from["deploy"] : from)["labels"];
+    for (const std::string& entry : split_list(label, ',')) {
+      const size_t colon = entry.find(":/");
+      if (colon == entry.npos) continue;
+      const std::string path = plain(entry.substr(colon + 1));
+      if (std::ranges::count(targets, path) != 0) continue;
+      const auto around = std::ranges::find_if(
+          targets, [&](const std::string& target) { return path.starts_with(target + "/"); });
+      if (around != targets.end() && entry.starts_with("off:")) continue;
+      const std::string start = "io.kith.snapshot: " + entry + " has no effect, because ";
+      if (around != targets.end())
+        labels.warn(start + "it is only a part of the mount " + *around +
+                    "; give it a mount of its own");
+      else if (const std::string meant = nearest(path, targets); !meant.empty())
+        labels.warn(start + "nothing is mounted there; did you mean " + meant + "?");
+    }
   }
 
   bool ends(const std::string& key) const {

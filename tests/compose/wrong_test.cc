@@ -224,6 +224,18 @@ TEST_CASE("wrong: an x-kith that is misplaced or misspelt is not ignored silentl
     CHECK(warned(web(own)) == "");
 }
 
+TEST_CASE("wrong: a snapshot label that misses its mount is not ignored silently") {
+  const auto warned = [](const std::string& labels) {
+    const Stack stack = stack_of(web("    volumes: [./a:/data, ./b:/data/films/]\n    " + labels));
+    return stack.warnings.empty() ? "" : stack.warnings.front();
+  };
+  CHECK(has(warned("labels: {io.kith.snapshot: 'off:/data/tmp, live:/data/thumbs'}"),
+            "live:/data/thumbs has no effect, because it is only a part of the mount /data;"));
+  CHECK(has(warned("deploy: {labels: {io.kith.snapshot: 'live:/dta'}}"), "did you mean /data?"));
+  CHECK(warned("labels: {io.kith.snapshot: 'off,live:/data/,off:/data/films,off:/var/cache'}") ==
+        "");
+}
+
 TEST_CASE("wrong: everything is said at once, up to a bound") {
   const std::string two = Folder(web("    tty: x\n    imag: y\n")).wrong();
   CHECK(has(two, "compose.yaml:4: "));
