@@ -37,12 +37,12 @@ AgentCopies::AgentCopies(Loop& loop, Node& node, const Config& config, const Ide
           loop, config.api.socket + ".cp", [this] { return setup(); }, std::move(tell)),
       data_(loop, node, link_) {}
 
-void AgentCopies::stage(const std::string& id, std::vector<DataTree> trees,
-                        std::function<void(Result<std::vector<DataTree>>)> done) {
+void AgentCopies::stage(const std::string& id, std::vector<DataTree> trees, StageOrder order,
+                        std::function<void(Result<Staging>)> done) {
   if (std::ranges::any_of(trees, is_definition, &DataTree::item))
     if (const Status linked = inplace::link_definitions(data_dir_); !linked)
       return done(fail(linked.error()));
-  data_.stage(id, std::move(trees), std::move(done));
+  data_.stage(id, std::move(trees), std::move(order), std::move(done));
 }
 
 void AgentCopies::engine_up(const EngineUp& up) {

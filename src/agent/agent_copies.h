@@ -51,8 +51,8 @@ class AgentCopies final : public ClusterCopies {
     data_.run({.kind = volumes::DataJob::Kind::kDrop, .except = std::move(except)},
               std::move(done));
   }
-  void stage(const std::string& id, std::vector<DataTree> trees,
-             std::function<void(Result<std::vector<DataTree>>)> done) override;
+  void stage(const std::string& id, std::vector<DataTree> trees, StageOrder order,
+             std::function<void(Result<Staging>)> done) override;
   void replace(const std::string& id, std::vector<StorageItem> items,
                std::function<void(Result<std::vector<KeptCopy>>)> done) override {
     data_.replace({id, std::move(items), std::move(done)});

@@ -102,9 +102,10 @@ void DataJobs::checkpoint(const CheckpointOrder& order,
                      });
 }
 
-void DataJobs::stage(const std::string& id, std::vector<DataTree> trees,
-                     std::function<void(Result<std::vector<DataTree>>)> done) {
+void DataJobs::stage(const std::string& id, std::vector<DataTree> trees, StageOrder order,
+                     std::function<void(Result<Staging>)> done) {
   DataJob job{.kind = DataJob::Kind::kStage, .name = id, .trees = std::move(trees)};
+  job.stage = std::move(order);
   for (const DataTree& tree : job.trees) job.expected[tree.item] = expectation(tree.item);
   link_.run_data_job(std::move(job), [done = std::move(done)](const Result<DataJobEnd>& end) {
     end ? done(end->staged) : done(fail(end.error()));

@@ -29,8 +29,8 @@ class DataJobs {
       : node_(node), link_(link), poll_(loop, [this] { poll(); }) {}
 
   void checkpoint(const CheckpointOrder& order, std::function<void(Result<Checkpoint>)> done);
-  void stage(const std::string& id, std::vector<DataTree> trees,
-             std::function<void(Result<std::vector<DataTree>>)> done);
+  void stage(const std::string& id, std::vector<DataTree> trees, StageOrder order,
+             std::function<void(Result<Staging>)> done);
   void replace(Replacing one);
   void run(volumes::DataJob job, std::function<void(Status)> done);
 

@@ -57,10 +57,9 @@ class ClusterCopies {
   /// Cancels and deletes all of this host's checkpoints but those named.
   virtual void drop_checkpoints(std::vector<std::string> except,
                                 std::function<void(Status)> done) = 0;
-  /// Gives `trees` back, each with an empty `path` to fill, on its item's file system. Another call
-  /// with that ID empties them. kTooLarge: there is no room. kConflict: they are in place already.
-  virtual void stage(const std::string& id, std::vector<DataTree> trees,
-                     std::function<void(Result<std::vector<DataTree>>)> done) = 0;
+  /// Prepares a replacement of `trees`, on each item's file system. kTooLarge: there is no room.
+  virtual void stage(const std::string& id, std::vector<DataTree> trees, StageOrder order,
+                     std::function<void(Result<Staging>)> done) = 0;
   /// Puts all staged trees in their items' places, or none, and gives what was there. Another call
   /// with that ID gives the same answer. After any error but kUnavailable, nothing has changed.
   /// `items`: those that were staged.

@@ -20,6 +20,8 @@ constexpr size_t kMaxDataName = 100;
 constexpr std::string_view kRestoreFolder = ".kith-restore";
 /// Begins the id of a KeptCopy that a restore has replaced.
 constexpr std::string_view kReplacedCopyPrefix = "replaced-";
+/// The same, if it has only the files that the restore has changed or removed.
+constexpr std::string_view kReplacedFilesPrefix = "replaced-files-";
 
 /// The content of a volume, folder or single file, in a folder of this host.
 struct DataTree {
@@ -32,6 +34,40 @@ struct DataTree {
   int64_t bytes = 0;                               ///< without holes, and linked files once
   std::map<std::string, std::string> labels = {};  ///< of a Docker volume
   ParentFolders parents = {};                      ///< of a path, to create those that are missing
+  // Of a restore:
+  std::string below = {};    ///< only this relative path in the item is replaced
+  std::string stored = {};   ///< what restic calls the top of the tree: `/volumes/shop_db`
+  std::string present = {};  ///< from the copier: the folder to compare the snapshot with, if any
+};
+
+// In Staging::notes, where restic's container and the copier meet.
+constexpr const char* kListedFile = "listed";      ///< of `restic ls --json`
+constexpr const char* kComparedFile = "compared";  ///< of `restic restore --dry-run --json -vv`
+
+struct StageOrder {
+  enum class Step : uint8_t {
+    /// Gives each tree an empty `path` to fill, unless an undo needs none of its files from the
+    /// snapshot. Another call with that ID empties them. kConflict: they are in place already.
+    kCreate,
+    /// Before they are filled, if any tree has `below` or `present`, and those are listed.
+    kReuse,
+    kReview,  ///< after they are filled, and again before they are put in place
+    kRecall,  ///< gives the note of the project's last replacement; kNotFound: there is none
+  };
+  Step step = Step::kCreate;
+  std::string project = {};
+  std::string note = {};               ///< what an undo has to know, as text
+  std::string undoes = {};             ///< the ID of the replacement whose old content returns
+  std::vector<std::string> lost = {};  ///< of kReview: restic's paths of the damaged files
+  bool filled = false;                 ///< of kReview: restic has just filled the stages
+};
+
+struct Staging {
+  std::vector<DataTree> trees = {};
+  std::string notes = {};  ///< a folder
+  bool refill = false;     ///< restic has to fill them again
+  bool adds = false;       ///< nothing is in their way, so no container has to stop
+  std::string note = {};
 };
 
 struct CheckpointOrder {

@@ -93,7 +93,7 @@ struct Project {
     return made;
   }
   void stage() {
-    for (const DataTree& tree : run(kStage).staged) {
+    for (const DataTree& tree : run(kStage).staged.trees) {
       put_file(tree.path + (tree.file ? "/file" : "/rows"), "new");
       chmod(tree.path.c_str(), 0751);
     }

@@ -173,6 +173,7 @@ const char* reason_of(const KeptCopy& kept) {
                          : "files seem damaged on the primary";
   if (kept.earlier()) return "replaced or removed on the primary";
   if (kept.id.starts_with(kDamagedCopyPrefix)) return "damaged standby copy";
+  if (kept.id.starts_with(kReplacedFilesPrefix)) return "only the files that a restore replaced";
   if (kept.id.starts_with(kReplacedCopyPrefix)) return "replaced by a restore or by new data";
   return kept.diverged ? "written on both sides" : "in the way of a copy";
 }

@@ -81,10 +81,10 @@ void RestoreDownload::begin_data() {
 
 void RestoreDownload::stage(std::vector<DataTree> trees) {
   cluster_.storage()->copies().stage(
-      record_.id, std::move(trees),
-      [weak = weak_from_this()](const Result<std::vector<DataTree>>& staged) {
+      record_.id, std::move(trees), {},
+      [weak = weak_from_this()](const Result<Staging>& staged) {
         if (const auto self = weak.lock())
-          staged ? self->fill(*staged) : self->end(fail(staged.error()));
+          staged ? self->fill(staged->trees) : self->end(fail(staged.error()));
       });
 }
 

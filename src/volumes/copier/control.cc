@@ -5,7 +5,10 @@
 namespace kith {
 
 KITH_JSON(Error, code, message)
-KITH_JSON(DataTree, item, path, file, live, files, bytes, labels, parents)
+KITH_JSON(DataTree, item, path, file, live, files, bytes, labels, parents, below, stored, present)
+KITH_JSON_ENUM(StageOrder::Step, kRecall)
+KITH_JSON(StageOrder, step, project, note, undoes, lost, filled)
+KITH_JSON(Staging, trees, notes, refill, adds, note)
 KITH_JSON(Checkpoint, trees, taken, pause)
 
 }  // namespace kith
@@ -14,7 +17,7 @@ namespace kith::volumes {
 
 KITH_JSON(Expectation, exists, primary, unmounted, newer, lost)
 KITH_JSON_ENUM(DataJob::Kind, kUnstage)
-KITH_JSON(DataJob, id, kind, name, trees, expected, except, items, highest, refusal)
+KITH_JSON(DataJob, id, kind, name, trees, expected, except, stage, items, highest, refusal)
 KITH_JSON(DataJobEnd, id, error, checkpoint, staged, kept)
 KITH_JSON(CopierSetup, version, engine_socket, docker_root, port, bytes_per_second, cluster,
           identity, keys, scrub_bytes_per_second, scrub_interval, ranges)

@@ -28,6 +28,7 @@ struct DataJob {
   std::vector<DataTree> trees = {};
   std::map<StorageItem, Expectation> expected = {};
   std::vector<std::string> except = {};  ///< of kDrop
+  StageOrder stage = {};
   // Of kReplace:
   std::vector<StorageItem> items = {};  ///< the staged ones, and all others of their sets
   CopyRank highest = {};                ///< of any host's copy of those
@@ -43,7 +44,7 @@ struct DataJobEnd {
   uint64_t id = 0;
   Error error = {};  ///< without a message: it worked
   Checkpoint checkpoint = {};
-  std::vector<DataTree> staged = {};
+  Staging staged = {};
   std::vector<KeptCopy> kept = {};
 };
 

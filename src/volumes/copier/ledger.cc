@@ -6,9 +6,10 @@
 
 namespace kith::volumes {
 
-KITH_JSON(Swap, item, place, stage, aside, file, inside, has_files, labels)
+KITH_JSON(Swap, item, place, stage, aside, file, inside, has_files, labels, below, at, stored,
+          compared_ns, kept, undoes, returns, excluded)
 KITH_JSON_ENUM(Replacement::Phase, kAbandoned)
-KITH_JSON(Replacement, id, phase, boot, swaps, items, kept)
+KITH_JSON(Replacement, id, phase, boot, swaps, items, kept, project, undoes, replaced)
 KITH_JSON(LedgerState, format, copies, kept, home, replacements, settled)
 
 namespace {

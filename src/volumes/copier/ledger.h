@@ -25,6 +25,9 @@ struct Replacement {
   std::vector<Swap> swaps = {};
   std::vector<StorageItem> items = {};  ///< those of `swaps`, and all others of their sets
   std::vector<std::string> kept = {};   ///< KeptCopy::id
+  std::string project = {};  ///< empty once a later replacement has taken its place as the last one
+  std::string undoes = {};   ///< as in StageOrder
+  std::vector<Swap> replaced = {};  ///< `swaps`, once their stages are gone
   bool operator==(const Replacement&) const = default;
 
   [[nodiscard]] bool under_way() const {

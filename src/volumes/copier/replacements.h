@@ -7,7 +7,7 @@
 
 namespace kith::volumes {
 
-[[nodiscard]] Result<std::vector<DataTree>> stage_replacement(CopyHost& host, const DataJob& job);
+[[nodiscard]] Result<Staging> stage_replacement(CopyHost& host, const DataJob& job);
 [[nodiscard]] Result<std::vector<KeptCopy>> replace_items(CopyHost& host, const DataJob& job);
 [[nodiscard]] Status unstage_replacement(CopyHost& host, const std::string& id);
 

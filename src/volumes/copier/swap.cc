@@ -4,6 +4,7 @@
 
 #include <cstdio>
 
+#include "base/escape.h"
 #include "state/data_jobs.h"
 #include "volumes/tree/file_moves.h"
 #include "volumes/tree/metadata.h"
@@ -63,7 +64,27 @@ Status move_content(const std::string& from, const std::string& to) {
 }
 
 std::string staged_name(const Swap& swap) {
+  if (!swap.at.empty()) return swap.tree() + "/" + swap.at;
   return swap.file ? swap.tree() + "/" + kSingleName : swap.tree();
+}
+
+std::string aside_name(const Swap& swap) {
+  return swap.at.empty() ? swap.aside : swap.aside + "/" + swap.at;
+}
+
+bool moves_names(const Swap& swap) {
+  return swap.inside && swap.at.empty();
+}
+
+/// Gives `use` the path of what is swapped. Containers own the folders in the item, and may run, so
+/// the path leads through a descriptor that was opened without following a link.
+Status with_target(const Swap& swap, const std::function<Status(const std::string&)>& use) {
+  if (swap.at.empty()) return use(swap.place);
+  const auto [above, name] = split_path(swap.at);
+  const auto top = open_root(swap.place);
+  const Fd folder = top ? open_beneath(top->get(), above) : Fd();
+  if (!folder) return errno_fault("open", swap.place + "/" + above);
+  return use("/proc/self/fd/" + std::to_string(folder.get()) + "/" + name);
 }
 
 }  // namespace
@@ -80,27 +101,64 @@ Status remove_set_aside(const std::string& path) {
   return {};
 }
 
+Result<std::string> Swap::find_at() const {
+  if (below.empty()) return std::string();
+  auto folder = open_root(place);
+  if (!folder)
+    return fail(ErrorCode::kInvalid,
+                item.text() + " is missing on this host. Restore all of it, or add --into FOLDER");
+  const std::string& path = undoes ? at : below;
+  for (size_t from = 0, end = 0; (end = path.find('/', from)) != std::string::npos;
+       from = end + 1) {
+    *folder = open_folder(folder->get(), path.substr(from, end - from));
+    if (*folder) continue;
+    if (errno == ENOENT && !undoes) return path.substr(0, end);
+    return fail(ErrorCode::kInvalid, escape_controls(item.name + "/" + path.substr(0, end)) +
+                                         " is no longer a folder. Restore that path instead");
+  }
+  return path;
+}
+
+bool Swap::vacant() const {
+  return with_target(*this,
+                     [](const std::string& target) -> Status {
+                       return name_exists(target) ? fail("it is there") : Status{};
+                     })
+      .has_value();
+}
+
 Status Swap::prepare() const {
-  if (!inside) return {};
-  if (const auto made = private_folder(aside); !made) return fail(made.error());
+  if (!moves_names(*this) && (at.empty() || aside.empty())) return {};
+  const auto made = private_folder(aside, split_path(at).first);
+  if (!made) return fail(made.error());
+  if (!at.empty()) return syncfs(made->get()) == 0 ? Status{} : errno_fault("sync", aside);
   if (Status set = set_top_entry(aside, top_entry(place)); !set) return set;
   return sync_folder(parent_of(aside));
 }
 
 Status Swap::clear() const {
-  if (inside) return move_content(place, aside);
-  return aside.empty() ? Status{} : move_whole(place, aside);
+  if (moves_names(*this)) return move_content(place, aside);
+  if (aside.empty()) return {};
+  return with_target(
+      *this, [&](const std::string& target) { return move_whole(target, aside_name(*this)); });
 }
 
 Status Swap::fill() const {
-  return inside ? move_content(tree(), place) : move_whole(staged_name(*this), place);
+  if (moves_names(*this)) return move_content(tree(), place);
+  if (removes()) return {};
+  return with_target(
+      *this, [&](const std::string& target) { return move_whole(staged_name(*this), target); });
 }
 
 Status Swap::undo_fill() const {
   if (!name_exists(stage)) return fail(stage + " is missing. Mount its disk, or create it");
-  if (inside) return move_names(place, tree());
-  if (name_exists(staged_name(*this)) || !name_exists(place)) return {};
-  return move_whole(place, staged_name(*this));
+  if (moves_names(*this)) return move_names(place, tree());
+  if (removes() || name_exists(staged_name(*this))) return {};
+  const Status moved = with_target(*this, [&](const std::string& target) {
+    return name_exists(target) ? move_whole(target, staged_name(*this)) : Status{};
+  });
+  // A running service may have removed the folder above it.
+  return !moved && !at.empty() && moved.error().code == ErrorCode::kNotFound ? Status{} : moved;
 }
 
 Status Swap::undo_clear() const {
@@ -108,10 +166,18 @@ Status Swap::undo_clear() const {
   if (!name_exists(aside))
     return name_exists(stage) ? Status{}
                               : fail(stage + " is missing. Mount its disk, or create it");
-  if (!inside) return move_whole(aside, place);
-  if (Status moved = move_content(aside, place); !moved) return moved;
-  rmdir(aside.c_str());
-  return {};
+  if (moves_names(*this)) {
+    if (Status moved = move_content(aside, place); !moved) return moved;
+    rmdir(aside.c_str());
+    return {};
+  }
+  if (name_exists(aside_name(*this)))
+    if (Status moved = with_target(
+            *this,
+            [&](const std::string& target) { return move_whole(aside_name(*this), target); });
+        !moved)
+      return moved;
+  return at.empty() ? Status{} : remove_tree(aside);
 }
 
 Status Swap::remove_stage() const {

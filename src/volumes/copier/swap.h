@@ -18,9 +18,26 @@ struct Swap {
   bool inside = false;  ///< `place` cannot be renamed, so the names in it are
   bool has_files = false;
   std::map<std::string, std::string> labels = {};
+  std::string below = {};  ///< as in DataTree
+  /// What is renamed in the item: `below`, or the outermost missing folder above it. Empty: all.
+  std::string at = {};
+  std::string stored = {};  ///< as in DataTree
+  /// The item's files are compared with the snapshot from this ctime on. 0: they are not.
+  int64_t compared_ns = 0;
+  std::string kept = {};     ///< the id of the KeptCopy at `aside`, if that is one
+  bool undoes = false;       ///< `tree()` is made of `returns` and `download()`
+  std::string returns = {};  ///< the kept copy of the swap that it undoes; empty: there was nothing
+  std::vector<std::string> excluded = {};  ///< as in DataTree: these paths stay as they are
   bool operator==(const Swap&) const = default;
 
   [[nodiscard]] std::string tree() const { return stage + "/tree"; }
+  /// The folder that restic fills.
+  [[nodiscard]] std::string download() const { return undoes ? stage + "/snapshot" : tree(); }
+  [[nodiscard]] bool removes() const { return undoes && returns.empty() && (file || !at.empty()); }
+  /// The value for `at`. Fails if a link or a file is in the place of a folder above `below`.
+  [[nodiscard]] Result<std::string> find_at() const;
+  /// Whether `clear` would have nothing to do.
+  [[nodiscard]] bool vacant() const;
 
   /// Before `clear`. It leaves the item alone.
   [[nodiscard]] Status prepare() const;

@@ -1,0 +1,202 @@
+#include "volumes/copier/linked_trees.h"
+
+#include <fcntl.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <array>
+#include <fstream>
+
+#include "base/path_pattern.h"
+#include "state/data_jobs.h"
+#include "volumes/tree/file_moves.h"
+#include "volumes/tree/metadata.h"
+#include "volumes/tree/root.h"
+
+namespace kith::volumes {
+namespace {
+
+Status change_name(int top, const std::string& path,
+                   const std::function<Status(int folder, const std::string& name)>& change) {
+  const auto [above, name] = split_path(path);
+  const Fd folder = open_beneath(top, above);
+  struct stat info {};
+  if (!folder || fstat(folder.get(), &info) != 0) return errno_fault("open", "/" + above);
+  if (Status changed = at_path(path, change(folder.get(), name)); !changed) return changed;
+  const std::array times = {info.st_atim, info.st_mtim};
+  return futimens(folder.get(), times.data()) == 0 ? Status{}
+                                                   : errno_fault("set the time of", "/" + above);
+}
+
+Status copy_folder_metadata(int from, int to) {
+  struct stat info {};
+  const auto entry =
+      fstat(from, &info) == 0 ? read_entry({from}, info) : errno_fault("examine", "a folder");
+  return entry ? write_metadata({to}, *entry) : fail(entry.error());
+}
+
+/// A folder is made anew, with links to all that is in it.
+Status link_all(int from, const std::string& source, int to, const std::string& name) {
+  const Fd old = open_folder(from, source);
+  if (!old) {
+    if (linkat(from, source.c_str(), to, name.c_str(), 0) == 0) return {};
+    const auto refused = errno_fault("link", source);
+    const Fd file = open_file_beneath(from, source);
+    return file ? copy_file(file.get(), to, name) : refused;
+  }
+  const Fd made = mkdirat(to, name.c_str(), 0700) == 0 ? open_folder(to, name) : Fd();
+  if (!made) return errno_fault("create", name);
+  const Status linked = each_name(old.get(), [&](const char* inner) {
+    return is_work_folder(inner) ? Status{} : link_all(old.get(), inner, made.get(), inner);
+  });
+  return linked ? copy_folder_metadata(old.get(), made.get()) : linked;
+}
+
+bool lies_in_any(std::string path, const std::set<std::string>& paths) {
+  while (!path.empty() && !paths.contains(path)) path = split_path(path).first;
+  return !path.empty();
+}
+
+}  // namespace
+
+TextList::TextList(std::string path)
+    : path_(std::move(path)), draft_(fopen((path_ + ".new").c_str(), "we"), fclose) {}
+
+void TextList::add(const std::string& text) {
+  if (draft_) (void)fwrite(text.c_str(), 1, text.size() + 1, draft_.get());
+}
+
+Status TextList::commit() {
+  FILE* file = draft_.get();
+  if (file == nullptr || fflush(file) != 0 || ferror(file) != 0 || fsync(fileno(file)) != 0)
+    return errno_fault("write", path_);
+  return move_folder(path_ + ".new", path_);
+}
+
+Status each_text(const std::string& path, const std::function<Status(const std::string&)>& each,
+                 char end) {
+  std::ifstream file(path, std::ios::binary);
+  if (!file) return errno_fault("read", path);
+  for (std::string text; std::getline(file, text, end);)
+    if (Status done = each(text); !done) return done;
+  return file.bad() ? errno_fault("read", path) : Status{};
+}
+
+bool stat_beneath(int top, const std::string& path, struct stat& info) {
+  const auto [above, name] = split_path(path);
+  const Fd folder = open_beneath(top, above);
+  return folder && fstatat(folder.get(), name.c_str(), &info, AT_SYMLINK_NOFOLLOW) == 0;
+}
+
+Status remove_beneath(int top, const std::string& path) {
+  if (struct stat info{}; !stat_beneath(top, path, info) && vanished()) return {};
+  return change_name(top, path,
+                     [](int folder, const std::string& name) { return remove_tree(folder, name); });
+}
+
+Status link_beneath(int from, const std::string& source, int to, const std::string& path) {
+  const std::string draft = std::string(kRestoreFolder) + "-link";
+  const Fd file = open_file_beneath(from, source);
+  if (!file) return errno_fault("open", "/" + source);
+  return change_name(to, path, [&](int folder, const std::string& name) -> Status {
+    unlinkat(folder, draft.c_str(), 0);
+    if (Status linked = link_file(file.get(), folder, draft); !linked) return linked;
+    return renameat(folder, draft.c_str(), folder, name.c_str()) == 0 ? Status{}
+                                                                      : errno_fault("link", name);
+  });
+}
+
+Status link_present(const Swap& swap, const std::set<std::string>& lost) {
+  const auto stage = open_root(swap.tree());
+  if (!stage) return fail(stage.error());
+  const auto present = open_tree(swap.place);
+  if (!present || present->only.empty() == swap.file) return {};
+  for (const std::string& path : lost) {
+    const std::string source = swap.file ? present->only : path;
+    struct stat info {};
+    if (stat_beneath(stage->get(), path, info) || !stat_beneath(present->fd.get(), source, info))
+      continue;
+    const Fd above = open_beneath(present->fd.get(), split_path(source).first);
+    if (Status linked = change_name(stage->get(), path,
+                                    [&](int folder, const std::string& name) {
+                                      return link_all(above.get(), split_path(source).second,
+                                                      folder, name);
+                                    });
+        !linked)
+      return linked;
+  }
+  return {};
+}
+
+Status link_excluded(const Swap& swap, const std::string& list) {
+  std::vector<PathPattern> patterns;
+  for (const std::string& text : swap.excluded)
+    if (const auto pattern = PathPattern::parse(text)) patterns.push_back(*pattern);
+  const Fd stage = open_folder(AT_FDCWD, swap.tree());
+  TextList linked(list);
+  // It enters only the folders that both trees have.
+  const std::function<Status(const std::string&)> search = [&](const std::string& above) {
+    const Fd from = open_beneath(open_folder(AT_FDCWD, swap.place).get(), above);
+    if (!from || !open_beneath(stage.get(), above)) return Status{};
+    return each_name(from.get(), [&](const char* name) -> Status {
+      const std::string path = join_path(above, name);
+      if (is_work_folder(name)) return {};
+      if (std::ranges::none_of(patterns, [&](const PathPattern& one) { return one.covers(path); }))
+        return open_folder(from.get(), name) ? search(path) : Status{};
+      linked.add(path);
+      return change_name(stage.get(), path, [&](int folder, const std::string& last) {
+        const Status removed = remove_tree(folder, last);
+        return removed ? link_all(from.get(), last, folder, last) : removed;
+      });
+    });
+  };
+  const Status done = search(swap.at);
+  return done ? linked.commit() : done;
+}
+
+Status separate_kept(const Swap& swap, const std::set<std::string>& lost,
+                     const std::string& shared) {
+  const auto kept = open_tree(swap.aside);
+  if (!kept) return kept.error().code == ErrorCode::kNotFound ? Status{} : fail(kept.error());
+  if (!name_exists(shared)) {
+    const auto present = open_root(swap.place);
+    if (!present) return fail(present.error());
+    TextList list(shared);
+    Status listed = Finder(*kept).walk([&](const std::string& path, const Name& name) {
+      struct stat used {};
+      if (S_ISREG(name.info.st_mode) && name.info.st_nlink > 1 &&
+          stat_beneath(present->get(), path, used) && used.st_ino == name.info.st_ino &&
+          !lies_in_any(path, lost))
+        list.add(path);
+      return Status{};
+    });
+    if (listed) listed = list.commit();
+    if (!listed) return listed;
+  }
+  const int top = kept->fd.get();
+  const Status removed =
+      each_text(shared, [&](const std::string& path) { return remove_beneath(top, path); });
+  return removed && syncfs(top) != 0 ? errno_fault("sync", swap.aside) : removed;
+}
+
+Status rebuild_replaced(const Swap& swap, const std::string& shared) {
+  const bool whole = !swap.returns.empty() && !swap.file;
+  Status done = remove_tree(swap.tree());
+  if (done && whole) done = link_all(AT_FDCWD, swap.returns, AT_FDCWD, swap.tree());
+  const auto tree = done ? private_folder(swap.tree()) : fail(done.error());
+  if (!tree) return fail(tree.error());
+  if (swap.removes()) return {};
+  if (swap.file) return link_all(AT_FDCWD, swap.returns, tree->get(), kSingleName);
+  if (!whole) {
+    const auto present = open_root(swap.place);
+    return present ? copy_folder_metadata(present->get(), tree->get()) : fail(present.error());
+  }
+  if (!name_exists(swap.download())) return {};
+  const auto snapshot = open_root(swap.download());
+  if (!snapshot) return fail(snapshot.error());
+  return each_text(shared, [&](const std::string& path) {
+    return link_beneath(snapshot->get(), path, tree->get(), path);
+  });
+}
+
+}  // namespace kith::volumes

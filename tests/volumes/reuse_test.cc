@@ -1,0 +1,229 @@
+// Replacements that keep the unchanged files, that swap one path, and their undoing.
+
+#include <doctest/doctest.h>
+#include <fcntl.h>
+#include <sys/xattr.h>
+#include <unistd.h>
+
+#include <array>
+#include <filesystem>
+#include <fstream>
+
+#include "../skip.h"
+#include "counter.h"
+#include "volumes/copier/jobs.h"
+
+namespace kith::volumes::reuse_test {
+namespace {
+
+namespace fs = std::filesystem;
+using enum StageOrder::Step;
+
+constexpr std::array kSnapshotTime = {timespec{1'000'000'000, 120'000'000},
+                                      timespec{1'000'000'000, 120'000'000}};
+
+/// A folder, a snapshot of it, and a stand-in for restic.
+struct Library {
+  Library() {
+    for (const auto& [name, text] : snapshot) put(live + "/" + name, text);
+    // The kernel's clock for stamps is coarse.
+    struct stat last {};
+    struct stat now {};
+    REQUIRE(stat((live + "/same").c_str(), &last) == 0);
+    do {
+      put_file(trees.top + "/clock", "tick");
+      REQUIRE(stat((trees.top + "/clock").c_str(), &now) == 0);
+    } while (now.st_ctim.tv_sec == last.st_ctim.tv_sec &&
+             now.st_ctim.tv_nsec == last.st_ctim.tv_nsec);
+  }
+
+  static void put(const std::string& path, const std::string& text) {
+    put_file(path, text);
+    chmod(path.c_str(), 0644);
+    utimensat(AT_FDCWD, path.c_str(), kSnapshotTime.data(), 0);
+  }
+  [[nodiscard]] bool can_reuse() const {
+    return file_system_of(trees.source_fd.get()) == FileSystem::kTested ||
+           (test::skipped("this needs TMPDIR on ext4, XFS or Btrfs"), false);
+  }
+  [[nodiscard]] std::string text(const std::string& name) const {
+    return read_file(live + "/" + name).value_or("missing");
+  }
+
+  DataJobEnd ask(DataJob::Kind kind, const StageOrder& order = {}) {
+    job.kind = kind;
+    job.stage = order;
+    return answer_data_job(*host.copier, job);
+  }
+  Staging stage(const StageOrder& order) {
+    const DataJobEnd end = ask(DataJob::Kind::kStage, order);
+    REQUIRE(end.error.message == "");
+    return end.staged;
+  }
+  std::vector<KeptCopy> replace() {
+    const DataJobEnd end = ask(DataJob::Kind::kReplace);
+    REQUIRE(end.error.message == "");
+    return end.kept;
+  }
+
+  /// Gives the names that it has written.
+  std::set<std::string> fill() {
+    std::set<std::string> written;
+    for (const auto& [name, content] : snapshot)
+      if (!name_exists(target + "/" + name) && name.starts_with(job.trees[0].below)) {
+        put(target + "/" + name, content);
+        written.insert(name);
+      } else if (name_exists(target + "/" + name)) {
+        REQUIRE(fs::hard_link_count(target + "/" + name) == 1);
+        chmod((target + "/" + name).c_str(), 0644);
+      }
+    return written;
+  }
+  std::set<std::string> download(const std::string& id, const std::string& undoes = {}) {
+    job.name = id;
+    const Staging made = stage({kCreate, "library", "note of " + id, undoes});
+    target = made.trees[0].path;
+    if (target.empty()) return {};
+    std::ofstream listed(made.notes + "/" + kListedFile);
+    std::ofstream compared(made.notes + "/" + kComparedFile);
+    for (const auto& [name, content] : snapshot) {
+      listed << R"({"type":"file","mode":420,"mtime":"2001-09-09T01:46:40.12Z","path":"/top/)"
+             << name << R"(","size":)" << content.size() << R"(,"uid":)" << geteuid()
+             << R"(,"gid":)" << getegid() << "}\n";
+      if (text(name) == content)
+        compared << R"({"action":"unchanged","item":"/top/)" << name << "\"}\n";
+    }
+    listed.close();
+    compared.close();
+    (void)stage({kReuse});
+    return fill();
+  }
+
+  Trees trees;
+  Freezer freezer{trees.top};
+  TestHost host{trees.top + "/a", freezer};
+  std::string live = trees.source;
+  std::map<std::string, std::string> snapshot = {
+      {"album/one", "first"}, {"album/two", "second"}, {"rows", "old"}, {"same", "same"}};
+  StorageItem item{StorageItem::Kind::kPath, live};
+  DataJob job{.trees = {{.item = item, .files = 4, .bytes = 20'000'000, .stored = "/top"}},
+              .items = {item}};
+  std::string target;
+};
+
+using Names = std::set<std::string>;
+
+TEST_CASE_FIXTURE(Library, "reuse: only what differs is staged, and the kept copy shares no file") {
+  if (!can_reuse()) return;
+  put(live + "/rows", "new");
+  put_file(live + "/added", "new");
+  fs::remove(live + "/album/one");
+  const std::string inode = inode_of(AT_FDCWD, live + "/same");
+  CHECK(download("first") == Names{"album/one", "rows"});
+  CHECK(fs::hard_link_count(live + "/same") == 1);
+  const std::vector<KeptCopy> kept = replace();
+  for (const auto& [name, content] : snapshot) CHECK(text(name) == content);
+  CHECK(inode_of(AT_FDCWD, live + "/same") == inode);
+  CHECK(fs::hard_link_count(live + "/same") == 1);
+  CHECK(measure(kept.at(0).path)->files == 2);
+  CHECK(stage({kRecall, "library"}).note == "note of first");
+
+  put_file(live + "/same", "later");
+  (void)download("undo", "first");
+  (void)replace();
+  CHECK(text("same") + text("rows") + text("added") + text("album/one") == "samenewnewmissing");
+  CHECK(text("album/two") == "second");
+  CHECK(host.kept().size() == 1);
+}
+
+TEST_CASE_FIXTURE(Library, "reuse: a file that changes after the comparison is downloaded") {
+  if (!can_reuse()) return;
+  CHECK(download("first").empty());
+  SUBCASE("under its old time") {
+    put(live + "/rows", "new");
+  }
+  SUBCASE("it is removed") {
+    fs::remove(live + "/rows");
+  }
+  SUBCASE("the snapshot has another attribute") {
+    REQUIRE(setxattr((target + "/rows").c_str(), "user.note", "x", 1, 0) == 0);
+  }
+  CHECK(ask(DataJob::Kind::kReplace).error.code == ErrorCode::kUnavailable);
+  CHECK(stage({kReview}).refill);
+  host.restart();
+  CHECK(ask(DataJob::Kind::kReplace).error.code == ErrorCode::kUnavailable);
+  CHECK(stage({kReview}).refill);
+  CHECK(fill() == Names{"rows"});
+  // Nobody has heard how that run ended.
+  CHECK(stage({kReview}).refill);
+  CHECK(fill() == Names{"rows"});
+  CHECK_FALSE(stage({.step = kReview, .filled = true}).refill);
+  (void)replace();
+  for (const auto& [name, content] : snapshot) CHECK(text(name) == content);
+}
+
+TEST_CASE_FIXTURE(Library, "reuse: no part of a damaged file is put in place") {
+  job.trees[0].bytes = 100;
+  put_file(live + "/rows", "present");
+  fs::remove(live + "/same");
+  (void)download("first");
+  fs::create_hard_link(target + "/same", target + "/twin");
+  (void)stage({.step = kReview, .lost = {"/top/rows", "/top/same"}, .filled = true});
+  (void)replace();
+  CHECK(text("rows") + text("same") + text("twin") + text("album/one") ==
+        "presentmissingmissingfirst");
+}
+
+TEST_CASE_FIXTURE(Library, "replacement: one path is swapped, and its undoing touches no other") {
+  job.trees[0].below = "album/one";
+  const bool deleted = [&] {
+    SUBCASE("its folder was deleted") return fs::remove_all(live + "/album") != 0;
+    SUBCASE("it was changed") put_file(live + "/album/one", "changed");
+    return false;
+  }();
+  put_file(live + "/rows", "new");
+  (void)download("first");
+  CHECK(stage({kReview}).adds == deleted);
+  CHECK(replace().size() == (deleted ? 0 : 1));
+  CHECK(text("album/one") + text("rows") == "firstnew");
+  put_file(live + "/rows", "newer");
+  CHECK(download("undo", "first").empty());
+  (void)replace();
+  CHECK(text("album/one") + text("rows") == (deleted ? "missingnewer" : "changednewer"));
+}
+
+TEST_CASE_FIXTURE(Library, "replacement: what snapshots leave out stays in place") {
+  job.trees[0].excluded = {"**/cache"};
+  put_file(live + "/album/cache/thumb", "small");
+  (void)download("first");
+  const std::vector<KeptCopy> kept = replace();
+  CHECK(text("album/cache/thumb") == "small");
+  CHECK_FALSE(name_exists(kept.at(0).path + "/album/cache"));
+  put_file(live + "/album/cache/later", "new");
+  (void)download("undo", "first");
+  (void)replace();
+  CHECK(text("album/cache/thumb") + text("album/cache/later") == "smallnew");
+}
+
+TEST_CASE_FIXTURE(Library, "replacement: a database is not swapped beside a present journal") {
+  job.trees[0].below = "rows";
+  put_file(live + "/rows", "new");
+  put_file(live + "/rows-wal", "commits");
+  (void)download("first");
+  CHECK(ask(DataJob::Kind::kReplace).error.code == ErrorCode::kInvalid);
+  CHECK(text("rows") == "new");
+}
+
+TEST_CASE_FIXTURE(Library, "replacement: a path follows no link out of its item") {
+  job.trees[0].below = "album/one";
+  (void)download("first");
+  fs::remove_all(live + "/album");
+  fs::create_directory_symlink(trees.outside, live + "/album");
+  CHECK(ask(DataJob::Kind::kReplace).error.code == ErrorCode::kInvalid);
+  CHECK_FALSE(name_exists(trees.outside + "/one"));
+  job.trees[0].below = "../outside/one";
+  CHECK(ask(DataJob::Kind::kStage).error.code == ErrorCode::kInvalid);
+}
+
+}  // namespace
+}  // namespace kith::volumes::reuse_test
