@@ -21,5 +21,8 @@ KITH_JSON(GoodSnapshot, id, at, left_out, gaps)
 KITH_JSON(SnapshotRecord, sequence, repository_id, good, scheduled_at, setback)
 KITH_JSON(UpkeepRecord, sequence, repository_id, expired_after, control, unpruned, pruned_at,
           checked_at, checks, expiry, check)
+KITH_JSON(VerifiedShare, snapshot, at, bytes, total_bytes, files, total_files)
+KITH_JSON(Damage, snapshot, files, more)
+KITH_JSON(VerifyRecord, sequence, repository_id, passed, cursor, tried, setback, damage)
 
 }  // namespace kith

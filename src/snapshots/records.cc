@@ -1,7 +1,9 @@
 #include "snapshots/records.h"
 
+#include "base/listed.h"
 #include "base/size_text.h"
 #include "snapshots/json.h"
+#include "snapshots/restore_paths.h"
 
 namespace kith {
 namespace {
@@ -14,6 +16,8 @@ constexpr milliseconds kLongestRetry = 1h;
 constexpr milliseconds kLongestUpkeepRetry = 12h;
 constexpr milliseconds kBetweenPrunes = 20h;
 constexpr milliseconds kBetweenChecks = 7 * 24h;
+constexpr milliseconds kBeforeFirstVerification = 24h;
+constexpr milliseconds kVerifyRetry = 12h;
 // A snapshot may take until the next one is due, within these bounds.
 constexpr milliseconds kShortestGrace = 30min;
 constexpr milliseconds kLongestGrace = 12h;
@@ -34,6 +38,9 @@ std::string to_json(const SnapshotRecord& record) {
   return json_text(record);
 }
 std::string to_json(const UpkeepRecord& record) {
+  return json_text(record);
+}
+std::string to_json(const VerifyRecord& record) {
   return json_text(record);
 }
 
@@ -62,6 +69,12 @@ SnapshotLog::SnapshotLog(const std::vector<ActionRecord>& records, std::string r
       if (const auto one = from_json_text<UpkeepRecord>(record.body, kUpkeepAction);
           one && one->repository_id == repository_id_ && one->sequence > upkeep_.sequence)
         upkeep_ = *one;
+    if (record.name.starts_with(kVerifyActionPrefix))
+      if (const auto one = from_json_text<VerifyRecord>(record.body, kSnapshotActions);
+          one && one->repository_id == repository_id_)
+        if (VerifyRecord& known = verifications_[record.name.substr(kVerifyActionPrefix.size())];
+            one->sequence > known.sequence)
+          known = *one;
     if (!record.name.starts_with(kProjectActionPrefix)) continue;
     auto other = from_json_text<SnapshotRecord>(record.body, kSnapshotActions);
     if (!other || other->repository_id != repository_id_) continue;
@@ -83,6 +96,17 @@ bool SnapshotLog::passed(WallTime since, milliseconds span) const {
 SnapshotRecord SnapshotLog::record(const std::string& project) const {
   const auto at = records_.find(project);
   return at == records_.end() ? SnapshotRecord{.repository_id = repository_id_} : at->second;
+}
+
+VerifyRecord SnapshotLog::verification(const std::string& project) const {
+  const auto at = verifications_.find(project);
+  return at == verifications_.end() ? VerifyRecord{.repository_id = repository_id_} : at->second;
+}
+
+bool SnapshotLog::any_damage() const {
+  return std::ranges::any_of(projects_, [this](const auto& project) {
+    return !verification(project.first).damage.snapshot.empty();
+  });
 }
 
 WallTime SnapshotLog::last_scheduled() const {
@@ -136,7 +160,8 @@ Upkeep SnapshotLog::due_upkeep() const {
   if (!active() || last_scheduled() == WallTime{} || std::ranges::any_of(projects_, due))
     return Upkeep::kNothing;
   // Nothing is removed from a repository that may be damaged.
-  if (upkeep_.check.count == 0 && retry_at(upkeep_.expiry, kLongestUpkeepRetry) <= now_) {
+  if (upkeep_.check.count == 0 && !any_damage() &&
+      retry_at(upkeep_.expiry, kLongestUpkeepRetry) <= now_) {
     if (upkeep_.expired_after != last_scheduled() || upkeep_.control != control_.sequence)
       return Upkeep::kForget;
     if (upkeep_.unpruned && passed(upkeep_.pruned_at, kBetweenPrunes)) return Upkeep::kPrune;
@@ -147,16 +172,62 @@ Upkeep SnapshotLog::due_upkeep() const {
   return checks ? Upkeep::kCheck : Upkeep::kNothing;
 }
 
+std::string SnapshotLog::due_verification() const {
+  if (!active()) return {};
+  for (const auto& [project, created] : projects_) {
+    const std::string latest = record(project).good.id;
+    const VerifyRecord last = verification(project);
+    const bool troubled = last.setback.count != 0 || !last.damage.snapshot.empty();
+    if (!latest.empty() &&
+        ((troubled && last.tried != latest) ||
+         (last.setback.count != 0 ? passed(last.setback.at, kVerifyRetry)
+          : last.passed.snapshot.empty()
+              ? passed(std::max(control_.since, created), kBeforeFirstVerification)
+              : passed(last.passed.at, kBetweenChecks))))
+      return project;
+  }
+  return {};
+}
+
+void SnapshotLog::add_verify_symptoms(std::vector<Symptom>& out) const {
+  for (const auto& [project, created] : projects_) {
+    const VerifyRecord last = verification(project);
+    std::vector<std::string> files;
+    std::ranges::transform(last.damage.files, std::back_inserter(files), plain_path_at);
+    if (!last.damage.snapshot.empty())
+      out.push_back({.code = "snapshot_damaged",
+                     .subject = project,
+                     .text = "Snapshot " + last.damage.snapshot + " of " + project +
+                             " is damaged, and later ones may be too. Run `restic check "
+                             "--read-data` and the repair that it names. Then run `kith snapshot "
+                             "create " +
+                             project + "` and `kith snapshot verify " + project + " --budget all`",
+                     .output = listed(files),
+                     .project = project});
+    else if (last.setback.count != 0)
+      out.push_back({.code = "snapshot_verify_failed",
+                     .subject = project,
+                     .text = "Snapshot " + last.tried + " of " + project +
+                             " has failed its verification. `kith snapshot verify " + project +
+                             "` tries again, and shows the cause",
+                     .output = last.setback.error,
+                     .project = project});
+  }
+}
+
 std::vector<Symptom> SnapshotLog::symptoms() const {
   if (control_.state == SnapshotControl::State::kUnconfirmed)
     return {{"snapshots_paused", "",
              "No snapshots are taken, because this cluster is new to the repository. Restore what "
              "you need, and then run `kith snapshot resume`"}};
   std::vector<Symptom> out;
+  add_verify_symptoms(out);
   for (const auto& [project, created] : projects_) {
-    if (!active() && overdue(project))
-      return {{"snapshots_paused", "",
-               "Snapshots are paused, and one is overdue. Run `kith snapshot resume`"}};
+    if (!active() && overdue(project)) {
+      out.push_back({"snapshots_paused", "",
+                     "Snapshots are paused, and one is overdue. Run `kith snapshot resume`"});
+      return out;
+    }
     const SnapshotRecord last = record(project);
     const bool failed = last.setback.count != 0;
     if (active() && last.good.gaps)
@@ -255,6 +326,46 @@ UpkeepRecord SnapshotLog::after(Upkeep step, const Result<bool>& outcome) const 
     out.checked_at = now_;
     ++out.checks;
   }
+  return out;
+}
+
+VerifyRecord SnapshotLog::damaged(const std::string& project, const Damage& found) const {
+  VerifyRecord out = verification(project);
+  ++out.sequence;
+  Damage& known = out.damage;
+  known.snapshot = found.snapshot;
+  known.more = known.more || found.more || found.files.empty();
+  for (const std::string& file : found.files)
+    if (known.files.size() < Damage::kMaxFiles && file.size() <= kMaxRecordedText)
+      known.files.insert(file);
+    else if (!known.files.contains(file))
+      known.more = true;
+  return out;
+}
+
+VerifyRecord SnapshotLog::verified(const std::string& project, const VerifiedShare& read,
+                                   const std::set<std::string>& whole_files,
+                                   uint64_t cursor) const {
+  VerifyRecord out = verification(project);
+  ++out.sequence;
+  if (read.snapshot != record(project).good.id) return out;
+  out.passed = read;
+  out.cursor = cursor;
+  out.tried = read.snapshot;
+  out.setback = {};
+  // A damaged file that the snapshot lacks may be there under another name.
+  if (read.complete() || (!out.damage.more && std::ranges::includes(whole_files, out.damage.files)))
+    out.damage = {};
+  return out;
+}
+
+VerifyRecord SnapshotLog::unverified(const std::string& project, const std::string& snapshot,
+                                     const Error& error) const {
+  VerifyRecord out = verification(project);
+  ++out.sequence;
+  if (snapshot != record(project).good.id) return out;
+  out.tried = snapshot;
+  out.setback = again(out.setback, error);
   return out;
 }
 

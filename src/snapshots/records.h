@@ -4,6 +4,7 @@
 // records of one name, the highest `sequence` counts.
 
 #include <map>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -17,6 +18,7 @@ constexpr const char* kSnapshotActions = "snapshot";  ///< begins all of these n
 constexpr const char* kControlAction = "snapshots/control";
 constexpr const char* kUpkeepAction = "snapshots/upkeep";
 constexpr std::string_view kProjectActionPrefix = "snapshot/";
+constexpr std::string_view kVerifyActionPrefix = "snapshots/verify/";
 constexpr size_t kMaxRecordedText = 1'000;
 constexpr size_t kMaxRecordedLeftOut = 16;
 
@@ -71,9 +73,40 @@ struct UpkeepRecord {
 };
 enum class Upkeep : uint8_t { kNothing, kForget, kPrune, kCheck };
 
+/// How much of a snapshot a verification has read.
+struct VerifiedShare {
+  std::string snapshot = {};  ///< empty: none has passed
+  WallTime at = {};
+  int64_t bytes = 0;
+  int64_t total_bytes = 0;
+  int64_t files = 0;
+  int64_t total_files = 0;
+
+  [[nodiscard]] bool complete() const { return files == total_files; }
+};
+
+/// What restores and verifications have found in the repository.
+struct Damage {
+  static constexpr size_t kMaxFiles = 16;
+  std::string snapshot = {};         ///< the last one that it was seen in; empty: there is none
+  std::set<std::string> files = {};  ///< restic's locations
+  bool more = false;                 ///< `files` are not all of it
+};
+
+struct VerifyRecord {
+  uint64_t sequence = 0;
+  std::string repository_id = {};
+  VerifiedShare passed = {};
+  uint64_t cursor = 0;     ///< see VerifySample
+  std::string tried = {};  ///< the snapshot of the last attempt
+  Setback setback = {};
+  Damage damage = {};
+};
+
 [[nodiscard]] std::string to_json(const SnapshotControl& record);
 [[nodiscard]] std::string to_json(const SnapshotRecord& record);
 [[nodiscard]] std::string to_json(const UpkeepRecord& record);
+[[nodiscard]] std::string to_json(const VerifyRecord& record);
 
 /// The merged records about one repository, at one time.
 class SnapshotLog {
@@ -86,12 +119,15 @@ class SnapshotLog {
   [[nodiscard]] const UpkeepRecord& upkeep() const { return upkeep_; }
   [[nodiscard]] const std::map<std::string, WallTime>& projects() const { return projects_; }
   [[nodiscard]] SnapshotRecord record(const std::string& project) const;
+  [[nodiscard]] VerifyRecord verification(const std::string& project) const;
   [[nodiscard]] WallTime last_scheduled() const;
 
   /// Of the next attempt, which is due if that has passed. Zero while snapshots are not active.
   [[nodiscard]] WallTime next(const std::string& project) const;
   /// Nothing while a snapshot is due, since forget and prune lock the repository.
   [[nodiscard]] Upkeep due_upkeep() const;
+  /// A project whose last good snapshot is to be verified now; empty if there is none.
+  [[nodiscard]] std::string due_verification() const;
   [[nodiscard]] std::vector<Symptom> symptoms() const;
 
   // The records to write.
@@ -102,6 +138,13 @@ class SnapshotLog {
                                       std::string host) const;
   /// `outcome`: whether it has removed snapshots.
   [[nodiscard]] UpkeepRecord after(Upkeep step, const Result<bool>& outcome) const;
+  [[nodiscard]] VerifyRecord damaged(const std::string& project, const Damage& found) const;
+  /// Only the last good snapshot counts. `whole_files`: the locations of a sample.
+  [[nodiscard]] VerifyRecord verified(const std::string& project, const VerifiedShare& read,
+                                      const std::set<std::string>& whole_files,
+                                      uint64_t cursor) const;
+  [[nodiscard]] VerifyRecord unverified(const std::string& project, const std::string& snapshot,
+                                        const Error& error) const;
 
  private:
   [[nodiscard]] bool active() const { return control_.state == SnapshotControl::State::kActive; }
@@ -110,6 +153,8 @@ class SnapshotLog {
   [[nodiscard]] Schedule::Standing standing(const std::string& project) const;
   [[nodiscard]] bool overdue(const std::string& project) const;
   [[nodiscard]] bool check_overdue() const;
+  [[nodiscard]] bool any_damage() const;
+  void add_verify_symptoms(std::vector<Symptom>& out) const;
   [[nodiscard]] WallTime retry_at(const Setback& setback, std::chrono::milliseconds longest) const;
   [[nodiscard]] Setback again(const Setback& before, const Error& error) const;
 
@@ -120,6 +165,7 @@ class SnapshotLog {
   SnapshotControl control_;
   UpkeepRecord upkeep_;
   std::map<std::string, SnapshotRecord> records_;
+  std::map<std::string, VerifyRecord> verifications_;
 };
 
 /// Whichever repository it is about.

@@ -148,5 +148,53 @@ TEST_CASE_FIXTURE(History,
   CHECK(faults() == "snapshot_check_overdue");
 }
 
+TEST_CASE_FIXTURE(History, "records: a snapshot is verified after a day, and then weekly") {
+  const auto store = [&](const VerifyRecord& record) {
+    records.push_back({"snapshots/verify/blog", {}, to_json(record)});
+  };
+  at_hour(3);
+  succeed();
+  CHECK(log().due_verification().empty());
+  at_hour(24);
+  REQUIRE(log().due_verification() == "blog");
+  store(log().unverified("blog", "id", {{}, "an attribute was refused"}));
+  CHECK(faults() == "snapshot_verify_failed");
+  CHECK(log().due_verification().empty());
+  at_hour(36);
+  REQUIRE(log().due_verification() == "blog");
+  store(log().verified("blog", {"id", now}, {}, 0));
+  succeed();
+  CHECK(faults().empty());
+  at_hour(36 + 7 * 24 - 1);
+  CHECK(log().due_verification().empty());
+  at_hour(36 + 7 * 24);
+  CHECK(log().due_verification() == "blog");
+}
+
+TEST_CASE_FIXTURE(History, "records: damage is a fault until the last snapshot is known whole") {
+  const auto store = [&](const VerifyRecord& record) {
+    records.push_back({"snapshots/verify/blog", {}, to_json(record)});
+  };
+  const VerifiedShare sample{.snapshot = "id", .at = now, .files = 1, .total_files = 9};
+  at_hour(3);
+  succeed();
+  store(log().damaged("blog", {"older", {"/volumes/db/a"}}));
+  succeed();
+  CHECK(log().due_upkeep() == Upkeep::kCheck);
+  CHECK(log().due_verification() == "blog");
+  store(log().verified("blog", {"older"}, {}, 0));
+  store(log().verified("blog", sample, {"/volumes/db/b"}, 0));
+  CHECK(faults() == "snapshot_damaged");
+  CHECK(log().due_verification().empty());
+  store(log().verified("blog", sample, {"/volumes/db/a"}, 0));
+  CHECK(faults().empty());
+  store(log().damaged("blog", {"id"}));
+  store(log().verified("blog", sample, {"/volumes/db/a"}, 0));
+  CHECK(faults() == "snapshot_damaged");
+  store(log().verified("blog", {.snapshot = "id", .files = 9, .total_files = 9}, {}, 0));
+  CHECK(faults().empty());
+  CHECK(log().due_upkeep() == Upkeep::kForget);
+}
+
 }  // namespace
 }  // namespace kith::records_test

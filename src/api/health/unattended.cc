@@ -14,11 +14,14 @@ namespace {
 
 Json last_snapshot_json(const ProjectSnapshots& project) {
   const auto time = [](WallTime at) { return at == WallTime{} ? Json() : Json(rfc3339(at)); };
-  return {{"id", project.last_id},
-          {"last_success", time(project.last_at)},
-          {"next", time(project.next)},
-          {"failed", project.failed},
-          {"left_out", project.left_out}};
+  const VerifiedShare& read = project.verified;
+  const Json verified = {{"id", read.snapshot}, {"time", time(read.at)},
+                         {"bytes", read.bytes}, {"total_bytes", read.total_bytes},
+                         {"files", read.files}, {"total_files", read.total_files}};
+  return {{"id", project.last_id},        {"last_success", time(project.last_at)},
+          {"next", time(project.next)},   {"failed", project.failed},
+          {"left_out", project.left_out}, {"verified", read.snapshot.empty() ? Json() : verified},
+          {"damaged", project.damaged}};
 }
 
 /// A heartbeat reports no fault.

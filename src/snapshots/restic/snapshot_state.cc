@@ -75,6 +75,9 @@ SnapshotStatus snapshot_status(const Cluster& cluster, WallTime now) {
     const SnapshotRecord last = log.record(project);
     out.projects[project] = {last.good.id, last.good.id.empty() ? WallTime{} : last.good.at,
                              log.next(project), last.setback.count != 0, last.good.left_out};
+    const VerifyRecord verification = log.verification(project);
+    out.projects[project].verified = verification.passed;
+    out.projects[project].damaged = !verification.damage.snapshot.empty();
   }
   return out;
 }
@@ -87,6 +90,15 @@ std::vector<Symptom> snapshot_symptoms(const Cluster& cluster, WallTime now) {
            "No snapshots are taken, because their setting is unreadable. Run `kith snapshot setup "
            "--env-file FILE`",
            setting.error().message}};
+}
+
+void record_damage(Cluster& cluster, const std::string& project, const Damage& found,
+                   std::function<void()> done) {
+  const SnapshotLog log =
+      snapshot_log(cluster, snapshot_setting(cluster).value_or(SnapshotSetting{}), read_now().wall);
+  cluster.write_action(std::string(kVerifyActionPrefix) + project,
+                       to_json(log.damaged(project, found)),
+                       [done = std::move(done)](const Status&) { done(); });
 }
 
 RestoreRecords restore_records(const Cluster& cluster) {

@@ -36,6 +36,8 @@ struct ProjectSnapshots {
   WallTime next = {};   ///< zero: none is planned; in the past: it is due or under way
   bool failed = false;  ///< the last attempt
   std::vector<std::string> left_out = {};  ///< of the last good one
+  VerifiedShare verified = {};             ///< by the last verification that passed
+  bool damaged = false;
 };
 
 struct SnapshotStatus {
@@ -47,6 +49,10 @@ struct SnapshotStatus {
 
 /// docs/operations/monitoring.md lists their codes.
 [[nodiscard]] std::vector<Symptom> snapshot_symptoms(const Cluster& cluster, WallTime now);
+
+/// Raises the project's fault. `done` comes once that is stored, or cannot be.
+void record_damage(Cluster& cluster, const std::string& project, const Damage& found,
+                   std::function<void()> done);
 
 [[nodiscard]] RestoreRecords restore_records(const Cluster& cluster);
 /// Fails while an operation holds snapshots up. `project` empty: any.
