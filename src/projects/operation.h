@@ -42,10 +42,12 @@ struct RestoreOrder {
   std::vector<std::string> running = {};  ///< the services that ran at the snapshot
   std::string batch = {};                 ///< the restores of one command take each stage together
   std::vector<std::string> providers =
-      {};                 ///< the projects of the batch that bring data of this one
-  bool abandons = false;  ///< it only ends `record`
-  bool defined = false;   ///< data and services are the snapshot's
-  bool intact = true;     ///< after an undo: the data is as it was
+      {};                   ///< the projects of the batch that bring data of this one
+  bool abandons = false;    ///< it only ends `record`
+  bool defined = false;     ///< data and services are the snapshot's
+  bool intact = true;       ///< after an undo: the data is as it was
+  bool adds = false;        ///< its path is missing, so the services keep running
+  bool incomplete = false;  ///< for `record`, which must not change while the hosts take a step
   bool operator==(const RestoreOrder&) const = default;
 };
 

@@ -53,6 +53,23 @@ Plan restore_plan(const MoveOrder& promotion) {
            {"await_ready", "waiting for its services", AwaitReady{true}}}};
 }
 
+/// It leaves the definitions alone.
+Plan path_plan(const RestoreOrder& order) {
+  Plan out = restore_plan({});
+  std::erase_if(out.steps, [&](const PlannedStep& step) {
+    return step.name == "promote" || step.name == "prune" || (order.adds && step.name == "stop");
+  });
+  const auto named = [&](const char* name) {
+    return std::ranges::find(out.steps, name, &PlannedStep::name);
+  };
+  named("hold")->doing = "checking the download";
+  named("swap")->doing = "putting it in place";
+  *named("await_ready") = {"await_ready", "waiting for its services", AwaitReady{true}};
+  out.commit = static_cast<size_t>(named("define") - out.steps.begin());
+  *named("define") = {"start", "starting any stopped service", Start{}, false};
+  return out;
+}
+
 Plan protect_plan(const WayBack& way_back) {
   using enum LocalWork::Job;
   // Only Compose's containers are worth going back to once the services exist.
@@ -85,11 +102,9 @@ Drill::Step drill_step_named(const std::string& name) {
 /// Older agents and commands know a restore only by the phase of its record.
 void enter_phase(Operation& operation) {
   static const std::map<std::string, RestorePhase> kPhases = {
-      {"discard", RestorePhase::kDownloading},
-      {"download", RestorePhase::kDownloading},
-      {"hold", RestorePhase::kStopping},
-      {"swap", RestorePhase::kReplacing},
-      {"await_ready", RestorePhase::kStarting}};
+      {"discard", RestorePhase::kDownloading}, {"download", RestorePhase::kDownloading},
+      {"hold", RestorePhase::kStopping},       {"swap", RestorePhase::kReplacing},
+      {"start", RestorePhase::kStarting},      {"await_ready", RestorePhase::kStarting}};
   RestoreOrder& restore = operation.restore;
   if (operation.state == State::kUndoing) {
     if (operation.step != "unstage") restore.record.phase = RestorePhase::kOver;
@@ -123,7 +138,8 @@ Plan plan_of(const Operation& operation) {
     case Kind::kMove:
       return move_plan(operation.move);
     case Kind::kRestore:
-      return restore_plan(operation.move);
+      return operation.restore.record.path.empty() ? restore_plan(operation.move)
+                                                   : path_plan(operation.restore);
     case Kind::kProtect:
       return protect_plan(operation.way_back);
     case Kind::kEject:

@@ -11,6 +11,7 @@
 #include "projects/plans.h"
 #include "snapshots/definitions.h"
 #include "state/daily_labels.h"
+#include "state/data_jobs.h"
 
 namespace kith::op {
 namespace {
@@ -81,12 +82,33 @@ void note_kept(const Json& answer, Operation& operation) {
   if (kept.empty()) return;
   std::string note =
       "The replaced data is kept on " + text_at(answer, "node") + " until you delete it:\n";
+  bool partial = false;
   for (const Json& one : kept) {
     const std::string name = text_of(&one);
+    partial = partial || name.find("@" + std::string(kReplacedFilesPrefix)) != std::string::npos;
     note += "  " + name + "\n    Read it there with `kith volume export " + shell_word(name) +
             "`, or delete it with `kith volume rm " + shell_word(name) + "`.\n";
   }
-  operation.add_note(note + "Each replaced project file is kept as FILE.kith-kept-ID.");
+  const RestoreRecord& record = operation.restore.record;
+  if (partial)
+    note += "A copy named replaced-files has only what differed from snapshot " + record.snapshot +
+            ".\n";
+  if (record.path.empty()) note += "Each replaced project file is kept as FILE.kith-kept-ID.\n";
+  operation.add_note(note + "`kith snapshot restore " + record.project +
+                     " --undo` puts it back, until the next restore.");
+}
+
+void note_losses(const Json& answer, Operation& operation) {
+  const std::string losses = text_at(answer, "losses");
+  if (losses.empty()) return;
+  operation.restore.incomplete = true;
+  operation.add_note("warning: " + losses);
+}
+
+/// Once all hosts have answered.
+Next record_losses(Next next, RestoreOrder& order) {
+  if (std::holds_alternative<Done>(next) && order.incomplete) order.record.incomplete = true;
+  return next;
 }
 
 /// Projects may share data, or need each other to become healthy. So they finish each stage before
@@ -149,19 +171,28 @@ Next advance(const DiscardEarlier& /*step*/, Turn& turn) {
 }
 
 Next advance(const Download& /*step*/, Turn& turn) {
+  RestoreOrder& order = turn.operation.restore;
+  const auto on_outcome = [&](const Result<Json>& done) -> std::optional<Next> {
+    if (!done) return Fail{done.error().message};
+    note_losses(*done, turn.operation);
+    if (order.record.phase == RestoreRecord::Phase::kDownloading)
+      order.adds = (order.adds || turn.memory.cursor == 0) && field(*done, {"adds"}) == true;
+    return std::nullopt;
+  };
   // A host that boots with this one may not be up yet.
-  return call_each(turn, "download", turn.operation.restore.record,
-                   turn.resumed ? IfDown::kWait : IfDown::kFail,
-                   [](const Result<Json>& done) -> std::optional<Next> {
-                     if (done) return std::nullopt;
-                     return Fail{done.error().message};
-                   });
+  return record_losses(call_each(turn, "download", order.record,
+                                 turn.resumed ? IfDown::kWait : IfDown::kFail, on_outcome),
+                       order);
 }
 
 Next advance(const SwapData& /*step*/, Turn& turn) {
   RestoreOrder& order = turn.operation.restore;
   const auto on_outcome = [&](const Result<Json>& done) -> std::optional<Next> {
-    if (done) return note_kept(*done, turn.operation), std::nullopt;
+    if (done) {
+      note_kept(*done, turn.operation);
+      note_losses(*done, turn.operation);
+      return std::nullopt;
+    }
     if (order.spare_id.empty() || done.error().code == ErrorCode::kUnavailable)
       return Fail{done.error().message};
     // What an earlier command has staged does not survive a reboot.
@@ -172,7 +203,10 @@ Next advance(const SwapData& /*step*/, Turn& turn) {
     order.record.phase = RestoreRecord::Phase::kDownloading;
     return Redo{"discard"};
   };
-  return call_each(turn, "replace", RestoreRecord(order.record), IfDown::kWait, on_outcome);
+  Next next = call_each(turn, "replace", RestoreRecord(order.record), IfDown::kWait, on_outcome);
+  if (std::holds_alternative<Done>(next) && !order.record.path.empty())
+    turn.operation.services = order.record.running;
+  return record_losses(std::move(next), order);
 }
 
 Next advance(const Prune& /*step*/, Turn& turn) {

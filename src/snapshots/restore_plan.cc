@@ -8,6 +8,7 @@
 #include "failover/storage_groups.h"
 #include "placement/constraint.h"
 #include "snapshots/definitions.h"
+#include "snapshots/restore_paths.h"
 #include "state/daily_labels.h"
 #include "state/host_paths.h"
 #include "state/in_place.h"
@@ -67,6 +68,7 @@ class RestorePlanner {
       : out_{std::move(record)}, source_(source), site_(site), fitted_(std::move(fitted)) {}
 
   Result<RestorePlan> run() {
+    if (!out_.record.path.empty()) return place_path();
     for (const auto& [name, other] : site_.definitions.services)
       if (Status free = check_neighbour(other); !free) return fail(free.error());
     for (size_t i = 0; i < source_.parts.size(); ++i)
@@ -85,6 +87,55 @@ class RestorePlanner {
   }
 
  private:
+  /// The definitions stay as they are, and so does all other data.
+  Result<RestorePlan> place_path() {
+    const std::string& path = out_.record.path;
+    for (size_t i = 0; i < source_.parts.size(); ++i) {
+      RestorePart& part = out_.record.parts[i];
+      if (source_.parts[i].trees.empty()) continue;
+      if (Status placed = place(part, source_.parts[i]); !placed) return fail(placed.error());
+      out_.lines.push_back("~ " + path + " on " + site_.node(part.host)->name);
+    }
+    if (out_.lines.empty()) return fail(ErrorCode::kNotFound, "the snapshot has no " + path);
+    return std::move(out_);
+  }
+
+  /// No service follows a path to another host, so it goes to where they last used its data.
+  [[nodiscard]] Result<const NodeView*> user_of(const RestorePart& part,
+                                                const PartContents& contents) const {
+    const NodeView* host = site_.node(wanted_host(part));
+    if (!has_twin(contents, [](const RestorePart&) { return true; })) {
+      for (const auto& [name, service] : site_.definitions.services)
+        if (is_project_file(contents.trees.front()) && !service.homes.empty() &&
+            project_of(service.spec.labels) == out_.record.project)
+          host = site_.node(service.homes.begin()->second.docker_id());
+      for (const NodeView& node : site_.nodes)
+        if (uses_on(node.id, contents) > (host == nullptr ? 0 : uses_on(host->id, contents)))
+          host = &node;
+    }
+    if (host != nullptr && takes_data(*host)) return host;
+    return fail(ErrorCode::kConflict,
+                out_.record.path + " belongs on " + (host == nullptr ? part.from : host->name) +
+                    ", which is down or gone. Restore the whole project, or add --into FOLDER");
+  }
+
+  /// Only the host that has replaced the data has kept the old.
+  [[nodiscard]] Result<const NodeView*> keeper_of(const RestorePart& part,
+                                                  const NodeView* primary) const {
+    const NodeView* keeper = site_.node(part.host);
+    if (part.host.empty() ||
+        (keeper != nullptr && takes_data(*keeper) && (primary == nullptr || primary == keeper)))
+      return keeper;
+    return fail(
+        ErrorCode::kConflict,
+        "what the restore has replaced is on " +
+            (keeper == nullptr ? "a removed host"
+             : !takes_data(*keeper)
+                 ? keeper->name + ", which is down"
+                 : keeper->name + ". Run " +
+                       move_commands("--stack " + out_.record.project, {keeper->name}) + " first"));
+  }
+
   /// A service that the restore does not stop must not be in its way.
   [[nodiscard]] Status check_neighbour(const ServiceDoc& other) const {
     const std::string& project = out_.record.project;
@@ -210,8 +261,14 @@ class RestorePlanner {
 
   Status place(RestorePart& part, const PartContents& contents) {
     auto host = primary_of(contents);
-    if (host && *host == nullptr) host = free_choice(part, contents);
+    if (host && !out_.record.undoes.empty())
+      host = keeper_of(part, *host);
+    else if (host && *host == nullptr)
+      host = out_.record.path.empty() ? free_choice(part, contents) : user_of(part, contents);
     if (!host) return fail(host.error());
+    if (!out_.promote.empty() && !out_.record.path.empty())
+      return fail(ErrorCode::kConflict, out_.record.project + " is failing over to " +
+                                            out_.promote + ". Try again once it runs there");
     if (*host == nullptr) {
       fitted_.notes.insert("the data from " + part.from +
                            " is not restored, since no host is left for it. Get it with --into");
@@ -222,12 +279,13 @@ class RestorePlanner {
         old != nullptr && !takes_data(*old) && !contents.trees.empty())
       fitted_.notes.insert(part.from + " is down, so the data goes to " + (*host)->name);
     for (const DataTree& tree : contents.trees) {
-      if (is_definition(tree.item)) continue;
+      if (is_definition(tree.item) || !out_.record.path.empty()) continue;
       const auto slot = std::ranges::find(contents.anonymous, tree.item.name, &SlotVolume::name);
       out_.lines.push_back("~ " +
                            (slot == contents.anonymous.end() ? tree.item.text()
                                                              : slot->service + ":" + slot->target) +
-                           " on " + (*host)->name + ", " + size_text(tree.bytes));
+                           " on " + (*host)->name +
+                           (out_.record.undoes.empty() ? ", " + size_text(tree.bytes) : ""));
     }
     return {};
   }
@@ -293,6 +351,22 @@ RestoreSource RestoreSource::without_spared(const RestoreRecord& record) const {
   return out;
 }
 
+std::vector<ImagePin> RestoreSource::pins() const {
+  std::vector<ImagePin> out;
+  for (const auto& [name, service] : definitions.services) {
+    std::vector<ImagePin> own = unit_pins(service.spec.labels);
+    if (const auto pin = image_pin_of(service.spec_json);
+        pin && !service.spec.labels.contains(kInPlaceLabel))
+      own.push_back(*pin);
+    for (const ImagePin& pin : own)
+      if (std::ranges::none_of(out, [&](const ImagePin& known) {
+            return known.key == pin.key && known.name == pin.name;
+          }))
+        out.push_back(pin);
+  }
+  return out;
+}
+
 bool RestoreSource::only_reads(const StorageItem& item) const {
   return std::ranges::any_of(parts, [&](const PartContents& part) {
     return std::ranges::count(part.read_only, item) != 0;
@@ -335,8 +409,10 @@ Result<RestorePlan> plan_project_restore(RestoreRecord record, const RestoreSour
       return fail(ErrorCode::kInvalid, "--host " + old + "=" + name +
                                            ": this cluster has no host " + name +
                                            ". `kith node ls` lists them");
-  for (RestorePart& part : record.parts) part.host.clear();
-  spare_foreign_folders(record, source, site);
+  if (record.undoes.empty()) {
+    for (RestorePart& part : record.parts) part.host.clear();
+    if (record.path.empty()) spare_foreign_folders(record, source, site);
+  }
   const RestoreSource rest = source.without_spared(record);
   record.decisions = decisions_about(rest, site);
   auto fitted = fit_definitions(record, rest, site);

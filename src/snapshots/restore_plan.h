@@ -13,6 +13,7 @@
 #include "snapshots/layout.h"
 #include "snapshots/restore_record.h"
 #include "state/backup.h"
+#include "state/image_pin.h"
 #include "state/network_doc.h"
 
 namespace kith {
@@ -36,6 +37,8 @@ struct RestoreSource {
 
   /// Without the data that the record spares.
   [[nodiscard]] RestoreSource without_spared(const RestoreRecord& record) const;
+  /// Of all services and containers, each once.
+  [[nodiscard]] std::vector<ImagePin> pins() const;
   /// Whether each mount of the item, and of anything in it, is read-only.
   [[nodiscard]] bool only_reads(const StorageItem& item) const;
 };

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "base/shell_word.h"
 #include "snapshots/layout.h"
 #include "snapshots/restore_json.h"
 
@@ -14,7 +15,7 @@ bool RestoreRecord::lapsed(WallTime now) const {
 
 bool RestoreRecord::continues_as(const RestoreRecord& planned) const {
   if (phase == Phase::kOver || snapshot != planned.snapshot || renames != planned.renames ||
-      spared != planned.spared)
+      spared != planned.spared || path != planned.path || undoes != planned.undoes)
     return false;
   if (phase == Phase::kStarting) return planned.decisions <= decisions;
   return planned.decisions <= decisions + 1 &&
@@ -22,7 +23,10 @@ bool RestoreRecord::continues_as(const RestoreRecord& planned) const {
 }
 
 std::string RestoreRecord::command() const {
-  return "kith snapshot restore " + project + " " + snapshot;
+  const std::string start = "kith snapshot restore " + project;
+  if (!undoes.empty()) return start + " --undo";
+  return start + " " + snapshot + (path.empty() ? "" : " --path " + shell_word(path)) +
+         (skips ? " --skip-damaged" : "");
 }
 
 std::string to_json(const RestoreRecord& record) {

@@ -17,6 +17,8 @@
 namespace kith {
 
 constexpr const char* kRestoreAction = "restore/";
+/// Of RestoreRecord::path, ::undoes and ::skips. An older agent would restore the whole snapshot.
+constexpr std::string_view kPartialRestoreFeature = "partial-restores";
 
 /// What one host had in a snapshot, and where it goes.
 struct RestorePart {
@@ -50,6 +52,10 @@ struct RestoreRecord {
   bool needs_images = true;           ///< false: one that cannot be had does not stop it
   WallTime written = {};
   std::set<std::string> kept = {};  ///< those of `spared` that the user has named
+  std::string path = {};    ///< only this is restored, and no definition: see restore_paths.h
+  std::string undoes = {};  ///< the ID of the attempt whose replaced data and definitions return
+  bool skips = false;       ///< damaged files and refused attributes do not stop it
+  bool incomplete = false;  ///< it has met some
   bool operator==(const RestoreRecord&) const = default;
 
   /// No service of the project may start.

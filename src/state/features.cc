@@ -133,6 +133,7 @@ constexpr std::array kFeatures = {
     Feature{kUnattendedFeature, kActionPrefix, [](const Value&) { return false; }},
     Feature{kUnattendedFeature, "service/", has_schedule},
     Feature{"alert-formats", kActionPrefix, [](const Value&) { return false; }},
+    Feature{"partial-restores", kActionPrefix, [](const Value&) { return false; }},
     Feature{"small-subnets", kNetworkPrefix,
             [](const Value& doc) { return doc["bridges"].present(); }},
     Feature{"undivided-subnets", kNetworkPrefix,
