@@ -1,8 +1,10 @@
 #include "api/restores/restore_api.h"
 
 #include "api/error.h"
+#include "api/registry_auth.h"
 #include "base/json.h"
 #include "cluster/cluster_view.h"
+#include "snapshots/restic/restore_listing.h"
 #include "snapshots/restic/restore_steps.h"
 #include "snapshots/restic/snapshot_state.h"
 
@@ -15,6 +17,20 @@ void answer_step(const ExchangePtr& exchange, const Result<Json>& result) {
   if (error.code == ErrorCode::kUnavailable)
     return exchange->send_json(200, dump({{"wait", error.message}}));
   exchange->send_error(to_api_error(error).status, error.message);
+}
+
+std::string step_parameter(const ExchangePtr& exchange, std::string_view key) {
+  const std::string* value = exchange->request().query_value(key);
+  return value == nullptr ? "" : *value;
+}
+
+RestoreSteps::Options step_options(const ExchangePtr& exchange) {
+  return {step_parameter(exchange, "folder"),
+          step_parameter(exchange, "path"),
+          step_parameter(exchange, "cwd"),
+          step_parameter(exchange, "image"),
+          registry_auth_in(exchange->request().headers.get("X-Registry-Auth")).value_or(""),
+          std::strtoll(step_parameter(exchange, "budget").c_str(), nullptr, 10)};
 }
 
 }  // namespace
@@ -44,6 +60,7 @@ void RestoreApi::list(const ExchangePtr& exchange) const {
 void RestoreApi::step(const ExchangePtr& exchange, const std::string& name) {
   if (name != "record" && (cluster_.storage() == nullptr || cluster_.engine_socket().empty()))
     return exchange->send_error(409, "a witness cannot run restic. Use a host with Docker");
+  if (name == "files") return list_files(exchange);
   exchange->collect(kMaxActionBody, [&cluster = cluster_, weak = std::weak_ptr(steps_), exchange,
                                      name](const Bytes& body) {
     const auto record = restore_record_from_json(as_text(body));
@@ -54,11 +71,33 @@ void RestoreApi::step(const ExchangePtr& exchange, const std::string& name) {
                                 : Status{};
         !free)
       return answer_step(exchange, fail(free.error()));
-    const std::string* folder = exchange->request().query_value("folder");
     if (const auto steps = weak.lock())
-      steps->take(name, *record, folder == nullptr ? "" : *folder,
-                  std::bind_front(answer_step, exchange));
+      steps->take(name, *record, step_options(exchange), std::bind_front(answer_step, exchange));
   });
+}
+
+void RestoreApi::list_files(const ExchangePtr& exchange) {
+  if (listings_->size() >= kMaxListings)
+    return exchange->send_error(503, "too many listings are under way. Try again later");
+  const auto forget = [weak = std::weak_ptr(listings_), key = exchange.get()](bool) {
+    if (const auto listings = weak.lock()) listings->erase(key);
+  };
+  const auto write = [exchange, forget](const std::string& line, bool last) {
+    const bool reads = exchange->write(line);
+    if (last) exchange->end(), forget(true);
+    return reads;
+  };
+  const auto record = restore_record_from_json(step_parameter(exchange, "record"));
+  const auto lines =
+      record ? steps_->list_files(*record, step_options(exchange), write) : fail(record.error());
+  if (!lines)
+    return exchange->send_error(to_api_error(lines.error()).status, lines.error().message);
+  (*listings_)[exchange.get()] = *lines;
+  exchange->on_abort(forget);
+  exchange->on_drain([weak = std::weak_ptr(*lines)] {
+    if (const auto listing = weak.lock()) listing->resume();
+  });
+  exchange->begin(200, {{"Content-Type", "application/json"}});
 }
 
 }  // namespace kith

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <map>
 #include <memory>
 #include <string>
 
@@ -8,6 +9,7 @@
 
 namespace kith {
 
+class FileLines;
 class RestoreSteps;
 
 /// The steps of `kith snapshot restore`: src/snapshots/README.md. The body of each is a
@@ -21,8 +23,15 @@ class RestoreApi {
   void step(const ExchangePtr& exchange, const std::string& name);
 
  private:
+  static constexpr size_t kMaxListings = 16;
+  using Listings = std::map<const HttpExchange*, std::shared_ptr<FileLines>>;
+
+  /// Its record is in the query, and its answer has a line for each file.
+  void list_files(const ExchangePtr& exchange);
+
   Cluster& cluster_;
   std::shared_ptr<RestoreSteps> steps_;
+  std::shared_ptr<Listings> listings_ = std::make_shared<Listings>();
 };
 
 }  // namespace kith

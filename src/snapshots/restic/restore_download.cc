@@ -3,16 +3,17 @@
 #include <algorithm>
 
 #include "base/json.h"
-#include "base/size_text.h"
 #include "cluster/cluster_copies.h"
 #include "cluster/cluster_storage.h"
+#include "snapshots/restic/snapshot_state.h"
+#include "snapshots/restore_paths.h"
 
 namespace kith {
 namespace {
 
-constexpr const char* kRestoreTarget = "/kith/restored";
-/// restic is silent while it verifies. It gives up by itself on a repository that does not answer.
-constexpr Duration kVerifyPatience = std::chrono::hours(12);
+// In restic's container.
+constexpr const char* kPresentData = "/kith/present";
+constexpr const char* kCopierNotes = "/kith/notes";
 
 std::vector<ImagePeer> like_hosts(Cluster& cluster) {
   const std::vector<NodeEntry> nodes = cluster.nodes();
@@ -26,21 +27,11 @@ std::vector<ImagePeer> like_hosts(Cluster& cluster) {
   return out;
 }
 
-/// restic takes a pattern.
-std::string include_option(const StorageItem& item) {
-  std::string pattern = "/";
-  for (const char c : snapshot_path(item)) {
-    if (std::string_view("\\[]*?").find(c) != std::string_view::npos) pattern += '\\';
-    pattern += c;
-  }
-  return " --include " + shell_word(pattern);
+std::string copier_note(const char* name) {
+  return std::string(kCopierNotes) + "/" + name;
 }
 
 }  // namespace
-
-std::string download_job_name(const RestoreRecord& record) {
-  return "restore-" + record.id;
-}
 
 std::vector<DataTree> trees_for(const NodeId& host, const RestoreRecord& record,
                                 const RestoreSource& source) {
@@ -51,94 +42,44 @@ std::vector<DataTree> trees_for(const NodeId& host, const RestoreRecord& record,
   return out;
 }
 
-RestoreDownload::RestoreDownload(Loop& loop, Cluster& cluster, Repository repository,
-                                 RestoreRecord record, std::shared_ptr<const RestoreSource> source)
-    : loop_(loop),
-      cluster_(cluster),
-      repository_(std::move(repository)),
-      record_(std::move(record)),
-      source_(std::move(source)),
-      engines_{loop,
-               HttpClient(loop, StreamAddress::local(cluster.engine_socket())),
+RestoreDownload::RestoreDownload(OpenSnapshot snapshot)
+    : RestoreWork(std::move(snapshot)),
+      engines_{snapshot_.loop,
+               HttpClient(snapshot_.loop, StreamAddress::local(snapshot_.cluster.engine_socket())),
                {},
                {},
-               [&cluster](const std::string&) { return like_hosts(cluster); }} {}
+               [this](const std::string&) { return like_hosts(snapshot_.cluster); }} {}
 
-void RestoreDownload::start(std::vector<ImageRequest> images) {
+void RestoreDownload::start(std::vector<ImageRequest> images, std::string note) {
+  note_ = std::move(note);
+  with_data_ = snapshot_.record.phase == RestoreRecord::Phase::kDownloading;
   images_ = std::move(images);
   next_image();
 }
 
-void RestoreDownload::begin_data() {
-  std::vector<DataTree> trees = trees_for(cluster_.self(), record_, *source_);
-  if (trees.empty() || record_.phase != RestoreRecord::Phase::kDownloading) return end({});
+void RestoreDownload::start_images(std::vector<ImageRequest> images) {
+  with_data_ = false;
+  images_ = std::move(images);
+  next_image();
+}
+
+void RestoreDownload::refill(Staging staging) {
+  staging_ = std::move(staging);
   // The restic of an agent that was killed may still write there.
-  restic_ = ResticRun::remove(loop_, cluster_, download_job_name(record_),
-                              [this, trees = std::move(trees)](const Status& removed) {
-                                removed ? stage(trees) : end(removed);
+  restic_ = ResticRun::remove(snapshot_.loop, snapshot_.cluster,
+                              download_job_name(snapshot_.record), [this](const Status& removed) {
+                                if (!removed) return end(fail(removed.error()));
+                                ask_copier({StageOrder::Step::kReview}, &RestoreDownload::reviewed);
                               });
 }
 
-void RestoreDownload::stage(std::vector<DataTree> trees) {
-  cluster_.storage()->copies().stage(
-      record_.id, std::move(trees), {},
-      [weak = weak_from_this()](const Result<Staging>& staged) {
-        if (const auto self = weak.lock())
-          staged ? self->fill(staged->trees) : self->end(fail(staged.error()));
-      });
-}
-
-std::string RestoreDownload::restore_line(const RestorePart& part,
-                                          const std::string& target) const {
-  return "restic restore --no-lock --json --sparse --verify " +
-         shell_word(part.restic_id + ":" + snapshot_root(record_.project)) + " --target " +
-         shell_word(target);
-}
-
-/// restic restores the folder above the mounts, so that each gets its owner and mode.
-void RestoreDownload::fill(const std::vector<DataTree>& staged) {
-  ResticJob job;
-  for (const DataTree& tree : staged)
-    job.mounts.push_back({tree.path, kRestoreTarget + ("/" + snapshot_path(tree.item)), true});
-  for (size_t i = 0; i < record_.parts.size(); ++i) {
-    if (record_.parts[i].host != cluster_.self().docker_id()) continue;
-    const std::string line = restore_line(record_.parts[i], kRestoreTarget);
-    std::string together;
-    for (const DataTree& tree : source_->parts[i].trees)
-      if (tree.live)  // it may have hard links to another, which cannot cross two mounts
-        job.script += line + include_option(tree.item) + "\n";
-      else
-        together += include_option(tree.item);
-    if (!together.empty()) job.script += line + together + "\n";
-  }
-  run_restore(std::move(job));
-}
-
-void RestoreDownload::start_into(const std::string& folder) {
-  ResticJob job;
-  job.mounts = {{folder, kRestoreTarget, true}};
-  const bool several = record_.parts.size() > 1;
-  for (const RestorePart& part : record_.parts)
-    job.script += restore_line(part, kRestoreTarget + (several ? "/" + part.from : "")) + "\n";
-  run_restore(std::move(job));
-}
-
-void RestoreDownload::run_restore(ResticJob job) {
-  for (const ResticMount& mount : job.mounts)
-    job.script += "sync -f " + shell_word(mount.target) + "\n";
-  job.name = download_job_name(record_);
-  job.stall = kVerifyPatience;
-  job.on_progress = [this](int64_t bytes, int64_t total) {
-    progress_ = "Downloading " + size_text(bytes) + " of " + size_text(total);
-  };
-  restic_ = ResticRun(loop_, cluster_, repository_, std::move(job),
-                      [this](const Result<std::string>& done) {
-                        end(done ? Status{} : fail(done.error().message));
-                      });
+void RestoreDownload::give_up(const std::string& why) {
+  end(fail(why));
+  call_.cancel();
 }
 
 void RestoreDownload::next_image() {
-  if (images_.empty()) return begin_data();
+  if (images_.empty()) return with_data_ ? begin_data() : end("{}");
   const ImageRequest request = std::move(images_.back());
   images_.pop_back();
   progress_ = "Getting image " + request.pin.name;
@@ -146,10 +87,17 @@ void RestoreDownload::next_image() {
       engines_, request, [](const std::string&, bool) {},
       [this, pin = request.pin](const Result<std::string>& found) {
         if (found) return next_image();
-        if (std::ranges::count(source_->parts.front().images, pin.key) != 0) return load_build(pin);
-        if (!record_.needs_images) return next_image();
-        end(fail("cannot get image " + pin.name + ": " + found.error().message +
-                 ". To restore without it, add --ignore-missing-images"));
+        if (std::ranges::count(snapshot_.source->parts.front().images, pin.key) != 0)
+          return load_build(pin);
+        if (!snapshot_.record.needs_images) return next_image();
+        give_up(
+            "cannot get image " + pin.name + ": " + found.error().message +
+            (pin.digest.empty()
+                 ? ""
+                 : ". If it is private, run `docker login` as the user who restores, or `docker "
+                   "pull " +
+                       ImageName::parse(pin.name).repository + "@" + pin.digest + "`") +
+            ". To restore without it, add --ignore-missing-images");
       });
 }
 
@@ -160,21 +108,30 @@ void RestoreDownload::load_build(const ImagePin& pin) {
       {.timeout = patience, .silence = patience}, [this] { restic_.resume(); },
       [this, pin](const Result<HttpResponse>& loaded) { tag_build(pin, loaded); });
   ResticJob job;
-  job.script = "restic dump --no-lock " + record_.parts.front().restic_id + " " +
-               shell_word(snapshot_root(record_.project) + "/" + snapshot_image_path(pin.key));
+  job.script = "restic dump --no-lock " + snapshot_.folder_word(0) + " " +
+               shell_word("/" + snapshot_image_path(pin.key));
   job.on_output = [this](std::string_view piece) {
     if (!call_.write(as_bytes(piece))) restic_.pause();
   };
-  restic_ = ResticRun(loop_, cluster_, repository_, std::move(job),
-                      [this](const Result<std::string>& done) {
-                        done ? call_.end() : end(fail(done.error().message));
-                      });
+  restic_ =
+      ResticRun(snapshot_.loop, snapshot_.cluster, snapshot_.repository, std::move(job),
+                [this, pin](const Result<std::string>& done) {
+                  if (done) return call_.end();
+                  const RestoreRecord& record = snapshot_.record;
+                  if (is_damage(done.error().message))
+                    record_damage(snapshot_.cluster, record.project,
+                                  {record.snapshot, {"/" + snapshot_image_path(pin.key)}}, [] {});
+                  call_.cancel();
+                  if (!record.needs_images) return next_image();
+                  give_up("cannot read image " + pin.name + ": " + done.error().message +
+                          ". To restore without it, add --ignore-missing-images");
+                });
 }
 
 void RestoreDownload::tag_build(const ImagePin& pin, const Result<HttpResponse>& loaded) {
   const auto failed = [this, name = pin.name](const Result<HttpResponse>& answer) {
-    end(fail("Docker cannot load image " + name + ": " +
-             (answer ? message_in(answer->body) : answer.error().message)));
+    give_up("Docker cannot load image " + name + ": " +
+            (answer ? message_in(answer->body) : answer.error().message));
   };
   restic_ = {};
   const std::string id = loaded ? loaded_id(loaded->body) : "";
@@ -188,9 +145,143 @@ void RestoreDownload::tag_build(const ImagePin& pin, const Result<HttpResponse>&
                        });
 }
 
-void RestoreDownload::end(Status outcome) {
-  outcome_ = std::move(outcome);
-  call_.cancel();
+void RestoreDownload::begin_data() {
+  const RestoreRecord& record = snapshot_.record;
+  staging_.trees = trees_for(snapshot_.cluster.self(), record, *snapshot_.source);
+  progress_ = "Preparing the download";
+  // The restic of an agent that was killed may still write there.
+  restic_ = ResticRun::remove(
+      snapshot_.loop, snapshot_.cluster, download_job_name(record),
+      [this, &record](const Status& removed) {
+        if (!removed) return end(fail(removed.error()));
+        ask_copier({StageOrder::Step::kCreate, record.project, note_, record.undoes},
+                   &RestoreDownload::compare);
+      });
+}
+
+void RestoreDownload::ask_copier(StageOrder order, void (RestoreDownload::*then)()) {
+  snapshot_.cluster.storage()->copies().stage(snapshot_.record.id, staging_.trees, std::move(order),
+                                              guard_([this, then](const Result<Staging>& staged) {
+                                                if (!staged) return end(fail(staged.error()));
+                                                staging_ = *staged;
+                                                (this->*then)();
+                                              }));
+}
+
+std::vector<DataTree> RestoreDownload::wanted(size_t part) const {
+  std::vector<DataTree> out;
+  if (snapshot_.record.parts[part].host != snapshot_.cluster.self().docker_id()) return out;
+  for (const DataTree& tree : staging_.trees)
+    if (!tree.path.empty() &&
+        std::ranges::count(snapshot_.source->parts[part].trees, tree.item, &DataTree::item) != 0)
+      out.push_back(tree);
+  return out;
+}
+
+/// restic reads the present files, which it cannot write to, and tells which have the snapshot's
+/// content.
+void RestoreDownload::compare() {
+  ResticJob job{.script = {}, .mounts = {{staging_.notes, kCopierNotes, true}}};
+  // A damaged folder ends a listing. The download names it.
+  const auto add = [&](const std::string& command, size_t part, const char* file) {
+    job.script += snapshot_.record.skips || !snapshot_.record.undoes.empty()
+                      ? command + " >>" + copier_note(file) + " || :\n"
+                      : report_.line(command, part, {}, copier_note(file));
+  };
+  for (size_t i = 0; i < snapshot_.record.parts.size(); ++i) {
+    std::string listed;
+    std::string compared;
+    for (const DataTree& tree : wanted(i)) {
+      if (!tree.present.empty() || !tree.below.empty())
+        listed += " " + shell_word(location_of(tree));
+      if (tree.present.empty()) continue;
+      compared += pattern_option("--include", location_of(tree));
+      job.mounts.push_back({tree.present, kPresentData + tree.stored});
+    }
+    const std::string folder = snapshot_.folder_word(i);
+    if (!listed.empty())
+      add("restic ls --no-lock --json --recursive " + folder + listed, i, kListedFile);
+    if (!compared.empty())
+      add("restic restore --no-lock --json -vv --dry-run " + folder + " --target " + kPresentData +
+              compared,
+          i, kComparedFile);
+  }
+  if (job.script.empty()) return fill();
+  job.script += "touch " + copier_note(kComparedFile) + "\n";
+  progress_ = "Comparing the snapshot with the present files";
+  fetch(std::move(job), [this](const Status& done) {
+    done ? ask_copier({StageOrder::Step::kReuse}, &RestoreDownload::fill) : end(fail(done.error()));
+  });
+}
+
+/// restic restores the folder above the mounts, so that each gets its owner and mode.
+std::string RestoreDownload::fill_lines(size_t part) {
+  // Placeholders have the size and the time of the snapshot's files.
+  const std::string skips = " --overwrite if-changed";
+  std::string lines;
+  std::string together;
+  for (const DataTree& tree : wanted(part)) {
+    const std::string option =
+        pattern_option("--include", tree.file ? tree.stored : location_of(tree));
+    if (is_project_file(tree)) {
+      const size_t slash = tree.stored.rfind('/');
+      const std::string name = tree.stored.substr(slash);
+      const std::string target = kRestoreTarget + tree.stored;
+      lines += restore_line(part, tree.stored.substr(0, slash), target,
+                            pattern_option("--include", name));
+      if (name != "/file")
+        lines += "[ ! -e " + shell_word(target + name) + " ] || mv " + shell_word(target + name) +
+                 " " + shell_word(target + "/file") + "\n";
+    } else if (tree.live || apart_) {  // a hard link to another tree cannot cross two mounts
+      lines += restore_line(part, {}, kRestoreTarget, skips + option);
+    } else {
+      together += option;
+    }
+  }
+  return together.empty() ? lines
+                          : lines + restore_line(part, {}, kRestoreTarget, skips + together);
+}
+
+void RestoreDownload::fill() {
+  report_ = RestoreReport(snapshot_.repository);
+  progress_ = "Downloading";
+  ResticJob job;
+  for (size_t i = 0; i < snapshot_.record.parts.size(); ++i) job.script += fill_lines(i);
+  if (job.script.empty()) return review();
+  for (const DataTree& tree : staging_.trees) {
+    if (tree.path.empty()) continue;
+    job.mounts.push_back({tree.path, kRestoreTarget + tree.stored, true});
+    job.script += "sync -f " + shell_word(job.mounts.back().target) + "\n";
+  }
+  fetch(std::move(job), [this](const Status& done) {
+    // restic gives a damaged file its size and time too, so no run may meet another's files.
+    if (report_.failed_by_link() && !std::exchange(apart_, true))
+      return staging_.refill ? refill(staging_) : begin_data();
+    done ? review() : end(fail(done.error()));
+  });
+}
+
+void RestoreDownload::review() {
+  const RestoreRecord& record = snapshot_.record;
+  // An undo needs only some of the snapshot's files, and fails later if it lacks one.
+  const bool undoes = !record.undoes.empty();
+  losses_ = undoes && report_.refused().empty() ? "" : losses_text();
+  if (!losses_.empty() && !record.skips && !undoes)
+    return give_up(losses_ +
+                   ". Add --skip-damaged to restore the rest, or choose another snapshot");
+  StageOrder order{.step = StageOrder::Step::kReview, .filled = true};
+  for (const auto& [loss, why] : report_.damaged()) {
+    if (!is_exact_name(loss.location))
+      return give_up(losses_text() +
+                     ". A file whose name is not UTF-8 cannot be skipped. Add --into");
+    order.lost.push_back(loss.location);
+  }
+  ask_copier(std::move(order), &RestoreDownload::reviewed);
+}
+
+/// Each refill has fewer placeholders, so this ends.
+void RestoreDownload::reviewed() {
+  staging_.refill ? fill() : end(dump({{"losses", losses_}, {"adds", staging_.adds}}));
 }
 
 }  // namespace kith

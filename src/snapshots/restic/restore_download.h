@@ -1,60 +1,59 @@
 #pragma once
 
 #include <memory>
-#include <optional>
 #include <string>
 #include <vector>
 
 #include "engine/docker/image_supply.h"
-#include "snapshots/restic/restic.h"
-#include "snapshots/restore_plan.h"
+#include "snapshots/restic/restore_job.h"
 
 namespace kith {
 
-/// The name of the restic job that fills the staging folders of that attempt.
-[[nodiscard]] std::string download_job_name(const RestoreRecord& record);
 /// Of the parts that go to that host.
 [[nodiscard]] std::vector<DataTree> trees_for(const NodeId& host, const RestoreRecord& record,
                                               const RestoreSource& source);
 
-/// Brings a snapshot to this host, and touches nothing that runs. Destroying it cancels it.
-class RestoreDownload : public std::enable_shared_from_this<RestoreDownload> {
+/// Brings a snapshot to this host, and touches nothing that runs. After a success, the data is
+/// verified and on disk. The answer has `losses` if the record skips some, and `adds` as in
+/// Staging.
+class RestoreDownload : public RestoreWork {
  public:
-  RestoreDownload(Loop& loop, Cluster& cluster, Repository repository, RestoreRecord record,
-                  std::shared_ptr<const RestoreSource> source);
+  explicit RestoreDownload(OpenSnapshot snapshot);
 
   /// Gets the images, and then stages this host's parts unless the record is past that.
-  void start(std::vector<ImageRequest> images);
-  /// Instead, writes all parts to a folder.
-  void start_into(const std::string& folder);
-
-  /// Nothing while it runs. After a success, the data is verified and on disk.
-  [[nodiscard]] const std::optional<Status>& outcome() const { return outcome_; }
-  [[nodiscard]] const std::string& progress() const { return progress_; }
+  /// `note`: as in StageOrder.
+  void start(std::vector<ImageRequest> images, std::string note);
+  /// Instead, only gets the images.
+  void start_images(std::vector<ImageRequest> images);
+  /// Instead, goes on from a review that has asked for it.
+  void refill(Staging staging);
 
  private:
-  void begin_data();
-  void stage(std::vector<DataTree> trees);
-  void fill(const std::vector<DataTree>& staged);
-  [[nodiscard]] std::string restore_line(const RestorePart& part, const std::string& target) const;
-  void run_restore(ResticJob job);
+  // The steps, in order.
   void next_image();
   void load_build(const ImagePin& pin);
   void tag_build(const ImagePin& pin, const Result<HttpResponse>& loaded);
-  void end(Status outcome);
+  void begin_data();
+  void compare();
+  void fill();
+  void review();
 
-  Loop& loop_;
-  Cluster& cluster_;
-  Repository repository_;
-  RestoreRecord record_;
-  std::shared_ptr<const RestoreSource> source_;
+  void ask_copier(StageOrder order, void (RestoreDownload::*then)());
+  void reviewed();
+  void give_up(const std::string& why);
+  /// Those of that part that need files of the snapshot.
+  [[nodiscard]] std::vector<DataTree> wanted(size_t part) const;
+  [[nodiscard]] std::string fill_lines(size_t part);
+
   ImageEngines engines_;
   std::vector<ImageRequest> images_;  ///< still to get
+  bool with_data_ = true;
+  std::string note_;
+  Staging staging_;
+  bool apart_ = false;  ///< each tree has a run of its own
+  std::string losses_;
   std::unique_ptr<ImageSupply> supply_;
-  ResticRun restic_;
   HttpCall call_;
-  std::string progress_ = "Downloading";
-  std::optional<Status> outcome_;
 };
 
 }  // namespace kith

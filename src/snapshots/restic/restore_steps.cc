@@ -2,13 +2,16 @@
 
 #include <algorithm>
 
-#include "base/json.h"
+#include "base/json_path.h"
 #include "cluster/cluster_copies.h"
 #include "cluster/cluster_storage.h"
 #include "cluster/survey.h"
 #include "io/timer.h"
 #include "snapshots/definitions.h"
 #include "snapshots/restic/restore_download.h"
+#include "snapshots/restic/restore_export.h"
+#include "snapshots/restic/restore_listing.h"
+#include "snapshots/restic/restore_verify.h"
 #include "snapshots/restic/snapshot_state.h"
 #include "state/in_place.h"
 
@@ -23,35 +26,6 @@ constexpr Duration kRestoreIdle = std::chrono::minutes(5);
 template <class T>
 void answer_done(const RestoreSteps::Reply& reply, const Result<T>& done) {
   reply(done ? Result<Json>(Json::object()) : fail(done.error()));
-}
-
-/// Prints the definitions and each part's contents, with a NUL after each.
-std::string source_script(const RestoreRecord& record) {
-  const auto print = [&](const RestorePart& part, const std::string& file) {
-    return "restic dump --no-lock " + part.restic_id + " " +
-           shell_word(snapshot_root(record.project) + "/" + file) + "\nprintf '\\0'\n";
-  };
-  std::string script = print(record.parts.front(), "definitions.json");
-  for (const RestorePart& part : record.parts) script += print(part, kContentsFile);
-  return script;
-}
-
-Result<RestoreSource> source_from(std::string_view output, size_t parts) {
-  const auto next = [&] {
-    const std::string_view file = output.substr(0, output.find('\0'));
-    output.remove_prefix(std::min(file.size() + 1, output.size()));
-    return file;
-  };
-  const auto stored = read_definitions(next());
-  auto parsed = stored ? ParsedDefinitions::parse(stored->documents) : fail(stored.error());
-  if (!parsed) return fail(parsed.error());
-  RestoreSource out{std::move(*parsed), {}, stored->projects};
-  while (out.parts.size() < parts) {
-    auto contents = part_contents_from_json(next());
-    if (!contents) return fail(contents.error());
-    out.parts.push_back(std::move(*contents));
-  }
-  return out;
 }
 
 Result<RestoreSite> restore_site(Cluster& cluster, const std::string& project) {
@@ -106,73 +80,80 @@ class RestoreSteps::Impl {
       : loop_(loop), cluster_(cluster), idle_(loop, [this] { forget(); }) {}
 
   void take(const std::string& name, const Reply& reply, const RestoreRecord& record,
-            const std::string& folder) {
+            const Options& options) {
     using Step = Status (Impl::*)(const Call&);
     static const std::map<std::string, Step> kSteps = {
-        {"read", &Impl::read},         {"plan", &Impl::survey},     {"export", &Impl::into},
-        {"download", &Impl::download}, {"replace", &Impl::replace}, {"define", &Impl::define}};
+        {"read", &Impl::read},       {"locate", &Impl::locate}, {"plan", &Impl::survey},
+        {"export", &Impl::into},     {"pull", &Impl::pull},     {"download", &Impl::download},
+        {"replace", &Impl::replace}, {"define", &Impl::define}, {"verify", &Impl::verify}};
     idle_.start(kRestoreIdle);
     if (name == "record") return write(reply, record);
     if (name == "cancel") return cancel(reply, record);
+    if (name == "last")
+      return recall_restore(cluster_, record.project, [reply](const Result<RestoreRecord>& last) {
+        last ? reply(Json::parse(to_json(*last))) : answer_done(reply, last);
+      });
     if (!kSteps.contains(name)) return reply(fail(ErrorCode::kNotFound, "page not found"));
     const auto source = source_of(record);
     const Status begun =
-        source ? (this->*kSteps.at(name))({reply, record, *source, folder}) : fail(source.error());
+        source ? (this->*kSteps.at(name))({reply, record, *source, options}) : fail(source.error());
     if (!begun) answer_done(reply, begun);
+  }
+
+  Result<std::shared_ptr<FileLines>> list_files(const RestoreRecord& record, const Options& options,
+                                                FileLines::Sink sink) {
+    const auto source = source_of(record);
+    if (!source) return fail(source.error());
+    const auto path = options.path.empty()
+                          ? std::string()
+                          : resolve_path(**source, record.project, options.path, options.cwd, true);
+    auto snapshot = path ? open(record, *source) : fail(path.error());
+    if (!snapshot) return fail(snapshot.error());
+    return std::make_shared<FileLines>(std::move(*snapshot), *path, std::move(sink));
   }
 
  private:
   using Phase = RestoreRecord::Phase;
-  using Source = std::shared_ptr<const RestoreSource>;
+  using Source = SourceReading::Source;
+  using Job = Result<std::shared_ptr<RestoreWork>>;
   /// A step that succeeds answers it.
   struct Call {
     const Reply& reply;
     const RestoreRecord& record;
     Source source;
-    std::string folder = {};
-  };
-  struct Reading {
-    ResticRun run;
-    Result<Source> source = fail(ErrorCode::kUnavailable, "Reading the snapshot");
+    Options options = {};
   };
 
   void forget() {
     if (!may_snapshot(cluster_, {})) return idle_.start(kRestoreIdle);
     readings_.clear();
-    downloads_.clear();
+    jobs_.clear();
     removals_.clear();
   }
 
-  [[nodiscard]] Result<Repository> repository() const {
-    if (readings_.size() >= kMaxOpenRestores || downloads_.size() >= kMaxOpenRestores)
+  [[nodiscard]] Result<OpenSnapshot> open(const RestoreRecord& record, Source source) const {
+    if (readings_.size() >= kMaxOpenRestores || jobs_.size() >= kMaxOpenRestores)
       return fail(ErrorCode::kTooLarge,
                   "this host has " + std::to_string(kMaxOpenRestores) +
                       " snapshots open. Finish their restores, and wait 5 minutes");
     const auto setting = snapshot_setting(cluster_);
     if (!setting) return fail(setting.error());
-    return setting->repository;
+    return OpenSnapshot{loop_, cluster_, setting->repository, record, std::move(source)};
   }
 
-  /// It holds secrets, so each agent reads it by itself, and no client sees it.
+  /// With only the data that the record asks for.
   Result<Source> source_of(const RestoreRecord& record) {
-    const std::string script = source_script(record);
-    if (!readings_.contains(script)) {
-      const auto from = repository();
+    const std::string key = SourceReading::key_of(record);
+    if (!readings_.contains(key)) {
+      const auto from = open(record, nullptr);
       if (!from) return fail(from.error());
-      Reading& reading = readings_[script];
-      reading.run = ResticRun(
-          loop_, cluster_, *from, {.script = script, .impatient = true},
-          [&reading, parts = record.parts.size()](const Result<std::string>& output) {
-            auto source = output ? source_from(*output, parts) : fail(output.error().message);
-            reading.source =
-                source ? Result<Source>(std::make_shared<const RestoreSource>(std::move(*source)))
-                       : fail(source.error());
-          });
+      readings_.try_emplace(key, loop_, cluster_, from->repository, record);
     }
-    Result<Source> source = readings_.at(script).source;
-    if (!source && source.error().code != ErrorCode::kUnavailable) readings_.erase(script);
-    if (!source || record.spared.empty()) return source;
-    return std::make_shared<const RestoreSource>((*source)->without_spared(record));
+    Result<Source> source = readings_.at(key).source();
+    if (!source && source.error().code != ErrorCode::kUnavailable) readings_.erase(key);
+    if (!source || (record.spared.empty() && record.path.empty())) return source;
+    return std::make_shared<const RestoreSource>(
+        record.path.empty() ? (*source)->without_spared(record) : only_path(**source, record.path));
   }
 
   [[nodiscard]] RestoreRecord latest_of(const std::string& project) const {
@@ -220,8 +201,19 @@ class RestoreSteps::Impl {
         items.push_back({{"from", call.record.parts[i].from},
                          {"name", tree.item.name},
                          {"live", tree.live},
+                         {"bytes", tree.bytes},
+                         {"files", tree.files},
                          {"writes", !call.source->only_reads(tree.item)}});
+    std::set<std::string> pulled;
+    uint64_t image_bytes = 0;
+    for (const ImagePin& pin : call.source->pins())
+      if (std::ranges::count(call.source->parts.front().images, pin.key) != 0)
+        image_bytes += pin.size;
+      else
+        pulled.insert(pin.name);
     call.reply(Json{{"services", services},
+                    {"pulled_images", pulled},
+                    {"image_bytes", image_bytes},
                     {"items", items},
                     {"running", running},
                     {"members", members},
@@ -231,7 +223,28 @@ class RestoreSteps::Impl {
     return {};
   }
 
+  Status locate(const Call& call) {
+    RestoreRecord record = call.record;
+    const auto path =
+        resolve_path(*call.source, record.project, call.options.path, call.options.cwd);
+    if (!path) return fail(path.error());
+    record.path = *path;
+    const auto source = source_of(record);
+    if (!source) return fail(source.error());
+    return follow("locate " + record.id, {call.reply, record, *source},
+                  [](OpenSnapshot snapshot) -> Job {
+                    return std::make_shared<PathSearch>(std::move(snapshot));
+                  });
+  }
+
   Status survey(const Call& call) {
+    if (const RestoreRecord& record = call.record;
+        (!record.path.empty() || !record.undoes.empty() || record.skips) &&
+        !cluster_.may_use(kPartialRestoreFeature))
+      return fail(
+          ErrorCode::kConflict,
+          "--path, --undo and --skip-damaged need kith 0.4.0 or later on every host, unless "
+          "you add --into. `kith node ls` shows the versions");
     StorageQuestion question;
     for (const PartContents& part : call.source->parts)
       question.items.insert(question.items.end(), part.read_only.begin(), part.read_only.end());
@@ -262,6 +275,7 @@ class RestoreSteps::Impl {
     const Json answer = {{"record", Json::parse(to_json(planned->record))},
                          {"promote", planned->promote},
                          {"lines", planned->lines}};
+    if (!call.record.path.empty()) return call.reply(answer), Status{};
     cluster_.restore(std::move(fitted->groundwork),
                      {.dry_run = true, .force = true, .replace = true},
                      [reply = call.reply, answer](const Result<std::string>& steps) {
@@ -270,73 +284,125 @@ class RestoreSteps::Impl {
     return {};
   }
 
-  /// Starts the download unless it runs, and forgets it once it has answered with its outcome.
-  Status follow(const Call& call, const std::function<Status(RestoreDownload&)>& start) {
-    const std::string& id = call.record.id;
-    if (!downloads_.contains(id)) {
-      const auto from = repository();
-      if (!from) return fail(from.error());
-      auto begun =
-          std::make_shared<RestoreDownload>(loop_, cluster_, *from, call.record, call.source);
-      if (Status started = start(*begun); !started) return started;
-      downloads_[id] = std::move(begun);
+  static Json waiting_for(const RestoreWork& job) {
+    return {{"wait", job.progress()}, {"running", true}};
+  }
+
+  /// Starts the job unless it runs, and forgets it once it has answered with its outcome.
+  Status follow(const std::string& key, const Call& call,
+                const std::function<Job(OpenSnapshot)>& start) {
+    if (!jobs_.contains(key)) {
+      auto snapshot = open(call.record, call.source);
+      auto begun = snapshot ? start(std::move(*snapshot)) : fail(snapshot.error());
+      if (!begun) return fail(begun.error());
+      jobs_[key] = std::move(*begun);
     }
-    const std::shared_ptr<RestoreDownload> job = downloads_.at(id);
-    if (job->outcome()) {
-      downloads_.erase(id);
-      answer_done(call.reply, *job->outcome());
-    } else {
-      call.reply(Json{{"wait", job->progress()}, {"running", true}});
-    }
+    const std::shared_ptr<RestoreWork> job = jobs_.at(key);
+    if (!job->outcome()) return call.reply(waiting_for(*job)), Status{};
+    jobs_.erase(key);
+    if (!*job->outcome()) return fail(job->outcome()->error());
+    call.reply(Json::parse(**job->outcome()));
     return {};
   }
 
   Status into(const Call& call) {
-    if (!call.folder.starts_with('/'))
+    if (!call.options.folder.starts_with('/'))
       return fail(ErrorCode::kInvalid, "folder: name an absolute path");
-    return follow(call,
-                  [&](RestoreDownload& job) { return job.start_into(call.folder), Status{}; });
-  }
-
-  Status download(const Call& call) {
-    if (Status current = check_current(call.record, Phase::kDownloading, Phase::kReplacing);
-        !current)
-      return current;
-    return follow(call, [&](RestoreDownload& job) -> Status {
-      const auto site = restore_site(cluster_, call.record.project);
-      const auto fitted =
-          site ? fit_definitions(call.record, *call.source, *site) : fail(site.error());
-      if (!fitted) return fail(fitted.error());
-      // Its anonymous volumes are deleted once it has ended, and the restored ones have their
-      // names.
-      for (const TaskRecord& task : cluster_.tasks())
-        if (const std::string& name = task.slot.service;
-            task.state == TaskState::kRunning && call.source->definitions.services.contains(name) &&
-            !site->definitions.services.contains(name))
-          return fail(ErrorCode::kUnavailable, "the removed " + name + " is still stopping");
-      job.start(images_for(*std::ranges::find(fitted->nodes, site->self, &NodeView::id), *fitted,
-                           *call.source));
-      return {};
+    return follow(call.record.id, call, [&](OpenSnapshot snapshot) -> Job {
+      return std::make_shared<RestoreExport>(std::move(snapshot), call.options.folder);
     });
   }
 
-  Status replace(const Call& call) {
-    if (Status current = check_current(call.record, Phase::kReplacing, Phase::kReplacing); !current)
+  Status verify(const Call& call) {
+    return follow(call.record.id, call, [&](OpenSnapshot snapshot) -> Job {
+      const int64_t budget = call.options.budget;
+      return std::make_shared<Verification>(std::move(snapshot),
+                                            budget > 0 ? budget : kDefaultVerifyBudget);
+    });
+  }
+
+  /// With the login of the user, which stays on this host. The others copy the image from here.
+  Status pull(const Call& call) {
+    return follow("pull " + call.record.id, call, [&](OpenSnapshot snapshot) -> Job {
+      std::vector<ImageRequest> images;
+      for (const ImagePin& pin : call.source->pins())
+        if (pin.name == call.options.image) images.push_back({pin, call.options.registry_auth});
+      const auto job = std::make_shared<RestoreDownload>(std::move(snapshot));
+      job->start_images(std::move(images));
+      return job;
+    });
+  }
+
+  Status download(const Call& call) {
+    const RestoreRecord& record = call.record;
+    if (Status current = check_current(record, Phase::kDownloading, Phase::kReplacing); !current)
       return current;
-    std::vector<StorageItem> items;
-    for (const DataTree& tree : trees_for(cluster_.self(), call.record, *call.source))
-      items.push_back(tree.item);
-    if (items.empty()) return answer_done(call.reply, Status{}), Status{};
-    cluster_.storage()->copies().replace(call.record.id, std::move(items),
-                                         [reply = call.reply, node = cluster_.backup().node](
-                                             const Result<std::vector<KeptCopy>>& kept) {
-                                           if (!kept) return answer_done(reply, kept);
-                                           Json names = Json::array();
-                                           for (const KeptCopy& copy : *kept)
-                                             names.push_back(copy.name());
-                                           reply(Json{{"kept", names}, {"node", node}});
-                                         });
+    return follow(record.id, call, [&](OpenSnapshot snapshot) -> Job {
+      const auto images = record.path.empty() ? images_to_get(call) : std::vector<ImageRequest>{};
+      if (!images) return fail(images.error());
+      const auto job = std::make_shared<RestoreDownload>(std::move(snapshot));
+      job->start(*images, record.phase == Phase::kDownloading
+                              ? readings_.at(SourceReading::key_of(record)).undo_note(record)
+                              : "");
+      return job;
+    });
+  }
+
+  Result<std::vector<ImageRequest>> images_to_get(const Call& call) {
+    const auto site = restore_site(cluster_, call.record.project);
+    const auto fitted =
+        site ? fit_definitions(call.record, *call.source, *site) : fail(site.error());
+    if (!fitted) return fail(fitted.error());
+    // Its anonymous volumes are deleted once it has ended, and the restored ones have their names.
+    for (const TaskRecord& task : cluster_.tasks())
+      if (const std::string& name = task.slot.service;
+          task.state == TaskState::kRunning && call.source->definitions.services.contains(name) &&
+          !site->definitions.services.contains(name))
+        return fail(ErrorCode::kUnavailable, "the removed " + name + " is still stopping");
+    return images_for(*std::ranges::find(fitted->nodes, site->self, &NodeView::id), *fitted,
+                      *call.source);
+  }
+
+  /// Until they stopped, the services may have changed files that were not downloaded.
+  Status replace(const Call& call) {
+    const RestoreRecord& record = call.record;
+    if (Status current = check_current(record, Phase::kReplacing, Phase::kReplacing); !current)
+      return current;
+    std::string losses;
+    if (const auto found = jobs_.find(record.id); found != jobs_.end()) {
+      const auto outcome = found->second->outcome();
+      if (!outcome) return call.reply(waiting_for(*found->second)), Status{};
+      if (!*outcome) return jobs_.erase(found), fail(outcome->error());
+      losses = text_at(Json::parse(**outcome), "losses");
+    }
+    cluster_.storage()->copies().stage(
+        record.id, trees_for(cluster_.self(), record, *call.source), {StageOrder::Step::kReview},
+        guard_([this, reply = call.reply, record, source = call.source,
+                losses](const Result<Staging>& staging) {
+          if (!staging) return answer_done(reply, staging);
+          if (!staging->refill) return swap(reply, record.id, staging->trees, losses);
+          auto snapshot = open(record, source);
+          if (!snapshot) return answer_done(reply, snapshot);
+          const auto job = std::make_shared<RestoreDownload>(std::move(*snapshot));
+          job->refill(*staging);
+          jobs_[record.id] = job;
+          reply(waiting_for(*job));
+        }));
     return {};
+  }
+
+  void swap(const Reply& reply, const std::string& id, const std::vector<DataTree>& trees,
+            const std::string& losses) {
+    std::vector<StorageItem> items;
+    std::ranges::transform(trees, std::back_inserter(items), &DataTree::item);
+    cluster_.storage()->copies().replace(
+        id, std::move(items),
+        [reply, losses, node = cluster_.backup().node](const Result<std::vector<KeptCopy>>& kept) {
+          if (!kept) return answer_done(reply, kept);
+          Json names = Json::array();
+          for (const KeptCopy& copy : *kept) names.push_back(copy.name());
+          reply(Json{{"kept", names}, {"node", node}, {"losses", losses}});
+        });
   }
 
   /// All services change in one transaction, after what they refer to.
@@ -364,7 +430,7 @@ class RestoreSteps::Impl {
 
   /// Answers whether the data was `replaced`. If not, it never will be by this attempt.
   void cancel(const Reply& reply, const RestoreRecord& record) {
-    downloads_.erase(record.id);
+    jobs_.erase(record.id);
     const auto unstaged = [reply](const Status& done) {
       if (!done && done.error().code != ErrorCode::kConflict) return answer_done(reply, done);
       reply(Json{{"replaced", !done}});
@@ -380,10 +446,11 @@ class RestoreSteps::Impl {
   Loop& loop_;
   Cluster& cluster_;
   Timer idle_;
-  std::map<std::string, Reading> readings_;                            ///< by script
-  std::map<std::string, std::shared_ptr<RestoreDownload>> downloads_;  ///< by attempt
-  std::map<std::string, std::unique_ptr<Survey>> surveys_;             ///< by attempt
-  std::map<std::string, ResticRun> removals_;                          ///< by project
+  std::map<std::string, SourceReading> readings_;             ///< by their keys
+  std::map<std::string, std::shared_ptr<RestoreWork>> jobs_;  ///< by attempt
+  std::map<std::string, std::unique_ptr<Survey>> surveys_;    ///< by attempt
+  std::map<std::string, ResticRun> removals_;                 ///< by project
+  CallbackGuard guard_;
 };
 
 RestoreSteps::RestoreSteps(Loop& loop, Cluster& cluster)
@@ -392,8 +459,14 @@ RestoreSteps::RestoreSteps(Loop& loop, Cluster& cluster)
 RestoreSteps::~RestoreSteps() = default;
 
 void RestoreSteps::take(const std::string& name, const RestoreRecord& record,
-                        const std::string& folder, const Reply& reply) {
-  impl_->take(name, reply, record, folder);
+                        const Options& options, const Reply& reply) {
+  impl_->take(name, reply, record, options);
+}
+
+Result<std::shared_ptr<FileLines>> RestoreSteps::list_files(const RestoreRecord& record,
+                                                            const Options& options,
+                                                            FileLines::Sink sink) {
+  return impl_->list_files(record, options, std::move(sink));
 }
 
 }  // namespace kith

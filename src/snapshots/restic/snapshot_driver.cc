@@ -1,5 +1,6 @@
 #include "snapshots/restic/snapshot_driver.h"
 
+#include "snapshots/restic/restore_verify.h"
 #include "snapshots/restic/snapshot_state.h"
 #include "snapshots/restore_record.h"
 
@@ -29,6 +30,7 @@ SnapshotDriver::SnapshotDriver(Loop& loop, Cluster& cluster)
       events_(cluster.subscribe([this](const ClusterEvent& event) {
         if (event.type != "secret" || !snapshot_secret_number(event.name)) return;
         upkeep_.reset();  // it may be about another repository, or keep too little
+        verification_.reset();
         attempts_.clear();
         tidy_at_ = read_now().mono;
         wake();
@@ -96,13 +98,17 @@ void SnapshotDriver::tick() {
     if (active) first = std::min(first, log.next(project));
   const bool due = first <= now.wall;
   timer_.start(due ? kPollWhileDue : std::chrono::milliseconds(first.ms - now.wall.ms));
-  if ((!due && log.due_upkeep() == Upkeep::kNothing) || cluster_.status().clock_skew.count() != 0)
+  const bool tends = log.due_upkeep() != Upkeep::kNothing;
+  if ((!due && !tends && log.due_verification().empty()) ||
+      cluster_.status().clock_skew.count() != 0)
     return;
-  due ? begin_snapshot(*setting, log, now) : begin_upkeep(*setting, log, now.mono);
+  if (due) return begin_snapshot(*setting, log, now);
+  tends ? begin_upkeep(*setting, log, now.mono) : begin_verification(*setting, log, now.mono);
 }
 
 void SnapshotDriver::cancel_unwanted(const std::string& repository_id, bool active) {
   if (!active || (upkeep_ && !may_snapshot(cluster_, {}))) upkeep_.reset();
+  if (!active || (verification_ && !may_snapshot(cluster_, {}))) verification_.reset();
   if (!active) attempts_.clear();
   for (auto next = takers_.begin(); next != takers_.end();) {
     SnapshotTaker& taker = **next++;
@@ -161,7 +167,7 @@ bool SnapshotDriver::keeps_repository() const {
 
 void SnapshotDriver::begin_upkeep(const SnapshotSetting& setting, const SnapshotLog& log,
                                   Instant now) {
-  if (upkeep_ || unlock_ || !takers_.empty() || !may_snapshot(cluster_, {}) ||
+  if (upkeep_ || verification_ || unlock_ || !takers_.empty() || !may_snapshot(cluster_, {}) ||
       !keeps_repository() || !may_begin(kUpkeepAction, log.upkeep().sequence, now))
     return;
   unlocks_left_ = kUnlockTries;
@@ -173,15 +179,29 @@ void SnapshotDriver::begin_upkeep(const SnapshotSetting& setting, const Snapshot
                                                });
 }
 
+void SnapshotDriver::begin_verification(const SnapshotSetting& setting, const SnapshotLog& log,
+                                        Instant now) {
+  const std::string project = log.due_verification();
+  if (upkeep_ || verification_ || !takers_.empty() || !may_snapshot(cluster_, {}) ||
+      !keeps_repository() ||
+      !may_begin(std::string(kVerifyActionPrefix) + project, log.verification(project).sequence,
+                 now))
+    return;
+  verification_ = std::make_shared<WeeklyVerification>(loop_, cluster_, setting, project, [this] {
+    verification_.reset();
+    wake();
+  });
+}
+
 void SnapshotDriver::tidy(const std::map<std::string, WallTime>& projects) {
   if (!may_snapshot(cluster_, {})) return;  // it removes services, and creates them again
   if (!cluster_.engine_socket().empty()) parts_.tidy();
-  for (const ActionRecord& record : cluster_.actions(kProjectActionPrefix))
-    if (record.host == cluster_.self() &&
-        !projects.contains(record.name.substr(kProjectActionPrefix.size()))) {
-      attempts_.erase(record.name);
-      cluster_.remove_action(record.name, record.host, [](const Status&) {});
-    }
+  for (const std::string_view prefix : {kProjectActionPrefix, kVerifyActionPrefix})
+    for (const ActionRecord& record : cluster_.actions(prefix))
+      if (record.host == cluster_.self() && !projects.contains(record.name.substr(prefix.size()))) {
+        attempts_.erase(record.name);
+        cluster_.remove_action(record.name, record.host, [](const Status&) {});
+      }
 }
 
 }  // namespace kith

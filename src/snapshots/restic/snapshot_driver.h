@@ -5,6 +5,8 @@
 
 namespace kith {
 
+class WeeklyVerification;
+
 /// Begins what is due on this host. Without a setting it has no timer.
 class SnapshotDriver {
  public:
@@ -23,6 +25,7 @@ class SnapshotDriver {
   void begin_snapshot(const SnapshotSetting& setting, const SnapshotLog& log, Now now);
   void unlock(const Repository& repository);
   void begin_upkeep(const SnapshotSetting& setting, const SnapshotLog& log, Instant now);
+  void begin_verification(const SnapshotSetting& setting, const SnapshotLog& log, Instant now);
   [[nodiscard]] bool keeps_repository() const;
   [[nodiscard]] bool may_begin(const std::string& what, uint64_t sequence, Instant now);
   void start(const SnapshotSetting& setting, SnapshotRun run, SnapshotSink sink);
@@ -33,6 +36,7 @@ class SnapshotDriver {
   LocalParts parts_;
   std::list<std::unique_ptr<SnapshotTaker>> takers_;
   std::unique_ptr<RepositoryUpkeep> upkeep_;
+  std::shared_ptr<WeeklyVerification> verification_;
   /// Of the tries to remove a lock that this host's upkeep may have left, also before a restart.
   uint32_t unlocks_left_;
   std::optional<ResticRun> unlock_;
