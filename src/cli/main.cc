@@ -21,8 +21,10 @@
 #include "cli/projects/run_command.h"
 #include "cli/report.h"
 #include "cli/schedule_commands.h"
+#include "cli/snapshots/files_command.h"
 #include "cli/snapshots/restore_command.h"
 #include "cli/snapshots/snapshot_commands.h"
+#include "cli/snapshots/verify_command.h"
 #include "cli/stack_commands.h"
 #include "cli/terminal.h"
 #include "cli/ui_commands.h"
@@ -654,9 +656,18 @@ class CommandLine {
     restore->add_option("--image", choice.setup.image, "As for setup")->needs(env);
     restore->add_option("--ssh-key", choice.setup.ssh_key, "As for setup")->needs(env);
     restore->add_option("--known-hosts", choice.setup.known_hosts, "As for setup")->needs(env);
-    restore->add_option("--keep", choice.keep, "Leave this volume or absolute path as it is")
-        ->allow_extra_args(false)
-        ->excludes(into);
+    CLI::Option* keep =
+        restore->add_option("--keep", choice.keep, "Leave this volume or absolute path as it is")
+            ->allow_extra_args(false);
+    CLI::Option* path =
+        restore->add_option("--path", choice.path, "Only this file or folder")
+            ->check([](const std::string& name) { return name.empty() ? "name a path" : ""; })
+            ->excludes(all, keep);
+    CLI::Option* skip =
+        restore->add_flag("--skip-damaged", choice.skip_damaged,
+                          "Restore the rest if files are damaged or attributes refused");
+    restore->add_flag("--undo", choice.undo, "Put back what the last restore replaced")
+        ->excludes(all, id, into, keep, path, skip);
     restore->add_flag("--ignore-missing-images", choice.ignore_missing_images,
                       "Restore the data even if an image cannot be had");
     restore->add_flag("--abandon", choice.abandon, "Give up an unfinished restore")
@@ -664,6 +675,24 @@ class CommandLine {
     restore->add_option("--timeout", choice.timeout_s, "Seconds for each wait but the download")
         ->check(CLI::Range(10, 86400));
     restore->add_flag("-y,--yes", choice.yes, "Do not ask");
+  }
+
+  void snapshot_reading_commands(CLI::App& snapshot) {
+    Options& o = options_;
+    SnapshotRestoreChoice& choice = o.snapshot_restore;
+    CLI::App* files = add_table(snapshot, "files", "List the files in a snapshot", [&o, &choice] {
+      return list_snapshot_files(o.agent(), o.stack.name, choice.snapshot, choice.path, o.shape());
+    });
+    project_option(files, "PROJECT,");
+    files->add_option("--path", choice.path, "Only this file or folder");
+    CLI::App* verify = add(
+        snapshot, "verify", "Restore snapshots into scratch space, and check them", [&o, &choice] {
+          return verify_snapshots(o.agent(), o.stack.name, choice.snapshot, o.slot);
+        });
+    project_option(verify, "PROJECT,", "all");
+    verify->add_option("--budget", o.slot, "The most to download of each, or all (default: 1G)");
+    for (CLI::App* command : {files, verify})
+      command->add_option("SNAPSHOT", choice.snapshot, "Its ID; by default the latest good one");
   }
 
   void snapshot_commands() {
@@ -691,6 +720,7 @@ class CommandLine {
     project_option(ls, "PROJECT,", "all");
     ls->add_flag("-a,--all", o.all, "Also incomplete ones, which cannot be restored");
     snapshot_restore_command(snapshot);
+    snapshot_reading_commands(snapshot);
     add(snapshot, "pause", "Stop scheduled snapshots and retention",
         [&o] { return switch_snapshots(o.agent(), "pause"); });
     add(snapshot, "resume", "Start them again, or confirm them in a restored cluster",

@@ -10,6 +10,7 @@
 #include "base/time_text.h"
 #include "cli/cause_view.h"
 #include "cli/report.h"
+#include "cli/snapshots/verify_command.h"
 #include "cli/table.h"
 #include "cli/terminal.h"
 
@@ -115,17 +116,18 @@ void print_snapshots(const Json& unattended, bool verbose, Format format) {
                      : state + ". Longest without a good one: " + text_at(*oldest, "project") +
                            " (" + from_now(taken(*oldest), "never") + ")");
   bool rows = false;
-  Table table({"PROJECT", "LAST GOOD", "ID", "NEXT", "NOTE"});
+  Table table({"PROJECT", "LAST GOOD", "ID", "NEXT", "VERIFIED", "NOTE"});
   for (const Json& one : all) {
     const auto left_out = strings_in(field(one, {"left_out"}));
     if (brief && left_out.empty()) continue;
     rows = true;
-    const std::string note = field(one, {"failed"}) == true ? "the last attempt failed"
-                             : left_out.empty()             ? ""
-                                                            : "without " + listed(left_out);
+    const std::string note = field(one, {"failed"}) == true    ? "the last attempt failed"
+                             : field(one, {"damaged"}) == true ? "damaged"
+                             : left_out.empty()                ? ""
+                                                               : "without " + listed(left_out);
     table.add({one_line(text_at(one, "project"), kReasonWidth, format),
                from_now(taken(one), "never"), text_at(one, "id"), from_now(field(one, {"next"})),
-               one_line(note, kReasonWidth, format)});
+               verified_text(field(one, {"verified"})), one_line(note, kReasonWidth, format)});
   }
   if (rows) print(table.indented());
 }

@@ -1,43 +1,27 @@
 #include "cli/snapshots/restore_command.h"
 
-#include <sys/stat.h>
-
 #include <algorithm>
-#include <cstring>
-#include <filesystem>
-#include <random>
 
 #include "base/json_path.h"
 #include "base/listed.h"
-#include "cli/projects/host_commands.h"
+#include "base/time_text.h"
 #include "cli/projects/operations.h"
 #include "cli/projects/project.h"
 #include "cli/report.h"
-#include "cli/snapshots/restore_project.h"
+#include "cli/snapshots/restore_choice.h"
+#include "cli/snapshots/restore_into.h"
 #include "cli/terminal.h"
-#include "io/http.h"
+#include "cluster/host_calls.h"
 #include "snapshots/definitions.h"
 #include "snapshots/restore_plan.h"
 
 namespace kith {
 namespace {
 
-/// Its absolute path. It will hold secrets, so a new one is private.
-Result<std::string> empty_folder(const std::string& name) {
-  namespace fs = std::filesystem;
-  if (::mkdir(name.c_str(), 0700) != 0 && errno != EEXIST)
-    return fail("--into " + name + ": " + std::strerror(errno));
-  std::error_code failed;
-  const fs::path path = fs::canonical(name, failed);
-  if (failed || !fs::is_directory(path, failed) || !fs::is_empty(path, failed))
-    return fail("--into " + name + ": is not an empty folder. Name a new one");
-  return path.string();
-}
-
 class RestoreCommand {
  public:
   RestoreCommand(const AgentClient& agent, const SnapshotRestoreChoice& choice)
-      : agent_(agent), choice_(choice), client_{agent, std::chrono::seconds(choice.timeout_s)} {}
+      : agent_(agent), choice_(choice), catalog_(agent, std::chrono::seconds(choice.timeout_s)) {}
 
   int run() {
     if (const Status planned = prepare(); !planned) return fail_with(planned.error());
@@ -50,11 +34,11 @@ class RestoreCommand {
       return fail_with(known.error());
     for (const Operation& restore : restores_)
       if (!report_restore(client_, restore)) failed_.insert(restore.project);
-    if (text_at(state_, "snapshots") == "unconfirmed")
+    if (text_at(catalog_.state, "snapshots") == "unconfirmed")
       print(
           "This cluster takes no snapshots yet. Once the old one is gone for good, run `kith "
           "snapshot resume`.\n");
-    else if (failed_.empty() && !choice_.snapshot.empty())
+    else if (failed_.empty() && !choice_.snapshot.empty() && choice_.path.empty())
       print("Any later snapshot still counts as the latest, until you run `kith snapshot create " +
             choice_.project + "`.\n");
     if (!failed_.empty() && choice_.all)
@@ -67,9 +51,14 @@ class RestoreCommand {
   /// Unless an earlier command has. A failure without a message was reported already.
   Status begin() {
     if (!restores_.front().id.empty()) return {};
-    if (!confirm("Services stop after the download. Replaced data and files are kept. Continue?",
-                 choice_.yes))
+    if (!confirm(
+            choice_.path.empty()
+                ? "Services stop after the download. Replaced data and files are kept. Continue?"
+                : "If that path exists, it is replaced and kept, and the services restart. "
+                  "Continue?",
+            choice_.yes))
       return fail("");
+    for (const Operation& restore : restores_) pull_private_images(client_, restore.restore.record);
     const std::string batch = restores_.size() == 1 ? "" : restores_.front().restore.record.id;
     for (Operation& restore : restores_) {
       restore.restore.batch = batch;
@@ -97,8 +86,10 @@ class RestoreCommand {
   bool finds_running(const std::string& project) {
     if (choice_.dry_run || !choice_.into.empty()) return false;
     for (Operation& one : live_operations(agent_, choice_.all ? "" : project))
-      if (one.kind == Operation::Kind::kRestore && one.state == Operation::State::kRunning &&
-          (choice_.snapshot.empty() || choice_.snapshot == one.restore.record.snapshot)) {
+      if (const RestoreRecord& record = one.restore.record;
+          one.kind == Operation::Kind::kRestore && one.state == Operation::State::kRunning &&
+          (choice_.snapshot.empty() || choice_.snapshot == record.snapshot) &&
+          (record.undoes.empty() ? !choice_.undo && choice_.path == record.path : choice_.undo)) {
         print("Following " + one.title() + " that an earlier command has begun on " +
               one.owner_name + "\n");
         restores_.push_back(std::move(one));
@@ -114,32 +105,25 @@ class RestoreCommand {
         return fail("--host " + pair + ": write OLD=NEW, such as nas=nuc");
       renames_[pair.substr(0, mark)] = pair.substr(mark + 1);
     }
-    StackChoice here;
-    here.name = choice_.all ? kClusterProject : choice_.project;
-    auto project = project_name(agent_, here);
+    const auto project = catalog_.name_project(choice_.all ? kClusterProject : choice_.project);
     if (!project) return fail("name a project, or add --all. " + project.error().message);
-    if (std::string unit = unit_or_project(agent_, *project); unit != *project)
-      member_ = std::exchange(*project, std::move(unit));
-    if (Status known = read_state(); !known) return known;
+    if (Status known = catalog_.read_state(); !known) return known;
     if (choice_.abandon) return abandon_restore(client_, *project);
     if (finds_running(*project)) return {};
+    if (choice_.undo) return plan_undo(*project);
     if (Status open = open_repository(); !open) return open;
     const auto projects = choice_.all ? lacking_projects() : std::vector{*project};
     if (!projects) return fail(projects.error());
     std::map<std::string, Json> chosen;
     for (const std::string& name : *projects) {
       const auto snapshot = choose_snapshot(name);
-      if (snapshot && !choice_.into.empty()) return write_folder(*snapshot);
+      if (snapshot && !(choice_.into + choice_.path).empty()) return take_part(*snapshot);
       if (const Status read = snapshot ? read_items(*snapshot) : fail(snapshot.error()))
         chosen[name] = *snapshot;
       else
         give_up(name, read.error().message);
     }
-    for (const std::string& name : choice_.keep)
-      if (!chosen.empty() && std::ranges::count(items_, name, &SnapshotItem::name) == 0)
-        return fail("--keep " + name +
-                    ": the snapshot has no such data. Name a volume or an absolute path, as "
-                    "--dry-run lists them");
+    if (Status known = chosen.empty() ? Status{} : check_kept(); !known) return known;
     for (const auto& [name, snapshot] : chosen)
       if (const Status planned = plan(name, snapshot); !planned)
         give_up(name, planned.error().message);
@@ -147,26 +131,30 @@ class RestoreCommand {
     return {};
   }
 
+  [[nodiscard]] Status check_kept() const {
+    for (const std::string& name : choice_.keep)
+      if (std::ranges::count(items_, name, &SnapshotItem::name) == 0)
+        return fail("--keep " + name +
+                    ": the snapshot has no such data. Name a volume or an absolute path, as "
+                    "--dry-run lists them");
+    return {};
+  }
+
   Status read_items(const Json& snapshot) {
     const RestoreRecord record = attempt_at(snapshot);
     const auto read = client_.step("read", client_.reader, record);
-    if (!read) return fail(read.error());
+    const auto others = read ? catalog_.neighbours_in(*read, record.snapshot) : fail(read.error());
+    if (!others) return fail(others.error());
+    read_ = *read;
+    of_neighbours_ = *others;
     for (const Json& item : field(*read, {"items"}))
       items_.push_back({record.project, text_at(item, "from"), text_at(item, "name"),
                         field(item, {"writes"}) == true, field(item, {"live"}) == true});
-    if (member_.empty()) return {};
-    const std::vector<std::string> own = strings_in(field(*read, {"members", member_.c_str()}));
-    if (own.empty())
-      return fail("snapshot " + record.snapshot + " is from before " + member_ +
-                  " was protected. `kith snapshot ls` lists the others");
-    for (const SnapshotItem& item : items_)
-      if (std::ranges::count(own, item.name) == 0) of_neighbours_.insert(item.name);
     return {};
   }
 
   Status plan(const std::string& project, const Json& snapshot) {
-    RestoreRecord wanted = attempt_at(snapshot);
-    wanted.needs_images = !choice_.ignore_missing_images;
+    RestoreRecord wanted = new_attempt(snapshot);
     wanted.kept = of_neighbours_;
     wanted.kept.insert(choice_.keep.begin(), choice_.keep.end());
     if (const RestoreRecord earlier = latest_record(project);
@@ -187,45 +175,25 @@ class RestoreCommand {
       if (shared) providers_.emplace(project, provider.project);
       if (shared || wanted.kept.contains(item.name)) wanted.spared.insert(item.name);
     }
-    auto planned =
-        plan_restore_of(client_, latest_record(project), wanted, text_at(snapshot, "time"));
-    if (!planned) return fail(planned.error());
-    restores_.push_back(std::move(*planned));
-    return {};
-  }
-
-  Status read_state() {
-    auto state = ask_json(agent_, "/kith/v1/restores");
-    if (!state && unknown_route(state.error()))
-      return fail(
-          "this host's agent is too old to restore a snapshot. Upgrade it with `kith install`");
-    if (!state) return fail(state.error());
-    state_ = std::move(*state);
-    client_.reader = text_at(state_, "reader");
-    return {};
+    return add_restore(wanted, text_at(snapshot, "time"));
   }
 
   Status open_repository() {
     if (SnapshotSetup setup = choice_.setup; !setup.env_file.empty()) {
-      if (const std::string state = text_at(state_, "snapshots");
+      if (const std::string state = text_at(catalog_.state, "snapshots");
           state != "off" && state != "unconfirmed")
         return fail(
             "this cluster has a repository already. Leave out --env-file, or change the repository "
             "with `kith snapshot setup`");
       setup.existing = true;
       if (set_up_snapshots(agent_, setup) != 0) return fail("nothing was restored");
-      if (Status known = read_state(); !known) return known;
+      if (Status known = catalog_.read_state(); !known) return known;
     }
-    const auto body = agent_.ask("GET", "/kith/v1/snapshots?all=1", {},
-                                 std::max(client_.patience, AgentClient::kPatience));
-    if (!body) return fail(body.error());
-    snapshots_ = Json::parse(*body, nullptr, false);
-    return snapshots_.is_array() ? Status{}
-                                 : fail("the agent's list of snapshots is not a JSON list");
+    return catalog_.read_snapshots();
   }
 
   [[nodiscard]] RestoreRecord latest_record(const std::string& project) const {
-    return restore_record_from_json(dump(field(state_, {"restores", project.c_str()})))
+    return restore_record_from_json(dump(field(catalog_.state, {"restores", project.c_str()})))
         .value_or(RestoreRecord{project});
   }
 
@@ -233,43 +201,20 @@ class RestoreCommand {
     return latest_record(project).phase != RestoreRecord::Phase::kOver;
   }
 
-  /// Another cluster may use the repository too, and have a project of that name.
   [[nodiscard]] Result<Json> choose_snapshot(const std::string& project) const {
-    std::string id = choice_.snapshot;
-    if (id.empty() && choice_.into.empty() && unfinished(project))
-      id = latest_record(project).snapshot;
-    if (id == "latest") id.clear();
-    Json chosen;
-    for (const Json& one : snapshots_) {
-      if (text_at(one, "id") == project)
-        return fail("name the project first: `kith snapshot restore " + text_at(one, "project") +
-                    " " + project + "`");
-      if (text_at(one, "project") != project) continue;
-      if (id.empty() ? field(one, {"good"}) == true &&
-                           (field(one, {"own"}) == true || field(chosen, {"own"}) != true)
-                     : id == text_at(one, "id"))
-        chosen = one;
-    }
-    if (id.empty() && field(chosen, {"gaps"}) == true)
-      return fail("the latest snapshot of " + project +
-                  " lacks something that was out of reach. `kith snapshot restore " + project +
-                  " " + text_at(chosen, "id") +
-                  "` shows what, and `kith snapshot ls` lists older ones");
-    if (field(chosen, {"good"}) == true) return chosen;
-    return fail((!chosen.is_null() ? "snapshot " + id + " is incomplete"
-                 : id.empty()      ? "the repository has no good snapshot of " + project
-                                   : "the repository has no snapshot " + id + " of " + project) +
-                ". `kith snapshot ls` lists the good ones");
+    const bool continues = choice_.snapshot.empty() && choice_.into.empty() &&
+                           unfinished(project) && latest_record(project).undoes.empty() &&
+                           latest_record(project).path.empty() == choice_.path.empty();
+    return catalog_.choose(project, continues ? latest_record(project).snapshot : choice_.snapshot,
+                           !choice_.path.empty());
   }
 
-  [[nodiscard]] RestoreRecord attempt_at(const Json& snapshot) const {
-    RestoreRecord out{text_at(snapshot, "project")};
-    out.snapshot = text_at(snapshot, "id");
-    out.id = out.snapshot + "-" + std::to_string(std::random_device()());
+  [[nodiscard]] RestoreRecord new_attempt(const Json& snapshot) const {
+    RestoreRecord out = attempt_at(snapshot);
     out.renames =
         renames_.empty() && unfinished(out.project) ? latest_record(out.project).renames : renames_;
-    for (const Json& part : field(snapshot, {"parts"}))
-      out.parts.push_back({text_at(part, "restic_id"), text_at(part, "node")});
+    out.needs_images = !choice_.ignore_missing_images;
+    out.skips = choice_.skip_damaged;
     return out;
   }
 
@@ -277,7 +222,7 @@ class RestoreCommand {
   [[nodiscard]] Result<std::vector<std::string>> lacking_projects() const {
     std::set<std::string> stored;
     Json newest;
-    for (const Json& one : snapshots_)
+    for (const Json& one : catalog_.snapshots)
       if (field(one, {"good"}) == true) stored.insert(text_at(newest = one, "project"));
     if (stored.empty()) return fail("the repository has no good snapshot");
     const auto read = client_.step("read", client_.reader, attempt_at(newest));
@@ -298,27 +243,88 @@ class RestoreCommand {
     return out;
   }
 
-  [[nodiscard]] Status write_folder(const Json& snapshot) const {
-    const auto folder = empty_folder(choice_.into);
-    if (!folder) return fail(folder.error());
-    const RestoreRecord record = attempt_at(snapshot);
-    if (const auto done = client_.step("export", {}, record, "&folder=" + percent_encode(*folder));
-        !done)
-      return fail(done.error().message + ". " + *folder + " is incomplete");
-    print(*folder + " has snapshot " + record.snapshot + " of " + record.project + ", from " +
-          text_at(snapshot, "time") + ". It includes the project's secrets.\n");
+  /// --path, --into or both.
+  Status take_part(const Json& snapshot) {
+    RestoreRecord record = new_attempt(snapshot);
+    const std::string taken = text_at(snapshot, "time");
+    if (Status read = read_items(snapshot); !read) return read;
+    if (Status known = check_kept(); !known) return known;
+    record.spared = of_neighbours_;
+    record.spared.insert(choice_.keep.begin(), choice_.keep.end());
+    int64_t bytes = count_at(read_, "image_bytes");
+    int64_t files = 0;
+    for (const Json& item : field(read_, {"items"}))
+      if (!record.spared.contains(text_at(item, "name")))
+        bytes += count_at(item, "bytes"), files += count_at(item, "files");
+    if (!choice_.path.empty()) {
+      const auto found = catalog_.locate(record, choice_.path);
+      if (!found) return fail(found.error());
+      record.path = text_at(*found, "path");
+      record.spared.clear();
+      bytes = count_at(*found, "bytes");
+      files = count_at(*found, "files");
+    }
+    if (!choice_.into.empty())
+      return restore_into(client_, record, choice_.into, bytes, files, taken);
+    return add_restore(record, taken);
+  }
+
+  /// The record of what is undone, from the host that has kept its data.
+  [[nodiscard]] Result<RestoreRecord> undo_of(const RestoreRecord& latest) const {
+    if (unfinished(latest.project) && !latest.undoes.empty()) return latest;
+    if (latest.holds())
+      return fail("the restore of " + latest.project + " is unfinished. Run `" + latest.command() +
+                  "` first, or add --abandon to that");
+    if (part_host(latest).empty()) return fail(latest.project + " has no restore to undo");
+    const auto answer = client_.step("last", part_host(latest), latest);
+    auto last = answer ? restore_record_from_json(dump(*answer)) : fail(answer.error());
+    if (last) last->undoes = last->id;
+    return last;
+  }
+
+  Status plan_undo(const std::string& project) {
+    const auto last = undo_of(latest_record(project));
+    if (!last) return fail(last.error());
+    const RestoreRecord wanted{.project = project,
+                               .id = attempt_at({{"id", last->snapshot}}).id,
+                               .snapshot = last->snapshot,
+                               .parts = last->parts,
+                               .spared = last->spared,
+                               .needs_images = !choice_.ignore_missing_images,
+                               .kept = last->kept,
+                               .path = last->path,
+                               .undoes = last->undoes};
+    const auto read = client_.step("read", part_host(wanted), wanted);
+    const auto others = read ? catalog_.neighbours_in(*read, last->snapshot) : fail(read.error());
+    if (!others) return fail(others.error());
+    if (!others->empty() && others->size() == field(*read, {"items"}).size())
+      return fail("the last restore on " + project + " was not of " + catalog_.member +
+                  ". `kith snapshot restore " + project + " --undo` undoes it");
+    client_.reader = part_host(wanted);
+    return add_restore(wanted, rfc3339(last->written));
+  }
+
+  static std::string part_host(const RestoreRecord& record) {
+    for (const RestorePart& part : record.parts)
+      if (!part.host.empty()) return part.host;
+    return {};
+  }
+
+  Status add_restore(const RestoreRecord& wanted, const std::string& taken) {
+    auto planned = plan_restore_of(client_, latest_record(wanted.project), wanted, taken);
+    if (!planned) return fail(planned.error());
+    restores_.push_back(std::move(*planned));
     return {};
   }
 
   const AgentClient& agent_;
   const SnapshotRestoreChoice& choice_;
-  RestoreClient client_;
+  SnapshotCatalog catalog_;
+  RestoreClient& client_ = catalog_.client;
   std::map<std::string, std::string> renames_;
-  Json state_;
-  Json snapshots_;  ///< oldest first
+  Json read_;  ///< the last answer to that step
   std::vector<SnapshotItem> items_;
-  std::string member_;                   ///< the one project of a unit that is to be restored
-  std::set<std::string> of_neighbours_;  ///< the items of its other projects
+  std::set<std::string> of_neighbours_;  ///< the items of a unit's other projects
   std::set<std::pair<std::string, std::string>>
       providers_;  ///< a project, and one that brings its data
   std::vector<Operation> restores_;

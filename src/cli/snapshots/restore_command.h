@@ -15,10 +15,13 @@ struct SnapshotRestoreChoice {
   std::string snapshot;  ///< empty: that of an unfinished restore, or else the latest good one
   bool all = false;      ///< every project that the cluster lacks
   std::string into;
+  std::string path;                ///< as typed; empty: the whole project
   std::vector<std::string> hosts;  ///< OLD=NEW
   SnapshotSetup setup;             ///< for a cluster that has no repository yet
   std::vector<std::string> keep;   ///< volumes and paths
   bool ignore_missing_images = false;
+  bool skip_damaged = false;
+  bool undo = false;
   bool abandon = false;
   bool dry_run = false;
   bool yes = false;

@@ -8,6 +8,7 @@
 #include "cli/projects/move_stack.h"
 #include "cli/projects/operations.h"
 #include "cli/projects/project.h"
+#include "cli/registry_login.h"
 #include "cli/report.h"
 #include "cli/terminal.h"
 #include "io/http.h"
@@ -41,16 +42,34 @@ bool report_protection(const RestoreClient& client, const std::string& project) 
   return true;
 }
 
+/// The restore of a path waits for no service that fails, since that may have failed before.
+bool report_services(const RestoreClient& client, const Operation& ended) {
+  if (ended.restore.record.path.empty() || ended.restore.adds) return true;
+  bool up = true;
+  for (const Json& service : ask_health(client.agent, false).value_or(Json::array()))
+    if (const std::string name = text_at(service, "name");
+        has_problem(service) && std::ranges::count(ended.services, name) != 0) {
+      fail_with(name + " is " + text_at(service, "state") + " now. `kith service ps " + name +
+                "` shows why, and `kith snapshot restore " + ended.project +
+                " --undo` reverses the restore");
+      up = false;
+    }
+  return up;
+}
+
 }  // namespace
 
 Result<Json> RestoreClient::step(const std::string& name, const std::string& host,
-                                 const RestoreRecord& record, const std::string& query) const {
+                                 const RestoreRecord& record, const std::string& query,
+                                 const std::string& registry_auth) const {
   const std::string route = "/kith/v1/restores/" + name + "?node=" + host + query;
   std::string said;
   Instant said_at = read_now().mono;
   for (Duration waited{};; std::this_thread::sleep_for(kRestorePoll)) {
-    const auto body =
-        agent.ask("POST", route, to_json(record), std::max(patience, AgentClient::kPatience));
+    const auto body = agent.ask("POST", route, to_json(record),
+                                std::max(patience, AgentClient::kPatience), registry_auth);
+    if (!body && unknown_route(body.error()))
+      return fail("this needs a newer agent. Upgrade the hosts with `kith install`");
     if (!body) return fail(body.error());
     Json answer = Json::parse(*body, nullptr, false);
     if (!answer.is_object())
@@ -61,7 +80,7 @@ Result<Json> RestoreClient::step(const std::string& name, const std::string& hos
     const bool running = answer.contains("running");
     if (!running) waited += kRestorePoll;
     if (waited > patience) return fail("at the timeout, " + why);
-    if (why == said || read_now().mono - said_at < kRestoreReport) continue;
+    if (quiet || why == said || read_now().mono - said_at < kRestoreReport) continue;
     print((running ? "" : "Waiting: ") + why + "\n");
     said = why;
     said_at = read_now().mono;
@@ -74,7 +93,12 @@ Result<Operation> plan_restore_of(const RestoreClient& client, RestoreRecord lat
   Operation out{
       .project = wanted.project, .kind = Operation::Kind::kRestore, .patience = client.patience};
   if (const Status free = check_overlap(client.agent, out); !free) return fail(free.error());
-  const std::string subject = "snapshot " + wanted.snapshot + " of " + taken;
+  const bool whole = wanted.path.empty();
+  if (latest.holds() && latest.path != wanted.path && !whole)
+    return fail("the restore of " + out.project + " is unfinished. Run `" + latest.command() +
+                "` first, or add --abandon to that");
+  const std::string subject = wanted.undoes.empty() ? "snapshot " + wanted.snapshot + " of " + taken
+                                                    : "what it had before the restore of " + taken;
   const auto read = client.step("read", client.reader, wanted);
   if (!read) return fail(read.error());
   RestoreOrder& order = out.restore;
@@ -84,7 +108,8 @@ Result<Operation> plan_restore_of(const RestoreClient& client, RestoreRecord lat
   RestoreRecord planned = wanted;
   planned.decisions = read->value("decisions", uint64_t{0});
   // A deploy since then may be the reason for this command.
-  if (latest.phase == kStarting && field(*read, {"same_images"}) == false) latest.phase = kOver;
+  if (latest.phase == kStarting && (!whole || field(*read, {"same_images"}) == false))
+    latest.phase = kOver;
   order.record = latest;
   // It has run on the restored data since, so that must not be replaced again.
   if (latest.phase == kStarting && latest.continues_as(planned)) {
@@ -97,17 +122,24 @@ Result<Operation> plan_restore_of(const RestoreClient& client, RestoreRecord lat
   const auto placed =
       answer ? restore_record_from_json(dump(field(*answer, {"record"}))) : fail(answer.error());
   if (!placed) return fail(placed.error());
+  // It would restore all of the snapshot.
+  if (placed->path != wanted.path || placed->undoes != wanted.undoes ||
+      placed->skips != wanted.skips)
+    return fail(
+        "--path, --undo and --skip-damaged need a newer agent. Upgrade the hosts with `kith "
+        "install`");
   const std::string promote = text_at(*answer, "promote");
   const auto places =
       ask_places(client.agent, out.project, promote.empty() ? client.reader : promote);
   if (!places) return fail(places.error());
   const bool continues = latest.phase != kStarting && latest.continues_as(*placed);
-  print(out.project + " goes back to " + subject +
+  print((whole ? "" : "One path of ") + out.project + " goes back to " + subject +
         (continues ? ", as an earlier command has begun:\n" : ":\n"));
-  print_added_services(*places, out.services);
+  if (whole) print_added_services(*places, out.services);
   for (const std::string& line : strings_in(field(*answer, {"lines"}))) print(line + "\n");
   if (continues) {
     order.record.needs_images = placed->needs_images;
+    order.record.skips = order.record.skips || placed->skips;
     order.spare_id = placed->id;
     return out;
   }
@@ -115,10 +147,20 @@ Result<Operation> plan_restore_of(const RestoreClient& client, RestoreRecord lat
   order.record = *placed;
   order.record.serial = latest.serial;
   order.record.mixed = latest.holds();
+  if (latest.holds() && !whole) order.record.running = latest.running;
   if (promote.empty()) return out;
   out.move = move_order(*places);
   ++order.record.decisions;
   return out;
+}
+
+void pull_private_images(const RestoreClient& client, const RestoreRecord& record) {
+  if (!record.path.empty() || record.phase >= RestoreRecord::Phase::kReplacing) return;
+  const Json read = client.step("read", client.reader, record).value_or(Json());
+  // The host that needs an image says so if it cannot get it.
+  for (const std::string& image : strings_in(field(read, {"pulled_images"})))
+    if (const std::string login = registry_login(image).value_or(""); !login.empty())
+      (void)client.step("pull", {}, record, "&image=" + percent_encode(image), login);
 }
 
 bool report_restore(const RestoreClient& client, const Operation& ended) {
@@ -126,9 +168,17 @@ bool report_restore(const RestoreClient& client, const Operation& ended) {
   const std::string& project = ended.project;
   const Status outcome = outcome_of(ended);
   if (outcome) {
-    const bool covered = report_protection(client, project);
-    print(project + " is restored to snapshot " + record.snapshot + ".\n");
-    return covered;
+    const bool covered = report_protection(client, project) && report_services(client, ended);
+    const std::string subject = record.path.empty() ? project : record.path;
+    if (record.incomplete)
+      fail_with(subject + " is only partly restored to snapshot " + record.snapshot +
+                ". Each damaged file is as it was before, or missing, and a refused attribute is "
+                "left out");
+    else if (record.undoes.empty())
+      print(subject + " is restored to snapshot " + record.snapshot + ".\n");
+    else
+      print(subject + " is as it was before its last restore.\n");
+    return covered && !record.incomplete;
   }
   fail_with(outcome.error());
   if (const RestoreRecord& earlier = ended.restore.earlier.holds() ? ended.restore.earlier : record;
@@ -137,6 +187,11 @@ bool report_restore(const RestoreClient& client, const Operation& ended) {
               earlier.command().c_str());
   else if (ended.state == Operation::State::kUndone)
     print(project + " is as it was before the restore.\n");
+  else if (record.phase == RestoreRecord::Phase::kStarting && !record.path.empty())
+    print_err(
+        "kith: %s is in place, but %s has not passed its checks. `kith snapshot restore %s "
+        "--abandon` ends the restore, and changes no data\n",
+        record.path.c_str(), project.c_str(), project.c_str());
   else if (record.phase == RestoreRecord::Phase::kStarting)
     print_err(
         "kith: %s has the snapshot's data and images, but has not passed its checks. For the next "

@@ -13,10 +13,12 @@ struct RestoreClient {
   const AgentClient& agent;
   Duration patience;
   std::string reader = {};  ///< the ID of a host that can run restic
+  bool quiet = false;       ///< it prints no progress
 
   /// Repeats a step of snapshots/restic/restore_steps.h until it is done. `host` empty: this one.
   [[nodiscard]] Result<Json> step(const std::string& name, const std::string& host,
-                                  const RestoreRecord& record, const std::string& query = {}) const;
+                                  const RestoreRecord& record, const std::string& query = {},
+                                  const std::string& registry_auth = {}) const;
 };
 
 /// Prints what would change, and changes nothing. `latest`: the cluster's record of the project.
@@ -24,6 +26,8 @@ struct RestoreClient {
 [[nodiscard]] Result<Operation> plan_restore_of(const RestoreClient& client, RestoreRecord latest,
                                                 const RestoreRecord& wanted,
                                                 const std::string& taken);
+/// Pulls the private ones among the snapshot's images to this host, with the user's logins.
+void pull_private_images(const RestoreClient& client, const RestoreRecord& record);
 /// Prints how it has ended, and what is left to do. False unless the project is restored.
 [[nodiscard]] bool report_restore(const RestoreClient& client, const Operation& ended);
 /// Ends the restore whatever it has done. Only a project whose data is as it was is started.

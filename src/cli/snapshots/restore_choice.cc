@@ -1,0 +1,111 @@
+#include "cli/snapshots/restore_choice.h"
+
+#include <algorithm>
+#include <filesystem>
+#include <random>
+
+#include "base/json_path.h"
+#include "cli/projects/host_commands.h"
+#include "cli/projects/project.h"
+#include "cli/report.h"
+#include "io/http.h"
+#include "snapshots/restore_paths.h"
+
+namespace kith {
+
+Result<std::string> SnapshotCatalog::name_project(const std::string& project) {
+  StackChoice here;
+  here.name = project;
+  auto name = project_name(client.agent, here);
+  if (!name) return name;
+  if (std::string unit = unit_or_project(client.agent, *name); unit != *name)
+    member = std::exchange(*name, std::move(unit));
+  return name;
+}
+
+Status SnapshotCatalog::read_state() {
+  auto answer = ask_json(client.agent, "/kith/v1/restores");
+  if (!answer && unknown_route(answer.error()))
+    return fail(
+        "this host's agent is too old to restore a snapshot. Upgrade it with `kith install`");
+  if (!answer) return fail(answer.error());
+  state = std::move(*answer);
+  client.reader = text_at(state, "reader");
+  return {};
+}
+
+Status SnapshotCatalog::read_snapshots() {
+  const auto body = client.agent.ask("GET", "/kith/v1/snapshots?all=1", {},
+                                     std::max(client.patience, AgentClient::kPatience));
+  if (!body) return fail(body.error());
+  snapshots = Json::parse(*body, nullptr, false);
+  return snapshots.is_array() ? Status{} : fail("the agent's list of snapshots is not a JSON list");
+}
+
+// Another cluster may use the repository too, and have a project of that name.
+Result<Json> SnapshotCatalog::choose(const std::string& project, std::string id,
+                                     bool with_gaps) const {
+  if (id == "latest") id.clear();
+  Json chosen;
+  for (const Json& one : snapshots) {
+    if (text_at(one, "id") == project)
+      return fail("name the project first, and then the snapshot: " + text_at(one, "project") +
+                  " " + project);
+    if (text_at(one, "project") != project) continue;
+    if (id.empty() ? field(one, {"good"}) == true &&
+                         (field(one, {"own"}) == true || field(chosen, {"own"}) != true)
+                   : id == text_at(one, "id"))
+      chosen = one;
+  }
+  if (id.empty() && !with_gaps && field(chosen, {"gaps"}) == true)
+    return fail("the latest snapshot of " + project +
+                " lacks something that was out of reach. `kith snapshot restore " + project + " " +
+                text_at(chosen, "id") + "` shows what, and `kith snapshot ls` lists older ones");
+  if (field(chosen, {"good"}) == true) return chosen;
+  return fail((!chosen.is_null() ? "snapshot " + id + " is incomplete"
+               : id.empty()      ? "the repository has no good snapshot of " + project
+                                 : "the repository has no snapshot " + id + " of " + project) +
+              ". `kith snapshot ls` lists the good ones");
+}
+
+Result<std::set<std::string>> SnapshotCatalog::neighbours_in(const Json& read,
+                                                             const std::string& snapshot) const {
+  std::set<std::string> out;
+  if (member.empty()) return out;
+  const std::vector<std::string> own = strings_in(field(read, {"members", member.c_str()}));
+  if (own.empty())
+    return fail("snapshot " + snapshot + " is from before " + member +
+                " was protected. `kith snapshot ls` lists the others");
+  for (const Json& item : field(read, {"items"}))
+    if (const std::string name = text_at(item, "name"); std::ranges::count(own, name) == 0)
+      out.insert(name);
+  return out;
+}
+
+Result<Json> SnapshotCatalog::locate(const RestoreRecord& record, const std::string& path) const {
+  auto found = client.step("locate", client.reader, record, path_query(path));
+  if (found && !is_exact_name(text_at(*found, "path")))
+    return fail("the name " + path + " is not UTF-8. Name the folder that holds it");
+  return found;
+}
+
+RestoreRecord attempt_at(const Json& snapshot) {
+  RestoreRecord out{text_at(snapshot, "project")};
+  out.snapshot = text_at(snapshot, "id");
+  out.id = out.snapshot + "-" + std::to_string(std::random_device()());
+  for (const Json& part : field(snapshot, {"parts"}))
+    out.parts.push_back({text_at(part, "restic_id"), text_at(part, "node")});
+  return out;
+}
+
+std::string path_query(const std::string& path) {
+  // The shell's own name for it, since a mount's source may lead through a link.
+  const char* shells = std::getenv("PWD");
+  std::error_code unknown;
+  const std::string cwd = shells != nullptr && std::filesystem::equivalent(shells, ".", unknown)
+                              ? shells
+                              : std::filesystem::current_path(unknown).string();
+  return "&path=" + percent_encode(path) + "&cwd=" + percent_encode(cwd);
+}
+
+}  // namespace kith

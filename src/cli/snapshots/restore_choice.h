@@ -1,0 +1,41 @@
+#pragma once
+
+// Which snapshot a command means.
+
+#include <set>
+#include <string>
+
+#include "cli/snapshots/restore_project.h"
+
+namespace kith {
+
+/// What the commands that read snapshots ask the agent first.
+class SnapshotCatalog {
+ public:
+  SnapshotCatalog(const AgentClient& agent, Duration patience) : client{agent, patience} {}
+
+  /// The name under which the project has its snapshots. `project` empty: that of this folder.
+  [[nodiscard]] Result<std::string> name_project(const std::string& project);
+  [[nodiscard]] Status read_state();
+  [[nodiscard]] Status read_snapshots();
+  /// `id` empty or `latest`: the latest good one. `with_gaps`: even if that lacks something.
+  [[nodiscard]] Result<Json> choose(const std::string& project, std::string id,
+                                    bool with_gaps) const;
+  /// From the answer to the step `read`: the items of the other projects of `member`'s unit.
+  [[nodiscard]] Result<std::set<std::string>> neighbours_in(const Json& read,
+                                                            const std::string& snapshot) const;
+  /// The answer of the step `locate`.
+  [[nodiscard]] Result<Json> locate(const RestoreRecord& record, const std::string& path) const;
+
+  RestoreClient client;
+  std::string member;  ///< the one project of a unit that is meant
+  Json state;          ///< of GET /kith/v1/restores
+  Json snapshots;      ///< oldest first
+};
+
+/// With a new ID.
+[[nodiscard]] RestoreRecord attempt_at(const Json& snapshot);
+/// For the steps that take a path as the user has typed it.
+[[nodiscard]] std::string path_query(const std::string& path);
+
+}  // namespace kith
