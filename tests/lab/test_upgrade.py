@@ -317,7 +317,11 @@ def the_sample_files_of_the_third_release_open_with_a_protected_project_and_its_
     wait_protected(standby, diary.name)
     assert kept(standby) == []
     diary.run(standby, f"kith snapshot setup --env-file {server.env_file()}")  # pins this machine's image of restic
-    diary.run(standby, f"kith snapshot restore {diary.name} {expected['snapshot']} --yes")
+    restore = f"kith snapshot restore {diary.name} {expected['snapshot']} --yes"
+    assert f"{diary.folder}/folder/notes" in diary.run(standby, f"kith snapshot files {diary.name}")
+    diary.run(standby, f"rm app.env; {restore} --path app.env; {restore} --path folder/notes; {restore} --path single.db --into old")
+    assert diary.run(standby, "cat app.env folder/notes old/single.db single.db").split() == ["WORD=env", "old", "old", "new"]
+    diary.run(standby, restore)
     diary.check(standby, "old")
     for host in lab:
         assert host is witness or host.path(f"{diary.folder}/compose.yaml").read_text() == release_project.COMPOSE
