@@ -18,6 +18,7 @@
 #include "state/network_doc.h"
 #include "state/network_options.h"
 #include "state/protection.h"
+#include "state/removed_node.h"
 #include "state/run_options.h"
 #include "state/schedule_labels.h"
 #include "state/storage.h"
@@ -134,6 +135,7 @@ constexpr std::array kFeatures = {
     Feature{kUnattendedFeature, "service/", has_schedule},
     Feature{"alert-formats", kActionPrefix, [](const Value&) { return false; }},
     Feature{"partial-restores", kActionPrefix, [](const Value&) { return false; }},
+    Feature{kRemovedFeature, kRemovedPrefix, [](const Value&) { return true; }},
     Feature{"small-subnets", kNetworkPrefix,
             [](const Value& doc) { return doc["bridges"].present(); }},
     Feature{"undivided-subnets", kNetworkPrefix,

@@ -21,6 +21,7 @@ struct DocumentKind {
 inline constexpr std::array kDocumentKinds = {
     DocumentKind{.prefix = "service/"},
     DocumentKind{.prefix = "roster/"},
+    DocumentKind{.prefix = "removed/", .in_backups = false, .keeps_conflicts = false},
     DocumentKind{.prefix = "network/"},
     DocumentKind{.prefix = "secret/", .max_size = kMaxDataDocument, .encrypted_at_rest = true},
     DocumentKind{.prefix = "config/", .max_size = kMaxDataDocument},

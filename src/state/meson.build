@@ -4,7 +4,7 @@ specs_lib = static_library('specs',
         'image_pin.cc', 'ingress.cc', 'json_read.cc', 'lineage.cc', 'network_doc.cc', 'network_options.cc', 'persist.cc', 'run_options.cc', 'service_spec.cc', 'storage.cc', 'voters_doc.cc',
         'host_paths.cc', 'protection.cc',
         'file_bundle.cc',
-        'action_record.cc', 'in_place.cc'),
+        'action_record.cc', 'in_place.cc', 'removed_node.cc'),
   include_directories: inc, implicit_include_directories: false, override_options: light,
   dependencies: [base, gossip, json, msgpack, sodium, sqlite])
 state_lib = static_library('state',
