@@ -8,6 +8,7 @@
 #include <string>
 
 #include "gossip/crypto.h"
+#include "gossip/hello.h"
 
 namespace kith {
 namespace {
@@ -69,6 +70,11 @@ std::optional<Bytes> open_once(const Secret& key, ByteView sealed) {
 }
 
 }  // namespace
+
+std::optional<uint64_t> key_id_of_hello(ByteView first_bytes) {
+  if (first_bytes.size() < kStreamMagic.size() + sizeof(uint64_t)) return std::nullopt;
+  return get_u64(&first_bytes[kStreamMagic.size()]);
+}
 
 struct SecureChannel::State {
   State(const Identity& identity, const KeyRing& keys, uint64_t cluster, const NodeId& wanted,
@@ -225,7 +231,7 @@ Status SecureChannel::State::on_hello(Bytes& to_send) {
     want = kHelloSize;
     return {};
   }
-  const ClusterKey* known = ring.find(get_u64(&hello[kStreamMagic.size()]));
+  const ClusterKey* known = ring.find(*key_id_of_hello(hello));
   if (known == nullptr) return forged();
   key = *known;
   append_bytes(transcript, hello.first(kHelloHead));

@@ -118,6 +118,7 @@ void Node::datagram(const Endpoint& from, ByteView bytes, Now now, NodeEffects& 
 
 void Node::stream_accepted(uint64_t stream, Now now, NodeEffects& out) {
   peers_.links().accepted(stream, now, core_.out.streams);
+  peers_.invitations().accepted(stream);
   drain(out);
 }
 
@@ -132,7 +133,7 @@ void Node::stream_connected(uint64_t stream, Now now, NodeEffects& out) {
 
 void Node::stream_data(uint64_t stream, ByteView bytes, Now now, NodeEffects& out) {
   core_.now = now;
-  peers_.links().data(stream, bytes, now, core_.out.streams);
+  peers_.invitations().data(stream, bytes, now);
   drain(out);
 }
 
@@ -197,6 +198,10 @@ void Node::answered(uint64_t call, Result<std::string> answer, Now now) {
 
 void Node::signal_operation(const std::string& id, OperationSignal signal, Now now) {
   operations_->signal(id, signal, now);
+}
+
+Status Node::invite(const ClusterKey& token, std::string text, Duration ttl, Now now) {
+  return peers_.invitations().issue(token, std::move(text), ttl, now);
 }
 
 bool Node::may_use(std::string_view feature) const {

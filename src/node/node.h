@@ -66,6 +66,8 @@ class Node final : private Peers::Listener {
   /// Queues an edit; EditDone follows once it is on disk and known to a peer, if any is in reach,
   /// or was refused. Zero: too many wait.
   uint64_t edit(Edit edit);
+  /// See Invitations::issue.
+  [[nodiscard]] Status invite(const ClusterKey& token, std::string text, Duration ttl, Now now);
   /// Whether an edit that needs this feature would be accepted now.
   [[nodiscard]] bool may_use(std::string_view feature) const;
   /// Every document that people asked for; `made` is the driver's.

@@ -302,6 +302,7 @@ void Peers::link_lost(uint64_t stream, const Error& why, bool established, Now n
 void Peers::stream_ended(uint64_t stream) {
   transport_.take_ping(stream);
   anti_entropy_.stream_ended(stream);
+  invitations_.stream_ended(stream);
 }
 
 }  // namespace kith

@@ -8,6 +8,7 @@
 #include "node/context.h"
 #include "node/peers/anti_entropy.h"
 #include "node/peers/inventories.h"
+#include "node/peers/invitations.h"
 #include "node/peers/key_manager.h"
 #include "node/peers/mesh.h"
 #include "node/peers/sites.h"
@@ -39,6 +40,7 @@ class Peers final : public PeerPort, private LinkHandler, private Transport::Lis
   [[nodiscard]] Transport& transport() { return transport_; }
   [[nodiscard]] AntiEntropy& anti_entropy() { return anti_entropy_; }
   [[nodiscard]] KeyManager& key_manager() { return key_manager_; }
+  [[nodiscard]] Invitations& invitations() { return invitations_; }
   [[nodiscard]] Tunnels& tunnels() { return tunnels_; }
   [[nodiscard]] Mesh& mesh() { return mesh_; }
   [[nodiscard]] const Inventories& inventories() const { return inventories_; }
@@ -113,6 +115,7 @@ class Peers final : public PeerPort, private LinkHandler, private Transport::Lis
   Inventories inventories_;
   AntiEntropy anti_entropy_;
   KeyManager key_manager_;
+  Invitations invitations_{ctx_, streams_};
   Tunnels tunnels_;
   Sites sites_;
   Mesh mesh_;

@@ -6,16 +6,10 @@
 #include <optional>
 
 #include "node/context.h"
+#include "node/peers/frames.h"
 #include "node/peers/links.h"
 
 namespace kith {
-
-// First byte of a frame on a link.
-constexpr uint8_t kMessageFrame = 0;
-constexpr uint8_t kSyncFrame = 1;
-constexpr uint8_t kRingFrame = 2;
-constexpr uint8_t kTunnelFrame = 3;
-constexpr uint8_t kGreetingFrame = 4;
 
 /// Where packets go that are meant for a member whose own address does not lead to it.
 struct Detour {
