@@ -9,6 +9,7 @@
 #include "agent/agent_mesh.h"
 #include "agent/agent_names.h"
 #include "agent/cluster_socket.h"
+#include "agent/identity_file.h"
 #include "agent/log.h"
 #include "api/health/disk_use.h"
 #include "base/time_text.h"
@@ -310,6 +311,8 @@ BackupSnapshot Agent::backup() const {
 std::vector<ClusterKey> Agent::backup_keys() const {
   std::vector<ClusterKey> all = {node_->keys().ring().primary(), node_->keys().wire().primary()};
   for (const ClusterKey& key : node_->keys().wire().others()) all.push_back(key);
+  all.push_back(node_->keys().configured());
+  for (const ClusterKey& key : load_backup_keys(config_.data_dir)) all.push_back(key);
   return all;
 }
 

@@ -22,8 +22,8 @@ namespace kith {
 namespace {
 
 /// What this file's functions keep in data_dir.
-constexpr std::array<std::string_view, 6> kFiles = {"identity", "epoch",  "ring",
-                                                    "key",      "logins", "address"};
+constexpr std::array<std::string_view, 7> kFiles = {"identity", "epoch",   "ring",       "key",
+                                                    "logins",   "address", "backup-keys"};
 
 const Bytes kUnreadable{0};
 
@@ -99,6 +99,20 @@ bool is_ours(std::string_view name) {
   return std::ranges::find(kFiles, name) != kFiles.end() || !votes_key(std::string(name)).empty();
 }
 
+/// Before `ring` replaces the stored one, whose keys an earlier version has not kept.
+Status keep_backup_keys(const std::string& data_dir, const SharedRing& ring) {
+  std::vector<ClusterKey> keys = load_backup_keys(data_dir);
+  const size_t known = keys.size();
+  for (const SharedRing& one : {SharedRing::decode(load_ring(data_dir)).value_or(ring), ring})
+    for (const auto& [id, shared] : one.live())
+      if (std::ranges::count(keys, *shared.key) == 0) keys.push_back(*shared.key);
+  if (keys.size() == known) return {};
+  std::string text;
+  for (size_t i = keys.size() - std::min(keys.size(), kMaxBackupKeys); i < keys.size(); ++i)
+    text += keys[i].base64() + "\n";
+  return replace_file(data_dir, data_dir + "/backup-keys", text);
+}
+
 }  // namespace
 
 Result<Identity> load_identity(const std::string& data_dir) {
@@ -138,9 +152,18 @@ Bytes load_ring(const std::string& data_dir) {
 Status save_ring(const std::string& data_dir, ByteView ring) {
   const auto decoded = SharedRing::decode(ring);
   if (!decoded) return fail(decoded.error());
+  if (auto kept = keep_backup_keys(data_dir, *decoded); !kept) return kept;
   if (auto kept = replace_file(data_dir, data_dir + "/ring", to_hex(ring) + "\n"); !kept)
     return kept;
   return replace_file(data_dir, data_dir + "/key", decoded->primary().base64() + "\n");
+}
+
+std::vector<ClusterKey> load_backup_keys(const std::string& data_dir) {
+  std::vector<ClusterKey> keys;
+  std::ifstream in(data_dir + "/backup-keys");
+  for (std::string line; keys.size() < kMaxBackupKeys && in >> line;)
+    if (const auto key = ClusterKey::parse(line)) keys.push_back(*key);
+  return keys;
 }
 
 Status save_votes(const std::string& data_dir, const std::map<std::string, Bytes>& meta) {
@@ -201,15 +224,24 @@ Status save_logins(const std::string& data_dir, const std::string& text) {
   return replace_file(data_dir, data_dir + "/logins", text + "\n");
 }
 
-Status empty_data_dir(const std::string& data_dir) {
+Result<std::vector<std::string>> node_files(const std::string& data_dir) {
   namespace fs = std::filesystem;
   std::error_code fault;
-  std::vector<fs::path> ours;
+  std::vector<std::string> ours;
   for (fs::directory_iterator at(data_dir, fault), end; !fault && at != end; at.increment(fault))
     if (std::error_code ignored;
         is_ours(at->path().filename().string()) && fs::is_regular_file(at->symlink_status(ignored)))
-      ours.push_back(at->path());
-  for (const fs::path& path : ours) {
+      ours.push_back(at->path().string());
+  if (fault) return fail("data_dir " + data_dir + ": cannot be emptied: " + fault.message());
+  return ours;
+}
+
+Status empty_data_dir(const std::string& data_dir) {
+  namespace fs = std::filesystem;
+  const auto ours = node_files(data_dir);
+  if (!ours) return fail(ours.error());
+  std::error_code fault;
+  for (const std::string& path : *ours) {
     std::error_code one;
     fs::remove(path, one);
     if (one && !fault) fault = one;

@@ -3,10 +3,12 @@
 #include <cstdint>
 #include <map>
 #include <string>
+#include <vector>
 
 #include "base/bytes.h"
 #include "base/result.h"
 #include "gossip/identity.h"
+#include "gossip/key_ring.h"
 
 namespace kith {
 
@@ -28,6 +30,10 @@ namespace kith {
 [[nodiscard]] Bytes load_ring(const std::string& data_dir);
 /// Also writes `<data_dir>/key`: the primary alone, as the configuration takes it.
 [[nodiscard]] Status save_ring(const std::string& data_dir, ByteView ring);
+/// `<data_dir>/backup-keys`: the last kMaxBackupKeys keys of the rings that were saved. They only
+/// open backups.
+[[nodiscard]] std::vector<ClusterKey> load_backup_keys(const std::string& data_dir);
+constexpr size_t kMaxBackupKeys = 256;
 
 /// `<data_dir>/voters-<group>`: what this host said as a voter of leases (SuccessionState), beside
 /// the database as the ring is. Writes those that are among `meta`.
@@ -45,6 +51,9 @@ namespace kith {
 /// Nothing of kith's stays in `data_dir`, nor the folder if nothing else is in it. No agent may
 /// have it open.
 [[nodiscard]] Status empty_data_dir(const std::string& data_dir);
+
+/// Those files of `data_dir` that `empty_data_dir` removes: the identity, and what depends on it.
+[[nodiscard]] Result<std::vector<std::string>> node_files(const std::string& data_dir);
 
 /// Fails if its disk takes no writes, and blocks while that hangs. It writes nothing.
 [[nodiscard]] Status probe_data_dir(const std::string& data_dir);

@@ -236,12 +236,10 @@ StatusReport status(const Context& ctx, const Peers& peers, Now now) {
     for (std::string& fault : peers.seed_faults())
       report.warn_here("seed_silent", {}, std::move(fault));
   if (ctx.keys.configured().id() != ctx.keys.ring().primary_id())
-    report.warn_here("key_outdated", {},
-                     "the key in this host's configuration is not the cluster's current key (" +
-                         key_id_text(ctx.keys.ring().primary_id()) +
-                         "). The keyring in data_dir takes precedence. Put the current key into "
-                         "the configuration, "
-                         "because new hosts need it");
+    report.notes.push_back(
+        "the key in this host's configuration is not the cluster's current key (" +
+        key_id_text(ctx.keys.ring().primary_id()) +
+        "). The keyring in data_dir takes precedence, but a copy of this file admits no new host");
   if (!ctx.keys.damage().empty())
     report.warn_here("keyring_damaged", {},
                      "the keyring in data_dir was damaged (" + ctx.keys.damage() +

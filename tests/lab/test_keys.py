@@ -49,7 +49,7 @@ def the_key_is_rotated_and_a_host_is_banned(lab):
     h1.start_agent()
     wait_for(lambda: len(h1.ready_nodes()) == 3, 15, "h1 is back among the others")
     assert "takes precedence over the key in" in h1.log()
-    assert any("key" in line and new in line for line in h1.kith.get("/kith/v1/status")["warnings"])
+    assert any("key" in line and new in line for line in h1.kith.get("/kith/v1/status")["notes"])
     assert text not in json.dumps([h1.kith.get("/kith/v1/" + what) for what in ("status", "keys", "conflicts", "nodes")])
 
     # A live host is not removed, unless it is banned.

@@ -124,9 +124,9 @@ TEST_CASE("sim: the key is rotated under loss; who was away comes back with the 
     world->start_all();
     CHECK(all_have_only(*world, new_key(7)));
     within(*world, 30s, "they meet again", [&] { return world->converged(); });
-    const auto warnings = world->host(0).node().status(world->host(0).now()).warnings;
-    CHECK(std::any_of(warnings.begin(), warnings.end(), [](const std::string& warning) {
-      return warning.find("not the cluster's current key") != std::string::npos;
+    const auto notes = world->host(0).node().status(world->host(0).now()).notes;
+    CHECK(std::any_of(notes.begin(), notes.end(), [](const std::string& note) {
+      return note.find("not the cluster's current key") != std::string::npos;
     }));
     within(*world, 30s, "web runs", [&] { return world->runs_exactly("web", 8); });
     sound(*world);
