@@ -449,7 +449,7 @@ std::string Agent::run() {
   housekeeping_.start_repeating(kHousekeeping);
   turn();  // a request that has waited over a restart must find a plan
   loop_.run();
-  return stop_reason_;
+  return stop_reason_.empty() && !left_clean() ? node_->removal() : stop_reason_;
 }
 
 // --- One wake-up -------------------------------------------------------------------------------

@@ -334,6 +334,14 @@ void Node::stop(Now now, NodeEffects& out) {
   drain(out);
 }
 
+void Node::stop_for_good(Leave how, Now now) {
+  core_.life.leaving = how;
+  core_.life.handover.reset();
+  core_.pass.request();
+  core_.self_record.publish(now);
+  tasks_->leave(now);
+}
+
 void Node::go_on_leaving(Now now) {
   if (stopping_) {
     if (leases_->ready_to_stop(now)) core_.out.stop = "";
@@ -355,14 +363,13 @@ void Node::go_on_leaving(Now now) {
       if (!agent_only || leases_->ready_to_stop(now)) core_.out.stop = "";
       return;
     }
-    core_.life.leaving = core_.life.handover->then;
-    core_.life.handover.reset();
-    core_.pass.request();
-    core_.self_record.publish(now);
-    tasks_->leave(now);
+    stop_for_good(core_.life.handover->then, now);
   }
   if (!core_.life.leaving) return;
-  if (core_.life.leave_at == kNever &&
+  // A removed node leaves right at its start, before Docker has said what runs.
+  const bool unlisted = !removal().empty() && core_.setup.has_engine && !tasks_->listed() &&
+                        now.mono < core_.engine.grace_until();
+  if (core_.life.leave_at == kNever && !unlisted &&
       (core_.life.leaving == Leave::kKeepRunning || reconciler().tasks().empty())) {
     peers_.say_goodbye(now);
     core_.life.leave_at = now.mono + kFarewell;
@@ -392,6 +399,9 @@ void Node::advance(Now now, NodeEffects& out) {
   core_.now = now;
   peers_.mesh().advance(now);
   peers_.run_timers(now);
+  // On its own it would run second instances of the cluster's services, on old data.
+  if (!core_.life.leaving && !removal().empty())
+    stop_for_good(core_.life.ends_by(Leave::kClean) ? Leave::kClean : Leave::kStop, now);
   if (!core_.life.leaving) {
     peers_.anti_entropy().dial_seeds(now);
     settle_synced(now);

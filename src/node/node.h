@@ -136,6 +136,8 @@ class Node final : private Peers::Listener {
   [[nodiscard]] bool leaving() const { return core_.life.handover || core_.life.leaving; }
   /// Why emptying data_dir would lose what no other host in reach has; empty: it would not.
   [[nodiscard]] std::string only_here() const;
+  /// See Peers::removal. Such a node stops its tasks and then its agent, as after `leave`.
+  [[nodiscard]] std::string removal() const { return peers_.removal(); }
   /// It has said goodbye, and nothing of this host's is to stay.
   [[nodiscard]] bool left_clean() const { return core_.life.left_clean(); }
 
@@ -148,6 +150,7 @@ class Node final : private Peers::Listener {
   void settle_synced(Now now);
   void settle_boot(Now now);
   void housekeep(Now now);
+  void stop_for_good(Leave how, Now now);
   void go_on_leaving(Now now);
   void drain(NodeEffects& out);
 

@@ -213,14 +213,14 @@ def a_host_that_leaves_hands_its_work_over(lab):
     wait_for(lambda: lab["h1"].nodes().get("h3", "down") == "down", 5)
     lab["h1"].kith_docker("node", "rm", "h3")
     wait_for(lambda: sorted(lab["h2"].nodes()) == ["h1", "h2"], 5)
-    # By force one that is up leaves first, and may come back.
+    # By force one that is up leaves first.
     lab["h1"].kith_docker("node", "rm", "--force", "h2")
     wait_for(lambda: sorted(lab["h1"].nodes()) == ["h1"], 5)
     wait_each_once(lab, "web", 6, 15, [lab["h1"]])
     lab["h2"].agent.wait(10)
-    lab["h2"].start_agent()
-    wait_for(lambda: sorted(lab["h1"].nodes()) == ["h1", "h2"], 15)
-    wait_each_once(lab, "web", 6, 15, lab.others("h3"))
+    lab["h2"].start_agent(wait=False)
+    assert lab["h2"].agent.wait(30) and "was removed from cluster" in lab["h2"].log()
+    assert sorted(lab["h1"].nodes()) == ["h1"]
 
 
 @case(hosts=2)

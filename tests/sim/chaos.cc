@@ -59,7 +59,7 @@ class Player {
       case FaultKind::kFlood:
         return people::flood(world_, at_, rng_);
       case FaultKind::kNodeRm:
-        return people::remove_the_down(world_, at_);
+        return remove_nodes();
       case FaultKind::kRotate:
         return people::rotate_key(world_, at_, rng_);
       case FaultKind::kDrain:
@@ -142,6 +142,19 @@ class Player {
                              rng_.chance(1, 4) ? Availability::kPause : Availability::kDrain);
     later([](World& world, size_t host) {
       people::set_availability(world, host, host, Availability::kActive);
+    });
+  }
+
+  /// A host that was removed by mistake stays out until its owner makes it a new node.
+  void remove_nodes() {
+    const auto mistaken = people::remove_the_down(world_, at_);
+    if (!mistaken) return;
+    later([id = *mistaken](World& world, size_t) {
+      const auto host = world.index_of(id);
+      if (!host) return;
+      world.host(*host).kill_agent();
+      world.host(*host).lose_disk();
+      power_on(world, *host);
     });
   }
 

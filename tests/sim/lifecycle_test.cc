@@ -419,24 +419,6 @@ TEST_CASE("sim: an agent that lost its identity ends what its host ran twice") {
   rest(*world);
 }
 
-TEST_CASE("sim: a node that was removed while it was away comes back as a member") {
-  auto world = settled(461, 5);
-  REQUIRE(world->create(0, "web", 10).result);
-  REQUIRE(create_spec(*world, 0, spec_with("agent", R"({"Global":{}})", "a:1")).result);
-  within(*world, 5s, "web runs", [&] { return world->runs_exactly("web", 10); });
-  world->run_for(8s);
-  world->net().isolate(3, 5);
-  world->run_for(10s);
-  REQUIRE(world->ask(1, RemoveNode{world->host(3).id()}).result);
-  world->run_for(10s);
-  world->net().heal_all();
-  within(*world, 60s, "back, and each slot once", [&] {
-    return world->converged() && world->runs_exactly("web", 10) &&
-           one_on_each_of(*world, "agent", {0, 1, 2, 3, 4});
-  });
-  rest(*world);
-}
-
 TEST_CASE("sim: a paused host keeps its copy of a global service when its agent starts anew") {
   auto world = settled(67, 2);
   REQUIRE(world->create(0, "each", 0).result);
@@ -448,7 +430,10 @@ TEST_CASE("sim: a paused host keeps its copy of a global service when its agent 
   SUBCASE("nobody remembers it") {
     world->host(0).kill_agent();
   }
-  SUBCASE("it was removed meanwhile") {
+  SUBCASE("it was removed meanwhile, by a version that writes no mark") {
+    world->host(0).kill_agent();
+    std::erase(world->host(0).capabilities.features, "removed-nodes");
+    world->start(0);
     world->run_for(10s);
     REQUIRE(world->ask(0, RemoveNode{world->host(1).id()}).result);
   }

@@ -234,7 +234,7 @@ TEST_CASE("sim: a majority service that is made anew beyond a cut waits for the 
   };
   const uint64_t second = group();
   world->calm();
-  within(*world, kBack, "the first voters are back", [&] { return world->converged(); });
+  within(*world, kBack, "the first voters stay out", [&] { return world->converged(); });
   make_anew();
   CHECK(group() == second);
   sound(*world);

@@ -112,17 +112,22 @@ void set_availability(World& world, size_t host, size_t of, Availability availab
   (void)world.edit(host, update);
 }
 
-void remove_the_down(World& world, size_t host) {
-  if (!world.host(host).agent_up()) return;
+std::optional<NodeId> remove_the_down(World& world, size_t host) {
+  if (!world.host(host).agent_up()) return std::nullopt;
   const Node& node = world.host(host).node();
   std::vector<NodeId> down;
   for (const auto& [id, entry] : node.catalog().roster())
     if (node.work().hidden(id)) down.push_back(id);
   // By mistake one that lives, but no voter: to remove those is to swear that they are gone.
-  bool mistaken = false;
-  for (const NodeId& id : down)
-    if (!world.index_of(id) || (!votes(node, id) && !std::exchange(mistaken, true)))
-      (void)world.edit(host, RemoveNode{id});
+  std::optional<NodeId> mistaken;
+  for (const NodeId& id : down) {
+    if (world.index_of(id)) {
+      if (mistaken || votes(node, id)) continue;
+      mistaken = id;
+    }
+    (void)world.edit(host, RemoveNode{id});
+  }
+  return mistaken;
 }
 
 }  // namespace kith::sim::people

@@ -23,8 +23,9 @@ void edit_copied_service(World& world, size_t host, Rng& rng);
 void flood(World& world, size_t host, Rng& rng);
 void rotate_key(World& world, size_t host, Rng& rng);
 void set_availability(World& world, size_t host, size_t of, Availability availability);
-/// `docker node rm` of all that seem down, though they may be but cut off.
-void remove_the_down(World& world, size_t host);
+/// `docker node rm` of all that seem down, though they may be but cut off. Returns the one
+/// among them that still exists, if any.
+std::optional<NodeId> remove_the_down(World& world, size_t host);
 
 /// `kith start --alone --yes` for all that has copies.
 void start_alone(World& world, size_t host);

@@ -123,7 +123,7 @@ void DockerApi::remove_node(const Call& call, const NodeEntry& node) {
   const bool left = node.view.liveness == Liveness::kLeft || !node.info || node.info->hands_over;
   if (!up && left && !ban && refused()) return;
   if (!force || ban || !up || node.self) return remove(false);
-  // It would come back by itself, so it leaves first; its answer may be lost as it goes.
+  // It hands its work over first; its answer may be lost as it goes.
   HttpClient client(loop_, "node " + node.view.name, [this, id] { return cluster_.reach(id); });
   leaving_[call.exchange] = client.request(
       {"POST", "/kith/v1/leave", {{"Host", "docker"}}, {}}, {.timeout = kMaxLeave},

@@ -5,6 +5,7 @@
 
 #include "node/controller.h"
 #include "node/store/replica.h"
+#include "state/removed_node.h"
 
 namespace kith {
 
@@ -25,6 +26,7 @@ Status may_write(const Context& ctx, const std::string& key, std::string_view bo
     for (const auto& [node, entry] : ctx.catalog.roster()) others.insert(node);
     for (const Peer& peer : ctx.members.peers()) others.insert(peer.id);
     others.erase(ctx.self());
+    if (const auto removed = node_of_removed_key(key)) others.erase(*removed);
   }
   return ctx.store.compatibility().check_write(key, body, others);
 }

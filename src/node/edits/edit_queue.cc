@@ -15,6 +15,7 @@
 #include "node/store/disk_queue.h"
 #include "node/store/keys.h"
 #include "node/store/replica.h"
+#include "state/removed_node.h"
 
 namespace kith {
 namespace {
@@ -35,6 +36,18 @@ Edit with_network_ids(Edit edit, const Catalog& catalog) {
       if (ref.contains("Target") && ref["Target"] == name) ref["Target"] = network->id;
   *json = spec.dump();
   return edit;
+}
+
+/// Adds the mark that keeps a removed node out, unless a member is too old to honour it.
+Result<Drafted> with_removal_mark(const Context& ctx, const NodeId& node, Drafted removal) {
+  Drafted mark{removed_key(node),
+               false,
+               removal_mark(ctx.catalog.name_of(node), ctx.keys.ring().primary_id()),
+               {}};
+  const Status allowed = may_write(ctx, mark.key, mark.body);
+  if (!allowed && allowed.error().code == ErrorCode::kUnavailable) return fail(allowed.error());
+  if (allowed) removal.with.push_back(std::move(mark));
+  return removal;
 }
 
 }  // namespace
@@ -150,9 +163,11 @@ void EditQueue::run_edits(Now now) {
     }
     EditInFlight flight{0, pending.id, {}, {}, {}};
     StoreBatch batch;
-    const Status prepared = prepare(draft(pending.edit, ctx_.catalog, ctx_.store.docs(), ctx_.work,
-                                          drafting(ctx_), now.wall, ctx_.rng),
-                                    flight, batch, now);
+    Result<Drafted> drafted = draft(pending.edit, ctx_.catalog, ctx_.store.docs(), ctx_.work,
+                                    drafting(ctx_), now.wall, ctx_.rng);
+    if (const auto* removal = std::get_if<RemoveNode>(&pending.edit); removal && drafted)
+      drafted = with_removal_mark(ctx_, removal->node, std::move(*drafted));
+    const Status prepared = prepare(std::move(drafted), flight, batch, now);
     if (!prepared) {
       answer(pending.id, fail(prepared.error()));
       continue;
@@ -205,7 +220,8 @@ void EditQueue::edit_keys(uint64_t edit, const KeyEdit& keys, Now now) {
         fail(ErrorCode::kConflict,
              "node " + ctx_.setup.name +
                  " cannot ban itself. Run the command on another node, or run `kith leave` here"));
-  if (ban && !ctx_.catalog.roster().contains(keys.node))
+  const bool removed = ctx_.store.was_removed(keys.node) && !ctx_.keys.banned(keys.node);
+  if (ban && !ctx_.catalog.roster().contains(keys.node) && !removed)
     return answer(edit, fail(ErrorCode::kNotFound, "node " + keys.node.docker_id() + " not found"));
   auto ring = ctx_.peers->draft_ring(keys, now);
   if (!ring) return answer(edit, fail(ring.error()));

@@ -113,7 +113,7 @@ void AntiEntropy::seed_lost(uint64_t stream, const Error& why, bool established,
     if (established) continue;
     std::string fault = why.code == ErrorCode::kUnauthentic
                             ? "nobody answers with this key at " + seed.to.text() +
-                                  ": its key or its cluster name differs"
+                                  ": its key or its cluster name differs, or this host was banned"
                             : "no answer at " + seed.to.text() + ": " + why.message;
     if (fault != seed.fault && ctx_.members.present_count() <= 1)
       ctx_.events.note("cluster", "no answer", {}, seed.to.text(), fault, now);

@@ -20,6 +20,7 @@ constexpr Duration kFailedPause = std::chrono::seconds(1);
 /// does one that is being replaced: a banned host has it, and could come as somebody else.
 bool KeyManager::admits(const NodeId& peer, uint64_t key_id) const {
   if (keys_.banned(peer)) return false;
+  if (ctx_.store.marked_removed(peer)) return true;  // only to be told so
   const bool rotated = keys_.wire().find(key_id) != nullptr &&
                        (key_id != keys_.ring().primary_id() || keys_.ring().rotating());
   return (keys_.lets_in(key_id) && !rotated) || ctx_.catalog.roster().contains(peer);
@@ -28,7 +29,7 @@ bool KeyManager::admits(const NodeId& peer, uint64_t key_id) const {
 std::map<NodeId, KeyHolder> KeyManager::key_holders() const {
   std::map<NodeId, KeyHolder> out;
   const auto add = [&](const NodeId& node) {
-    if (keys_.banned(node)) return;
+    if (keys_.banned(node) || ctx_.store.marked_removed(node)) return;
     KeyHolder& holder = out[node];
     const Member* member = ctx_.members.find(node);
     holder.present = node == ctx_.self() || (member != nullptr && member->present());

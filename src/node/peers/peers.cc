@@ -7,8 +7,16 @@
 #include "node/peers/member_events.h"
 #include "node/store/disk_queue.h"
 #include "node/store/replica.h"
+#include "state/removed_node.h"
 
 namespace kith {
+namespace {
+
+/// The meta key of a node that has learned of its removal.
+constexpr const char* kRemovedMeta = "removed";
+constexpr size_t kMaxRemovalNotes = 8;
+
+}  // namespace
 
 Peers::Peers(Context& ctx, Swim& swim, Keys& keys, Peers::Listener& listener, Now now)
     : ctx_(ctx),
@@ -23,7 +31,8 @@ Peers::Peers(Context& ctx, Swim& swim, Keys& keys, Peers::Listener& listener, No
       key_manager_(ctx, keys, streams_, transport_, std::bind_front(&Peers::part_with, this)),
       tunnels_(ctx, streams_),
       sites_(ctx, transport_),
-      mesh_(ctx, sites_, streams_) {}
+      mesh_(ctx, sites_, streams_),
+      removed_(ctx.setup.loaded.meta.contains(kRemovedMeta)) {}
 
 void Peers::stream_from(uint64_t stream, std::string address) {
   if (streams_.links().alive(stream)) streams_.source(stream) = std::move(address);
@@ -42,6 +51,7 @@ void Peers::say_goodbye(Now now) {
 }
 
 void Peers::run_timers(Now now) {
+  for (const NodeId& node : std::exchange(newly_removed_, {})) part_with(node, now);
   SwimEffects members;
   swim_.advance(now.mono, members);
   transport_.carry_out(members, now);
@@ -69,6 +79,10 @@ void Peers::report(StatusReport& report) const {
   report.clock_skew = clock_skew();
   transport_.report(report);
   mesh_.report(report);
+  if (removed_) report.warn_here("host_removed", {}, removal());
+  size_t notes = 0;
+  for (const RemovedNode& node : removed_nodes(ctx_.store.docs(), ctx_.keys.ring()))
+    if (node.has_key && ++notes <= kMaxRemovalNotes) report.notes.push_back(removal_advice(node));
   for (const auto& [node, other] : name_clashes_) {
     const Member* a = swim_.find(node);
     const Member* b = swim_.find(other);
@@ -161,8 +175,25 @@ void Peers::part_with(const NodeId& node, Now now) {
 }
 
 void Peers::node_removed(const NodeId& node) {
+  if (node == ctx_.self()) return learn_of_removal(node, ctx_.now);
+  // Later: the mark may have come over a stream that parting would end.
+  if (ctx_.store.marked_removed(node)) return newly_removed_.push_back(node);
   swim_.forget(node);
   transport_.invalidate(node);
+}
+
+std::string Peers::removal() const {
+  if (!removed_) return {};
+  return "this host was removed from cluster " + ctx_.setup.cluster +
+         " with `node rm`, and the other hosts refuse it. Its tasks stop, and its data is kept. To "
+         "join as a new node, run `kith install --join -` with a new invitation, or empty data_dir";
+}
+
+void Peers::learn_of_removal(const NodeId& from, Now now) {
+  if (std::exchange(removed_, true)) return;
+  ctx_.disk.stage_meta(kRemovedMeta, {1});
+  ctx_.events.note("node", "refused", ctx_.self().docker_id(), ctx_.setup.name,
+                   "node " + member_name(ctx_, from) + " reports that this host was removed", now);
 }
 
 void Peers::info_changed(const NodeInfo& info, Now now) {
@@ -207,13 +238,15 @@ void Peers::link_established(uint64_t stream, Now now) {
   const LinkPurpose purpose = streams_.links().purpose(stream);
   anti_entropy_.seed_answered(stream, peer);
   if (peer == ctx_.self()) return greet_self(stream);
+  Greeting greeting = ctx_.store.compatibility().greeting(ctx_.setup.name);
+  greeting.clock = now.wall;
+  streams_.send_frame(stream, kGreetingFrame, encode(greeting));
+  // It hangs up by itself: a reset from here could discard the frame.
+  if (ctx_.store.marked_removed(peer)) return streams_.send_frame(stream, kRemovedFrame, {});
   if (purpose == LinkPurpose::kServe)
     sites_.called(peer, streams_.source(stream), now);
   else if (streams_.expected(stream).none())
     sites_.joined_at(peer, streams_.links().address(stream));
-  Greeting greeting = ctx_.store.compatibility().greeting(ctx_.setup.name);
-  greeting.clock = now.wall;
-  streams_.send_frame(stream, kGreetingFrame, encode(greeting));
   if (purpose != LinkPurpose::kServe) key_manager_.stream_established(stream);
   switch (purpose) {
     case LinkPurpose::kServe:
@@ -261,6 +294,12 @@ void Peers::link_frame(uint64_t stream, ByteView frame, Now now) {
   const NodeId peer = streams_.links().peer(stream);
   if (frame.empty()) return;
   if (peer == ctx_.self()) return hear_self(stream, frame, now);
+  // Also its kRemovedFrame: two sides of a partition that removed each other would both stop.
+  if (ctx_.store.marked_removed(peer)) return;
+  if (frame[0] == kRemovedFrame) {
+    learn_of_removal(peer, now);
+    return streams_.links().drop_peer(peer, now, ctx_.out.streams);
+  }
   if (!screen_frame(stream, frame, now)) return;
   const ByteView payload = frame.subspan(1);
   if (streams_.links().purpose(stream) == LinkPurpose::kTunnel && frame[0] != kTunnelFrame &&

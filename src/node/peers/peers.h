@@ -56,6 +56,8 @@ class Peers final : public PeerPort, private LinkHandler, private Transport::Lis
   [[nodiscard]] std::vector<std::string> seed_faults() const { return anti_entropy_.seed_faults(); }
   [[nodiscard]] std::vector<KeyEntry> key_entries() const { return key_manager_.key_entries(); }
   void report(StatusReport& report) const;
+  /// Why this node may not be a member, and the fix; empty unless it has learned of its removal.
+  [[nodiscard]] std::string removal() const;
 
   void spread(const std::string& key, uint64_t version, const Bytes& envelope, Now now) override {
     transport_.tell_record(key, version, envelope, now);
@@ -101,6 +103,7 @@ class Peers final : public PeerPort, private LinkHandler, private Transport::Lis
   }
 
   [[nodiscard]] bool screen_frame(uint64_t stream, ByteView frame, Now now);
+  void learn_of_removal(const NodeId& from, Now now);
   void greet_self(uint64_t stream);
   void hear_self(uint64_t stream, ByteView frame, Now now);
   void stream_ended(uint64_t stream);
@@ -121,6 +124,8 @@ class Peers final : public PeerPort, private LinkHandler, private Transport::Lis
   Mesh mesh_;
   PeerClocks clocks_;
   std::map<NodeId, NodeId> name_clashes_;
+  std::vector<NodeId> newly_removed_;  ///< still to be parted with
+  bool removed_;                       ///< this node was
 };
 
 }  // namespace kith

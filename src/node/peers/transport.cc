@@ -39,8 +39,7 @@ Transport::Transport(Context& ctx, Swim& swim, Streams& streams, Listener& liste
     if (!key.starts_with(kAliveMeta)) continue;
     const auto rumor = decode_rumor(bytes);
     const auto* alive = rumor ? std::get_if<MemberRumor>(&*rumor) : nullptr;
-    if (alive == nullptr || ctx_.keys.banned(alive->subject) ||
-        !verified_->check(*alive, cluster_id_))
+    if (alive == nullptr || shut_out(alive->subject) || !verified_->check(*alive, cluster_id_))
       continue;
     short_ids_[alive->subject.short_id()] = alive->subject;
     guard_.learn(alive->subject.short_id(), alive->epoch, alive->boot);
@@ -109,7 +108,7 @@ std::vector<Rumor> Transport::as_rumors(std::vector<MemberRumor> rumors) const {
 }
 
 void Transport::send(const NodeId& to, const Endpoint& address, Message message, Now now) {
-  if (ctx_.keys.banned(to) || ctx_.store.compatibility().refuses(to)) return;
+  if (shut_out(to) || ctx_.store.compatibility().refuses(to)) return;
   const bool probe =
       std::holds_alternative<Ping>(message.body) || std::holds_alternative<Ack>(message.body);
   if (probe) message.root = root();
@@ -145,7 +144,7 @@ void Transport::post(const NodeId& to, const Endpoint& address, ByteView plain, 
 }
 
 void Transport::send_site(const NodeId& to, const Endpoint& address, ByteView message) {
-  if (ctx_.keys.banned(to) || ctx_.store.compatibility().refuses(to)) return;
+  if (shut_out(to) || ctx_.store.compatibility().refuses(to)) return;
   Bytes plain{kSiteDatagram};
   plain.insert(plain.end(), message.begin(), message.end());
   post(to, address, plain, true);
@@ -153,7 +152,7 @@ void Transport::send_site(const NodeId& to, const Endpoint& address, ByteView me
 
 void Transport::send_lease(const NodeId& to, ByteView message) {
   const Member* member = swim_.find(to);
-  if (member == nullptr || ctx_.keys.banned(to)) return;
+  if (member == nullptr || shut_out(to)) return;
   Bytes plain{kLeaseDatagram};
   plain.insert(plain.end(), message.begin(), message.end());
   post(to, member->address, plain, false);
@@ -296,10 +295,14 @@ void Transport::stream_message(uint64_t stream, const Message& message, Now now)
   }
 }
 
+bool Transport::shut_out(const NodeId& node) const {
+  return ctx_.keys.banned(node) || ctx_.store.marked_removed(node);
+}
+
 /// Asks for a ping of somebody that nobody speaks with any more.
 bool Transport::concerns_banned(const Body& body) const {
-  if (const auto* relay = std::get_if<PingReq>(&body)) return ctx_.keys.banned(relay->target);
-  if (const auto* confirm = std::get_if<Confirm>(&body)) return ctx_.keys.banned(confirm->target);
+  if (const auto* relay = std::get_if<PingReq>(&body)) return shut_out(relay->target);
+  if (const auto* confirm = std::get_if<Confirm>(&body)) return shut_out(confirm->target);
   return false;
 }
 
@@ -331,7 +334,7 @@ bool Transport::admit(const Opened& opened, const Message& message) {
         alive->subject.short_id() != opened.sender || !verified_->check(*alive, cluster_id_))
       continue;
     // The roster is for those who came by a stream; a stranger's datagram admits nobody.
-    if (!swim_.known(alive->subject) || ctx_.keys.banned(alive->subject)) return false;
+    if (!swim_.known(alive->subject) || shut_out(alive->subject)) return false;
     short_ids_[opened.sender] = alive->subject;
     guard_.learn(opened.sender, alive->epoch, alive->boot);
     return guard_.accept(opened.sender, opened.boot, opened.sequence) == ReplayVerdict::kFresh;
@@ -358,7 +361,7 @@ void Transport::hear(const Message& message, const NodeId& from, uint64_t key_id
   std::vector<MemberRumor> members;
   for (const Rumor& rumor : message.rumors) {
     if (const auto* member = std::get_if<MemberRumor>(&rumor)) {
-      if (ctx_.keys.banned(member->subject) || ctx_.keys.banned(member->signer())) continue;
+      if (shut_out(member->subject) || shut_out(member->signer())) continue;
       if (ctx_.store.compatibility().refuses(member->signer())) continue;
       if (!introduces && !swim_.known(member->subject) &&
           !ctx_.catalog.roster().contains(member->subject))

@@ -87,6 +87,7 @@ class Transport {
   void arrived(const NodeId& id, const Opened& opened, const Endpoint& from, ByteView message,
                Now now);
   [[nodiscard]] bool still_uses(uint64_t sender, uint64_t key_id) const;
+  [[nodiscard]] bool shut_out(const NodeId& node) const;
   [[nodiscard]] bool concerns_banned(const Body& body) const;
 
   Context& ctx_;

@@ -9,6 +9,7 @@
 #include "node/store/storage_needs.h"
 #include "state/action_record.h"
 #include "state/image_pin.h"
+#include "state/removed_node.h"
 #include "state/voters_doc.h"
 
 namespace kith {
@@ -177,6 +178,7 @@ bool Catalog::decode_changed(const std::string& key, const Document* document) {
       claims_.erase(*claimant);
     return claims_.contains(*claimant);
   }
+  if (node_of_removed_key(key)) return document != nullptr;
   return document != nullptr && key.starts_with(kVotersPrefix) && voters_from(key, document->body);
 }
 

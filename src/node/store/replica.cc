@@ -10,6 +10,7 @@
 #include "node/store/disk_queue.h"
 #include "node/store/keys.h"
 #include "node/store/work.h"
+#include "state/removed_node.h"
 
 namespace kith {
 namespace {
@@ -34,14 +35,17 @@ Replica::Replica(Context& ctx, NodeSetup& setup, const Keys& keys)
       catalog_(setup.pool.get(), setup.capabilities.features),
       compatibility_(setup.capabilities, catalog_) {
   for (const NodeId& node : keys.ring().banned()) catalog_.hide(node);
-  catalog_.filter_roster(
-      [&keys](const RosterDoc& doc) { return keys.ring().admitted(doc.node, doc.admission); });
+  catalog_.filter_roster([this, &keys](const RosterDoc& doc) {
+    return !marked_removed(doc.node) && keys.ring().admitted(doc.node, doc.admission);
+  });
   catalog_.on_node_update([this](const RosterDoc& doc) {
     ctx_.events.note("node", "update", doc.node.docker_id(), doc.name,
                      "node " + doc.name + " updated", ctx_.now);
   });
   docs_.restore(std::move(setup.loaded.documents), std::move(setup.loaded.conflicts),
                 setup.loaded.horizon);
+  for (const Document* mark : docs_.list(kRemovedPrefix))
+    if (const auto node = node_of_removed_key(mark->key)) marked_.insert(*node);
   for (const Document* document : docs_.list("")) catalog_.document_changed(docs_, document->key);
   for (const std::string& key : setup.loaded.unreadable) compatibility_.damaged(key);
   for (const auto& [key, body] : setup.loaded.meta)
@@ -86,6 +90,8 @@ void Replica::document_changed(const std::string& key, Now now) {
   for (const auto& controller : ctx_.controllers)
     controller->document_changed(key, service_before.get(), now);
   if (was && !catalog_.roster().contains(*node)) removed(*node, *was, now);
+  if (const auto marked = node_of_removed_key(key); marked && docs_.find(key) != nullptr)
+    take_mark(*marked, now);
   if (catalog_.unreadable().contains(key))
     return ctx_.events.note("cluster", "unreadable", {}, key,
                             compatibility_.unreadable_warning(key), now);
@@ -127,6 +133,14 @@ void Replica::removed(const NodeId& node, const std::string& name, Now now) {
   drop_node(node, now);
 }
 
+/// The node may be present here: a partition can have hidden it from the remover alone.
+void Replica::take_mark(const NodeId& node, Now now) {
+  if (!marked_.insert(node).second) return;
+  document_changed(roster_key(node), now);
+  compatibility_.forget(node);
+  ctx_.peers->node_removed(node);
+}
+
 void Replica::drop_node(const NodeId& node, Now now) {
   ctx_.disk.stage_meta(std::string(kAliveMeta) + node.hex(), {});
   keep_mesh(node, {});
@@ -137,6 +151,7 @@ void Replica::drop_node(const NodeId& node, Now now) {
 
 /// From who has not heard yet: nothing would take away again what it said.
 bool Replica::was_removed(const NodeId& node) const {
+  if (marked_removed(node)) return true;
   const Member* member = ctx_.members.find(node);
   if (member != nullptr && member->present()) return false;
   const Document* entry = docs_.find_any(roster_key(node));

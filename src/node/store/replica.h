@@ -1,5 +1,6 @@
 #pragma once
 
+#include <set>
 #include <string>
 
 #include "node/context.h"
@@ -48,11 +49,14 @@ class Replica {
   void collect_garbage(Now now);
 
   [[nodiscard]] bool was_removed(const NodeId& node) const;
+  /// It has a mark of removal (state/removed_node.h), so nothing that it says counts.
+  [[nodiscard]] bool marked_removed(const NodeId& node) const { return marked_.contains(node); }
 
  private:
   void apply(DocEffects& effects, Now now);
   void apply(const ObservedEffects& effects, Now now);
   void removed(const NodeId& node, const std::string& name, Now now);
+  void take_mark(const NodeId& node, Now now);
   void keep_mesh(const NodeId& node, ByteView body);
   void rollout_changed(const std::string& key, const std::string& name, Now now);
   void note_task(const TaskRecord* before, const TaskRecord& after, Now now);
@@ -62,6 +66,7 @@ class Replica {
   ObservedStore observed_;
   Catalog catalog_;
   Compatibility compatibility_;
+  std::set<NodeId> marked_;
 };
 
 }  // namespace kith
