@@ -267,6 +267,7 @@ Status Agent::start() {
   ApiConfig api;
   api.socket = config_.api.socket;
   api.names = config_.api.names;
+  api.admission = this;
   api.socket_options.keep_as = "api";
   api.socket_options.inherited = api_socket.fd();
   if (!config_.api.listen.empty()) {

@@ -40,7 +40,7 @@ class ClusterSocket;
 class Dashboard;
 
 /// The one place where a Node meets sockets, clocks, disk and Docker, all on one loop.
-class Agent final : public Cluster {
+class Agent final : public Cluster, private ClusterAdmission {
  public:
   /// Opens everything that can be refused: data_dir, address, ports, sockets. The message of a
   /// fault names the thing and the mend. Nothing runs on Docker before run().
@@ -140,6 +140,10 @@ class Agent final : public Cluster {
     bool ended = false;  ///< the peer's half, as far as it matters
   };
   class Sink;
+
+  // ClusterAdmission
+  [[nodiscard]] std::vector<RemovedNode> removed_nodes() const override;
+  [[nodiscard]] Status invite(std::string_view token, std::string text, Duration ttl) override;
 
   Agent(Loop& loop, const Config& config, std::string name, std::string address);
   Status start();

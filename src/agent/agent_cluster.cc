@@ -277,6 +277,16 @@ void Agent::remove_node(const NodeId& node, bool ban, Done done) {
     edit(RemoveNode{node}, then_done(std::move(done)));
 }
 
+std::vector<RemovedNode> Agent::removed_nodes() const {
+  return kith::removed_nodes(node_->documents(), node_->keys().ring());
+}
+
+Status Agent::invite(std::string_view token, std::string text, Duration ttl) {
+  const auto secret = ClusterKey::parse(token);
+  if (!secret) return fail(ErrorCode::kInvalid, "the token must be 32 bytes in base64");
+  return node_->invite(*secret, std::move(text), ttl, read_now());
+}
+
 std::vector<KeyEntry> Agent::keys() const {
   return node_->key_entries();
 }

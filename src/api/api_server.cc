@@ -64,6 +64,7 @@ Result<std::unique_ptr<ApiServer>> ApiServer::open(Loop& loop, Cluster& cluster,
                                                    const ApiConfig& config) {
   std::unique_ptr<ApiServer> server(new ApiServer(loop, cluster));
   server->names_ = config.names;
+  server->native_.admission().serve(config.admission);
   if (auto status = server->listen(loop, config); !status) return fail(status.error());
   return server;
 }

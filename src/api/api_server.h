@@ -22,7 +22,8 @@ struct ApiConfig {
   std::optional<Endpoint> listen;  ///< reads of the native API over TCP; nothing: off
   bool listen_ahead = false;       ///< the host may get the address of `listen` later
   ListenOptions socket_options = {};
-  std::vector<std::string> names = {};  ///< further values of Host that `listen` accepts
+  std::vector<std::string> names = {};    ///< further values of Host that `listen` accepts
+  ClusterAdmission* admission = nullptr;  ///< must outlive the server
 };
 
 /// Both APIs on the unix socket, and reads of kith's own on TCP. Destroying it cuts every client

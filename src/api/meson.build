@@ -21,6 +21,7 @@ api_lib = static_library('api',
         'schedules/schedules_api.cc',
         'snapshots/snapshots_api.cc',
         'health/unattended.cc',
+        'native/admission_api.cc',
         'restores/restore_api.cc'),
   include_directories: inc, implicit_include_directories: false, override_options: light + unoptimized,
   dependencies: [base, io, state, json])

@@ -6,6 +6,7 @@
 #include "api/error.h"
 #include "api/event_stream.h"
 #include "api/logs/log_stream.h"
+#include "api/native/admission_api.h"
 #include "api/native/backup_api.h"
 #include "api/projects/alone_api.h"
 #include "api/projects/operations_api.h"
@@ -50,6 +51,7 @@ class NativeApi {
   /// Answers `exchange`, now or later.
   void handle(const ExchangePtr& exchange, Access access);
   [[nodiscard]] static std::vector<Route> routes();
+  [[nodiscard]] AdmissionApi& admission() { return admission_; }
 
  private:
   struct Call {
@@ -85,6 +87,7 @@ class NativeApi {
   void test_paths(const Call& call);
   void backup(const Call& call);
   void restore(const Call& call);
+  void admit(const Call& call) { admission_.handle(call.exchange, call.argument); }
   void add_key(const Call& call);
   void rotate_keys(const Call& call);
   void use_key(const Call& call);
@@ -137,6 +140,7 @@ class NativeApi {
   void forward(const ExchangePtr& exchange, const NodeId& to);
 
   Cluster& cluster_;
+  AdmissionApi admission_{cluster_};
   BackupApi backups_;
   EventStreams events_;
   LogStreams logs_;
