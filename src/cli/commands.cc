@@ -79,25 +79,6 @@ int list_nodes(const AgentClient& agent, Format format) {
   return 0;
 }
 
-int remove_nodes(const AgentClient& agent, const std::vector<std::string>& names, bool force) {
-  int worst = 0;
-  for (const std::string& name : names) {
-    auto answer =
-        agent.ask("DELETE", "/nodes/" + percent_encode(name) + (force ? "?force=1&ban=1" : ""));
-    if (answer) {
-      print(name + "\n");
-    } else {
-      Error& error = answer.error();
-      if (error.message.ends_with("can't be removed"))
-        error.message +=
-            ": stop its agent (`kith leave` there) first, or ban it with --force, which hands over "
-            "none of its data";
-      worst = fail_with(answer.error());
-    }
-  }
-  return worst;
-}
-
 std::string replicas(const Json& service) {
   const std::string now = text(service, "running") + "/" + text(service, "desired");
   if (!text(service, "mode").ends_with("job")) return now;

@@ -303,7 +303,7 @@ class CommandLine {
                             [&o] { return remove_nodes(o.agent(), o.names, o.force); });
     node_rm->add_option("NODE", o.names, "Names or IDs")->required();
     node_rm->add_flag("-f,--force", o.force,
-                      "Remove it in any state, ban it, and rotate the cluster key");
+                      "Ban it and rotate the cluster key, even if it is up or already removed");
     CLI::App& service = group("service", "List services and their tasks");
     add_cut_table(service, "ls", "List services",
                   [&o] { return list_services(o.agent(), o.shape()); });

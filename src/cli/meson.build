@@ -13,7 +13,8 @@ cli_lib = static_library('cli',
         'projects/stack_data.cc', 'projects/stack_images.cc', 'projects/stack_input.cc', 'projects/stack_placement.cc',
         'projects/stack_protection.cc',
         'snapshots/files_command.cc', 'snapshots/restore_choice.cc', 'snapshots/restore_into.cc', 'snapshots/verify_command.cc',
-        'snapshots/restore_command.cc', 'snapshots/restore_project.cc', 'snapshots/snapshot_commands.cc', 'snapshots/snapshot_env.cc'),
+        'snapshots/restore_command.cc', 'snapshots/restore_project.cc', 'snapshots/snapshot_commands.cc', 'snapshots/snapshot_env.cc',
+        'node_commands.cc'),
   include_directories: inc, implicit_include_directories: false, override_options: light + unoptimized,
   dependencies: [base, io, api, compose, json, cli11])
 cli = declare_dependency(link_with: cli_lib, include_directories: inc, dependencies: [base, io, api, compose, volumes])

@@ -1,0 +1,142 @@
+// `kith node rm`
+
+#include <unistd.h>
+
+#include <chrono>
+#include <iostream>
+#include <thread>
+
+#include "base/json_path.h"
+#include "base/listed.h"
+#include "cli/commands.h"
+#include "cli/report.h"
+#include "cli/terminal.h"
+#include "io/http.h"
+
+namespace kith {
+namespace {
+
+constexpr auto kBanPoll = std::chrono::milliseconds(200);
+constexpr int kBanPolls = 15;
+
+/// Empty from an agent before 0.4.0.
+Result<Json> ask_removed_nodes(const AgentClient& agent) {
+  auto removed = ask_list(agent, "/kith/v1/removed-nodes");
+  if (!removed && unknown_route(removed.error())) return Json::array();
+  return removed;
+}
+
+Status delete_node(const AgentClient& agent, const std::string& name, const char* query) {
+  auto answer = agent.ask("DELETE", "/nodes/" + percent_encode(name) + query);
+  if (answer) return {};
+  if (answer.error().message.ends_with("can't be removed"))
+    answer.error().message +=
+        ": stop its agent (`kith leave` there) first, or ban it with --force, which hands over "
+        "none of its data";
+  return fail(answer.error());
+}
+
+Status ban_removed_node(const AgentClient& agent, const std::string& id) {
+  const auto answer = agent.ask("POST", "/kith/v1/removed-nodes/" + percent_encode(id) + "/ban");
+  return answer ? Status{} : fail(answer.error());
+}
+
+/// A member, or else the removed nodes of that name. A new host often has its predecessor's.
+Status ban_node(const AgentClient& agent, const std::string& name, const Json& removed) {
+  const auto present = ask_json(agent, "/nodes/" + percent_encode(name));
+  if (!present && present.error().code != ErrorCode::kNotFound)
+    return delete_node(agent, name, "?force=1&ban=1");
+  bool found = false;
+  for (const Json& node : removed) {
+    const std::string id = text_at(node, "id");
+    if (name.empty() || (id != name && text_at(node, "name") != name)) continue;
+    if (present && node.value("has_key", false))
+      return fail(name + " is both the member " + text_at(*present, "ID") +
+                  " and the removed node " + id + "; name the one to ban by its ID");
+    if (present) continue;
+    if (Status banned = ban_removed_node(agent, id); !banned) return banned;
+    found = true;
+  }
+  return found ? Status{} : delete_node(agent, name, "?force=1&ban=1");
+}
+
+/// The ban travels with the new key.
+Result<std::vector<std::string>> members_without_ban(const AgentClient& agent) {
+  for (int poll = 0;; ++poll) {
+    const auto keys = ask_list(agent, "/kith/v1/keys");
+    if (!keys) return fail(keys.error());
+    std::vector<std::string> lacking;
+    for (const Json& key : *keys)  // the primary comes first, and the newest last
+      if (key.value("primary", false) || key.value("next", false))
+        lacking = strings_in(field(key, {"lacking"}));
+    if (lacking.empty() || poll == kBanPolls) return lacking;
+    std::this_thread::sleep_for(kBanPoll);
+  }
+}
+
+void report_ban(const AgentClient& agent) {
+  const auto lacking = members_without_ban(agent);
+  if (!lacking)
+    print_err("warning: cannot tell who has the ban: %s\n", lacking.error().message.c_str());
+  else if (!lacking->empty())
+    print_err(
+        "warning: the ban is not confirmed by %s. A host without it accepts the banned one. "
+        "`kith key ls` shows who lacks the new key.\n",
+        listed(*lacking).c_str());
+  print(
+      "The cluster key is rotated, so earlier invitations and YAML files admit no new host.\n"
+      "If someone else has the banned host, replace what it stored: secrets, the values in env "
+      "files, registry logins, restic's password and credentials, and the addresses of alerts.\n",
+      stderr);
+}
+
+bool user_wants_ban(const std::string& name) {
+  if (isatty(STDIN_FILENO) == 0 || isatty(STDOUT_FILENO) == 0) return false;
+  print(name +
+        " still has the cluster key. Ban it and rotate the key? Earlier invitations and YAML files "
+        "then admit no new host. [Y/n] ");
+  (void)std::fflush(stdout);
+  std::string answer;
+  return std::getline(std::cin, answer) &&
+         (answer.empty() || answer.starts_with('y') || answer.starts_with('Y'));
+}
+
+/// Whether it was also banned.
+Result<bool> remove_one_node(const AgentClient& agent, const std::string& name, bool force) {
+  const auto before = ask_removed_nodes(agent);
+  if (!before) return fail(before.error());
+  const Status done = force ? ban_node(agent, name, *before) : delete_node(agent, name, "");
+  if (!done) return fail(done.error());
+  print(name + "\n");
+  if (force) return true;
+  const auto after = ask_removed_nodes(agent);
+  if (!after) return fail(after.error());
+  for (const Json& node : *after) {
+    const std::string id = text_at(node, "id");
+    const auto is_it = [&](const Json& earlier) { return text_at(earlier, "id") == id; };
+    if (std::any_of(before->begin(), before->end(), is_it)) continue;
+    const std::string known_as = text_at(node, "name");
+    if (user_wants_ban(known_as.empty() ? "Node " + id : known_as)) {
+      const Status banned = ban_removed_node(agent, id);
+      return banned ? Result<bool>(true) : fail(banned.error());
+    }
+    if (!node.value("refused", false)) print("warning: " + text_at(node, "advice") + ".\n", stderr);
+  }
+  return false;
+}
+
+}  // namespace
+
+int remove_nodes(const AgentClient& agent, const std::vector<std::string>& names, bool force) {
+  int worst = 0;
+  bool any_banned = false;
+  for (const std::string& name : names) {
+    const auto banned = remove_one_node(agent, name, force);
+    if (!banned) worst = fail_with(banned.error());
+    any_banned = any_banned || banned.value_or(false);
+  }
+  if (any_banned) report_ban(agent);
+  return worst;
+}
+
+}  // namespace kith
