@@ -1,5 +1,5 @@
 config_lib = static_library('config',
-  files('config.cc', 'host_address.cc', 'identity_file.cc'),
+  files('config.cc', 'host_address.cc', 'identity_file.cc', 'setup/invitation.cc'),
   include_directories: inc, implicit_include_directories: false, override_options: light,
   dependencies: [base, gossip, io, membership, yaml])
 config = declare_dependency(link_with: config_lib, include_directories: inc,

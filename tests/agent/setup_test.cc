@@ -30,6 +30,20 @@ Config inviting() {
   return config;
 }
 
+SingleUse single_use() {
+  return {ClusterKey::generate(),
+          Identity::generate().id(),
+          WallTime{1'800'000'000'000},
+          {{"nas.example.org", 7117}, {"fd00::1", 7200}},
+          "a, b\nc"};
+}
+
+Result<Config> read_config(std::string_view line) {
+  const auto read = read_invitation(line);
+  if (!read) return fail(read.error());
+  return std::get<Config>(*read);
+}
+
 struct Folder {
   Folder() { fs::create_directory(path); }
   ~Folder() { fs::remove_all(path); }
@@ -47,7 +61,7 @@ struct Folder {
 
 TEST_CASE("invitation: it carries what all hosts share, and nothing of the inviting host") {
   Config from = inviting();
-  const auto got = read_invitation(write_invitation(from));
+  const auto got = read_config(write_invitation(from));
   REQUIRE(got);
   CHECK(got->cluster == from.cluster);
   CHECK(got->key == from.key);
@@ -62,11 +76,17 @@ TEST_CASE("invitation: it carries what all hosts share, and nothing of the invit
   CHECK(got->data_dir == "/var/lib/kith");
   CHECK_FALSE(got->engine.docker_socket.empty());
   from.node.address = "10.0.0.0/24";
-  CHECK(read_invitation(write_invitation(from))->node.address == "10.0.0.0/24");
+  CHECK(read_config(write_invitation(from))->node.address == "10.0.0.0/24");
 }
 
 TEST_CASE("invitation: wrapped lines are read, and every truncation or typo is refused") {
-  std::string line = write_invitation(inviting());
+  std::string line;
+  SUBCASE("with the key") {
+    line = write_invitation(inviting());
+  }
+  SUBCASE("single use") {
+    line = write_invitation(single_use());
+  }
   CHECK(read_invitation(" " + line.substr(0, 80) + "\r\n" + line.substr(80) + "\n"));
   line.erase(line.find_last_not_of('=') + 1);
   for (size_t size = 1; size < line.size(); ++size) {

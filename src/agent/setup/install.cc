@@ -58,7 +58,10 @@ Result<Config> ask_for_invitation(const std::string& path) {
     text += static_cast<char>(c);
     if (typed && c == '\n') print("(incomplete; paste the rest, or press Enter) ", stderr);
   }
-  return read_invitation(text);
+  auto read = read_invitation(text);
+  if (!read) return fail(read.error());
+  if (auto* config = std::get_if<Config>(&*read)) return std::move(*config);
+  return fail("this version takes no single-use invitation");
 }
 
 Result<Config> existing_config(const InstallOptions& options,

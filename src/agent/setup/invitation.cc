@@ -1,10 +1,12 @@
 #include "agent/setup/invitation.h"
 
+#include <algorithm>
 #include <cctype>
 #include <string>
 
 #include "agent/host_address.h"
 #include "base/hash.h"
+#include "gossip/crypto.h"
 
 namespace kith::setup {
 namespace {
@@ -50,6 +52,47 @@ class Section {
   std::string lines_;
 };
 
+tl::unexpected<Error> refuse_invitation(const std::string& why) {
+  return fail(ErrorCode::kInvalid,
+              why + "; run `kith invite --once` on a host of the cluster and copy the whole line");
+}
+
+Result<Invitation> read_with_key(const std::string& yaml) {
+  auto config = parse_config(yaml, "invitation");
+  if (!config)
+    return fail(ErrorCode::kInvalid, "the invitation has settings that kith " KITH_VERSION
+                                     " does not know; install the version that the cluster runs");
+  if (config->join.empty()) return refuse_invitation("the invitation names no host");
+  return Invitation(std::move(*config));
+}
+
+/// Token, issuer and expiry; each address with a comma after it; a line break; the cluster's name.
+Result<Invitation> read_single_use(std::string_view payload) {
+  constexpr size_t kIssuerAt = ClusterKey::kSize;
+  constexpr size_t kExpiryAt = kIssuerAt + sizeof(NodeId::key);
+  constexpr size_t kAddressesAt = kExpiryAt + sizeof(uint64_t);
+  const auto damaged = refuse_invitation("the invitation is damaged");
+  const size_t line_end = payload.find('\n', kAddressesAt);
+  if (line_end == std::string_view::npos) return damaged;
+  SingleUse out;
+  const ByteView bytes = as_bytes(payload);
+  std::ranges::copy(bytes.first(kIssuerAt), out.token.secret.begin());
+  std::ranges::copy(bytes.subspan(kIssuerAt, out.issuer.key.size()), out.issuer.key.begin());
+  out.expires.ms = static_cast<int64_t>(get_u64(&bytes[kExpiryAt]));
+  for (size_t at = kAddressesAt; at < line_end;) {
+    const size_t comma = payload.find(',', at);
+    if (comma > line_end || out.addresses.size() == kMaxIssuerAddresses) return damaged;
+    const auto address = parse_host_port(payload.substr(at, comma - at), 0);
+    if (!address || address->port == 0) return damaged;
+    out.addresses.push_back(*address);
+    at = comma + 1;
+  }
+  out.cluster = payload.substr(line_end + 1);
+  // Without an issuer, the channel would accept whoever answers.
+  if (out.issuer.none() || out.addresses.empty() || out.cluster.empty()) return damaged;
+  return Invitation(std::move(out));
+}
+
 }  // namespace
 
 std::string config_text(const Config& config) {
@@ -85,34 +128,40 @@ std::string write_invitation(const Config& config) {
   shared.gossip = config.gossip;
   shared.overlay = config.overlay;
   if (parse_network(config.node.address)) shared.node.address = config.node.address;
-  const std::string text = config_text(shared);
-  return std::string(kInvitationPrefix) + to_base64(as_bytes(text + checksum(text)));
+  return invitation_line(kInvitationPrefix, config_text(shared));
 }
 
-Result<Config> read_invitation(std::string_view text) {
-  const auto refuse = [](const std::string& why) {
-    return fail(ErrorCode::kInvalid,
-                why + "; run `kith invite` on a host of the cluster and copy the whole line");
-  };
-  if (text.size() > kMaxInvitation) return refuse("the input is longer than any invitation");
+std::string write_invitation(const SingleUse& invitation) {
+  std::string payload(as_text(invitation.token.secret));
+  payload += as_text(invitation.issuer.key);
+  payload += as_text(u64_bytes(static_cast<uint64_t>(invitation.expires.ms)));
+  for (const Endpoint& address : invitation.addresses) payload += address.text() + ',';
+  return invitation_line(kSingleUsePrefix, payload + '\n' + invitation.cluster);
+}
+
+std::string invitation_line(std::string_view prefix, const std::string& payload) {
+  return std::string(prefix) + to_base64(as_bytes(payload + checksum(payload)));
+}
+
+Result<Invitation> read_invitation(std::string_view text) {
+  if (text.size() > kMaxInvitation)
+    return refuse_invitation("the input is longer than any invitation");
   std::string line(text);
   std::erase_if(line, [](unsigned char c) { return std::isspace(c) != 0; });
-  if (line.empty()) return refuse("the invitation is empty");
-  if (!line.starts_with(kInvitationPrefix) && !kInvitationPrefix.starts_with(line))
-    return refuse("the input is not an invitation, which begins with " +
-                  std::string(kInvitationPrefix));
-  const Bytes bytes = from_base64(line.erase(0, kInvitationPrefix.size())).value_or(Bytes{});
+  if (line.empty()) return refuse_invitation("the invitation is empty");
+  static_assert(kInvitationPrefix.size() == kSingleUsePrefix.size());
+  const std::string prefix = line.substr(0, kInvitationPrefix.size());
+  if (!kInvitationPrefix.starts_with(prefix) && !kSingleUsePrefix.starts_with(prefix))
+    return refuse_invitation("the input is not an invitation, which begins with " +
+                             std::string(kInvitationPrefix) + " or " +
+                             std::string(kSingleUsePrefix));
+  const Bytes bytes = from_base64(line.erase(0, prefix.size())).value_or(Bytes{});
   const std::string_view all = as_text(bytes);
-  const std::string yaml(
+  const std::string payload(
       all.substr(0, all.size() > kChecksumSize ? all.size() - kChecksumSize : 0));
-  if (yaml.empty() || all.substr(yaml.size()) != checksum(yaml))
-    return refuse("the invitation is truncated or damaged");
-  auto config = parse_config(yaml, "invitation");
-  if (!config)
-    return fail(ErrorCode::kInvalid, "the invitation has settings that kith " KITH_VERSION
-                                     " does not know; install the version that the cluster runs");
-  if (config->join.empty()) return refuse("the invitation names no host");
-  return config;
+  if (payload.empty() || all.substr(payload.size()) != checksum(payload))
+    return refuse_invitation("the invitation is truncated or damaged");
+  return prefix == kSingleUsePrefix ? read_single_use(payload) : read_with_key(payload);
 }
 
 }  // namespace kith::setup

@@ -4,7 +4,7 @@ embedded_units = custom_target('embedded_units', input: unit_files + handover_dr
   command: [import('python').find_installation(), files('embed_units.py'), '@INPUT@', '@OUTPUT@'])
 
 setup_lib = static_library('setup',
-  files('docker_context.cc', 'file_changes.cc', 'install.cc', 'invitation.cc', 'layout.cc', 'membership.cc', 'preflight.cc', 'systemd.cc',
+  files('docker_context.cc', 'file_changes.cc', 'install.cc', 'layout.cc', 'membership.cc', 'preflight.cc', 'systemd.cc',
         'stranded_projects.cc', 'gate_removal.cc'),
   embedded_units,
   include_directories: inc, implicit_include_directories: false, override_options: light + unoptimized,
