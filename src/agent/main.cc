@@ -16,6 +16,7 @@
 #include "agent/identity_file.h"
 #include "agent/log.h"
 #include "agent/setup/commands.h"
+#include "agent/setup/preflight.h"
 #include "cli/main.h"
 #include "cli/terminal.h"
 #include "engine/guard/guard.h"
@@ -62,6 +63,8 @@ int run_agent(const std::string& path, bool check) {
   kith::open_log(config->log.level, config->log.format == "json");
   for (const std::string& warning : config->warnings)
     kith::log_line(kith::LogLevel::kWarn, warning);
+  if (const auto kept = kith::setup::check_on_disk("data_dir", config->data_dir); !kept)
+    kith::log_line(kith::LogLevel::kWarn, kept.error().message);
   kith::Loop loop;
   auto agent = kith::Agent::open(loop, *config);
   if (!agent) {

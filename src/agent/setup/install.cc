@@ -11,6 +11,7 @@
 #include <filesystem>
 #include <memory>
 
+#include "agent/setup/cluster_calls.h"
 #include "agent/setup/commands.h"
 #include "agent/setup/docker_context.h"
 #include "agent/setup/file_changes.h"

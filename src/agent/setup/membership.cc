@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <cerrno>
 
+#include "agent/setup/cluster_calls.h"
 #include "agent/setup/commands.h"
 #include "agent/setup/docker_context.h"
 #include "agent/setup/file_changes.h"

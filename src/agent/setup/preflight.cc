@@ -1,26 +1,23 @@
 #include "agent/setup/preflight.h"
 
+#include <linux/magic.h>
 #include <netinet/in.h>
 #include <sys/socket.h>
-#include <sys/time.h>
+#include <sys/vfs.h>
 #include <unistd.h>
 
-#include <array>
 #include <cerrno>
-#include <cstring>
+#include <filesystem>
 
 #include "agent/host_address.h"
 #include "base/json.h"
 #include "cli/client.h"
-#include "gossip/channel.h"
 #include "io/address.h"
-#include "io/resolver.h"
 #include "volumes/tree/files.h"
 
 namespace kith::setup {
 namespace {
 
-constexpr timeval kSeedPatience{4, 0};
 constexpr Duration kDockerPatience = std::chrono::seconds(20);
 
 Status check_docker(const std::string& socket) {
@@ -54,49 +51,6 @@ Status check_port(const Endpoint& at, int type, const std::string& key) {
               "be an agent that was started by hand");
 }
 
-Result<Endpoint> numeric_seed(const Endpoint& seed) {
-  if (is_address(seed.host)) return seed;
-  Loop loop;
-  Resolver resolver(loop);
-  std::optional<Result<std::vector<std::string>>> found;
-  resolver.lookup(seed.host, [&](auto addresses) { found = std::move(addresses); });
-  if (!loop.run_until([&] { return found.has_value(); }, kDockerPatience))
-    return fail("no name server answers");
-  if (!*found) return fail(found->error());
-  return Endpoint{(*found)->front(), seed.port};
-}
-
-/// Stops before the handshake's last message, so that the seed admits nobody.
-Result<std::string> greet(const Endpoint& seed, const Config& config) {
-  const auto numeric = numeric_seed(seed);
-  if (!numeric) return fail(numeric.error());
-  const auto address = to_sockaddr(*numeric);
-  if (!address) return fail(address.error());
-  const volumes::Fd stream(socket(address->ss_family, SOCK_STREAM | SOCK_CLOEXEC, 0));
-  for (const int option : {SO_SNDTIMEO, SO_RCVTIMEO})
-    setsockopt(stream.get(), SOL_SOCKET, option, &kSeedPatience, sizeof kSeedPatience);
-  if (connect(stream.get(), reinterpret_cast<const sockaddr*>(&*address), sizeof *address) != 0)
-    return fail(errno == EINPROGRESS ? "no answer" : std::strerror(errno));
-  const Identity self = Identity::generate();
-  const KeyRing keys(ClusterKey{config.key});
-  SecureChannel channel = SecureChannel::client(self, keys, cluster_id_of(config.cluster));
-  const Bytes hello = channel.start();
-  if (send(stream.get(), hello.data(), hello.size(), MSG_NOSIGNAL) < 0)
-    return fail(std::strerror(errno));
-  std::vector<Bytes> frames;
-  for (Bytes reply; reply.empty();) {
-    std::array<uint8_t, 512> piece{};
-    const ssize_t size = recv(stream.get(), piece.data(), piece.size(), 0);
-    if (size < 0 && errno == EAGAIN) return fail("no answer");
-    if (size <= 0 || !channel.receive({piece.data(), static_cast<size_t>(size)}, frames, reply))
-      return fail(ErrorCode::kUnauthentic, "refused");
-  }
-  sockaddr_storage own{};
-  socklen_t size = sizeof own;
-  getsockname(stream.get(), reinterpret_cast<sockaddr*>(&own), &size);
-  return from_sockaddr(reinterpret_cast<const sockaddr*>(&own)).host;
-}
-
 }  // namespace
 
 Status check_host(const Config& config) {
@@ -112,26 +66,21 @@ Status check_host(const Config& config) {
   return {};
 }
 
-Result<std::string> reach_cluster(const Config& config) {
-  std::string unreachable;
-  std::string refusing;
-  for (const std::string& name : config.join) {
-    const auto seed = parse_host_port(name, config.gossip.port);
-    if (!seed) return fail(seed.error());
-    auto own = greet(*seed, config);
-    if (own) return own;
-    if (own.error().code == ErrorCode::kUnauthentic) refusing = seed->text();
-    unreachable +=
-        (unreachable.empty() ? "" : ", ") + seed->text() + " (" + own.error().message + ")";
-  }
-  if (!refusing.empty())
-    return fail(refusing +
-                " does not accept the invitation's key, which may have been rotated "
-                "since; run `kith invite` again");
-  return fail(ErrorCode::kUnavailable,
-              "no host of cluster " + config.cluster + " can be reached: " + unreachable +
-                  "; open that port for TCP and UDP between the hosts. If they are behind NAT and "
-                  "this host is not, add --advertise with this host's public address");
+Status check_on_disk(const std::string& what, const std::string& folder) {
+  struct statfs info {};
+  for (std::filesystem::path at = folder; statfs(at.c_str(), &info) != 0; at = at.parent_path())
+    if (!at.has_relative_path()) return {};
+  const auto type = static_cast<uint32_t>(info.f_type);
+  if (type != TMPFS_MAGIC && type != RAMFS_MAGIC) return {};
+  return fail(what + " " + folder +
+              " is in RAM, so this host would lose it at each boot; mount a disk there, or a "
+              "folder of one");
+}
+
+bool is_read_only(const std::string& folder) {
+  std::filesystem::path at = folder;
+  while (access(at.c_str(), F_OK) != 0 && at.has_relative_path()) at = at.parent_path();
+  return access(at.c_str(), W_OK) != 0 && errno == EROFS;
 }
 
 std::optional<ClusterKey> stored_key(const std::string& data_dir) {
