@@ -114,6 +114,6 @@ int main(int argc, char** argv) {
     return kith::run_dns_keeper(argv[2]);
   namespace setup = kith::setup;
   const kith::SetupHooks setup_hooks{setup::install, setup::uninstall, setup::invite,
-                                     setup::hand_over};
+                                     setup::init_joined, setup::hand_over};
   return kith::run_cli(argc, argv, {run_agent, print_initial_config, setup_hooks, kith::kCommit});
 }

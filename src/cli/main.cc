@@ -55,6 +55,7 @@ struct Options {
   LeaveOptions leave;
   bool shutdown = false;
   InstallOptions install;
+  InviteOptions invite;
   bool dry_run = false;
   LogChoice logs;
   LifecycleChoice lifecycle;
@@ -225,30 +226,45 @@ class CommandLine {
     };
   }
 
+  /// What `install` and `init` put into the configuration of a host that joins. Returns `--join`.
+  CLI::Option* join_options(CLI::App* command, bool only_with_join) {
+    InstallOptions& o = options_.install;
+    CLI::Option* join = command->add_option_function<std::string>(
+        "--join", [&o](const std::string& file) { o.join = file; },
+        "Join a cluster with the invitation in this file; - is standard input");
+    for (CLI::Option* option :
+         {command->add_option("--name", o.name, "The node's name (default: the hostname)"),
+          command->add_option("--address", o.address,
+                              "The address that other hosts use, or a subnet that selects it"),
+          command->add_option(
+              "--advertise", o.advertise,
+              "The public address or DNS name at which other sites reach this host"),
+          command->add_flag("--witness", o.witness, "Run no containers here, and need no Docker")})
+      if (only_with_join) option->needs(join);
+    return join->type_name("FILE");
+  }
+
   void setup_commands() {
     InstallOptions& o = options_.install;
     CLI::App* install = add(app_, "install", "Install or upgrade kith on this host, and start it",
                             [this, &o] { return hooks_.setup.install(o); });
-    CLI::Option* join = install->add_option_function<std::string>(
-        "--join", [&o](const std::string& file) { o.join = file; },
-        "Join a cluster with the invitation in this file; - is standard input");
-    join->type_name("FILE");
+    CLI::Option* join = join_options(install, false);
     install->add_option("--cluster", o.cluster, "The name of a new cluster (default: home)")
         ->excludes(join);
-    install->add_option("--name", o.name, "The node's name (default: the hostname)");
-    install->add_option("--address", o.address,
-                        "The address that other hosts use, or a subnet that selects it");
-    install->add_option("--advertise", o.advertise,
-                        "The public address or DNS name at which other sites reach this host");
-    install->add_flag("--witness", o.witness, "Run no containers here, and need no Docker");
     CLI::Option* context =
         install->add_flag("--context", o.context, "Create and select the Docker context kith");
     install->add_flag("--no-context", o.no_context, "Do not offer the Docker context")
         ->excludes(context);
     install->add_flag("-f,--force", o.force, "Replace an edited unit or a newer version");
-    add(app_, "invite", "Print the invitation that `kith install --join` needs",
-        [this] { return hooks_.setup.invite(options_.config); })
-        ->add_option("--config", options_.config, "The agent's configuration file")
+    CLI::App* invite =
+        add(app_, "invite", "Print the invitation that `kith install --join` needs",
+            [this] { return hooks_.setup.invite(options_.config, options_.invite); });
+    CLI::Option* once = invite->add_flag("--once", options_.invite.once,
+                                         "Admit one host, and leave the cluster key out");
+    invite->add_option("--ttl", options_.invite.ttl, "How long it lasts, up to 7d")
+        ->capture_default_str()
+        ->needs(once);
+    invite->add_option("--config", options_.config, "The agent's configuration file")
         ->capture_default_str();
     add(app_, "uninstall", "Move this host's tasks away and remove kith, keeping all data", [this] {
       return hooks_.setup.uninstall(options_.force);
@@ -262,9 +278,17 @@ class CommandLine {
     agent->add_option("--config", o.config, "The configuration file, the same on every host")
         ->capture_default_str();
     agent->add_flag("--check", o.check, "Validate the configuration and exit");
-    CLI::App* init = add(app_, "init", "Print a configuration with a new cluster key",
-                         [this] { return hooks_.init(options_.cluster); });
-    init->add_option("--cluster", o.cluster, "The cluster's name")->capture_default_str();
+    CLI::App* init =
+        add(app_, "init", "Print a configuration for a new cluster, or to join one", [this, &o] {
+          return o.install.join ? hooks_.setup.init_joined(o.install) : hooks_.init(o.cluster);
+        });
+    CLI::Option* join = join_options(init, true);
+    init->add_option("--cluster", o.cluster, "The cluster's name")
+        ->capture_default_str()
+        ->excludes(join);
+    init->add_option("--output", o.install.output, "Write a new private file instead of printing")
+        ->type_name("FILE")
+        ->needs(join);
     add(app_, "version", "Print the version and the commit", [this] {
       print_out("kith %s (commit %s)\n", KITH_VERSION, hooks_.commit.c_str());
       return 0;

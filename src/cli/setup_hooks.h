@@ -8,21 +8,29 @@ namespace kith {
 
 struct InstallOptions {
   std::optional<std::string> join;  ///< the file with the invitation; `-` is standard input
-  std::string cluster;              ///< empty: not given, as are the next three
+  std::string cluster;              ///< empty: not given, as are the next five
   std::string name;
   std::string address;
   std::string advertise;
+  std::string prefix;
+  std::string output;  ///< of `kith init --join`
   bool witness = false;
   bool force = false;
   bool context = false;
   bool no_context = false;
 };
 
+struct InviteOptions {
+  bool once = false;
+  std::string ttl = "1h";
+};
+
 /// The commands that set a host up. Each returns the exit status.
 struct SetupHooks {
   std::function<int(const InstallOptions&)> install;
   std::function<int(bool force)> uninstall;
-  std::function<int(const std::string& config)> invite;
+  std::function<int(const std::string& config, const InviteOptions&)> invite;
+  std::function<int(const InstallOptions&)> init_joined;
   std::function<int(const std::string& socket)> hand_over;
 };
 

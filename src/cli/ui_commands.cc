@@ -1,9 +1,8 @@
 #include "cli/ui_commands.h"
 
-#include <charconv>
-
 #include "base/json.h"
 #include "base/time_text.h"
+#include "cli/seconds_text.h"
 #include "cli/table.h"
 #include "cli/terminal.h"
 #include "io/http.h"
@@ -19,16 +18,8 @@ int report_ui_error(const Error& error) {
 }
 
 Result<uint64_t> login_seconds(const std::string& text) {
-  constexpr uint64_t kDay = 86'400;
-  uint32_t count = 0;
-  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), count);
-  const std::string_view unit(end, text.data() + text.size());
-  const uint64_t seconds = count * (unit == "s"   ? 1
-                                    : unit == "m" ? 60
-                                    : unit == "h" ? 3600
-                                    : unit == "d" ? kDay
-                                                  : 0);
-  if (error == std::errc() && seconds > 0 && seconds <= 365 * kDay) return seconds;
+  const uint64_t seconds = seconds_in(text);
+  if (seconds > 0 && seconds <= 365 * kSecondsADay) return seconds;
   return fail("--expires: '" + text + "' is not a time from 1s to 365d, such as 30m, 12h or 90d");
 }
 

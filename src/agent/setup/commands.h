@@ -14,8 +14,10 @@ int install(const InstallOptions& options);
 /// needs this host.
 int uninstall(bool force);
 /// Standard output gets the invitation and nothing else.
-int invite(const std::string& config_path);
-/// Does nothing unless systemd is shutting the host down.
+int invite(const std::string& config_path, const InviteOptions& options);
+/// `kith init --join`. Standard output gets the configuration and nothing else.
+int init_joined(const InstallOptions& options);
+/// Does nothing unless the init system is shutting the host down.
 int hand_over(const std::string& socket);
 
 }  // namespace kith::setup

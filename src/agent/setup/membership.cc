@@ -15,21 +15,54 @@
 #include "agent/setup/preflight.h"
 #include "agent/setup/stranded_projects.h"
 #include "agent/setup/systemd.h"
-#include "base/json.h"
+#include "base/json_path.h"
 #include "cli/client.h"
+#include "cli/seconds_text.h"
 #include "cli/terminal.h"
 
 namespace kith::setup {
 namespace {
 
 constexpr size_t kMaxInvitedSeeds = 4;
+constexpr const char* kStillStarting = "the agent is still starting; try again in a few seconds";
 
 int exit_status(const Status& status) {
   if (!status) print_err("kith: %s\n", status.error().message.c_str());
   return status ? 0 : 1;
 }
 
-Status print_invitation(const std::string& config_path) {
+/// Leaves the invitation of `config` with the agent, and returns one that fetches it.
+Result<std::string> single_use_invitation(const Config& config, const Json& nodes,
+                                          uint64_t seconds) {
+  SingleUse once;
+  once.token = ClusterKey::generate();
+  once.expires = {read_now().wall.ms + static_cast<int64_t>(seconds) * 1000};
+  once.cluster = config.cluster;
+  for (const char* key : {"outside_address", "address"})
+    for (const Json& node : nodes)
+      if (const auto address = parse_host_port(text_at(node, key), config.gossip.port);
+          node.value("self", false) && address && std::ranges::count(once.addresses, *address) == 0)
+        once.addresses.push_back(*address);
+  if (once.addresses.empty()) return fail(kStillStarting);
+  const auto answer = AgentClient(config.api.socket)
+                          .ask("POST", "/kith/v1/invitations",
+                               dump({{"token", once.token.base64()},
+                                     {"text", write_invitation(config)},
+                                     {"seconds", seconds}}));
+  if (!answer && unknown_route(answer.error()))
+    return fail("the running agent is too old for --once; upgrade it with `kith install`");
+  const auto issued = answer ? parse_json(*answer) : fail(answer.error());
+  if (!issued) return fail(issued.error());
+  const auto issuer = NodeId::from_hex(text_at(*issued, "issuer"));
+  if (!issuer) return fail("the agent's answer names no issuer");
+  once.issuer = *issuer;
+  return write_invitation(once);
+}
+
+Status print_invitation(const std::string& config_path, const InviteOptions& options) {
+  const uint64_t seconds = seconds_in(options.ttl);
+  if (seconds == 0 || seconds > 7 * kSecondsADay)
+    return fail("--ttl: '" + options.ttl + "' is not a time from 1s to 7d, such as 30m or 24h");
   auto config = load_config(config_path);
   if (!config && access(config_path.c_str(), F_OK) != 0 && errno == ENOENT)
     return fail("there is no " + config_path +
@@ -51,18 +84,24 @@ Status print_invitation(const std::string& config_path) {
   // First what a host at any site can reach.
   for (const bool self : {true, false}) add_seeds("outside_address", self, kMaxInvitedSeeds - 1);
   for (const bool self : {true, false}) add_seeds("address", self, kMaxInvitedSeeds);
-  if (config->join.empty()) return fail("the agent is still starting; try again in a few seconds");
+  if (config->join.empty()) return fail(kStillStarting);
   if (const auto key = stored_key(config->data_dir)) config->key = key->secret;
   // Only root can read the stored key, and the configured one may be out of date.
   if (const auto accepted = reach_cluster(*config); !accepted)
     return fail("cannot make an invitation that the cluster accepts" +
                 (geteuid() == 0 ? ": " + accepted.error().message : "; run this as root"));
+  const auto line = options.once ? single_use_invitation(*config, *nodes, seconds)
+                                 : Result<std::string>(write_invitation(*config));
+  if (!line) return fail(line.error());
   if (isatty(STDOUT_FILENO) != 0)
     print(
-        "On the new host, run `kith install --join -` as root and paste the line below.\n"
-        "Keep it private: it holds the cluster key, which gives root access to every host.\n\n",
+        "On the new host, run `kith install --join -` as root and paste the line below.\n" +
+            (options.once
+                 ? "It admits one host within " + options.ttl + ". Keep it private until then.\n\n"
+                 : "Keep it private: it holds the cluster key, which gives root access to every "
+                   "host. `kith invite --once` leaves the key out.\n\n"),
         stderr);
-  print(write_invitation(*config) + "\n");
+  print(*line + "\n");
   return {};
 }
 
@@ -180,8 +219,8 @@ Status hand_over_at_shutdown(const std::string& socket) {
 
 }  // namespace
 
-int invite(const std::string& config_path) {
-  return exit_status(print_invitation(config_path));
+int invite(const std::string& config_path, const InviteOptions& options) {
+  return exit_status(print_invitation(config_path, options));
 }
 
 int uninstall(bool force) {

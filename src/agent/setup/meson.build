@@ -5,7 +5,7 @@ embedded_units = custom_target('embedded_units', input: unit_files + handover_dr
 
 setup_lib = static_library('setup',
   files('docker_context.cc', 'file_changes.cc', 'install.cc', 'layout.cc', 'membership.cc', 'preflight.cc', 'systemd.cc',
-        'stranded_projects.cc', 'gate_removal.cc', 'cluster_calls.cc'),
+        'stranded_projects.cc', 'gate_removal.cc', 'cluster_calls.cc', 'joining.cc'),
   embedded_units,
   include_directories: inc, implicit_include_directories: false, override_options: light + unoptimized,
   dependencies: [base, io, json])

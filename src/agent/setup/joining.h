@@ -1,0 +1,36 @@
+#pragma once
+
+// From an invitation to a configuration, for `kith install` and `kith init`.
+
+#include <functional>
+#include <optional>
+#include <string>
+
+#include "agent/setup/invitation.h"
+#include "cli/setup_hooks.h"
+
+namespace kith::setup {
+
+struct Invited {
+  Config shared;  ///< what all hosts of the cluster have in common
+  bool used_up = false;
+  /// For what goes wrong from now on.
+  [[nodiscard]] Error explain(Error error) const;
+};
+/// Reads the invitation in `path`, or on standard input for `-`. Before a single-use one is used
+/// up, `rehearse` must accept a stand-in for `Invited::shared`, whose key is not the cluster's.
+[[nodiscard]] Result<Invited> accept_invitation(
+    const std::string& path, const std::function<Status(const Config&)>& rehearse);
+
+/// `shared`, with this host's own settings.
+[[nodiscard]] Result<Config> with_options(Config shared, const InstallOptions& options);
+/// `own`: the address from which this host reaches the cluster.
+void follow_address_family(const std::string& own, Config& config);
+
+/// Makes a removed host, whose agent is stopped, a new node of the cluster. Its identity and state
+/// move to a folder in `data_dir`, which this returns. A configuration at `path` is kept there too,
+/// and gets the key and `join` of `shared`. After a failure it can be repeated.
+[[nodiscard]] Result<std::string> retire_identity(const std::string& data_dir,
+                                                  const std::string& path, const Config& shared);
+
+}  // namespace kith::setup
