@@ -251,6 +251,10 @@ class CommandLine {
     CLI::Option* join = join_options(install, false);
     install->add_option("--cluster", o.cluster, "The name of a new cluster (default: home)")
         ->excludes(join);
+    install
+        ->add_option("--prefix", o.prefix,
+                     "Install the program as DIR/bin/kith (default: /usr/local, or where it is)")
+        ->type_name("DIR");
     CLI::Option* context =
         install->add_flag("--context", o.context, "Create and select the Docker context kith");
     install->add_flag("--no-context", o.no_context, "Do not offer the Docker context")

@@ -4,10 +4,12 @@
 #include <filesystem>
 #include <map>
 
+#include "agent/identity_file.h"
 #include "agent/setup/file_changes.h"
 #include "agent/setup/invitation.h"
+#include "agent/setup/joining.h"
 #include "agent/setup/layout.h"
-#include "gossip/key_ring.h"
+#include "gossip/shared_ring.h"
 #include "volumes/tree/files.h"
 
 namespace kith::setup {
@@ -103,6 +105,65 @@ TEST_CASE("invitation: wrapped lines are read, and every truncation or typo is r
             .message.starts_with("the input is not an invitation"));
 }
 
+TEST_CASE("invitation: a single-use one needs an issuer, its addresses and the cluster's name") {
+  const SingleUse whole = single_use();
+  CHECK(std::get<SingleUse>(*read_invitation(write_invitation(whole))) == whole);
+  std::vector<SingleUse> bad(5, whole);
+  bad[0].issuer = {};
+  bad[1].addresses.clear();
+  bad[2].addresses.resize(kMaxIssuerAddresses + 1, whole.addresses.front());
+  bad[3].addresses.front().port = 0;
+  bad[4].cluster.clear();
+  for (const SingleUse& one : bad) {
+    const auto read = read_invitation(write_invitation(one));
+    REQUIRE_FALSE(read);
+    CHECK(read.error().message.starts_with("the invitation is damaged"));
+  }
+}
+
+TEST_CASE("invitation: one that kith 0.3.0 printed is still read") {
+  const auto config = read_config("@OLD@");
+  REQUIRE(config);
+  CHECK(config->cluster == "lab");
+  CHECK(config->join.front() == "10.77.0.1:7117");
+}
+
+TEST_CASE("joining: a removed host keeps its state and settings, and gets the cluster's key") {
+  const Folder folder;
+  const std::string data = folder.path;
+  const std::string path = folder.path / "kith.yaml";
+  const std::string before = "cluster: home\nkey_file: /gone\njoin: []\nnode: {name: '007'}\n";
+  REQUIRE(volumes::replace_file(path, before));
+  const NodeId old = load_identity(data)->id();
+  const ClusterKey first = ClusterKey::generate();
+  REQUIRE(save_ring(data, SharedRing(first).encode()));
+  REQUIRE(volumes::replace_file(folder.path / "state.db", "rows"));
+  const Config shared = inviting();
+  const auto kept = retire_identity(data, path, shared);
+  REQUIRE(kept);
+  CHECK(load_identity(*kept)->id() == old);
+  CHECK(load_identity(data)->id() != old);
+  CHECK(volumes::read_file(*kept + "/state.db").value_or("") == "rows");
+  CHECK(volumes::read_file(*kept + "/kith.yaml").value_or("") == before);
+  CHECK(load_ring(data).empty());
+  CHECK(load_backup_keys(data) == std::vector{first});
+  const auto after = load_config(path);
+  REQUIRE(after);
+  CHECK(after->key == shared.key);
+  CHECK(after->join == shared.join);
+  CHECK(after->node.name == "007");
+}
+
+TEST_CASE("prefix: it is normalised, and refused where a unit or a script would misread it") {
+  CHECK(parse_prefix("/mnt//pool/x/../kith/").value_or("") == "/mnt/pool/kith");
+  for (const char* bad : {"", "/", "opt", "/a b", "/a%h", "/$a", "/a'", "/a\nb", "/tmp",
+                          "/var/tmp/a", "/opt/../tmp/a"})
+    CHECK_FALSE_MESSAGE(parse_prefix(bad), bad);
+  for (const Init init : {Init::kSystemd, Init::kOpenRc})
+    for (const Unit& unit : Layout{init, "/opt/kith"}.units())
+      CHECK(unit.text.find("/usr/local/bin") == std::string::npos);
+}
+
 TEST_CASE("file changes: undoing restores every file and folder, and keeping leaves no spare") {
   const Folder folder;
   REQUIRE(volumes::replace_file(folder.path / "program", "old"));
@@ -129,7 +190,10 @@ TEST_CASE("file changes: undoing restores every file and folder, and keeping lea
 }
 
 TEST_CASE("units: an edit is recognised wherever it is") {
-  for (const Unit& unit : own_units()) {
+  std::vector<Unit> all = Layout{}.units();
+  all.push_back(Layout{Init::kSystemd, "/opt/kith"}.units().front());
+  all.push_back(Layout{Init::kOpenRc}.units().front());
+  for (const Unit& unit : all) {
     CHECK(is_unedited_unit(unit.text));
     CHECK_FALSE(is_unedited_unit("# mine\n" + unit.text));
     CHECK_FALSE(is_unedited_unit(unit.text + "Alias=mine.service\n"));

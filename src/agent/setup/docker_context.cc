@@ -7,7 +7,7 @@
 #include <iostream>
 #include <vector>
 
-#include "agent/setup/systemd.h"
+#include "agent/setup/init_system.h"
 #include "cli/terminal.h"
 
 namespace kith::setup {

@@ -4,24 +4,24 @@
 
 #include <algorithm>
 #include <array>
-#include <cerrno>
 #include <csignal>
 #include <cstdio>
-#include <cstring>
 #include <filesystem>
-#include <memory>
+#include <thread>
 
+#include "agent/identity_file.h"
 #include "agent/setup/cluster_calls.h"
 #include "agent/setup/commands.h"
 #include "agent/setup/docker_context.h"
 #include "agent/setup/file_changes.h"
-#include "agent/setup/invitation.h"
+#include "agent/setup/init_system.h"
+#include "agent/setup/joining.h"
 #include "agent/setup/layout.h"
 #include "agent/setup/preflight.h"
-#include "agent/setup/systemd.h"
-#include "base/json.h"
+#include "base/json_path.h"
 #include "cli/client.h"
 #include "cli/terminal.h"
+#include "inplace/gate_script.h"
 #include "state/mesh_record.h"
 
 namespace kith::setup {
@@ -32,6 +32,7 @@ namespace fs = std::filesystem;
 constexpr const char* kThisProgram = "/proc/self/exe";
 constexpr Duration kStartTime = std::chrono::seconds(90);
 constexpr Duration kJoinTime = std::chrono::seconds(20);
+constexpr Duration kSettleTime = std::chrono::seconds(10);
 
 bool is_accessible(const std::string& path) {
   return access(path.c_str(), F_OK) == 0;
@@ -39,43 +40,19 @@ bool is_accessible(const std::string& path) {
 
 // --- The configuration -------------------------------------------------------------------------
 
-Result<Config> ask_for_invitation(const std::string& path) {
-  if (path.starts_with(kInvitationPrefix) && !is_accessible(path))
-    return fail(
-        "--join takes `-` or a file, because other users can read a command line; if any "
-        "may have, run `kith key rotate` in the cluster and get a new invitation");
-  const bool typed = path == "-" && isatty(STDIN_FILENO) != 0;
-  const auto close_file = [](std::FILE* file) { std::fclose(file); };
-  const std::unique_ptr<std::FILE, decltype(close_file)> file(
-      path == "-" ? nullptr : std::fopen(path.c_str(), "re"));
-  if (path != "-" && !file)
-    return fail(std::string("the file of --join cannot be read: ") + std::strerror(errno));
-  if (typed) print("Paste the output of `kith invite`: ", stderr);
-  std::string text;
-  for (int c = 0;
-       text.size() <= kMaxInvitation && (c = std::fgetc(file ? file.get() : stdin)) != EOF;) {
-    // A pasted line may have been wrapped; an empty one ends the attempt.
-    if (typed && c == '\n' && (text.empty() || text.back() == '\n' || read_invitation(text))) break;
-    text += static_cast<char>(c);
-    if (typed && c == '\n') print("(incomplete; paste the rest, or press Enter) ", stderr);
-  }
-  auto read = read_invitation(text);
-  if (!read) return fail(read.error());
-  if (auto* config = std::get_if<Config>(&*read)) return std::move(*config);
-  return fail("this version takes no single-use invitation");
+Error of_another_cluster(const Config& config, const Config& invited) {
+  return {ErrorCode::kFailed,
+          std::string(kConfigPath) + " belongs to another cluster, named " + config.cluster +
+              (invited.cluster == config.cluster ? " too but with another key" : "") +
+              "; to move this host, run `kith uninstall`, move that file and " + config.data_dir +
+              " away, and join again"};
 }
 
-Result<Config> existing_config(const InstallOptions& options,
-                               const std::optional<Config>& invited) {
+Result<Config> existing_config(const InstallOptions& options, const Config* invited) {
   auto config = load_config(kConfigPath);
   if (!config) return config;
-  const ClusterKey current = stored_key(config->data_dir).value_or(ClusterKey{config->key});
-  if (invited && (invited->cluster != config->cluster ||
-                  (invited->key != config->key && invited->key != current.secret)))
-    return fail(std::string(kConfigPath) + " belongs to another cluster, named " + config->cluster +
-                (invited->cluster == config->cluster ? " too but with another key" : "") +
-                "; to move this host, run `kith uninstall`, move that file and " +
-                config->data_dir + " away, and join again");
+  if (invited != nullptr && invited->cluster != config->cluster)
+    return fail(of_another_cluster(*config, *invited));
   const auto differs = [](const std::string& asked, const std::string& configured) {
     return !asked.empty() && asked != configured;
   };
@@ -90,38 +67,32 @@ Result<Config> existing_config(const InstallOptions& options,
               "; edit the file, or leave the option out");
 }
 
-Result<Config> new_config(const InstallOptions& options, const std::optional<Config>& invited) {
-  Config config = invited.value_or(Config{});
-  if (!invited) {
-    config.cluster = options.cluster.empty() ? "home" : options.cluster;
-    config.key = ClusterKey::generate().secret;
-  }
-  if (!options.name.empty()) config.node.name = options.name;
-  if (!options.address.empty()) config.node.address = options.address;
-  config.node.advertise = options.advertise;
-  if (options.witness) config.engine.docker_socket.clear();
-  const bool same_cluster = stored_key(config.data_dir) == ClusterKey{config.key};
-  if (is_accessible(config.data_dir + "/state.db") && !same_cluster)
-    return fail(config.data_dir + " holds the state of an earlier cluster, but " + kConfigPath +
-                " is missing; restore that file, or move the folder away");
-  auto checked = parse_config(config_text(config), "");
-  if (checked) return checked;
-  const std::string& fault = checked.error().message;  // `:LINE: KEY: why`
-  return fail(fault.substr(fault.find(' ') + 1));
+Result<Config> new_config(const InstallOptions& options, const Config* invited) {
+  if (invited != nullptr) return with_options(*invited, options);
+  Config config;
+  config.cluster = options.cluster.empty() ? "home" : options.cluster;
+  config.key = ClusterKey::generate().secret;
+  return with_options(std::move(config), options);
 }
 
 // --- The plan ----------------------------------------------------------------------------------
 
 struct Plan {
-  Config config;
-  bool write_config = false;
+  const InitSystem& init;
+  InitSystem::State before = init.state();
+  Layout old_layout = Layout::installed(init.kind());
+  Layout layout = old_layout;
+  Config config = {};
+  std::optional<Invited> invited = {};
+  bool write_config = !is_accessible(kConfigPath);
   bool joins = false;
   bool waits_for_call = false;  ///< the cluster is behind NAT, and has to connect to this host
-  std::string package;          ///< the program, if a package provides it and the units
-  bool was_enabled = false;
-  bool was_running = false;
+  bool was_removed = false;     ///< the cluster refuses this host's identity
+  std::string package = {};     ///< the program, if a package provides it and systemd's units
   bool had_data = false;
-  std::vector<Unit> edited;  ///< as the user left them
+  std::vector<Unit> edited = {};  ///< as the user left them
+
+  [[nodiscard]] bool was_running() const { return before.active || before.starting; }
 };
 
 std::array<unsigned, 3> version_in(const std::string& text) {
@@ -130,78 +101,122 @@ std::array<unsigned, 3> version_in(const std::string& text) {
   return parts;
 }
 
-Status check_installed(const InstallOptions& options, Plan& plan) {
+Status choose_prefix(const InstallOptions& options, Plan& plan) {
   plan.package = packaged_program().value_or("");
   if (std::error_code ignored;
-      !plan.package.empty() && !fs::equivalent(plan.package, kThisProgram, ignored))
+      !plan.package.empty() &&
+      (!options.prefix.empty() || !fs::equivalent(plan.package, kThisProgram, ignored)))
     return fail("a package provides " + plan.package +
                 " on this host; upgrade the package, or run `" + plan.package + " install`");
-  const std::string installed = output_of({kProgramPath, "--version"}).value_or("");
-  if (!options.force && version_in(installed) > version_in("kith " KITH_VERSION))
-    return fail(std::string(kProgramPath) + " is " + installed +
-                ", which is newer than this " KITH_VERSION "; add --force to downgrade");
-  for (const Unit& unit : own_units()) {
-    const auto text = volumes::read_file(unit.path);
-    if (!text || is_unedited_unit(*text)) continue;
-    if (!options.force)
-      return fail(unit.path +
-                  " was edited or masked; move your changes to a drop-in with `systemctl edit " +
-                  fs::path(unit.path).stem().string() + "`, then add --force to replace the unit");
-    plan.edited.push_back({unit.path + ".edited", *text});
+  if (!plan.package.empty()) {
+    plan.layout.prefix = kDefaultPrefix;
+    return {};
   }
+  if (!options.prefix.empty()) {
+    const auto prefix = parse_prefix(options.prefix);
+    if (!prefix) return fail(prefix.error());
+    plan.layout.prefix = *prefix;
+    if (Status kept = check_on_disk("--prefix", *prefix); !kept) return kept;
+  }
+  if (const std::string folder = plan.layout.prefix + "/bin"; is_read_only(folder))
+    return fail(folder + " is read-only; name a writable folder with --prefix, such as /opt/kith");
   return {};
 }
 
-Result<Plan> make_plan(const InstallOptions& options) {
-  std::optional<Config> invited;
-  if (options.join) {
-    auto read = ask_for_invitation(*options.join);
-    if (!read) return fail(read.error());
-    invited = std::move(*read);
+Status check_installed(const InstallOptions& options, Plan& plan) {
+  const std::string program = plan.old_layout.program();
+  const std::string installed = output_of({program, "--version"}).value_or("");
+  if (!options.force && version_in(installed) > version_in("kith " KITH_VERSION))
+    return fail(program + " is " + installed +
+                ", which is newer than this " KITH_VERSION "; add --force to downgrade");
+  for (const Unit& unit : plan.layout.units()) {
+    const auto text = volumes::read_file(unit.path);
+    if (!text || is_unedited_unit(*text)) continue;
+    if (!options.force)
+      return fail(unit.path + " was edited or masked; move your changes to " +
+                  plan.init.place_for_changes(unit) + ", then add --force to replace the unit");
+    plan.edited.push_back({unit.path + ".edited", *text});
   }
-  Plan plan;
-  if (Status checked = check_installed(options, plan); !checked) return fail(checked.error());
-  plan.write_config = !is_accessible(kConfigPath);
-  plan.was_enabled = unit_property("UnitFileState") == "enabled";
-  const std::string state = unit_property("ActiveState");
-  plan.was_running = state == "active" || state == "activating";
-  if (plan.write_config && state == "active")
-    return fail(std::string("kith.service runs without ") + kConfigPath +
+  if (plan.write_config && plan.before.active)
+    return fail(std::string("the service kith runs without ") + kConfigPath +
                 "; put its configuration there first");
+  return {};
+}
+
+/// All that does not depend on the cluster's key.
+Status configure(const InstallOptions& options, const Config* invited, Plan& plan) {
   auto config =
       plan.write_config ? new_config(options, invited) : existing_config(options, invited);
   if (!config) return fail(config.error());
   plan.config = std::move(*config);
-  plan.had_data = is_accessible(plan.config.data_dir);
-  plan.joins = invited.has_value();
   // An upgrade does not depend on Docker, and the ports are the agent's own.
-  if (state != "active")
-    if (Status checked = check_host(plan.config); !checked) return fail(checked.error());
-  if (invited) {
-    const auto own = reach_cluster(*invited);
-    const std::string& outside = plan.config.node.advertise;
-    plan.waits_for_call = !own && own.error().code == ErrorCode::kUnavailable && !outside.empty() &&
-                          outside != kNoInbound;
-    plan.joins = !plan.waits_for_call;
-    if (plan.waits_for_call) return plan;
-    if (!own) return fail(own.error());
-    // `auto` would prefer IPv4, and all hosts must use one family.
-    if (own->find(':') != std::string::npos && plan.config.node.address == "auto")
-      plan.config.node.address = *own + "/64";
+  if (plan.before.active) return {};
+  if (Status kept = check_on_disk("data_dir", plan.config.data_dir); !kept) return kept;
+  return check_host(plan.config);
+}
+
+/// What this host has from earlier must belong to the cluster that it is to be in.
+Status check_same_cluster(Plan& plan) {
+  const Config& config = plan.config;
+  if (plan.invited && is_accessible(config.data_dir + "/identity"))
+    if (const auto identity = load_identity(config.data_dir))
+      plan.was_removed = is_shut_out(plan.invited->shared, *identity);
+  const ClusterKey wanted{plan.invited ? plan.invited->shared.key : config.key};
+  if (plan.was_removed || stored_key(config.data_dir) == wanted) return {};
+  if (plan.write_config && is_accessible(config.data_dir + "/state.db"))
+    return fail(config.data_dir + " holds the state of an earlier cluster, but " + kConfigPath +
+                " is missing; restore that file, or move the folder away");
+  return wanted.secret == config.key ? Status{}
+                                     : fail(of_another_cluster(config, plan.invited->shared));
+}
+
+Status make_plan(const InstallOptions& options, Plan& plan) {
+  if (Status chosen = choose_prefix(options, plan); !chosen) return chosen;
+  if (Status checked = check_installed(options, plan); !checked) return checked;
+  if (options.join) {
+    auto invited = accept_invitation(
+        *options.join, [&](const Config& stand_in) { return configure(options, &stand_in, plan); });
+    if (!invited) return fail(invited.error());
+    plan.invited = std::move(*invited);
   }
-  return plan;
+  if (Status done = configure(options, plan.invited ? &plan.invited->shared : nullptr, plan); !done)
+    return done;
+  if (Status checked = check_same_cluster(plan); !checked) return checked;
+  plan.had_data = is_accessible(plan.config.data_dir);
+  if (!plan.invited) return {};
+  const auto own = reach_cluster(plan.invited->shared);
+  const std::string& outside = plan.config.node.advertise;
+  plan.waits_for_call = !own && own.error().code == ErrorCode::kUnavailable && !outside.empty() &&
+                        outside != kNoInbound;
+  plan.joins = !plan.waits_for_call;
+  if (plan.waits_for_call) return {};
+  if (!own) return fail(own.error());
+  follow_address_family(*own, plan.config);
+  return {};
 }
 
 // --- Carrying it out ---------------------------------------------------------------------------
 
-Status write_own_files(FileChanges& files) {
+/// Not undone after a failure: the old identity is of no use any more.
+Status become_new_node(Plan& plan) {
+  if (plan.before.exists)
+    if (Status stopped = plan.init.stop_and_disable(); !stopped) return stopped;
+  plan.before.active = plan.before.starting = false;
+  const auto folder = retire_identity(plan.config.data_dir, kConfigPath, plan.invited->shared);
+  if (!folder) return fail(folder.error());
+  print(
+      "This host was removed from the cluster, so it joins as a new node. Its volumes stay, and "
+      "its earlier state and configuration are kept in " +
+      *folder + ".\n");
+  return {};
+}
+
+Status write_program(const Layout& layout, FileChanges& files) {
   const auto program = volumes::read_file(kThisProgram);
   if (!program) return fail(program.error());
-  if (Status done = files.write(kProgramPath, *program, 0755); !done) return done;
-  for (const Unit& unit : own_units())
-    if (Status done = files.write(unit.path, unit.text, 0644); !done) return done;
-  for (HelpFile& file : help_files()) {
-    file.words.insert(file.words.begin(), kProgramPath);
+  if (Status done = files.write(layout.program(), *program, 0755); !done) return done;
+  for (HelpFile& file : layout.help_files()) {
+    file.words.insert(file.words.begin(), layout.program());
     const auto text = output_of(file.words);
     if (!text) return fail(text.error());
     if (Status done = files.write(file.path, *text + "\n", 0644); !done) return done;
@@ -212,19 +227,26 @@ Status write_own_files(FileChanges& files) {
 Status write_files(const Plan& plan, FileChanges& files) {
   for (const Unit& unit : plan.edited)
     if (Status done = files.write(unit.path, unit.text, 0644); !done) return done;
-  if (plan.package.empty()) {
-    if (Status done = write_own_files(files); !done) return done;
-  } else {
-    // Those of an earlier `kith install` would take precedence over the package's.
-    for (const std::string& path : own_files())
-      if (plan.package != kProgramPath || path.starts_with("/etc/"))
-        if (Status done = files.remove(path); !done) return done;
-  }
+  // The files of an earlier `kith install` would take precedence over the new ones.
+  const Layout& old = plan.old_layout;
+  const std::string program = plan.package.empty() ? plan.layout.program() : plan.package;
+  if (std::error_code ignored; program != old.program() && !is_read_only(old.prefix) &&
+                               !fs::equivalent(program, old.program(), ignored))
+    for (const std::string& path : old.files_in_prefix())
+      if (Status done = files.remove(path); !done) return done;
+  if (plan.package.empty())
+    if (Status done = write_program(plan.layout, files); !done) return done;
+  const bool packaged_units = !plan.package.empty() && plan.layout.init == Init::kSystemd;
+  for (const Unit& unit : plan.layout.units(plan.package))
+    if (Status done =
+            packaged_units ? files.remove(unit.path) : files.write(unit.path, unit.text, unit.mode);
+        !done)
+      return done;
   if (!plan.write_config) return {};
   return files.write(kConfigPath,
                      "# Keep this file private: its key gives root access to every host.\n"
-                     "# After a change, run `systemctl restart kith`.\n" +
-                         config_text(plan.config),
+                     "# After a change, run " +
+                         plan.init.command("restart") + ".\n" + config_text(plan.config),
                      0600);
 }
 
@@ -272,27 +294,21 @@ Members members_of(const AgentClient& agent, bool any_state) {
   return out;
 }
 
-Error start_fault(const std::string& what) {
-  const std::string log =
-      output_of({"journalctl", "-q", "-o", "cat", "-n", "1", "--since=-2min", "-t", "kith"})
-          .value_or("");
-  return {ErrorCode::kFailed,
-          what + (log.empty() ? "" : ": " + log) + "; see `journalctl -u kith`"};
-}
-
 Result<Members> start_agent(const Plan& plan, const Interruptions& interruptions) {
-  // `reenable`, because the unit may have moved between /etc and a package's folder.
-  for (const std::vector<std::string>& words :
-       {std::vector<std::string>{"daemon-reload"}, {"reenable", "kith.service"}})
-    if (Status done = systemctl(words); !done) return fail(done.error());
-  if (Status started = systemctl({"restart", "kith.service"}); !started)
-    return fail(start_fault("the agent does not start"));
-  const std::string process = unit_property("MainPID");
+  const InitSystem& init = plan.init;
+  const auto start_fault = [&](const std::string& what) {
+    const std::string said = init.last_log_line();
+    return what + (said.empty() ? "" : ": " + said) + "; see " + init.log();
+  };
+  if (Status done = init.reload(); !done) return fail(done.error());
+  if (Status done = init.enable(); !done) return fail(done.error());
+  if (!init.restart()) return fail(start_fault("the agent does not start"));
+  const std::string process = init.process();
   const AgentClient agent(plan.config.api.socket);
   Instant until = read_now().mono + kStartTime;
   while (!interruptions.arrive_within(100)) {
-    const Members members = members_of(agent, plan.was_running);
-    if (process == "0" || unit_property("MainPID") != process)
+    const Members members = members_of(agent, plan.was_running());
+    if (process.empty() || init.process() != process)
       return fail(start_fault("the agent exits after its start"));
     if (!members.name.empty() && (!plan.joins || members.others > 0)) return members;
     const Instant now = read_now().mono;
@@ -307,18 +323,15 @@ Result<Members> start_agent(const Plan& plan, const Interruptions& interruptions
 
 Status undo(const Plan& plan, FileChanges& files, bool started) {
   if (!started) return files.undo();
-  const bool discard = !plan.had_data && !plan.was_running;
+  const bool discard = !plan.had_data && !plan.was_running();
   if (discard)  // removes the agent's networks and rules
     (void)AgentClient(plan.config.api.socket).ask("POST", "/kith/v1/leave?clean=1&force=1");
-  const bool stopped = systemctl({"stop", "kith.service"}).has_value();
-  (void)systemctl({"stop", "kith-handover.service"});
-  (void)systemctl({"disable", "kith.service"});
-  (void)systemctl({"reset-failed", "kith.service"});
-  if (discard && stopped) (void)volumes::remove_tree(plan.config.data_dir);
+  (void)plan.init.stop_and_disable();
+  if (discard && plan.init.process().empty()) (void)volumes::remove_tree(plan.config.data_dir);
   Status undone = files.undo();
-  if (undone) undone = systemctl({"daemon-reload"});
-  if (undone && plan.was_enabled) undone = systemctl({"enable", "kith.service"});
-  if (undone && plan.was_running) undone = systemctl({"start", "kith.service"});
+  if (undone) undone = plan.init.reload();
+  if (undone && plan.before.enabled) undone = plan.init.enable();
+  if (undone && plan.was_running()) undone = plan.init.restart();
   return undone;
 }
 
@@ -337,10 +350,38 @@ Result<Members> carry_out(const Plan& plan) {
   if (!undone)
     return fail(members.error().message +
                 ". Undoing the installation failed too: " + undone.error().message);
-  return fail(members.error().message + (plan.package.empty() || !plan.was_running
+  return fail(members.error().message + (plan.package.empty() || !plan.was_running()
                                              ? ". The installation was undone."
                                              : ". The package was not rolled back; if you upgraded "
                                                "it, install its previous version."));
+}
+
+/// A new agent reports these until Docker and the other hosts have had time to answer.
+bool is_settling(const AgentClient& agent) {
+  const Json faults = ask_list(agent, "/kith/v1/faults").value_or(Json::array());
+  for (const Json& fault : faults)
+    for (const Json& symptom : field(fault, {"symptoms"}))
+      if (const std::string code = text_at(symptom, "code");
+          code == "docker_silent" || code == "not_synced")
+        return true;
+  return false;
+}
+
+void print_warnings(const Config& config) {
+  for (const std::string& warning : config.warnings) print_err("warning: %s\n", warning.c_str());
+  if (!config.engine.docker_socket.empty() && is_read_only(inplace::kGateFolder))
+    print_err(
+        "warning: %s is read-only, so kith cannot install %s there. This host can be neither home "
+        "nor standby of `kith protect --all` or `--in-place`, unless you mount a writable folder "
+        "on it. `kith protect` and `kith deploy` work.\n",
+        inplace::kGateFolder, inplace::kGatePath);
+  const AgentClient agent(config.api.socket);
+  for (const Instant until = read_now().mono + kSettleTime;
+       is_settling(agent) && read_now().mono < until;)
+    std::this_thread::sleep_for(std::chrono::milliseconds(100));
+  const auto status = ask_json(agent, "/kith/v1/status");
+  if (const Json* warnings = status ? member(*status, "warnings") : nullptr)
+    for (const Json& warning : *warnings) print_err("warning: %s\n", text_of(&warning).c_str());
 }
 
 void report(const Plan& plan, const Members& members) {
@@ -352,18 +393,27 @@ void report(const Plan& plan, const Members& members) {
           (members.others == 1 ? " other host.\n" : " other hosts.\n"));
   if (plan.waits_for_call)
     print("It has not joined yet, because it reaches no other host. On one of them, add " +
-          config.node.advertise + " to `join` in " + kConfigPath +
-          " and run `systemctl restart kith`.\n");
+          config.node.advertise + " to `join` in " + kConfigPath + " and restart kith.\n");
   if (plan.write_config)
     print("Between the hosts, open ports " + std::to_string(config.gossip.port) +
           " (TCP and UDP), " + std::to_string(config.overlay.port) + " and " +
           std::to_string(config.overlay.wireguard_port) + " (UDP), and " +
           std::to_string(config.volumes.port) + " (TCP).\n" +
-          "To add a host, run `kith invite` here and `kith install --join -` there.\n");
-  for (const std::string& warning : config.warnings) print_err("warning: %s\n", warning.c_str());
-  const auto status = ask_json(AgentClient(config.api.socket), "/kith/v1/status");
-  if (const Json* warnings = status ? member(*status, "warnings") : nullptr)
-    for (const Json& warning : *warnings) print_err("warning: %s\n", text_of(&warning).c_str());
+          "To add a host, run `kith invite --once` here and `kith install --join -` there.\n");
+  if (plan.layout.prefix != plan.old_layout.prefix && plan.layout.prefix != kDefaultPrefix)
+    print("Add " + plan.layout.prefix + "/bin to your PATH.\n");
+  print_warnings(config);
+}
+
+Status install_planned(const InstallOptions& options, Plan& plan) {
+  if (Status made = make_plan(options, plan); !made) return made;
+  if (plan.was_removed)
+    if (Status renewed = become_new_node(plan); !renewed) return renewed;
+  const auto members = carry_out(plan);
+  if (!members) return fail(members.error());
+  report(plan, *members);
+  offer_context(plan.config.api.socket, options);
+  return {};
 }
 
 }  // namespace
@@ -373,15 +423,11 @@ int install(const InstallOptions& options) {
     print_err("kith: %s\n", error.message.c_str());
     return 1;
   };
-  const auto lock = take_host("install");
-  if (!lock) return failed(lock.error());
-  const auto plan = make_plan(options);
-  if (!plan) return failed(plan.error());
-  const auto members = carry_out(*plan);
-  if (!members) return failed(members.error());
-  report(*plan, *members);
-  offer_context(plan->config.api.socket, options);
-  return 0;
+  const auto host = take_host("install");
+  if (!host) return failed(host.error());
+  Plan plan{*host->init};
+  const Status done = install_planned(options, plan);
+  return done ? 0 : failed(plan.invited ? plan.invited->explain(done.error()) : done.error());
 }
 
 }  // namespace kith::setup

@@ -2,7 +2,10 @@
 
 #include <unistd.h>
 
+#include <algorithm>
 #include <array>
+#include <cctype>
+#include <filesystem>
 
 #include "base/hash.h"
 #include "volumes/tree/files.h"
@@ -14,27 +17,58 @@ extern const char* const kAgentUnit;
 extern const char* const kCopierUnit;
 extern const char* const kHandoverUnit;
 extern const char* const kHandoverDropIn;
+extern const char* const kOpenRcScript;
 
 namespace {
 
 constexpr std::string_view kSeal =
     "# Written by `kith install`. Make changes with `systemctl edit`. ";
+constexpr std::string_view kOpenRcSeal =
+    "# Written by `kith install`. Make changes in /etc/conf.d/kith. ";
+constexpr std::string_view kPrefixLine = "\n# Installed with --prefix ";
+constexpr size_t kMaxPrefix = 200;
 constexpr uint64_t kUnitOfFirstRelease = 0x15c1e69d1b97d4b8;
 /// `After=` cannot name every mount, or every instance of a template, so these get a drop-in.
 constexpr std::array kDropInFolders = {
     "/etc/systemd/system/mount.d", "/etc/systemd/system/wg-quick@.service.d",
     "/etc/systemd/system/openvpn@.service.d", "/etc/systemd/system/openvpn-client@.service.d"};
 
-std::string sealed(std::string_view text) {
-  return std::string(text) + std::string(kSeal) + std::to_string(stable_hash(text)) + "\n";
+std::string sealed(std::string_view text, std::string_view seal = kSeal) {
+  return std::string(text) + std::string(seal) + std::to_string(stable_hash(text)) + "\n";
+}
+
+std::string with_program(std::string text, const std::string& program) {
+  const std::string usual = Layout{}.program();
+  for (size_t at = 0; (at = text.find(usual, at)) != std::string::npos; at += program.size())
+    text.replace(at, usual.size(), program);
+  return text;
 }
 
 }  // namespace
 
-std::vector<Unit> own_units() {
-  std::vector<Unit> all = {{"/etc/systemd/system/kith.service", sealed(kAgentUnit)},
-                           {"/etc/systemd/system/kith-copier.service", sealed(kCopierUnit)},
-                           {"/etc/systemd/system/kith-handover.service", sealed(kHandoverUnit)}};
+Layout Layout::installed(Init kind) {
+  const Layout usual{kind};
+  const std::string unit = volumes::read_file(usual.units().front().path).value_or("");
+  const size_t line = unit.find(kPrefixLine);
+  if (line == std::string::npos) return usual;
+  const size_t start = line + kPrefixLine.size();
+  return {kind,
+          parse_prefix(unit.substr(start, unit.find('\n', start) - start)).value_or(usual.prefix)};
+}
+
+std::vector<Unit> Layout::units(const std::string& packaged) const {
+  const auto adapted = [&](const char* original) {
+    std::string text = with_program(original, packaged.empty() ? program() : packaged);
+    if (prefix == kDefaultPrefix) return text;
+    if (init == Init::kSystemd) text += "\n[Unit]\nRequiresMountsFor=" + prefix + "\n";
+    return text + std::string(kPrefixLine) + prefix + "\n";
+  };
+  if (init == Init::kOpenRc)
+    return {{"/etc/init.d/kith", sealed(adapted(kOpenRcScript), kOpenRcSeal), 0755}};
+  std::vector<Unit> all = {
+      {"/etc/systemd/system/kith.service", sealed(adapted(kAgentUnit))},
+      {"/etc/systemd/system/kith-copier.service", sealed(adapted(kCopierUnit))},
+      {"/etc/systemd/system/kith-handover.service", sealed(adapted(kHandoverUnit))}};
   for (const char* folder : kDropInFolders)
     all.push_back({std::string(folder) + "/kith-handover.conf", sealed(kHandoverDropIn)});
   return all;
@@ -42,23 +76,47 @@ std::vector<Unit> own_units() {
 
 bool is_unedited_unit(std::string_view text) {
   return text == kAgentUnit || text == kCopierUnit || text == kHandoverUnit ||
-         text == kHandoverDropIn || stable_hash(text) == kUnitOfFirstRelease ||
-         text == sealed(text.substr(0, text.rfind(kSeal)));
+         text == kHandoverDropIn || text == kOpenRcScript ||
+         stable_hash(text) == kUnitOfFirstRelease ||
+         text == sealed(text.substr(0, text.rfind(kSeal))) ||
+         text == sealed(text.substr(0, text.rfind(kOpenRcSeal)), kOpenRcSeal);
 }
 
-std::vector<HelpFile> help_files() {
-  const std::string share = "/usr/local/share/";
+std::vector<HelpFile> Layout::help_files() const {
+  const std::string share = prefix + "/share/";
   return {{share + "man/man1/kith.1", {"man"}},
           {share + "bash-completion/completions/kith", {"completions", "bash"}},
           {share + "zsh/site-functions/_kith", {"completions", "zsh"}},
           {share + "fish/vendor_completions.d/kith.fish", {"completions", "fish"}}};
 }
 
-std::vector<std::string> own_files() {
-  std::vector<std::string> all = {kProgramPath};
-  for (const Unit& unit : own_units()) all.push_back(unit.path);
+std::vector<std::string> Layout::files_in_prefix() const {
+  std::vector<std::string> all = {program()};
   for (const HelpFile& file : help_files()) all.push_back(file.path);
   return all;
+}
+
+Result<std::string> parse_prefix(const std::string& text) {
+  const auto refuse = [&](const std::string& why) {
+    return fail(ErrorCode::kInvalid, "--prefix: '" + text.substr(0, kMaxPrefix) + "' " + why +
+                                         "; name a folder such as /opt/kith");
+  };
+  const auto is_plain = [](unsigned char c) {
+    return std::isalnum(c) != 0 ||
+           std::string_view("/._-").find(static_cast<char>(c)) != std::string_view::npos;
+  };
+  if (text.size() > kMaxPrefix)
+    return refuse("is longer than " + std::to_string(kMaxPrefix) + " bytes");
+  if (!std::ranges::all_of(text, is_plain))
+    return refuse("has characters other than letters, digits and / . _ -");
+  std::string folder = (std::filesystem::path(text) / "").lexically_normal();
+  if (!folder.starts_with('/') || folder == "/")
+    return refuse("is not the absolute path of a folder below /");
+  // kith.service has a /tmp and a /var/tmp of its own.
+  if (folder.starts_with("/tmp/") || folder.starts_with("/var/tmp/"))
+    return refuse("is a temporary folder");
+  folder.pop_back();
+  return folder;
 }
 
 void remove_empty_drop_in_folders() {

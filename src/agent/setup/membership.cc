@@ -4,17 +4,18 @@
 
 #include <algorithm>
 #include <cerrno>
+#include <thread>
 
 #include "agent/setup/cluster_calls.h"
 #include "agent/setup/commands.h"
 #include "agent/setup/docker_context.h"
 #include "agent/setup/file_changes.h"
 #include "agent/setup/gate_removal.h"
+#include "agent/setup/init_system.h"
 #include "agent/setup/invitation.h"
 #include "agent/setup/layout.h"
 #include "agent/setup/preflight.h"
 #include "agent/setup/stranded_projects.h"
-#include "agent/setup/systemd.h"
 #include "base/json_path.h"
 #include "cli/client.h"
 #include "cli/seconds_text.h"
@@ -112,12 +113,12 @@ void print_warning(const Result<Json>& left) {
 }
 
 /// Without an agent here, the other hosts would start second replicas of what kept running.
-Status leave(const std::string& socket) {
+Status leave(const InitSystem& init, const std::string& socket) {
   print("Moving this host's tasks to the other hosts, for a minute at most.\n");
   const auto answer = AgentClient(socket).ask("POST", "/kith/v1/leave", {}, AgentClient::kForEver);
   if (!answer)
-    return fail(answer.error().message +
-                "; to uninstall without moving tasks, run `systemctl stop kith` first");
+    return fail(answer.error().message + "; to uninstall without moving tasks, run " +
+                init.command("stop") + " first");
   const auto left = parse_json(*answer);
   if (const Json* pinned = left ? member(*left, "pinned") : nullptr)
     for (const Json& slot : *pinned)
@@ -127,36 +128,40 @@ Status leave(const std::string& socket) {
 }
 
 Status remove_installation(bool force) {
-  const auto lock = take_host("uninstall");
-  if (!lock) return fail(lock.error());
+  const auto host = take_host("uninstall");
+  if (!host) return fail(host.error());
+  const InitSystem& init = *host->init;
+  const Layout layout = Layout::installed(init.kind());
   const auto package = packaged_program();
   const Config config = load_config(kConfigPath).value_or(Config{});
-  const bool running = unit_property("ActiveState") == "active";
-  const bool has_unit = unit_property("LoadState") == "loaded";
+  const InitSystem::State state = init.state();
+  const bool running = state.active;
+  const bool has_unit = state.exists;
   if (!has_unit && AgentClient(config.api.socket).ask("GET", "/kith/v1/status"))
-    return fail("the agent on this host does not run under kith.service; run `kith leave` first");
+    return fail("the agent on this host does not run as the service kith; run `kith leave` first");
   if (running && !force)
     if (const Status free = check_strands_no_project(AgentClient(config.api.socket)); !free)
       return fail(free.error().message +
                   "\nNothing was changed. To uninstall anyway, run `kith uninstall --force`");
   if (running)
-    if (Status left = leave(config.api.socket); !left) return left;
+    if (Status left = leave(init, config.api.socket); !left) return left;
   if (has_unit)
-    if (Status stopped = systemctl({"disable", "--now", "kith.service"}); !stopped) return stopped;
-  (void)systemctl({"stop", "kith-copier.service", "kith-handover.service"});
+    if (Status stopped = init.stop_and_disable(); !stopped) return stopped;
   if (Status removed = remove_gate(config); !removed) return removed;
   FileChanges files;
-  for (const Unit& unit : own_units())
+  for (const Unit& unit : layout.units()) {
     if (const auto text = volumes::read_file(unit.path); text && !is_unedited_unit(*text)) {
       if (Status kept = files.write(unit.path + ".edited", *text, 0644); !kept) return kept;
       print("Your edited unit is kept as " + unit.path + ".edited.\n");
     }
-  for (const std::string& path : own_files())
-    if (package != kProgramPath || path.starts_with("/etc/"))
+    if (Status removed = files.remove(unit.path); !removed) return removed;
+  }
+  if (package != layout.program())
+    for (const std::string& path : layout.files_in_prefix())
       if (Status removed = files.remove(path); !removed) return removed;
   files.keep();
   remove_empty_drop_in_folders();
-  if (Status reloaded = systemctl({"daemon-reload"}); !reloaded) return reloaded;
+  if (Status reloaded = init.reload(); !reloaded) return reloaded;
   remove_context(config.api.socket);
   print(package ? "kith is stopped and disabled. " + *package + " goes with its package.\n"
                 : "kith is uninstalled.\n");
@@ -181,21 +186,21 @@ bool has_copy_sets(const AgentClient& agent) {
 }
 
 Status hand_over_at_shutdown(const std::string& socket) {
-  // systemd also runs this after the agent has exited, and keeps its socket open meanwhile.
-  if (std::getenv("INVOCATION_ID") != nullptr && unit_property("MainPID") == "0" &&
-      unit_property("LoadState") == "loaded")
-    return {};
+  using enum InitSystem::Stop;
+  const auto init = running_init_system();
+  // Other init systems decide for themselves.
+  const InitSystem::Stop reason = init ? init->reason_of_stop() : kShutdown;
+  if (reason == kAgentHasExited) return {};
   const auto config = load_config(kConfigPath);
   const AgentClient agent(socket.empty() && config ? config->api.socket : socket_path(socket));
-  // kith.service also runs this for a restart. Other init systems decide for themselves.
-  if (runs_systemd() && !host_is_shutting_down()) {
-    if (unit_is_stopping() && has_copy_sets(agent)) {
+  if (reason != kShutdown) {
+    if (reason == kServiceOnly && has_copy_sets(agent)) {
       print("Services that fail over to a standby are handed over. The other tasks stay.\n");
       const auto answer =
           agent.ask("POST", "/kith/v1/leave?shutdown=1&agent_only=1", {}, AgentClient::kForEver);
       return answer ? Status{} : fail(answer.error());
     }
-    print("systemd is not shutting this host down, so its tasks stay.\n");
+    print("This host is not shutting down, so its tasks stay.\n");
     return {};
   }
   const auto nodes = ask_list(agent, "/kith/v1/nodes");
@@ -213,7 +218,10 @@ Status hand_over_at_shutdown(const std::string& socket) {
   const auto answer = agent.ask("POST", "/kith/v1/leave?shutdown=1", {}, AgentClient::kForEver);
   if (!answer) return fail(answer.error());
   print_warning(parse_json(*answer));
-  if (runs_systemd()) await_unit_exit();
+  // Else kith.service's own ExecStop would wait for an agent that has exited.
+  if (const auto systemd = running_systemd())
+    for (int polls = 0; polls < 50 && !systemd->process().empty(); ++polls)
+      std::this_thread::sleep_for(std::chrono::milliseconds(100));
   return {};
 }
 

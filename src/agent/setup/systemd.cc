@@ -1,60 +1,87 @@
-#include "agent/setup/systemd.h"
-
 #include <unistd.h>
 
-#include <chrono>
-#include <thread>
+#include <cstdlib>
+#include <filesystem>
 
+#include "agent/setup/init_system.h"
 #include "io/command.h"
 
 namespace kith::setup {
+namespace {
 
-bool runs_systemd() {
-  return access("/run/systemd/system", F_OK) == 0;
-}
-
-Result<volumes::Fd> take_host(const std::string& command) {
-  if (geteuid() != 0) return fail("`kith " + command + "` needs root; run it with sudo");
-  if (!runs_systemd())
-    return fail("`kith " + command +
-                "` needs systemd, which this host does not run; have your init system run `kith "
-                "agent --config FILE` instead, with a file from `kith init`");
-  return volumes::lock_file("/run/kith-install.lock");
-}
-
-Result<std::string> output_of(const std::vector<std::string>& words) {
-  const auto end = run_command(words);
-  if (!end) return fail(end.error());
-  if (end->status == 0) return end->output;
-  std::string command;
-  for (const std::string& word : words) command += (command.empty() ? "" : " ") + word;
-  return fail("`" + command + "` failed: " + end->errors.substr(0, end->errors.find('\n')));
-}
-
-Status systemctl(std::vector<std::string> words) {
-  words.insert(words.begin(), "systemctl");
-  const auto output = output_of(words);
-  return output ? Status{} : fail(output.error());
-}
-
+/// A property of kith.service; empty if systemd does not answer.
 std::string unit_property(const std::string& name) {
   return output_of({"systemctl", "show", "--value", "--property", name, "kith.service"})
       .value_or("");
 }
 
-bool host_is_shutting_down() {
-  const auto end = run_command({"systemctl", "is-system-running"});
-  return end && end->output == "stopping";
+Status systemctl(const std::string& verb, const std::string& unit = "kith.service") {
+  return run_to_end({"systemctl", verb, unit});
 }
 
-void await_unit_exit() {
-  for (int looks = 0; looks < 50 && unit_property("MainPID") != "0"; ++looks)
-    std::this_thread::sleep_for(std::chrono::milliseconds(100));
-}
+class Systemd final : public InitSystem {
+ public:
+  [[nodiscard]] Init kind() const override { return Init::kSystemd; }
 
-bool unit_is_stopping() {
-  const auto jobs = output_of({"systemctl", "list-jobs", "--no-legend", "kith.service"});
-  return jobs && jobs->find(" stop ") != std::string::npos;
+  [[nodiscard]] State state() const override {
+    const std::string active = unit_property("ActiveState");
+    return {.exists = unit_property("LoadState") == "loaded",
+            .enabled = unit_property("UnitFileState") == "enabled",
+            .active = active == "active",
+            .starting = active == "activating"};
+  }
+
+  [[nodiscard]] std::string process() const override {
+    const std::string id = unit_property("MainPID");
+    return id == "0" ? "" : id;
+  }
+
+  [[nodiscard]] Stop reason_of_stop() const override {
+    // systemd also runs ExecStop after the agent has exited, and keeps its socket open meanwhile.
+    if (std::getenv("INVOCATION_ID") != nullptr && unit_property("MainPID") == "0" &&
+        unit_property("LoadState") == "loaded")
+      return Stop::kAgentHasExited;
+    if (const auto end = run_command({"systemctl", "is-system-running"});
+        end && end->output == "stopping")
+      return Stop::kShutdown;
+    const auto jobs = output_of({"systemctl", "list-jobs", "--no-legend", "kith.service"});
+    return jobs && jobs->find(" stop ") != std::string::npos ? Stop::kServiceOnly : Stop::kRestart;
+  }
+
+  [[nodiscard]] Status reload() const override {
+    return run_to_end({"systemctl", "daemon-reload"});
+  }
+  /// `reenable`, because the unit may have moved between /etc and a package's folder.
+  [[nodiscard]] Status enable() const override { return systemctl("reenable"); }
+  [[nodiscard]] Status restart() const override { return systemctl("restart"); }
+
+  [[nodiscard]] Status stop_and_disable() const override {
+    const Status stopped = systemctl("stop");
+    for (const char* unit : {"kith-copier.service", "kith-handover.service"})
+      (void)systemctl("stop", unit);
+    const Status disabled = systemctl("disable");
+    (void)systemctl("reset-failed");
+    return stopped ? disabled : stopped;
+  }
+
+  [[nodiscard]] std::string command(const std::string& verb) const override {
+    return "`systemctl " + verb + " kith`";
+  }
+  [[nodiscard]] std::string place_for_changes(const Unit& unit) const override {
+    return "a drop-in with `systemctl edit " + std::filesystem::path(unit.path).stem().string() +
+           "`";
+  }
+  [[nodiscard]] std::string last_log_line() const override {
+    return output_of({"journalctl", "-q", "-o", "cat", "-n", "1", "--since=-2min", "-t", "kith"})
+        .value_or("");
+  }
+  [[nodiscard]] std::string log() const override { return "`journalctl -u kith`"; }
+};
+
+}  // namespace
+
+std::unique_ptr<InitSystem> running_systemd() {
+  return access("/run/systemd/system", F_OK) == 0 ? std::make_unique<Systemd>() : nullptr;
 }
 
 }  // namespace kith::setup

@@ -57,7 +57,8 @@ std::string gate_obstacle() {
   if (gate_place_taken()) return taken_place_text();
   if (access(kGateFolder, W_OK) != 0)
     return volumes::errno_fault("write to", kGateFolder).value().message +
-           ". Run `kith install` for the current kith.service";
+           ". Run `kith install` for the current kith.service. If /usr is read-only, mount a "
+           "writable folder there first";
   const std::vector<std::string> paths = containerd_paths();
   if (paths.empty() || std::ranges::any_of(paths, leads_to_gate)) return {};
   return std::string("Docker would bypass ") + kGatePath + kPathAdvice;
