@@ -44,9 +44,16 @@ def check_meson_install(target: Target, package: Path) -> None:
         assert output(f"{root}/usr/bin/kith", "version") == output(package / "usr/bin/kith", "version")
 
 
+def program_in_image(image: Path) -> bytes:
+    with tempfile.TemporaryDirectory() as root:
+        output("tar", "-C", root, "-xf", image)
+        output("tar", "-C", root, "-xf", f"{root}/layer.tar", "bin/kith")
+        return Path(root, "bin/kith").read_bytes()
+
+
 def check_files() -> None:
     sums = subprocess.run(["sha256sum", "--check", "--strict", "SHA256SUMS"], cwd=DIST, check=True, capture_output=True, text=True)
-    assert sums.stdout.count(": OK") == 2 * len(list(released())) > 0
+    assert sums.stdout.count(": OK") == 3 * len(list(released())) + 1 > 1
     commit = output("git", "-C", ROOT, "rev-parse", "HEAD")[:12]
     for target, tarball, deb in released():
         with tempfile.TemporaryDirectory() as scratch:
@@ -54,6 +61,7 @@ def check_files() -> None:
             output("tar", "-C", unpacked, "--strip-components=1", "-xf", tarball)
             output("dpkg-deb", "-x", deb, package)
             assert (unpacked / "kith").read_bytes() == (package / "usr/bin/kith").read_bytes()
+            assert program_in_image(next(DIST.glob(f"kith-witness-*-{target.name}.tar.gz"))) == (unpacked / "kith").read_bytes()
             headers = output("readelf", "-hld", unpacked / "kith")
             assert f" {MACHINES[target.name]}\n" in headers and "INTERP" not in headers and "NEEDED" not in headers, headers
             assert f"(commit {commit}" in output(*target.emulator, unpacked / "kith", "version")

@@ -8,6 +8,7 @@ import subprocess
 import sys
 
 import packages
+import witness
 from builds import ROOT, TARGETS, build
 from packages import Program
 
@@ -15,7 +16,7 @@ DIST = ROOT / "dist"
 
 
 def main() -> int:
-    parser = argparse.ArgumentParser(prog="./run release", description="Builds tarballs, .deb packages and SHA256SUMS into dist/.")
+    parser = argparse.ArgumentParser(prog="./run release", description="Builds tarballs, .deb packages and witness images into dist/.")
     parser.add_argument("targets", nargs="*", metavar="TARGET", help=f"of {', '.join(TARGETS)}; default: all")
     parser.add_argument("--check", action="store_true", help="then test the result, and the build on Debian 13")
     parser.add_argument("--draft", action="store_true", help="do not optimise the cross builds; for tests only")
@@ -28,7 +29,8 @@ def main() -> int:
         folder = build(target, ["src/kith"], asked.draft)
         programs.append(Program(target, folder / "src/kith", folder))
     DIST.mkdir()
-    files = sorted(pack(program, DIST) for program in programs for pack in (packages.tarball, packages.deb))
+    packed = [pack(program, DIST) for program in programs for pack in (packages.tarball, packages.deb, witness.image)]
+    files = sorted([*packed, witness.compose_file(DIST)])
     (DIST / "SHA256SUMS").write_text("".join(f"{hashlib.sha256(file.read_bytes()).hexdigest()}  {file.name}\n" for file in files))
     for file in files:
         print(f"{file.stat().st_size / 1e6:6.1f} MB  {file.relative_to(ROOT)}")
