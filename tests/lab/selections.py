@@ -6,6 +6,7 @@ WEB_STACK = "applications: a web stack serves"
 QUICK = (
     "adopt: a compose project keeps",
     "addresses: a fixed address",
+    "admission: a single use invitation",
     "agent_killed: all agents killed at once",
     "alerts: bad input",
     "applications: ",
