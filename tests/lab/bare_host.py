@@ -4,8 +4,9 @@ import shutil
 import subprocess
 import sys
 from pathlib import Path
+from typing import Any
 
-from host import REPO, CommandFailed
+from host import REPO, CommandFailed, Host
 from systemd_host import UNITS, SystemdHost
 
 HOME = "/var/tmp/home"  # on the host's own disk, so that it survives a reboot
@@ -17,6 +18,10 @@ def strip(host: SystemdHost) -> None:
         (host.units / unit).unlink()
     shutil.rmtree(host.vendor_units)
     host.systemctl("daemon-reload")
+    provide_binary(host)
+
+
+def provide_binary(host: SystemdHost) -> None:
     host.path(HOME).mkdir(parents=True)
     download(host, host.binary, "kith")
     link_socket(host)
@@ -63,10 +68,23 @@ def shut_down(host: SystemdHost) -> None:
     host.power_off()
 
 
-def make_deb(host: SystemdHost) -> str:
-    """Packs the host's binary into HOME. Returns the file's name."""
+def program_to_pack(host: Host) -> Any:
+    """The host's binary, for the modules of packaging/."""
     sys.path.append(f"{REPO}/packaging")
     import builds
     import packages
     target = next(target for target in builds.TARGETS.values() if target.native)
-    return str(packages.deb(packages.Program(target, Path(host.binary), Path(REPO, "build")), host.path(HOME)).name)
+    return packages.Program(target, Path(host.binary), Path(REPO, "build"))
+
+
+def make_deb(host: SystemdHost) -> str:
+    """Packs the host's binary into HOME. Returns the file's name."""
+    program = program_to_pack(host)
+    import packages
+    return str(packages.deb(program, host.path(HOME)).name)
+
+
+def make_witness_image(host: Host) -> Path:
+    program = program_to_pack(host)
+    import witness
+    return Path(witness.image(program, Path(host.dir)))

@@ -35,6 +35,7 @@ from faults import Faults
 from host import Host
 from images import archive
 from linux import Cgroups, spawn_init, spawn_in, start_time
+from openrc_host import OpenRcHost
 from polling import wait_for
 from systemd_host import SystemdHost
 
@@ -97,11 +98,12 @@ def end_in_order_on_signals():
 
 class Lab(Faults):
     def __init__(self, hosts=5, names=None, subnet="10.77.0", ipv6=False, engine=None, client=None, br_netfilter=False,
-                 images=(), systemd=False, patient=False, disk_mb=0, data_disk_mb=0, cgroup_driver="cgroupfs"):
+                 images=(), systemd=False, patient=False, disk_mb=0, data_disk_mb=0, cgroup_driver="cgroupfs", openrc=()):
         """`ipv6`: the hosts have IPv6 addresses only. `br_netfilter`: the module is loaded at boot.
 
         `engine`, `client`: exactly these versions (versions.py) instead of the run's. Raises Unavailable if a download fails.
         `images`: names in images.py, loaded on every host. `systemd`: True, or the names of the hosts that boot systemd.
+        `openrc`: the names of the hosts that boot OpenRC.
         `patient`: for tests that lose no host. Agents suspect nobody for a stall of a few seconds.
         `disk_mb`: each host has a disk of that size, which loses unsynced writes in a power cut (drives.py).
         `data_disk_mb`: and a second one, for the folders of projects.
@@ -115,6 +117,7 @@ class Lab(Faults):
         self.br_netfilter = br_netfilter
         self.names = list(names) if names else [f"h{i}" for i in range(1, hosts + 1)]
         self.systemd = self.names if systemd is True else systemd or ()
+        self.openrc = openrc
         self.images = images
         for name in images:
             archive(name)  # built now, before a test's time limit starts
@@ -173,7 +176,8 @@ class Lab(Faults):
 
     def _make_hosts(self, names):
         for name in names:
-            self.hosts[name] = (SystemdHost if name in self.systemd else Host)(self, name, self.names.index(name) + 1)
+            kind = SystemdHost if name in self.systemd else OpenRcHost if name in self.openrc else Host
+            self.hosts[name] = kind(self, name, self.names.index(name) + 1)
         made = [self[name] for name in names]
         self.each(lambda host: host.power_on(), made)
         self.each(lambda host: host.import_image(image_tar()), made)

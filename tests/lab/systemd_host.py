@@ -37,7 +37,8 @@ class SystemdHost(Host):
         unified = Path(lab.cgroups.ROOT, "" if lab.cgroups.v2 else "unified")
         if not os.path.exists(SYSTEMD) or not (unified / "cgroup.controllers").exists():
             raise Unavailable(f"a systemd host needs {SYSTEMD} and a cgroup2 mount on {unified}")
-        self.procs = None
+        self.procs: str | None = None
+        self.init_program = SYSTEMD
         self.cgroup = unified / lab.id / name
         self.boots = len(list(self.cgroup.glob("boot*")))  # those of a host that this one replaces
         if self.drive:
@@ -77,11 +78,14 @@ class SystemdHost(Host):
         visible = [folder for folder in (REPO, str(cache_folder()), self.lab.dir) if os.path.isdir(folder)]
         for drive in self.drives:
             drive.wait_released()
-        self.init = self.lab._init(self.name, self.dir, str(cgroup), SYSTEMD, *visible, script="systemd_init.py")
+        self.init = self.lab._init(self.name, self.dir, str(cgroup), self.init_program, *visible, script="systemd_init.py")
         pidfd = os.pidfd_open(self.init.pid)
         self.watchdog = subprocess.Popen([sys.executable, "-I", "-S", "-c", WATCHDOG, str(pidfd)], stdin=subprocess.PIPE,
                                          pass_fds=[pidfd], start_new_session=True)
         os.close(pidfd)
+        self._wait_booted()
+
+    def _wait_booted(self) -> None:
         wait_for(lambda: self.systemctl("is-system-running"), 30, f"systemd boots on {self.name}")
 
     def halt(self) -> None:
