@@ -9,7 +9,7 @@ namespace {
 /// Judges the snapshots of one project, the newest first.
 class RetentionWalk {
  public:
-  bool keeps(const Snapshot& snapshot, const Retention& keep, WallTime now) {
+  bool keeps(const Snapshot& snapshot, const Retention& keep, WallTime now, bool oldest) {
     using namespace std::chrono;
     const milliseconds age(now.ms - snapshot.run.at.ms);
     if (age.count() < 0) return true;  // a wrong clock's snapshots must displace no others
@@ -27,9 +27,11 @@ class RetentionWalk {
          {keep.weekly, floor<weeks>(at + kSinceMonday).count()},
          {keep.monthly, year * 12 + static_cast<unsigned>(date.month())},
          {keep.yearly, year}}};
+    // As restic does, a rule that is not full also keeps the oldest snapshot.
     bool kept = newest;
     for (size_t i = 0; i < kRules; ++i)
-      if (periods_[i].size() < rules[i].first && periods_[i].insert(rules[i].second).second)
+      if (periods_[i].size() < rules[i].first &&
+          (periods_[i].insert(rules[i].second).second || oldest))
         kept = true;
     return kept;
   }
@@ -48,11 +50,16 @@ std::vector<std::string> expired_snapshots(const std::vector<Snapshot>& snapshot
   std::vector<std::string> out;
   std::map<std::string, RetentionWalk> projects;
   std::map<std::string, RetentionWalk> without_gaps;
+  std::map<std::string, const Snapshot*> first;
+  for (const Snapshot& one : snapshots)
+    if (one.good && one.run.series == series) first.try_emplace(one.run.project, &one);
   for (auto one = snapshots.rbegin(); one != snapshots.rend() && out.size() < kMaxExpired; ++one) {
     if (keep.all || one->run.series != series) continue;
     const std::string& project = one->run.project;
-    const bool whole = one->good && !one->gaps && without_gaps[project].keeps(*one, keep, now);
-    if (projects[project].keeps(*one, keep, now) || whole) continue;
+    const bool oldest = first[project] == &*one;
+    const bool whole =
+        one->good && !one->gaps && without_gaps[project].keeps(*one, keep, now, oldest);
+    if (projects[project].keeps(*one, keep, now, oldest) || whole) continue;
     out.insert(out.end(), one->markers.begin(), one->markers.end());
     for (const SnapshotPart& part : one->parts) out.push_back(part.restic_id);
   }

@@ -94,6 +94,13 @@ TEST_CASE("retention: a year of daily passes keeps the last of each period") {
   CHECK(left == Ids{"62", "32", "12", "5", "2", "1", "0"});
 }
 
+TEST_CASE("retention: a rule that is not full keeps the oldest snapshot too") {
+  const std::vector all = {taken("first", 3 * kHour), taken("second", 2 * kHour),
+                           taken("third", kHour)};
+  CHECK(expired(all, "daily=2") == Ids{"second"});
+  CHECK(expired(all, "daily=1") == Ids{"second", "first"});
+}
+
 TEST_CASE(
     "retention: only a good scheduled snapshot of the same project and cluster displaces one") {
   std::vector all = {taken("old", 2 * kHour), taken("new", kHour)};
