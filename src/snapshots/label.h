@@ -8,7 +8,8 @@
 
 namespace kith {
 
-/// `off` or `live` for all mounts of a service, or a list such as `live:/media,off:/cache`.
+/// `off` or `live` for all mounts of a service, or a list such as `live:/media,off:/cache`. A path
+/// of `off` may also be a pattern inside a mount.
 constexpr const char* kSnapshotLabel = "io.kith.snapshot";
 
 /// Of the services that share an item, the highest decides.

@@ -2,6 +2,7 @@
 
 #include <set>
 
+#include "base/path_pattern.h"
 #include "failover/storage_hosts.h"
 #include "snapshots/json.h"
 #include "snapshots/label.h"
@@ -21,13 +22,21 @@ struct Wish {
   [[nodiscard]] bool only_if_small() const { return !mode && !data; }
 };
 
+/// One mount of one service.
+struct MountUse {
+  StorageItem item;
+  bool needed = false;  ///< it writes there, and wants that stored
+  /// The label's paths that lie in the mount, and in no other mount inside it.
+  std::set<std::string> excluded = {};
+};
+
 SnapshotModes modes_of(const ServiceDoc& doc) {
   return snapshot_modes(doc.spec_json).value_or(SnapshotModes{});
 }
 
-SnapshotMode mode_of(const ServiceDoc& doc, const StorageNeed& need) {
-  const SnapshotModes modes = modes_of(doc);
-  std::optional<SnapshotMode> out;
+/// The paths at which the service's containers have the item.
+std::vector<std::string> targets_of(const ServiceDoc& doc, const StorageNeed& need) {
+  std::vector<std::string> out;
   for (const MountSpec& mount : doc.spec.mounts) {
     const auto device = mount.driver_options.find("device");
     const std::string& source =
@@ -35,8 +44,16 @@ SnapshotMode mode_of(const ServiceDoc& doc, const StorageNeed& need) {
     const size_t variable = source.find("{{");
     if (variable == std::string::npos ? clean_path(source) == clean_path(need.item.name)
                                       : need.item.name.starts_with(source.substr(0, variable)))
-      out = std::max(out.value_or(SnapshotMode::kOff), modes.of(mount.target));
+      out.push_back(mount.target);
   }
+  return out;
+}
+
+SnapshotMode mode_of(const ServiceDoc& doc, const StorageNeed& need) {
+  const SnapshotModes modes = modes_of(doc);
+  std::optional<SnapshotMode> out;
+  for (const std::string& target : targets_of(doc, need))
+    out = std::max(out.value_or(SnapshotMode::kOff), modes.of(target));
   return out.value_or(modes.others);
 }
 
@@ -46,6 +63,7 @@ class SnapshotPlanner {
 
   SnapshotPlan plan() {
     for (const ServiceDoc* doc : view_.services) add_service(*doc);
+    choose_excluded();
     for (const auto& [item, holders] : read_only_) add_read_only(item, holders);
     for (const auto& [host, wishes] : wishes_) add_part(host, wishes);
     if (out_.parts.size() > kMaxSnapshotParts)
@@ -59,6 +77,8 @@ class SnapshotPlanner {
       };
       if (std::ranges::none_of(out_.parts, has)) out_.left_out.push_back(item.text() + ": " + why);
     }
+    for (const std::string& pattern : excluded_)
+      out_.left_out.push_back(pattern + ": io.kith.snapshot is off");
     if (!out_.obstacle.empty()) out_.parts.clear();
     return std::move(out_);
   }
@@ -121,6 +141,8 @@ class SnapshotPlanner {
       left_out_[item] = std::move(why);
       return;
     }
+    for (const std::string& target : targets_of(*service.doc, need))
+      add_use(*service.doc, item, target, need.writes);
     const bool decides = need.writes || mode != SnapshotMode::kInstant;
     const bool needed = mode != SnapshotMode::kOff && (need.data || decides);
     const std::set<NodeId> holders = holders_of(service, need, needed);
@@ -135,6 +157,36 @@ class SnapshotPlanner {
       else
         wish(host, item, {decides ? std::optional(mode) : std::nullopt, true, need.writes});
     }
+  }
+
+  void add_use(const ServiceDoc& doc, const StorageItem& item, const std::string& mounted_at,
+               bool writes) {
+    const std::string target = clean_path(mounted_at);
+    MountUse& use = uses_.emplace_back(
+        MountUse{item, writes && modes_of(doc).of(target) != SnapshotMode::kOff});
+    for (const auto& [path, mode] : modes_of(doc).by_target) {
+      const auto is_nearer = [&, &inner = path](const MountSpec& mount) {
+        const std::string other = clean_path(mount.target);
+        return other.size() > target.size() && path_within(inner, other);
+      };
+      if (mode == SnapshotMode::kOff && path != target && path_within(path, target) &&
+          std::ranges::none_of(doc.spec.mounts, is_nearer))
+        use.excluded.insert(PathPattern::literal(item.name) + path.substr(target.size()));
+    }
+  }
+
+  /// Every mount that writes there must ask for it.
+  void choose_excluded() {
+    for (const MountUse& use : uses_)
+      for (const std::string& text : use.excluded) {
+        const auto pattern = PathPattern::parse(text);
+        const auto objects = [&](const MountUse& other) {
+          return other.needed && other.item.kind == use.item.kind &&
+                 !other.excluded.contains(text) &&
+                 (pattern->covers(other.item.name) || !pattern->below(other.item.name).empty());
+        };
+        if (pattern && std::ranges::none_of(uses_, objects)) excluded_.insert(text);
+      }
   }
 
   void wish(const NodeId& host, const StorageItem& item, const Wish& added) {
@@ -199,6 +251,7 @@ class SnapshotPlanner {
   void add_volume(const ServiceDoc& doc, const NodeId& host, const SlotVolume& volume) {
     const StorageItem item{StorageItem::Kind::kVolume, volume.name};
     if (!wishes_[host].contains(item)) anonymous_[host].push_back(volume);
+    add_use(doc, item, volume.target, true);
     wish(host, item, {modes_of(doc).of(volume.target), true, true});
   }
 
@@ -246,6 +299,7 @@ class SnapshotPlanner {
 
   void add_part(const NodeId& host, const std::map<StorageItem, Wish>& wishes) {
     PlannedPart part{host, name(host)};
+    part.excluded = {excluded_.begin(), excluded_.end()};
     // A folder sorts before all that it holds.
     for (const auto& [item, wish] : wishes) {
       if (wish.mode == SnapshotMode::kOff) left_out_[item] = "io.kith.snapshot is off";
@@ -298,6 +352,8 @@ class SnapshotPlanner {
   std::map<NodeId, std::vector<SlotVolume>> anonymous_;
   std::map<StorageItem, std::set<NodeId>> read_only_;
   std::map<StorageItem, std::string> left_out_;  ///< unless a part turns out to hold it
+  std::vector<MountUse> uses_;
+  std::set<std::string> excluded_;
   SnapshotPlan out_;
 };
 

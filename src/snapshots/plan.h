@@ -22,6 +22,7 @@ struct PlannedPart {
   std::vector<StorageItem> if_small = {};   ///< beside `items`: read-only mounts
   std::vector<SlotVolume> anonymous = {};   ///< of `items`
   std::vector<StorageItem> read_only = {};  ///< of `items` and `if_small`
+  std::vector<std::string> excluded = {};   ///< by the labels: see exclusions.h
 };
 
 /// An anonymous volume that a host's engine has.

@@ -71,6 +71,20 @@ TEST_CASE_FIXTURE(Project, "plan: the strictest writer decides, and what is left
     CHECK_FALSE(snapshot_modes(add("bad", {}, bad).spec_json));
 }
 
+TEST_CASE_FIXTURE(Project, "plan: a label leaves out a path inside a mount") {
+  add("app", {"/data", "/data/db"}, "off:/data/thumbs,off:/data/db/*.log,live:/data/films")
+      .spec.mounts[0]
+      .source = "/a[1]/data";
+  needs.back().items[0].item.name = "/a[1]/data";
+  CHECK(plan_snapshot(view).parts.at(0).excluded ==
+        std::vector<std::string>{"/a\\[1]/data/thumbs", "/data/db/*.log"});
+  add("reader", {"/data/db"}, "off:/data/db/rows", false);
+  CHECK(plan_snapshot(view).parts.at(0).excluded.size() == 2);
+  add("thumbnailer", {"/a[1]/data/thumbs"});
+  add("db", {"/data/db"});
+  CHECK(plan_snapshot(view).parts.at(0).excluded.empty());
+}
+
 TEST_CASE_FIXTURE(Project, "plan: another host reports that the data's host is down") {
   add("db", {"/db"});
   nodes[0].liveness = Liveness::kDead;
