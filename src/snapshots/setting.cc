@@ -3,6 +3,7 @@
 #include <array>
 #include <charconv>
 
+#include "snapshots/exclusions.h"
 #include "state/copies_json.h"
 #include "state/host_paths.h"
 
@@ -33,9 +34,12 @@ struct FlatSetting {
   std::string at;
   std::string timezone;
   std::string keep;
+  std::vector<std::string> exclude;
+  std::vector<std::string> options;
+  std::string limit_upload;
 };
 KITH_JSON(FlatSetting, env, files, ssh_key, known_hosts, image, pin, repository_id, at, timezone,
-          keep)
+          keep, exclude, options, limit_upload)
 
 std::optional<uint64_t> whole_number(std::string_view text) {
   uint64_t number = 0;
@@ -67,6 +71,34 @@ void hide(std::string& text, const std::string& secret) {
     text.replace(at, secret.size(), kHidden);
 }
 
+/// ssh refuses a key with CRLF, and no reader of certificates or keys expects a byte-order mark.
+std::string with_unix_lines(std::string text) {
+  if (text.starts_with("\xEF\xBB\xBF")) text.erase(0, 3);
+  std::string out;
+  for (size_t at = 0; at < text.size(); ++at)
+    if (text[at] != '\r')
+      out += text[at];
+    else if (at + 1 == text.size() || text[at + 1] != '\n')
+      out += '\n';
+  return out;
+}
+
+Status check_restic_options(const std::vector<std::string>& options) {
+  if (options.size() > kMaxResticOptions)
+    return fail(ErrorCode::kInvalid,
+                "--option: the limit is " + std::to_string(kMaxResticOptions) + " options");
+  for (const std::string& option : options) {
+    const size_t sign = option.find('=');
+    if (sign == std::string::npos || option.find('.') >= sign ||
+        option.find('\0') != std::string::npos)
+      return fail(ErrorCode::kInvalid,
+                  "--option: '" + option.substr(0, std::min<size_t>(sign, 100)) +
+                      "' is not BACKEND.KEY=VALUE, such as s3.bucket-lookup=dns. `restic options` "
+                      "lists them");
+  }
+  return {};
+}
+
 Status check_repository(const Repository& repository) {
   const auto invalid = [](const std::string& why) { return fail(ErrorCode::kInvalid, why); };
   const auto in_name = [](unsigned char c) { return std::isalnum(c) != 0 || c == '_'; };
@@ -96,7 +128,7 @@ Status check_repository(const Repository& repository) {
       (repository.ssh_key.empty() || repository.known_hosts.empty()))
     return invalid(
         "an sftp repository needs --ssh-key FILE, and the server's key in --known-hosts FILE");
-  return {};
+  return check_restic_options(repository.options);
 }
 
 }  // namespace
@@ -170,7 +202,8 @@ std::string to_json(const SnapshotSetting& setting) {
   return json_text(FlatSetting{repository.env, repository.files, repository.ssh_key,
                                repository.known_hosts, repository.image.name,
                                to_json(repository.image), setting.repository_id, setting.at,
-                               setting.timezone, to_string(setting.keep)});
+                               setting.timezone, to_string(setting.keep), setting.exclude,
+                               repository.options, std::to_string(repository.limit_upload)});
 }
 
 Result<SnapshotSetting> snapshot_setting_from_json(std::string_view json, SnapshotSetting base) {
@@ -184,8 +217,24 @@ Result<SnapshotSetting> snapshot_setting_from_json(std::string_view json, Snapsh
     repository.env = flat->env;
     repository.files = flat->files;
   }
-  take(repository.ssh_key, flat->ssh_key);
-  take(repository.known_hosts, flat->known_hosts);
+  for (auto& [name, content] : repository.files) content = with_unix_lines(content);
+  take(repository.ssh_key, with_unix_lines(flat->ssh_key));
+  take(repository.known_hosts, with_unix_lines(flat->known_hosts));
+  const auto take_list = [](std::vector<std::string>& list, const std::vector<std::string>& given) {
+    if (!given.empty()) list = given;
+    std::erase(list, "");
+  };
+  take_list(repository.options, flat->options);
+  take_list(base.exclude, flat->exclude);
+  if (const Status valid = check_exclude_patterns(base.exclude); !valid) return fail(valid.error());
+  const auto limit =
+      flat->limit_upload.empty() ? repository.limit_upload : whole_number(flat->limit_upload);
+  if (!limit || *limit > kMaxUploadLimit)
+    return fail(ErrorCode::kInvalid, "--limit-upload: '" + flat->limit_upload.substr(0, 100) +
+                                         "' is not a number of KiB/s up to " +
+                                         std::to_string(kMaxUploadLimit) +
+                                         ". 1200 is about 10 Mbit/s, and 0 is no limit");
+  repository.limit_upload = static_cast<uint32_t>(*limit);
   if (!flat->image.empty())
     repository.image = image_pin_from_json(flat->pin).value_or(ImagePin{flat->image});
   take(base.repository_id, flat->repository_id);

@@ -7,6 +7,7 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "base/result.h"
 #include "state/data_doc.h"
@@ -18,7 +19,9 @@ namespace kith {
 constexpr std::string_view kSnapshotSecretPrefix = "kith-snapshots-";
 constexpr const char* kDefaultResticImage = "restic/restic:0.18.1";
 constexpr size_t kMaxSnapshotSetting = size_t{400} * 1024;
-constexpr uint32_t kMaxKept = 10'000;  ///< of each rule of Retention
+constexpr size_t kMaxResticOptions = 50;
+constexpr uint32_t kMaxUploadLimit = 10'000'000;  ///< KiB/s
+constexpr uint32_t kMaxKept = 10'000;             ///< of each rule of Retention
 
 /// All that restic needs to open a repository.
 struct Repository {
@@ -28,6 +31,8 @@ struct Repository {
   std::string ssh_key = {};
   std::string known_hosts = {};
   ImagePin image = {kDefaultResticImage};
+  std::vector<std::string> options = {};  ///< restic's `-o KEY=VALUE`
+  uint32_t limit_upload = 0;              ///< KiB/s of each restic; 0: none
 
   /// Without the login that it may hold.
   [[nodiscard]] std::string location() const;
@@ -58,9 +63,11 @@ struct SnapshotSetting {
   std::string at = "0 3 * * *";
   std::string timezone = "UTC";
   Retention keep = {};
+  std::vector<std::string> exclude = {};  ///< see exclusions.h
 };
 [[nodiscard]] std::string to_json(const SnapshotSetting& setting);
-/// A missing key leaves the value of `base`. No error quotes a secret.
+/// A missing key or an empty list leaves the value of `base`, and a list of one empty text clears
+/// it. No error quotes a secret.
 [[nodiscard]] Result<SnapshotSetting> snapshot_setting_from_json(std::string_view json,
                                                                  SnapshotSetting base = {});
 /// `secret` has a name with a number.
