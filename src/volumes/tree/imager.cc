@@ -276,6 +276,16 @@ class Imager {
     auto entry = read_entry({fd.get()}, info);
     if (!entry) return failed(path, entry.error());
     if (Status made = make_way(path, kFile, known); !made) return made;
+    const bool leaves = settles_ && how_.leaves && how_.leaves(info, known);
+    if (known && (leaves || known->entry.content == kContentInPlace)) {
+      known.reset();
+      if (Status removed = remove(path); !removed) return removed;
+    }
+    if (leaves) {
+      entry->content = kContentInPlace;
+      note_file(path, recorded(*entry, info), known, info);
+      return sink_.put({Op::Kind::kReplace, how_.item, path, *entry});
+    }
 
     FileToSend sent{fd.get(),
                     may_skip_holes(fd.get(), info),

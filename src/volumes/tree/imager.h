@@ -11,7 +11,12 @@
 
 namespace kith::volumes {
 
+/// As Entry::content: the file was not read, and its op has no blocks. Only in checkpoints.
+constexpr Hash128 kContentInPlace{UINT64_MAX, UINT64_MAX};
+
 struct Pass {
+  using Leaves = std::function<bool(const struct stat&, const std::optional<Manifest::Known>&)>;
+
   uint8_t item = 0;
   /// The writers are frozen. Files are read without being settled, and read again next time. It
   /// fails with kUnavailable if something else has written meanwhile; the manifest stays right.
@@ -19,6 +24,8 @@ struct Pass {
   bool renames = true;  ///< the sink knows kMove
   /// Gets the path of a file that the disk cannot read, if that is the error.
   std::string* unreadable = nullptr;
+  /// Chooses the settled files whose content stays in place.
+  Leaves leaves = {};
 };
 
 /// Sends what the last look has found, but for the manifest's pending entries. After any other

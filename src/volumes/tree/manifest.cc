@@ -166,6 +166,12 @@ Status Manifest::each_below(const std::string& path, const Visit& visit) {
   return visit(path, *known);
 }
 
+Status Manifest::each(const Visit& visit) {
+  for (Query row(*db_, "SELECT * FROM entries ORDER BY folder, name"); row.step();)
+    if (Status done = visit(path_in(row), known_in(row)); !done) return done;
+  return health();
+}
+
 Status Manifest::erase(const std::string& path, const Visit& erased) {
   return each_below(path, [&](const std::string& inner, const Known& known) {
     Status told = erased ? erased(inner, known) : Status{};

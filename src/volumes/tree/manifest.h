@@ -94,6 +94,8 @@ class Manifest {
   void put(const std::string& path, const Known& now, const std::optional<Known>& before);
   /// Visits the name and all below it, each folder after what is in it. `visit` may erase them.
   [[nodiscard]] Status each_below(const std::string& path, const Visit& visit);
+  /// Visits all names in the order of `next`. `visit` may change only their trust.
+  [[nodiscard]] Status each(const Visit& visit);
   /// With all below it. `erased` hears of each name first.
   [[nodiscard]] Status erase(const std::string& path, const Visit& erased = {});
   void erase_one(const std::string& path, const Known& known);

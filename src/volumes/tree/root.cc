@@ -69,7 +69,8 @@ Result<std::optional<Name>> Finder::find(const std::string& path) {
 
 Result<std::optional<Name>> Finder::child(int folder, const std::string& path) const {
   const bool single = !root_.only.empty();
-  if (single && path != kSingleName) return std::optional<Name>();
+  if ((single && path != kSingleName) || (root_.omits && root_.omits(path)))
+    return std::optional<Name>();
   Name found{folder, single ? root_.only : split_path(path).second};
   const struct stat& info = found.info;
   const bool there =

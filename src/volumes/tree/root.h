@@ -25,6 +25,8 @@ struct Root {
   bool crosses = false;   ///< into other file systems; only for measuring
   /// A single file that is mounted in `fd`. No other file of that name counts.
   Fd held = Fd();
+  /// Whether a path is no part of the tree.
+  std::function<bool(const std::string&)> omits = {};
 
   /// A descriptor on the file system that has the data.
   [[nodiscard]] int disk() const { return (held ? held : fd).get(); }
