@@ -8,6 +8,7 @@
 #include "cluster/host_calls.h"
 #include "io/log_frames.h"
 #include "io/timer.h"
+#include "snapshots/restic/rclone_config.h"
 #include "snapshots/restic_output.h"
 
 namespace kith {
@@ -24,8 +25,10 @@ exec 3<&0
 if [ "$reads_input" ]; then
   sh -e /run/kith/job <&3 & job=$!
 else
+  mkfifo /run/kith/answers
+  exec 5<>/run/kith/answers
   sh -e /run/kith/job & job=$!
-  { cat <&3; kill $job; } >/dev/null 2>&1 &
+  { while read -r line <&3; do echo >&5; done; kill $job; } >/dev/null 2>&1 &
 fi
 wait $job
 echo "$trailer$?" >&2
@@ -44,6 +47,40 @@ ConnectTimeout 20
 ServerAliveInterval 60
 .
 )sh";
+
+constexpr std::string_view kResticQuestion = "kith-question\n";
+
+std::string rclone_mark(const std::string& trailer) {
+  return "rclone-" + trailer;
+}
+
+std::string restic_functions(const Repository& repository, const std::string& trailer) {
+  std::string command = "command restic";
+  if (repository.limit_upload != 0)
+    command += " --limit-upload " + std::to_string(repository.limit_upload);
+  for (const std::string& option : repository.options) {
+    // restic reads the value as a line of CSV.
+    std::string quoted = "\"";
+    for (const char c : option) quoted.append(c == '"' ? 2 : 1, c);
+    command += " -o " + shell_word(quoted + "\"");
+  }
+  command += " \"$@\"";
+  std::string out = "ask() { echo " + std::string(kResticQuestion) + "read -r answer <&5; }\n";
+  if (repository.files.contains(kRcloneConfig)) {
+    out += rclone_report_script(rclone_mark(trailer));
+    command = "restic_status=0; " + command +
+              " || restic_status=$?; report_rclone_config; return $restic_status";
+  }
+  return out + "restic() { " + command + "; }\n";
+}
+
+/// restic has no status for it, and repeats such a request too.
+bool login_is_refused(const std::string& complaints) {
+  return std::ranges::any_of(
+      std::initializer_list<const char*>{"Access Denied", "Access Key Id", "request signature",
+                                         "401 Unauthorized", "403 Forbidden"},
+      [&](const char* words) { return complaints.find(words) != std::string::npos; });
+}
 
 /// One group, so that the shell runs nothing of a text that was cut short.
 std::string restic_job_text(const Repository& repository, const ResticJob& job,
@@ -73,7 +110,8 @@ std::string restic_job_text(const Repository& repository, const ResticJob& job,
       out += "chown " + std::to_string(file.uid) + ":" + std::to_string(file.gid) + " \"$f\"\n";
   }
   for (const auto& [name, value] : env) out += "export " + name + "=" + shell_word(value) + "\n";
-  return out + job.script + (job.hurried ? "\necho " + trailer + "$?" : "") + "\n}\n";
+  return out + restic_functions(repository, trailer) + job.script +
+         (job.hurried ? "\necho " + trailer + "$?" : "") + "\n}\n";
 }
 
 Json restic_mounts(const Repository& repository, std::vector<ResticMount> mounts) {
@@ -97,7 +135,9 @@ class ResticRun::Impl {
   Impl(Loop& loop, Cluster& cluster, Repository repository, ResticJob job, Done done)
       : loop_(loop),
         cluster_(cluster),
-        repository_(std::move(repository)),
+        repository_(job.on_rclone_config
+                        ? std::move(repository)
+                        : with_stored_rclone_config(cluster, std::move(repository))),
         job_(std::move(job)),
         done_(std::move(done)),
         name_("kith-restic-" + (job_.name.empty() ? random_token() : job_.name)),
@@ -105,9 +145,10 @@ class ResticRun::Impl {
         output_(repository_, trailer_),
         cutter_(true,
                 [this](LogOutput which, std::string_view text) {
-                  which == LogOutput::kStdout ? void(printed_ += text) : output_.take_errors(text);
+                  which == LogOutput::kStdout ? void(printed_ += text) : read_errors(text);
                 }),
         again_(loop, [this] { remove_earlier(); }),
+        grace_(loop, [this] { requests_failed(); }),
         stall_(loop, [this] {
           end(fail(output_.error(ErrorCode::kUnavailable, "restic has made no progress with " +
                                                               repository_.location() + " for " +
@@ -157,6 +198,7 @@ class ResticRun::Impl {
     call_.cancel();
     stream_ = {};
     stall_.stop();
+    grace_.stop();
     if (const Done done = std::exchange(done_, {})) done(std::move(result));
   }
 
@@ -294,13 +336,43 @@ class ResticRun::Impl {
     });
   }
 
+  void requests_failed() {
+    const std::string where = repository_.location();
+    end(fail(login_is_refused(output_.error({}, {}).message)
+                 ? output_.error(ErrorCode::kUnauthentic,
+                                 where +
+                                     " refuses the login. Correct the keys in the env file, and "
+                                     "run `kith snapshot setup --env-file FILE`")
+                 : output_.error(ErrorCode::kUnavailable, "cannot reach " + where)));
+  }
+
+  void read_errors(std::string_view text) {
+    if (!repository_.files.contains(kRcloneConfig)) return output_.take_errors(text);
+    output_.take_errors(rclone_.filter(text));
+    const auto config = rclone_.take();
+    if (!config || repository_.files[kRcloneConfig] == *config) return;
+    store_rclone_config(cluster_, repository_, *config);
+    repository_.files[kRcloneConfig] = *config;
+    if (job_.on_rclone_config) job_.on_rclone_config(*config);
+  }
+
+  /// The script prints nothing more until it has its answer.
+  bool asks(const std::string& printed) {
+    last_printed_ += printed;
+    last_printed_.erase(
+        0, last_printed_.size() - std::min(last_printed_.size(), kResticQuestion.size()));
+    return last_printed_ == kResticQuestion;
+  }
+
   void read(ByteView bytes) {
     if (const Status cut = cutter_.take(bytes); !cut) return engine_failed(cut.error());
     const std::string printed = std::exchange(printed_, {});
-    if (!printed.empty()) job_.impatient = false;
-    if (job_.impatient && output_.retries() >= kImpatientRetries)
-      return end(
-          fail(output_.error(ErrorCode::kUnavailable, "cannot reach " + repository_.location())));
+    if (!printed.empty()) job_.impatient = false, grace_.stop();
+    if (job_.impatient && output_.retries() >= kImpatientRetries) {
+      if (job_.grace == Duration{} || login_is_refused(output_.error({}, {}).message))
+        return requests_failed();
+      if (!grace_.active()) grace_.start(job_.grace);
+    }
     if (output_.size() > kMaxOutput)
       return end(
           fail(ErrorCode::kTooLarge, "restic has printed more than " + size_text(kMaxOutput)));
@@ -308,6 +380,7 @@ class ResticRun::Impl {
     if (output_.succeeded()) return end(output_.finish());
     stall_.start(job_.stall);
     // By a copy, since it may destroy this.
+    if (job_.on_question && asks(printed)) return std::function(job_.on_question)();
     if (job_.on_output) return std::function(job_.on_output)(printed);
     if (job_.on_progress) std::function(job_.on_progress)(output_.bytes(), output_.total());
   }
@@ -324,8 +397,10 @@ class ResticRun::Impl {
   std::string trailer_ = "exit-" + random_token() + "-";
   std::string text_;
   ResticOutput output_;
+  RcloneReports rclone_{rclone_mark(trailer_)};
   LogCutter cutter_;
   Timer again_;
+  Timer grace_;
   Timer stall_;
   Phase phase_ = Phase::kAttaching;
   Source source_ = Source::kEngine;
@@ -333,6 +408,7 @@ class ResticRun::Impl {
   int64_t polls_ = 0;
   std::string head_;
   std::string printed_;  ///< in the bytes that are being read
+  std::string last_printed_;
   HttpCall call_;
   Connecting connecting_;
   ByteStream stream_;

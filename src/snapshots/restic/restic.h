@@ -38,7 +38,8 @@ struct ResticJob {
   /// Of the container, after `kith-restic-`. An earlier container with that name is removed first.
   /// Empty: a unique one.
   std::string name = {};
-  /// For `sh -e`, with the repository's variables. Quote words with `shell_word`.
+  /// For `sh -e`, with the repository's variables. `restic` is a function that adds the setting's
+  /// options. Quote words with `shell_word`.
   std::string script;
   std::vector<ResticMount> mounts = {};
   std::vector<ResticFile> files = {};
@@ -56,6 +57,12 @@ struct ResticJob {
   std::function<void()> on_drain = {};
   /// Success is reported without waiting for the container to end.
   bool hurried = false;
+  /// Of `impatient`: how much longer they may fail, as while a server restarts.
+  Duration grace = {};
+  /// The script has called `ask`, which returns after `answer`.
+  std::function<void()> on_question = {};
+  /// For a repository that may not be stored yet: hears of rclone's renewed configuration.
+  std::function<void(const std::string&)> on_rclone_config = {};
 };
 
 /// Destroying it interrupts restic, which then removes its lock. So does the agent's death. Any
@@ -79,6 +86,7 @@ class ResticRun {
   /// Only after the first output. False: hold back until `on_drain`.
   bool write(ByteView bytes);
   void end_input();
+  void answer() { (void)write(as_bytes(std::string_view("\n"))); }
 
  private:
   class Impl;

@@ -1,6 +1,7 @@
 #include "snapshots/restic/setting_change.h"
 
 #include "base/json.h"
+#include "snapshots/restic/rclone_config.h"
 #include "snapshots/restic/snapshot_state.h"
 
 namespace kith {
@@ -23,11 +24,14 @@ bool repository_is_missing(const Error& error) {
 
 /// Both `cat config` and `init --json` print the ID.
 ResticRun ask_repository_id(Loop& loop, Cluster& cluster, Repository repository, const char* script,
-                            Duration patience, ResticRun::Done done) {
+                            Duration patience, Repository* renewed, ResticRun::Done done) {
+  const auto renew = [renewed](const std::string& config) {
+    if (renewed != nullptr) renewed->files[kRcloneConfig] = config;
+  };
   return {loop,
           cluster,
           std::move(repository),
-          {.script = script, .stall = patience, .impatient = true},
+          {.script = script, .stall = patience, .impatient = true, .on_rclone_config = renew},
           [done = std::move(done)](const Result<std::string>& output) {
             if (!output) return done(output);
             const std::string id = text_of(member(parse_json(*output).value_or(Json()), "id"));
@@ -37,10 +41,10 @@ ResticRun ask_repository_id(Loop& loop, Cluster& cluster, Repository repository,
 
 }  // namespace
 
-ResticRun open_repository(Loop& loop, Cluster& cluster, Repository repository,
-                          ResticRun::Done done) {
+ResticRun open_repository(Loop& loop, Cluster& cluster, Repository repository, ResticRun::Done done,
+                          Repository* renewed) {
   return ask_repository_id(loop, cluster, std::move(repository), kOpenScript, kRepositoryPatience,
-                           std::move(done));
+                           renewed, std::move(done));
 }
 
 void remove_snapshot_secrets(Cluster& cluster, uint64_t number, const Cluster::Done& done) {
@@ -50,6 +54,20 @@ void remove_snapshot_secrets(Cluster& cluster, uint64_t number, const Cluster::D
                       [&cluster, number, done](const Status& removed) {
                         removed ? remove_snapshot_secrets(cluster, number, done) : done(removed);
                       });
+}
+
+void store_snapshot_setting(Cluster& cluster, const SnapshotSetting& setting,
+                            const Cluster::Done& done) {
+  // By the clock, so that the secret in an old backup does not replace a later one.
+  uint64_t number = read_now().wall.ms / 1000;
+  for (const auto& [other, secret] : snapshot_secrets(cluster))
+    number = std::max(number, other + 1);
+  cluster.create_data(
+      DataKind::kSecret, std::string(kSnapshotSecretPrefix) + std::to_string(number), {},
+      to_base64(as_bytes(to_json(setting))), {},
+      [&cluster, number, done](const Result<std::string>& id) {
+        id ? remove_snapshot_secrets(cluster, number, done) : done(fail(id.error()));
+      });
 }
 
 SettingChange::SettingChange(Loop& loop, Cluster& cluster, ImageResolver& images,
@@ -85,28 +103,30 @@ void SettingChange::resolve_image(ImageResolver& images) {
 }
 
 void SettingChange::open() {
-  run_ =
-      open_repository(loop_, cluster_, setting_.repository, [this](const Result<std::string>& id) {
+  run_ = open_repository(
+      loop_, cluster_, setting_.repository,
+      [this](const Result<std::string>& id) {
         if (!id)
           return repository_is_missing(id.error()) && !choice_.existing ? initialise()
                                                                         : end(fail(id.error()));
         setting_.repository_id = *id;
         ask_others();
-      });
+      },
+      &setting_.repository);
 }
 
 void SettingChange::initialise() {
-  run_ = ask_repository_id(loop_, cluster_, setting_.repository, "restic init --json",
-                           std::chrono::minutes(5), [this](const Result<std::string>& id) {
-                             if (!id) return end(fail(id.error()));
-                             setting_.repository_id = *id;
-                             created_ = true;
-                             notes_.push_back("Created a repository at " +
-                                              setting_.repository.location() +
-                                              ". Keep its address and password outside the "
-                                              "cluster: nothing can be restored without them");
-                             ask_others();
-                           });
+  run_ = ask_repository_id(
+      loop_, cluster_, setting_.repository, "restic init --json", std::chrono::minutes(5),
+      &setting_.repository, [this](const Result<std::string>& id) {
+        if (!id) return end(fail(id.error()));
+        setting_.repository_id = *id;
+        created_ = true;
+        notes_.push_back("Created a repository at " + setting_.repository.location() +
+                         ". Keep its address and password outside the "
+                         "cluster: nothing can be restored without them");
+        ask_others();
+      });
 }
 
 void SettingChange::ask_others() {
@@ -161,23 +181,13 @@ void SettingChange::look_for_snapshots() {
 }
 
 void SettingChange::store(SnapshotControl control) {
-  // By the clock, so that the secret in an old backup does not replace a later one.
-  uint64_t number = read_now().wall.ms / 1000;
-  for (const auto& [other, secret] : snapshot_secrets(cluster_))
-    number = std::max(number, other + 1);
-  const auto stored = guard_([this, number](const Result<std::string>& id) {
-    id ? remove_snapshot_secrets(cluster_, number,
-                                 guard_([this](const Status& removed) { end(removed); }))
-       : end(fail(id.error()));
-  });
   ++control.sequence;
-  cluster_.write_action(
-      kControlAction, to_json(control), guard_([this, number, stored](const Status& written) {
-        if (!written) return end(written);
-        cluster_.create_data(DataKind::kSecret,
-                             std::string(kSnapshotSecretPrefix) + std::to_string(number), {},
-                             to_base64(as_bytes(to_json(setting_))), {}, stored);
-      }));
+  cluster_.write_action(kControlAction, to_json(control), guard_([this](const Status& written) {
+                          if (!written) return end(written);
+                          store_snapshot_setting(
+                              cluster_, setting_,
+                              guard_([this](const Status& stored) { end(stored); }));
+                        }));
 }
 
 }  // namespace kith

@@ -9,9 +9,13 @@
 
 namespace kith {
 
-/// Gives the repository's ID, as this host sees it.
+/// Gives the repository's ID, as this host sees it. `renewed`, which must outlive the run, gets the
+/// tokens that rclone renews.
 [[nodiscard]] ResticRun open_repository(Loop& loop, Cluster& cluster, Repository repository,
-                                        ResticRun::Done done);
+                                        ResticRun::Done done, Repository* renewed = nullptr);
+/// In a new secret, and then removes the older ones.
+void store_snapshot_setting(Cluster& cluster, const SnapshotSetting& setting,
+                            const Cluster::Done& done);
 /// Removes the secrets whose numbers are below `number`, the oldest first.
 void remove_snapshot_secrets(Cluster& cluster, uint64_t number, const Cluster::Done& done);
 
