@@ -46,6 +46,20 @@ class AgentCopies final : public ClusterCopies {
   void checkpoint(CheckpointOrder order, std::function<void(Result<Checkpoint>)> done) override {
     data_.checkpoint(order, std::move(done));
   }
+  void release_checkpoint(const CheckpointOrder& order, std::vector<DataTree> trees,
+                          std::function<void(Status)> done) override {
+    data_.run({.kind = volumes::DataJob::Kind::kRelease,
+               .name = order.name,
+               .trees = std::move(trees),
+               .copying = order.copying},
+              std::move(done));
+  }
+  void measure_work_space(std::function<void(Result<std::vector<WorkSpace>>)> done) override {
+    link_.run_data_job({.kind = volumes::DataJob::Kind::kMeasure},
+                       [done = std::move(done)](const Result<volumes::DataJobEnd>& end) {
+                         end ? done(end->work) : done(fail(end.error()));
+                       });
+  }
   void drop_checkpoints(std::vector<std::string> except,
                         std::function<void(Status)> done) override {
     data_.run({.kind = volumes::DataJob::Kind::kDrop, .except = std::move(except)},

@@ -86,9 +86,13 @@ void DataJobs::checkpoint(const CheckpointOrder& order,
                           std::function<void(Result<Checkpoint>)> done) {
   if (const Status primary = check_primary(order.items); !primary)
     return at_next_poll([primary, done = std::move(done)] { done(fail(primary.error())); });
-  DataJob job{.kind = DataJob::Kind::kCheckpoint, .name = order.name};
+  DataJob job{.kind = DataJob::Kind::kCheckpoint,
+              .name = order.name,
+              .copying = order.copying,
+              .keys = order.keys};
   for (const StorageItem& item : order.items) {
     job.trees.push_back({.item = item, .live = std::ranges::count(order.live, item) != 0});
+    if (order.excluded.contains(item)) job.trees.back().excluded = order.excluded.at(item);
     job.expected[item] = expectation(item);
   }
   const auto running = checkpoints_.insert(checkpoints_.end(), order);

@@ -51,9 +51,15 @@ class ClusterCopies {
 
   // Snapshots and restores. kUnavailable: try again, as after a restart of the copier.
 
-  /// Brings this host's checkpoint of that name to one instant. Its trees stay as they are until
-  /// the next call with that name, which also cancels this one. kTooLarge: there is no room.
+  /// Brings this host's checkpoint of that name to one instant. Its trees can be read until its
+  /// release, or the next call with that name, which also cancels this one. kTooLarge: there is no
+  /// room. kConflict: it needs Copying::kAll.
   virtual void checkpoint(CheckpointOrder order, std::function<void(Result<Checkpoint>)> done) = 0;
+  /// Succeeds only if all that was read from `trees` so far is of the checkpoint's instant.
+  /// kConflict: a file that was not copied has changed.
+  virtual void release_checkpoint(const CheckpointOrder& order, std::vector<DataTree> trees,
+                                  std::function<void(Status)> done) = 0;
+  virtual void measure_work_space(std::function<void(Result<std::vector<WorkSpace>>)> done) = 0;
   /// Cancels and deletes all of this host's checkpoints but those named.
   virtual void drop_checkpoints(std::vector<std::string> except,
                                 std::function<void(Status)> done) = 0;

@@ -38,6 +38,7 @@ struct DataTree {
   std::string below = {};    ///< only this relative path in the item is replaced
   std::string stored = {};   ///< what restic calls the top of the tree: `/volumes/shop_db`
   std::string present = {};  ///< from the copier: the folder to compare the snapshot with, if any
+  std::vector<std::string> excluded = {};  ///< of a checkpoint: each a PathPattern from its top
 };
 
 // In Staging::notes, where restic's container and the copier meet.
@@ -70,11 +71,25 @@ struct Staging {
   std::string note = {};
 };
 
+/// Which files a checkpoint copies. restic reads the others in place. If one of those changes
+/// meanwhile, the next attempt takes the next of these.
+enum class Copying : uint8_t {
+  kBusy,
+  kChanged,     ///< also those that have changed since the last checkpoint, which restic has stored
+  kRecent,      ///< also those of the last day
+  kAllThatFit,  ///< and the checkpoint is deleted on its release
+  kAll,         ///< no step of that ladder: Docker cannot use this copier's mounts
+};
+
 struct CheckpointOrder {
   std::string name;
   std::vector<StorageItem> items;  ///< none lies inside another
   /// Those of `items` that are only checked and measured. A single file is copied anyway.
   std::vector<StorageItem> live = {};
+  std::map<StorageItem, std::vector<std::string>> excluded = {};  ///< as in DataTree
+  Copying copying = Copying::kBusy;
+  /// The names of the repository's key files. A folder that has one is left out.
+  std::vector<std::string> keys = {};
 };
 
 struct Checkpoint {
@@ -83,6 +98,19 @@ struct Checkpoint {
   std::vector<DataTree> trees;
   WallTime taken = {};
   Duration pause{};  ///< the longest for which containers were frozen
+  std::map<StorageItem, std::string> left_out = {};  ///< items or folders in them, and why
+  std::vector<std::string> gaps = {};  ///< what the project needs and no tree has, with the fix
+  /// Reading a file that is not copied fails, so restic must find it in its parent snapshot.
+  bool detached = false;
+};
+
+/// Disk that the copier uses for its work.
+struct WorkSpace {
+  enum class Kind : uint8_t { kCheckpoint, kRestore, kRounds, kOther };
+  Kind kind = Kind::kOther;
+  std::string name = {};  ///< of the checkpoint, or of the item that is being restored
+  int64_t bytes = 0;
+  bool partial = false;  ///< measuring it took too long
 };
 
 }  // namespace kith

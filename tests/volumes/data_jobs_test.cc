@@ -13,6 +13,7 @@
 
 #include "../skip.h"
 #include "counter.h"
+#include "volumes/copier/checkpoint_store.h"
 #include "volumes/copier/jobs.h"
 #include "volumes/copier/local_image.h"
 #include "volumes/tree/file_moves.h"
@@ -67,6 +68,9 @@ struct Project {
     put_file(host.volume + "/later", "old");
     put_file(trees.source + "/rows", "old");
     put_file(single, "old");
+  }
+  ~Project() {
+    if (host.copier) unmount_checkpoints(*host.copier);
   }
 
   DataJobEnd ask(DataJob::Kind kind) {
@@ -149,10 +153,14 @@ TEST_CASE_FIXTURE(Project, "checkpoint: it follows random changes, damage and re
     CAPTURE(round);
     (void)change_randomly(trees, 25, rng);
     put_file(single, std::to_string(round));
+    job.copying = round % 5 == 4 ? Copying::kAll : Copying::kBusy;
     const std::vector<DataTree> made = checkpoint();
-    if (round % 4 == 1) put_file(made[1].path + "/stray/file", "x");
-    if (round % 4 == 2) fs::remove(made[0].path + "/rows");
-    if (round % 6 == 3) fs::remove(parent_of(made[1].path) + "/manifest");
+    const auto entry = [&](size_t index) {
+      return checkpoint_entry(checkpoint_folder(*host.copier, "shop"), made[index]);
+    };
+    if (round % 4 == 1) put_file(entry(1) + "/.kith-checkpoint-tree/stray/file", "x");
+    if (round % 4 == 2) REQUIRE(fs::remove(entry(0) + "/.kith-checkpoint-tree/rows"));
+    if (round % 6 == 3) REQUIRE(fs::remove(entry(1) + "/manifest"));
     if (round % 6 == 5) host.boot += "+", host.restart();
   }
   job.except = {"shop"};
@@ -163,7 +171,8 @@ TEST_CASE_FIXTURE(Project, "checkpoint: it follows random changes, damage and re
   CHECK(leftovers() == "");
 }
 
-TEST_CASE_FIXTURE(Project, "checkpoint: an unchanged file is neither read nor touched") {
+TEST_CASE_FIXTURE(Project, "checkpoint: an unchanged copy is neither read nor touched") {
+  job.copying = Copying::kAll;
   if (!on_tested_disk()) return;
   const CountingChild idle({});
   if (!idle.runs()) return;
@@ -222,7 +231,10 @@ TEST_CASE_FIXTURE(Project, "checkpoint: it never fills a disk") {
   put_file(small.volume + "/rows", random_text(14 << 20, 1));
   for (const DataJob::Kind kind : {kCheckpoint, kStage}) {
     const Error error =
-        answer_data_job(*small.copier, {0, kind, "shop", {{.item = small.item, .bytes = 14 << 20}}})
+        answer_data_job(*small.copier, {.kind = kind,
+                                        .name = "shop",
+                                        .trees = {{.item = small.item, .bytes = 14 << 20}},
+                                        .copying = Copying::kAll})
             .error;
     CHECK(error.code == ErrorCode::kTooLarge);
     CHECK(doctest::String(error.message.c_str()) == doctest::Contains("it needs 1"));
@@ -243,7 +255,8 @@ TEST_CASE_FIXTURE(Project, "checkpoint: it never fills a disk") {
   const TestDisk larger(large, 64);
   put_file(large + "/shop/films/one", random_text(20 << 20, 1));
   const DataJobEnd there = answer_data_job(
-      *small.copier, {0, kCheckpoint, "shop", {{path_item(large + "/shop/films")}}});
+      *small.copier,
+      {.name = "shop", .trees = {{path_item(large + "/shop/films")}}, .copying = Copying::kAll});
   REQUIRE(there.error.message == "");
   CHECK(there.checkpoint.trees.at(0).path.starts_with(large + "/.kith-checkpoint-"));
   // A live tree includes the disks below it, without their checkpoints: rows, large.ext4 and the

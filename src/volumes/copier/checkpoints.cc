@@ -4,11 +4,17 @@
 
 #include <algorithm>
 #include <deque>
-#include <filesystem>
 
-#include "io/standby_marker.h"
+#include "base/escape.h"
+#include "base/path_pattern.h"
+#include "base/size_text.h"
+#include "io/loop.h"
+#include "volumes/copier/checkpoint_source.h"
+#include "volumes/copier/checkpoint_store.h"
+#include "volumes/copier/checkpoint_view.h"
 #include "volumes/copier/content.h"
 #include "volumes/copier/local_image.h"
+#include "volumes/copier/mounts.h"
 #include "volumes/copier/room.h"
 #include "volumes/parents.h"
 #include "volumes/tree/file_moves.h"
@@ -17,72 +23,26 @@
 namespace kith::volumes {
 namespace {
 
-constexpr std::string_view kCheckpointPrefix = "checkpoint-";
+// Notes in an entry's manifest.
 constexpr const char* kSealNote = "seal";
+constexpr const char* kSourceNote =
+    "source";  ///< the path that its view reads; none: it reads none
+constexpr const char* kSourceIdentityNote = "source-identity";
+constexpr const char* kBegunNote = "begun";
+constexpr const char* kSpoiledNote = "spoiled";
 
-std::string checkpoint_folder(const CopyHost& host, const std::string& name) {
-  return host.places.folder() + "/" + std::string(kCheckpointPrefix) + name;
+/// In an entry. No source has that name, so a view merges nothing into it.
+const std::string kCheckpointTree = std::string(kCheckpointMark) + "tree";
+
+constexpr const char* kExcludeAdvice = "leave files out with `kith snapshot setup --exclude`";
+
+void open_entry_manifest(std::optional<Manifest>& manifest, const std::string& folder) {
+  const std::string identity = identity_of(folder + "/" + kCheckpointTree);
+  manifest.emplace(hash_of(as_bytes(identity), 0).low, folder + "/manifest");
 }
 
-ItemLocks::Hold hold_checkpoint(CopyHost& host, const std::string& name, Session* session) {
-  return host.locks.hold({{StorageItem::Kind::kPath, checkpoint_folder(host, name)}}, session);
-}
-
-/// A checkpoint has an entry for each tree: its folder, or a link to that on another disk.
-std::string folder_of_entry(const std::string& entry) {
-  std::error_code none;
-  const std::string target = std::filesystem::read_symlink(entry, none);
-  return split_path(target).second.starts_with(kCheckpointMark) ? target : entry;
-}
-
-Status remove_entries(const std::string& folder, const std::set<std::string>& except) {
-  const auto open = open_root(folder);
-  if (!open) return open.error().code == ErrorCode::kNotFound ? Status{} : fail(open.error());
-  return each_name(open->get(), [&](const char* name) -> Status {
-    const std::string entry = folder + "/" + name;
-    if (except.contains(entry)) return {};
-    if (Status removed = remove_tree(folder_of_entry(entry)); !removed) return removed;
-    return remove_tree(entry);
-  });
-}
-
-/// Where containers find it; empty if there is nothing to save. Fills in `tree`.
-Result<std::string> find_source(CopyHost& host, DataTree& tree, const Expectation& expected) {
-  const StorageItem& item = tree.item;
-  const auto refuse = [&](const std::string& why) {
-    return fail(ErrorCode::kInvalid, item.text() + why);
-  };
-  auto path = host.places.real_path(item);
-  if (!path) return path;
-  if (item.kind == StorageItem::Kind::kPath) {
-    tree.parents = parents_of(item.name);
-  } else if (const auto volume = host.engine.volume(item.name)) {
-    path = volume->mountpoint;
-    tree.labels = volume->labels;
-  } else if (volume.error().code != ErrorCode::kNotFound) {
-    return fail(volume.error());
-  }
-  if (expected.primary && host.ledger.find(item).value_or(Copy{}).role == CopyRole::kPrimary) {
-    const auto content = open_content(host, item);
-    if (!content) return fail(content.error());
-    tree.file = !content->root.only.empty();
-    tree.live = tree.live && !tree.file;
-    return content->path;
-  }
-  if (is_standby_marker(*path)) return refuse(" is on another host. `kith volume ls` shows which");
-  if (Status mounted = check_mounted(item, *path, expected.unmounted); !mounted)
-    return fail(mounted.error());
-  if (!expected.newer.empty() && host.places.check_unused(item, *path, Readers::kRefuse))
-    return refuse(" was last used on " + expected.newer + ", so this host lacks its latest data");
-  struct stat info {};
-  if (stat(path->c_str(), &info) != 0) {
-    if (errno != ENOENT) return errno_fault("examine", *path);
-    return expected.exists ? gone(item) : Result<std::string>("");
-  }
-  if (expected.lost && !has_entries(*path)) return gone(item);
-  tree.file = S_ISREG(info.st_mode);
-  tree.live = tree.live && !tree.file;
-  return tree.file || S_ISDIR(info.st_mode) ? *path : "";
+WallTime noted_time(Manifest& manifest, const char* key) {
+  return {std::strtoll(manifest.note(key).c_str(), nullptr, 10)};
 }
 
 class Checkpointer {
@@ -91,36 +51,14 @@ class Checkpointer {
       : host_(host), job_(job), session_(session), folder_(checkpoint_folder(host, job.name)) {}
 
   Result<Checkpoint> run() {
-    if (Status ready = prepare(); !ready) return fail(ready.error());
-    std::vector<LocalTree> trees;
-    for (Part& part : parts_) {
-      if (part.tree.live) continue;
-      if (Status known = open_manifest(part); !known) return fail(known.error());
-      auto from = open_source(part);
-      if (!from) return fail(from.error());
-      trees.push_back(
-          {part.tree.item, part.source, std::move(*from), part.copy.fd.get(), *part.manifest});
-    }
-    std::vector<StorageItem> items;
-    std::ranges::transform(job_.trees, std::back_inserter(items), &DataTree::item);
-    const auto image = take_local_image({host_.engine, host_.freezer, host_.places.folder(),
-                                         session_, [this] { return check_sources(); }, items},
-                                        std::move(trees));
-    if (!image) {
-      parts_.clear();
-      // The services need the room more.
-      if (image.error().code == ErrorCode::kTooLarge) (void)remove_entries(folder_, {});
-      if (image.error().code != ErrorCode::kRefused) return fail(image.error());
-      return fail(ErrorCode::kRefused,
-                  image.error().message + ", or label it io.kith.snapshot=live");
-    }
-    Checkpoint out{{}, image->taken, image->pause};
-    for (Part& part : parts_) {
-      if (Status sealed = part.tree.live ? Status{} : seal(part); !sealed)
-        return fail(sealed.error());
-      out.trees.push_back(part.tree);
-    }
-    return out;
+    Status done = find_parts();
+    if (done) done = prepare();
+    if (done) done = take_image();
+    for (Part& part : parts_)
+      if (done && !part.tree.live) done = finish(part);
+    if (!done) return clean_up(done.error());
+    for (Part& part : parts_) out_.trees.push_back(part.tree);
+    return std::move(out_);
   }
 
  private:
@@ -128,26 +66,35 @@ class Checkpointer {
     DataTree tree;
     std::string source;
     std::string identity;  ///< of `source`
+    SourceSurvey survey;
+    ViewKind view = ViewKind::kNone;
+    std::string folder;  ///< of its entry
     Root copy;
     TreeSize has;  ///< `copy`
     std::optional<Manifest> manifest;
+    std::optional<BusyFiles> busy;
+    bool has_stubs = false;
+    bool has_new_stubs = false;
+    bool unsealed = false;
   };
 
-  [[nodiscard]] std::string entry_of(const Part& part) const {
-    return folder_ + "/" + std::to_string(part.tree.item.hash()) + (part.tree.file ? "f" : "");
-  }
-
   [[nodiscard]] Result<Root> open_source(const Part& part) const {
-    if (!job_.expectation(part.tree.item).primary) return open_tree(part.source);
-    auto content = open_content(host_, part.tree.item);
-    if (!content) return fail(content.error());
-    if (content->path != part.source) return gone(part.tree.item);
-    return std::move(content->root);
+    Result<Root> root = Root{};
+    if (!job_.expectation(part.tree.item).primary) {
+      root = open_tree(part.source);
+    } else {
+      auto content = open_content(host_, part.tree.item);
+      if (!content) return fail(content.error());
+      if (content->path != part.source) return gone(part.tree.item);
+      root = std::move(content->root);
+    }
+    if (root) root->omits = omission_of(part.tree), root->crosses = part.tree.live;
+    return root;
   }
 
-  /// Copies nothing yet.
-  Status prepare() {
-    std::set<std::string> entries;
+  Status find_parts() {
+    const auto running = host_.engine.running();
+    if (!running) return fail(running.error());
     for (DataTree tree : job_.trees) {
       const auto source = find_source(host_, tree, job_.expectation(tree.item));
       if (!source) return fail(source.error());
@@ -156,29 +103,79 @@ class Checkpointer {
       part.tree = std::move(tree);
       part.tree.path = part.source = *source;
       part.identity = identity_of(*source);
-      if (!part.tree.live) entries.insert(entry_of(part));
+      if (Status surveyed = survey(part); !surveyed)
+        return fail(surveyed.error().code, part.tree.item.text() + ": " + surveyed.error().message);
+      if (!part.survey.repositories.empty() && part.survey.files == 0) {
+        out_.left_out[part.tree.item] = "it holds the repository";
+        parts_.pop_back();
+        continue;
+      }
+      for (const std::string& path : part.survey.repositories) {
+        part.tree.excluded.push_back(PathPattern::literal(path));
+        out_.left_out[{part.tree.item.kind, part.tree.item.name + "/" + path}] =
+            "it is the repository";
+      }
+      for (const std::string& path : databases_without_log(*running, part.tree))
+        out_.gaps.push_back(
+            "the latest commits of " + path +
+            ": this SQLite database is in WAL mode, and its -wal file is not mounted. Mount a "
+            "folder that holds the database");
     }
-    if (Status there = check_sources(); !there) return there;
+    return check_sources();
+  }
+
+  Status survey(Part& part) {
+    // Without the list, more uploads may be needed.
+    if (const auto files = open_files_in(host_.engine, part.tree.item, part.source))
+      open_.insert(files->writable.begin(), files->writable.end());
+    auto root = open_source(part);
+    if (!root) return fail(root.error());
+    auto found =
+        survey_source(std::move(*root), BusyFiles({.begun = begun_, .open = open_}), job_.keys);
+    if (!found) return fail(found.error());
+    part.survey = std::move(*found);
+    part.tree.files = part.survey.files;
+    part.tree.bytes = part.survey.bytes;
+    return session_.check();
+  }
+
+  /// Copies nothing yet.
+  Status prepare() {
+    std::set<std::string> entries;
+    for (const Part& part : parts_)
+      if (!part.tree.live) entries.insert(checkpoint_entry(folder_, part.tree));
     if (const auto made = private_folder(folder_); !made) return fail(made.error());
     if (Status removed = remove_entries(folder_, entries); !removed) return removed;
-    Room room;
     for (Part& part : parts_) {
-      auto root = open_source(part);
-      if (root) root->crosses = part.tree.live;
-      const auto size = root ? measure(*root) : fail(root.error());
-      if (!size)
-        return fail(size.error().code, part.tree.item.text() + ": " + size.error().message);
-      part.tree.files = size->files;
-      part.tree.bytes = size->allocated;
       if (part.tree.live) continue;
+      part.view = view_of(part);
       if (Status opened = open_part(part); !opened) return opened;
-      if (Status added =
-              room.add(parent_of(parent_of(part.tree.path)), size->allocated - part.has.allocated,
-                       size->names - part.has.names);
+      const int64_t bytes =
+          part.view == ViewKind::kNone ? part.survey.bytes : part.survey.needed_bytes;
+      if (Status added = room_.add(parent_of(part.folder), bytes - part.has.allocated,
+                                   part.survey.names - part.has.names);
           !added)
         return added;
     }
-    return room.check("the checkpoint");
+    return room_.check("the checkpoint");
+  }
+
+  /// A view would show what lies under it.
+  static bool has_inner_mount(const Part& part) {
+    const auto omits = omission_of(part.tree);
+    return std::ranges::any_of(mounts_inside(part.source),
+                               [&](const std::string& path) { return !omits || !omits(path); });
+  }
+
+  /// Only where a stamp reveals every write can a file stay in place.
+  [[nodiscard]] ViewKind view_of(const Part& part) const {
+    if (job_.copying == Copying::kAll || part.tree.file ||
+        part.survey.needed_bytes == part.survey.bytes || has_inner_mount(part))
+      return ViewKind::kNone;
+    const auto source = open_root(part.source);
+    return source && file_system_of(source->get()) == FileSystem::kTested
+               ? probe_view(views_folder(folder_), source->get())
+               : ViewKind::kNone;
   }
 
   /// A failover, a restore or an unmount may take one away at any time.
@@ -206,7 +203,7 @@ class Checkpointer {
   }
 
   Status open_part(Part& part) const {
-    const std::string entry = entry_of(part);
+    const std::string entry = checkpoint_entry(folder_, part.tree);
     if (identity_of(entry).empty()) {
       unlink(entry.c_str());
       // Beside the folder it would be in a project's build context.
@@ -215,10 +212,11 @@ class Checkpointer {
       if (belongs_on(part, disk) && symlink(there.c_str(), entry.c_str()) != 0)
         return errno_fault("create", entry);
     }
+    part.folder = folder_of_entry(entry);
     // The tree gets the owner and mode of its source, so it lies in a private folder.
-    auto tree = private_folder(folder_of_entry(entry), "tree");
+    auto tree = private_folder(part.folder, kCheckpointTree);
     if (!tree) return fail(tree.error());
-    part.tree.path = folder_of_entry(entry) + "/tree";
+    part.tree.path = part.folder + "/" + kCheckpointTree;
     part.copy = {std::move(*tree), part.tree.file ? kSingleName : ""};
     return measure_copy(part);
   }
@@ -238,15 +236,21 @@ class Checkpointer {
 
   /// Makes it describe the copy, whatever has happened to that.
   Status open_manifest(Part& part) {
-    const std::string identity = identity_of(part.tree.path);
-    Manifest& manifest = part.manifest.emplace(hash_of(as_bytes(identity), 0).low,
-                                               parent_of(part.tree.path) + "/manifest");
+    open_entry_manifest(part.manifest, part.folder);
+    Manifest& manifest = *part.manifest;
     const bool sealed = manifest.note(kSealNote) == seal_of(part);
     manifest.set_note(kSealNote, {});
     manifest.commit();
+    part.unsealed = true;
     if (sealed) return {};
     manifest.clear();
     if (part.has.names == 0) return {};
+    // New stubs make restic read their files again.
+    if (part.view != ViewKind::kNone)
+      return each_name(part.copy.fd.get(), [&](const char* name) {
+        const Status goes_on = session_.check();
+        return goes_on ? remove_tree(part.copy.fd.get(), name) : goes_on;
+      });
     Changes changes(manifest);
     changes.set_at_rest(true);
     OpCallback cancellable([&](const Op&) { return session_.check(); });
@@ -258,25 +262,169 @@ class Checkpointer {
     return {};
   }
 
-  Status seal(Part& part) const {
-    if (Status measured = measure_copy(part); !measured) return measured;
-    part.tree.files = part.has.files;
-    part.tree.bytes = part.has.allocated;
-    part.manifest->set_note(kSealNote, seal_of(part));
-    part.manifest->commit();
+  static bool stays_in_place(Part& part, const Stamp& stamp, int64_t bytes,
+                             const std::optional<Manifest::Known>& known) {
+    const bool copied = known && known->entry.content != kContentInPlace;
+    return part.view != ViewKind::kNone &&
+           !part.busy->copies(stamp, bytes, copied ? std::optional(known->stamp) : std::nullopt,
+                              read_now().wall);
+  }
+
+  /// Has the files looked at again that have come to rest, or that are now expected to change.
+  Status choose_files(Part& part) {
+    Manifest& manifest = *part.manifest;
+    const auto spare = room_.spare(parent_of(part.folder));
+    if (!spare) return fail(spare.error());
+    // Half a copy would save no upload, and take the room that the services need meanwhile.
+    const bool too_large = job_.copying == Copying::kAllThatFit && part.survey.bytes > **spare;
+    part.busy.emplace(BusyFiles::Facts{too_large ? Copying::kRecent : job_.copying, begun_,
+                                       noted_time(manifest, kBegunNote),
+                                       noted_time(manifest, kSpoiledNote), open_});
+    part.busy->allow(**spare, part.survey.bytes);
+    return manifest.each([&](const std::string& path, const Manifest::Known& known) {
+      if (!known.is(Entry::Kind::kFile)) return Status{};
+      const bool stub = known.entry.content == kContentInPlace;
+      const bool stays = stays_in_place(part, known.stamp, known.stamp.size, known);
+      part.has_stubs = part.has_stubs || stub;
+      if (stays != stub) manifest.set_trust(path, Trust::kUnread);
+      return Status{};
+    });
+  }
+
+  Status take_image() {
+    std::vector<LocalTree> trees;
+    for (Part& part : parts_) {
+      if (part.tree.live) continue;
+      if (Status known = open_manifest(part); !known) return known;
+      if (Status chosen = choose_files(part); !chosen) return chosen;
+      auto from = open_source(part);
+      if (!from) return fail(from.error());
+      LocalTree& tree = trees.emplace_back(LocalTree{part.tree.item, part.source, std::move(*from),
+                                                     part.copy.fd.get(), *part.manifest});
+      // Also without a view, because the next checkpoint of this copy may have one.
+      tree.leaves = [&part](const struct stat& info, const std::optional<Manifest::Known>& known) {
+        const bool stays = stays_in_place(part, stamp_of(info), data_bytes(info), known);
+        if (stays) part.has_stubs = part.has_new_stubs = true;
+        return stays;
+      };
+    }
+    std::vector<StorageItem> items;
+    std::ranges::transform(job_.trees, std::back_inserter(items), &DataTree::item);
+    const auto image =
+        take_local_image({host_.engine, host_.freezer, host_.places.folder(), session_,
+                          [this] { return check_sources(); }, items, &host_.trackers.ranges()},
+                         std::move(trees));
+    if (!image) return fail(image.error());
+    out_.taken = image->taken;
+    out_.pause = image->pause;
     return {};
+  }
+
+  Status finish(Part& part) {
+    if (Status measured = measure_copy(part); !measured) return measured;
+    const bool viewed = part.view != ViewKind::kNone && part.has_stubs;
+    // restic has all that is not copied. Should it try to read any of that, it fails.
+    const bool detached = viewed && job_.copying == Copying::kChanged &&
+                          part.view == ViewKind::kLazy && !part.has_new_stubs;
+    Manifest& manifest = *part.manifest;
+    // Outside a view, a stub reads as zeros.
+    const auto is_copy = [](const std::string& path, const Manifest::Known& known) {
+      return known.entry.content != kContentInPlace ? Status{}
+                                                    : at_path(path, fail("it was not copied"));
+    };
+    if (Status whole = part.has_stubs && !viewed ? manifest.each(is_copy) : Status{}; !whole)
+      return whole;
+    manifest.set_note(kSealNote, seal_of(part));
+    manifest.set_note(kSourceNote, viewed && !detached ? part.source : "");
+    manifest.set_note(kSourceIdentityNote, part.identity);
+    manifest.set_note(kBegunNote, std::to_string(begun_.ms));
+    manifest.commit();
+    if (Status healthy = manifest.health(); !healthy) return healthy;
+    part.unsealed = false;
+    part.tree.files = part.has.files;
+    if (!viewed) return part.tree.bytes = part.has.allocated, Status{};
+    if (has_inner_mount(part))
+      return fail(ErrorCode::kUnavailable, "something was mounted in " + part.tree.item.text());
+    out_.detached = out_.detached || detached;
+    const auto stubs = open_root(part.folder);
+    const auto source =
+        detached ? private_folder(views_folder(folder_), "empty") : open_root(part.source);
+    if (!stubs || !source) return fail(stubs ? source.error() : stubs.error());
+    const std::string point = views_folder(folder_) + "/" + std::to_string(part.tree.item.hash());
+    if (Status shown = mount_view(part.view, stubs->get(), source->get(), point); !shown)
+      return fail(ErrorCode::kConflict, shown.error().message);
+    part.tree.path = point + "/" + kCheckpointTree;
+    return {};
+  }
+
+  /// What is unsealed is of little use, and the services need the room more.
+  tl::unexpected<Error> clean_up(Error error) {
+    if (error.code == ErrorCode::kRefused) error.message += std::string(", or ") + kExcludeAdvice;
+    if (error.code == ErrorCode::kTooLarge) error.message += room_advice();
+    (void)remove_views(views_folder(folder_));
+    // Whoever cancels it is waiting.
+    if (!session_.check()) return fail(std::move(error));
+    for (Part& part : parts_) {
+      const bool useless = part.unsealed || error.code == ErrorCode::kTooLarge;
+      part.manifest.reset();
+      if (useless) (void)remove_entry(checkpoint_entry(folder_, part.tree));
+    }
+    return fail(std::move(error));
+  }
+
+  [[nodiscard]] std::string room_advice() const {
+    std::pair<int64_t, std::string> largest;
+    for (const Part& part : parts_) {
+      if (part.tree.live) continue;
+      const auto& [bytes, path] = part.survey.largest_needed;
+      const std::string item = part.tree.item.text();
+      if (part.view == ViewKind::kNone && !part.tree.file &&
+          part.survey.needed_bytes != part.survey.bytes)
+        largest = std::max(largest, {part.survey.bytes, "all of " + item +
+                                                            ", because overlayfs cannot show it "
+                                                            "in place on this host"});
+      else
+        largest =
+            std::max(largest, {bytes, item + (part.tree.file ? "" : escape_controls("/" + path))});
+    }
+    return std::string(", ") + kExcludeAdvice +
+           ", or label a mount without a database io.kith.snapshot=live. The largest copy is " +
+           size_text(largest.first) + " for " + largest.second;
   }
 
   CopyHost& host_;
   const DataJob& job_;
   Session& session_;
   std::string folder_;
+  WallTime begun_ = read_now().wall;
+  std::set<uint64_t> open_;
+  Room room_;
   std::deque<Part> parts_;
+  Checkpoint out_;
 };
+
+Status confirm_entry(const std::string& entry, const StorageItem& item) {
+  std::optional<Manifest> manifest;
+  if (!identity_of(entry).empty()) open_entry_manifest(manifest, folder_of_entry(entry));
+  if (!manifest || manifest->note(kSealNote).empty())
+    return fail("the checkpoint of " + item.text() + " was removed during the upload");
+  const std::string path = manifest->note(kSourceNote);
+  if (path.empty()) return manifest->health();
+  const auto source = open_tree(path);
+  if (!source || identity_of(path) != manifest->note(kSourceIdentityNote))
+    return fail(ErrorCode::kConflict, item.text() + " was moved or replaced during the upload");
+  const Status same = check_stubs(*manifest, *source);
+  if (same) return same;
+  manifest->set_note(kSpoiledNote, std::to_string(read_now().wall.ms));
+  manifest->commit();
+  const bool changed = same.error().code == ErrorCode::kConflict;
+  return fail(same.error().code, item.text() + (changed ? "" : ": ") + same.error().message);
+}
 
 }  // namespace
 
 Result<Checkpoint> take_checkpoint(CopyHost& host, const DataJob& job) {
+  free_old_checkpoints(host);
   Session session;
   const ItemLocks::Hold hold = hold_checkpoint(host, job.name, &session);
   auto taken = Checkpointer(host, job, session).run();
@@ -288,18 +436,18 @@ void cancel_checkpoint(CopyHost& host, const std::string& name) {
   (void)hold_checkpoint(host, name, nullptr);
 }
 
-Status drop_checkpoints(CopyHost& host, const std::vector<std::string>& except) {
-  const auto all = open_root(host.places.folder());
-  if (!all) return fail(all.error());
-  return each_name(all->get(), [&](std::string_view found) -> Status {
-    if (!found.starts_with(kCheckpointPrefix)) return {};
-    const std::string name(found.substr(kCheckpointPrefix.size()));
-    if (std::ranges::count(except, name) != 0) return {};
-    const ItemLocks::Hold hold = hold_checkpoint(host, name, nullptr);
-    if (Status removed = remove_entries(checkpoint_folder(host, name), {}); !removed)
-      return removed;
-    return remove_tree(checkpoint_folder(host, name));
-  });
+Status release_checkpoint(CopyHost& host, const DataJob& job) {
+  const ItemLocks::Hold hold = hold_checkpoint(host, job.name, nullptr);
+  const std::string folder = checkpoint_folder(host, job.name);
+  Status out;
+  for (const DataTree& tree : job.trees) {
+    if (tree.live) continue;
+    const Status same = confirm_entry(checkpoint_entry(folder, tree), tree.item);
+    if (out) out = same;
+  }
+  (void)(job.copying == Copying::kAllThatFit ? remove_entries(folder, {})
+                                             : remove_views(views_folder(folder)));
+  return out;
 }
 
 }  // namespace kith::volumes

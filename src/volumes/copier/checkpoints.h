@@ -1,7 +1,7 @@
 #pragma once
 
-// Local copies of one instant, which restic reads: docs/design/volumes.md. They take no lock on an
-// item, and are not in the ledger.
+// A project's items at one instant, which restic reads: docs/design/volumes.md. Checkpoints take no
+// lock on an item, and are not in the ledger.
 
 #include "volumes/copier/copy_host.h"
 
@@ -10,6 +10,7 @@ namespace kith::volumes {
 /// Cancels one of that name that is under way, which then fails with kUnavailable.
 [[nodiscard]] Result<Checkpoint> take_checkpoint(CopyHost& host, const DataJob& job);
 void cancel_checkpoint(CopyHost& host, const std::string& name);
-[[nodiscard]] Status drop_checkpoints(CopyHost& host, const std::vector<std::string>& except);
+/// See ClusterCopies::release_checkpoint.
+[[nodiscard]] Status release_checkpoint(CopyHost& host, const DataJob& job);
 
 }  // namespace kith::volumes

@@ -5,11 +5,15 @@
 namespace kith {
 
 KITH_JSON(Error, code, message)
-KITH_JSON(DataTree, item, path, file, live, files, bytes, labels, parents, below, stored, present)
+KITH_JSON(DataTree, item, path, file, live, files, bytes, labels, parents, below, stored, present,
+          excluded)
 KITH_JSON_ENUM(StageOrder::Step, kRecall)
 KITH_JSON(StageOrder, step, project, note, undoes, lost, filled)
 KITH_JSON(Staging, trees, notes, refill, adds, note)
-KITH_JSON(Checkpoint, trees, taken, pause)
+KITH_JSON(Checkpoint, trees, taken, pause, left_out, gaps, detached)
+KITH_JSON_ENUM(Copying, kAll)
+KITH_JSON_ENUM(WorkSpace::Kind, kOther)
+KITH_JSON(WorkSpace, kind, name, bytes, partial)
 
 }  // namespace kith
 
@@ -17,8 +21,9 @@ namespace kith::volumes {
 
 KITH_JSON(Expectation, exists, primary, unmounted, newer, lost)
 KITH_JSON_ENUM(DataJob::Kind, kUnstage)
-KITH_JSON(DataJob, id, kind, name, trees, expected, except, stage, items, highest, refusal)
-KITH_JSON(DataJobEnd, id, error, checkpoint, staged, kept)
+KITH_JSON(DataJob, id, kind, name, trees, expected, except, stage, items, highest, refusal, copying,
+          keys)
+KITH_JSON(DataJobEnd, id, error, checkpoint, staged, kept, work)
 KITH_JSON(CopierSetup, version, engine_socket, docker_root, port, bytes_per_second, cluster,
           identity, keys, scrub_bytes_per_second, scrub_interval, ranges)
 KITH_JSON(ControlLine, setup, orders, jobs, files, checks, data)

@@ -16,6 +16,7 @@
 #include "io/readable.h"
 #include "io/stream.h"
 #include "io/timer.h"
+#include "volumes/copier/checkpoint_store.h"
 #include "volumes/copier/control.h"
 #include "volumes/copier/earlier.h"
 #include "volumes/copier/jobs.h"
@@ -91,6 +92,7 @@ class Copier {
   /// writes. Nothing else goes on without an agent.
   void agent_ended() {
     if (!has_agent()) return;
+    if (host_) unmount_checkpoints(*host_);  // a view keeps its disk busy
     orders_.receives.clear();
     std::erase_if(orders_.sends, [](const SendOrder& order) {
       return order.idle || order.hand_over != 0 || order.interval == Duration{};
@@ -148,6 +150,7 @@ class Copier {
     review_ledger(*host_);
     std::thread([this] {
       replay_log(*host_);
+      free_old_checkpoints(*host_);
       for (measure_kept(host_->ledger);; std::this_thread::sleep_for(kTrackersStay)) {
         host_->trackers.close_unused(read_now().mono - kTrackersStay);
         remove_useless_stages(*host_);

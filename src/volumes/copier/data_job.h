@@ -21,7 +21,16 @@ struct Expectation {
 };
 
 struct DataJob {
-  enum class Kind : uint8_t { kCheckpoint, kCancel, kDrop, kStage, kReplace, kUnstage };
+  enum class Kind : uint8_t {
+    kCheckpoint,
+    kCancel,
+    kRelease,
+    kMeasure,
+    kDrop,
+    kStage,
+    kReplace,
+    kUnstage
+  };
   uint64_t id = 0;
   Kind kind = Kind::kCheckpoint;
   std::string name = {};  ///< of the checkpoint, or the replacement's ID
@@ -33,6 +42,9 @@ struct DataJob {
   std::vector<StorageItem> items = {};  ///< the staged ones, and all others of their sets
   CopyRank highest = {};                ///< of any host's copy of those
   Error refusal = {};  ///< if it has a message: the answer, unless the data is in place already
+  // Of kCheckpoint and kRelease, as in CheckpointOrder:
+  Copying copying = Copying::kBusy;
+  std::vector<std::string> keys = {};
 
   [[nodiscard]] Expectation expectation(const StorageItem& item) const {
     return expected.contains(item) ? expected.at(item) : Expectation{};
@@ -46,6 +58,7 @@ struct DataJobEnd {
   Checkpoint checkpoint = {};
   Staging staged = {};
   std::vector<KeptCopy> kept = {};
+  std::vector<WorkSpace> work = {};
 };
 
 }  // namespace kith::volumes

@@ -11,6 +11,7 @@
 
 #include "io/loop.h"
 #include "state/in_place.h"
+#include "volumes/copier/checkpoint_store.h"
 #include "volumes/copier/checkpoints.h"
 #include "volumes/copier/content.h"
 #include "volumes/copier/folder_probe.h"
@@ -18,6 +19,7 @@
 #include "volumes/copier/kept.h"
 #include "volumes/copier/replacements.h"
 #include "volumes/copier/standby.h"
+#include "volumes/copier/work_space.h"
 #include "volumes/tree/imager.h"
 #include "volumes/tree/journal.h"
 
@@ -353,12 +355,19 @@ Status run_data_job(CopyHost& host, const DataJob& job, DataJobEnd& end) {
     into = std::move(*result);
     return {};
   };
-  if (Status valid = job.kind == kDrop ? Status{} : check_data_job(job); !valid) return valid;
+  if (Status valid = job.kind == kDrop || job.kind == kMeasure ? Status{} : check_data_job(job);
+      !valid)
+    return valid;
   switch (job.kind) {
     case kCheckpoint:
       return store(take_checkpoint(host, job), end.checkpoint);
     case kCancel:
       cancel_checkpoint(host, job.name);
+      break;
+    case kRelease:
+      return release_checkpoint(host, job);
+    case kMeasure:
+      end.work = measure_work_space(host);
       break;
     case kDrop:
       return drop_checkpoints(host, job.except);

@@ -4,6 +4,7 @@
 #include <deque>
 
 #include "io/loop.h"
+#include "volumes/copier/checkpoint_view.h"
 #include "volumes/copier/clearance.h"
 #include "volumes/tree/applier.h"
 #include "volumes/tree/instant_image.h"
@@ -21,7 +22,7 @@ class LocalImager final : public InstantImager::Owner, public OpSink {
 
   Result<LocalImage> run() {
     for (LocalTree& tree : trees_) {
-      Changes& changes = changes_.emplace_back(tree.manifest, &notifier_);
+      Changes& changes = changes_.emplace_back(tree.manifest, &notifier_, setup_.ranges);
       changes.confirm_all();
       if (file_system_of(tree.from.disk()) != FileSystem::kTested) {
         changes.doubt_all();
@@ -29,7 +30,9 @@ class LocalImager final : public InstantImager::Owner, public OpSink {
       }
       sources_.push_back({changes,
                           std::move(tree.from),
-                          {.item = static_cast<uint8_t>(sources_.size()), .renames = false}});
+                          {.item = static_cast<uint8_t>(sources_.size()),
+                           .renames = false,
+                           .leaves = tree.leaves}});
     }
     InstantImager imager(*this, setup_.freezer, setup_.spill_folder, Freezer::Lane::kLocal);
     if (Status taken = imager.take(sources_, *this, read_now().mono); !taken)
@@ -39,6 +42,7 @@ class LocalImager final : public InstantImager::Owner, public OpSink {
       Manifest& manifest = source.changes.manifest();
       if (Status sent = manifest.send_pending(source.how.item, *this); !sent)
         return fail(sent.error());
+      source.changes.ranges().forget();
       if (files) source.changes.trust_unopened(*files);
       if (Status healthy = manifest.health(); !healthy) return fail(healthy.error());
     }
@@ -50,7 +54,13 @@ class LocalImager final : public InstantImager::Owner, public OpSink {
   Status put(const Op& op) override {
     const LocalTree& tree = trees_[op.item];
     Status done = check_room(tree.into, std::max(op.bytes.size(), kBlock));
-    if (done) done = applier_.put(op);
+    if (done && tree.leaves && op.has_entry()) {
+      Op shown = op;
+      shown.entry.xattrs = xattrs_in_view(op.path, op.entry);
+      done = applier_.put(shown);
+    } else if (done) {
+      done = applier_.put(op);
+    }
     return done ? done : fail(done.error().code, tree.item.text() + ": " + done.error().message);
   }
   Status progress(int64_t) override { return setup_.session.check(); }
@@ -128,6 +138,17 @@ class LocalImager final : public InstantImager::Owner, public OpSink {
 };
 
 }  // namespace
+
+Result<OpenFiles> open_files_in(const Engine& engine, const StorageItem& item,
+                                const std::string& path) {
+  const auto running = engine.running();
+  if (!running) return fail(running.error());
+  std::vector<std::string> groups;
+  for (const Engine::Container& container : *running)
+    if (container.mounts(item, path, true))
+      if (const auto group = engine.freezer(container)) groups.push_back(*group);
+  return open_files_of(processes_of(groups));
+}
 
 Result<LocalImage> take_local_image(const LocalImageSetup& setup, std::vector<LocalTree> trees) {
   std::vector<int> roots;

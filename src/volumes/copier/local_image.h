@@ -9,8 +9,7 @@
 #include "volumes/copier/engine.h"
 #include "volumes/copier/session.h"
 #include "volumes/tree/freezer.h"
-#include "volumes/tree/manifest.h"
-#include "volumes/tree/root.h"
+#include "volumes/tree/imager.h"
 
 namespace kith::volumes {
 
@@ -20,6 +19,8 @@ struct LocalTree {
   Root from;
   int into;
   Manifest& manifest;  ///< of what `into` has
+  /// With it, `into` is made for a view: checkpoint_view.h.
+  Pass::Leaves leaves = {};
 };
 
 struct LocalImage {
@@ -35,7 +36,13 @@ struct LocalImageSetup {
   std::function<Status()> at_instant = {};  ///< may refuse the image
   /// The instant is one at which the definitions among these describe Docker's containers.
   std::vector<StorageItem> cleared = {};
+  /// With it, a pause reads only the changed ranges of large files.
+  RangeSupport* ranges = nullptr;
 };
+
+/// Of the containers that write to the item. `path`: where it really is.
+[[nodiscard]] Result<OpenFiles> open_files_in(const Engine& engine, const StorageItem& item,
+                                              const std::string& path);
 
 /// Makes each `into` what its tree was at one instant, durably. It may freeze every container that
 /// writes to one. kTooLarge: it has stopped short of filling a disk. After a failure, the manifests

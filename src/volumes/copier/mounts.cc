@@ -1,6 +1,7 @@
 #include "volumes/copier/mounts.h"
 
 #include <cstdlib>
+#include <filesystem>
 #include <sstream>
 #include <vector>
 
@@ -44,6 +45,15 @@ std::string path_on_host(const std::vector<MountLine>& host, const MountLine& mo
 }
 
 }  // namespace
+
+std::vector<std::string> mounts_inside(const std::string& folder) {
+  std::error_code missing;
+  const std::string top = std::filesystem::canonical(folder, missing).string() + "/";
+  std::vector<std::string> out;
+  for (const MountLine& mount : mount_lines("/proc/thread-self"))
+    if (!missing && mount.point.starts_with(top)) out.push_back(mount.point.substr(top.size()));
+  return out;
+}
 
 MountedTree find_mounted(int pid, const std::string& disk, const std::string& inode) {
   const std::string process = "/proc/" + std::to_string(pid);

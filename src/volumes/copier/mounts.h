@@ -4,6 +4,7 @@
 // to the path on the host.
 
 #include <string>
+#include <vector>
 
 #include "volumes/tree/root.h"
 
@@ -20,5 +21,8 @@ struct MountedTree {
 /// Looks among the mounts of a process for the file or folder with that `inode_of`, on the file
 /// system that the host has at the mount point `disk`. A deleted folder is not found.
 [[nodiscard]] MountedTree find_mounted(int pid, const std::string& disk, const std::string& inode);
+
+/// The mount points of this process that lie in the folder, relative to it.
+[[nodiscard]] std::vector<std::string> mounts_inside(const std::string& folder);
 
 }  // namespace kith::volumes

@@ -4,6 +4,7 @@
 
 #include <cstdint>
 #include <map>
+#include <optional>
 #include <string>
 
 #include "base/result.h"
@@ -18,12 +19,16 @@ class Room {
   /// kTooLarge, with the figures, unless all fits and leaves the services a tenth of each disk, or
   /// 2 GiB. `subject`: `the checkpoint`.
   [[nodiscard]] Status check(const std::string& subject) const;
+  /// What can be spared after the needs on the disk of a folder that was added. All folders of a
+  /// disk get the same counter, which lasts as long as this.
+  [[nodiscard]] Result<int64_t*> spare(const std::string& folder);
 
  private:
   struct Need {
     std::string folder;
     int64_t bytes = 0;
     int64_t names = 0;
+    std::optional<int64_t> spare = {};
   };
   std::map<dev_t, Need> needs_;
 };

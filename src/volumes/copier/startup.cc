@@ -1,5 +1,6 @@
 #include "volumes/copier/startup.h"
 
+#include "volumes/copier/checkpoint_store.h"
 #include "volumes/copier/replacements.h"
 #include "volumes/copier/standby.h"
 
@@ -33,6 +34,7 @@ bool find_again(CopyHost& host, const StorageItem& item, Copy& copy) {
 
 void review_ledger(CopyHost& host) {
   undo_interrupted_replacements(host);
+  unmount_checkpoints(host);
   const std::string& folder = host.places.folder();
   const std::string home = identity_of(folder) + " " + folder;
   const auto review = [&](LedgerState& state) {

@@ -50,6 +50,7 @@ class Trackers {
   /// Any that is free, which stays its host's.
   [[nodiscard]] TrackerHold borrow(const StorageItem& item, const Copy& copy);
   void remove(const StorageItem& item);
+  [[nodiscard]] RangeSupport& ranges() { return ranges_; }
   /// Frees the memory and the watches of those that were last used before then.
   void close_unused(Instant before);
 
