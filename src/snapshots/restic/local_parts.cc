@@ -20,10 +20,23 @@ Result<std::shared_ptr<PartUpload>> LocalParts::start(PartOrder order, SnapshotS
   if (!project.upload.expired())
     return fail(ErrorCode::kConflict, "another snapshot of it is under way");
   if (auto names = stored(); names.insert(order.run.project).second) store(names);
-  const auto upload = std::make_shared<PartUpload>(
-      loop_, cluster_, setting->repository, std::move(order), project.exported, std::move(sink));
+  const auto ended = guard_(
+      [this, name = order.run.project] { loop_.post(guard_([this, name] { release(name); })); });
+  const std::shared_ptr<PartUpload> upload(
+      new PartUpload(loop_, cluster_, *setting, std::move(order), project.memory, keys_,
+                     std::move(sink)),
+      [ended](const PartUpload* one) { delete one, ended(); });
   project.upload = upload;
   return upload;
+}
+
+void LocalParts::release(const std::string& name) {
+  const auto project = projects_.find(name);
+  if (project == projects_.end() || !project->second.upload.expired()) return;
+  UploadMemory& memory = *project->second.memory;
+  if (const auto held = std::exchange(memory.held, std::nullopt))
+    cluster_.storage()->copies().release_checkpoint(held->first, held->second,
+                                                    [](const Status&) {});
 }
 
 std::set<std::string> LocalParts::stored() const {
@@ -61,7 +74,10 @@ void LocalParts::tidy() {
   std::vector<std::string> volumes;
   for (const std::string& name : gone) volumes.push_back(builds_volume(name));
   if (!setting) volumes.emplace_back(kResticCacheVolume);
-  if (gone.empty()) return remove_volumes(volumes, gone);
+  // The copier also deletes what 0.3.0 has left of the others.
+  const auto has_data = [](const std::string& name) { return name != kClusterProject; };
+  if (gone.empty() && std::ranges::none_of(checkpoints, has_data))
+    return remove_volumes(volumes, gone);
   cluster_.storage()->copies().drop_checkpoints(
       std::move(checkpoints), guard_([this, volumes, gone](const Status& dropped) {
         if (dropped) remove_volumes(volumes, gone);

@@ -18,17 +18,20 @@ class LocalParts {
  private:
   struct Project {
     std::weak_ptr<PartUpload> upload;
-    std::shared_ptr<std::set<std::string>> exported = std::make_shared<std::set<std::string>>();
+    std::shared_ptr<UploadMemory> memory = std::make_shared<UploadMemory>();
   };
 
   /// The projects that may have left something, from this host's action record.
   [[nodiscard]] std::set<std::string> stored() const;
   void store(const std::set<std::string>& projects);
+  /// The checkpoint of an upload that has ended early.
+  void release(const std::string& project);
   void remove_volumes(std::vector<std::string> names, const std::set<std::string>& gone);
 
   Loop& loop_;
   Cluster& cluster_;
   std::map<std::string, Project> projects_;
+  std::shared_ptr<RepositoryKeys> keys_ = std::make_shared<RepositoryKeys>();
   HttpCall call_;
   CallbackGuard guard_;
 };

@@ -1,13 +1,17 @@
 #include "snapshots/restic/part_upload.h"
 
 #include <array>
+#include <sstream>
 
 #include "base/hash.h"
 #include "base/json.h"
+#include "base/listed.h"
+#include "base/path_pattern.h"
 #include "base/size_text.h"
 #include "base/time_text.h"
 #include "cluster/cluster_copies.h"
 #include "cluster/cluster_storage.h"
+#include "snapshots/exclusions.h"
 #include "snapshots/restic/snapshot_state.h"
 
 namespace kith {
@@ -17,11 +21,21 @@ constexpr std::array<std::string_view, 4> kNewsStates = {"running", "waiting", "
 constexpr Duration kCheckpointDeadline = std::chrono::hours(24);
 /// restic reads nothing while its packs are on their way, which takes long on a slow uplink.
 constexpr Duration kUploadStall = std::chrono::hours(1);
+/// For a server that restarts.
+constexpr Duration kUploadGrace = std::chrono::seconds(75);
+constexpr size_t kMaxRepositoryKeys = 16;
 /// Above this, a second index in memory costs more than the second that the overlap saves.
 constexpr int64_t kMaxOverlappedBytes = int64_t{4} << 30;
 
-/// The marker's restic derives its key meanwhile, and then waits at the gate.
+/// The marker's restic derives its key meanwhile, and then waits at the gate. A view has another
+/// device number each time, which would make all of restic's trees new. Status 3, for files that
+/// could not be read, may stem from a change, so the agent is asked first.
 constexpr const char* kPartScript = R"sh(
+feature=device-id-for-hardlinks
+if restic features | grep -q $feature; then
+  export RESTIC_FEATURES="$feature${RESTIC_FEATURES:+,$RESTIC_FEATURES}"
+fi
+status=0
 mark() {
   restic backup --quiet --host kith --time "$before" --tag "$marker_tags" \
     --stdin-filename kith-complete --stdin-from-command "$@" >/dev/null
@@ -30,7 +44,9 @@ mkfifo /run/kith/gate
 exec 4<>/run/kith/gate
 { $overlap && mark -- head -n 1 /run/kith/gate; } 2>/dev/null & marker=$!
 restic backup --json --retry-lock "$patience" --host "$host" --time "$time" --tag "$tags" \
-  --exclude '.kith-restore*' --exclude '.kith-checkpoint-*' "$root"
+  --exclude '.kith-restore*' --exclude '.kith-checkpoint-*' "$@" "$root" || status=$?
+case $status in 0|3) ask;; esac
+[ $status = 0 ] || exit $status
 echo complete >&4
 wait $marker || mark --retry-lock 10m -- echo complete
 )sh";
@@ -51,7 +67,8 @@ std::string SnapshotNews::line() const {
                {"uploaded", uploaded},
                {"left_out", left_out},
                {"gaps", gaps},
-               {"costly", costly}}) +
+               {"costly", costly},
+               {"again", again}}) +
          "\n";
 }
 
@@ -67,7 +84,8 @@ SnapshotNews SnapshotNews::read(std::string_view line) {
           count_at(json, "uploaded"),
           texts_at(json, "left_out"),
           json.value("gaps", Json()) == true,
-          json.value("costly", Json()) == true};
+          json.value("costly", Json()) == true,
+          json.value("again", Json()) == true};
 }
 
 std::string snapshot_work_name(const std::string& project) {
@@ -81,18 +99,23 @@ std::string builds_volume(const std::string& project) {
   return "kith-restic-builds-" + snapshot_work_name(project);
 }
 
-PartUpload::PartUpload(Loop& loop, Cluster& cluster, Repository repository, PartOrder order,
-                       std::shared_ptr<std::set<std::string>> exported, SnapshotSink sink)
+PartUpload::PartUpload(Loop& loop, Cluster& cluster, const SnapshotSetting& setting,
+                       PartOrder order, std::shared_ptr<UploadMemory> memory,
+                       std::shared_ptr<RepositoryKeys> keys, SnapshotSink sink)
     : loop_(loop),
       cluster_(cluster),
-      repository_(std::move(repository)),
+      repository_(setting.repository),
       order_(std::move(order)),
-      exported_(std::move(exported)),
+      memory_(std::move(memory)),
+      keys_(std::move(keys)),
       sink_(std::move(sink)),
       name_("backup-" + snapshot_work_name(order_.run.project)),
       root_(snapshot_root(order_.run.project)),
+      checkpoint_{
+          .name = snapshot_work_name(order_.run.project), .items = {}, .copying = memory_->copying},
       contents_{.anonymous = order_.part.anonymous, .left_out = order_.left_out},
       watch_(loop, [this] { watch(); }) {
+  exclude(setting.exclude);
   watch_.start_repeating(std::chrono::seconds(1));
   loop.post(guard_([this] { tell({}); }));
   // The restic of an earlier agent may still read the checkpoint.
@@ -102,7 +125,7 @@ PartUpload::PartUpload(Loop& loop, Cluster& cluster, Repository repository, Part
 }
 
 void PartUpload::tell(const SnapshotNews& news) {
-  if (news.state == SnapshotNews::State::kFailed) exported_->clear();
+  if (news.state == SnapshotNews::State::kFailed && !news.again) memory_->exported.clear();
   if (news.ends()) {
     watch_.stop();
     export_.reset();
@@ -129,8 +152,22 @@ void PartUpload::watch() {
     give_up(plan.obstacle.empty() ? "its data has moved to another host" : plan.obstacle);
 }
 
+void PartUpload::exclude(const std::vector<std::string>& patterns) {
+  PlannedPart& part = order_.part;
+  if (order_.index == 1 && !patterns.empty() && !part.items.empty())
+    contents_.left_out.push_back("what matches " + listed(patterns) + ": --exclude");
+  for (auto* items : {&part.items, &part.if_small})
+    std::erase_if(*items, [&](const StorageItem& item) {
+      ItemExclusion exclusion = exclusion_of(item, patterns, part.excluded);
+      checkpoint_.excluded[item] = std::move(exclusion.below);
+      if (!exclusion.whole.empty())
+        contents_.left_out.push_back(item.text() + ": --exclude " + exclusion.whole);
+      return !exclusion.whole.empty();
+    });
+}
+
 void PartUpload::measure() {
-  if (order_.part.if_small.empty()) return take_checkpoint();
+  if (order_.part.if_small.empty()) return list_keys();
   cluster_.storage()->probe(
       {.items = order_.part.if_small, .measure = true},
       guard_([this](Result<StorageAnswer> answer) {
@@ -148,19 +185,49 @@ void PartUpload::measure() {
                 (there ? "larger than " + size_text(kMaxReadOnlyBytes) : "cannot be measured") +
                 "; io.kith.snapshot=live includes it");
         }
-        take_checkpoint();
+        list_keys();
       }));
 }
 
-void PartUpload::take_checkpoint() {
+/// The repository's server may be a project too, and its data must not be stored in itself.
+void PartUpload::list_keys() {
   if (order_.part.items.empty()) return describe({});
+  if (keys_->env == repository_.env && keys_->repository_id == order_.repository_id)
+    return take_checkpoint();
+  run_ = {loop_,
+          cluster_,
+          repository_,
+          {.name = name_,
+           .script = "restic list keys --no-lock",
+           .stall = std::chrono::minutes(5),
+           .impatient = true,
+           .hurried = true,
+           .grace = kUploadGrace},
+          [this](const Result<std::string>& list) {
+            if (!list) return give_up(list.error().message);
+            *keys_ = {repository_.env, order_.repository_id, {}};
+            std::istringstream names(*list);
+            for (std::string name; names >> name && keys_->names.size() < kMaxRepositoryKeys;)
+              if (name.size() == 64 && from_hex(name)) keys_->names.push_back(name);
+            take_checkpoint();
+          }};
+}
+
+void PartUpload::take_checkpoint() {
+  checkpoint_.items = order_.part.items;
+  checkpoint_.live = order_.part.live;
+  checkpoint_.keys = keys_->names;
+  memory_->held = {checkpoint_, {}};
   checkpoint_by_ = read_now().mono + kCheckpointDeadline;
   cluster_.storage()->copies().checkpoint(
-      {snapshot_work_name(order_.run.project), order_.part.items, order_.part.live},
-      guard_([this](const Result<Checkpoint>& checkpoint) {
+      checkpoint_, guard_([this](const Result<Checkpoint>& checkpoint) {
         checkpoint_by_ = kNever;
         if (checkpoint) return describe(*checkpoint);
         const Error& why = checkpoint.error();
+        memory_->held.reset();
+        if (why.code == ErrorCode::kConflict && checkpoint_.copying != Copying::kAll)
+          return try_again(Copying::kAll, why.message);
+        memory_->copying = Copying::kBusy;
         tell({.state = SnapshotNews::State::kFailed,
               .error = why.message,
               .costly = why.code == ErrorCode::kRefused});
@@ -168,6 +235,8 @@ void PartUpload::take_checkpoint() {
 }
 
 void PartUpload::describe(const Checkpoint& checkpoint) {
+  if (memory_->held) memory_->held->second = checkpoint.trees;
+  detached_ = checkpoint.detached;
   // A first checkpoint can take hours, in which the project may have been restored or removed.
   if (const SnapshotPlan plan = snapshot_plan(cluster_, order_.run.project, repository_);
       !plan.obstacle.empty())
@@ -176,9 +245,15 @@ void PartUpload::describe(const Checkpoint& checkpoint) {
   for (const DataTree& tree : checkpoint.trees)
     if (covers(order_.part.read_only, tree.item)) contents_.read_only.push_back(tree.item);
   for (const StorageItem& item : order_.part.items)
-    if (std::ranges::count(checkpoint.trees, item, &DataTree::item) == 0)
+    if (std::ranges::count(checkpoint.trees, item, &DataTree::item) == 0 &&
+        !checkpoint.left_out.contains(item))
       contents_.left_out.push_back(item.text() +
                                    ": it does not exist yet, or is a socket or device");
+  for (const auto& [item, why] : checkpoint.left_out)
+    contents_.left_out.push_back(item.text() + ": " + why);
+  contents_.left_out.insert(contents_.left_out.end(), checkpoint.gaps.begin(),
+                            checkpoint.gaps.end());
+  order_.gaps = order_.gaps || !checkpoint.gaps.empty();
   if (order_.index == 1) {
     auto definitions = definitions_of(cluster_.backup(), order_.run.project);
     if (!definitions) return give_up(definitions.error().message);
@@ -189,7 +264,7 @@ void PartUpload::describe(const Checkpoint& checkpoint) {
 
 void PartUpload::export_builds() {
   std::vector<ImagePin>& builds = definitions_.builds;
-  for (; !builds.empty() && exported_->contains(builds.back().key); builds.pop_back())
+  for (; !builds.empty() && memory_->exported.contains(builds.back().key); builds.pop_back())
     contents_.images.push_back(builds.back().key);
   if (builds.empty()) return upload(false);
   export_ = std::make_unique<BuildExport>(
@@ -197,7 +272,7 @@ void PartUpload::export_builds() {
       ResticJob{name_, {}, {{builds_volume(order_.run.project), "/images", true}}}, builds.back(),
       "/" + snapshot_image_path(builds.back().key), [this, &builds](const Status& saved) {
         if (saved) {
-          exported_->insert(builds.back().key);
+          memory_->exported.insert(builds.back().key);
           return export_builds();
         }
         const std::string why = "image " + builds.back().name + ": " + saved.error().message;
@@ -226,6 +301,14 @@ std::string PartUpload::script(bool after_lock) const {
       {"overlap", !after_lock && bytes <= kMaxOverlappedBytes ? "true" : "false"}};
   std::string out;
   for (const auto& [name, value] : variables) out += name + "=" + shell_word(value) + "\n";
+  // A checkpoint lacks what is excluded.
+  out += "set --";
+  for (const DataTree& tree : contents_.trees)
+    for (const std::string& pattern : tree.live ? tree.excluded : std::vector<std::string>{})
+      out +=
+          " --exclude " +
+          shell_word(PathPattern::literal(root_ + "/" + snapshot_path(tree.item)) + "/" + pattern);
+  out += "\n";
   std::string others;
   for (const std::string& key : contents_.images) {
     const std::string file = shell_word(root_ + "/" + snapshot_image_path(key));
@@ -241,7 +324,9 @@ void PartUpload::upload(bool after_lock) {
                 .script = script(after_lock),
                 .stall = kUploadStall,
                 .impatient = true,
-                .hurried = true};
+                .hurried = true,
+                .grace = kUploadGrace,
+                .on_question = [this] { confirm(); }};
   job.on_progress = [this](int64_t bytes, int64_t total) {
     tell({.bytes = bytes, .total = total});
   };
@@ -249,7 +334,7 @@ void PartUpload::upload(bool after_lock) {
     job.mounts.push_back({tree.path, root_ + "/" + snapshot_path(tree.item)});
   if (!contents_.images.empty())
     job.mounts.push_back({builds_volume(order_.run.project), root_ + "/images", true});
-  *exported_ = {contents_.images.begin(), contents_.images.end()};
+  memory_->exported = {contents_.images.begin(), contents_.images.end()};
   job.files.push_back({root_ + "/" + kContentsFile, to_json(contents_)});
   if (order_.index == 1) job.files.push_back({root_ + "/" + kDefinitionsFile, definitions_.json});
   for (const auto& [path, file] : definitions_.files)
@@ -258,14 +343,58 @@ void PartUpload::upload(bool after_lock) {
   run_ = {loop_, cluster_, repository_, std::move(job),
           [this, after_lock](const Result<std::string>& output) {
             if (output) return uploaded(*output);
-            if (output.error().code != ErrorCode::kConflict || after_lock)
-              return give_up(output.error().message);
+            if (output.error().code != ErrorCode::kConflict || after_lock || confirmed_)
+              return upload_failed(output.error());
             upload(true);
             tell({.error = "a forget, prune or check has locked the repository"});
           }};
 }
 
+/// The marker is stored only after this.
+void PartUpload::confirm() {
+  memory_->unseen = false;
+  if (!memory_->held) return run_.answer();
+  const auto [order, trees] = *std::exchange(memory_->held, std::nullopt);
+  cluster_.storage()->copies().release_checkpoint(order, trees, guard_([this](const Status& same) {
+                                                    confirmed_ = same.has_value();
+                                                    if (same) return run_.answer();
+                                                    same.error().code == ErrorCode::kConflict
+                                                        ? spoiled(same.error().message)
+                                                        : give_up(same.error().message);
+                                                  }));
+}
+
+void PartUpload::upload_failed(const Error& error) {
+  if (detached_ && confirmed_) return spoiled(error.message);
+  // Docker names the source of a mount that it does not find.
+  const bool unseen = std::ranges::any_of(contents_.trees, [&](const DataTree& tree) {
+    return !tree.live && error.message.ends_with(tree.path);
+  });
+  if (!unseen || checkpoint_.copying == Copying::kAll) return give_up(error.message);
+  // The first time, the copier may only have restarted.
+  try_again(std::exchange(memory_->unseen, true) ? Copying::kAll : checkpoint_.copying,
+            error.message);
+}
+
+void PartUpload::spoiled(const std::string& why) {
+  if (checkpoint_.copying < Copying::kAllThatFit)
+    return try_again(static_cast<Copying>(static_cast<int>(checkpoint_.copying) + 1), why);
+  memory_->copying = Copying::kBusy;
+  tell({.state = SnapshotNews::State::kFailed,
+        .error = why +
+                 ", and the disk has no room to copy all files that change. Free some space, leave "
+                 "files out with `kith snapshot setup --exclude`, or label a mount without a "
+                 "database io.kith.snapshot=live",
+        .costly = true});
+}
+
+void PartUpload::try_again(Copying copying, const std::string& why) {
+  memory_->copying = copying;
+  tell({.state = SnapshotNews::State::kFailed, .error = why, .again = true});
+}
+
 void PartUpload::uploaded(const std::string& output) {
+  if (memory_->copying != Copying::kAll) memory_->copying = Copying::kBusy;
   const size_t at = std::min(output.rfind(R"({"message_type":"summary")"), output.size());
   const Json summary = parse_json(output.substr(at, output.find('\n', at) - at)).value_or(Json());
   const std::string id = short_snapshot_id(text_of(member(summary, "snapshot_id")));

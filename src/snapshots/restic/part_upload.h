@@ -22,6 +22,7 @@ struct SnapshotNews {
   std::vector<std::string> left_out = {};
   bool gaps = false;    ///< as in Snapshot
   bool costly = false;  ///< as in Setback
+  bool again = false;   ///< it has failed, or begins anew, in a way that another attempt can mend
 
   [[nodiscard]] bool ends() const { return state == State::kGood || state == State::kFailed; }
   [[nodiscard]] std::string line() const;
@@ -38,23 +39,46 @@ using SnapshotSink = std::function<void(const SnapshotNews&)>;
 [[nodiscard]] std::string snapshot_work_name(const std::string& project);
 [[nodiscard]] std::string builds_volume(const std::string& project);
 
+/// What a host remembers of a project from one upload to the next.
+struct UploadMemory {
+  std::set<std::string> exported;  ///< the keys of the builds that are known to be in its volume
+  Copying copying = Copying::kBusy;
+  bool unseen = false;  ///< Docker has not found the last checkpoint
+  /// A checkpoint that has yet to be released.
+  std::optional<std::pair<CheckpointOrder, std::vector<DataTree>>> held;
+};
+
+/// The names of a repository's key files, by which a checkpoint recognises it.
+struct RepositoryKeys {
+  std::map<std::string, std::string> env;  ///< with which they were listed
+  std::string repository_id;
+  std::vector<std::string> names;
+};
+
 /// Stores this host's part of one snapshot. Destroying it cancels it.
 class PartUpload {
  public:
-  /// `exported`: the keys of the builds that are known to be in the project's volume.
-  PartUpload(Loop& loop, Cluster& cluster, Repository repository, PartOrder order,
-             std::shared_ptr<std::set<std::string>> exported, SnapshotSink sink);
+  PartUpload(Loop& loop, Cluster& cluster, const SnapshotSetting& setting, PartOrder order,
+             std::shared_ptr<UploadMemory> memory, std::shared_ptr<RepositoryKeys> keys,
+             SnapshotSink sink);
 
  private:
   // The steps, in order.
+  void exclude(const std::vector<std::string>& patterns);
   void measure();
+  void list_keys();
   void take_checkpoint();
   void describe(const Checkpoint& checkpoint);
   void export_builds();
   void upload(bool after_lock);
+  void confirm();
   void uploaded(const std::string& output);
 
   [[nodiscard]] std::string script(bool after_lock) const;
+  void upload_failed(const Error& error);
+  /// Has the next attempt copy more, or gives up.
+  void spoiled(const std::string& why);
+  void try_again(Copying copying, const std::string& why);
   void watch();
   void tell(const SnapshotNews& news);
   void give_up(const std::string& why) { tell({SnapshotNews::State::kFailed, why}); }
@@ -63,10 +87,14 @@ class PartUpload {
   Cluster& cluster_;
   Repository repository_;
   PartOrder order_;
-  std::shared_ptr<std::set<std::string>> exported_;
+  std::shared_ptr<UploadMemory> memory_;
+  std::shared_ptr<RepositoryKeys> keys_;
   SnapshotSink sink_;
   std::string name_;
   std::string root_;
+  CheckpointOrder checkpoint_;
+  bool detached_ = false;   ///< as in Checkpoint
+  bool confirmed_ = false;  ///< restic has read one instant
   PartContents contents_;
   Definitions definitions_;
   Instant checkpoint_by_ = kNever;

@@ -125,6 +125,11 @@ void SnapshotTaker::ask_peer(size_t index, const PartOrder& order) {
 
 void SnapshotTaker::heard(size_t index, const SnapshotNews& news) {
   using enum SnapshotNews::State;
+  // A new run, so that no marker can count for the spoiled part. The wait gives it a later time,
+  // by which restic finds its parent.
+  constexpr uint32_t kMostRepeats = 8;
+  if (news.state == kFailed && news.again && ++repeats_ <= kMostRepeats)
+    return begin_again(std::chrono::seconds(1), {.error = news.error, .again = true});
   if (news.state == kFailed)
     return finish({.state = kFailed,
                    .error = "on " + plan_.parts[index].host_name + ", " + news.error,
@@ -132,11 +137,8 @@ void SnapshotTaker::heard(size_t index, const SnapshotNews& news) {
   if (news.state == kWaiting) {
     // It is still due afterwards, unless the other snapshot has stood in for it.
     if (run_.kind == SnapshotKind::kScheduled) return cancel(news.error);
-    parts_.clear();
-    guard_ = {};
     // Each attempt begins a checkpoint on the hosts that are not busy.
-    attempt_.start(std::chrono::seconds(index == 0 ? 2 : 30));
-    return tell(news);
+    return begin_again(std::chrono::seconds(index == 0 ? 2 : 30), news);
   }
   parts_[index].news = news;
   SnapshotNews sum{.state = kGood, .id = parts_.front().news.id};
@@ -152,6 +154,13 @@ void SnapshotTaker::heard(size_t index, const SnapshotNews& news) {
     sum.left_out.insert(sum.left_out.end(), one.left_out.begin(), one.left_out.end());
   }
   sum.ends() ? finish(std::move(sum)) : tell(sum);
+}
+
+void SnapshotTaker::begin_again(Duration wait, const SnapshotNews& news) {
+  parts_.clear();
+  guard_ = {};
+  attempt_.start(wait);
+  tell(news);
 }
 
 void SnapshotTaker::finish(SnapshotNews news) {

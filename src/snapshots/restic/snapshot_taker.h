@@ -34,6 +34,7 @@ class SnapshotTaker {
   void ask(size_t index);
   void ask_peer(size_t index, const PartOrder& order);
   void heard(size_t index, const SnapshotNews& news);
+  void begin_again(Duration wait, const SnapshotNews& news);
   void finish(SnapshotNews news);
   void tell(const SnapshotNews& news) const { SnapshotSink{sink_}(news); }
 
@@ -48,6 +49,7 @@ class SnapshotTaker {
   std::vector<FoundVolume> found_;
   SnapshotPlan plan_;
   std::vector<Part> parts_;
+  uint32_t repeats_ = 0;
   CallbackGuard guard_;  ///< of one attempt
 };
 
