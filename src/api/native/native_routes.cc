@@ -102,6 +102,8 @@ std::span<const NativeApi::Row> NativeApi::table() {
       {{"GET", "/kith/v1/snapshots/setting", kAdmin}, &NativeApi::snapshots},
       {{"POST", "/kith/v1/snapshots/setting", kAdmin}, &NativeApi::snapshots},
       {{"DELETE", "/kith/v1/snapshots/setting", kAdmin}, &NativeApi::snapshots},
+      {{"GET", "/kith/v1/snapshots/recovery", kAdmin}, &NativeApi::snapshots},
+      {{"GET", "/kith/v1/snapshots/work-space", kAdmin}, &NativeApi::snapshots},
       {{"POST", "/kith/v1/snapshots/pause", kAdmin}, &NativeApi::snapshots},
       {{"POST", "/kith/v1/snapshots/resume", kAdmin}, &NativeApi::snapshots},
       {{"POST", "/kith/v1/snapshots/try", kAdmin}, &NativeApi::snapshots},

@@ -1,12 +1,14 @@
 #include "api/snapshots/snapshots_api.h"
 
 #include "api/error.h"
+#include "api/snapshots/work_space_survey.h"
 #include "base/json.h"
 #include "base/time_text.h"
 #include "io/time_zones.h"
 #include "snapshots/restic/setting_change.h"
 #include "snapshots/restic/snapshot_driver.h"
 #include "snapshots/restic/snapshot_state.h"
+#include "snapshots/restore_record.h"
 
 namespace kith {
 
@@ -22,6 +24,8 @@ class SnapshotsApi::Impl {
   void handle(const ExchangePtr& exchange, const std::string& what) {
     const std::string& method = exchange->request().method;
     if (what.empty()) return method == "POST" ? create(exchange) : list(exchange);
+    if (what == "recovery") return show_recovery(exchange);
+    if (what == "work-space") return survey_work_space(exchange);
     if (method == "GET") return show(exchange, {});
     if (method == "DELETE") return turn_off(exchange);
     if (what == "pause" || what == "resume") return pause(exchange, what == "pause");
@@ -81,16 +85,41 @@ class SnapshotsApi::Impl {
                           {"error", last.setback.error},
                           {"left_out", last.good.id.empty() ? plan.left_out : last.good.left_out}});
     }
+    Json options = Json::array();
+    for (const std::string& option : setting->repository.options)
+      options.push_back(setting->repository.redact(option));
     exchange->send_json(200, dump({{"state", to_string(log.control().state)},
                                    {"repository", setting->repository.location()},
                                    {"image", setting->repository.image.name},
                                    {"at", setting->at},
                                    {"timezone", setting->timezone},
                                    {"keep", to_string(setting->keep)},
+                                   {"exclude", setting->exclude},
+                                   {"options", options},
+                                   {"limit_upload", setting->repository.limit_upload},
                                    {"pruned", time(log.upkeep().pruned_at)},
                                    {"checked", time(log.upkeep().checked_at)},
                                    {"projects", std::move(projects)},
                                    {"notes", notes}}));
+  }
+
+  /// With its secrets. The image's pin names a host of this cluster.
+  void show_recovery(const ExchangePtr& exchange) {
+    const auto setting = snapshot_setting(cluster_);
+    if (!setting) return refuse(exchange, setting.error());
+    Json json = parse_json(to_json(*setting)).value_or(Json::object());
+    json.erase("pin");
+    exchange->send_json(200, dump(json));
+  }
+
+  void survey_work_space(const ExchangePtr& exchange) {
+    hold(exchange,
+         std::make_shared<WorkSpaceSurvey>(loop_, cluster_, driver_.parts().anything_left(),
+                                           parameter(exchange, "local") != "1",
+                                           [this, exchange](const std::string& json) {
+                                             exchange->send_json(200, json);
+                                             release(exchange);
+                                           }));
   }
 
   void set_up(const ExchangePtr& exchange, std::string_view body) {
@@ -107,8 +136,15 @@ class SnapshotsApi::Impl {
         !schedule)
       return exchange->send_error(400, schedule.error().message);
     Json others = parse_json(body).value_or(Json::object());
+    const bool tunes = (others.contains("exclude") && !setting->exclude.empty()) ||
+                       (others.contains("options") && !setting->repository.options.empty()) ||
+                       (others.contains("limit_upload") && setting->repository.limit_upload != 0);
+    if (tunes && !cluster_.may_use(kPartialRestoreFeature))
+      return exchange->send_error(409,
+                                  "--exclude, --option and --limit-upload need kith 0.4.0 or later "
+                                  "on every host. `kith node ls` shows the versions");
     const bool default_keep = !snapshot_setting(cluster_) && !others.contains("keep");
-    for (const char* key : {"at", "timezone", "keep"}) others.erase(key);
+    for (const char* key : {"at", "timezone", "keep", "exclude", "limit_upload"}) others.erase(key);
     const auto change = std::make_shared<SettingChange>(
         loop_, cluster_, images_, *setting,
         SettingChange::Choice{!others.empty(), parameter(exchange, "existing") == "1",
