@@ -3,10 +3,11 @@
 #include <unistd.h>
 
 #include <filesystem>
+#include <set>
 #include <thread>
 
 #include "base/escape.h"
-#include "base/json.h"
+#include "base/json_path.h"
 #include "base/listed.h"
 #include "base/size_text.h"
 #include "base/time_text.h"
@@ -51,6 +52,9 @@ std::string users_of(const Json& volume) {
     out += (out.empty() ? "" : ", ") + text_of(&service);
   for (const Json& container : volume["containers"])
     out += (out.empty() ? "container " : ", container ") + text_of(&container);
+  const std::string name = text_of(member(volume, "name"));
+  if (name.starts_with("kith-restic-"))
+    return name.starts_with("kith-restic-builds-") ? "(images saved for snapshots)" : "(snapshots)";
   return volume["orphan"] == true ? "(orphan)" : out;
 }
 
@@ -75,6 +79,36 @@ std::string verified_of(const Json& volume) {
   if (volume["role"] != "primary" && volume["role"] != "standby") return "";
   const int64_t at = volume.value("verified_ms", int64_t{0});
   return at == 0 ? "not yet" : human_duration((read_now().wall.ms - at) / 1000) + " ago";
+}
+
+std::string purpose_of(const Json& use) {
+  const std::string kind = text_of(member(use, "kind"));
+  const std::string name = text_of(member(use, "name"));
+  if (kind == "checkpoint") return "checkpoint of " + name;
+  if (kind == "restore") return "restore staging" + (name.empty() ? "" : " for " + name);
+  return kind == "rounds" ? "logs of copy rounds" : "file lists and records";
+}
+
+/// Kept copies, saved images and restic's cache are among the volumes.
+void print_work_space(const AgentClient& agent) {
+  const auto answer = ask_json(agent, "/kith/v1/snapshots/work-space");
+  if (!answer) {
+    if (!unknown_route(answer.error()))
+      print_err("warning: kith's working files are not shown: %s\n",
+                answer.error().message.c_str());
+    return;
+  }
+  for (const Json& host : field(*answer, {"unchecked"}))
+    print_err("warning: kith's working files on %s are not shown: %s\n",
+              text_at(host, "node").c_str(), text_at(host, "why").c_str());
+  std::set<std::vector<std::string>> rows;
+  for (const Json& use : field(*answer, {"uses"}))
+    rows.insert({purpose_of(use), text_at(use, "node"),
+                 (field(use, {"bytes_partial"}) == true ? "over " : "") +
+                     size_text(use.value("bytes", int64_t{0}))});
+  Table table({"KITH'S WORKING FILES", "HOST", "SIZE"});
+  for (const std::vector<std::string>& row : rows) table.add(row);
+  if (!rows.empty()) print_out("\n%s", table.text().c_str());
 }
 
 /// False if a copy differs, or could not be compared.
@@ -132,6 +166,7 @@ int list_volumes(const AgentClient& agent, bool orphans, Format format) {
                verified_of(volume), role_of(volume)});
   }
   print_out("%s", table.text().c_str());
+  if (!orphans) print_work_space(agent);
   return 0;
 }
 
