@@ -679,7 +679,7 @@ class CommandLine {
             ->excludes(all, dry);
     restore->add_option("--host", choice.hosts, "OLD=NEW: a host that takes another's place")
         ->allow_extra_args(false);
-    CLI::Option* env = restore->add_option("--env-file", choice.setup.env_file,
+    CLI::Option* env = restore->add_option("--env-file,--recovery-file", choice.setup.env_file,
                                            "In a new cluster: set up this repository first");
     restore->add_option("--image", choice.setup.image, "As for setup")->needs(env);
     restore->add_option("--ssh-key", choice.setup.ssh_key, "As for setup")->needs(env);
@@ -728,7 +728,8 @@ class CommandLine {
     CLI::App& snapshot = group("snapshot", "Back up projects and their data with restic");
     CLI::App* setup = add(snapshot, "setup", "Set, change or show the repository and the schedule",
                           [&o] { return set_up_snapshots(o.agent(), o.snapshots); });
-    setup->add_option("--env-file", o.snapshots.env_file, "restic's variables, or - for stdin");
+    setup->add_option("--env-file", o.snapshots.env_file,
+                      "restic's variables or a recovery file, or - for stdin");
     setup->add_option("--at", o.snapshots.at, "Five cron fields (default: '0 3 * * *')");
     setup->add_option("--timezone", o.snapshots.timezone, "Of the schedule (default: UTC)");
     setup->add_option("--keep", o.snapshots.keep,
@@ -736,6 +737,16 @@ class CommandLine {
     setup->add_option("--ssh-key", o.snapshots.ssh_key, "For sftp: a key without a passphrase");
     setup->add_option("--known-hosts", o.snapshots.known_hosts,
                       "For sftp: the server's key (default: ~/.ssh/known_hosts)");
+    setup
+        ->add_option("--exclude", o.snapshots.exclude, "Leave out what matches; '' clears the list")
+        ->type_name("PATTERN")
+        ->allow_extra_args(false);
+    setup->add_option("--limit-upload", o.snapshots.limit_upload, "In KiB/s; 0 is no limit");
+    setup->add_option("-o,--option", o.snapshots.options, "For restic's -o; '' clears the list")
+        ->type_name("KEY=VALUE")
+        ->allow_extra_args(false);
+    setup->add_option("--recovery-file", o.snapshots.recovery_file,
+                      "Write all that a restore needs to this private file");
     setup->add_option("--image", o.snapshots.image, "Another image than restic/restic");
     setup->add_flag("-f,--force", o.snapshots.force,
                     "Even if other hosts cannot reach it, or to create a lost repository again");

@@ -14,6 +14,7 @@ cli_lib = static_library('cli',
         'projects/stack_protection.cc',
         'snapshots/files_command.cc', 'snapshots/restore_choice.cc', 'snapshots/restore_into.cc', 'snapshots/verify_command.cc',
         'snapshots/restore_command.cc', 'snapshots/restore_project.cc', 'snapshots/snapshot_commands.cc', 'snapshots/snapshot_env.cc',
+        'snapshots/recovery_file.cc',
         'node_commands.cc'),
   include_directories: inc, implicit_include_directories: false, override_options: light + unoptimized,
   dependencies: [base, io, api, compose, json, cli11])

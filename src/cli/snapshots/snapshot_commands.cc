@@ -8,6 +8,7 @@
 #include "base/size_text.h"
 #include "cli/projects/host_commands.h"
 #include "cli/report.h"
+#include "cli/snapshots/recovery_file.h"
 #include "cli/snapshots/snapshot_env.h"
 #include "cli/table.h"
 #include "cli/terminal.h"
@@ -39,6 +40,15 @@ Status prepare_repository_folder(const std::string& folder) {
   return {};
 }
 
+Result<Json> setting_in_file(const std::string& path, std::string_view text,
+                             const compose::Values& environment) {
+  if (is_recovery_file(text)) return read_recovery_file(path, text);
+  const auto env = read_restic_env(path, text, environment);
+  if (!env) return fail(env.error());
+  for (const std::string& line : env->warnings) print_err("warning: %s\n", line.c_str());
+  return Json{{"env", env->values}, {"files", env->files}};
+}
+
 /// Fills in what `setup` leaves open.
 Result<Json> posted_snapshot_setting(const AgentClient& agent, SnapshotSetup& setup) {
   compose::Values environment;
@@ -48,12 +58,14 @@ Result<Json> posted_snapshot_setting(const AgentClient& agent, SnapshotSetup& se
   Json out = Json::object();
   if (!setup.env_file.empty()) {
     const auto content = read_setting_file(setup.env_file);
-    const auto env =
-        content ? read_restic_env(setup.env_file, *content, environment) : fail(content.error());
-    if (!env) return fail(env.error());
-    for (const std::string& line : env->warnings) print_err("warning: %s\n", line.c_str());
-    out = {{"env", env->values}, {"files", env->files}};
-    const Repository repository{env->values};
+    if (!content) return fail(content.error());
+    // Its repository has existed, so a missing one is not created.
+    if (is_recovery_file(*content) && !setup.force) setup.existing = true;
+    const auto read = setting_in_file(setup.env_file, *content, environment);
+    if (!read) return read;
+    out = *read;
+    const Repository repository{
+        {{"RESTIC_REPOSITORY", text_at(field(out, {"env"}), "RESTIC_REPOSITORY")}}};
     // If the one in use is missing, its disk is more likely unmounted than lost.
     if (!setup.force &&
         repository.location() ==
@@ -75,8 +87,11 @@ Result<Json> posted_snapshot_setting(const AgentClient& agent, SnapshotSetup& se
   for (const auto& [key, value] : {std::pair{"image", setup.image},
                                    {"at", setup.at},
                                    {"timezone", setup.timezone},
-                                   {"keep", setup.keep}})
+                                   {"keep", setup.keep},
+                                   {"limit_upload", setup.limit_upload}})
     if (!value.empty()) out[key] = value;
+  if (!setup.exclude.empty()) out["exclude"] = setup.exclude;
+  if (!setup.options.empty()) out["options"] = setup.options;
   return out;
 }
 
@@ -85,6 +100,12 @@ void print_snapshot_setting(const Json& setting) {
   print("Repository: " + text_at(setting, "repository") +
         "\nImage:      " + text_at(setting, "image") + "\nSchedule:   " + text_at(setting, "at") +
         " (" + text_at(setting, "timezone") + ")\nKeep:       " + text_at(setting, "keep") + "\n");
+  for (const std::string& pattern : texts_at(setting, "exclude"))
+    print("Exclude:    " + pattern + "\n");
+  for (const std::string& option : texts_at(setting, "options"))
+    print("Option:     " + option + "\n");
+  if (const int64_t limit = count_at(setting, "limit_upload"); limit != 0)
+    print("Upload:     at most " + std::to_string(limit) + " KiB/s\n");
   if (!text_at(setting, "checked").empty())
     print("Checked:    " + snapshot_time(setting, "checked") + " UTC\n");
   const std::string state = text_at(setting, "state");
@@ -119,8 +140,17 @@ int set_up_snapshots(const AgentClient& agent, const SnapshotSetup& options) {
       posted->empty() ? ask_json(agent, kSnapshotSettingRoute)
                       : ask_snapshots(agent, "POST", kSnapshotSettingRoute + query, dump(*posted));
   if (!setting) return fail_with(setting.error());
-  print_snapshot_setting(*setting);
-  return 0;
+  if (!setting->contains("exclude") &&
+      (!setup.exclude.empty() || !setup.options.empty() || !setup.limit_upload.empty()))
+    return fail_with(
+        "the agent has ignored --exclude, --option and --limit-upload, which need kith 0.4.0 or "
+        "later on every host. `kith node ls` shows the versions");
+  if (setup.recovery_file != "-") print_snapshot_setting(*setting);
+  // A restore has its file already.
+  const Status kept = !setup.recovery_file.empty() ? write_recovery_file(agent, setup.recovery_file)
+                      : posted->empty() || options.existing ? Status{}
+                                                            : offer_recovery_file(agent);
+  return kept ? 0 : fail_with(kept.error());
 }
 
 int switch_snapshots(const AgentClient& agent, const std::string& word) {
@@ -144,7 +174,7 @@ Result<std::string> take_snapshot(const AgentClient& agent, const std::string& p
       [&](std::string_view line) {
         const SnapshotNews before = std::exchange(last, SnapshotNews::read(line));
         if (!last.ends() && !last.error.empty() && last.error != before.error)
-          print(project + " waits: " + last.error + ".\n");
+          print(project + (last.again ? " begins again: " : " waits: ") + last.error + ".\n");
         if (terminal) {
           const std::string read = last.total == 0
                                        ? "preparing"
@@ -162,7 +192,7 @@ Result<std::string> take_snapshot(const AgentClient& agent, const std::string& p
         size_text(last.uploaded) + " uploaded.\n");
   for (const std::string& what : last.left_out) print("Left out: " + what + "\n");
   if (last.gaps)
-    return fail("snapshot " + last.id + " lacks data or an image that is out of reach");
+    return fail("snapshot " + last.id + " lacks data or an image that the project needs");
   return last.id;
 }
 

@@ -9,7 +9,7 @@ namespace kith {
 
 /// What is empty stays as it is.
 struct SnapshotSetup {
-  std::string env_file = {};
+  std::string env_file = {};  ///< or a recovery file
   std::string ssh_key = {};
   std::string known_hosts = {};
   std::string image = {};
@@ -18,6 +18,11 @@ struct SnapshotSetup {
   std::string keep = {};
   bool force = false;     ///< although some hosts cannot open the repository
   bool existing = false;  ///< a missing repository is an error
+  // A list of one empty text clears it.
+  std::vector<std::string> exclude = {};
+  std::vector<std::string> options = {};
+  std::string limit_upload = {};
+  std::string recovery_file = {};  ///< to write
 };
 /// Without any option, it shows the setting.
 int set_up_snapshots(const AgentClient& agent, const SnapshotSetup& setup);

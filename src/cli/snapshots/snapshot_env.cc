@@ -12,8 +12,8 @@
 namespace kith {
 namespace {
 
-/// Enough for a system's whole bundle of certificates.
-constexpr size_t kMaxSettingFile = 300'000;
+/// Enough for a recovery file with a system's whole bundle of certificates.
+constexpr size_t kMaxSettingFile = 450'000;
 
 /// As restic reads a password file.
 std::string without_blanks(std::string text) {
