@@ -18,11 +18,13 @@ import signal
 import socket
 import ssl
 import subprocess
+import tarfile
+import tempfile
 from pathlib import Path
 from typing import Any
 
 import images
-from downloads import cached, unpack_debian
+from downloads import cached, conda_program, unpack_debian
 from host import CommandFailed, Host
 from lab import Lab
 from linux import socket_in, spawn_in
@@ -35,6 +37,33 @@ FIRST_ADDRESS = 230
 def programs() -> Path:
     """The folder with the servers' programs, or Unavailable."""
     return cached("outside", PACKAGES, lambda folder: unpack_debian("trixie", PACKAGES, folder)) / "usr/bin"
+
+
+def minio() -> Path:
+    return conda_program("minio-server", "minio")
+
+
+def openssh() -> Path:
+    """A root folder with Debian's server, client and their libraries."""
+    packages = ("busybox-static", "openssh-server", "openssh-client")
+    omit = ("perl", "libperl", "systemd", "dpkg", "debconf", "passwd", "adduser")
+    return cached("openssh", packages, lambda folder: unpack_debian(images.SUITE, packages, folder, dependencies=True, omit=omit))
+
+
+def restic_with_ssh() -> Path:
+    """The image lab/restic-ssh:1 as a file for `docker load`. Like the official image, it has ssh."""
+    def build(folder: Path) -> None:
+        with tempfile.TemporaryDirectory(dir=folder) as image:
+            with tarfile.open(images.archive("restic")) as archive, tarfile.open(fileobj=archive.extractfile("layer.tar")) as layer:
+                layer.extractall(image)
+            for path in ("usr/bin/ssh", *images._libraries(openssh(), "usr/bin/ssh")):
+                source = openssh() / path
+                if source.is_symlink() and source.readlink().is_absolute():
+                    source = openssh() / source.readlink().relative_to("/")
+                images._copy(source, Path(image, path))
+            images._save("restic-ssh", images.CONDA_IMAGES["restic"].config, Path(image), folder / "image.tar")
+
+    return cached("image-restic-ssh", (str(images.archive("restic")), str(openssh())), build) / "image.tar"
 
 
 def _get(peer: socket.socket, name: str, path: str) -> str:
@@ -101,6 +130,9 @@ class Server(abc.ABC):
     def received_bytes(self) -> int:
         """From the LAN so far, with packet headers."""
         return int(json.loads(self.run("ip", "-j", "-s", "link", "show", "eth0"))[0]["stats64"]["rx"]["bytes"])
+
+    def sent_bytes(self) -> int:
+        return int(json.loads(self.run("ip", "-j", "-s", "link", "show", "eth0"))[0]["stats64"]["tx"]["bytes"])
 
     def log(self) -> str:
         return (self.dir / "log").read_text(errors="replace")
@@ -201,6 +233,74 @@ class RestServer(Server):
 
     def snapshots(self, repository: str = "kith") -> list[dict[str, Any]]:
         return list(json.loads(self.restic("snapshots", "--json", "--no-lock", repository=repository)))
+
+
+class S3Server(Server):
+    """MinIO over TLS, with a certificate that only `certificate` vouches for. It starts without a bucket."""
+
+    port = 9000
+    access_key, secret_key = "kith-backups", "s3-secret-41d7"
+
+    @property
+    def certificate(self) -> Path:
+        return self.dir / "certs/public.crt"
+
+    def _commands(self) -> list[list[str]]:
+        if not self.certificate.exists():
+            self.certificate.parent.mkdir()
+            self.run("openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-subj", "/CN=s3",
+                     "-addext", f"subjectAltName=IP:{self.address}", "-keyout", self.dir / "certs/private.key", "-out", self.certificate)
+        return [["env", f"HOME={self.dir}", f"MINIO_ROOT_USER={self.access_key}", f"MINIO_ROOT_PASSWORD={self.secret_key}",
+                 "MINIO_UPDATE=off", "MINIO_BROWSER=off", "MINIO_CI_CD=on", str(minio()), "server", "--certs-dir", f"{self.dir}/certs",
+                 "--address", f"{self.address}:{self.port}", f"{self.dir}/buckets"]]
+
+    def start(self) -> None:
+        super().start()
+        trust = ssl.create_default_context(cafile=self.certificate)
+
+        def ready() -> bool:
+            peer = trust.wrap_socket(self.connect(self.address, self.port), server_hostname=self.address)
+            return _get(peer, self.address, "/minio/health/cluster") == ""
+
+        wait_for(ready, 120, "MinIO is ready", every=0.5)
+
+    def environment(self) -> dict[str, str]:
+        """Without RESTIC_PASSWORD and RESTIC_CACERT."""
+        return {"RESTIC_REPOSITORY": f"s3:https://{self.address}:{self.port}/kith", "AWS_ACCESS_KEY_ID": self.access_key,
+                "AWS_SECRET_ACCESS_KEY": self.secret_key}
+
+
+class SftpServer(Server):
+    """Debian's OpenSSH, which offers only sftp, and only to the holder of `key`."""
+
+    port, user = 22, "restic"
+
+    def _commands(self) -> list[list[str]]:
+        for name in ("host_key", "key"):
+            if not (self.dir / name).exists():
+                self.run(*self._program("usr/bin/ssh-keygen"), "-q", "-t", "ed25519", "-N", "", "-C", "", "-f", self.dir / name)
+        (self.dir / "passwd").write_text(f"{self.user}:*:0:0::{self.dir}:/bin/sh\nsshd:*:100:65534::/run/sshd:/bin/false\n")
+        (self.dir / "sshd_config").write_text(
+            f"ListenAddress {self.address}\nHostKey {self.dir}/host_key\nAuthorizedKeysFile {self.dir}/key.pub\nStrictModes no\n"
+            "PidFile none\nPasswordAuthentication no\nDisableForwarding yes\nSubsystem sftp internal-sftp\nForceCommand internal-sftp\n")
+        own_files = f'mount -t tmpfs none /run && mkdir -m 755 /run/sshd && mount --bind {self.dir}/passwd /etc/passwd && exec "$@"'
+        return [["unshare", "--mount", "sh", "-c", own_files, "sh", *self._program("usr/sbin/sshd"), "-De",
+                 "-f", f"{self.dir}/sshd_config"]]
+
+    @staticmethod
+    def _program(path: str) -> list[str]:
+        """With the libraries that this machine may lack."""
+        missing = ":".join(str(library) for library in openssh().glob("usr/lib/*/libwrap.so.0"))
+        return ["env", f"LD_PRELOAD={missing}", str(openssh() / path)]
+
+    def key(self) -> str:
+        return (self.dir / "key").read_text()
+
+    def known_hosts(self) -> str:
+        return f"{self.address} {(self.dir / 'host_key.pub').read_text()}"
+
+    def url(self) -> str:
+        return f"sftp:{self.user}@{self.address}:{self.dir}/repository"
 
 
 class Pebble(Server):
