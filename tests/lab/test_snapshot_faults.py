@@ -2,6 +2,8 @@
 
 import json
 import os
+import re
+import shutil
 import signal
 import time
 
@@ -12,7 +14,7 @@ from lab import wait_for
 from operations import wait_idle
 from outside import RestServer
 from owner import project_state, wait_protected
-from test_snapshots import NEVER, WITH_RESTIC, finish, listed, restics, snapshot, start, unpack
+from test_snapshots import NEVER, WITH_RESTIC, finish, listed, restics, slow_upload, snapshot, start, unpack
 
 # It appends to three places in turn, so at any instant each has as many lines as the next, or one more.
 COMPOSE = """\
@@ -145,9 +147,11 @@ def only_whole_snapshots_are_good_after_kills_a_power_cut_and_a_full_repository(
 
     for fault in ("copier", "power"):
         bank.write(host, fault)
-        (bank.places(host)[0] / fault).write_bytes(b"x" * 100_000_000)
+        (bank.places(host)[0] / fault).mkdir()
+        for number in range(5000):
+            (bank.places(host)[0] / fault / str(number)).write_bytes(b"x")
         command = start(host, "create", "bank")
-        copier = stop_copier_when(host, lambda: any(host.path(copies_folder(host)).glob(f"checkpoint-bank/*/tree/{fault}")))
+        copier = stop_copier_when(host, lambda: any(host.path(copies_folder(host)).glob(f"checkpoint-bank/*/*tree/{fault}")))
         if fault == "copier":
             os.kill(copier, signal.SIGKILL)
         else:
@@ -155,7 +159,7 @@ def only_whole_snapshots_are_good_after_kills_a_power_cut_and_a_full_repository(
             bank.boot(host)
         assert not bank.ended(command)
         bank.check_serves(host, fault)
-        (bank.places(host)[0] / fault).unlink(missing_ok=True)
+        shutil.rmtree(bank.places(host)[0] / fault, ignore_errors=True)
 
     for fault in (kill_restic, restart_agent):
         bank.write(host, fault.__name__)
@@ -224,6 +228,67 @@ def a_restore_leaves_all_old_or_all_new_data_after_kills_and_a_power_cut(lab):
     for name, _ in kept(host):
         host.cli("volume", "rm", name)
     assert not [*host.path(bank.folder).rglob("*.kith-*"), *host.path(copies_folder(host)).glob(".kith-*")]
+
+
+# It holds its log open. Once /data/churn exists, it stamps the next photo with the next number, round and round.
+LIBRARY = """\
+services:
+  app:
+    image: lab:1
+    restart: always
+    stop_grace_period: 0s
+    command: [sh, -c, "exec 3>> /data/log; n=0; while usleep 100000; do printf '%1000s' . >&3; [ -e /data/churn ] || continue;
+      printf %08d $$n | dd of=/data/photos/$$((n % COUNT)) conv=notrunc 2> /dev/null; n=$$((n + 1)); done"]
+    volumes: ["./data:/data"]
+"""
+
+
+@case(hosts=1, patient=True, **FAULTY | {"disk_mb": 800})
+def a_running_project_that_fills_most_of_its_disk_gets_snapshots_of_one_instant(lab):
+    host, = lab
+    folder, server = f"{own_folders(lab)}/library", RestServer(lab)
+    data, photo = host.path(f"{folder}/data"), os.urandom(500_000)
+    (data / "photos").mkdir(parents=True)
+    count = int(0.7 * shutil.disk_usage(data).total / len(photo)) + 1
+    for number in range(count):
+        (data / f"photos/{number}").write_bytes(b"-0000001" + photo[8:])
+    (data / "a-film").write_bytes(os.urandom(3_000_000))
+    put(host, f"{folder}/compose.yaml", LIBRARY.replace("COUNT", str(count)))
+    assert on_host(host, f"cd {folder} && kith deploy").returncode == 0
+    old = host.path(copies_folder(host)) / "checkpoint-library/7/tree"  # as 0.3.0 has left it
+    old.mkdir(parents=True)
+    snapshot(host, "setup", "--env-file", server.env_file(), *NEVER)
+
+    def stamps():
+        """In the last good snapshot, by plain restic."""
+        top = unpack(server, "library", listed(host, "library")[-1]["parts"][0]) / f"folders{folder}/data"
+        files = [(top / f"photos/{number}").read_bytes() for number in range(count)]
+        assert all(one[8:] == photo[8:] for one in files) and (top / "a-film").read_bytes() == (data / "a-film").read_bytes()
+        shutil.rmtree(top)
+        return [int(one[:8]) for one in files]
+
+    def extra_mb():
+        listing = host.cli("volume", "ls", timeout=90)
+        size, unit = re.search(r"checkpoint of library +h1 +([\d.]+) ([kM])B", listing).groups()
+        assert "kith-checkpoint" not in host.run("cat", "/proc/mounts")
+        return float(size) / (1000 if unit == "k" else 1)
+
+    # Old files begin to change once restic is at work, and never stop.
+    command = slow_upload(server, host, "library")
+    (data / "churn").touch()
+    wait_for(lambda: (data / "photos/5").read_bytes().startswith(b"00000005"), 60, "photos change")
+    server.slow(None)
+    assert "begins again" in finish(command)
+    found = stamps()
+    last = max(found)
+    assert last >= 5 and found == [max(-1, last - (last - number) % count) for number in range(count)], found
+    assert [one["good"] for one in listed(host, "--all", "library")] == [False, True]
+    assert not old.exists()
+
+    (data / "churn").unlink()
+    for _ in range(2):  # the copies of files that have come to rest give way
+        snapshot(host, "create", "library")
+    assert 0 < extra_mb() < 0.07 * count * len(photo) / 1e6
 
 
 def protected_bank(lab):

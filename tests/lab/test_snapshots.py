@@ -4,6 +4,7 @@ import contextlib
 import json
 import os
 import re
+import sqlite3
 import subprocess
 import tarfile
 from pathlib import Path
@@ -290,3 +291,115 @@ def the_schedule_expires_only_its_own_and_a_new_cluster_waits(lab):
     assert [one["kind"] for one in scheduled] in ([], ["scheduled"])
     assert ["mine"] in [one["tags"] for one in server.snapshots()]
     assert len(host.kith.get("/secrets")) == 1
+
+
+@case(hosts=1, patient=True, seconds=900, **WITH_RESTIC)
+def a_snapshot_leaves_out_patterns_and_its_repository_and_outlasts_a_restart_of_the_server(lab):
+    host, = lab
+    server, folder = RestServer(lab), own_folders(lab)
+    for name in ("data/a.tmp", "data/thumbs/1", "data/album/thumbs", "films[1]/b.tmp", "films[1]/film", "cache/1"):
+        put(host, f"{folder}/{name}", name)
+    put(host, f"{folder}/app.db", "")
+    mounts = {f"{folder}/data": "/data", f"{folder}/films[1]": "/films", f"{folder}/cache": "/cache", f"{folder}/app.db": "/app.db",
+              server.folder(""): "/vault"}
+    serve(host, "app", *(f"--mount=type=bind,src={source},dst={target}" for source, target in mounts.items()),
+          "--label", "io.kith.snapshot=live:/films,off:/data/thumbs")
+    assert "has a [ without ]" in snapshot(host, "setup", "--env-file", server.env_file(), "--exclude", "[", status=1)
+    said = snapshot(host, "setup", "--env-file", server.env_file(), "--exclude", "*.tmp", "--exclude", "cache", "--exclude", "*.json",
+                    "--limit-upload", "900", "-o", "rest.connections=2", *NEVER)
+    assert "at most 900 KiB/s" in said and "--recovery-file" in said, said
+
+    server.stop()
+    command = start(host, "create", "shop")
+
+    def refused_connections():
+        return int(re.search(r"^Tcp: .* (\d+) \d+$", server.run("cat", "/proc/net/snmp"), re.MULTILINE)[1])
+
+    before = refused_connections()
+    wait_for(lambda: refused_connections() >= before + 4 or command.poll() is not None, 120, "restic has tried four times", every=0.5)
+    assert "--limit-upload 900 -o \"rest.connections=2\"" in host.docker("top", *restics(host))
+    server.start()
+    said = finish(command)
+    assert "repositories: it holds the repository" in said and "cache: --exclude cache" in said, said
+    root = unpack(server, "shop", listed(host, "shop")[-1]["parts"][0])
+    stored = {str(file.relative_to(root)).removeprefix(f"folders{folder}") for file in root.rglob("*") if file.is_file()}
+    assert {path for path in stored if not path.startswith("images/")} == {
+        "contents.json", "definitions.json", "/data/name", "/data/album/thumbs", "/films[1]/film", "/app.db/file"}, stored
+
+    with contextlib.closing(sqlite3.connect(f"{lab.dir}/wal.db")) as database:
+        database.execute("pragma journal_mode=wal")
+    host.path(f"{folder}/app.db").write_bytes(Path(lab.dir, "wal.db").read_bytes())
+    assert "app.db: this SQLite database is in WAL mode" in snapshot(host, "create", "shop", status=1)
+    assert listed(host, "shop")[-1]["gaps"]
+
+
+def restore_from_recovery_file_alone(lab, folder, *setup, prepare=lambda host: None):
+    """`setup` names files in `folder`, which go with the host. Returns the new host."""
+    host, = lab
+    recovery = Path(lab.dir, "recovery.json")
+    put(host, f"{folder}/data/name", "")
+    serve(host, "app", "--mount", f"type=bind,src={folder}/data,dst=/data")
+    content = os.urandom(300_000)
+    host.path(f"{folder}/data/photo").write_bytes(content)
+    snapshot(host, "setup", *setup, *NEVER, "--timezone", "Europe/Berlin", "--keep", "daily=9", "--exclude", "*.tmp",
+             "--recovery-file", str(recovery))
+    assert recovery.stat().st_mode & 0o777 == 0o600
+    assert "is no recovery file" in snapshot(host, "setup", "--recovery-file", f"{folder}/env", status=1)
+    snapshot(host, "create", "shop")
+    snapshot(host, "setup", "--recovery-file", str(recovery))
+    before = setting(host)
+
+    host, = lab.replace(host)
+    own_folders(lab)
+    prepare(host)
+    lab.start_agents(timeout=60)
+    assert not os.listdir(host.path(folder))
+    whole = recovery.read_text()
+    recovery.write_text(whole[:-20])
+    assert "copied to its end" in snapshot(host, "restore", "shop", "--yes", "--recovery-file", str(recovery), status=1)
+    recovery.write_text("\ufeff" + whole, newline="\r\n")
+    snapshot(host, "restore", "--all", "--yes", "--recovery-file", str(recovery))
+    assert host.path(f"{folder}/data/photo").read_bytes() == content and host.engine.running("app")
+    keys = ("repository", "image", "at", "timezone", "keep", "exclude", "options")
+    assert [setting(host)[key] for key in keys] == [before[key] for key in keys]
+    return host
+
+
+@case(hosts=1, patient=True, seconds=900, images=("restic",), needs=(outside.programs, outside.minio))
+def new_hosts_restore_from_s3_over_tls_with_only_the_recovery_file(lab):
+    host, = lab
+    server, folder = outside.S3Server(lab), own_folders(lab)
+    put(host, f"{folder}/ca.pem", "\ufeff" + server.certificate.read_text().replace("\n", "\r\n"))
+    put(host, f"{folder}/password", "it's $secret\n")
+    variables = server.environment() | {"RESTIC_CACERT": "ca.pem", "RESTIC_PASSWORD_FILE": "password"}
+    for name, more in (("env", {}), ("wrong", {"AWS_SECRET_ACCESS_KEY": "mistyped"})):
+        put(host, f"{folder}/{name}", "".join(f"{key}={value}\n" for key, value in (variables | more).items()))
+    assert "refuses the login" in snapshot(host, "setup", "--env-file", f"{folder}/wrong", status=1)
+    restore_from_recovery_file_alone(lab, folder, "--env-file", f"{folder}/env", "-o", "s3.bucket-lookup=path")
+
+
+@case(hosts=1, patient=True, seconds=900, needs=(outside.programs, outside.restic_with_ssh))
+def new_hosts_restore_by_sftp_with_only_the_recovery_file(lab):
+    host, = lab
+    server, folder = outside.SftpServer(lab), own_folders(lab)
+
+    def load_image(host):
+        host.docker("load", "-i", str(outside.restic_with_ssh()), timeout=180)
+
+    load_image(host)
+    put(host, f"{folder}/key", "\ufeff" + server.key().replace("\n", "\r\n"))
+    put(host, f"{folder}/known_hosts", server.known_hosts().replace("\n", "\r\n"))
+    put(host, f"{folder}/rclone.conf", "token = ")
+    put(host, f"{folder}/env", f"RESTIC_REPOSITORY={server.url()}\nRESTIC_PASSWORD=by-sftp\nRCLONE_CONFIG=rclone.conf\n")
+    host = restore_from_recovery_file_alone(lab, folder, "--env-file", f"{folder}/env", "--ssh-key", f"{folder}/key",
+                                            "--known-hosts", f"{folder}/known_hosts", "--image", "lab/restic-ssh:1", prepare=load_image)
+
+    # Each connection renews a token in rclone's configuration, as rclone does.
+    def token():
+        return host.kith.get("/kith/v1/snapshots/recovery")["files"]["RCLONE_CONFIG"]
+
+    snapshot(host, "setup", "-o", f"sftp.command=sh -c 'printf x >> $RCLONE_CONFIG; exec ssh {server.user}@{server.address} -s sftp'")
+    first = token()
+    assert first.startswith("token = x"), first
+    listed(host)
+    wait_for(lambda: token().startswith(first + "x"), 30, "the renewed token is stored")
