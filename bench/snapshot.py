@@ -1,8 +1,9 @@
 """A snapshot after 1% of the files have changed, against plain restic on the stopped project's folder: upload and time.
+Then the download of restoring one file, and the disk that the checkpoint keeps while 1% of the data is in a busy file.
 
     ./run bench snapshot [--rounds N] [--files N]
 
-Without --files, it measures 5,000 files (200 MB) and then 50,000 (2 GB), which needs 9 GB of disk.
+Without --files, it measures 5,000 files (200 MB) and then 50,000 (2 GB), which needs 7 GB of disk.
 """
 
 import collections
@@ -57,12 +58,15 @@ class Library:
         return self._cost(lambda: self.host.cli("snapshot", "create", PROJECT, timeout=COMMAND_S))
 
     def restic(self) -> Cost:
-        settings = [f"{key}={value}" for key, value in self.server.environment("plain").items()]
-        command = [str(images.CONDA_IMAGES["restic"].program()), "--cache-dir", f"{self.host.dir}/cache", "backup", str(self.folder)]
         self.host.cli("stop", "-p", PROJECT)
-        cost = self._cost(lambda: self.host.run("env", "-i", *settings, *command, timeout=COMMAND_S))
+        cost = self._cost(lambda: self._plain_restic("backup", str(self.folder)))
         self.host.cli("start", "-p", PROJECT)
         return cost
+
+    def _plain_restic(self, *arguments: str) -> None:
+        settings = [f"{key}={value}" for key, value in self.server.environment("plain").items()]
+        program = str(images.CONDA_IMAGES["restic"].program())
+        self.host.run("env", "-i", *settings, program, "--cache-dir", f"{self.host.dir}/cache", *arguments, timeout=COMMAND_S)
 
     def _cost(self, action: Callable[[], object]) -> Cost:
         self.host.run("sync", "-f", str(self.folder), timeout=COMMAND_S)
@@ -80,6 +84,34 @@ class Library:
             return recent.count(0) == recent.maxlen
 
         wait_for(only_the_app_runs, COMMAND_S, every=0.25)
+
+    def restore_one_file(self) -> tuple[float, float]:
+        """The megabytes that kith and plain restic download, each with the cache of its backups."""
+        file = self.folder / "0/0"
+
+        def download(target: Path, action: Callable[[], object]) -> float:
+            before = self.server.sent_bytes()
+            action()
+            megabytes = (self.server.sent_bytes() - before) / 1e6
+            assert [one.read_bytes() for one in target.rglob(file.name) if one.is_file()] == [file.read_bytes()]
+            return megabytes
+
+        ours, theirs = self.folder.with_name("one-by-kith"), self.folder.with_name("one-by-restic")
+        return (download(ours, lambda: self.host.cli("snapshot", "restore", PROJECT, "--path", str(file), "--into", str(ours),
+                                                     timeout=COMMAND_S)),
+                download(theirs, lambda: self._plain_restic("restore", "latest", "--include", str(file), "--target", str(theirs))))
+
+    def lasting_megabytes(self, busy_bytes: int) -> float:
+        """By `du`, after a snapshot during which the service writes to a file of that size."""
+        (self.folder / "busy").write_bytes(os.urandom(busy_bytes))
+        container = self.host.engine.containers(f"{PROJECT}_app")[0]["Id"]
+        self.host.docker("exec", "-d", container, "sh", "-c", "exec 3<> /data/busy; while usleep 100000; do date >&3; done")
+        wait_for(lambda: b"UTC" in (self.folder / "busy").read_bytes()[:100], 60, "the service writes")
+        self.kith()
+        self.host.cli("stop", "-p", PROJECT)
+        (self.folder / "busy").unlink()
+        entries = f"{self.host.docker_root}/kith-copies/checkpoint-{PROJECT}/*"
+        return int(self.host.run("sh", "-c", f"du -cskD {entries} | tail -n 1", timeout=COMMAND_S).split()[0]) * 1024 / 1e6
 
     def verify(self) -> None:
         """kith's last snapshot has the folder's contents."""
@@ -101,10 +133,14 @@ def measure(library: Library, files: int, rounds: int) -> None:
             costs.append(side())
         sides.reverse()
         print(f"  1% changed: kith {ours[-1]}, restic {theirs[-1]}", flush=True)
-    library.verify()
     kith, restic = (Cost(*(statistics.median(column) for column in zip(*costs))) for costs in (ours, theirs))
     print(f"  median of {rounds}: kith {kith}, restic {restic}; "
-          f"{kith.megabytes / restic.megabytes:.2f} times the upload, {kith.seconds / restic.seconds:.2f} times the time")
+          f"{kith.megabytes / restic.megabytes:.2f} times the upload, {kith.seconds / restic.seconds:.2f} times the time", flush=True)
+    by_kith, by_restic = library.restore_one_file()
+    print(f"  one file: kith downloads {by_kith:.3f} MB, restic restore --include {by_restic:.3f} MB; {by_kith / by_restic:.2f} times")
+    library.verify()
+    extra = library.lasting_megabytes(files * FILE_BYTES // 100)
+    print(f"  lasting extra disk with 1% busy: {extra:.1f} MB, {extra * 1e6 / (files * FILE_BYTES):.1%}")
 
 
 def main(argv: list[str]) -> None:
