@@ -1,5 +1,6 @@
 #include "snapshots/restic/snapshot_driver.h"
 
+#include "snapshots/restic/rclone_config.h"
 #include "snapshots/restic/restore_verify.h"
 #include "snapshots/restic/snapshot_state.h"
 #include "snapshots/restore_record.h"
@@ -18,6 +19,13 @@ constexpr uint32_t kUnlockTries = 30;
 /// After an attempt that has left no record, as on a full disk.
 constexpr Duration kAfterUnrecorded = std::chrono::minutes(10);
 
+/// rclone renews those while restic runs.
+std::string setting_without_tokens(const Cluster& cluster) {
+  auto setting = snapshot_setting(cluster);
+  if (setting) setting->repository.files.erase(kRcloneConfig);
+  return setting ? to_json(*setting) : "";
+}
+
 }  // namespace
 
 SnapshotDriver::SnapshotDriver(Loop& loop, Cluster& cluster)
@@ -27,14 +35,18 @@ SnapshotDriver::SnapshotDriver(Loop& loop, Cluster& cluster)
       unlocks_left_(kUnlockTries),
       synced_at_(read_now().mono + kSnapshotsAfterStart),
       timer_(loop, [this] { tick(); }),
-      events_(cluster.subscribe([this](const ClusterEvent& event) {
-        if (event.type != "secret" || !snapshot_secret_number(event.name)) return;
-        upkeep_.reset();  // it may be about another repository, or keep too little
-        verification_.reset();
-        attempts_.clear();
-        tidy_at_ = read_now().mono;
-        wake();
-      })) {
+      events_(cluster.subscribe(
+          [this, known = setting_without_tokens(cluster)](const ClusterEvent& event) mutable {
+            if (event.type != "secret" || !snapshot_secret_number(event.name)) return;
+            if (const std::string now = setting_without_tokens(cluster_);
+                std::exchange(known, now) != now) {
+              upkeep_.reset();  // it may be about another repository, or keep too little
+              verification_.reset();
+            }
+            attempts_.clear();
+            tidy_at_ = read_now().mono;
+            wake();
+          })) {
   wake();
 }
 
