@@ -10,7 +10,7 @@ namespace {
 
 /// With field names of its own, so that the copier's messages can change.
 struct StoredTree : DataTree {};
-KITH_JSON(StoredTree, item, file, live, files, bytes, labels, parents)
+KITH_JSON(StoredTree, item, file, live, files, bytes, labels, parents, excluded)
 
 struct StoredContents {
   uint32_t format = 0;

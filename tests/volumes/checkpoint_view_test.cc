@@ -208,6 +208,9 @@ TEST_CASE_FIXTURE(Album, "checkpoint: it lacks what is excluded, and the reposit
   CHECK(made.trees.at(0).files == 4);
   for (const char* name : {"/2026/b", "/note", "/backups"}) CHECK_FALSE(fs::exists(view + name));
   CHECK(fs::exists(view + "/laptop/keys/def"));
+  put_file(path("backups/config"), "ours");
+  CHECK(answer_data_job(*host.copier, {0, kStage, "back", made.trees}).error.message.c_str() ==
+        Contains("holds a restic repository in backups"));
   job.trees[0].live = true;
   CHECK(take().trees.at(0).excluded.back() == "backups");
   job.trees = {{{StorageItem::Kind::kPath, path("backups")}}};

@@ -145,6 +145,20 @@ Status check_place(const StorageItem& item, const std::string& place, const std:
   return {};
 }
 
+/// A snapshot lacks the repository that it is stored in, which would leave with the old data.
+Status check_holds_no_repository(const DataTree& tree, const std::string& place) {
+  for (std::string path : tree.excluded) {
+    std::erase(path, '\\');
+    if ((tree.below.empty() || path_within(path, tree.below)) &&
+        name_exists(place + "/" + path + "/keys") && name_exists(place + "/" + path + "/config"))
+      return fail(ErrorCode::kInvalid,
+                  tree.item.text() + " holds a restic repository in " + path +
+                      ", which the snapshot lacks. Leave it as it is with `--keep " +
+                      tree.item.name + "`, or restore its other folders with --path");
+  }
+  return {};
+}
+
 Result<Swap> plan_swap(const CopyHost& host, const DataJob& job, const DataTree& tree) {
   const StorageItem& item = tree.item;
   const bool volume = item.kind == StorageItem::Kind::kVolume;
@@ -156,6 +170,7 @@ Result<Swap> plan_swap(const CopyHost& host, const DataJob& job, const DataTree&
       (tree.file || clean_path("/" + tree.below) != "/" + tree.below))
     ready = fail(ErrorCode::kInvalid, tree.below + " is not a path in " + item.text());
   if (ready) ready = check_place(item, *place, tree.below);
+  if (ready) ready = check_holds_no_repository(tree, *place);
   if (!ready) return fail(ready.error());
   const std::string beside = volume ? host.places.folder() : parent_of(*place);
   if (identity_of(beside).empty())
