@@ -121,8 +121,11 @@ TEST_CASE("invitation: a single-use one needs an issuer, its addresses and the c
   }
 }
 
-TEST_CASE("invitation: one that kith 0.3.0 printed is still read") {
-  const auto config = read_config("@OLD@");
+TEST_CASE("invitation: one in the format of kith 0.3.0 is still read") {
+  const auto config = read_config(
+      "kith1-"
+      "Y2x1c3RlcjogImxhYiIKa2V5OiAzbGg4UTkyOEtwYUk1bytTNE9aSlRtSG1rMEExclZtQ3lWV1NoZlUvMWRrPQpq"
+      "b2luOiBbIjEwLjc3LjAuMTo3MTE3Il0K9n9E40dV6Fg=");
   REQUIRE(config);
   CHECK(config->cluster == "lab");
   CHECK(config->join.front() == "10.77.0.1:7117");
