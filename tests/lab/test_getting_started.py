@@ -68,8 +68,7 @@ def the_commands_of_the_page_work(lab):
     nas.docker("tag", "lab/nginx:1", "nginx")  # a user's host would pull it
 
     page.run(page.take("Start with a Compose project"))
-    invitation = page.run(page.take("Make a cluster")).split()[-1]
-    for _ in (nuc, pi):
+    for invitation in page.run(page.take("Make a cluster")).split()[-2:]:
         page.run(page.take("Make a cluster").rstrip() + f" <<< {invitation}")
     assert "Hello from Compose" in page.run(page.take("Protect the host"), typed="y")
     rehearsal = page.run(page.take("Rehearse"))
@@ -141,7 +140,7 @@ def a_new_user_restores_a_file_and_replaces_a_dead_host(lab):
     nas, = lab.replace(nas)
     home.wait_page(8001, "blog ok")
     strip(nas)
-    shell(nas, f"./kith install --name {nas.name} --join -", home.run(nuc, "kith invite 2>/dev/null"))
+    shell(nas, f"./kith install --name {nas.name} --join -", home.run(nuc, "kith invite --once 2>/dev/null"))
     home.run(nuc, f"kith node rm {nas.name}")
     home.wait_protected(nuc, "blog", timeout=300)
     home.run(nuc, f"kith move --all {nas.name}")
