@@ -11,6 +11,23 @@ constexpr uint32_t kCheckSubsets = 52;
 constexpr const char* kUpkeepJob = "upkeep";
 /// A lock is stale after 30 minutes, or at once if it is from an earlier run of the same job.
 constexpr std::string_view kUnlock = "restic unlock >/dev/null\n";
+constexpr std::chrono::milliseconds kRestoredSnapshotStays = std::chrono::days(30);
+
+/// The undoing of a restore needs the files that it has not replaced.
+std::vector<std::string> without_restored(std::vector<std::string> expired,
+                                          const std::vector<Snapshot>& all,
+                                          const Cluster& cluster) {
+  const RestoreRecords restores = restore_records(cluster);
+  for (const Snapshot& one : all) {
+    const auto last = restores.find(one.run.project);
+    if (last == restores.end() || last->second.snapshot != one.id ||
+        read_now().wall.ms - last->second.written.ms > kRestoredSnapshotStays.count())
+      continue;
+    for (const std::string& marker : one.markers) std::erase(expired, marker);
+    for (const SnapshotPart& part : one.parts) std::erase(expired, part.restic_id);
+  }
+  return expired;
+}
 
 }  // namespace
 
@@ -74,8 +91,9 @@ RepositoryUpkeep::RepositoryUpkeep(Loop& loop, Cluster& cluster, SnapshotSetting
     run_ = list_and_verify(
         loop, cluster, setting_,
         [this, series = log.control().series](const Result<std::vector<Snapshot>>& all) {
-          all ? forget(expired_snapshots(*all, series, setting_.keep, read_now().wall))
-              : record(fail(all.error()));
+          if (!all) return record(fail(all.error()));
+          forget(without_restored(expired_snapshots(*all, series, setting_.keep, read_now().wall),
+                                  *all, cluster_));
         });
   }
 }
