@@ -103,7 +103,7 @@ TEST_CASE("sim: a removed host stays out after all have restarted, and can still
   sound(*world);
 }
 
-TEST_CASE("sim: two hosts that have removed each other both go on") {
+TEST_CASE("sim: two hosts that have removed each other both go on, and both warn") {
   auto world = settled(464, 2);
   world->net().isolate(1, 2);
   world->run_for(15s);
@@ -112,7 +112,10 @@ TEST_CASE("sim: two hosts that have removed each other both go on") {
   world->net().heal_all();
   world->run_for(60s);
   REQUIRE(world->live().size() == 2);
-  for (const size_t i : {0U, 1U}) CHECK(world->host(i).node().catalog().roster().size() == 1);
+  for (const size_t i : {0U, 1U}) {
+    CHECK(world->host(i).node().catalog().roster().size() == 1);
+    CHECK(status_says(*world, i, "it has removed this host too"));
+  }
 }
 
 TEST_CASE("sim: beside an older version a removal writes no mark, unless that is the removed one") {
@@ -135,6 +138,7 @@ TEST_CASE("sim: beside an older version a removal writes no mark, unless that is
   world->run_for(30s);
   CHECK(nobody_knows(*world, world->host(2).id()) == (older == 2));
   CHECK(removed_on(*world, 0).empty() == (older == 1));
+  CHECK(status_says(*world, 0, "does not stop by itself") == (older == 2));
 }
 
 }  // namespace kith::sim::removal_test

@@ -15,6 +15,8 @@ namespace {
 /// The meta key of a node that has learned of its removal.
 constexpr const char* kRemovedMeta = "removed";
 constexpr size_t kMaxRemovalNotes = 8;
+/// A removed node that runs on calls more often than this.
+constexpr Duration kStillRunning = std::chrono::minutes(5);
 
 }  // namespace
 
@@ -81,8 +83,14 @@ void Peers::report(StatusReport& report) const {
   mesh_.report(report);
   if (removed_) report.warn_here("host_removed", {}, removal());
   size_t notes = 0;
-  for (const RemovedNode& node : removed_nodes(ctx_.store.docs(), ctx_.keys.ring()))
+  for (const RemovedNode& node : removed_nodes(ctx_.store.docs(), ctx_.keys.ring())) {
     if (node.has_key && ++notes <= kMaxRemovalNotes) report.notes.push_back(removal_advice(node));
+    if (const auto at = still_running_.find(node.node);
+        at != still_running_.end() && ctx_.now.mono - at->second.heard < kStillRunning)
+      report.warn_here("removed_host_runs", node.name,
+                       "the removed host " + node.name +
+                           " still runs the services on its own data, because " + at->second.why);
+  }
   for (const auto& [node, other] : name_clashes_) {
     const Member* a = swim_.find(node);
     const Member* b = swim_.find(other);
@@ -187,6 +195,22 @@ std::string Peers::removal() const {
   return "this host was removed from cluster " + ctx_.setup.cluster +
          " with `node rm`, and the other hosts refuse it. Its tasks stop, and its data is kept. To "
          "join as a new node, run `kith install --join -` with a new invitation, or empty data_dir";
+}
+
+/// Its kRemovedFrame is not obeyed: two sides of a partition that removed each other would both
+/// stop.
+void Peers::hear_removed(const NodeId& peer, uint64_t stream, ByteView frame, Now now) {
+  std::optional<Greeting>& said = streams_.greeting(stream);
+  if (!said)
+    said = frame[0] == kGreetingFrame ? decode_greeting(frame.subspan(1)).value_or(Greeting{})
+                                      : Greeting{};
+  if (frame[0] == kRemovedFrame)
+    still_running_[peer] = {
+        "it has removed this host too. Run `kith leave` on the side whose data you give up",
+        now.mono};
+  else if (std::ranges::count(said->capabilities.features, kRemovedFeature) == 0)
+    still_running_[peer] = {"its version of kith does not stop by itself. Run `kith leave` there",
+                            now.mono};
 }
 
 void Peers::learn_of_removal(const NodeId& from, Now now) {
@@ -294,8 +318,7 @@ void Peers::link_frame(uint64_t stream, ByteView frame, Now now) {
   const NodeId peer = streams_.links().peer(stream);
   if (frame.empty()) return;
   if (peer == ctx_.self()) return hear_self(stream, frame, now);
-  // Also its kRemovedFrame: two sides of a partition that removed each other would both stop.
-  if (ctx_.store.marked_removed(peer)) return;
+  if (ctx_.store.marked_removed(peer)) return hear_removed(peer, stream, frame, now);
   if (frame[0] == kRemovedFrame) {
     learn_of_removal(peer, now);
     return streams_.links().drop_peer(peer, now, ctx_.out.streams);

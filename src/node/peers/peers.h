@@ -104,6 +104,7 @@ class Peers final : public PeerPort, private LinkHandler, private Transport::Lis
 
   [[nodiscard]] bool screen_frame(uint64_t stream, ByteView frame, Now now);
   void learn_of_removal(const NodeId& from, Now now);
+  void hear_removed(const NodeId& peer, uint64_t stream, ByteView frame, Now now);
   void greet_self(uint64_t stream);
   void hear_self(uint64_t stream, ByteView frame, Now now);
   void stream_ended(uint64_t stream);
@@ -124,6 +125,12 @@ class Peers final : public PeerPort, private LinkHandler, private Transport::Lis
   Mesh mesh_;
   PeerClocks clocks_;
   std::map<NodeId, NodeId> name_clashes_;
+  struct StillRunning {
+    const char* why;
+    Instant heard;
+  };
+  std::map<NodeId, StillRunning>
+      still_running_;                  ///< removed nodes that will not stop by themselves
   std::vector<NodeId> newly_removed_;  ///< still to be parted with
   bool removed_;                       ///< this node was
 };
