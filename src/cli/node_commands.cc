@@ -18,6 +18,10 @@ namespace {
 
 constexpr auto kBanPoll = std::chrono::milliseconds(200);
 constexpr int kBanPolls = 15;
+constexpr const char* kBannedRunsOn =
+    "A banned host is not told: if it starts, it runs the services on its old data. Keep it off, "
+    "or "
+    "uninstall kith there.\n";
 
 /// Empty from an agent before 0.4.0.
 Result<Json> ask_removed_nodes(const AgentClient& agent) {
@@ -88,17 +92,47 @@ void report_ban(const AgentClient& agent) {
       "If someone else has the banned host, replace what it stored: secrets, the values in env "
       "files, registry logins, restic's password and credentials, and the addresses of alerts.\n",
       stderr);
+  print(kBannedRunsOn, stderr);
+}
+
+bool can_ask_user() {
+  return isatty(STDIN_FILENO) != 0 && isatty(STDOUT_FILENO) != 0;
+}
+
+bool user_says_yes(const std::string& question, bool by_default) {
+  print(question + (by_default ? " [Y/n] " : " [y/N] "));
+  (void)std::fflush(stdout);
+  std::string answer;
+  if (!std::getline(std::cin, answer)) return false;
+  return answer.empty() ? by_default : answer.starts_with('y') || answer.starts_with('Y');
 }
 
 bool user_wants_ban(const std::string& name) {
-  if (isatty(STDIN_FILENO) == 0 || isatty(STDOUT_FILENO) == 0) return false;
-  print(name +
-        " still has the cluster key. Ban it and rotate the key? Earlier invitations and YAML files "
-        "then admit no new host. [Y/n] ");
-  (void)std::fflush(stdout);
-  std::string answer;
-  return std::getline(std::cin, answer) &&
-         (answer.empty() || answer.starts_with('y') || answer.starts_with('Y'));
+  return can_ask_user() &&
+         user_says_yes(name +
+                           " still has the cluster key. A ban rotates it, so that earlier "
+                           "invitations and YAML files admit no new host.\n" +
+                           kBannedRunsOn + "Ban " + name + "?",
+                       true);
+}
+
+/// A host that is cut off would stop the healthy ones for good.
+Status check_not_cut_off(const AgentClient& agent) {
+  const auto nodes = ask_list(agent, "/kith/v1/nodes");
+  if (!nodes) return fail(nodes.error());
+  const auto dead =
+      static_cast<size_t>(std::count_if(nodes->begin(), nodes->end(), [](const Json& node) {
+        return text_at(node, "state") == "dead";
+      }));
+  if (2 * dead <= nodes->size()) return {};
+  print("warning: this host cannot reach " + std::to_string(dead) + " of the " +
+            std::to_string(nodes->size()) +
+            " nodes, so it may be the one that is cut off. A removed host stops its containers "
+            "when it "
+            "is back, even if it has the newer data, and can return only as a new node.\n",
+        stderr);
+  return !can_ask_user() || user_says_yes("Remove anyway?", false) ? Status{}
+                                                                   : fail("nothing was removed");
 }
 
 /// Whether it was also banned.
@@ -128,6 +162,8 @@ Result<bool> remove_one_node(const AgentClient& agent, const std::string& name, 
 }  // namespace
 
 int remove_nodes(const AgentClient& agent, const std::vector<std::string>& names, bool force) {
+  if (const Status sure = force ? Status{} : check_not_cut_off(agent); !sure)
+    return fail_with(sure.error());
   int worst = 0;
   bool any_banned = false;
   for (const std::string& name : names) {
