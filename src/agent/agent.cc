@@ -450,7 +450,11 @@ std::string Agent::run() {
   housekeeping_.start_repeating(kHousekeeping);
   turn();  // a request that has waited over a restart must find a plan
   loop_.run();
-  return stop_reason_.empty() && !left_clean() ? node_->removal() : stop_reason_;
+  std::string removal = node_->removal();
+  if (removal.empty() || left_clean()) return stop_reason_;
+  if (const Status kept = save_removal(config_.data_dir, removal); !kept)
+    log_line(LogLevel::kError, kept.error().message);
+  return removal;
 }
 
 // --- One wake-up -------------------------------------------------------------------------------

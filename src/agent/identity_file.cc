@@ -22,8 +22,8 @@ namespace kith {
 namespace {
 
 /// What this file's functions keep in data_dir.
-constexpr std::array<std::string_view, 7> kFiles = {"identity", "epoch",   "ring",       "key",
-                                                    "logins",   "address", "backup-keys"};
+constexpr std::array<std::string_view, 8> kFiles = {
+    "identity", "epoch", "ring", "key", "logins", "address", "backup-keys", "removed"};
 
 const Bytes kUnreadable{0};
 
@@ -211,6 +211,14 @@ std::string load_address(const std::string& data_dir) {
 Status save_address(const std::string& data_dir, const std::string& address) {
   if (load_address(data_dir) == address) return {};
   return replace_file(data_dir, data_dir + "/address", address + "\n");
+}
+
+bool knows_of_removal(const std::string& data_dir) {
+  return access((data_dir + "/removed").c_str(), F_OK) == 0;
+}
+
+Status save_removal(const std::string& data_dir, const std::string& why) {
+  return replace_file(data_dir, data_dir + "/removed", why + "\n");
 }
 
 std::string load_logins(const std::string& data_dir) {

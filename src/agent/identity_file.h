@@ -44,6 +44,10 @@ constexpr size_t kMaxBackupKeys = 256;
 [[nodiscard]] Result<std::string> restore_votes(const std::string& data_dir,
                                                 std::map<std::string, Bytes>& meta);
 
+/// `<data_dir>/removed`: the agent has exited because this node was removed. For `kith install`.
+[[nodiscard]] bool knows_of_removal(const std::string& data_dir);
+[[nodiscard]] Status save_removal(const std::string& data_dir, const std::string& why);
+
 /// `<data_dir>/logins`: the dashboard's logins, as Logins encodes them. Empty if there are none.
 [[nodiscard]] std::string load_logins(const std::string& data_dir);
 [[nodiscard]] Status save_logins(const std::string& data_dir, const std::string& text);

@@ -8,7 +8,7 @@ from pathlib import Path
 from subprocess import PIPE
 
 from bare_host import attempt, shell, strip
-from cases import case, create, wait_each_once
+from cases import case, create, down, wait_each_once
 from lab import wait_for
 from test_install import form_cluster, refused
 
@@ -91,6 +91,8 @@ def a_host_that_is_removed_during_a_partition_stops_and_can_be_banned(lab):
     wait_for(lambda: removed.engine.running("notes"), 60, "notes runs with its data")
     lab.cut("h3")
     assert wait_for(lambda: first.cli("node", "rm", "h3"), 60, "h3 is down, and removed", every=1) == "h3\n"
+    wait_for(lambda: down(removed, "h1", "h2"), 60, "h3 hears nobody")
+    assert "may be the one that is cut off" in removed.cli("node", "rm", "nosuch", check=False).stderr
     first.kith_docker("secret", "create", "later", "-", text="sample")
     lab.heal("h3")
 
@@ -130,6 +132,8 @@ def a_removed_or_banned_host_joins_again_as_a_new_node(lab):
     wait_for(lambda: host.unit_property("ActiveState") == "inactive", 30, "the agent has left")
     host.systemctl("start", "kith")
     wait_for(lambda: host.unit_property("ExecMainStatus") == str(EX_CONFIG), 60, "the agent is refused", every=0.5)
+    plain = attempt(host, "./kith install")
+    assert plain.returncode == 1 and "was removed from" in plain.stderr, plain
     joins_again()
     ambiguous = attempt(first, "kith node rm --force h2")
     assert ambiguous.returncode == 1 and all(identity in ambiguous.stderr for identity in identities), ambiguous

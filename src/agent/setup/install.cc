@@ -7,6 +7,7 @@
 #include <csignal>
 #include <cstdio>
 #include <filesystem>
+#include <set>
 #include <thread>
 
 #include "agent/identity_file.h"
@@ -30,6 +31,9 @@ namespace {
 namespace fs = std::filesystem;
 
 constexpr const char* kThisProgram = "/proc/self/exe";
+constexpr const char* kRemovedHost =
+    "this host was removed from the cluster, so its agent does not run; to join as a new node, run "
+    "`kith install --join -` with a new invitation";
 constexpr Duration kStartTime = std::chrono::seconds(90);
 constexpr Duration kJoinTime = std::chrono::seconds(20);
 constexpr Duration kSettleTime = std::chrono::seconds(10);
@@ -158,9 +162,12 @@ Status configure(const InstallOptions& options, const Config* invited, Plan& pla
 /// What this host has from earlier must belong to the cluster that it is to be in.
 Status check_same_cluster(Plan& plan) {
   const Config& config = plan.config;
-  if (plan.invited && is_accessible(config.data_dir + "/identity"))
+  plan.was_removed = plan.invited && knows_of_removal(config.data_dir);
+  if (plan.invited && !plan.was_removed && is_accessible(config.data_dir + "/identity"))
     if (const auto identity = load_identity(config.data_dir))
       plan.was_removed = is_shut_out(plan.invited->shared, *identity);
+  if (!plan.invited && !plan.write_config && knows_of_removal(config.data_dir))
+    return fail(kRemovedHost);
   const ClusterKey wanted{plan.invited ? plan.invited->shared.key : config.key};
   if (plan.was_removed || stored_key(config.data_dir) == wanted) return {};
   if (plan.write_config && is_accessible(config.data_dir + "/state.db"))
@@ -356,15 +363,30 @@ Result<Members> carry_out(const Plan& plan) {
                                                "it, install its previous version."));
 }
 
-/// A new agent reports these until Docker and the other hosts have had time to answer.
-bool is_settling(const AgentClient& agent) {
-  const Json faults = ask_list(agent, "/kith/v1/faults").value_or(Json::array());
+/// Their codes.
+std::set<std::string> symptoms_of(const AgentClient& agent) {
+  std::set<std::string> all;
+  const auto answer = agent.ask("GET", "/kith/v1/faults", {}, kSettleTime);
+  const Json faults = Json::parse(answer.value_or(""), nullptr, false);
+  if (!faults.is_array()) return all;
   for (const Json& fault : faults)
-    for (const Json& symptom : field(fault, {"symptoms"}))
-      if (const std::string code = text_at(symptom, "code");
-          code == "docker_silent" || code == "not_synced")
-        return true;
-  return false;
+    for (const Json& symptom : field(fault, {"symptoms"})) all.insert(text_at(symptom, "code"));
+  return all;
+}
+
+/// Gives Docker and the other hosts time to answer the new agent. It may learn only then that it
+/// was removed.
+Status settle(const Config& config) {
+  const AgentClient agent(config.api.socket);
+  const Instant until = read_now().mono + kSettleTime;
+  auto symptoms = symptoms_of(agent);
+  while ((symptoms.contains("docker_silent") || symptoms.contains("not_synced")) &&
+         !symptoms.contains("host_removed") && read_now().mono < until) {
+    std::this_thread::sleep_for(std::chrono::milliseconds(100));
+    symptoms = symptoms_of(agent);
+  }
+  if (!symptoms.contains("host_removed") && !knows_of_removal(config.data_dir)) return {};
+  return fail(kRemovedHost);
 }
 
 void print_warnings(const Config& config) {
@@ -375,11 +397,7 @@ void print_warnings(const Config& config) {
         "nor standby of `kith protect --all` or `--in-place`, unless you mount a writable folder "
         "on it. `kith protect` and `kith deploy` work.\n",
         inplace::kGateFolder, inplace::kGatePath);
-  const AgentClient agent(config.api.socket);
-  for (const Instant until = read_now().mono + kSettleTime;
-       is_settling(agent) && read_now().mono < until;)
-    std::this_thread::sleep_for(std::chrono::milliseconds(100));
-  const auto status = ask_json(agent, "/kith/v1/status");
+  const auto status = ask_json(AgentClient(config.api.socket), "/kith/v1/status");
   if (const Json* warnings = status ? member(*status, "warnings") : nullptr)
     for (const Json& warning : *warnings) print_err("warning: %s\n", text_of(&warning).c_str());
 }
@@ -411,6 +429,7 @@ Status install_planned(const InstallOptions& options, Plan& plan) {
     if (Status renewed = become_new_node(plan); !renewed) return renewed;
   const auto members = carry_out(plan);
   if (!members) return fail(members.error());
+  if (Status settled = settle(plan.config); !settled) return settled;
   report(plan, *members);
   offer_context(plan.config.api.socket, options);
   return {};

@@ -169,9 +169,10 @@ Result<std::string> retire_identity(const std::string& data_dir, const std::stri
   if (Status done = rewrite_config(path, folder + "/kith.yaml", shared); !done)
     return fail(done.error());
   std::erase_if(*files, [](const std::string& file) { return file.ends_with("/backup-keys"); });
-  // The identity last: without it, another attempt could not tell that this host was removed.
-  std::ranges::partition(*files,
-                         [](const std::string& file) { return !file.ends_with("/identity"); });
+  // These last: another attempt needs one of them to tell that this host was removed.
+  std::ranges::partition(*files, [](const std::string& file) {
+    return !file.ends_with("/identity") && !file.ends_with("/removed");
+  });
   for (const std::string& file : *files)
     if (std::rename(file.c_str(), (folder + file.substr(file.rfind('/'))).c_str()) != 0)
       return volumes::errno_fault("move", file);
