@@ -106,6 +106,7 @@ std::string to_json(const Record& record) {
     out["access"].push_back({{"to", receiver},
                              {"setting", one.setting},
                              {"proof", one.proof},
+                             {"refuses_probes", one.refuses_probes},
                              {"outcome", one.last.kind},
                              {"error", one.last.error},
                              {"answer", one.last.answer}});
@@ -147,6 +148,7 @@ Record record_from_json(std::string_view body) {
     if (!one["to"].read(to)) return;
     Access& access = out.access[to];
     one["setting"].read(access.setting);
+    one["refuses_probes"].read(access.refuses_probes);
     one["proof"].read_number(access.proof, 0, static_cast<int64_t>(Access::Proof::kDelivered));
     one["outcome"].read_number(access.last.kind, 0,
                                static_cast<int64_t>(Outcome::Kind::kThrottled));

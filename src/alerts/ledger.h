@@ -89,6 +89,7 @@ struct Access {
   std::string setting = {};  ///< Receiver::id
   Proof proof = Proof::kNone;
   Outcome last = {};
+  bool refuses_probes = false;  ///< although it accepts messages, as a proxy for one path does
   bool operator==(const Access&) const = default;
 };
 

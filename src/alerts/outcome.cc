@@ -144,7 +144,8 @@ Outcome curl_outcome(const Request& request, int status, std::string_view output
   // Some proxies close the connection for a path that they do not serve.
   if (http == 0 && status != 52 && status != 56 && status != 92)
     return {kUnreachable, curl_failure(status)};
-  if (request.is_probe()) return {};
+  const bool doubtful = http == 0 || (http >= 502 && http <= 504);  // only a proxy was reached
+  if (request.kind == Request::Kind::kProbe || (request.is_probe() && !doubtful)) return {};
   if (http == 0) return {kRefused, curl_failure(status)};
   if (http / 100 == 2) return read_success(http, body, request.to);
   return {http == 429 ? kThrottled : kRefused,

@@ -30,7 +30,7 @@ std::optional<Request> Tester::due(const Site& site, const Receiver& to, const K
   const Access& access = known.at(to.name);
   const bool owed = !to.tested_by.empty() && access.proof != Access::Proof::kDelivered &&
                     site.hosts.size() <= kMaxTesters;
-  if (owed || access.last.kind >= Outcome::Kind::kRefused)
+  if (owed || plan.in_doubt || access.last.kind >= Outcome::Kind::kRefused)
     return Request{Request::Kind::kTest, to, test_message(site)};
   return Request{Request::Kind::kCheck, to};
 }
@@ -43,6 +43,13 @@ void Tester::note(const Request& request, const Outcome& outcome, Known& known, 
   // A refusal stands until the server has accepted more than a probe.
   const bool refused = access.last.kind >= Outcome::Kind::kRefused;
   if (refused && request.is_probe()) return;
+  if (request.kind == Request::Kind::kCheck && outcome.kind == Outcome::Kind::kRefused) {
+    if (access.refuses_probes) access.last = {};
+    plan = access.refuses_probes ? Plan{now + kInterval} : Plan{.next = now, .in_doubt = true};
+    return;
+  }
+  if (outcome.accepted() && request.kind == Request::Kind::kCheck) access.refuses_probes = false;
+  if (outcome.accepted() && !request.is_probe() && plan.in_doubt) access.refuses_probes = true;
   if (!refused || outcome.kind != Outcome::Kind::kUnreachable) access.last = outcome;
   if (!outcome.accepted()) {
     plan = {now + plan.retry, std::min(2 * plan.retry, kMaxRetry)};

@@ -34,6 +34,7 @@ class Tester {
   struct Plan {
     Instant next = Instant::min();
     Duration retry = kFirstRetry;
+    bool in_doubt = false;  ///< a probe was refused, so a test has to decide
   };
 
   std::map<std::string, Plan> plans_;

@@ -157,6 +157,7 @@ TEST_CASE("alerts: the answer's body decides too, and its reason is kept without
     CHECK(outcome.answer == answer);
     CHECK(outcome.error.empty() == outcome.accepted());
   }
+  CHECK(curl_outcome({Request::Kind::kCheck, {}}, 56, "\n000").kind == kRefused);
   CHECK(curl_outcome({Request::Kind::kProbe, {}}, 0, "HTTP/1.1 404\r\n\r\n\n404").accepted());
 }
 

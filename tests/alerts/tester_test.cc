@@ -92,6 +92,24 @@ TEST_CASE(
   CHECK(world.got["phone"].empty());
 }
 
+TEST_CASE("alerts: if a probe reaches only a proxy, one test decides") {
+  World world(1);
+  world.proxy = World::Proxy::kNoServer;
+  world.run(61min);
+  CHECK(world.delivery(0).error == "the server answered HTTP 502");
+  world.proxy = World::Proxy::kAll;
+  world.run(6min);
+  CHECK(world.delivery(0).error == "");
+  CHECK(test_senders(world) == "h0 ");
+
+  world.proxy = World::Proxy::kOnlyItsPath;
+  world.run(3h);
+  world.start(0);
+  world.run(3h);
+  CHECK(world.access(0).last.accepted());
+  CHECK(test_senders(world) == "h0 ");
+}
+
 TEST_CASE("alerts: a host's death is sent if any one survivor can deliver") {
   for (size_t dead = 0; dead < 4; ++dead)
     for (size_t able = 0; able < 4; ++able) {

@@ -38,6 +38,9 @@ class World {
     std::vector<Request> under_way = {};
   };
 
+  /// What a reverse proxy before the receivers serves.
+  enum class Proxy : uint8_t { kAll, kOnlyItsPath, kNoServer };
+
   /// h0 is the first in rank.
   explicit World(uint8_t count) {
     std::vector<NodeId> ids;
@@ -91,6 +94,7 @@ class World {
   std::vector<Fault> faults;     ///< that every host sees
   std::vector<Event> events;
   std::map<std::string, std::vector<Message>> got;
+  Proxy proxy = Proxy::kAll;
   int writes = 0;
 
  private:
@@ -139,6 +143,11 @@ class World {
       const Now now{Instant(1s * seconds_), {self.clock_ms + seconds_ * 1000}};
       for (const Request& request : std::exchange(self.under_way, {})) {
         const bool reached = self.uplink && !broken.contains(request.to.name);
+        if (reached &&
+            (request.is_probe() ? proxy >= Proxy::kOnlyItsPath : proxy == Proxy::kNoServer)) {
+          self.agent->answered(request, curl_outcome(request, 0, "502"), now);
+          continue;
+        }
         if (reached && !self.banned && !request.is_probe())
           got[request.to.name].push_back(request.message);
         const char* http = !reached ? "000" : self.banned ? "403" : "200";
