@@ -172,6 +172,8 @@ Result<Receiver> parse_receiver(std::string_view name, std::string_view setting)
     return fail(ErrorCode::kInvalid,
                 "--format: '" + fields["format"] +
                     "' is not one of ntfy, gotify, discord, telegram, slack and json");
+  // Before 0.4.0 one host's test spoke for all, so each host owes its own.
+  fields.try_emplace("tested_by", "unknown");
   Receiver out{.name = std::string(name),
                .format = static_cast<Format>(format - kFormats.begin()),
                .tested_by = fields["tested_by"]};

@@ -111,6 +111,8 @@ std::string receiver_state_text(const Json& receiver) {
   for (const Json& host : field(receiver, {"hosts"}))
     if (!failing.empty() && text(host, "name") == failing.front())
       out += "; " + listed(failing) + " cannot deliver: " + failure_of(host);
+  if (const auto connected = hosts_in_state(receiver, "connected"); !connected.empty())
+    out += "; only the connection was tested from " + listed(connected);
   const auto untested = hosts_in_state(receiver, "untested");
   return untested.empty() ? out : out + "; not tested from " + listed(untested);
 }

@@ -72,6 +72,13 @@ TEST_CASE("alerts: a file reads the same however it was saved, and is stored in 
   CHECK(!address_in_file(little + std::string(kMaxAddressBytes, '\0')));
 }
 
+TEST_CASE("alerts: a setting of 0.3.0 is owed a test, and one added with --no-test is not") {
+  Receiver receiver = receiver_at("https://example/a").value();
+  CHECK(!receiver.tested_by.empty());
+  receiver.tested_by.clear();
+  CHECK(parse_receiver("phone", to_setting(receiver)).value().tested_by.empty());
+}
+
 const std::string kDiscordUrl = "https://discord.example/api/webhooks/123456789012345678/sesame";
 
 TEST_CASE("alerts: without a format, the URL decides") {
