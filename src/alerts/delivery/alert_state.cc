@@ -53,8 +53,9 @@ void add_failing_hosts(const alerts::Receiver& to, const alerts::Site& site,
   for (const alerts::Host& host : site.hosts) {
     const alerts::Access access = access_of(host.id, to, records);
     if (access.last.accepted() || lacks_curl(host, records)) continue;
-    // What has worked before is likely to work again, as after an outage of the uplink.
-    const bool worked = access.proof != alerts::Access::Proof::kNone;
+    // A connection that has worked is likely to return with the uplink. A refusal does not pass.
+    const bool worked = access.proof != alerts::Access::Proof::kNone &&
+                        access.last.kind == alerts::Outcome::Kind::kUnreachable;
     out.push_back({.code = alerts::kCannotAlert,
                    .subject = host.name + "/" + to.name,
                    .text = host.name + " cannot deliver to " + to.name + ": " + access.last.error +
