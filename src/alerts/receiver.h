@@ -19,8 +19,10 @@ constexpr size_t kMaxAddressBytes = 4096;  ///< the URL and the headers together
 
 enum class Format : uint8_t { kNtfy, kSlack, kJson, kHeartbeat, kGotify, kDiscord, kTelegram };
 [[nodiscard]] std::string_view to_string(Format format);
-/// Agents without this feature cannot read a receiver whose format is after kHeartbeat.
+/// Agents without this feature cannot read a receiver whose format is after kHeartbeat. The label
+/// on its secret puts the feature in use.
 constexpr std::string_view kFormatsFeature = "alert-formats";
+constexpr const char* kFormatLabel = "kith.alert-format";
 
 struct Receiver {
   std::string name;

@@ -99,8 +99,11 @@ void AlertsApi::put(const ExchangePtr& exchange, const std::string& name) {
 void AlertsApi::store(const ExchangePtr& exchange, const alerts::Receiver& receiver) {
   const std::string& name = receiver.name;
   const uint32_t old = receiver_version(cluster_, name);
+  std::map<std::string, std::string> labels;
+  if (receiver.format > alerts::Format::kHeartbeat)
+    labels[alerts::kFormatLabel] = to_string(receiver.format);
   cluster_.create_data(DataKind::kSecret,
-                       std::string(kReceiverPrefix) + name + "." + std::to_string(old + 1), {},
+                       std::string(kReceiverPrefix) + name + "." + std::to_string(old + 1), labels,
                        to_base64(as_bytes(to_setting(receiver))), {},
                        [&cluster = cluster_, exchange, name, old](const Result<std::string>& id) {
                          if (!id) return answer_alerts(exchange, fail(id.error()));
