@@ -366,6 +366,9 @@ void PartUpload::confirm() {
 
 void PartUpload::upload_failed(const Error& error) {
   if (detached_ && confirmed_) return spoiled(error.message);
+  // After a repair of the repository, restic stores what that has removed, and calls it an error.
+  if (error.message.find("storing the file again") != std::string::npos)
+    return try_again(checkpoint_.copying, error.message);
   // Docker names the source of a mount that it does not find.
   const bool unseen = std::ranges::any_of(contents_.trees, [&](const DataTree& tree) {
     return !tree.live && error.message.ends_with(tree.path);
