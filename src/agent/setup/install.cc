@@ -93,6 +93,7 @@ struct Plan {
   bool waits_for_call = false;  ///< the cluster is behind NAT, and has to connect to this host
   bool was_removed = false;     ///< the cluster refuses this host's identity
   std::string package = {};     ///< the program, if a package provides it and systemd's units
+  bool had_folder = false;      ///< data_dir, which may be an empty mount point
   bool had_data = false;
   std::vector<Unit> edited = {};  ///< as the user left them
 
@@ -189,7 +190,9 @@ Status make_plan(const InstallOptions& options, Plan& plan) {
   if (Status done = configure(options, plan.invited ? &plan.invited->shared : nullptr, plan); !done)
     return done;
   if (Status checked = check_same_cluster(plan); !checked) return checked;
-  plan.had_data = is_accessible(plan.config.data_dir);
+  plan.had_folder = is_accessible(plan.config.data_dir);
+  const auto files = node_files(plan.config.data_dir);
+  plan.had_data = plan.had_folder && (!files || !files->empty());
   if (!plan.invited) return {};
   const auto own = reach_cluster(plan.invited->shared);
   const std::string& outside = plan.config.node.advertise;
@@ -334,7 +337,9 @@ Status undo(const Plan& plan, FileChanges& files, bool started) {
   if (discard)  // removes the agent's networks and rules
     (void)AgentClient(plan.config.api.socket).ask("POST", "/kith/v1/leave?clean=1&force=1");
   (void)plan.init.stop_and_disable();
-  if (discard && plan.init.process().empty()) (void)volumes::remove_tree(plan.config.data_dir);
+  if (discard && plan.init.process().empty())
+    (void)(plan.had_folder ? empty_data_dir(plan.config.data_dir)
+                           : volumes::remove_tree(plan.config.data_dir));
   Status undone = files.undo();
   if (undone) undone = plan.init.reload();
   if (undone && plan.before.enabled) undone = plan.init.enable();
