@@ -7,9 +7,12 @@ import shutil
 import signal
 import time
 
+import outside
+import versions
 from cases import case, down
 from copies import copier_pid, copies_folder, kept, on_host, volume_path, warnings
 from folders import mount_own_folder, own_folders, put
+from homelab import UNIT, Homelab, site
 from lab import wait_for
 from operations import wait_idle
 from outside import RestServer
@@ -359,3 +362,28 @@ def a_standby_that_missed_a_restore_does_not_take_over(lab):
     assert {host for _, host in kept(home)} == {"h1"}
     home.power_off()
     bank.check_serves(standby, "saved")
+
+
+@case(hosts=3, agents=False, systemd=True, patient=True, **FAULTY | {"disk_mb": 6000, "needs": (versions.compose, outside.programs)})
+def a_host_that_is_protected_in_place_copies_no_file_at_rest_and_leaves_no_mount(lab):
+    home, server = Homelab(lab), RestServer(lab)
+    nas, film = home.primary, os.urandom(8_000_000)
+    home.up("wiki", {"app": site(8001)})
+    home.write("wiki/data/cache/page", "")
+    home.file(nas, "wiki/data/film").write_bytes(film)
+    home.protect()
+    home.run(nas, f"kith snapshot setup --env-file {server.env_file()} --at @yearly --exclude data/cache --exclude '*.json'")
+
+    command = slow_upload(server, nas, UNIT)
+    assert "kith-checkpoint" in nas.run("cat", "/proc/mounts")
+    nas.run("systemctl", "stop", "kith-copier")
+    assert "kith-checkpoint" not in nas.run("cat", "/proc/mounts")
+    nas.run("systemctl", "start", "kith-copier")
+    server.slow(None)
+    finish(command)
+
+    top = unpack(server, UNIT, listed(nas, UNIT)[-1]["parts"][0])
+    stored, = top.rglob("film")
+    assert stored.read_bytes() == film and sorted(os.listdir(stored.parent)) == ["film", "index.html"]
+    listing = home.run(home.standby, "kith volume ls")
+    assert re.search(rf"checkpoint of {UNIT} +h1 +[\d.]+ kB", listing) and re.search(r"file lists and records +h2", listing), listing

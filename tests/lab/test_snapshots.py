@@ -22,7 +22,8 @@ NEVER = ("--at", "0 0 29 2 *")
 
 def start(host, *args):
     """On the host, so that it sees the host's folders."""
-    return host.spawn(os.path.abspath(host.binary), "snapshot", *args, env=host.client_env(KITH_SOCKET=host.kith_socket), text=True,
+    socket = host.api_socket if host.lab.systemd else host.kith_socket
+    return host.spawn(os.path.abspath(host.binary), "snapshot", *args, env=host.client_env(KITH_SOCKET=socket), text=True,
                       stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
 
 
@@ -39,7 +40,8 @@ def snapshot(host, *args, status=0):
 def slow_upload(server, host, project):
     server.slow(50_000)
     received, command = server.received_bytes(), start(host, "create", project)
-    wait_for(lambda: server.received_bytes() > received + 200_000, 90, "the upload is under way", every=0.3)
+    wait_for(lambda: server.received_bytes() > received + 200_000 or command.poll() is not None, 90, "the upload is under way", every=0.3)
+    assert command.poll() is None, command.stdout.read()
     return command
 
 
