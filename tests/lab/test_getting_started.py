@@ -132,8 +132,8 @@ def a_new_user_restores_a_file_and_replaces_a_dead_host(lab):
     home.protect()
     home.run(nas, f"kith snapshot setup --env-file {server.env_file()} --at @yearly; kith snapshot create")
     home.write("blog/data/index.html", "a mistake")
-    home.run(nas, f"kith snapshot restore blog --into {HOME}/old")
-    home.run(nas, f"cp {HOME}/old/folders{home.folder}/blog/data/index.html blog/data/")
+    assert "blog/data/index.html" in home.run(nas, "kith snapshot files blog")
+    home.run(nas, "cd blog; kith snapshot restore blog --path ./data/index.html", "y\n")
     home.wait_page(8001, "blog ok")
 
     home.wait_protected(nas, "blog")
