@@ -132,6 +132,7 @@ def a_removed_or_banned_host_joins_again_as_a_new_node(lab):
     wait_for(lambda: host.unit_property("ActiveState") == "inactive", 30, "the agent has left")
     host.systemctl("start", "kith")
     wait_for(lambda: host.unit_property("ExecMainStatus") == str(EX_CONFIG), 60, "the agent is refused", every=0.5)
+    assert "was removed from" in attempt(host, "kith status").stderr
     plain = attempt(host, "./kith install")
     assert plain.returncode == 1 and "was removed from" in plain.stderr, plain
     joins_again()
