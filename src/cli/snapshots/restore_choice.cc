@@ -83,9 +83,12 @@ Result<std::set<std::string>> SnapshotCatalog::neighbours_in(const Json& read,
 }
 
 Result<Json> SnapshotCatalog::locate(const RestoreRecord& record, const std::string& path) const {
-  auto found = client.step("locate", client.reader, record, path_query(path));
-  if (found && !is_exact_name(text_at(*found, "path")))
+  const auto not_utf8 = [&] {
     return fail("the name " + path + " is not UTF-8. Name the folder that holds it");
+  };
+  if (!is_exact_name(dump(Json(path)))) return not_utf8();
+  auto found = client.step("locate", client.reader, record, path_query(path));
+  if (found && !is_exact_name(text_at(*found, "path"))) return not_utf8();
   return found;
 }
 
