@@ -235,7 +235,8 @@ def a_project_that_is_protected_in_place_gets_back_a_path_and_undoes_a_restore(l
     def shop(host):
         return host.docker("exec", "shop-app-1", "sh", "-c", "echo $VERSION; ls /data").split()
 
-    home.run(nas, f"{RESTORE} shop")
+    assert "is not UTF-8" in home.refused(nas, f"{RESTORE} shop --path \"data/$(printf 'lat\\351')\"")
+    assert "your shell is still in" in home.run(nas, f"cd shop; {RESTORE} shop 2>&1")
     assert shop(nas) == ["1", "bulk", "index.html"]
     home.run(nuc, "kith snapshot restore shop --undo --yes")
     assert shop(nas) == ["2", "bulk", "index.html", "order"]

@@ -1,9 +1,11 @@
 #include "cli/snapshots/restore_command.h"
 
 #include <algorithm>
+#include <filesystem>
 
 #include "base/json_path.h"
 #include "base/listed.h"
+#include "base/shell_word.h"
 #include "base/time_text.h"
 #include "cli/projects/operations.h"
 #include "cli/projects/project.h"
@@ -335,7 +337,14 @@ class RestoreCommand {
 
 int restore_snapshot(const AgentClient& agent, const SnapshotRestoreChoice& choice) {
   (void)std::setvbuf(stdout, nullptr, _IOLBF, 0);
-  return RestoreCommand(agent, choice).run();
+  std::error_code unknown;
+  const std::string folder = std::filesystem::current_path(unknown).string();
+  const int status = RestoreCommand(agent, choice).run();
+  // There, Compose would start a second project on the replaced data.
+  if (!folder.empty() && !std::filesystem::equivalent(folder, ".", unknown))
+    print_err("warning: your shell is still in the folder that was replaced. Run `cd %s`\n",
+              shell_word(folder).c_str());
+  return status;
 }
 
 }  // namespace kith
