@@ -30,7 +30,10 @@ class ImageResolver::Resolution {
     constexpr Duration kEngineAnswers = std::chrono::seconds(10);
     roster_ = cluster_.nodes();
     // An agent that has just started has not heard from Docker yet, and would overlook its images.
-    const auto unheard = [](const NodeEntry& node) { return node.self && !node.info; };
+    // The view follows the host's record only with the next reconcile pass.
+    const auto unheard = [](const NodeEntry& node) {
+      return node.self && (!node.info || (node.info->engine.up && !node.view.engine.up));
+    };
     if (std::ranges::any_of(roster_, unheard) && read_now().mono - begun_ < kEngineAnswers)
       return later_.start(std::chrono::milliseconds(20));
     for (const NodeEntry& node : roster_)

@@ -86,7 +86,12 @@ TEST_CASE("images: right after the agent's start, a create waits for this host's
   t.own.images = {built('1')};
   NodeEntry& self = t.bench.cluster.node(0);
   const NodeEntry heard = self;
-  self.info.reset();
+  SUBCASE("it has not answered") {
+    self.info.reset();
+  }
+  SUBCASE("no reconcile pass has followed its answer") {
+    self.info->engine.up = true;
+  }
   self.view.engine.up = false;
   Timer docker_answers(t.bench.loop, [&] { self = heard; });
   docker_answers.start(std::chrono::milliseconds(100));
@@ -112,7 +117,8 @@ TEST_CASE("images: without a local image, the registry precedes the other hosts"
     CHECK(t.pin().key == "0123456789abcdef");
   }
   SUBCASE("this host has no engine") {
-    t.bench.cluster.node(0).view.engine.up = false;
+    NodeEntry& self = t.bench.cluster.node(0);
+    self.view.engine.up = self.info->engine.up = false;
     t.other.registry = {pushed('2')};
     t.deploy();
     CHECK(t.runs(pushed('2')));
