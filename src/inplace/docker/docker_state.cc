@@ -1,8 +1,5 @@
 #include "inplace/docker/docker_state.h"
 
-#include <atomic>
-#include <thread>
-
 #include "base/json_path.h"
 #include "io/http.h"
 #include "io/standby_marker.h"
@@ -11,7 +8,6 @@
 namespace kith::inplace {
 namespace {
 
-constexpr size_t kMaxDockerThreads = 16;
 constexpr size_t kAnonymousName = 64;
 
 Result<Json> docker_json(const volumes::Engine& engine, const std::string& target) {
@@ -23,16 +19,6 @@ Result<Json> docker_json(const volumes::Engine& engine, const std::string& targe
 }
 
 }  // namespace
-
-void in_parallel(size_t count, const std::function<void(size_t)>& work) {
-  std::atomic<size_t> next = 0;
-  const auto take = [&] {
-    for (size_t i = next++; i < count; i = next++) work(i);
-  };
-  std::vector<std::jthread> helpers;
-  while (helpers.size() + 1 < std::min(count, kMaxDockerThreads)) helpers.emplace_back(take);
-  take();
-}
 
 void DockerState::note(Outdated outdated) {
   outdated_.all = outdated_.all || outdated.all;

@@ -65,7 +65,4 @@ class DockerState {
   std::map<std::string, std::optional<ImageInfo>> images_;  ///< by reference
 };
 
-/// Calls `work` with each number below `count`, on several threads.
-void in_parallel(size_t count, const std::function<void(size_t)>& work);
-
 }  // namespace kith::inplace

@@ -8,6 +8,7 @@
 #include "failover/storage_groups.h"
 #include "inplace/docker/project_reader.h"
 #include "io/http.h"
+#include "io/in_parallel.h"
 
 namespace kith::inplace {
 namespace {

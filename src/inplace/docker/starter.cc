@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "inplace/docker/marks.h"
+#include "io/in_parallel.h"
 #include "io/loop.h"
 
 namespace kith::inplace {
