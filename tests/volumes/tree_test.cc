@@ -3,6 +3,8 @@
 #include <unistd.h>
 
 #include <cstdlib>
+#include <fstream>
+#include <thread>
 
 #include "trees.h"
 
@@ -89,6 +91,51 @@ TEST_CASE("volumes: only changed blocks are sent, and holes stay holes") {
   Counter one;
   trees.send(one);
   CHECK(one.bytes == kBlock);
+}
+
+TEST_CASE("volumes: a frozen pass shares the reading of a large file, and misses no block") {
+  const auto read_by_this_thread = [] {
+    int64_t bytes = 0;
+    std::ifstream("/proc/thread-self/io").ignore(sizeof "rchar:") >> bytes;
+    return bytes;
+  };
+  Trees trees;
+  const std::string path = trees.source + "/f";
+  uint64_t size = 140 * kChunk + 5;
+  for (uint64_t at = 0; at < size; at += 2 * kChunk) put_file(path, random_text(kChunk, at), at);
+  trees.copy_directly();
+  const Fd file(open(path.c_str(), O_RDWR));
+  Rng rng(1);
+  bool shared = std::thread::hardware_concurrency() < 2;
+  for (int round = 0; round < 6; ++round) {
+    CAPTURE(round);
+    if (round % 3 != 0) size = size + rng.below(6 * kChunk) - 3 * kChunk;
+    REQUIRE(ftruncate(file.get(), static_cast<off_t>(size)) == 0);
+    REQUIRE(fallocate(file.get(), FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE,
+                      static_cast<off_t>(rng.below(size)), 3 * kChunk) == 0);
+    for (const uint64_t at : {uint64_t{0}, size - 1, size / kChunk * kChunk - 1, rng.below(size)})
+      put_file(path, std::string(1, static_cast<char>('a' + round)), at);
+    struct stat info {};
+    REQUIRE(fstat(file.get(), &info) == 0);
+    wait_for_next_tick(info.st_ctim);
+
+    Applier applier({trees.copy_fd.get()}, {trees.stage});
+    REQUIRE(trees.changes.look(trees.source_root));
+    const int64_t by_others = bytes_read() - read_by_this_thread();
+    must(send_changes(trees.changes, trees.source_root, applier, {.frozen = true}));
+    shared = shared || bytes_read() - read_by_this_thread() - by_others >= int64_t{kChunk};
+    must(trees.manifest.send_pending(0, applier));
+    trees.changes.commit(Manifest::Write::kNow);
+    REQUIRE(applier.put({Op::Kind::kBarrier}));
+    REQUIRE(difference(describe(trees.source), describe(trees.copy)) == "");
+
+    Manifest theirs(7);
+    Changes their_changes(theirs);
+    Counter unheard;
+    REQUIRE(scan(their_changes, trees.copy_root, unheard));
+    REQUIRE(theirs.digest() == trees.manifest.digest());
+  }
+  CHECK(shared);
 }
 
 TEST_CASE("volumes: no path or link from another host leads outside the copy") {

@@ -7,6 +7,7 @@
 #include <bit>
 #include <cerrno>
 
+#include "io/in_parallel.h"
 #include "volumes/tree/block_hashes.h"
 #include "volumes/tree/root.h"
 
@@ -14,6 +15,59 @@ namespace kith::volumes {
 namespace {
 
 constexpr uint64_t kReadAhead = 2 * kChunk;
+/// The processors compare this many chunks before the sink hears of it.
+constexpr uint64_t kChunksAtOnce = 128;
+constexpr uint64_t kWorthThreads = 16 * kChunk;
+constexpr size_t kMostReaders = 8;  // more only wait for memory
+
+/// A bit for each block of a whole chunk whose hash is not the old one, or that cannot be read.
+uint64_t differing_blocks(int fd, uint64_t chunk, const Hashes& old, uint64_t seed) {
+  thread_local Bytes buffer(kMaxOpData);
+  (void)posix_fadvise(fd, static_cast<off_t>(chunk * kChunk + kReadAhead), kChunk,
+                      POSIX_FADV_WILLNEED);
+  uint64_t bits = 0;
+  for (size_t block = 0; block < kBlocksPerChunk; ++block) {
+    const size_t at = block * kBlock % kMaxOpData;
+    if (at == 0 && read_at(fd, buffer, chunk * kChunk + block * kBlock).value_or(0) != kMaxOpData)
+      return UINT64_MAX;
+    if (hash_of(ByteView(buffer).subspan(at, kBlock), seed) != old.at(block))
+      bits |= uint64_t{1} << block;
+  }
+  return bits;
+}
+
+/// Of a file that nothing writes to, by all processors. It has all blocks from the last whole chunk
+/// of both sizes on.
+Result<BlockSet> find_differences(const FileToSend& file, Manifest& manifest, OpSink& sink) {
+  const uint64_t size = file.put.entry.size;
+  const uint64_t common = std::min(size, file.before->size) / kChunk;
+  const size_t readers = std::min<size_t>(std::thread::hardware_concurrency(), kMostReaders);
+  const uint64_t seed = manifest.seed();
+  BlockHashes stored(manifest, file.put.path, file.before, size);
+  Holes holes(file.fd);
+  BlockSet found;
+  for (uint64_t first = 0; first < common; first += kChunksAtOnce) {
+    std::vector<std::pair<uint64_t, Hashes>> batch;
+    for (uint64_t chunk = first; chunk < std::min(common, first + kChunksAtOnce); ++chunk)
+      if (Hashes old = stored.old(chunk); !file.skips_holes || !holes.cover(chunk * kChunk, kChunk))
+        batch.emplace_back(chunk, std::move(old));
+      else if (old != stored.zeros(kChunk))
+        found.add(chunk * kChunk, kChunk);
+    std::vector<uint64_t> bits(batch.size());
+    in_parallel(
+        batch.size(),
+        [&](size_t i) {
+          bits[i] = differing_blocks(file.fd, batch[i].first, batch[i].second, seed);
+        },
+        readers);
+    for (size_t i = 0; i < batch.size(); ++i)
+      if (bits[i] != 0) found.add({.chunks = {{batch[i].first, bits[i]}}});
+    if (Status told = sink.progress(static_cast<int64_t>(batch.size() * kChunk)); !told)
+      return fail(told.error());
+  }
+  if (size > common * kChunk) found.add(common * kChunk, size - common * kChunk);
+  return found;
+}
 
 class FileReader {
  public:
@@ -174,6 +228,13 @@ bool may_skip_holes(int fd, const struct stat& info) {
 }
 
 Result<Hash128> send_file(FileToSend& file, Manifest& manifest, OpSink& sink) {
+  if (file.frozen && file.blocks.all && file.before != nullptr &&
+      std::min(file.put.entry.size, file.before->size) >= kWorthThreads) {
+    (void)posix_fadvise(file.fd, 0, 0, POSIX_FADV_RANDOM);
+    auto differences = find_differences(file, manifest, sink);
+    if (!differences) return fail(differences.error());
+    file.blocks = std::move(*differences);
+  }
   return FileReader(file, manifest, sink).run();
 }
 

@@ -27,6 +27,7 @@ struct FileToSend {
   Op put;
   const Entry* before = nullptr;  ///< null for a new file
   BlockSet blocks = {true};       ///< that may differ from `before`, apart from those of a new size
+  bool frozen = false;            ///< its writers wait, so all processors may read
   /// Called before `put` if a block differs.
   std::function<Status()> differs = {};
   BlockSet changed = {};    ///< result: the blocks with a new hash

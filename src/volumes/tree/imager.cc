@@ -291,6 +291,7 @@ class Imager {
                     may_skip_holes(fd.get(), info),
                     {known ? Op::Kind::kPut : Op::Kind::kReplace, how_.item, path, *entry},
                     known ? &known->entry : nullptr};
+    sent.frozen = how_.frozen;
     if (traced != nullptr) sent.blocks = traced->plan(fd.get(), known, info);
     if (known)
       sent.differs = [&] {
