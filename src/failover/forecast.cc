@@ -104,12 +104,12 @@ std::map<std::string, Reason> HostLoss::shut_out(const NodeId& lost) const {
     const auto node = find_node(view_, host);
     return node && is_reachable(view_.nodes[*node]);
   };
-  for (const FailoverInput::Entrance& entrance : input_.entrances)
-    if (entrance.hosts.contains(lost) && std::ranges::none_of(entrance.hosts, up))
-      out.emplace(entrance.lost.slot.service, entrance.lost);
   for (const ServiceDoc& doc : view_.services)
     if (doc.spec.failover == Failover::kMajority)
       if (Reason why = outvoted(doc)) out.emplace(doc.name, std::move(why));
+  for (const FailoverInput::Entrance& entrance : input_.entrances)
+    if (entrance.hosts.contains(lost) && std::ranges::none_of(entrance.hosts, up))
+      out.emplace(entrance.lost.slot.service, entrance.lost);
   return out;
 }
 
@@ -199,6 +199,10 @@ std::vector<TaskFate> HostLoss::without(const NodeId& host) {
   }
   for (TaskFate& fate : fates)
     if (const auto why = down.find(fate.slot.service); why != down.end()) {
+      // An address or a port is the smaller loss for a task that does not start at all.
+      const bool entrance = why->second.code == ReasonCode::kFloatingAddressLost ||
+                            why->second.code == ReasonCode::kPortInUse;
+      if (entrance && fate.kind == Fate::kWaits) continue;
       fate.kind = Fate::kWaits;
       fate.reason = why->second;
     }

@@ -245,6 +245,16 @@ TEST_CASE("survival: a floating address needs another host in its subnet") {
         std::string::npos);
 }
 
+TEST_CASE("survival: a task that would not start is not said to lose only its address") {
+  World world;
+  world.add_with_volume("db", Failover::kPinned);
+  const std::string without_address = world.first().forecast.sentence();
+  REQUIRE(without_address.find("waits for ant") != std::string::npos);
+  world.entrances = {
+      {{world.id(0)}, {ReasonCode::kFloatingAddressLost, {"db", 1, {}}, {}, {"192.168.1.53"}}}};
+  CHECK(world.first().forecast.sentence() == without_address);
+}
+
 TEST_CASE("health: a task that starts is no problem until its deadline, one that waits is") {
   World world;
   world.add("web", {0});
