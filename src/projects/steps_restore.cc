@@ -12,6 +12,7 @@
 #include "snapshots/definitions.h"
 #include "state/daily_labels.h"
 #include "state/data_jobs.h"
+#include "state/in_place.h"
 
 namespace kith::op {
 namespace {
@@ -80,11 +81,13 @@ Next call_each(Turn& turn, const std::string& step, const RestoreRecord& record,
 void note_kept(const Json& answer, Operation& operation) {
   const Json& kept = field(answer, {"kept"});
   if (kept.empty()) return;
-  std::string note =
-      "The replaced data is kept on " + text_at(answer, "node") + " until you delete it:\n";
+  std::string note;
   bool partial = false;
   for (const Json& one : kept) {
     const std::string name = text_of(&one);
+    if (name.starts_with(kDefinitionsLink)) continue;  // kith's own record, which expires
+    if (note.empty())
+      note = "The replaced data is kept on " + text_at(answer, "node") + " until you delete it:\n";
     partial = partial || name.find("@" + std::string(kReplacedFilesPrefix)) != std::string::npos;
     note += "  " + name + "\n    Read it there with `kith volume export " + shell_word(name) +
             "`, or delete it with `kith volume rm " + shell_word(name) + "`.\n";

@@ -236,10 +236,14 @@ def a_project_that_is_protected_in_place_gets_back_a_path_and_undoes_a_restore(l
         return host.docker("exec", "shop-app-1", "sh", "-c", "echo $VERSION; ls /data").split()
 
     assert "is not UTF-8" in home.refused(nas, f"{RESTORE} shop --path \"data/$(printf 'lat\\351')\"")
-    assert "your shell is still in" in home.run(nas, f"cd shop; {RESTORE} shop 2>&1")
+    said = home.run(nas, f"cd shop; {RESTORE} shop 2>&1")
+    assert all(words in said for words in ("shop goes back to", "shop is restored to", "your shell is still in")), said
+    assert "/run/kith" not in said, said
     assert shop(nas) == ["1", "bulk", "index.html"]
     home.run(nuc, "kith snapshot restore shop --undo --yes")
     assert shop(nas) == ["2", "bulk", "index.html", "order"]
     home.run(nas, "kith move --all h2")
     home.wait_page(8001, "wiki ok")
     assert shop(nuc) == ["2", "bulk", "index.html", "order"]
+    nas.stop_agent()
+    wait_for(lambda: "is on h1, which is down" in home.refused(nuc, "kith snapshot restore shop --undo --yes"), 30, "it names the host")

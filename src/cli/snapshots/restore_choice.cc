@@ -19,7 +19,7 @@ Result<std::string> SnapshotCatalog::name_project(const std::string& project) {
   auto name = project_name(client.agent, here);
   if (!name) return name;
   if (std::string unit = unit_or_project(client.agent, *name); unit != *name)
-    member = std::exchange(*name, std::move(unit));
+    client.member = std::exchange(*name, std::move(unit));
   return name;
 }
 
@@ -71,6 +71,7 @@ Result<Json> SnapshotCatalog::choose(const std::string& project, std::string id,
 Result<std::set<std::string>> SnapshotCatalog::neighbours_in(const Json& read,
                                                              const std::string& snapshot) const {
   std::set<std::string> out;
+  const std::string& member = client.member;
   if (member.empty()) return out;
   const std::vector<std::string> own = strings_in(field(read, {"members", member.c_str()}));
   if (own.empty())

@@ -21,16 +21,15 @@ class SnapshotCatalog {
   /// `id` empty or `latest`: the latest good one. `with_gaps`: even if that lacks something.
   [[nodiscard]] Result<Json> choose(const std::string& project, std::string id,
                                     bool with_gaps) const;
-  /// From the answer to the step `read`: the items of the other projects of `member`'s unit.
+  /// From the answer to the step `read`: the items of the unit's other projects.
   [[nodiscard]] Result<std::set<std::string>> neighbours_in(const Json& read,
                                                             const std::string& snapshot) const;
   /// The answer of the step `locate`.
   [[nodiscard]] Result<Json> locate(const RestoreRecord& record, const std::string& path) const;
 
   RestoreClient client;
-  std::string member;  ///< the one project of a unit that is meant
-  Json state;          ///< of GET /kith/v1/restores
-  Json snapshots;      ///< oldest first
+  Json state;      ///< of GET /kith/v1/restores
+  Json snapshots;  ///< oldest first
 };
 
 /// With a new ID.

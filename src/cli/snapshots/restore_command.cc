@@ -279,6 +279,12 @@ class RestoreCommand {
                   "` first, or add --abandon to that");
     if (part_host(latest).empty()) return fail(latest.project + " has no restore to undo");
     const auto answer = client_.step("last", part_host(latest), latest);
+    if (!answer)
+      if (const auto node = ask_json(agent_, "/nodes/" + part_host(latest));
+          node && field(*node, {"Status", "State"}) != "ready")
+        return fail("the data that the last restore replaced is on " +
+                    text_at(field(*node, {"Description"}), "Hostname") +
+                    ", which is down. Start that host, or restore a snapshot instead");
     auto last = answer ? restore_record_from_json(dump(*answer)) : fail(answer.error());
     if (last) last->undoes = last->id;
     return last;
@@ -300,7 +306,7 @@ class RestoreCommand {
     const auto others = read ? catalog_.neighbours_in(*read, last->snapshot) : fail(read.error());
     if (!others) return fail(others.error());
     if (!others->empty() && others->size() == field(*read, {"items"}).size())
-      return fail("the last restore on " + project + " was not of " + catalog_.member +
+      return fail("the last restore on " + project + " was not of " + client_.member +
                   ". `kith snapshot restore " + project + " --undo` undoes it");
     client_.reader = part_host(wanted);
     return add_restore(wanted, rfc3339(last->written));

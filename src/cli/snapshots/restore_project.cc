@@ -133,7 +133,7 @@ Result<Operation> plan_restore_of(const RestoreClient& client, RestoreRecord lat
       ask_places(client.agent, out.project, promote.empty() ? client.reader : promote);
   if (!places) return fail(places.error());
   const bool continues = latest.phase != kStarting && latest.continues_as(*placed);
-  print((whole ? "" : "One path of ") + out.project + " goes back to " + subject +
+  print((whole ? "" : "One path of ") + client.subject(out.project) + " goes back to " + subject +
         (continues ? ", as an earlier command has begun:\n" : ":\n"));
   if (whole) print_added_services(*places, out.services);
   for (const std::string& line : strings_in(field(*answer, {"lines"}))) print(line + "\n");
@@ -169,7 +169,7 @@ bool report_restore(const RestoreClient& client, const Operation& ended) {
   const Status outcome = outcome_of(ended);
   if (outcome) {
     const bool covered = report_protection(client, project) && report_services(client, ended);
-    const std::string subject = record.path.empty() ? project : record.path;
+    const std::string subject = record.path.empty() ? client.subject(project) : record.path;
     if (record.incomplete)
       fail_with(subject + " is only partly restored to snapshot " + record.snapshot +
                 ". Each damaged file is as it was before, or missing, and a refused attribute is "

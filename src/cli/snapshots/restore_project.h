@@ -14,7 +14,12 @@ struct RestoreClient {
   Duration patience;
   std::string reader = {};  ///< the ID of a host that can run restic
   bool quiet = false;       ///< it prints no progress
+  std::string member = {};  ///< the one project of a unit that is meant
 
+  /// What the user has named.
+  [[nodiscard]] const std::string& subject(const std::string& project) const {
+    return member.empty() ? project : member;
+  }
   /// Repeats a step of snapshots/restic/restore_steps.h until it is done. `host` empty: this one.
   [[nodiscard]] Result<Json> step(const std::string& name, const std::string& host,
                                   const RestoreRecord& record, const std::string& query = {},
