@@ -61,8 +61,8 @@ GateRule HostKeeper::rule_of(const std::string& unit, const UnitOrder& order) {
   rule.refusal =
       order.runs_on.empty()
           ? "this container is moving, or this host has yet to learn that it has the newest "
-            "data. kith then starts it. If `kith status` shows the other hosts as down "
-            "and they are off, run `kith start --alone -p " +
+            "data. kith then starts it, or `kith status` says why not. If that shows the other "
+            "hosts as down and they are off, run `kith start --alone -p " +
                 unit + "`"
           : "this container's project runs on " + order.runs_on +
                 ". To run it here, use `kith move --all -p " + unit + " " + orders_.host + "`";
