@@ -81,10 +81,6 @@ void CopierLink::run_data_job(volumes::DataJob job, DataDone done) {
 }
 
 uint64_t CopierLink::verify(const StorageItem& item) {
-  const auto sends = [&](const SendOrder& order) {
-    return order.interval != Duration{} && std::ranges::binary_search(order.items, item);
-  };
-  if (!facts_.up || std::ranges::none_of(orders_.sends, sends)) return 0;
   verifications_[item] = ++last_verification_;
   send({});
   return last_verification_;
@@ -160,7 +156,7 @@ void CopierLink::hear(ByteView bytes) {
 void CopierLink::lost(const std::string& why) {
   stream_ = {};
   orders_ = {};  // a handover must not go on without the node's word
-  verifications_.clear();
+  if (facts_.up) verifications_.clear();
   const bool lasts = ++failures_ > kQuickTries;
   retry_.start(lasts ? kSlowRetry : kQuickRetry);
   // A copier can end before its first report, with jobs that it will never answer.
@@ -175,7 +171,7 @@ void CopierLink::send(std::vector<CopyJob> jobs) {
   CopyOrders orders = orders_;
   for (SendOrder& order : orders.sends)
     for (const auto& [item, number] : verifications_)
-      if (std::ranges::binary_search(order.items, item))
+      if (order.interval != Duration{} && std::ranges::binary_search(order.items, item))
         order.verify = std::max(order.verify, number);
   sent_setup_ = setup_();
   stream_.write(encode(volumes::ControlLine{sent_setup_,

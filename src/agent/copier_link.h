@@ -33,7 +33,7 @@ class CopierLink {
   /// `done` is never called from within this. kUnavailable if the copier stops meanwhile.
   void run_data_job(volumes::DataJob job, DataDone done);
   /// Asks every link that sends the item to compare its copies. Gives the number that
-  /// CopyLink::verified will have; 0 if there is no such link.
+  /// CopyLink::verified will have. A link or a copier that is yet to start is asked then.
   [[nodiscard]] uint64_t verify(const StorageItem& item);
   [[nodiscard]] bool verifies(const StorageItem& item, uint64_t number) const {
     return verifications_.contains(item) && verifications_.at(item) >= number;

@@ -81,6 +81,16 @@ def a_change_without_an_event_is_repaired_and_raises_an_alert(lab):
     wait_for(lambda: "did not report" not in warnings(second), 30, "the fault ends", every=0.5)
 
 
+@case(hosts=2, seconds=240, patient=True)
+def a_verification_waits_for_a_copier_that_is_starting(lab):
+    first = lab[0]
+    busy_service(first, 5, "sleep 1")
+    wait_standby(first)
+    for _ in range(3):
+        restart_with(first)
+        assert "equal to the primary" in first.cli("volume", "verify", "db", timeout=90)
+
+
 @case(hosts=2, seconds=400, patient=True)
 def without_ranges_copying_goes_on_and_status_names_the_file(lab):
     first = lab[0]

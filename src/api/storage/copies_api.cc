@@ -169,9 +169,9 @@ void CopiesApi::verify(const ExchangePtr& exchange, const std::string& name,
         409, "the primary of " + item.text() + ", " + name_of(set->primary) + ", is down");
   if (set->primary != cluster_.self()) return forward_(exchange, set->primary);
   const uint64_t asked = number ? *number : copies.verify(item);
-  if (asked == 0 || !copies.verifies(item, asked))
+  if (!copies.verifies(item, asked))
     return exchange->send_error(
-        409, item.text() + " is not being copied, or its copier has restarted. See `kith status`");
+        409, "the copier of " + item.text() + " has restarted. Run the command again");
   Json answer = {
       {"verification", asked}, {"primary", name_of(set->primary)}, {"copies", Json::array()}};
   for (const auto& [node, state] : set->record.standbys) {
@@ -179,7 +179,7 @@ void CopiesApi::verify(const ExchangePtr& exchange, const std::string& name,
     const bool done = link != nullptr && link->verified >= asked;
     const std::string error = done              ? ""
                               : !is_up(node)    ? "it is down"
-                              : link == nullptr ? "its copier does not run"
+                              : link == nullptr ? "it is not being copied. See `kith status`"
                                                 : link->error;
     answer["copies"].push_back({{"node", name_of(node)},
                                 {"done", done},
