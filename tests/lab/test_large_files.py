@@ -2,6 +2,7 @@
 
 import concurrent.futures
 import os
+import re
 import time
 
 import outside
@@ -122,7 +123,8 @@ def writes_that_outrun_the_link_are_copied_later_and_status_names_the_file(lab):
     first = lab[0]
     restart_with(first, bandwidth_mbit=24)
     busy_service(first, 24, "dd if=/dev/urandom of=/data/large bs=512k count=1 seek=$((n++ % 48)) conv=notrunc status=none; usleep 80000")
-    wait_for(lambda: "large in volume db changes faster than the link" in warnings(first), 240, "status names the file", every=1)
+    cause = re.compile("large in volume db changes faster than the link.*never a part of a database")
+    wait_for(lambda: cause.search(warnings(first)), 240, "status names the file", every=1)
     next_image(first)
 
 

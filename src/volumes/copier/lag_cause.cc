@@ -22,7 +22,7 @@ std::string LagCause::text(Duration lag, Duration interval, Duration pause) cons
                         : " keeps changing, and a round reads " + size_text(bytes_) + " of it") +
          (pause < std::chrono::seconds(1) ? ""
                                           : ", with its service paused for " + span_text(pause)) +
-         ". Exclude it from the copies if a failover does not need it";
+         ". If that lasts, you can exclude a cache or a download, but never a part of a database";
 }
 
 }  // namespace kith::volumes
