@@ -397,6 +397,12 @@ TEST_CASE_FIXTURE(Pair, "copier: a kept file is never replaced") {
   const TestLink link(*b, *a);
   link.wait_equal();
   fs::permissions(a->path() + "/rows", fs::perms::owner_all);
+  // While nothing is written, the standby checks its copy by a timer and not in each round.
+  link.wait_until([&] {
+    std::error_code gone;  // during its repair
+    return fs::status(a->path() + "/rows", gone).permissions() ==
+           fs::status(b->path() + "/rows").permissions();
+  });
   link.wait_equal();
   put_file(b->volume + "/rows", "today");
   link.wait_equal();
