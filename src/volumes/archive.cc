@@ -30,8 +30,7 @@ constexpr std::string_view kScratchPrefix = ".kith-scratch-";
 /// killed command has left.
 class Scratch {
  public:
-  explicit Scratch(const std::string& above)
-      : path_(above + "/" + std::string(kScratchPrefix) + random_id()) {
+  explicit Scratch(const std::string& above) : above_(above), path_(new_path()) {
     if (const auto folder = open_root(above + "/"))
       (void)each_name(folder->get(), [&](const char* name) {
         const Fd old = std::string_view(name).starts_with(kScratchPrefix)
@@ -47,14 +46,23 @@ class Scratch {
 
   /// The tree lies inside a private folder, because it gets the owner and mode of its source.
   Status create() {
-    if (mkdir(path_.c_str(), 0700) != 0 || !(lock_ = open_folder(AT_FDCWD, path_)) ||
-        flock(lock_.get(), LOCK_EX) != 0 || mkdir(tree().c_str(), 0755) != 0)
-      return errno_fault("create", path_);
-    return {};
+    // Until the folder is locked, another command can take it for abandoned and remove it.
+    while (mkdir(path_.c_str(), 0700) == 0) {
+      lock_ = open_folder(AT_FDCWD, path_);
+      if (lock_ && flock(lock_.get(), LOCK_EX) == 0 && mkdir(tree().c_str(), 0755) == 0) return {};
+      if (errno != ENOENT) break;
+      path_ = new_path();
+    }
+    return errno_fault("create", path_);
   }
   [[nodiscard]] std::string tree() const { return path_ + "/tree"; }
 
  private:
+  [[nodiscard]] std::string new_path() const {
+    return above_ + "/" + std::string(kScratchPrefix) + random_id();
+  }
+
+  std::string above_;
   std::string path_;
   Fd lock_;
 };

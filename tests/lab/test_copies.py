@@ -113,6 +113,17 @@ def both_histories_of_a_partition_are_kept(lab):
     assert restored.returncode == 0 and (volume_path(second, "other") / "rows").read_text() == "years\nh2\n", restored
 
 
+@case(hosts=1)
+def two_exports_at_once_leave_each_other_alone(lab):
+    """The second starts while the first has made its scratch folder and not yet locked it."""
+    fill(lab[0], "db")
+    both = on_host(lab[0], """
+        strace -o /dev/null -e inject=flock:delay_enter=3s:when=1 "$KITH" volume export db | tar -xO ./rows &
+        until compgen -G "$1/kith-copies/.kith-scratch-*" > /dev/null; do sleep 0.02; done
+        kith volume export db | tar -xO ./rows && wait $!""", str(lab[0].docker_root))
+    assert both.returncode == 0 and both.stdout == "years\nyears\n", both
+
+
 @case(hosts=3, seconds=240, needs=IMAGES)
 def a_drain_and_a_leave_switch_to_the_standby_and_lose_nothing(lab):
     db = Sqlite(lab, "volume-copies=2", "volume-interval=1h", "volume-delay=5s", megabytes=2)
