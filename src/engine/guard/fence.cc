@@ -11,11 +11,13 @@
 #include <linux/bpf.h>
 #include <linux/netfilter.h>
 
+#include <algorithm>
 #include <array>
 #include <cerrno>
 #include <csignal>
 #include <cstdlib>
 #include <cstring>
+#include <ctime>
 #include <utility>
 #include <vector>
 
@@ -31,6 +33,9 @@ constexpr const char* kFreezerRoot = "/sys/fs/cgroup/freezer";
 constexpr const char* kFenceGroup = "/kith-fence";
 /// An empty group, whose existence says that the fence has frozen the container's own group.
 constexpr const char* kPausedMark = "/kith-fence/paused";
+/// The start of another one's name. The rest is the second of CLOCK_BOOTTIME when the stop ends.
+constexpr const char* kStopMark = "/kith-fence/stop-";
+constexpr int64_t kLongestStopSeconds = 120;
 constexpr const char* kOwnNetwork = "/proc/thread-self/ns/net";
 
 bool path_exists(const std::string& path) {
@@ -72,6 +77,23 @@ std::vector<std::string> groups_below(const std::string& group) {
       out.push_back(group + "/" + entry->d_name);
   closedir(all);
   return out;
+}
+
+constexpr uint64_t signal_bit(int number) {
+  return uint64_t{1} << (number - 1);
+}
+
+/// Stop signals of images that mean nothing else. 37 is SIGRTMIN+3, which halts systemd.
+constexpr uint64_t kStopSignals = signal_bit(SIGTERM) | signal_bit(SIGINT) | signal_bit(SIGQUIT) |
+                                  signal_bit(SIGPWR) | signal_bit(37);
+
+/// A process that has ended counts as killed.
+uint64_t pending_signals(const std::string& process) {
+  constexpr std::string_view kPending = "ShdPnd:";
+  for (const std::string& line : kernel_lines(process + "/status"))
+    if (line.starts_with(kPending))
+      return std::strtoull(line.c_str() + kPending.size(), nullptr, 16);
+  return signal_bit(SIGKILL);
 }
 
 bool move_processes(const std::string& from, const std::string& to) {
@@ -189,12 +211,35 @@ bool Fence::confine() const {
   return set_children_frozen(true) && move_processes(group_, group_ + kFenceGroup);
 }
 
+void Fence::unpause() const {
+  if (path_exists(group_ + kPausedMark)) (void)set_frozen(group_, false);
+  (void)rmdir((group_ + kPausedMark).c_str());
+}
+
+bool Fence::lets_stop() const {
+  timespec now{};
+  clock_gettime(CLOCK_BOOTTIME, &now);
+  const std::string prefix = group_ + kStopMark;
+  const std::vector<std::string> marks = groups_below(group_ + kFenceGroup);
+  const auto mark =
+      std::ranges::find_if(marks, [&](const std::string& one) { return one.starts_with(prefix); });
+  const bool stops =
+      mark != marks.end()
+          ? now.tv_sec < std::strtoll(mark->c_str() + prefix.size(), nullptr, 10)
+          : (pending_signals(process_) & kStopSignals) != 0 &&
+                make_group(prefix + std::to_string(now.tv_sec + kLongestStopSeconds));
+  if (!stops) return false;
+  (void)set_children_frozen(false);
+  unpause();
+  return true;
+}
+
 void Fence::thaw() const {
   if (!raised()) return;
   (void)set_children_frozen(false);
   (void)move_processes(group_ + kFenceGroup, group_);
-  if (path_exists(group_ + kPausedMark)) (void)set_frozen(group_, false);
-  (void)rmdir((group_ + kPausedMark).c_str());
+  unpause();
+  for (const std::string& mark : groups_below(group_ + kFenceGroup)) (void)rmdir(mark.c_str());
   (void)rmdir((group_ + kFenceGroup).c_str());
 }
 
@@ -239,11 +284,7 @@ bool Fence::raised() const {
 }
 
 bool Fence::killed() const {
-  constexpr std::string_view kPending = "ShdPnd:";
-  for (const std::string& line : kernel_lines(process_ + "/status"))
-    if (line.starts_with(kPending))
-      return (std::strtoull(line.c_str() + kPending.size(), nullptr, 16) >> (SIGKILL - 1) & 1) != 0;
-  return true;
+  return (pending_signals(process_) & signal_bit(SIGKILL)) != 0;
 }
 
 }  // namespace kith

@@ -28,6 +28,9 @@ class Fence {
   /// For the host's own network: drops the packets of the container's sockets, or ends that. It
   /// needs cgroup v2.
   [[nodiscard]] bool filter_sockets(bool drops) const;
+  /// Only while its packets are dropped, and with the pid of its first process. If that has a stop
+  /// signal waiting, the container runs for up to 2 minutes, once per freeze. True meanwhile.
+  [[nodiscard]] bool lets_stop() const;
   /// A container that was paused before stays paused.
   void thaw() const;
 
@@ -40,6 +43,7 @@ class Fence {
   [[nodiscard]] bool set_frozen(const std::string& group, bool frozen) const;
   [[nodiscard]] bool set_children_frozen(bool frozen) const;
   [[nodiscard]] bool filter(bool drops) const;
+  void unpause() const;
 
   std::string process_;  ///< its folder in /proc
   std::string group_;

@@ -7,7 +7,10 @@
 #include <csignal>
 #include <cstdio>
 #include <cstdlib>
+#include <fstream>
 #include <map>
+#include <set>
+#include <sstream>
 #include <vector>
 
 #include "engine/guard/fence.h"
@@ -25,10 +28,21 @@ std::vector<std::string> folder_entries(const std::string& folder) {
   return out;
 }
 
+/// In clock ticks since the boot. A process that has ended comes last.
+uint64_t start_time_of(pid_t pid) {
+  constexpr int kFieldsAfterName = 19;
+  std::string line;
+  std::getline(std::ifstream("/proc/" + std::to_string(pid) + "/stat"), line, '\0');
+  std::istringstream fields(line.substr(line.rfind(')') + 1));
+  for (int field = 0; field < kFieldsAfterName; ++field) fields >> line;
+  uint64_t ticks = 0;
+  return fields >> ticks ? ticks : UINT64_MAX;
+}
+
 struct GroupMember {
   std::string gate;
   std::vector<pid_t> processes = {};
-  std::optional<Fence> fence = {};
+  std::optional<Fence> fence = {};  ///< by its oldest process, which gets Docker's signals
 
   void kill_all() const {
     for (const pid_t pid : processes) kill(pid, SIGKILL);
@@ -46,15 +60,17 @@ std::vector<GroupMember> members_of(const Guarded& group) {
   for (const std::string& name : folder_entries("/proc")) {
     const auto pid = static_cast<pid_t>(std::strtol(name.c_str(), nullptr, 10));
     const std::string groups = pid > 0 ? control_groups_of(name.c_str()) : "";
-    for (auto& [id, member] : all) {
-      if (groups.find(id) == std::string::npos) continue;
-      member.processes.push_back(pid);
-      if (!member.fence) member.fence = Fence::of(pid, id);
-    }
+    for (auto& [id, member] : all)
+      if (groups.find(id) != std::string::npos) member.processes.push_back(pid);
   }
   std::vector<GroupMember> out;
-  for (auto& [id, member] : all)
+  for (auto& [id, member] : all) {
+    std::set<std::pair<uint64_t, pid_t>> by_age;
+    for (const pid_t pid : member.processes) by_age.emplace(start_time_of(pid), pid);
+    for (const auto& [started, pid] : by_age)
+      if (!member.fence) member.fence = Fence::of(pid, id);
     if (!member.processes.empty()) out.push_back(std::move(member));
+  }
   return out;
 }
 
@@ -82,6 +98,10 @@ bool end_group(const Guarded& group) {
 bool freeze_group(const Guarded& group) {
   if (!group.freezes || !set_gate(group.gate, false)) return false;
   std::vector<GroupMember> members = members_of(group);
+  std::erase_if(members, [](const GroupMember& one) {
+    return one.fence && one.fence->raised() && access(one.gate.c_str(), F_OK) != 0 &&
+           !one.fence->killed() && one.fence->lets_stop();
+  });
   // Each step for all before the next, since the later ones take time.
   const auto each = [&](auto step) {
     std::erase_if(members, [&](const GroupMember& one) {

@@ -130,10 +130,13 @@ bool end_without_engine(const Guarded& one) {
 bool freeze_without_engine(const Guarded& one) {
   if (one.container == kGroup) return freeze_group(one);
   const auto fence = one.freezes ? Fence::of(one.pid, one.container) : std::nullopt;
-  if (!fence || fence->killed() || !fence->pause()) return false;
+  if (!fence || fence->killed()) return false;
   const bool open = access(one.gate.c_str(), F_OK) == 0;
-  if (open ? !fence->drop_packets() || rename(one.gate.c_str(), shut_gate(one).c_str()) != 0
-           : access(shut_gate(one).c_str(), F_OK) != 0)
+  const bool shut = !open && access(shut_gate(one).c_str(), F_OK) == 0;
+  if (shut && fence->lets_stop()) return true;
+  if (!fence->pause()) return false;
+  if (!shut &&
+      (!open || !fence->drop_packets() || rename(one.gate.c_str(), shut_gate(one).c_str()) != 0))
     return false;
   return fence->confine();
 }
