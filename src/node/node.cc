@@ -317,6 +317,9 @@ std::string Node::only_here() const {
 
 void Node::leave(Leave how, Now now, NodeEffects& out) {
   core_.now = now;
+  // The agent could only kill a frozen task. The watchdog lets Docker stop it cleanly.
+  if (how == Leave::kShutdown && std::ranges::any_of(reconciler().tasks(), &TaskRecord::frozen))
+    how = Leave::kAgentStop;
   if (how == Leave::kKeepRunning)
     core_.life.leaving = how;
   else

@@ -38,6 +38,7 @@ QUICK = (
     "docker_restart: a slow docker shutdown",
     "encryption: a banned host",
     "floating: a bad address",
+    "frozen_stop: docker stop ends a task",
     "generic: a gpu",
     "getting_started: the commands of the page",
     "host_setup: a mounted api socket",
