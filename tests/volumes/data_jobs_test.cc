@@ -10,6 +10,7 @@
 #include <filesystem>
 #include <fstream>
 #include <future>
+#include <thread>
 
 #include "../skip.h"
 #include "counter.h"
@@ -312,6 +313,52 @@ TEST_CASE_FIXTURE(Trees, "checkpoint: a pause that would be too long is not begu
       InstantImager(busy, freezer, outside).take({&one, 1}, writing, Instant::min());
   REQUIRE_FALSE(taken);
   CHECK(taken.error().code == ErrorCode::kRefused);
+}
+
+TEST_CASE_FIXTURE(Trees, "image: a pause that overruns is ended, unless it is nearly done") {
+  constexpr int kChunks = 15;
+  // Reads at 50 MB/s, and stalls once during the pause.
+  struct Slow final : InstantImager::Owner, OpSink {
+    Result<std::vector<std::string>> writers() override {
+      return std::vector{file + ".gone/cgroup.freeze"};
+    }
+    Result<OpenFiles> open_files() override { return OpenFiles{}; }
+    Status sleep(Duration) override { return fail("it tries again"); }
+    void frozen(const std::vector<std::string>&) override { is_frozen = true; }
+    [[nodiscard]] Duration longest_pause() const override { return 3s; }
+    Status put(const Op&) override { return {}; }
+    Status progress(int64_t bytes) override {
+      if (is_frozen && ++read_frozen == stalls_at) std::this_thread::sleep_for(longest_pause());
+      if (is_frozen || bytes == 0) return {};
+      std::fstream(file) << ++writes;
+      for (const Duration until = thread_time() + 20ms; thread_time() < until;) continue;
+      return {};
+    }
+    std::string file;
+    int stalls_at = 0;
+    int read_frozen = 0;
+    int writes = 0;
+    bool is_frozen = false;
+  } slow;
+  slow.file = source + "/disk";
+  SUBCASE("early") {
+    slow.stalls_at = 1;
+  }
+  SUBCASE("late") {
+    slow.stalls_at = kChunks - 1;
+  }
+  put_file(slow.file, random_text(kChunks << 20, 1));
+  const Freezer freezer(outside);
+  const Source one{changes, *open_tree(source)};
+  const Status taken = InstantImager(slow, freezer, outside).take({&one, 1}, slow, Instant::min());
+  if (slow.stalls_at == 1) {
+    REQUIRE_FALSE(taken);
+    CHECK(taken.error().code == ErrorCode::kRefused);
+    CHECK(slow.read_frozen < kChunks / 2);
+  } else {
+    CHECK(taken);
+    CHECK(slow.read_frozen >= kChunks);
+  }
 }
 
 TEST_CASE_FIXTURE(Project, "checkpoint: a round neither waits for its pause nor ends it") {

@@ -41,7 +41,6 @@ uint64_t differing_blocks(int fd, uint64_t chunk, const Hashes& old, uint64_t se
 Result<BlockSet> find_differences(const FileToSend& file, Manifest& manifest, OpSink& sink) {
   const uint64_t size = file.put.entry.size;
   const uint64_t common = std::min(size, file.before->size) / kChunk;
-  const size_t readers = std::min<size_t>(std::thread::hardware_concurrency(), kMostReaders);
   const uint64_t seed = manifest.seed();
   BlockHashes stored(manifest, file.put.path, file.before, size);
   Holes holes(file.fd);
@@ -59,7 +58,7 @@ Result<BlockSet> find_differences(const FileToSend& file, Manifest& manifest, Op
         [&](size_t i) {
           bits[i] = differing_blocks(file.fd, batch[i].first, batch[i].second, seed);
         },
-        readers);
+        frozen_readers());
     for (size_t i = 0; i < batch.size(); ++i)
       if (bits[i] != 0) found.add({.chunks = {{batch[i].first, bits[i]}}});
     if (Status told = sink.progress(static_cast<int64_t>(batch.size() * kChunk)); !told)
@@ -220,6 +219,10 @@ bool Holes::cover(uint64_t offset, size_t length) {
     data_end_ = end < 0 ? kMaxFileSize : static_cast<uint64_t>(end);
   }
   return offset + length <= data_begin_;
+}
+
+size_t frozen_readers() {
+  return std::clamp<size_t>(std::thread::hardware_concurrency(), 1, kMostReaders);
 }
 
 bool may_skip_holes(int fd, const struct stat& info) {

@@ -39,4 +39,7 @@ struct FileToSend {
 /// hashes. Returns the file's Entry::content.
 [[nodiscard]] Result<Hash128> send_file(FileToSend& file, Manifest& manifest, OpSink& sink);
 
+/// How many threads compare a large file that is frozen.
+[[nodiscard]] size_t frozen_readers();
+
 }  // namespace kith::volumes

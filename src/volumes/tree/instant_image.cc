@@ -8,6 +8,7 @@
 
 #include "base/size_text.h"
 #include "io/loop.h"
+#include "volumes/tree/file_reader.h"
 #include "volumes/tree/op_file.h"
 #include "volumes/tree/pass_plan.h"
 
@@ -19,25 +20,28 @@ constexpr Duration kSlowestFreeze = std::chrono::seconds(2);
 constexpr size_t kHeldInMemory = 8 << 20;
 constexpr int64_t kEnoughToMeasure = 8 << 20;
 
-tl::unexpected<Error> pause_too_long(Duration longest) {
-  return fail(ErrorCode::kRefused,
-              "reading the files that keep changing needs a pause of more than " +
-                  span_text(longest) + ". Stop the service first");
+tl::unexpected<Error> pause_too_long(const InstantImager::Owner& owner) {
+  return fail(ErrorCode::kRefused, owner.pause_refusal());
 }
 
-/// Ends a frozen pass that takes longer than was foreseen.
+/// Ends a frozen pass that takes longer than was foreseen, unless it is nearly done: a disk that
+/// has stalled once is no reason to lose the image.
 class PauseLimit final : public OpSink {
  public:
-  PauseLimit(OpSink& next, Duration longest) : next_(next), longest_(longest) {}
+  /// `bulk`: how much it reads before it is nearly done.
+  PauseLimit(OpSink& next, const InstantImager::Owner& owner, Instant begun, int64_t bulk)
+      : next_(next), owner_(owner), until_(begun + owner.longest_pause()), bulk_(bulk) {}
   Status put(const Op& op) override { return next_.put(op); }
   Status progress(int64_t bytes) override {
-    return read_now().mono - begun_ > longest_ ? pause_too_long(longest_) : next_.progress(bytes);
+    bulk_ -= bytes;
+    return bulk_ > 0 && read_now().mono > until_ ? pause_too_long(owner_) : next_.progress(bytes);
   }
 
  private:
   OpSink& next_;
-  Duration longest_;
-  Instant begun_ = read_now().mono;
+  const InstantImager::Owner& owner_;
+  Instant until_;
+  int64_t bulk_;
 };
 
 double seconds(Duration time) {
@@ -77,7 +81,7 @@ Status send_all(InstantImager::Owner& owner, Sources sources, OpSink& sink, bool
     Status sent = send_changes(source.changes, source.root, sink, how);
     if (sent) continue;
     const bool raced = frozen && sent.error().code == ErrorCode::kUnavailable;
-    if (!raced) owner.failed_at(how.item);
+    if (!raced && !(frozen && sent.error().code == ErrorCode::kRefused)) owner.failed_at(how.item);
     if (!raced || !owner.accepts_race(how.item)) return sent;
   }
   return {};
@@ -132,8 +136,14 @@ Duration thread_time() {
   return std::chrono::seconds(now.tv_sec) + Duration(now.tv_nsec);
 }
 
-int64_t InstantImager::readable_in(Duration time) const {
-  return static_cast<int64_t>(bytes_per_second_ * seconds(time));
+std::string InstantImager::Owner::pause_refusal() const {
+  return "reading the files that keep changing needs a pause of more than " +
+         span_text(longest_pause()) + ". Stop the service first";
+}
+
+int64_t InstantImager::readable_in(Duration budget) const {
+  const size_t readers = budget > kPauseBudget ? frozen_readers() : 1;
+  return static_cast<int64_t>(bytes_per_second_ * seconds(budget) * static_cast<double>(readers));
 }
 
 void InstantImager::list_open_files(Sources sources, bool anyway) {
@@ -210,9 +220,9 @@ Result<bool> InstantImager::frozen_pass(Sources sources, HeldOps& held, Duration
         if (!moved) return fail(moved.error());
         if (moved->bytes > readable_in(budget))
           return budget == owner_.longest_pause()
-                     ? pause_too_long(budget)
+                     ? pause_too_long(owner_)
                      : fail(ErrorCode::kUnavailable, "too much has changed");
-        PauseLimit limited(held, owner_.longest_pause());
+        PauseLimit limited(held, owner_, at, moved->bytes - readable_in(kPauseBudget));
         return send_all(owner_, sources, limited, true);
       },
       pause, lane_);
@@ -247,7 +257,7 @@ Status InstantImager::take(Sources sources, OpSink& sink, Instant overdue) {
                             : pause == kUsual ? kPauseBudget
                                               : kShortPause;
     if (budget == owner_.longest_pause() && moved->bytes > readable_in(budget))
-      return pause_too_long(budget);
+      return pause_too_long(owner_);
     const Result<bool> taken = committing && !moved->any               ? false
                                : !moved->any && !owner_.needs_freeze() ? owner_.taken(at)
                                : pause != kNone && moved->bytes <= readable_in(budget)

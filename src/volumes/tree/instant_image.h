@@ -44,6 +44,8 @@ class InstantImager {
     virtual void paused(Duration /*time*/) {}
     /// Even for an overdue image. A longer one would meet the freezer's watchdog.
     [[nodiscard]] virtual Duration longest_pause() const { return Freezer::kLongest * 9 / 10; }
+    /// Why there is no image if that pause is not enough, with the fix.
+    [[nodiscard]] virtual std::string pause_refusal() const;
     /// A look that finds nothing does not show that nothing was written.
     [[nodiscard]] virtual bool needs_freeze() { return false; }
     /// Before the look of a frozen pass.
@@ -76,7 +78,8 @@ class InstantImager {
 
   void list_open_files(Sources sources, bool anyway);
   [[nodiscard]] Result<bool> frozen_pass(Sources sources, HeldOps& held, Duration budget);
-  [[nodiscard]] int64_t readable_in(Duration time) const;
+  /// `budget`: of a pause.
+  [[nodiscard]] int64_t readable_in(Duration budget) const;
 
   Owner& owner_;
   const Freezer& freezer_;
