@@ -32,7 +32,8 @@ AgentCopies::AgentCopies(Loop& loop, Node& node, const Config& config, const Ide
              {},
              static_cast<int64_t>(config.volumes.scrub_mbit) * 125'000,
              std::chrono::hours(config.volumes.scrub_hours),
-             config.volumes.ranges},
+             config.volumes.ranges,
+             std::chrono::milliseconds(config.volumes.max_freeze_ms)},
       link_(
           loop, config.api.socket + ".cp", [this] { return setup(); }, std::move(tell)),
       data_(loop, node, link_) {}

@@ -327,6 +327,9 @@ std::vector<Entry> schema() {
   all.push_back(
       numeric("volumes.bandwidth_mbit", 0, 0, 1'000'000,
               [](Config& config, uint64_t value) { config.volumes.bandwidth_mbit = value; }));
+  all.push_back(
+      numeric("volumes.max_freeze_ms", Config::Volumes{}.max_freeze_ms, 200, 60'000,
+              [](Config& config, uint64_t value) { config.volumes.max_freeze_ms = value; }));
   all.push_back(choice("volumes.ranges", {"on", "off"}, [](Config& config, const std::string& v) {
     config.volumes.ranges = v == "on";
   }));

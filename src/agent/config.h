@@ -56,6 +56,7 @@ struct Config {
     uint64_t scrub_mbit = 64;
     uint64_t scrub_hours = 168;  ///< 0: no scrubs
     bool ranges = true;
+    uint64_t max_freeze_ms = 2000;
   } volumes;
 
   struct Log {

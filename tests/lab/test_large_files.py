@@ -7,7 +7,7 @@ import time
 
 import outside
 from cases import case, create
-from copies import metric, mount_small_disk, wait_standby, warnings
+from copies import metric, mount_small_disk, volume_path, wait_standby, warnings
 from folders import own_folders
 from lab import wait_for
 from suggestions import follow
@@ -99,6 +99,26 @@ def without_ranges_copying_goes_on_and_status_names_the_file(lab):
     busy_service(first, 1000, SPINNING, "--label=io.kith.volume-max-lag=2m")  # which bounds a rest
     wait_for(lambda: "large in volume db keeps changing" in warnings(first), 240, "status names the file", every=1)
     assert "volumes.ranges is off" in doctor(first)
+    next_image(first)
+
+
+@case(hosts=2, seconds=600, patient=True)
+def a_file_that_needs_a_long_freeze_is_copied_once_it_rests_or_the_owner_allows_that(lab):
+    first = lab[0]
+    restart_with(first, ranges="off", max_freeze_ms=200)
+    busy_service(first, 1000 * min(os.cpu_count(), 8), f"[ -e /data/busy ] || {{ sleep 1; continue; }}; {SPINNING}")
+    wait_standby(first, lag=60, timeout=300)
+    busy = volume_path(first, "db") / "busy"
+    busy.touch()
+    refusal = re.compile("large in volume db keeps changing.* would freeze its service.*volumes.max_freeze_ms")
+    wait_for(lambda: refusal.search(warnings(first)), 120, "status names the file and the setting", every=1)
+    refused = time.monotonic()
+    wait_for(lambda: 10 < time.monotonic() - refused < metric(first, "kith_volume_copy_lag_seconds"), 60, "the lag grows", every=1)
+    busy.unlink()
+    next_image(first)
+    wait_for(lambda: not refusal.search(warnings(first)), 30, "the warning ends", every=1)
+    busy.touch()
+    restart_with(first, ranges="off", max_freeze_ms=60000)
     next_image(first)
 
 

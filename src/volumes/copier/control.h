@@ -28,6 +28,7 @@ struct CopierSetup {
   int64_t scrub_bytes_per_second = 0;
   Duration scrub_interval{};  ///< zero: no scrubs
   bool ranges = true;
+  Duration max_freeze = std::chrono::seconds(2);  ///< for a round
   bool operator==(const CopierSetup&) const = default;
 };
 

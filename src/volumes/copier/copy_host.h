@@ -123,6 +123,7 @@ struct CopyHost {
         bandwidth(setup.bytes_per_second),
         scrub_budget(setup.scrub_bytes_per_second),
         scrub_interval(setup.scrub_interval),
+        max_freeze(setup.max_freeze),
         boot(std::move(boot_id)),
         freezer(shared_freezer) {}
 
@@ -143,6 +144,7 @@ struct CopyHost {
   Bandwidth scrub_budget;
   Bandwidth audit_budget{2 << 20};
   const Duration scrub_interval;
+  const Duration max_freeze;
   const std::string boot;
   const Freezer& freezer;
   /// So that sequence numbers follow the instants. Only within a change of the ledger.

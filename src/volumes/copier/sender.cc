@@ -9,6 +9,7 @@
 #include <thread>
 
 #include "base/shell_word.h"
+#include "base/size_text.h"
 #include "io/loop.h"
 #include "volumes/copier/clearance.h"
 #include "volumes/copier/content.h"
@@ -178,6 +179,14 @@ class Sender final : public OpSink, public InstantImager::Owner {
     return order_.hand_over == 0 &&
            watches_[item].accepts_race(writers_.outsider(items_[item]), read_now().mono) &&
            !writers_.doubt();
+  }
+  [[nodiscard]] Duration longest_pause() const override { return host_.max_freeze * 9 / 10; }
+  [[nodiscard]] std::string pause_refusal() const override {
+    return (lag_cause_.file().empty() ? "its data" : lag_cause_.file()) +
+           " keeps changing, and reading it at one instant would freeze its service for over " +
+           span_text(host_.max_freeze) +
+           ". The copy waits until it rests. To allow a longer freeze, raise "
+           "volumes.max_freeze_ms on the primary";
   }
   void failed_at(uint8_t item) override { failed_item_ = item; }
   void paused(Duration time) override {
