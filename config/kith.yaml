@@ -102,7 +102,8 @@ volumes:
   scrub_mbit: 64
   # on: read only the changed ranges of large files, where the kernel reports them. off: read them whole.
   ranges: on
-  # The longest freeze of a service for a copy, from 200 to 60000. A busy file that needs more is copied once it rests.
+  # The longest that a copy reads while its service is frozen, from 200 to 60000.
+  # A busy file that needs more is copied once it rests.
   max_freeze_ms: 2000
 
 api:

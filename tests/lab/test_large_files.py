@@ -104,22 +104,32 @@ def without_ranges_copying_goes_on_and_status_names_the_file(lab):
 
 @case(hosts=2, seconds=600, patient=True)
 def a_file_that_needs_a_long_freeze_is_copied_once_it_rests_or_the_owner_allows_that(lab):
-    first = lab[0]
+    first, second = lab
+    restart_with(first, ranges="off", max_freeze_ms=60000)
+    busy_service(first, 1000 * min(os.cpu_count(), 8), f"[ -e /data/rests ] && sleep 1 && continue; {SPINNING}")
+    wait_standby(first, lag=120, timeout=300)
+    refusal = re.compile("large in volume db is in use.* would freeze its service.*volumes.max_freeze_ms")
+    rests = volume_path(first, "db") / "rests"
+    rests.touch()
     restart_with(first, ranges="off", max_freeze_ms=200)
-    busy_service(first, 1000 * min(os.cpu_count(), 8), f"[ -e /data/busy ] || {{ sleep 1; continue; }}; {SPINNING}")
-    wait_standby(first, lag=60, timeout=300)
-    busy = volume_path(first, "db") / "busy"
-    busy.touch()
-    refusal = re.compile("large in volume db keeps changing.* would freeze its service.*volumes.max_freeze_ms")
+    next_image(first)
+
+    rests.unlink()
     wait_for(lambda: refusal.search(warnings(first)), 120, "status names the file and the setting", every=1)
     refused = time.monotonic()
     wait_for(lambda: 10 < time.monotonic() - refused < metric(first, "kith_volume_copy_lag_seconds"), 60, "the lag grows", every=1)
-    busy.unlink()
+    verified = first.cli("volume", "verify", "db", check=False, timeout=120)
+    assert verified.returncode != 0 and refusal.search(verified.stdout + verified.stderr), verified
+    rests.touch()
     next_image(first)
     wait_for(lambda: not refusal.search(warnings(first)), 30, "the warning ends", every=1)
-    busy.touch()
-    restart_with(first, ranges="off", max_freeze_ms=60000)
-    next_image(first)
+
+    rests.unlink()
+    wait_for(lambda: refusal.search(warnings(first)), 120, "it is refused again", every=1)
+    rests.with_name("last").write_text("write")
+    first.kith_docker("node", "update", "--availability", "drain", "h1")
+    wait_for(lambda: second.engine.running("db"), 120, "a drain hands over", every=0.5)
+    assert (volume_path(second, "db") / "last").read_text() == "write"
 
 
 @case(hosts=2, systemd=("h1",), seconds=400, patient=True)

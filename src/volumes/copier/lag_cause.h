@@ -14,7 +14,7 @@ class LagCause {
   void note(const StorageItem& item, bool single, const Changes::Moved& moved, bool link_is_slow);
   /// For CopyLink::slowed. Empty unless a large file accounts for a lag far beyond the interval.
   [[nodiscard]] std::string text(Duration lag, Duration interval, Duration pause) const;
-  /// That file; empty before the first pass.
+  /// That file; empty if none was noted.
   [[nodiscard]] const std::string& file() const { return file_; }
 
  private:

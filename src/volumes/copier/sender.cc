@@ -77,7 +77,7 @@ class Sender final : public OpSink, public InstantImager::Owner {
          retry = std::min(2 * retry, kLastRetry)) {
       const Duration before = thread_time();
       worked_ = false;
-      sink_failed_ = false;
+      sink_failed_ = pause_refused_ = false;
       failed_item_.reset();
       Status done = connection();
       if (replaced()) done = {};
@@ -92,7 +92,8 @@ class Sender final : public OpSink, public InstantImager::Owner {
       if (!done && is_lasting(done.error()))
         refused_bytes_ = std::max(refused_bytes_, round_bytes_);
       if (!session_.check()) return {};
-      if (!done) update([&](CopyLink& link) { show(link, done.error()); });
+      if (!done && !show_refused_pause(done.error()))
+        update([&](CopyLink& link) { show(link, done.error()); });
       worked_ = worked_ || (blamed && follows(*failed_item_));  // the others need not wait
       if (worked_) retry = kFirstRetry;
       const Duration wait =
@@ -181,11 +182,16 @@ class Sender final : public OpSink, public InstantImager::Owner {
            !writers_.doubt();
   }
   [[nodiscard]] Duration longest_pause() const override { return host_.max_freeze * 9 / 10; }
-  [[nodiscard]] std::string pause_refusal() const override {
-    return (lag_cause_.file().empty() ? "its data" : lag_cause_.file()) +
-           " keeps changing, and reading it at one instant would freeze its service for over " +
+  std::string refuse_pause() override {
+    pause_refused_ = true;
+    LagCause last;
+    for (size_t i = 0; i < items_.size(); ++i)
+      if (!left_out_.contains(i))
+        last.note(items_[i], image_[i].file, trackers_[i]->changes.last_look(), false);
+    return (last.file().empty() ? "its data" : last.file()) +
+           " is in use, and reading all that may have changed would freeze its service for over " +
            span_text(host_.max_freeze) +
-           ". The copy waits until it rests. To allow a longer freeze, raise "
+           ". The copy waits until it rests or the service stops. To allow a longer freeze, raise "
            "volumes.max_freeze_ms on the primary";
   }
   void failed_at(uint8_t item) override { failed_item_ = item; }
@@ -250,6 +256,19 @@ class Sender final : public OpSink, public InstantImager::Owner {
     link.lasting = is_lasting(error);
     link.held = held_;
     link.caught_up = false;
+  }
+  /// That is no fault of a link whose standby follows: a handover stops the service, and so it
+  /// needs no pause.
+  bool show_refused_pause(const Error& error) {
+    for (size_t i = 0; i < items_.size(); ++i)
+      if (!pause_refused_ || !follows(i) || left_out_.contains(i)) return false;
+    const bool verifies = std::exchange(verified_, order_.verify) != order_.verify;
+    update([&](CopyLink& link) {
+      clear_error(link);
+      link.slowed = error.message, link.caught_up = has_all();
+      if (verifies) link.verified = verified_, link.difference = error.message;
+    });
+    return true;
   }
   /// The standby gets no newer image before `until`.
   void show_lag_cause(Instant until) {
@@ -844,6 +863,7 @@ class Sender final : public OpSink, public InstantImager::Owner {
   bool displaced_ = false;  ///< an item is not at its path
   bool held_ = false;       ///< an item holds back the others
   bool sink_failed_ = false;
+  bool pause_refused_ = false;
   bool peer_has_manifests_ = false;
   bool commit_refused_ = false;
   bool reopens_ = false;

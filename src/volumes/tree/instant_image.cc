@@ -17,11 +17,12 @@ namespace {
 
 /// A process freezes when its system call returns, and that may be an fsync on a slow disk.
 constexpr Duration kSlowestFreeze = std::chrono::seconds(2);
+constexpr Duration kWaryFor = std::chrono::minutes(10);
 constexpr size_t kHeldInMemory = 8 << 20;
 constexpr int64_t kEnoughToMeasure = 8 << 20;
 
-tl::unexpected<Error> pause_too_long(const InstantImager::Owner& owner) {
-  return fail(ErrorCode::kRefused, owner.pause_refusal());
+tl::unexpected<Error> pause_too_long(InstantImager::Owner& owner) {
+  return fail(ErrorCode::kRefused, owner.refuse_pause());
 }
 
 /// Ends a frozen pass that takes longer than was foreseen, unless it is nearly done: a disk that
@@ -29,7 +30,7 @@ tl::unexpected<Error> pause_too_long(const InstantImager::Owner& owner) {
 class PauseLimit final : public OpSink {
  public:
   /// `bulk`: how much it reads before it is nearly done.
-  PauseLimit(OpSink& next, const InstantImager::Owner& owner, Instant begun, int64_t bulk)
+  PauseLimit(OpSink& next, InstantImager::Owner& owner, Instant begun, int64_t bulk)
       : next_(next), owner_(owner), until_(begun + owner.longest_pause()), bulk_(bulk) {}
   Status put(const Op& op) override { return next_.put(op); }
   Status progress(int64_t bytes) override {
@@ -39,7 +40,7 @@ class PauseLimit final : public OpSink {
 
  private:
   OpSink& next_;
-  const InstantImager::Owner& owner_;
+  InstantImager::Owner& owner_;
   Instant until_;
   int64_t bulk_;
 };
@@ -136,13 +137,14 @@ Duration thread_time() {
   return std::chrono::seconds(now.tv_sec) + Duration(now.tv_nsec);
 }
 
-std::string InstantImager::Owner::pause_refusal() const {
+std::string InstantImager::Owner::refuse_pause() {
   return "reading the files that keep changing needs a pause of more than " +
          span_text(longest_pause()) + ". Stop the service first";
 }
 
 int64_t InstantImager::readable_in(Duration budget) const {
-  const size_t readers = budget > kPauseBudget ? frozen_readers() : 1;
+  const size_t readers =
+      budget > kPauseBudget && read_now().mono >= wary_until_ ? frozen_readers() : 1;
   return static_cast<int64_t>(bytes_per_second_ * seconds(budget) * static_cast<double>(readers));
 }
 
@@ -227,6 +229,7 @@ Result<bool> InstantImager::frozen_pass(Sources sources, HeldOps& held, Duration
       },
       pause, lane_);
   owner_.paused(pause);
+  if (!read && read.error().code == ErrorCode::kRefused) wary_until_ = at + kWaryFor;
   if (!read && read.error().code != ErrorCode::kUnavailable) return fail(read.error());
   // A container that started meanwhile was not frozen.
   const auto after = owner_.writers();

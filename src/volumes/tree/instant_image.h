@@ -44,8 +44,8 @@ class InstantImager {
     virtual void paused(Duration /*time*/) {}
     /// Even for an overdue image. A longer one would meet the freezer's watchdog.
     [[nodiscard]] virtual Duration longest_pause() const { return Freezer::kLongest * 9 / 10; }
-    /// Why there is no image if that pause is not enough, with the fix.
-    [[nodiscard]] virtual std::string pause_refusal() const;
+    /// That pause is not enough, so there is no image. Gives the reason, with the fix.
+    [[nodiscard]] virtual std::string refuse_pause();
     /// A look that finds nothing does not show that nothing was written.
     [[nodiscard]] virtual bool needs_freeze() { return false; }
     /// Before the look of a frozen pass.
@@ -86,6 +86,7 @@ class InstantImager {
   std::string spill_folder_;
   Freezer::Lane lane_;
   bool sink_is_slow_ = false;
+  Instant wary_until_ = Instant::min();  ///< after an overrun, estimates count one thread
   double bytes_per_second_ = 200e6;  ///< of reading and hashing; a small computer's until measured
 };
 
