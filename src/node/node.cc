@@ -306,19 +306,28 @@ void Node::stalled(Duration lag, Now now) {
   core_.pass.request();
 }
 
-std::string Node::only_here() const {
-  const bool others = std::ranges::any_of(core_.swim.members(), [this](const auto& one) {
-    return one.first != self() && one.second.state == MemberState::kAlive;
+namespace {
+
+bool reaches_others(const Swim& swim, const NodeId& self) {
+  return std::ranges::any_of(swim.members(), [&](const auto& one) {
+    return one.first != self && one.second.state == MemberState::kAlive;
   });
-  if (others && core_.life.synced) return {};
+}
+
+}  // namespace
+
+std::string Node::only_here() const {
+  if (reaches_others(core_.swim, self()) && core_.life.synced) return {};
   return "no other host is reachable, so services, networks and secrets that only this host stores "
          "would be deleted with its data_dir. Save them with `kith backup`, or add --force";
 }
 
 void Node::leave(Leave how, Now now, NodeEffects& out) {
   core_.now = now;
-  // The agent could only kill a frozen task. The watchdog lets Docker stop it cleanly.
-  if (how == Leave::kShutdown && std::ranges::any_of(reconciler().tasks(), &TaskRecord::frozen))
+  // Nobody can take anything over, and the agent could only kill a frozen task. The watchdog lets
+  // Docker stop it cleanly.
+  if (how == Leave::kShutdown && !reaches_others(core_.swim, self()) &&
+      std::ranges::any_of(reconciler().tasks(), &TaskRecord::frozen))
     how = Leave::kAgentStop;
   if (how == Leave::kKeepRunning)
     core_.life.leaving = how;
