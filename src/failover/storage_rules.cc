@@ -16,11 +16,11 @@ using enum Presence;
 using Kind = StorageItem::Kind;
 using Code = ReasonCode;
 
-StorageHosts::Set standbys_of(const StorageHosts& hosts, const StorageItem& item) {
+StorageHosts::Set hosts_with(const StorageHosts& hosts, const StorageItem& item, CopyRole role) {
   return hosts.where([&](uint32_t host) {
     const StorageView::Host& one = hosts[host];
     const PublishedCopy* record = one.copies == nullptr ? nullptr : one.copies->find(item);
-    return one.node != nullptr && record != nullptr && record->copy.role == CopyRole::kStandby &&
+    return one.node != nullptr && record != nullptr && record->copy.role == role &&
            record->copy.whole();
   });
 }
@@ -151,14 +151,17 @@ Reason StorageRules::check_data(const StorageUnit& unit, const StorageNeed& need
   const bool again = start == Start::kAgain || (start == Start::kFirst && need.slot == 0 &&
                                                 std::ranges::any_of(unit.doc().homes, ran_here));
   if (again && (missing ? hosts_.used(need.item, host) != 0 : hosts_.lost(need.item, host)) &&
-      !defective(Defect::kLostDataIgnored))
-    return lack(Code::kDataGone, host, {});
+      !defective(Defect::kLostDataIgnored)) {
+    // A service that shared it may have taken it away.
+    const Set primaries = intersect(holders, hosts_with(hosts_, need.item, CopyRole::kPrimary));
+    return lack(primaries.empty() ? Code::kDataGone : Code::kDataElsewhere, host, primaries);
+  }
   if (start < Start::kAnyCopy && local_data(unit, need) && !defective(Defect::kDataIgnored)) {
     if (Reason wait = checking()) return wait;
     if (!holders.empty()) return lack(Code::kDataElsewhere, host, holders);
     if (const Set slow = hosts_.having(*unit.service, need.item, kSlow); !slow.empty())
       return lack(Code::kDataMayBeElsewhere, slow.front(), slow);
-    if (const Set left = standbys_of(hosts_, need.item); !left.empty())
+    if (const Set left = hosts_with(hosts_, need.item, CopyRole::kStandby); !left.empty())
       return lack(Code::kOnlyStandbyLeft, left.front(), left);
   }
   return may_create(unit, need, host);

@@ -116,13 +116,24 @@ class SlotChecker final : public Checker {
   }
 
   /// The service was removed, its partner took their shared volume away, and it was created again.
-  /// It must not start without its other volume.
-  static bool left_behind(const World& world, const CopySet& set, const SlotKey& slot) {
+  /// It must not start without its other volume, nor without the shared one once the partner has
+  /// left the set.
+  static bool left_behind(const World& world, const Node& node, const CopySet& set,
+                          const SlotKey& slot) {
     const StorageItem own{StorageItem::Kind::kVolume, slot.service + "-log"};
     const auto has = [&](size_t host) {
       return world.host(host).engine().storage().items().contains(own);
     };
     const auto primary = world.index_of(set.primary);
+    const auto kept_for_another = [&](const auto& doc) {
+      const PublishedCopy* shared = doc.second->find({StorageItem::Kind::kVolume, slot.service});
+      return doc.first != set.primary && shared != nullptr &&
+             shared->copy.role == CopyRole::kPrimary &&
+             std::ranges::find_first_of(shared->since, set.since) == shared->since.end();
+    };
+    if (primary && has(*primary) && std::ranges::any_of(node.catalog().copies(), kept_for_another))
+      return node.work().storage().find(slot.service)->wait_of(slot.index).code ==
+             ReasonCode::kDataElsewhere;
     if (!primary || has(*primary) || set.members.size() < 2) return false;
     for (size_t host = 0; host < world.size(); ++host)
       if (has(host)) return true;
@@ -135,7 +146,7 @@ class SlotChecker final : public Checker {
     if (storage == nullptr) return false;
     if (const CopySet* set = node.work().storage().copy_set_of(slot);
         set != nullptr && !set->primary.none() && !set->items.empty())
-      return lacks_primary(world, node, *set) || left_behind(world, *set, slot);
+      return lacks_primary(world, node, *set) || left_behind(world, node, *set, slot);
     const auto away = [&](const NodeId& host) {
       return !lives(world, host) || takes_nothing(node, host);
     };

@@ -48,6 +48,31 @@ TEST_CASE("sim: a move does not leave the volume of a scaled-down partner behind
   CHECK(refused.error->message.find("volume kept-log would stay behind") != std::string::npos);
 }
 
+TEST_CASE("sim: a service whose former partner took a volume away names the host that has it") {
+  Copied at(915, 3, "kept");
+  REQUIRE(at.world.remove(0, "kept").result);
+  at.world.run_for(3s);
+  REQUIRE(at.world.ask(0, CreateService{people::copied_spec("mate", 3)}).result);
+  at.world.run_for(10s);
+  at.world.host(at.first).crash();
+  at.world.run_for(10s);
+  REQUIRE(at.world.ask(0, MoveSlot{{"mate", 1, {}}, at.world.host(at.second).id(), true}).result);
+  at.world.run_for(5s);
+  at.reboot(at.first);
+  at.world.run_for(20s);
+  at.world.host(at.second).crash();
+  at.world.run_for(2s);
+  REQUIRE(at.world.ask(0, CreateService{people::copied_spec("kept", 2)}).result);
+  at.world.run_for(3s);
+  REQUIRE(at.world.remove(0, "mate").result);
+  at.world.run_for(5s);
+  at.reboot(at.second);
+  at.world.run_for(60s);
+  CHECK(at.where().empty());
+  CHECK_FALSE(status_says(at.world, 0, "is gone"));
+  CHECK(status_says(at.world, 0, "volume kept: it is on " + at.world.host(at.second).name()));
+}
+
 TEST_CASE("sim: without a standby, a move away from a host that is down needs --no-copy") {
   Copied at(902, 3, "moved", 1);
   at.world.host(at.first).crash();
