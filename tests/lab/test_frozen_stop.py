@@ -20,6 +20,7 @@ def freeze(lab, *names):
     for host in lab:
         lab.cut(host.name)
     wait_for(lambda: all(fenced(lab[0], name) for name in names), 60, "the containers are frozen")
+    wait_for(lambda: all(f"node {name} is suspect" in lab[0].log() for name in ("h2", "h3")), 30, "it misses both other hosts")
 
 
 def protected_pair(lab):

@@ -225,8 +225,10 @@ NodeId PrimaryRole::fit_standby(const CopySet& set) const {
 bool PrimaryRole::hands_over(const CopySet& set) const {
   const NodeId to = fit_standby(set);
   if (!ctx_.life.ends_by(Leave::kAgentStop)) return set.transfer || !to.none();
-  return !successor_.none() || (set.fails_over() && !to.none() && standbys_.at(to).ready &&
-                                quorum_of(ctx_.work.nodes()) != Quorum::kMinority);
+  // A handover could only kill frozen tasks, and the standby needs none to get their lease.
+  return !successor_.none() ||
+         (set.fails_over() && !frozen_ && !to.none() && standbys_.at(to).ready &&
+          quorum_of(ctx_.work.nodes()) != Quorum::kMinority);
 }
 
 bool PrimaryRole::sent_all() const {
