@@ -359,6 +359,9 @@ void Node::go_on_leaving(Now now) {
     if (leases_->ready_to_stop(now)) core_.out.stop = "";
     return;
   }
+  // Docker has yet to say what runs.
+  const bool unlisted =
+      core_.setup.has_engine && !tasks_->listed() && now.mono < core_.engine.grace_until();
   if (core_.life.handover) {
     const auto stays = [](const TaskRecord& task) {
       return present(task) || task.state == TaskState::kRunning;  // what stops still answers
@@ -366,7 +369,7 @@ void Node::go_on_leaving(Now now) {
     const bool agent_only = core_.life.ends_by(Leave::kAgentStop);
     const bool busy = agent_only
                           ? copies_->hands_over()
-                          : std::ranges::any_of(reconciler().tasks(), stays) ||
+                          : unlisted || std::ranges::any_of(reconciler().tasks(), stays) ||
                                 std::ranges::any_of(core_.controllers, &Controller::hands_over);
     const bool alone = core_.life.booted && core_.swim.peers().empty();
     if (now.mono < core_.life.handover->until && !alone && busy) return;
@@ -378,10 +381,8 @@ void Node::go_on_leaving(Now now) {
     stop_for_good(core_.life.handover->then, now);
   }
   if (!core_.life.leaving) return;
-  // A removed node leaves right at its start, before Docker has said what runs.
-  const bool unlisted = !removal().empty() && core_.setup.has_engine && !tasks_->listed() &&
-                        now.mono < core_.engine.grace_until();
-  if (core_.life.leave_at == kNever && !unlisted &&
+  // A removed node leaves right at its start.
+  if (core_.life.leave_at == kNever && (!unlisted || removal().empty()) &&
       (core_.life.leaving == Leave::kKeepRunning || reconciler().tasks().empty())) {
     peers_.say_goodbye(now);
     core_.life.leave_at = now.mono + kFarewell;

@@ -277,6 +277,15 @@ TEST_CASE("sim: a standby that was down during the primary's shutdown does not t
   at.comes_to(at.first, 40s);
 }
 
+TEST_CASE("sim: a shutdown right after an agent's restart waits for the tasks") {
+  Copied at(927, 3, "moved", 1);
+  at.world.host(at.first).kill_agent();
+  at.world.start(at.first);
+  at.world.host(at.first).leave(Leave::kShutdown);
+  within(at.world, 40s, "its agent has ended", [&] { return !at.world.host(at.first).agent_up(); });
+  CHECK(at.where().empty());
+}
+
 TEST_CASE("sim: a stopped agent hands over only what would fail over") {
   for (const std::string service : {"quorum", "hasty", "kept"}) {
     CAPTURE(service);
