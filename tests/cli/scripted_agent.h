@@ -16,6 +16,8 @@ namespace kith::test {
 struct ScriptedAgent {
   /// The body for each path. `/services?shop` answers a filter by a label with that value.
   std::map<std::string, Json> answers;
+  /// Each replaces its path's answer once that has been given.
+  std::map<std::string, Json> later_answers;
   std::string last_target;
 
   Said run(std::vector<std::string> words) {
@@ -43,6 +45,7 @@ struct ScriptedAgent {
         }
         if (at == answers.end()) return exchange->send_error(404, "page not found");
         exchange->send_json(200, dump(at->second));
+        if (auto later = later_answers.extract(at->first)) at->second = std::move(later.mapped());
       });
       const auto listener = listen(loop, StreamAddress::local(dir.path("a")),
                                    [&](ByteStream stream) { server.serve(std::move(stream)); });

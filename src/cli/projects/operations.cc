@@ -154,6 +154,10 @@ Status check_overlap(const AgentClient& agent, const Operation& operation) {
   return answer || answer.error().code != ErrorCode::kConflict ? Status{} : fail(answer.error());
 }
 
+void await_late_news(const std::function<bool()>& heard) {
+  (void)despite_late_news([&] { return heard() ? Status{} : fail(ErrorCode::kConflict, ""); });
+}
+
 Status submit_operations(const AgentClient& agent, std::span<Operation> operations) {
   std::string lines;
   for (const Operation& one : operations) lines += to_json(one) + "\n";

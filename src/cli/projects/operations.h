@@ -2,6 +2,7 @@
 
 // How commands submit and follow operations: src/projects/README.md.
 
+#include <functional>
 #include <memory>
 #include <optional>
 #include <span>
@@ -18,6 +19,8 @@ namespace kith {
                                                      const std::string& project);
 /// kConflict names the operation that this one would meet. An older agent knows of none.
 [[nodiscard]] Status check_overlap(const AgentClient& agent, const Operation& operation);
+/// Repeats `heard` until it is true, but only for as long as a change takes to reach this host.
+void await_late_news(const std::function<bool()>& heard);
 /// Gives them their IDs. The agent performs them from now on.
 [[nodiscard]] Status submit_operations(const AgentClient& agent, std::span<Operation> operations);
 

@@ -112,6 +112,8 @@ class RestoreCommand {
     if (Status known = catalog_.read_state(); !known) return known;
     if (choice_.abandon) return abandon_restore(client_, *project);
     if (finds_running(*project)) return {};
+    // A restore on another host may have ended, with its last record still on the way.
+    await_late_news([&] { return !catalog_.read_state() || !any_unfinished(*project); });
     if (choice_.undo) return plan_undo(*project);
     if (Status open = open_repository(); !open) return open;
     const auto projects = choice_.all ? lacking_projects() : std::vector{*project};
@@ -201,6 +203,14 @@ class RestoreCommand {
 
   [[nodiscard]] bool unfinished(const std::string& project) const {
     return latest_record(project).phase != RestoreRecord::Phase::kOver;
+  }
+
+  /// With --all, of any project.
+  [[nodiscard]] bool any_unfinished(const std::string& project) const {
+    if (!choice_.all) return unfinished(project);
+    return std::ranges::any_of(field(catalog_.state, {"restores"}), [&](const Json& record) {
+      return unfinished(text_at(record, "project"));
+    });
   }
 
   [[nodiscard]] Result<Json> choose_snapshot(const std::string& project) const {
