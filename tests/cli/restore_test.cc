@@ -1,5 +1,6 @@
 // Which record of an earlier restore `kith snapshot restore` plans on.
 
+#include "projects/operation.h"
 #include "scripted_agent.h"
 #include "snapshots/restore_record.h"
 
@@ -24,6 +25,41 @@ TEST_CASE("restore: the command waits for the last record of a restore that has 
   agent.later_answers["/kith/v1/restores"] = restores_with(6, Phase::kOver);
   // It gets as far as asking the host that kept the replaced data.
   CHECK(agent.run(undo).error.c_str() == Contains("/kith/v1/restores/last?node=1"));
+}
+
+Json undo_that_is(Operation::State state) {
+  const Operation undo{.project = "shop",
+                       .kind = Operation::Kind::kRestore,
+                       .id = "op1",
+                       .owner_name = "nas",
+                       .state = state,
+                       .restore = {.record = {.project = "shop", .undoes = "r1"}}};
+  return Json::array({{{"id", undo.id}, {"record", to_json(undo)}}});
+}
+
+TEST_CASE("restore: the command follows only a restore that its owner still runs") {
+  using enum Operation::State;
+  test::ScriptedAgent agent;
+  const std::string here = "/kith/v1/operations?project=shop";
+  const std::string owner = here + "&node=" + NodeId{}.docker_id();
+  agent.answers["/kith/v1/restores"] = restores_with(6, Phase::kOver);
+  agent.answers["/kith/v1/restores/last"] = Json::array();
+  const auto undo = [&] {
+    agent.answers[here] = undo_that_is(kRunning);
+    agent.later_answers[here] = undo_that_is(kFinished);
+    return agent.run({"snapshot", "restore", "-p", "shop", "--undo"});
+  };
+  SUBCASE("the owner has ended it") {
+    agent.answers[owner] = undo_that_is(kFinished);
+    CHECK(undo().error.c_str() == Contains("/kith/v1/restores/last?node=1"));
+  }
+  SUBCASE("the owner runs it") {
+    agent.answers[owner] = undo_that_is(kRunning);
+    CHECK(undo().out.c_str() == Contains("Following"));
+  }
+  SUBCASE("the owner does not answer") {
+    CHECK(undo().out.c_str() == Contains("Following"));
+  }
 }
 
 }  // namespace kith::restore_test

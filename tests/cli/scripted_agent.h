@@ -14,7 +14,8 @@
 namespace kith::test {
 
 struct ScriptedAgent {
-  /// The body for each path. `/services?shop` answers a filter by a label with that value.
+  /// The body for each path, or for a whole target with its query. `/services?shop` answers a
+  /// filter by a label with that value.
   std::map<std::string, Json> answers;
   /// Each replaces its path's answer once that has been given.
   std::map<std::string, Json> later_answers;
@@ -37,7 +38,7 @@ struct ScriptedAgent {
       HttpServer server(loop, [&](const ExchangePtr& exchange) {
         const auto& request = exchange->request();
         last_target = request.target;
-        auto at = answers.find(request.path);
+        auto at = answers.find(answers.contains(request.target) ? request.target : request.path);
         if (const std::string* filter = request.query_value("filters")) {
           const std::string label = filter->substr(filter->rfind('=') + 1);
           const std::string key = request.path + "?" + label.substr(0, label.find('"'));

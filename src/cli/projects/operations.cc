@@ -147,6 +147,20 @@ std::vector<Operation> live_operations(const AgentClient& agent, const std::stri
   return out;
 }
 
+bool has_ended(const AgentClient& agent, const Operation& operation) {
+  constexpr Duration kOwnerAnswers = std::chrono::seconds(3);
+  const auto answer =
+      agent.ask("GET",
+                kOperationsRoute + ("?project=" + percent_encode(operation.project)) +
+                    "&node=" + operation.owner.docker_id(),
+                {}, kOwnerAnswers);
+  const Json all = Json::parse(answer.value_or(""), nullptr, false);
+  return all.is_array() && std::ranges::none_of(all, [&](const Json& entry) {
+           const auto one = record_in(entry);
+           return text_at(entry, "id") == operation.id && (!one || one->active());
+         });
+}
+
 Status check_overlap(const AgentClient& agent, const Operation& operation) {
   const auto answer = despite_late_news([&] {
     return agent.ask("POST", kOperationsRoute + std::string("?dry_run=1"), to_json(operation));

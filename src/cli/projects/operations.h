@@ -17,6 +17,8 @@ namespace kith {
 /// Those that have steps left and whose host is up, oldest first. `project` empty: of any.
 [[nodiscard]] std::vector<Operation> live_operations(const AgentClient& agent,
                                                      const std::string& project);
+/// Asks its owner, because this host may not have heard of the end yet. False without an answer.
+[[nodiscard]] bool has_ended(const AgentClient& agent, const Operation& operation);
 /// kConflict names the operation that this one would meet. An older agent knows of none.
 [[nodiscard]] Status check_overlap(const AgentClient& agent, const Operation& operation);
 /// Repeats `heard` until it is true, but only for as long as a change takes to reach this host.

@@ -91,7 +91,8 @@ class RestoreCommand {
       if (const RestoreRecord& record = one.restore.record;
           one.kind == Operation::Kind::kRestore && one.state == Operation::State::kRunning &&
           (choice_.snapshot.empty() || choice_.snapshot == record.snapshot) &&
-          (record.undoes.empty() ? !choice_.undo && choice_.path == record.path : choice_.undo)) {
+          (record.undoes.empty() ? !choice_.undo && choice_.path == record.path : choice_.undo) &&
+          !has_ended(agent_, one)) {
         print("Following " + one.title() + " that an earlier command has begun on " +
               one.owner_name + "\n");
         restores_.push_back(std::move(one));
