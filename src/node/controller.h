@@ -49,6 +49,9 @@ class Controller {
   /// With `waits`, it completes "The task ...".
   [[nodiscard]] virtual std::string explain(const ServiceDoc&, bool /*waits*/) const { return {}; }
 
+  /// What keeps this host from completing its first copy of the set; empty if it knows nothing.
+  [[nodiscard]] virtual std::string blocks_first_copy(const CopySet&) const { return {}; }
+
   /// False until this controller has published all that the host had before this start.
   [[nodiscard]] virtual bool inventory_listed(Now) const { return true; }
   /// True while a host that leaves has more to hand over than its tasks.

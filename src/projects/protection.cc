@@ -118,8 +118,14 @@ class ProjectJudge {
     for (const auto& [node, state] : set.record.standbys) {
       out.standbys.push_back(view_.name_of(node));
       const CopyLink* link = view_.copier == nullptr ? nullptr : link_to(*view_.copier, set, node);
+      // A unit's link shows no error while it waits for images that the standby cannot fetch.
+      const auto blocks = [&](const Reason& problem) {
+        return set.policy.unit && problem.code == ReasonCode::kCopierTrouble &&
+               problem.slot == set.slot() && problem.host == out.standbys.back();
+      };
       if (link != nullptr && link->sends && link->current_at == Instant::min() &&
-          link->error.empty() && link->total_bytes > 0)
+          link->error.empty() && link->total_bytes > 0 &&
+          std::ranges::none_of(report_.problems, blocks))
         out.copying = {std::min(link->read_bytes, link->total_bytes), link->total_bytes};
     }
     for (const ServiceHealth& service : health_) {

@@ -11,6 +11,7 @@ import outside
 import suggestions
 import versions
 from cases import case
+from copies import mount_small_disk
 from folders import mount_own_folder
 from homelab import GATE, UNIT, Homelab, fenced, inspect_all, running, service, shapes, site, starts
 from polling import wait_for
@@ -325,6 +326,24 @@ def what_only_compose_run_uses_fails_over_too(lab):
     home.cut_power(nas)
     home.run(nuc, "kith move --all h2")
     assert [home.compose("shop", f"run --rm -T {name} ls /out", nuc).strip() for name in tools] == ["one", "two"]
+
+
+@case(hosts=2, **HOME)
+def a_standby_without_room_for_an_image_says_so(lab):
+    home = Homelab(lab, agents=False)
+    nas, nuc = home.primary, home.standby
+    root = f"{nuc.dir}/docker"
+    nuc.stop_docker()
+    mount_small_disk(nuc, root, 3000)
+    nuc.run("fallocate", "--length=1500M", f"{root}/filler")
+    nuc.start_docker()
+    home.start_agents()
+    home.up("wiki", {"app": site(8001)})
+    said = home.refused(nas, "timeout 150 kith protect --all --yes")
+    assert re.search(rf"not protected yet:\s+h2 reports: cannot fetch image lab:1 of wiki: only \d+ MiB are free in {root}", said), said
+    assert home.projects(nas)["wiki"]["protection"] == "at_risk"
+    nuc.run("rm", f"{root}/filler")
+    assert "1 project is copied" in home.run(nas, "kith protect --all --yes")
 
 
 @case(**HOME, hosts=2, patient=True)

@@ -1,6 +1,7 @@
 #include "bench.h"
 #include "node/images/image_controller.h"
 #include "node/tasks/task_controller.h"
+#include "state/in_place.h"
 
 using namespace kith;
 using namespace kith::test;
@@ -207,6 +208,25 @@ TEST_CASE("image controller: a failing fetch backs off and warns until it succee
   t.run(1min);
   CHECK(t.has('1'));
   CHECK(t.status().warnings.empty());
+}
+
+TEST_CASE(
+    "image controller: repeated failures block a unit's first copy, but a transfer does not") {
+  HostUnit unit{"host-nas"};
+  unit.projects["wiki"].images = {{"i", build('1').key}};
+  CopySet set;
+  set.policy.unit = std::make_shared<const HostUnit>(unit);
+  Images t;
+  t.fetches_fail = true;
+  t.deploy("web", build('1'));
+  t.run(10s);
+  CHECK(t.controller->blocks_first_copy(set).empty());
+  t.run(10s);
+  CHECK(t.controller->blocks_first_copy(set) == "cannot fetch image i of wiki: no route");
+  CHECK(t.controller->blocks_first_copy(CopySet{}).empty());
+  t.fetches_hang = true;
+  t.run(30s);
+  CHECK(t.controller->blocks_first_copy(set).empty());
 }
 
 TEST_CASE("image controller: cancels the fetch of an image that was replaced") {

@@ -152,7 +152,8 @@ void DockerImages::check_room(const FetchImage& command, uint64_t size) {
     on_event_(ImageFetched{Outcome::kFailed, size,
                            "only " + std::to_string(disk.free >> 20) + " MiB are free in " +
                                disk.dir + ", and the image has " + std::to_string(size >> 20) +
-                               " MiB"});
+                               " MiB. Make room for twice that, plus " +
+                               std::to_string(kKeptFree >> 30) + " GiB"});
   };
   if (!disk_) disk_ = std::make_unique<Worker>(engines_.loop);
   if (!disk_->submit([store = store_] { return measure_image_disk(store); }, checked))

@@ -472,6 +472,10 @@ std::string CopyController::trouble(const CopySet& set, const Part& part) const 
   for (const CopyLink& link : facts_.links)
     if (!link.flaw.empty() && link_to(facts_, set, link.peer) == &link)
       return "copying to " + ctx_.catalog.name_of(link.peer) + ": " + link.flaw;
+  if (const auto own = set.record.standbys.find(ctx_.self());
+      own != set.record.standbys.end() && own->second == StandbyState::kCopying)
+    for (const auto& controller : ctx_.controllers)
+      if (std::string why = controller->blocks_first_copy(set); !why.empty()) return why;
   return {};
 }
 

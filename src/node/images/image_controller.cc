@@ -98,6 +98,11 @@ std::vector<std::string> ImageController::unit_entries(const std::string& servic
   return out;
 }
 
+bool ImageController::unit_needs(const std::string& key) const {
+  return std::ranges::any_of(services_,
+                             [&](const auto& one) { return one.first.ends_with("/" + key); });
+}
+
 void ImageController::read_unit(const std::string& service, Instant now) {
   ImagesByService before;
   for (const std::string& entry : unit_entries(service)) before.insert(services_.extract(entry));
@@ -260,6 +265,7 @@ Instant ImageController::next_deadline() const {
 
 void ImageController::send(ImageCommand command) {
   under_way_ = command;
+  sent_at_ = ctx_.now.mono;
   ctx_.out.images.push_back(std::move(command));
 }
 
@@ -290,9 +296,7 @@ void ImageController::fetch_next(Instant now) {
     }
     const uint64_t size = attempt.over_limit ? std::max<uint64_t>(*attempt.over_limit, 1) : 0;
     // Without its images a unit is not copied, so only the disk limits them.
-    if (std::ranges::any_of(
-            services_, [&](const auto& one) { return one.first.ends_with("/" + request.pin.key); }))
-      return send(FetchImage{request, UINT64_MAX});
+    if (unit_needs(request.pin.key)) return send(FetchImage{request, UINT64_MAX});
     if (size <= room()) return send(FetchImage{request, room()});
     const uint64_t excess = stock_.unused_bytes() + size - ctx_.setup.images.standby_bytes;
     if (std::string tag = stock_.evictable(excess, wanted_, now); !tag.empty() && may_remove())
@@ -326,6 +330,18 @@ void ImageController::describe_failover(FailoverInput& input) const {
     return set != nullptr && set->policy.unit ? std::ranges::all_of(unit_entries(service), has)
                                               : has(service);
   };
+}
+
+std::string ImageController::blocks_first_copy(const CopySet& set) const {
+  const bool transfers = under_way_ && std::holds_alternative<FetchImage>(*under_way_) &&
+                         ctx_.now.mono - sent_at_ >= kQuickFetch;
+  if (!set.policy.unit || transfers) return {};
+  for (const auto& [name, project] : set.policy.unit->projects)
+    for (const UnitImage& image : project.images)
+      if (const auto attempt = attempts_.find(image.key);
+          attempt != attempts_.end() && attempt->second.failures >= kFailuresBeforeWarning)
+        return "cannot fetch image " + image.name + " of " + name + ": " + attempt->second.error;
+  return {};
 }
 
 void ImageController::describe(NodeInfo& info) {
@@ -362,14 +378,20 @@ void ImageController::on(const ImageFetched& fetched, Now now) {
     case ImageFetched::Outcome::kOverLimit:
       attempt.over_limit = fetched.size;
       break;
-    case ImageFetched::Outcome::kFailed:
+    case ImageFetched::Outcome::kFailed: {
+      const Duration longest = unit_needs(pin.key) && now.mono - sent_at_ < kQuickFetch
+                                   ? kLongestUnitRetry
+                                   : kLongestRetry;
       attempt.failures = failures + 1;
+      attempt.error = fetched.error;
       attempt.not_before =
-          now.mono +
-          std::min<Duration>(kFirstRetry * (1U << std::min(failures, 8U)), kLongestRetry);
-      tell("fetch failed",
-           "cannot fetch image " + pin.name + " to " + ctx_.setup.name + ": " + fetched.error);
+          now.mono + std::min<Duration>(kFirstRetry * (1U << std::min(failures, 8U)), longest);
+      // Frequent retries would crowd out other events.
+      if (failures < kFailuresBeforeWarning || failures % (kLongestRetry / longest) == 0)
+        tell("fetch failed",
+             "cannot fetch image " + pin.name + " to " + ctx_.setup.name + ": " + fetched.error);
       break;
+    }
   }
   list_by(now.mono);
 }

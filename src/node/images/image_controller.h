@@ -21,6 +21,10 @@ class ImageController final : public Controller {
   static constexpr Duration kSettle = std::chrono::seconds(2);
   static constexpr Duration kFirstRetry = std::chrono::seconds(5);
   static constexpr Duration kLongestRetry = std::chrono::minutes(5);
+  /// For a unit's image after a quick failure, as for lack of room. `kith protect` waits longer.
+  static constexpr Duration kLongestUnitRetry = std::chrono::seconds(20);
+  /// A fetch that takes longer is transferring the image.
+  static constexpr Duration kQuickFetch = std::chrono::seconds(5);
   static constexpr uint32_t kFailuresBeforeWarning = 3;
 
   explicit ImageController(Context& ctx);
@@ -32,6 +36,7 @@ class ImageController final : public Controller {
   void reconcile(Now now) override;
   void advance(Now now) override;
   [[nodiscard]] Instant next_deadline() const override;
+  [[nodiscard]] std::string blocks_first_copy(const CopySet& set) const override;
   void describe(NodeInfo& info) override;
   void describe_failover(FailoverInput& input) const override;
   void report(StatusReport& report) const override;
@@ -42,6 +47,7 @@ class ImageController final : public Controller {
     bool present = false;
     std::optional<uint64_t> over_limit;  ///< its size
     uint32_t failures = 0;
+    std::string error;  ///< of the last failure
     Instant not_before = Instant::min();
   };
   /// A task of this host whose image is to become its service's pin.
@@ -61,6 +67,7 @@ class ImageController final : public Controller {
   void read_unit(const std::string& service, Instant now);
   /// The entries of `services_` for the images of a unit, whose names are `SERVICE/KEY`.
   [[nodiscard]] std::vector<std::string> unit_entries(const std::string& service) const;
+  [[nodiscard]] bool unit_needs(const std::string& key) const;
   void read_snapshot_setting(Instant now);
   void plan(Instant now);
   void want(const std::set<std::string>& services, Instant now);
@@ -88,6 +95,7 @@ class ImageController final : public Controller {
   std::vector<uint64_t> described_;          ///< NodeInfo::images
   Instant list_at_ = kNever;
   std::optional<ImageCommand> under_way_;
+  Instant sent_at_;  ///< of the last command
   std::optional<Unpinned> pinning_;
   Instant pin_not_before_ = Instant::min();
 };
