@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Runs the lab's tests, each in a lab and a process of its own. They mostly wait, so one more runs than there are cores, four at most.
+"""Runs the lab's tests, each in a lab and a process of its own. They mostly wait, so two run for each core, four at most.
 
     tests/lab/runner.py [--quick | --other-engines] [--engine VERSION] [--client VERSION]
                         [--long] [--list] [--repeat N] [--jobs N] [PART OF A NAME...]
@@ -169,7 +169,7 @@ def main():
     parser.add_argument("--long", action="store_true", help="the long tests too, and the others at length")
     parser.add_argument("--list", action="store_true", help="name them and end")
     parser.add_argument("--repeat", type=positive, default=1, metavar="N", help="each N times")
-    parser.add_argument("--jobs", type=positive, default=min(len(os.sched_getaffinity(0)) + 1, MOST_JOBS), metavar="N",
+    parser.add_argument("--jobs", type=positive, default=min(2 * len(os.sched_getaffinity(0)), MOST_JOBS), metavar="N",
                         help="labs at a time (%(default)s)")
     parser.add_argument("--engine", choices=versions.ENGINES, help=f"default: KITH_LAB_ENGINE, or {versions.DEFAULT_ENGINE}")
     parser.add_argument("--client", choices=versions.CLIENTS, help=f"default: KITH_LAB_CLIENT, or {versions.DEFAULT_CLIENT}")
