@@ -44,7 +44,8 @@ def check_restored(book, host):
     assert "EDITION=first" in book.run(host, "kith exec db env")
     folder = host.path(f"{book.folder}/folder").stat()
     assert (folder.st_uid, folder.st_gid, folder.st_mode & 0o777) == (12, 34, 0o750)
-    assert "restore of book" not in host.cli("status", check=False).stdout
+    status = host.cli("status", check=False).stdout
+    assert "restore of book" not in status, status
 
 
 def driving_binary():
@@ -143,6 +144,7 @@ def an_unfinished_restore_is_abandoned_or_continued(lab):
     kill_command(restore.command)
     wait_for(lambda: "restore on h2: downloading" in " ".join(witness.cli("status", check=False).stdout.split()), 30, "status shows it")
     assert "the restore of book is under way on h2" in book.run(home, "kith snapshot create book", 1)
+    assert home.kith.get("/kith/v1/unattended")["problems"] == [], "a refusal is no failed snapshot"
     assert "as it was before" in book.run(home, "kith snapshot restore --abandon") and restore.outcome() == "undone"
     server.slow(None)
 
