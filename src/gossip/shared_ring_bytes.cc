@@ -41,7 +41,7 @@ void put(Bytes& out, uint64_t id, const SharedKey& key, const std::set<NodeId>& 
 }
 
 /// Reads on; beyond the end everything is zero, and `ok` false for good.
-struct Reader {
+struct RingReader {
   ByteView left;
   bool ok = true;
 
@@ -88,7 +88,7 @@ struct Reader {
 };
 
 /// `without`: a bit a ban, as put() lays them down.
-SharedKey read_key(Reader& in, size_t banned, Bytes& without) {
+SharedKey read_key(RingReader& in, size_t banned, Bytes& without) {
   SharedKey key;
   for (Stamp* stamp : {&key.created, &key.used, &key.removed}) *stamp = {in.number()};
   key.next = in.flag();
@@ -132,7 +132,7 @@ Result<SharedRing> SharedRing::decode(ByteView bytes) {
   const auto broken = [](const char* why) {
     return fail(ErrorCode::kInvalid, std::string("not a key ring: ") + why);
   };
-  Reader in{bytes};
+  RingReader in{bytes};
   if (in.byte() != kFormat) return broken("unknown format");
   SharedRing out;
   out.banned_ = in.nodes(kMaxBanned);

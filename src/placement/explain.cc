@@ -30,7 +30,7 @@ std::string nodes_text(size_t count) {
 
 /// Why a node is passed over: in full for the walk, and short, so that nodes of one reason can be
 /// counted together, for the one line.
-struct Reason {
+struct Objection {
   std::string full;
   std::string brief;
 };
@@ -55,10 +55,10 @@ class Explainer {
   SlotExplanation run(const Ring& ring);
 
  private:
-  std::optional<Reason> judge(uint32_t node) const;
-  std::optional<Reason> barred(uint32_t node) const;
-  std::optional<Reason> lacking(uint32_t node) const;
-  std::optional<Reason> bounded(uint32_t node) const;
+  std::optional<Objection> judge(uint32_t node) const;
+  std::optional<Objection> barred(uint32_t node) const;
+  std::optional<Objection> lacking(uint32_t node) const;
+  std::optional<Objection> bounded(uint32_t node) const;
   /// What the node's use is without this slot.
   NodeUse others_on(uint32_t node) const;
   std::string name_of(const NodeId& id) const;
@@ -96,8 +96,8 @@ NodeUse Explainer::others_on(uint32_t node) const {
   return use;
 }
 
-std::optional<Reason> Explainer::barred(uint32_t node) const {
-  const auto same = [](std::string text) { return Reason{text, text}; };
+std::optional<Objection> Explainer::barred(uint32_t node) const {
+  const auto same = [](std::string text) { return Objection{text, text}; };
   const NodeView& view = view_.nodes[node];
   switch (candidates_.bar[node]) {
     case Bar::kNone:
@@ -112,8 +112,9 @@ std::optional<Reason> Explainer::barred(uint32_t node) const {
       return same("paused");
     case Bar::kNoEngine:
       if (!view.engine.present) return same("runs no containers");
-      return Reason{"engine is down" + (view.engine.error.empty() ? "" : ": " + view.engine.error),
-                    "engine is down"};
+      return Objection{
+          "engine is down" + (view.engine.error.empty() ? "" : ": " + view.engine.error),
+          "engine is down"};
     case Bar::kNotReady:
       return same("not ready");
     case Bar::kHeldDown:
@@ -138,44 +139,44 @@ std::optional<Reason> Explainer::barred(uint32_t node) const {
   return same("constraint does not match");
 }
 
-std::optional<Reason> Explainer::lacking(uint32_t node) const {
+std::optional<Objection> Explainer::lacking(uint32_t node) const {
   const NodeView& view = view_.nodes[node];
   const NodeUse use = others_on(node);
   const uint32_t most = doc_.spec.max_replicas_per_node;
   const auto others = counts_.find(view.id);
   if (is_replicated(doc_) && most != 0 && others != counts_.end() && others->second >= most) {
     const std::string text = "max replicas per node " + std::to_string(most) + " reached";
-    return Reason{text, text};
+    return Objection{text, text};
   }
   const auto left = [](int64_t has, int64_t used) { return std::max<int64_t>(has - used, 0); };
   switch (lacks(view, use, demand_, slot_.slot)) {
     case Lack::kNothing:
       return std::nullopt;
     case Lack::kCpus:
-      return Reason{"needs " + cpus(demand_.resources.nano_cpus) + ", " +
-                        cpus(left(view.nano_cpus, use.nano_cpus)) + " free",
-                    "insufficient CPUs"};
+      return Objection{"needs " + cpus(demand_.resources.nano_cpus) + ", " +
+                           cpus(left(view.nano_cpus, use.nano_cpus)) + " free",
+                       "insufficient CPUs"};
     case Lack::kMemory:
-      return Reason{"needs " + mebibytes(demand_.resources.memory_bytes) + ", " +
-                        mebibytes(left(view.memory_bytes, use.memory_bytes)) + " free",
-                    "insufficient memory"};
+      return Objection{"needs " + mebibytes(demand_.resources.memory_bytes) + ", " +
+                           mebibytes(left(view.memory_bytes, use.memory_bytes)) + " free",
+                       "insufficient memory"};
     case Lack::kGeneric:
     case Lack::kPort:
       break;
   }
   for (const auto& [kind, wanted] : demand_.resources.generic)
     if (const int64_t free = left_of(kind, view.generic, use.generic); wanted > free)
-      return Reason{lack_words(kind, wanted, free), "insufficient " + kind};
+      return Objection{lack_words(kind, wanted, free), "insufficient " + kind};
   for (const HostPort& port : demand_.ports) {
     const auto holder = use.ports.find(port);
     if (holder == use.ports.end() || holder->second == slot_.slot) continue;
     const std::string name = "port " + std::to_string(port.port) + "/" + port.protocol + " taken";
-    return Reason{name + " by " + holder->second.text(), name};
+    return Objection{name + " by " + holder->second.text(), name};
   }
   return std::nullopt;
 }
 
-std::optional<Reason> Explainer::bounded(uint32_t node) const {
+std::optional<Objection> Explainer::bounded(uint32_t node) const {
   if (!is_replicated(doc_) || doc_.spec.failover == Failover::kPinned) return std::nullopt;
   const NodeView& view = view_.nodes[node];
   const auto others = counts_.find(view.id);
@@ -190,27 +191,27 @@ std::optional<Reason> Explainer::bounded(uint32_t node) const {
   if (others != counts_.end() && others->second >= spread) {
     const std::string text =
         "even spreading allows " + std::to_string(spread) + " of this service's replicas per host";
-    return Reason{text, text};
+    return Objection{text, text};
   }
   const uint64_t load = load_.at(weight_of(view), level);
   if (others_on(node).slots >= load) {
     const std::string text =
         "its share of the cluster's tasks (" + std::to_string(load) + ") is used up";
-    return Reason{text, "share of tasks used up"};
+    return Objection{text, "share of tasks used up"};
   }
   return std::nullopt;
 }
 
-std::optional<Reason> Explainer::judge(uint32_t node) const {
+std::optional<Objection> Explainer::judge(uint32_t node) const {
   const NodeId& id = view_.nodes[node].id;
   if (is_global(doc_) && id != slot_.slot.node)
-    return Reason{"it has its own task of this global service",
-                  "it has its own task of this global service"};
+    return Objection{"it has its own task of this global service",
+                     "it has its own task of this global service"};
   if (!slot_.waits_for.none() && id != slot_.waits_for)
-    return Reason{"the task is pinned to another host", "the task is pinned to another host"};
+    return Objection{"the task is pinned to another host", "the task is pinned to another host"};
   if (auto reason = barred(node)) return reason;
   if (const Refusal* refused = refusal(view_, doc_, slot_.slot, id))
-    return Reason{"refused: " + refused->reason, "refused: " + refused->reason};
+    return Objection{"refused: " + refused->reason, "refused: " + refused->reason};
   if (auto reason = lacking(node)) return reason;
   return bounded(node);
 }

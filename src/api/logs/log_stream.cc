@@ -283,8 +283,8 @@ class LogStreams::Stream {
     const auto at = sources_.find(key);
     if (at == sources_.end() || at->second.over) return;
     if (at->second.status != 200) {
-      constexpr size_t kMaxRefusal = 4096;
-      if (at->second.refusal.size() < kMaxRefusal) at->second.refusal += as_text(bytes);
+      constexpr size_t kMaxLogRefusal = 4096;
+      if (at->second.refusal.size() < kMaxLogRefusal) at->second.refusal += as_text(bytes);
       return;
     }
     at->second.told = false;

@@ -32,7 +32,7 @@ namespace {
 
 constexpr Ipv4 kDockersResolver{0x7f00000b};
 constexpr Ipv4 kRelaySource{0x7f00004b};  // queries from here are not intercepted
-constexpr std::string_view kRelayTable = "kith-dns";
+constexpr std::string_view kDnsRelayTable = "kith-dns";
 
 struct RelaySockets {
   BoundSocket queries;
@@ -85,7 +85,7 @@ Status send_relay_batch(NftSocket& socket, NftBatch& batch) {
 /// `owned`: the rule goes with the agent however that ends, and Docker answers alone again.
 Status intercept(NftSocket& socket, bool owned) {
   constexpr int32_t kBeforeDockers = -110;
-  NftBatch batch(NFPROTO_IPV4, kRelayTable);
+  NftBatch batch(NFPROTO_IPV4, kDnsRelayTable);
   batch.add_table();
   batch.delete_table();
   if (owned)
@@ -126,7 +126,7 @@ class DnsRelay::Site {
   Site(Loop& loop, const DnsZone& zone, NftSocket rules)
       : zone_(zone), rules_(std::move(rules)), timer_(loop, [this] { expire(); }) {}
   ~Site() {
-    NftBatch batch(NFPROTO_IPV4, kRelayTable);
+    NftBatch batch(NFPROTO_IPV4, kDnsRelayTable);
     batch.delete_table();
     (void)send_relay_batch(rules_, batch);
   }
