@@ -1,10 +1,10 @@
 project('kith', 'c', 'cpp',
-  version: '0.4.0',
+  version: '0.5.0',
   meson_version: '>= 1.0',
   default_options: [
     'cpp_std=c++20', 'c_std=c11', 'warning_level=3', 'werror=true',
     'buildtype=release', 'optimization=2', 'b_ndebug=false', 'b_pie=true', 'b_staticpic=false', 'strip=true',
-    'unity=on', 'unity_size=12',
+    'unity=on', 'unity_size=48',
   ])
 
 link = get_option('link')
@@ -77,6 +77,7 @@ xxhash   = dependency('libxxhash', static: static, include_type: system)
 absl     = dependency('absl_time', static: static, include_type: system)
 json     = dependency('nlohmann_json', include_type: system)
 msgpack  = declare_dependency(compile_args: '-DMSGPACK_NO_BOOST')
+spdlog   = declare_dependency(compile_args: ['-DSPDLOG_FMT_EXTERNAL', '-DFMT_HEADER_ONLY'])
 cli11    = dependency('CLI11', include_type: system)
 
 exe_link_args = ['-Wl,--gc-sections', '-Wl,-z,relro,-z,now']

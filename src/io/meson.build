@@ -15,12 +15,7 @@ else
     not_found_message: 'install libllhttp-dev or node-llhttp, or set -Dllhttp_prefix')
 endif
 
-io_lib = static_library('io',
-  files('address.cc', 'command.cc', 'connect.cc', 'handover.cc', 'http.cc', 'http_client.cc', 'http_connection.cc',
-        'http_parser.cc', 'http_proxy.cc', 'http_server.cc', 'kept_socket.cc', 'listener.cc', 'loop.cc',
-        'readable.cc', 'resolver.cc', 'stream.cc', 'stream_pipe.cc', 'timer.cc', 'udp.cc', 'worker.cc', 'keeper_link.cc',
-        'time_zones.cc', 'disk_probe.cc', 'log_frames.cc'),
-  include_directories: inc, implicit_include_directories: false, override_options: light,
-  dependencies: [base, uv, cares, threads, llhttp, absl])
-io = declare_dependency(link_with: io_lib, include_directories: inc,
-  dependencies: [base, uv, cares, threads])
+io_sources = files('address.cc', 'command.cc', 'connect.cc', 'handover.cc', 'http.cc', 'http_client.cc', 'http_connection.cc',
+  'http_parser.cc', 'http_proxy.cc', 'http_server.cc', 'kept_socket.cc', 'listener.cc', 'loop.cc',
+  'readable.cc', 'resolver.cc', 'stream.cc', 'stream_pipe.cc', 'timer.cc', 'udp.cc', 'worker.cc', 'keeper_link.cc',
+  'time_zones.cc', 'disk_probe.cc', 'log_frames.cc')

@@ -1,10 +1,5 @@
-projects_lib = static_library('projects',
-  files('drill_plan.cc', 'drill_record.cc', 'lifecycle.cc', 'places.cc', 'project.cc', 'protection.cc', 'protection_checks.cc',
-        'protection_plan.cc', 'readiness.cc', 'service_view.cc', 'standby_check.cc', 'takeover_checks.cc',
-        'operation.cc', 'operation_report.cc', 'overlap.cc', 'plans.cc', 'runner.cc',
-        'steps_command.cc', 'steps_drill.cc', 'steps_move.cc', 'steps_restore.cc', 'steps_services.cc',
-        'unit_plan.cc', 'unit_request.cc', 'unit_status.cc'),
-  include_directories: inc, implicit_include_directories: false, override_options: light + unoptimized,
-  dependencies: [base_json])
-projects = declare_dependency(link_with: projects_lib, include_directories: inc,
-  dependencies: [base_json, state, placement, failover, plan, overlay_plan, snapshots])
+projects_sources = files('drill_plan.cc', 'drill_record.cc', 'lifecycle.cc', 'places.cc', 'project.cc', 'protection.cc', 'protection_checks.cc',
+  'protection_plan.cc', 'readiness.cc', 'service_view.cc', 'standby_check.cc', 'takeover_checks.cc',
+  'operation.cc', 'operation_report.cc', 'overlap.cc', 'plans.cc', 'runner.cc',
+  'steps_command.cc', 'steps_drill.cc', 'steps_move.cc', 'steps_restore.cc', 'steps_services.cc',
+  'unit_plan.cc', 'unit_request.cc', 'unit_status.cc')

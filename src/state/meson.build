@@ -1,16 +1,8 @@
 # Read when somebody edits, and not on the way of every packet.
-specs_lib = static_library('specs',
-  files('at_rest.cc', 'backup.cc', 'claim_doc.cc', 'cluster_socket.cc', 'copies.cc', 'data_doc.cc', 'engine_options.cc', 'features.cc', 'generic_resources.cc',
-        'image_pin.cc', 'ingress.cc', 'json_read.cc', 'lineage.cc', 'network_doc.cc', 'network_options.cc', 'persist.cc', 'run_options.cc', 'service_spec.cc', 'storage.cc', 'voters_doc.cc',
-        'host_paths.cc', 'protection.cc',
-        'file_bundle.cc',
-        'action_record.cc', 'in_place.cc', 'removed_node.cc'),
-  include_directories: inc, implicit_include_directories: false, override_options: light,
-  dependencies: [base, gossip, json, msgpack, sodium, sqlite])
-state_lib = static_library('state',
-  files('doc_digest.cc', 'doc_store.cc', 'document.cc', 'job.cc', 'observed_store.cc', 'record_codec.cc', 'records.cc',
-        'rollout_doc.cc', 'sync.cc', 'sync_frame.cc', 'wire.cc'),
-  include_directories: inc, implicit_include_directories: false,
-  dependencies: [json, msgpack, sodium, sqlite])
-state = declare_dependency(link_with: [state_lib, specs_lib], include_directories: inc,
-  dependencies: [base, gossip, sqlite])
+specs_sources = files('at_rest.cc', 'backup.cc', 'claim_doc.cc', 'cluster_socket.cc', 'copies.cc', 'data_doc.cc', 'engine_options.cc', 'features.cc', 'generic_resources.cc',
+  'image_pin.cc', 'ingress.cc', 'json_read.cc', 'lineage.cc', 'network_doc.cc', 'network_options.cc', 'persist.cc', 'run_options.cc', 'service_spec.cc', 'storage.cc', 'voters_doc.cc',
+  'host_paths.cc', 'protection.cc',
+  'file_bundle.cc',
+  'action_record.cc', 'in_place.cc', 'removed_node.cc')
+state_sources = files('doc_digest.cc', 'doc_store.cc', 'document.cc', 'job.cc', 'observed_store.cc', 'record_codec.cc', 'records.cc',
+  'rollout_doc.cc', 'sync.cc', 'sync_frame.cc', 'wire.cc')

@@ -1,3 +1,3 @@
 test('inplace', executable('test_inplace',
   files('definition_test.cc', 'gate_test.cc', 'unit_test.cc'),
-  dependencies: [inplace, test_deps], link_args: exe_link_args, override_options: quick), suite: 'unit')
+  dependencies: [api, test_deps], link_args: exe_link_args, override_options: quick), suite: 'unit')

@@ -1,6 +1,6 @@
 swim_net = static_library('swim_net', files('experiments.cc', 'net.cc', 'scale.cc'),
-  include_directories: include_directories('..'), dependencies: [membership, gossip, base, unfuzzed])
-swim_net_dep = declare_dependency(link_with: swim_net, dependencies: [membership, gossip, base])
+  include_directories: include_directories('..'), dependencies: [state, base, unfuzzed])
+swim_net_dep = declare_dependency(link_with: swim_net, dependencies: [state, base])
 
 test('membership', executable('test_membership',
   files('claims_test.cc', 'copy_test.cc', 'crash_test.cc', 'doubt_test.cc', 'experiments_test.cc', 'fault_test.cc', 'nat_watch_test.cc', 'tunnel_watch_test.cc', 'parts_test.cc', 'plain_test.cc',

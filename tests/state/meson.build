@@ -4,4 +4,4 @@ test('state', executable('test_state',
         'rollout_doc_test.cc', 'run_options_test.cc',
         'spec_test.cc', 'sync_test.cc',
         'action_record_test.cc'),
-  dependencies: [state, gossip, base, msgpack, test_deps], link_args: exe_link_args, override_options: computing), suite: 'unit')
+  dependencies: [state, base, msgpack, test_deps], link_args: exe_link_args, override_options: computing), suite: 'unit')

@@ -3,10 +3,5 @@ handover_drop_in = files('../../../config/kith-handover.conf')
 embedded_units = custom_target('embedded_units', input: unit_files + handover_drop_in + files('../../../config/kith.openrc'), output: 'units.cc',
   command: [import('python').find_installation(), files('embed_units.py'), '@INPUT@', '@OUTPUT@'])
 
-setup_lib = static_library('setup',
-  files('docker_context.cc', 'file_changes.cc', 'install.cc', 'layout.cc', 'membership.cc', 'preflight.cc', 'systemd.cc',
-        'stranded_projects.cc', 'gate_removal.cc', 'cluster_calls.cc', 'init_system.cc', 'joining.cc', 'openrc.cc'),
-  embedded_units,
-  include_directories: inc, implicit_include_directories: false, override_options: light + unoptimized,
-  dependencies: [base, io, json, yaml])
-setup = declare_dependency(link_with: setup_lib, include_directories: inc, dependencies: [config, cli, gossip, volumes, inplace])
+setup_sources = files('docker_context.cc', 'file_changes.cc', 'install.cc', 'layout.cc', 'membership.cc', 'preflight.cc', 'systemd.cc',
+  'stranded_projects.cc', 'gate_removal.cc', 'cluster_calls.cc', 'init_system.cc', 'joining.cc', 'openrc.cc') + [embedded_units]

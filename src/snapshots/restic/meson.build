@@ -1,7 +1,4 @@
-restic_lib = static_library('restic',
-  files('build_export.cc', 'local_parts.cc', 'part_upload.cc', 'repository_upkeep.cc', 'restic.cc', 'restore_download.cc', 'restore_steps.cc',
-        'setting_change.cc', 'snapshot_driver.cc', 'snapshot_state.cc', 'snapshot_taker.cc',
-        'restore_export.cc', 'restore_job.cc', 'restore_listing.cc', 'restore_source.cc', 'restore_verify.cc',
-        'rclone_config.cc'),
-  include_directories: inc, implicit_include_directories: false, override_options: light + unoptimized, dependencies: [cluster])
-restic = declare_dependency(link_with: restic_lib, include_directories: inc, dependencies: [cluster, snapshots, engine_docker])
+restic_sources = files('build_export.cc', 'local_parts.cc', 'part_upload.cc', 'repository_upkeep.cc', 'restic.cc', 'restore_download.cc', 'restore_steps.cc',
+  'setting_change.cc', 'snapshot_driver.cc', 'snapshot_state.cc', 'snapshot_taker.cc',
+  'restore_export.cc', 'restore_job.cc', 'restore_listing.cc', 'restore_source.cc', 'restore_verify.cc',
+  'rclone_config.cc')
