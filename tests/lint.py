@@ -22,7 +22,7 @@ from typing import NamedTuple
 ROOT = Path(__file__).resolve().parent.parent
 BASE = "5d57d9a"
 CACHE = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "kith-lint"
-TIDY = "clang-tidy-19"
+TIDY = "clang-tidy-22"
 
 
 class Job(NamedTuple):
