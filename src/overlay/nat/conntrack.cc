@@ -23,7 +23,7 @@
 namespace kith {
 namespace {
 
-constexpr size_t kFixed = NLMSG_ALIGN(sizeof(nfgenmsg));
+constexpr size_t kFixedHeader = NLMSG_ALIGN(sizeof(nfgenmsg));
 
 NetlinkBytes request(uint16_t type) {
   NetlinkBytes out(static_cast<uint16_t>(NFNL_SUBSYS_CTNETLINK << 8 | type), 0);
@@ -131,8 +131,8 @@ Result<size_t> forget_connections(const std::set<Ipv4>& gone, const NewlyLed& le
   if (!socket) return fail(socket.error());
   std::vector<NetlinkBytes> deletions;
   const auto list = [&](const nlmsghdr&, ByteView message) {
-    if (message.size() < kFixed) return;
-    const ByteView connection = message.subspan(kFixed);
+    if (message.size() < kFixedHeader) return;
+    const ByteView connection = message.subspan(kFixedHeader);
     if (!is_forgotten(connection, gone, led.unrelayed, doubted) && !is_left_behind(connection, led))
       return;
     deletions.push_back(deletion_of(connection));
@@ -149,8 +149,8 @@ Result<std::vector<TrackedTcp>> tracked_connections_to(const std::set<Ipv4>& bac
   if (!socket) return fail(socket.error());
   std::vector<TrackedTcp> out;
   const auto list = [&](const nlmsghdr&, ByteView message) {
-    if (message.size() < kFixed) return;
-    const ByteView connection = message.subspan(kFixed);
+    if (message.size() < kFixedHeader) return;
+    const ByteView connection = message.subspan(kFixedHeader);
     const TcpEnds reply = ends_of_tuple(find_attribute(connection, CTA_TUPLE_REPLY));
     if (!backends.contains(reply.own) || !client_waits(connection)) return;
     out.push_back({{ends_of_tuple(find_attribute(connection, CTA_TUPLE_ORIG)),
