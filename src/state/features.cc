@@ -104,6 +104,25 @@ bool has_schedule(const Value& service) {
   });
 }
 
+bool sets_endpoint_options(const Value& service) {
+  bool used = false;
+  for (const char* spec : {"spec", "previous"})
+    service[spec]["TaskTemplate"]["Networks"].for_each([&](const Value& network) {
+      std::map<std::string, std::string> options;
+      network["DriverOpts"].read(options);
+      used = used || options.size() > options.count(kFixedAddressOption);
+    });
+  return used;
+}
+
+bool reserves_by_name(const Value& service) {
+  bool used = false;
+  for (const char* spec : {"spec", "previous"})
+    service[spec]["TaskTemplate"]["Resources"]["Reservations"]["GenericResources"].for_each(
+        [&](const Value& one) { used = used || one["NamedResourceSpec"].present(); });
+  return used;
+}
+
 // Add a row for every field, label, option or document kind that an older agent would ignore or
 // misread. Released names are never changed or removed.
 constexpr std::array kFeatures = {
@@ -126,6 +145,8 @@ constexpr std::array kFeatures = {
             [](const Value& doc) { return doc["spec"]["Labels"][kInPlaceLabel].present(); }},
     Feature{kNetworkFeature, "service/", sets_network_options},
     Feature{kNetworkFeature, kNetworkPrefix, [](const Value& doc) { return doc["lan"].present(); }},
+    Feature{"endpoint-options", "service/", sets_endpoint_options},
+    Feature{"named-resources", "service/", reserves_by_name},
     Feature{"failover-change", "service/", changes_policy},
     Feature{kShortLeaseFeature, "service/",
             [](const Value& doc) { return doc["spec"]["Labels"][kLeaseLabel].present(); }},

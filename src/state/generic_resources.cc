@@ -37,6 +37,13 @@ GenericCounts count_by_kind(const GenericResources& all) {
   return out;
 }
 
+GenericCounts count_reservable(const GenericResources& all) {
+  GenericCounts out = count_by_kind(all);
+  for (const std::string& written : all)
+    if (!parse_generic_resource(written).number) out.emplace(written, 1);
+  return out;
+}
+
 int64_t left_of(const std::string& kind, const GenericCounts& has, const GenericCounts& used) {
   return std::max<int64_t>(count_of(has, kind) - count_of(used, kind), 0);
 }
@@ -48,7 +55,16 @@ std::string lack_words(const std::string& kind, int64_t wanted, int64_t left) {
 Result<GenericResources> hand_out(const GenericCounts& wanted, const GenericStock& stock) {
   GenericResources out;
   const GenericCounts used = count_by_kind(stock.held);
-  for (const auto& [kind, count] : wanted) {
+  GenericCounts unnamed;
+  for (const auto& [what, count] : wanted) {
+    const std::string kind = parse_generic_resource(what).kind;
+    unnamed[kind] += kind == what ? count : -1;
+    if (kind == what) continue;
+    if (std::ranges::count(stock.has, what) == 0 || std::ranges::count(stock.held, what) != 0)
+      return fail(ErrorCode::kUnavailable, lack_words(what, 1, 0));
+    out.push_back(what);
+  }
+  for (const auto& [kind, count] : unnamed) {
     int64_t left = 0;
     for (const std::string& written : stock.has) {
       const GenericResource one = parse_generic_resource(written);
@@ -58,7 +74,7 @@ Result<GenericResources> hand_out(const GenericCounts& wanted, const GenericStoc
         if (left >= count) out.push_back(kind + "=" + std::to_string(count));
         break;
       }
-      if (std::ranges::find(stock.held, written) != stock.held.end()) continue;
+      if (wanted.contains(written) || std::ranges::count(stock.held, written) != 0) continue;
       if (left++ < count) out.push_back(written);
     }
     if (left < count) return fail(ErrorCode::kUnavailable, lack_words(kind, count, left));

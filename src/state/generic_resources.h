@@ -15,7 +15,7 @@ namespace kith {
 /// as dockerd is told it: `gpu=UUID1` is one with a name, `ssd=3` are three alike. No name is a
 /// number.
 using GenericResources = std::vector<std::string>;
-/// How many of each kind.
+/// How many of each kind. One that is reserved by its name counts as `gpu=UUID1`, and as a `gpu`.
 using GenericCounts = std::map<std::string, int64_t>;
 
 constexpr size_t kMaxGenericResources = 128;     ///< of one node, names and numbers alike
@@ -30,6 +30,8 @@ struct GenericResource {
 [[nodiscard]] GenericResource parse_generic_resource(std::string_view written);
 
 [[nodiscard]] GenericCounts count_by_kind(const GenericResources& all);
+/// The same with an entry for each name, as reservations have them.
+[[nodiscard]] GenericCounts count_reservable(const GenericResources& all);
 /// Of `has` what `used` leaves of one kind; never below zero.
 [[nodiscard]] int64_t left_of(const std::string& kind, const GenericCounts& has,
                               const GenericCounts& used);
@@ -41,7 +43,8 @@ struct GenericStock {
   GenericResources has;
   GenericResources held;  ///< by its tasks
 };
-/// What a task that asks for `wanted` is given: the first names that nobody holds, or the number.
+/// What a task that asks for `wanted` is given: those that it names, then the first names that
+/// nobody holds, or the number.
 /// kUnavailable says what is short.
 [[nodiscard]] Result<GenericResources> hand_out(const GenericCounts& wanted,
                                                 const GenericStock& stock);

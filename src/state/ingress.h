@@ -17,6 +17,8 @@ namespace kith {
 /// same.
 constexpr std::string_view kIngressNetwork = "ingress";
 constexpr std::string_view kIngressId = "kithingress00000000000000";
+/// The name that a user has given it. Only the API shows that, so its document keeps its key.
+constexpr const char* kIngressNameLabel = "io.kith.ingress-name";
 
 /// It publishes at least one. parse_service_spec then adds the ingress to its networks.
 [[nodiscard]] bool uses_ingress(const ServiceSpec& spec);

@@ -299,6 +299,7 @@ constexpr auto kTaskFields = [](auto& field, auto& task) {
   field("side", task.side);
   field("anonymous_names", task.anonymous_names);
   field("frozen", task.frozen);
+  field("provisional", task.provisional);
 };
 
 constexpr auto kContainerFields = [](auto& field, auto& container) {

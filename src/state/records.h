@@ -311,6 +311,8 @@ struct TaskRecord {
   WallTime held_since = {};  ///< its node has run the slot since then, restarts included
   uint32_t side = 0;         ///< nodes that its node reached while another task's was unreachable
   bool frozen = false;       ///< by the fencing watchdog, until its lease is confirmed
+  /// Its host took the slot because others were still booting, so even a single replica may move.
+  bool provisional = false;
   /// It stands for a slot without a task, and `error` completes "The task ...". Never stored.
   bool waits = false;
 };

@@ -90,15 +90,31 @@ void read_resources(const Value& from, Resources& out) {
 
 /// Zero of a kind asks for nothing.
 void read_generic(const Value& from, GenericCounts& out) {
+  GenericResources named;
   from.for_each([&](const Value& one) {
-    const Value asked = one["DiscreteResourceSpec"];
     std::string kind;
+    if (const Value asked = one["NamedResourceSpec"];
+        asked.present() && !one["DiscreteResourceSpec"].present()) {
+      std::string name;
+      asked["Kind"].read(kind);
+      asked["Value"].read(name);
+      named.push_back(kind + "=" + name);
+      if (kind.empty() || name.empty() || parse_generic_resource(named.back()).number)
+        one.refuse("must have a kind, and a name that is not a number");
+      return;
+    }
+    const Value asked = one["DiscreteResourceSpec"];
     int64_t count = 0;
     asked["Kind"].read(kind);
     asked["Value"].read_number(count, 0, kMaxNumber);
     if (kind.empty()) one.refuse("must name a kind and how many of it");
     if (count > 0 && !out.emplace(kind, count).second) one.refuse("names a kind a second time");
   });
+  for (const std::string& written : named) {
+    if (!out.emplace(written, 1).second) from.refuse("names " + written + " a second time");
+    int64_t& count = out[parse_generic_resource(written).kind];
+    count += count < kMaxNumber ? 1 : 0;
+  }
   if (out.size() > kMaxGenericKinds)
     from.refuse("may name at most " + std::to_string(kMaxGenericKinds) + " kinds");
 }
@@ -254,7 +270,6 @@ void read_failover(const Value& labels, ServiceSpec& spec) {
 void read_own_labels(const Value& labels, ServiceSpec& spec) {
   if (!labels.present() || !labels.json()->is_object()) return;
   constexpr const char* kDeadline = "io.kith.progress-deadline";
-  constexpr const char* kRebalance = "io.kith.rebalance";
   constexpr const char* kPull = "io.kith.pull";
   std::string text;
   if (labels.json()->contains(kDeadline) && labels[kDeadline].read(text)) {
@@ -264,8 +279,9 @@ void read_own_labels(const Value& labels, ServiceSpec& spec) {
     else
       labels[kDeadline].refuse("must be a time such as 90s or 10m");
   }
-  if (labels.json()->contains(kRebalance))
-    read_word<bool, 2>(labels[kRebalance], spec.rebalanced, {{{"auto", true}, {"manual", false}}});
+  if (labels.json()->contains(kRebalanceLabel))
+    read_word<bool, 2>(labels[kRebalanceLabel], spec.rebalanced,
+                       {{{"auto", true}, {"manual", false}}});
   bool unless_completed = false;
   if (labels.json()->contains(kRestartLabel))
     read_word<bool, 1>(labels[kRestartLabel], unless_completed, {{{"unless-completed", true}}});
@@ -310,16 +326,32 @@ void read_schedule(const Value& container, ServiceSpec& spec) {
   if (is_scheduled(spec)) spec.restart = {.condition = RestartCondition::kNone, .resumes = true};
 }
 
+/// Whether a field of a task's template means the same when it is left out.
+bool is_default(const std::string& key, const Json& value) {
+  if (value.is_structured()) return value.empty();
+  if (key == "StopGracePeriod") return value == ServiceSpec{}.stop_grace.count();
+  if (key == "Delay") return value == RestartPolicy{}.delay.count();
+  if (value.is_number())
+    return value == 0 && key != "Mode" && key != "SwapBytes" && key != "MemorySwappiness";
+  if (value.is_boolean()) return value == false && key != "Init";
+  return value == "" || (key == "Isolation" && value == "default") ||
+         (key == "Condition" && value == "any");
+}
+
 /// Drops what says nothing: clients differ in whether they write it.
-void prune(Json& json) {
-  if (!json.is_structured()) return;
-  if (json.is_array()) {
+void prune(Json& json, bool holds_data = false) {
+  constexpr std::array<std::string_view, 5> kMaps = {"Labels", "DriverOpts", "Options", "Sysctls",
+                                                     "RunOptions"};
+  if (json.is_array())
     for (Json& element : json) prune(element);
-    return;
-  }
+  if (!json.is_object()) return;
+  // Swarm writes this propagation only there. Elsewhere it changes how Docker's own folder is
+  // bound.
+  if (json.value("NonRecursive", Json()) == true && json.value("Propagation", Json()) == "rprivate")
+    json.erase("Propagation");
   for (auto at = json.begin(); at != json.end();) {
-    prune(*at);
-    if (at->is_null() || (at->is_structured() && at->empty()))
+    prune(*at, std::ranges::count(kMaps, at.key()) != 0);
+    if (at->is_null() || (!holds_data && is_default(at.key(), *at)))
       at = json.erase(at);
     else
       ++at;

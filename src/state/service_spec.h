@@ -169,6 +169,7 @@ struct ServiceSpec {
 };
 
 constexpr uint32_t kMaxReplicas = 10'000;
+constexpr const char* kRebalanceLabel = "io.kith.rebalance";
 
 /// Its slots run until they have completed, once.
 [[nodiscard]] inline bool is_job(const ServiceSpec& spec) {

@@ -177,6 +177,14 @@ TEST_CASE("container spec: what it is given of generic resources stands in varia
   CHECK(Json::parse(body["Labels"][kGenericLabel].get<std::string>()) == Json(given));
 }
 
+TEST_CASE("container spec: a network's driver options reach its endpoint, except kith's own") {
+  Json spec = service({});
+  spec["TaskTemplate"]["Networks"] = {
+      {{"Target", "net"}, {"DriverOpts", {{"foo", "bar"}, {"io.kith.ipv4-address", "10.0.0.9"}}}}};
+  CHECK(body_of(spec)["NetworkingConfig"]["EndpointsConfig"]["net"]["DriverOpts"] ==
+        Json{{"foo", "bar"}});
+}
+
 TEST_CASE("container spec: on overlay networks it has its address, its MAC, and no alias") {
   Json spec = service({});
   spec["TaskTemplate"]["Networks"] = {

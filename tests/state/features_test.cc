@@ -32,6 +32,17 @@ TEST_CASE("features: labels that kith 0.1.0 does not know require service-option
   CHECK(required_after(R"({"spec":{"Labels":{"io.kith.pid":"host"}}})", "").empty());
 }
 
+TEST_CASE("features: driver options and named resources need agents that apply them") {
+  CHECK(required_after(R"({"spec":{"TaskTemplate":{"Networks":[{"DriverOpts":{"a":"b"}}]}}})",
+                       "") == Features{"endpoint-options"});
+  CHECK(required_after(R"({"spec":{"TaskTemplate":{"Networks":[{"DriverOpts":)"
+                       R"({"io.kith.ipv4-address":"10.0.0.9"}}]}}})",
+                       "") == Features{"network-options"});
+  CHECK(required_after(R"({"previous":{"TaskTemplate":{"Resources":{"Reservations":)"
+                       R"({"GenericResources":[{"NamedResourceSpec":{}}]}}}}})",
+                       "") == Features{"named-resources"});
+}
+
 TEST_CASE("features: a use that kith 0.1.0 stored stays editable beside its agents") {
   CHECK(required_after(kSwap, kSwap).empty());
 }

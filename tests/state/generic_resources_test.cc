@@ -49,6 +49,10 @@ TEST_CASE("generic resources: a task is given what nobody holds") {
       {{{"gpu", 2}}, {"gpu=a", "gpu=c"}, {}, "needs 2 gpu, 1 free"},
       {{{"ssd", 3}}, {"ssd=1", "ssd=1"}, {}, "needs 3 ssd, 1 free"},
       {{{"ssd", 1}}, {"ssd=9"}, {}, "needs 1 ssd, 0 free"},
+      {{{"gpu", 1}, {"gpu=b", 1}}, {}, {"gpu=b"}, ""},
+      {{{"gpu", 2}, {"gpu=a", 1}}, {}, {"gpu=a", "gpu=b"}, ""},
+      {{{"gpu", 1}, {"gpu=b", 1}}, {"gpu=b"}, {}, "needs 1 gpu=b, 0 free"},
+      {{{"gpu", 1}, {"gpu=z", 1}}, {}, {}, "needs 1 gpu=z, 0 free"},
       {{{"fpga", 1}}, {}, {}, "needs 1 fpga, 0 free"},
       {{{"gpu", 3}}, {"gpu=gone"}, {"gpu=a", "gpu=b", "gpu=c"}, ""},
   };

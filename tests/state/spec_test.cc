@@ -185,6 +185,7 @@ TEST_CASE("spec: what needs new containers changes the task template, and nothin
       R"({"Name":"web","TaskTemplate":{"ContainerSpec":{"Image":"nginx"},"Placement":{"Constraints":["a == b"]}}})",
       R"({"Name":"web","TaskTemplate":{"ForceUpdate":0,"ContainerSpec":{"Env":null,"Image":"nginx"},"Resources":{"Limits":{}}}})",
       R"({"Name":"web","Labels":{"a":"b"},"Mode":{"Replicated":{"Replicas":9}},"UpdateConfig":{"Delay":1},"TaskTemplate":{"ContainerSpec":{"Image":"nginx"}}})",
+      R"({"Name":"web","TaskTemplate":{"ContainerSpec":{"Image":"nginx","Isolation":"default","TTY":false,"User":"","StopGracePeriod":10000000000},"Resources":{"Limits":{"Pids":0}},"RestartPolicy":{"Condition":"any","Delay":5000000000,"MaxAttempts":0}}})",
       R"({"Name":"web","tasktemplate":{"ContainerSpec":{"Image":"nginx"}}})",
   };
   for (const char* json : same) {
@@ -193,6 +194,11 @@ TEST_CASE("spec: what needs new containers changes the task template, and nothin
   }
   const char* different[] = {
       R"({"Name":"web","TaskTemplate":{"ContainerSpec":{"Image":"nginx:2"}}})",
+      R"({"Name":"web","TaskTemplate":{"ContainerSpec":{"Image":"nginx","Init":false}}})",
+      R"({"Name":"web","TaskTemplate":{"ContainerSpec":{"Image":"nginx","Labels":{"a":""}}}})",
+      R"({"Name":"web","TaskTemplate":{"ContainerSpec":{"Image":"nginx","StopGracePeriod":0}}})",
+      R"({"Name":"web","TaskTemplate":{"ContainerSpec":{"Image":"nginx"},"RestartPolicy":{"Delay":0}}})",
+      R"({"Name":"web","TaskTemplate":{"ContainerSpec":{"Image":"nginx"},"Resources":{"SwapBytes":0}}})",
       R"({"Name":"web","TaskTemplate":{"ForceUpdate":1,"ContainerSpec":{"Image":"nginx"}}})",
       R"({"Name":"web","TaskTemplate":{"ContainerSpec":{"Image":"nginx","Env":["A=1"]}}})",
       R"({"Name":"web","EndpointSpec":{"Ports":[{"TargetPort":80,"PublishMode":"host"}]},"TaskTemplate":{"ContainerSpec":{"Image":"nginx"}}})",

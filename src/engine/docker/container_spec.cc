@@ -159,6 +159,9 @@ void add_ports(const Json& spec, const std::vector<PortSpec>& parsed, Json& body
 /// Overlay networks without aliases: the engine would answer them itself, and only for this host.
 Json endpoint_of(const Json& network, const TaskNetwork* overlay) {
   Json endpoint = Json::object();
+  if (const Json& options = at(network, "DriverOpts"); options.is_object())
+    for (const auto& [key, value] : options.items())
+      if (key != kFixedAddressOption) endpoint["DriverOpts"][key] = text(value);
   if (overlay == nullptr) {
     copy(network, "Aliases", endpoint, "Aliases");
     return endpoint;
