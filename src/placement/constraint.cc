@@ -213,6 +213,14 @@ bool matches(const Constraint& constraint, const NodeView& node) {
   return false;
 }
 
+std::optional<std::string> first_unmet(const std::vector<std::string>& expressions,
+                                       const NodeView& node) {
+  for (const std::string& expression : expressions)
+    if (const auto one = parse_constraint(expression); one && !matches(*one, node))
+      return one->expression;
+  return std::nullopt;
+}
+
 bool fits_platform(const std::vector<Platform>& platforms, const NodeView& node) {
   const auto same = [](const std::string& wanted, const std::string& has) {
     return wanted.empty() || has.empty() || wanted == has;

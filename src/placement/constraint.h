@@ -1,6 +1,7 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -43,6 +44,9 @@ constexpr size_t kMaxConstraints = 256;  ///< of one service
 /// address or a subnet; `node.platform.arch` knows amd64 as x86_64 and arm64 as aarch64.
 /// Every node is manager and worker at once: a constraint on either role, `==` or `!=`, holds.
 [[nodiscard]] bool matches(const Constraint& constraint, const NodeView& node);
+/// The first that `node` does not meet, as written. One that cannot be read counts as met.
+[[nodiscard]] std::optional<std::string> first_unmet(const std::vector<std::string>& expressions,
+                                                     const NodeView& node);
 
 /// The node is of one of these platforms, as far as both say; any node, if there are none.
 [[nodiscard]] bool fits_platform(const std::vector<Platform>& platforms, const NodeView& node);

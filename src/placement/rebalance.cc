@@ -62,7 +62,8 @@ struct Standing {
   std::vector<std::optional<uint32_t>> where;  // by slot: the node its copy is on, or moves to
   std::vector<WallTime> created;               // by slot
   bool movable = false;
-  bool refused = false;  // some node refuses some slot
+  bool provisional = false;  // a single replica, and no label says that it stays
+  bool refused = false;      // some node refuses some slot
   uint32_t under_way = 0;
 };
 
@@ -112,6 +113,8 @@ class Rebalancer {
                    std::vector<Seat>::const_iterator& next);
   void count(const Standing& standing);
   PreferenceTree tree_of(const Standing& standing, const Candidates& candidates) const;
+  template <class Allowed>
+  std::optional<Choice> best_move(const RebalanceLimits& limits, Allowed allowed);
   void look(size_t service, std::optional<Choice>& best);
   void look_plainly(size_t service, std::optional<Choice>& best);
   void rank_targets();
@@ -189,6 +192,8 @@ Rebalancer::Stood Rebalancer::stand_slot(Standing& standing, const SlotTarget& t
   const bool settled = seats.size() == 1 && seats[0]->healthy && target.seated &&
                        seats[0]->generation == standing.doc->generation;
   if (!settled || seats[0]->exclusive_volumes) standing.movable = false;
+  if (settled && seats[0]->provisional && !standing.doc->spec.rebalanced)
+    standing.provisional = !standing.doc->spec.labels.contains(kRebalanceLabel);
   Stood out;
   for (const Seat* seat : seats) {
     out.healthy = out.healthy || seat->healthy;
@@ -375,24 +380,36 @@ std::optional<Choice> Rebalancer::best_between(size_t service, const std::vector
   return choice;
 }
 
+/// Needs `rank_targets`.
+template <class Allowed>
+std::optional<Choice> Rebalancer::best_move(const RebalanceLimits& limits, Allowed allowed) {
+  std::optional<Choice> best;
+  counts_.assign(view_.nodes.size(), 0);
+  for (size_t i = 0; i < standings_.size(); ++i) {
+    const Standing& standing = standings_[i];
+    if (!standing.movable || standing.under_way >= limits.per_service || !allowed(standing))
+      continue;
+    if (standing.doc->spec.spread_preferences.empty()) {
+      look_plainly(i, best);
+    } else {
+      look(i, best);
+    }
+  }
+  return best;
+}
+
 std::vector<Move> Rebalancer::moves(const RebalanceLimits& limits) {
   std::vector<Move> out;
   uint32_t under_way = 0;
   for (const Standing& standing : standings_) under_way += standing.under_way;
   if (std::ranges::none_of(standings_, &Standing::movable)) return out;
   while (under_way < limits.per_cluster) {
-    std::optional<Choice> best;
     rank_targets();
-    counts_.assign(view_.nodes.size(), 0);
-    for (size_t i = 0; i < standings_.size(); ++i) {
-      if (!standings_[i].movable || standings_[i].under_way >= limits.per_service) continue;
-      if (!standings_[i].doc->spec.rebalanced && !limits.manual_too) continue;
-      if (standings_[i].doc->spec.spread_preferences.empty()) {
-        look_plainly(i, best);
-      } else {
-        look(i, best);
-      }
-    }
+    std::optional<Choice> best = best_move(
+        limits, [&](const Standing& one) { return one.doc->spec.rebalanced || limits.manual_too; });
+    // Last, so that a destination whose older agent ignores the mark holds up no other move.
+    if (!best && under_way == 0)
+      best = best_move(limits, [](const Standing& one) { return one.provisional; });
     if (!best) break;
     Standing& standing = standings_[best->service];
     const SlotKey& slot = standing.targets->slots[best->slot].slot;

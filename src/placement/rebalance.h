@@ -39,7 +39,8 @@ struct Potential {
 /// `assignment` is `assign(view)`. Moves only healthy, lone copies of eager replicated services
 /// that are whole (every slot has a healthy copy of the current generation), and only to nodes
 /// that are alive, ready, active and have room. Each move lowers the potential strictly, so a
-/// series of them ends. The caller waits until membership has been calm for a while.
+/// series of them ends. A provisional single replica moves only while nothing else does. The caller
+/// waits until membership has been calm for a while.
 [[nodiscard]] std::vector<Move> rebalance(const PlacementView& view, const Assignment& assignment,
                                           const RebalanceLimits& limits = {});
 

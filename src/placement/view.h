@@ -49,6 +49,7 @@ struct Seat {
   WallTime created;
   uint64_t task = 0;  ///< a hash of its id: a slot that is updated may have two copies on one node
   bool exclusive_volumes = false;  ///< as in TaskRecord
+  bool provisional = false;        ///< as in TaskRecord
   bool operator==(const Seat&) const = default;
 };
 

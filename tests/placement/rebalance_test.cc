@@ -514,3 +514,33 @@ TEST_CASE("rebalance: a task with an anonymous volume is never moved") {
   }
   CHECK(spared > 0);
 }
+
+TEST_CASE("rebalance: single replicas move only if they are provisional, and one at a time") {
+  PlacementView view = cluster(3);
+  for (const char* name : {"a", "b", "c", "d", "e", "f"}) {
+    ServiceDoc& doc = view.services.emplace_back(service(name, 1));
+    doc.spec.rebalanced = false;
+    view.seats.push_back(seat(doc, 1, 1));
+  }
+  put_in_order(view);
+  const auto moves = [&] { return rebalance(view, assign(view)); };
+  CHECK(moves().empty());
+  for (const size_t i : {1, 3, 4}) view.seats[i].provisional = true;
+  view.services[4].spec.labels[kRebalanceLabel] = "manual";
+  std::set<std::string> moved;
+  for (auto next = moves(); !next.empty(); next = moves()) {
+    REQUIRE(next.size() == 1);
+    REQUIRE(moved.insert(next[0].slot.service).second);
+    Seat arriving = *std::ranges::find(view.seats, next[0].slot, &Seat::slot);
+    arriving.node = next[0].to;
+    arriving.term = 2;
+    arriving.moving = true;
+    arriving.provisional = false;
+    view.seats.push_back(arriving);
+    put_in_order(view);
+    CHECK(moves().empty());
+    std::erase_if(view.seats,
+                  [&](const Seat& one) { return one.slot == arriving.slot && !one.moving; });
+  }
+  CHECK(moved == std::set<std::string>{"b", "d"});
+}

@@ -10,6 +10,7 @@
 
 #include "checker.h"
 #include "lease/lease.h"
+#include "placement/constraint.h"
 #include "state/job.h"
 #include "world.h"
 
@@ -185,6 +186,11 @@ class StopChecker final : public Checker {
     if (!is_global(doc.spec) && container.slot.index >= first + doc.spec.replicas) return true;
     if (completed(doc, container.slot)) return true;
     // Not moved, but ended.
+    const SlotTarget* slot = node.work().assignment().find(container.slot);
+    if (const auto self = find_node(node.work().view(), at.id());
+        self && (slot == nullptr || slot->target.none()) &&
+        first_unmet(doc.spec.constraints, node.work().nodes()[*self]))
+      return true;
     if (!container.slot.node.none() || is_job(doc.spec) || doc.spec.failover == Failover::kPinned ||
         nowhere_else(node, container.slot)) {
       if (!container.slot.node.none() && container.slot.node != at.id()) return true;

@@ -7,6 +7,7 @@
 #include "base/hash.h"
 #include "node/store/liveness.h"
 #include "node/store/storage_view.h"
+#include "placement/constraint.h"
 #include "placement/eligibility.h"
 
 namespace kith {
@@ -57,7 +58,7 @@ NodeView node_view(const RosterDoc& doc, const NodeInfo* info, Liveness liveness
   node.engine = info->engine;
   node.nano_cpus = info->nano_cpus;
   node.memory_bytes = info->memory_bytes;
-  node.generic = count_by_kind(info->generic);
+  node.generic = count_reservable(info->generic);
   node.weight = info->weight;
   return node;
 }
@@ -153,7 +154,7 @@ void Work::tell_of_tasks(const NodeId& id, const Catalog& catalog) {
     if (at(before, *task) != task.get())
       placer_.set_seat({task->slot, id, task->service_id, task->generation, task->term,
                         healthy(*task), task->moving, task->created, stable_hash(task->id),
-                        task->exclusive_volumes});
+                        task->exclusive_volumes, task->provisional});
   before = std::move(seated);
   if (before.empty()) seated_.erase(id);
 
@@ -173,13 +174,18 @@ void Work::tell_of_service(const std::string& name, const Catalog& catalog) {
   const auto at = catalog.services().find(name);
   const auto before = services_.find(name);
   const bool gone = at == catalog.services().end();
-  if (before != services_.end() && (gone || at->second->id != before->second)) {
-    placer_.remove_service(before->second);
+  if (before != services_.end() && (gone || at->second->id != before->second->id)) {
+    placer_.remove_service(before->second->id);
     services_.erase(before);
+    ruled_out_.erase(name);
+  } else if (const auto node = placer_.find(self_); node && before != services_.end()) {
+    const std::vector<std::string>& was = before->second->spec.constraints;
+    if (was != at->second->spec.constraints && !first_unmet(was, nodes()[*node]))
+      ruled_out_.insert(name);
   }
   if (gone) return;
   placer_.set_service(storage_.limited(*at->second));
-  services_[name] = at->second->id;
+  services_[name] = at->second;
 }
 
 /// Adds to `news` the services that placement has to see again.
@@ -224,6 +230,10 @@ void Work::update(const Catalog& catalog, Catalog::News news, const Swim& swim, 
   replan_storage(catalog, news, members_changed);
   for (const NodeId& node : news.nodes) tell_of_tasks(node, catalog);
   for (const std::string& service : news.services) tell_of_service(service, catalog);
+  std::erase_if(ruled_out_, [&](const std::string& name) {
+    const auto node = placer_.find(self_);
+    return !node || !first_unmet(services_.at(name)->spec.constraints, nodes()[*node]);
+  });
   const bool same = std::exchange(placed_, placer_.changes()) == placer_.changes();
   if (same && calm == calm_) return;
   ++changes_;
@@ -293,6 +303,25 @@ bool Work::waits_for_others(const ServiceSpec& spec) const {
   return std::ranges::any_of(coming, [&](uint32_t i) { return candidates.bar[i] == Bar::kNone; });
 }
 
+std::optional<std::string> Work::unmet_constraint(const SlotTarget& slot,
+                                                  const ServiceSpec& spec) const {
+  if (!slot.move || !slot.target.none()) return std::nullopt;
+  // Its labels and its platform are known only while its engine is up.
+  const auto node = placer_.find(self_);
+  if (!node || !nodes()[*node].runs_tasks) return std::nullopt;
+  return first_unmet(spec.constraints, nodes()[*node]);
+}
+
+/// Whether this node's task stops although no other node can run the slot. As in Swarm, an update
+/// with a mistyped constraint stops only its first batch, and nothing if it is start-first.
+bool Work::constraint_stops(const SlotTarget& slot, const ServiceDoc& doc) const {
+  if (!unmet_constraint(slot, doc.spec)) return false;
+  if (slot.waiting == Waiting::kNoSuitableNode && waits_for_others(doc.spec)) return false;
+  if (!ruled_out_.contains(doc.name) || is_job(doc.spec)) return true;
+  const UpdateConfig& update = doc.spec.update;
+  return !update.start_first && (update.parallelism == 0 || slot.slot.index <= update.parallelism);
+}
+
 /// A copy under a lease ends before the next begins. Of those that new constraints send away, only
 /// as many go at a time as an update would take, the first slots first.
 bool Work::may_make_way(const SlotKey& slot, const ServiceDoc& doc, const TaskIndex& tasks) const {
@@ -337,6 +366,7 @@ SlotFacts Work::facts_of(const SlotTarget& slot, const ServiceDoc& doc, const Ta
   const auto node = placer_.find(self_);
   const bool drained = node && nodes()[*node].availability == Availability::kDrain;
   if (drained && (nowhere || at_home)) facts.evicted = at_home || !waits_for_others(spec);
+  if (constraint_stops(slot, doc)) facts.evicted = true;
   facts.alone = node && (spec.update.start_first || spec.rollback.start_first) &&
                 !has_room_for_another(spec, *node);
   // With another policy or with standby copies, a user, a lease or the data decides.

@@ -2,6 +2,7 @@
 
 #include <map>
 #include <memory>
+#include <optional>
 #include <set>
 #include <span>
 #include <string>
@@ -44,6 +45,9 @@ class Work {
   [[nodiscard]] bool can_run(const SlotKey& slot) {
     return placer_.place(slot, self_, UINT32_MAX).has_value();
   }
+  /// Of a slot that has a task and no target: the constraint that this node does not meet.
+  [[nodiscard]] std::optional<std::string> unmet_constraint(const SlotTarget& slot,
+                                                            const ServiceSpec& spec) const;
   /// Slots of `assignment` that are to run on this node.
   [[nodiscard]] std::span<const SlotTarget* const> mine() const { return mine_; }
   /// Since when the slot has had its present target and generation, but no task; else kNever.
@@ -86,6 +90,7 @@ class Work {
   [[nodiscard]] bool may_make_way(const SlotKey& slot, const ServiceDoc& doc,
                                   const TaskIndex& tasks) const;
   [[nodiscard]] bool has_room_for_another(const ServiceSpec& spec, uint32_t node) const;
+  [[nodiscard]] bool constraint_stops(const SlotTarget& slot, const ServiceDoc& doc) const;
   [[nodiscard]] bool waits_for_others(const ServiceSpec& spec) const;
 
   NodeId self_;
@@ -97,13 +102,14 @@ class Work {
   std::vector<const SlotTarget*> unseated_;  ///< no copy is present anywhere
   std::map<SlotKey, Vacancy> vacancies_;     ///< those of `unseated_` that have a target
   std::set<NodeId> lost_;
+  std::set<std::string> ruled_out_;  ///< services whose update, not this node, broke a constraint
   std::vector<Move> moves_;
   bool calm_ = false;
   uint64_t changes_ = 0;
   uint64_t placed_ = 0;  ///< the placer's changes by then
 
   // What the placer was told.
-  std::map<std::string, std::string> services_;  ///< ids by name
+  std::map<std::string, std::shared_ptr<const ServiceDoc>> services_;  ///< by name
   std::map<NodeId, std::vector<std::shared_ptr<const TaskRecord>>> seated_;
   std::map<NodeId, std::vector<SlotKey>> refused_;
   using Living = NodeMap<Liveness>;
