@@ -85,6 +85,7 @@ struct KeepTask {
 struct StopTask {
   std::string task_id;
   Duration grace{};
+  bool keeps_container = false;  ///< for its log, until a RemoveTask; one that hangs is removed
 };
 
 /// Removes what is left of a task that ended by itself. Answered by TaskGone.
@@ -261,7 +262,7 @@ struct TaskHealth {
 
 /// No process of the task is left on this host, nor anything that another task could miss: its
 /// ports are free. A container that is left is being removed, and nothing more is told of it. Told
-/// once a task.
+/// once a task, and once more when a container that StopTask has kept is removed.
 struct TaskGone {
   std::string task_id;
   int32_t exit_code = 0;

@@ -30,9 +30,10 @@ struct SlotFacts {
   bool alone = false;        ///< no port or device is left here for a second copy beside it
   bool outgrown = false;     ///< it moves for what it is updated to: not before its turn
   bool unstartable = false;  ///< this host lacks its storage: nothing starts or is updated here
-  bool evicted = false;      ///< nor moved: this node is drained, or a global slot's does not fit
+  bool evicted = false;      ///< nor moved: this node is drained, or no longer fits
   bool contested = false;  ///< it has duplicates, mine could stay, and only row 9 has a say in that
-  std::string run = {};    ///< of a scheduled service: the id of the one task that may start here
+  bool provisional = false;  ///< a task that starts here now stands in for hosts that still boot
+  std::string run = {};      ///< of a scheduled service: the id of the one task that may start here
   std::vector<NodeId> unfit = {};  ///< hosts that are up, and say that they cannot run it
 };
 
@@ -109,6 +110,8 @@ constexpr size_t kMaxConfirmations = 64;                     ///< in one record
 constexpr uint32_t kMaxClaims = 4;
 /// Row 10: hosts that start within this time of each other count as booting together.
 constexpr std::chrono::milliseconds kBootSpread = std::chrono::minutes(10);
+/// How long a task stays provisional: for the others to boot, and for its turn to move.
+constexpr Duration kProvisionalFor = std::chrono::minutes(30);
 
 /// Ordered actions for this slot; empty once converged.
 [[nodiscard]] std::vector<Action> plan(const SlotView& view);

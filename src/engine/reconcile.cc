@@ -108,6 +108,7 @@ Instant Reconciler::next_deadline() const {
     consider(local.retry_at);
     if (local.image) consider(local.image->retry_at);
     consider(local.held_until);
+    consider(local.provisional_until);
     if (local.refused) consider(local.retry_at + kRefusalLasts);
     const SlotFacts facts = facts_of(slot);
     if (local.absent_since && facts.place) {
@@ -364,6 +365,9 @@ void Reconciler::apply(const Action& action, const SlotView& view, LocalSlot& lo
       local.tried = view.service->rollout;
       for (KeptTask& kept : local.kept) kept.for_good = false;
     }
+    if (action.row != 0)
+      local.provisional_until =
+          view.facts.provisional ? now.mono + kProvisionalFor : Instant::min();
     Task& task = create(view.slot, local, nullptr, now);
     task.record.moving = action.moving;
     task.overlaps = action.row == 0;
@@ -531,6 +535,8 @@ void Reconciler::record_sides(const SlotKey& slot, LocalSlot& local) {
 void Reconciler::fire(LocalSlot& local, Now now, ReconcileEffects& out) {
   for (Task& task : local.tasks) {
     if (task.phase == TaskPhase::kLeading && task.due <= now.mono) send_stop(task, out);
+    if (now.mono >= local.provisional_until && std::exchange(task.record.provisional, false))
+      task.dirty = true;
     if (task.phase != TaskPhase::kRunning || task.record.stable || !healthy(task.record)) continue;
     if (task.running_since == kNever || now.mono < task.running_since + task.monitor) continue;
     task.record.stable = true;

@@ -175,12 +175,13 @@ class Reconciler {
     std::optional<RefusedRecord> refused;
     uint32_t refusals = 0;  ///< in a row; paces the retries
     Instant retry_at = kNever;
-    Instant unready_since = kNever;  ///< a dependency has not been ready since then
-    Instant held_until = kNever;     ///< when the wait for it ends
-    bool leased = false;             ///< its service is a majority's
-    bool asks_lease = false;         ///< it would start if it had the lease
-    Instant until = Instant::min();  ///< the lease's deadline
-    bool freezes = false;            ///< its tasks then freeze, and need no time to stop before
+    Instant unready_since = kNever;              ///< a dependency has not been ready since then
+    Instant held_until = kNever;                 ///< when the wait for it ends
+    Instant provisional_until = Instant::min();  ///< see TaskRecord::provisional
+    bool leased = false;                         ///< its service is a majority's
+    bool asks_lease = false;                     ///< it would start if it had the lease
+    Instant until = Instant::min();              ///< the lease's deadline
+    bool freezes = false;  ///< its tasks then freeze, and need no time to stop before
     [[nodiscard]] Instant holds_until() const;
     [[nodiscard]] bool holds(Instant now) const;
     /// `service`: null if it is not known.
@@ -246,6 +247,8 @@ class Reconciler {
   [[nodiscard]] bool await_dependencies(const SlotKey& slot, LocalSlot& local, Instant now);
   void publish_dirty(LocalSlot& local, ReconcileEffects& out);
   void remove_outlived(const SlotKey& slot, LocalSlot& local, ReconcileEffects& out);
+  /// Before a further container is kept for its log, removes the oldest if the host has too many.
+  void make_room_for_log(ReconcileEffects& out);
   void forget_if_done(const SlotKey& slot, LocalSlot& local, ReconcileEffects& out);
 
   // The image of an update.
@@ -307,6 +310,8 @@ class Reconciler {
   [[nodiscard]] bool awaits_engine(const TaskRecord& task, Instant now) const;
   void end_waiting(LocalSlot& local, Now now, ReconcileEffects& out);
   void adopt_unknown(const ContainerInfo& container, Now now, ReconcileEffects& out);
+  /// Of an exited container that is not its slot's newest. False if it is to be removed.
+  bool adopt_log(const ContainerInfo& container, LocalSlot& local, ReconcileEffects& out);
   void meet_again(const ContainerInfo& container, Now now, ReconcileEffects& out);
 
   struct Found {
@@ -330,6 +335,7 @@ class Reconciler {
   Instant seen_ = Instant::min();          ///< the latest moment acted upon
   bool stalled_ = false;
   bool leaving_ = false;
+  uint64_t last_log_ = 0;  ///< see KeptTask::log_number
   uint64_t changes_ = 0;
   bool touched_ = true;  ///< something came since `advance` last found nothing to do
   mutable std::optional<Instant> next_;  ///< next_deadline, until something is touched

@@ -1,6 +1,7 @@
 // The engine comes and goes; what it runs is adopted.
 
 #include <algorithm>
+#include <tuple>
 #include <utility>
 
 #include "engine/reconcile.h"
@@ -10,6 +11,21 @@ namespace {
 
 bool finished_for_good(const TaskRecord& task) {
   return task.state == TaskState::kComplete || task.state == TaskState::kFailed;
+}
+
+TaskRecord record_of(const ContainerInfo& container, const NodeId& node) {
+  TaskRecord record;
+  record.id = container.task_id;
+  record.slot = container.slot;
+  record.service_id = container.service_id;
+  record.generation = container.generation;
+  record.term = container.term;
+  record.node = node;
+  record.image = container.image;
+  record.container_id = container.container_id;
+  record.created = container.created;
+  record.since = container.started;
+  return record;
 }
 
 }  // namespace
@@ -136,15 +152,13 @@ void Reconciler::end_waiting(LocalSlot& local, Now now, ReconcileEffects& out) {
 void Reconciler::adopt_unknown(const ContainerInfo& container, Now now, ReconcileEffects& out) {
   const bool exit = container.status == ContainerStatus::kExited;
   LocalSlot& local = slots_[container.slot];
+  if (exit && std::ranges::count(local.kept, container.task_id, &KeptTask::id) != 0) return;
   const auto known =
       std::find_if(local.history.begin(), local.history.end(),
                    [&](const TaskRecord& task) { return task.id == container.task_id; });
   if (known != local.history.end()) {
     if (exit && finished_for_good(*known)) {
-      const bool kept = std::any_of(local.kept.begin(), local.kept.end(), [&](const KeptTask& one) {
-        return one.id == container.task_id;
-      });
-      if (!kept) out.commands.push_back(RemoveTask{.task_id = container.task_id});
+      out.commands.push_back(RemoveTask{.task_id = container.task_id});
       return;
     }
     // Lost from sight for a while, and runs on. One that never ran stays: its term is taken.
@@ -158,27 +172,17 @@ void Reconciler::adopt_unknown(const ContainerInfo& container, Now now, Reconcil
                                  [&](const TaskRecord& t) { return t.term >= container.term; });
   if (container.status == ContainerStatus::kCreated ||
       (exit && (newer || !local.tasks.empty() || index_.size() >= kMaxLocalTasks))) {
-    if (!unreadable(container.slot))
+    if (!unreadable(container.slot) && !(exit && adopt_log(container, local, out)))
       out.commands.push_back(RemoveTask{.task_id = container.task_id});
     return;
   }
   Task task;
-  TaskRecord& record = task.record;
-  record.id = container.task_id;
-  record.slot = container.slot;
-  record.service_id = container.service_id;
-  record.generation = container.generation;
-  record.term = container.term;
-  record.node = self_;
+  TaskRecord& record = task.record = record_of(container, self_);
   record.state = TaskState::kRunning;
-  record.image = container.image;
   record.message = "started";
-  record.container_id = container.container_id;
   record.pid = container.pid;
   record.health = container.health;
-  record.created = container.created;
   if (!exit) record.held_since = container.created;
-  record.since = container.started;
   record.ports = container.ports;
   record.attachments = container.attachments;
   record.generic = container.generic;
@@ -211,23 +215,91 @@ void Reconciler::adopt_unknown(const ContainerInfo& container, Now now, Reconcil
   runs(local, adopted, now, out);
 }
 
-// Of what has ended only the newest is of use, and nothing is for another service of the name, or
-// once something newer has come to run here; its last words alone, while it is to run here again.
+bool Reconciler::adopt_log(const ContainerInfo& container, LocalSlot& local,
+                           ReconcileEffects& out) {
+  const auto known = std::ranges::find(local.history, container.task_id, &TaskRecord::id);
+  if (known != local.history.end()) {
+    if (known->state != TaskState::kOrphaned) return false;  // its removal was asked for
+  } else {
+    const auto newer = [&](const TaskRecord& task) { return task.term > container.term; };
+    const bool outlived = std::ranges::any_of(local.tasks, newer, &Task::record) ||
+                          std::ranges::any_of(local.history, newer);
+    if (!outlived || local.history.size() >= kMaxHistory) return false;
+    // Logs are found by the records of their tasks, which an agent's restart has withdrawn.
+    TaskRecord record = record_of(container, self_);
+    record.desired = record.state = TaskState::kShutdown;
+    record.message = "shutdown";
+    record.exit_code = container.exit_code;
+    record.error = exit_words(container.exit_code, false, {});
+    const ServiceDoc* service = service_of(container.slot);
+    if (!record.error.empty()) {
+      record.state = TaskState::kFailed;
+      record.message = "failed";
+    } else if (service &&
+               (is_scheduled(service->spec)
+                    ? container.marked_completed
+                    : is_job(service->spec) && service->generation != record.generation)) {
+      record.state = TaskState::kComplete;  // an earlier run, which decides nothing any more
+      record.message = "finished";
+    }
+    out.publish.push_back(record);
+    local.history.push_back(std::move(record));
+  }
+  local.kept.push_back({container.task_id, container.service_id, container.term, false});
+  return true;
+}
+
+void Reconciler::make_room_for_log(ReconcileEffects& out) {
+  size_t count = 0;
+  LocalSlot* holder = nullptr;
+  uint64_t oldest = 0;
+  for (auto& [slot, local] : slots_)
+    for (const KeptTask& kept : local.kept)
+      if (kept.log_number != 0 && (count++ == 0 || kept.log_number < oldest)) {
+        holder = &local;
+        oldest = kept.log_number;
+      }
+  if (count < kMaxLogsPerHost) return;
+  const auto at = std::ranges::find(holder->kept, oldest, &KeptTask::log_number);
+  out.commands.push_back(RemoveTask{.task_id = at->id});
+  holder->kept.erase(at);
+}
+
+// Ended containers stay only while the slot has a task here, or has ended here for good. Otherwise
+// the next agent would find one of them, and restart the slot on a host that it has left.
 void Reconciler::remove_outlived(const SlotKey& slot, LocalSlot& local, ReconcileEffects& out) {
   if (local.kept.empty() || !engine_up_ || !listed_ || (unreadable(slot) && !leaving_)) return;
   const ServiceDoc* service = service_of(slot);
-  Term newest = 0;
-  for (const KeptTask& kept : local.kept) newest = std::max(newest, kept.term);
+  const auto remove_if = [&](const auto& useless) {
+    std::erase_if(local.kept, [&](const KeptTask& kept) {
+      if (!useless(kept)) return false;
+      out.commands.push_back(RemoveTask{.task_id = kept.id});
+      return true;
+    });
+  };
+  std::ranges::sort(local.kept, {}, [](const KeptTask& one) { return std::tie(one.term, one.id); });
+  const KeptTask& last = local.kept.back();
+  const bool stays = !local.tasks.empty() || (last.for_good && last.log_number == 0);
+  Term newest = last.term;
   for (const Task& task : local.tasks)
     if (started(task) && task.phase != TaskPhase::kStarting)
       newest = std::max(newest, task.record.term);
-  std::erase_if(local.kept, [&](const KeptTask& kept) {
+
+  const auto is_log = [&](const KeptTask& kept) { return kept.term < newest; };
+  remove_if([&](const KeptTask& kept) {
     const bool of_another = service && service->id != kept.service_id && !paused(slot);
-    const bool of_use = kept.for_good || !local.tasks.empty();
-    if (kept.term >= newest && of_use && !of_another && !leaving_) return false;
-    out.commands.push_back(RemoveTask{.task_id = kept.id});
-    return true;
+    const bool listed = std::ranges::count(local.history, kept.id, &TaskRecord::id) != 0;
+    return !stays || of_another || leaving_ || (is_log(kept) && !listed);
   });
+  auto logs = static_cast<size_t>(std::ranges::count_if(local.kept, is_log));
+  remove_if([&](const KeptTask& kept) { return is_log(kept) && logs-- > kMaxLogsPerSlot; });
+  const auto unnumbered = [&](const KeptTask& kept) {
+    return is_log(kept) && kept.log_number == 0;
+  };
+  while (std::ranges::any_of(local.kept, unnumbered)) {
+    make_room_for_log(out);
+    std::ranges::find_if(local.kept, unnumbered)->log_number = ++last_log_;
+  }
 }
 
 }  // namespace kith

@@ -27,6 +27,10 @@ void set_failures(TaskRecord& task, uint32_t failures, const RestartPolicy& poli
     task.failures = again ? std::min(failures, attempts) : std::max(failures, attempts + 1);
 }
 
+bool completes_on_success(const RestartPolicy& policy) {
+  return policy.condition != RestartCondition::kAny && !policy.resumes;
+}
+
 /// Compose lets a slow start finish. A migration that is killed each time never would. But an
 /// update that asks for a rollback gets it as soon as under Swarm, unless it sets a deadline.
 bool may_start_slowly(const ServiceSpec& spec, bool updating) {
@@ -105,6 +109,7 @@ Task& Reconciler::create(const SlotKey& slot, LocalSlot& local, const TaskRecord
   record.exclusive_volumes =
       before != nullptr && before->exclusive_volumes && before->generation == record.generation;
   record.failures = local.restarts.failures;
+  record.provisional = now.mono < local.provisional_until;
   index_[record.id] = slot;
   return local.tasks.emplace_back(std::move(task));
 }
@@ -177,7 +182,8 @@ void Reconciler::send_stop(Task& task, ReconcileEffects& out) {
   task.phase = TaskPhase::kStopping;
   task.due = kNever;
   // With the engine away the Inventory shows it again, and the stop is sent then.
-  if (engine_up_) out.commands.push_back(StopTask{.task_id = task.record.id, .grace = task.grace});
+  if (engine_up_)
+    out.commands.push_back(StopTask{task.record.id, task.grace, task.keeps_container});
 }
 
 void Reconciler::end(LocalSlot& local, const std::string& task_id, TaskState state, Now now,
@@ -345,6 +351,7 @@ void Reconciler::unhealthy(LocalSlot& local, const std::string& task_id, std::st
   set_failures(task.record, local.restarts.failures, policy, again);
   note_failure(local, task, now);
   const TaskRecord before = task.record;
+  task.keeps_container = again && task.phase == TaskPhase::kRunning;
   stop(local, task_id, false, "unhealthy", now, out);
   local.back_off(now.mono + wait, service);
   if (!again) return;
@@ -430,6 +437,16 @@ void Reconciler::on(const TaskGone& event, Now now, ReconcileEffects& out) {
   if (task.record.desired != TaskState::kRunning) {
     task.record.exit_code = event.exit_code;
     const bool failed = !task.record.error.empty();
+    if (task.keeps_container) {
+      // The next agent would take an exit with 0 for a completion, and not restart the task.
+      const ServiceDoc* service = service_of(slot);
+      if (event.exit_code == 0 &&
+          (service == nullptr || completes_on_success(service->spec.restart)))
+        out.commands.push_back(RemoveTask{.task_id = event.task_id});
+      else
+        found.local->kept.push_back(
+            {event.task_id, task.record.service_id, task.record.term, false});
+    }
     end(*found.local, event.task_id, failed ? TaskState::kFailed : TaskState::kShutdown, now, out);
   } else {
     const int32_t code = event.exit_code != 0 ? event.exit_code : kExitKilled;

@@ -45,6 +45,7 @@ struct Task {
   /// kBackingOff after an exit whose service was not known yet: the policy is asked when it is.
   std::optional<bool> after_success;
   bool after_interruption = false;  ///< that exit may not have been the task's own doing
+  bool keeps_container = false;     ///< as in StopTask
   bool dirty = true;                ///< the record is not published as it stands
 };
 
@@ -75,6 +76,8 @@ struct KeptTask {
   std::string service_id;
   Term term = 0;
   bool for_good = true;
+  /// Not 0: a newer task has run since, so only its log is of use. The lowest is removed first.
+  uint64_t log_number = 0;
 };
 
 constexpr Duration kMaxBackOff = std::chrono::minutes(5);
@@ -103,7 +106,10 @@ struct Restarts {
 constexpr Duration kRefusalLasts = std::chrono::hours(1);
 constexpr Duration kFirstBackOff = std::chrono::seconds(1);
 constexpr Duration kHealthyRun = std::chrono::seconds(60);
-constexpr size_t kMaxHistory = 5;          ///< ended tasks a slot shown in `service ps`
+constexpr size_t kMaxHistory = 5;  ///< ended tasks a slot shown in `service ps`
+/// Containers that are kept only for their logs, of one slot and of the whole host.
+constexpr size_t kMaxLogsPerSlot = kMaxHistory - 1;
+constexpr size_t kMaxLogsPerHost = 200;
 constexpr uint32_t kMaxStartFailures = 3;  ///< then the node refuses the slot
 
 /// Swarm's words: `task: non-zero exit (1)`; empty for success.

@@ -6,6 +6,18 @@
 namespace kith::test {
 namespace {
 
+TEST_CASE("docker stops: a container that is kept for its log stays until it is removed") {
+  Scripted s(Fault::kNever);
+  s.host.run(start_of("t1", service({"sleep"})));
+  REQUIRE_FALSE(s.host.running("t1").container_id.empty());
+  s.host.run(StopTask{"t1", milliseconds(10), true});
+  REQUIRE(s.host.sees<TaskGone>("t1"));
+  CHECK_FALSE(s.host.removing());
+  CHECK(s.host.inventory().containers.at(0).status == ContainerStatus::kExited);
+  s.host.run(RemoveTask{"t1"});
+  CHECK(s.host.until([&] { return s.engine.containers.empty(); }));
+}
+
 TEST_CASE("docker stops: a task is gone when its process has ended, whatever the removal does") {
   for (const std::string how : {"stop", "stop unanswered", "ended before"}) {
     CAPTURE(how);

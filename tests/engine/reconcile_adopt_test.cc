@@ -175,16 +175,16 @@ TEST_CASE("reconciler: what has ended for good goes with its slot") {
   CHECK(removed(bench).empty());
 }
 
-TEST_CASE("reconciler: of what has ended for good, the newest of a slot is kept") {
+TEST_CASE("reconciler: of what has ended for good, the newest of a slot decides") {
   Bench bench;
-  const std::string first = finish(bench);
+  finish(bench);
   bench.doc.generation = 2;
   bench.update();
   REQUIRE(bench.sent<StartTask>().size() == 1);
   CHECK(removed(bench).empty());  // it may not come about
   const std::string second = bench.sent<StartTask>()[0].task_id;
   bench.running(second);
-  CHECK(removed(bench) == std::vector<std::string>{first});
+  CHECK(removed(bench).empty());  // for its log
   bench.tell(TaskExited{.task_id = second, .exit_code = 0, .out_of_memory = false, .error = {}});
   CHECK(removed(bench).empty());
   bench.update();
@@ -206,6 +206,93 @@ TEST_CASE("reconciler: of what has ended for good, the newest of a slot is kept"
   next.removed = true;
   next.update();
   CHECK(removed(next) == std::vector<std::string>{second});
+}
+
+TEST_CASE("reconciler: the last crashes of a slot keep their logs while it runs here") {
+  Bench bench;
+  std::vector<std::string> ids = {bench.run()};
+  std::vector<std::string> gone;
+  const auto note = [&] { std::ranges::copy(removed(bench), std::back_inserter(gone)); };
+  for (size_t i = 0; i < kMaxLogsPerSlot + 2; ++i) {
+    bench.pass(kHealthyRun);
+    bench.tell(TaskExited{ids.back(), 1, false, {}});
+    note();
+    ids.push_back(bench.sent<StartTask>().at(0).task_id);
+    bench.running(ids.back());
+    note();
+  }
+  CHECK(gone == std::vector<std::string>{ids[0], ids[1]});
+
+  bench.facts.evicted = true;
+  bench.update();
+  bench.pass(seconds(1));
+  CHECK(removed(bench).empty());
+  bench.tell(TaskGone{ids.back()});
+  CHECK(removed(bench) == std::vector<std::string>(ids.begin() + 2, ids.end() - 1));
+}
+
+TEST_CASE("reconciler: the next agent lists the tasks whose logs are kept, and starts none") {
+  Bench bench;
+  bench.facts.target = Bench::me();
+  bench.update();
+  std::vector<ContainerInfo> found = {Bench::container("runs", 9, ContainerStatus::kRunning)};
+  for (Term term = 3; term < 9; ++term)
+    found.push_back(Bench::container("t" + std::to_string(term), term, ContainerStatus::kExited));
+  found.back().exit_code = 0;
+  bench.up(found);
+  CHECK(removed(bench) == std::vector<std::string>{"t3", "t4"});
+  CHECK(bench.effects.commands.size() == 2);
+  const std::vector<TaskRecord> history = bench.reconciler.history();
+  CHECK(history.at(0).state == TaskState::kShutdown);  // only the newest can have completed
+  CHECK(history.at(1).state == TaskState::kFailed);
+  CHECK(history.at(1).container_id == "c-t7");
+  found.erase(found.begin() + 1, found.begin() + 3);
+  bench.up(found);
+  CHECK(bench.effects.commands.empty());
+}
+
+TEST_CASE("reconciler: a host keeps a limited number of logs, and drops the oldest") {
+  Bench bench;
+  bench.doc.spec.replicas = kMaxLogsPerHost + 1;
+  bench.update();
+  std::vector<ContainerInfo> found;
+  for (uint32_t slot = 1; slot <= bench.doc.spec.replicas; ++slot) {
+    const std::string number = std::to_string(slot);
+    found.push_back(Bench::container("runs" + number, 2, ContainerStatus::kRunning));
+    found.back().slot.index = slot;
+    found.push_back(Bench::container("ended" + number, 1, ContainerStatus::kExited));
+    found.back().slot.index = slot;
+  }
+  bench.up(found);
+  CHECK(removed(bench) == std::vector<std::string>{"ended1"});
+}
+
+TEST_CASE("reconciler: an unhealthy task keeps its log, unless it would pass for completed") {
+  for (const RestartCondition condition : {RestartCondition::kAny, RestartCondition::kOnFailure}) {
+    Bench bench;
+    bench.doc.spec.restart.condition = condition;
+    const std::string id = bench.run();
+    bench.tell(TaskHealth{id, Health::kUnhealthy});
+    CHECK(bench.sent<StopTask>().at(0).keeps_container);
+    bench.tell(TaskGone{id, 0});
+    CHECK(removed(bench).empty() == (condition == RestartCondition::kAny));
+    CHECK(bench.sent<StartTask>().size() == 1);
+  }
+}
+
+TEST_CASE("reconciler: a task is provisional for a limited time, restarts included") {
+  Bench bench;
+  bench.facts.provisional = true;
+  const std::string id = bench.run();
+  bench.facts.provisional = false;
+  bench.update();
+  bench.tell(TaskExited{id, 1, false, {}});
+  bench.running(bench.sent<StartTask>().at(0).task_id);
+  bench.pass(kProvisionalFor - seconds(1));
+  CHECK(bench.reconciler.tasks().at(0).provisional);
+  CHECK(bench.reconciler.next_deadline() == bench.now + seconds(1));
+  bench.pass(seconds(1));
+  CHECK_FALSE(bench.effects.publish.at(0).provisional);
 }
 
 TEST_CASE("reconciler: unless-completed restarts an exit with 0 that the task did not choose") {

@@ -79,8 +79,7 @@ TEST_CASE("reconciler: a container that dies is replaced at once, then with a gr
   CHECK(bench.reconciler.history()[0].desired == TaskState::kShutdown);
 
   bench.running(again.task_id);
-  REQUIRE(bench.sent<RemoveTask>().size() == 1);
-  CHECK(bench.sent<RemoveTask>()[0].task_id == first);
+  CHECK(bench.sent<RemoveTask>().empty());
   bench.tell(
       TaskExited{.task_id = again.task_id, .exit_code = 1, .out_of_memory = false, .error = {}});
   CHECK(bench.sent<StartTask>().empty());
@@ -324,7 +323,7 @@ TEST_CASE("reconciler: with the engine away what runs stays, what does not is fr
     CHECK(bench.effects.commands.empty());
     bench.up({Bench::container(id, 1, ContainerStatus::kExited)});
     CHECK(bench.sent<StartTask>().size() == 1);
-    CHECK(bench.sent<RemoveTask>().size() == 1);
+    CHECK(bench.sent<RemoveTask>().empty());  // its log may say why
   }
 }
 

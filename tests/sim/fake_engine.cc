@@ -337,14 +337,16 @@ void FakeEngine::stop(const StopTask& command) {
   if (runs) stopping_(container.info);
   const Duration takes =
       runs ? std::min(between(pace_.stop_least, pace_.stop_spread), command.grace) : pace_.answer;
-  later(command.task_id, takes, [this, id = command.task_id](Container& ended) {
-    if (ended.stopped_by == attachment_) return remove(id);
-    // Who would have removed it is gone; who has adopted it since hears of its end.
-    ended.info.status = ContainerStatus::kExited;
-    ended.stopping = false;
-    changed();
-    tell(TaskExited{id, 0, false, {}});
-  });
+  later(command.task_id, takes,
+        [this, id = command.task_id, keeps = runs && command.keeps_container](Container& ended) {
+          const bool awaited = ended.stopped_by == attachment_;
+          if (awaited && !keeps) return remove(id);
+          // Who would have removed it is gone; who has adopted it since hears of its end.
+          ended.info.status = ContainerStatus::kExited;
+          ended.stopping = false;
+          changed();
+          tell(awaited ? HostEvent(TaskGone{id, 0}) : HostEvent(TaskExited{id, 0, false, {}}));
+        });
 }
 
 void FakeEngine::remove(const std::string& task_id) {

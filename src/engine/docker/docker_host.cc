@@ -401,8 +401,10 @@ void DockerHost::run(HostCommand command) {
   } else if (auto* image = std::get_if<PrepareImage>(&command)) {
     prepare_image(std::move(*image));
   } else if (const auto* stopping = std::get_if<StopTask>(&command)) {
+    task_of(stopping->task_id).keeps_container = stopping->keeps_container;
     stop(task_of(stopping->task_id), stopping->grace);
   } else if (const auto* ended = std::get_if<RemoveTask>(&command)) {
+    task_of(ended->task_id).keeps_container = false;
     stop(task_of(ended->task_id), Duration::zero());
   } else if (const auto* kept = std::get_if<KeepTask>(&command)) {
     keep(*kept);

@@ -140,6 +140,7 @@ class DockerHost {
   void give_up(Task& task, TaskState phase, std::string error, bool removed);
   void stop(Task& task, Duration grace);
   void begin_stop(Task& task, Duration grace);
+  void keep_ended(Task& task);
   void see_ended(Task& task);
   void remove(Task& task);
   void retry_stop(Task& task);

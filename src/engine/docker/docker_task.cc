@@ -293,10 +293,13 @@ void DockerHost::started(Task& task, const std::string& inspected) {
 
 void DockerHost::check_early(Task& task, Duration delay) {
   // A check that ran too early may be what ended the task before this one.
-  const bool harmful = std::ranges::any_of(tasks_, [&](const auto& item) {
-    const Task& other = *item.second;
-    return other.ended_in_early_check && other.owner.service_id == task.owner.service_id;
-  });
+  bool harmful = false;
+  for (const auto& [id, other] : tasks_) {
+    if (!other->ended_in_early_check || other->owner.service_id != task.owner.service_id) continue;
+    harmful = true;
+    // Its container stays for its log, and only its successor does without early checks.
+    if (other->owner == task.owner) other->ended_in_early_check = false;
+  }
   if (harmful) return;
   task.early_check =
       std::make_unique<EarlyCheck>(loop_, requester(), task.container, delay, [this, &task] {
@@ -393,10 +396,22 @@ void DockerHost::see_ended(Task& task) {
                       const auto info = container_info(answer->body);
                       const bool ended = info && info->status == ContainerStatus::kExited;
                       if (ended) task.exit_code = info->exit_code;
-                      if (ended && unguard(task.id)) tell_gone(task);
+                      if (ended && unguard(task.id)) {
+                        tell_gone(task);
+                        if (task.keeps_container) return keep_ended(task);
+                      }
                     }
                     remove(task);
                   });
+}
+
+// From here on it is like a container that has exited by itself.
+void DockerHost::keep_ended(Task& task) {
+  task.phase = Task::Phase::kKnown;
+  task.told_gone = false;
+  task.finished_ms = read_now().wall.ms;
+  if (listing_) listing_->ended[task.container] = task.exit_code;
+  files_.remove(task.id);
 }
 
 // Its anonymous volumes stay: they belong to the slot.

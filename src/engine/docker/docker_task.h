@@ -45,7 +45,8 @@ struct DockerHost::Task {
   bool ended_in_early_check = false;
   bool out_of_memory = false;
   bool signalled = false;
-  bool exited_early = false;  ///< ended before its start was answered
+  bool exited_early = false;     ///< ended before its start was answered
+  bool keeps_container = false;  ///< as in StopTask
   bool image_pulled = false;
   bool told_gone = false;    ///< by TaskGone; its container is still to be removed
   GenericResources generic;  ///< that it holds: none once its process has ended

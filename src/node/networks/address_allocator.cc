@@ -171,8 +171,12 @@ bool AddressAllocator::allotted(const std::string& network, Ipv4 address) const 
 
 bool AddressAllocator::in_use(const std::string& network, Ipv4 address) const {
   const auto holds = [&](const auto& one) { return has(one.attachments, network, address); };
+  // A task's container that has ended stays only for its log, and never starts again.
+  const auto may_use = [&](const HostContainer& one) {
+    return (one.task_id.empty() || one.running) && holds(one);
+  };
   return allotted(network, address) || std::ranges::any_of(attaching_, holds) ||
-         std::ranges::any_of(host_.containers, holds);
+         std::ranges::any_of(host_.containers, may_use);
 }
 
 std::optional<Ipv4> AddressAllocator::free_address(const NetworkDoc& network,

@@ -22,9 +22,10 @@ void TaskController::reconcile(Now now) {
   std::vector<SlotKey> concerns = reconciler_.concerns();
   for (const auto& [slot, until] : takeovers_) concerns.push_back(slot);
   Situation situation = work_.situation(ctx_.catalog, ctx_.setup.epoch, concerns);
+  situation.synced = ctx_.life.synced && ctx_.life.booted;
+  late_hosts_.mark(situation, work_.nodes(), ctx_.self(), now.mono);
   add_takeovers(situation, now);
   for (const auto& controller : ctx_.controllers) controller->amend(situation);
-  situation.synced = ctx_.life.synced && ctx_.life.booted;
   situation.unreadable = ctx_.store.compatibility().unreadable_services();
   ReconcileEffects effects;
   reconciler_.update(std::move(situation), now, effects);
@@ -133,6 +134,15 @@ void TaskController::report(StatusReport& report) const {
         ctx_.setup.name);
   std::map<std::string, std::string> warned;  // slots by warning
   reconciler_.each_task([&](const TaskRecord& task) {
+    const auto service = ctx_.catalog.services().find(task.slot.service);
+    const SlotTarget* slot = work_.assignment().find(task.slot);
+    if (present(task) && slot != nullptr && service != ctx_.catalog.services().end())
+      if (const auto unmet = work_.unmet_constraint(*slot, service->second->spec))
+        report.warn_here("constraint_unmet", task.slot.text(),
+                         task.slot.text() + " still runs on " + ctx_.setup.name +
+                             ", which does not meet its constraint " + *unmet +
+                             ". No other host can run it now; `kith explain " + task.slot.text() +
+                             "` says why");
     if (task.warning.empty()) return;
     std::string& slots = warned[task.warning];
     slots += (slots.empty() ? "" : ", ") + task.slot.text();
@@ -192,7 +202,10 @@ void TaskController::add_takeovers(Situation& situation, Now now) {
     });
     return here || now.mono >= until || !situation.slots.contains(slot);
   });
-  for (const auto& [slot, until] : takeovers_) situation.slots[slot].move_to = ctx_.self();
+  for (const auto& [slot, until] : takeovers_) {
+    situation.slots[slot].move_to = ctx_.self();
+    situation.slots[slot].provisional = false;  // a user has chosen this host
+  }
 }
 
 }  // namespace kith

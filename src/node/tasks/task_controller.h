@@ -5,6 +5,7 @@
 #include <string>
 
 #include "node/controller.h"
+#include "node/tasks/late_hosts.h"
 #include "node/tasks/start_queue.h"
 
 namespace kith {
@@ -61,6 +62,7 @@ class TaskController final : public Controller, public LocalTasks {
   Work& work_;
   Reconciler reconciler_;
   StartQueue starts_;
+  LateHosts late_hosts_;
   std::map<SlotKey, Instant> takeovers_;  ///< somebody asked for them; until when they are tried
 };
 
