@@ -62,6 +62,12 @@ class Agent final : public Cluster, private ClusterAdmission {
   [[nodiscard]] std::optional<TaskRecord> task(const std::string& id) const override;
   [[nodiscard]] std::vector<TaskRecord> tasks() const override;
   [[nodiscard]] std::vector<TaskRecord> history() const override;
+  [[nodiscard]] std::vector<ServiceEntry> services_matching(std::string_view key) const override;
+  [[nodiscard]] std::vector<TaskRecord> service_tasks(const std::string& service) const override;
+  [[nodiscard]] std::vector<TaskRecord> service_history(const std::string& service) const override;
+  [[nodiscard]] std::vector<TaskRecord> tasks_matching(const TaskTest& wanted) const override;
+  [[nodiscard]] std::vector<DataEntry> data_matching(DataKind kind,
+                                                     std::string_view key) const override;
   [[nodiscard]] Result<Explanation> explain(const SlotKey& slot) const override;
   [[nodiscard]] std::vector<ConflictEntry> conflicts() const override;
   [[nodiscard]] std::vector<MoveEntry> planned_moves() const override;
@@ -111,6 +117,7 @@ class Agent final : public Cluster, private ClusterAdmission {
   [[nodiscard]] std::vector<ClusterEvent> recent_events() const override;
   void protect_host(const std::string& request, const Created& done) override;
   [[nodiscard]] ClusterStorage* storage() override { return storage_.get(); }
+  [[nodiscard]] std::string api_socket() const override;
   [[nodiscard]] std::string engine_socket() const override;
   [[nodiscard]] Result<ByteStream> reach(const NodeId& node) override;
   void fetch_image(const std::string& image, const NodeId& from,

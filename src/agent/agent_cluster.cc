@@ -12,6 +12,7 @@
 #include "agent/identity_file.h"
 #include "agent/log.h"
 #include "api/health/disk_use.h"
+#include "api/health/manager_socket.h"
 #include "base/time_text.h"
 #include "overlay/plan/path_peers.h"
 #include "projects/operation.h"
@@ -51,6 +52,9 @@ StatusReport Agent::status() const {
   for (const DiskUse& disk : storage_->disks())
     if (disk.full()) report.warn_here("disk_full", {}, disk.text(name_));
   if (cluster_socket_) cluster_socket_->report(report);
+  for (const auto& [name, service] : node_->catalog().services())
+    if (std::string text = manager_socket_warning(*service, *this); !text.empty())
+      report.warn("manager_socket", name, std::move(text)).urgency = Urgency::kPassing;
   if (guard_) {
     report.counters["guards_lost"] = guard_->lost_guards();
     if (!guard_->fault().empty())
@@ -89,6 +93,21 @@ std::vector<TaskRecord> Agent::tasks() const {
 std::vector<TaskRecord> Agent::history() const {
   return node_->history();
 }
+std::vector<ServiceEntry> Agent::services_matching(std::string_view key) const {
+  return node_->services_matching(key);
+}
+std::vector<TaskRecord> Agent::service_tasks(const std::string& service) const {
+  return node_->tasks(service);
+}
+std::vector<TaskRecord> Agent::service_history(const std::string& service) const {
+  return node_->history(service);
+}
+std::vector<TaskRecord> Agent::tasks_matching(const TaskTest& wanted) const {
+  return node_->tasks_matching(wanted);
+}
+std::vector<DataEntry> Agent::data_matching(DataKind kind, std::string_view key) const {
+  return node_->data(kind, key);
+}
 std::optional<TaskRecord> Agent::task(const std::string& id) const {
   return node_->task(id);
 }
@@ -102,6 +121,9 @@ Result<NameReport> Agent::name(std::string_view name, std::string_view network) 
   auto report = node_->name(name, network);
   if (report) report->resolvers = names_->upstream_servers();
   return report;
+}
+std::string Agent::api_socket() const {
+  return config_.api.socket;
 }
 std::string Agent::engine_socket() const {
   return config_.engine.docker_socket;

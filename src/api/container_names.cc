@@ -9,15 +9,6 @@
 namespace kith {
 namespace {
 
-bool has_name(const ServiceSpec& spec, const TaskRecord& task, std::string_view name) {
-  if (const auto own = spec.labels.find(kContainerNameLabel); own != spec.labels.end())
-    return own->second == name;
-  const auto stack = spec.labels.find("com.docker.stack.namespace");
-  if (stack == spec.labels.end() || !spec.name.starts_with(stack->second + "_")) return false;
-  const std::string key = spec.name.substr(stack->second.size() + 1);
-  return name == stack->second + "-" + key + "-" + std::to_string(task.slot.index);
-}
-
 bool runs(const TaskRecord& task) {
   return task.state == TaskState::kRunning || task.state == TaskState::kStarting;
 }
@@ -30,6 +21,15 @@ auto rank(const TaskRecord& task, const NodeId& self) {
 
 }  // namespace
 
+bool has_compose_name(const ServiceSpec& spec, const TaskRecord& task, std::string_view name) {
+  if (const auto own = spec.labels.find(kContainerNameLabel); own != spec.labels.end())
+    return own->second == name;
+  const auto stack = spec.labels.find("com.docker.stack.namespace");
+  if (stack == spec.labels.end() || !spec.name.starts_with(stack->second + "_")) return false;
+  const std::string key = spec.name.substr(stack->second.size() + 1);
+  return name == stack->second + "-" + key + "-" + std::to_string(task.slot.index);
+}
+
 Answer<const TaskRecord*> find_compose_container(const std::vector<ServiceEntry>& services,
                                                  const std::vector<TaskRecord>& tasks,
                                                  std::string_view name, const NodeId& self) {
@@ -38,7 +38,7 @@ Answer<const TaskRecord*> find_compose_container(const std::vector<ServiceEntry>
     const TaskRecord* best = nullptr;
     for (const TaskRecord& task : tasks)
       if (task.service_id == service.doc.id && !task.container_id.empty() &&
-          has_name(service.doc.spec, task, name) &&
+          has_compose_name(service.doc.spec, task, name) &&
           (best == nullptr || rank(*best, self) < rank(task, self)))
         best = &task;
     if (best != nullptr) found.push_back(best);

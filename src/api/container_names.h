@@ -8,6 +8,10 @@
 
 namespace kith {
 
+/// Whether Compose would give this task's container that name.
+[[nodiscard]] bool has_compose_name(const ServiceSpec& spec, const TaskRecord& task,
+                                    std::string_view name);
+
 /// The task whose container Compose would call `name`: the service's `container_name`, or else
 /// `shop-web-1`. Of several tasks it is a running one, then the lowest slot, then the newest.
 /// Null if there is none.

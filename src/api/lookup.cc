@@ -58,11 +58,16 @@ Answer<const TaskRecord*> find_task(const std::vector<TaskRecord>& tasks, std::s
       [](const TaskRecord& t) { return t.container_id; });
 }
 
+const std::string& shown_name(const NetworkDoc& network) {
+  const auto own = network.labels.find(kIngressNameLabel);
+  return network.id == kIngressId && own != network.labels.end() ? own->second : network.name;
+}
+
 Answer<const NetworkEntry*> find_network(const std::vector<NetworkEntry>& networks,
                                          std::string_view key) {
   return find_one(
       "network", networks, key, [](const NetworkEntry& n) { return n.doc.id; },
-      [](const NetworkEntry& n) { return n.doc.name; });
+      [](const NetworkEntry& n) { return shown_name(n.doc); });
 }
 
 Answer<const DataEntry*> find_data(const std::vector<DataEntry>& data, DataKind kind,

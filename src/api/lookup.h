@@ -22,6 +22,8 @@ namespace kith {
 [[nodiscard]] Answer<const TaskRecord*> find_task(const std::vector<TaskRecord>& tasks,
                                                   std::string_view key);
 
+/// As Docker's clients know it.
+[[nodiscard]] const std::string& shown_name(const NetworkDoc& network);
 [[nodiscard]] Answer<const NetworkEntry*> find_network(const std::vector<NetworkEntry>& networks,
                                                        std::string_view key);
 /// `kind` for the words.

@@ -1,6 +1,6 @@
 api_sources = files('api_server.cc', 'container_names.cc', 'native/backup_api.cc', 'native/check_api.cc', 'docker/docker_api.cc', 'docker/docker_cluster.cc', 'docker/docker_data.cc', 'docker/docker_elsewhere.cc',
   'docker/docker_distribution.cc', 'docker/docker_json.cc', 'docker/docker_networks.cc', 'docker/docker_routes.cc', 'network_json.cc', 'port_ranges.cc',
-  'docker/engine_memory.cc', 'event_stream.cc', 'filters.cc', 'validate/home_check.cc', 'validate/image_reference.cc',
+  'docker/engine_memory.cc', 'docker/spec_defaults.cc', 'event_stream.cc', 'filters.cc', 'validate/home_check.cc', 'validate/image_reference.cc',
   'health/disk_use.cc', 'health/health_json.cc', 'health/unsent_writes.cc', 'native/conflicts_api.cc',
   'images/resolve_api.cc', 'images/spec_pinner.cc',
   'logs/log_merge.cc', 'logs/log_progress.cc', 'logs/log_query.cc', 'logs/log_stream.cc', 'lookup.cc',
@@ -19,6 +19,6 @@ api_sources = files('api_server.cc', 'container_names.cc', 'native/backup_api.cc
   'schedules/schedule_status.cc',
   'schedules/schedules_api.cc',
   'snapshots/snapshots_api.cc', 'snapshots/work_space_survey.cc',
-  'health/unattended.cc',
+  'health/manager_socket.cc', 'health/unattended.cc',
   'native/admission_api.cc',
   'restores/restore_api.cc')

@@ -86,7 +86,7 @@ Json network_object(const NetworkEntry& network, bool whole) {
   const NetworkDoc& doc = network.doc;
   Json options = text_map(doc.options);
   options["com.docker.network.driver.overlay.vxlanid_list"] = std::to_string(network.vni);
-  Json out = {{"Name", doc.name},
+  Json out = {{"Name", shown_name(doc)},
               {"Id", doc.id},
               {"Created", rfc3339(doc.created)},
               {"Scope", "swarm"},
@@ -105,6 +105,7 @@ Json network_object(const NetworkEntry& network, bool whole) {
               {"Containers", Json::object()},
               {"Options", std::move(options)},
               {"Labels", text_map(doc.labels)}};
+  if (doc.id == kIngressId) out["Labels"].erase(kIngressNameLabel);
   if (doc.lan) show_lan(doc, out);
   if (!whole) return out;
   const std::string bits = "/" + std::to_string(doc.subnet.bits);
@@ -235,7 +236,7 @@ std::vector<NetworkEntry> filter_networks(std::vector<NetworkEntry> networks,
                                           const Filters& filters) {
   std::erase_if(networks, [&](const NetworkEntry& one) {
     const auto named = [&](const std::string& part) {
-      return one.doc.name.find(part) != std::string::npos;
+      return shown_name(one.doc).find(part) != std::string::npos;
     };
     const bool name = !filters.has("name") || std::ranges::any_of(filters.values("name"), named);
     // `dangling` and the like: what is not used; these are the cluster's to judge.
@@ -297,14 +298,16 @@ Answer<NewNetwork> parse_new_network(std::string_view body) {
   if (!json) return refuse(400, json.error().message);
   NewNetwork out;
   out.name = text_of(member(*json, "Name"));
-  if (auto good = check_network_name(out.name); !good) return tl::unexpected(good.error());
+  const bool ingress = is_true(at(*json, "Ingress"));
+  if (auto good = check_network_name(out.name); !good && !(ingress && out.name == kIngressNetwork))
+    return tl::unexpected(good.error());
   const std::string driver = text_of(member(*json, "Driver"));
   if (driver == "macvlan" || driver == "ipvlan")
     out.lan = LanSettings{driver, text_of(member(at(*json, "ConfigFrom"), "Network"))};
   else if (driver != "overlay")
     return refuse(400,
                   "Driver: '" + driver + "' has no scope swarm; use overlay, macvlan or ipvlan");
-  for (const char* field : {"Ingress", "ConfigOnly", "EnableIPv6"})
+  for (const char* field : {"ConfigOnly", "EnableIPv6"})
     if (is_true(at(*json, field)))
       return refuse(400, std::string(field) +
                              ": this version of kith does not support it on overlay networks");
@@ -326,6 +329,13 @@ Answer<NewNetwork> parse_new_network(std::string_view body) {
   if (out.lan && !out.lan->config_from.empty() && (out.subnet || !out.options.empty()))
     return invalid(
         "a network with --config-from takes its subnet and options from there; leave them out");
+  if (!ingress) return out;
+  if (out.lan || out.attachable || out.internal || out.options.contains(kEncryptedOption))
+    return invalid(
+        "an ingress network is an overlay network that is not attachable, internal or encrypted. "
+        "To encrypt a service's published ports, put the service on an encrypted network");
+  if (out.name != kIngressNetwork) out.labels[kIngressNameLabel] = out.name;
+  out.name = kIngressNetwork;
   return out;
 }
 

@@ -4,6 +4,7 @@
 #include <map>
 #include <optional>
 
+#include "api/docker/spec_defaults.h"
 #include "api/native/check_api.h"
 #include "api/port_ranges.h"
 #include "base/advice.h"
@@ -250,7 +251,8 @@ class Planner {
       change.id = text(*now, "ID");
       change.version = version_of(*now);
     }
-    const auto mounts = [](const Json& spec) {
+    const auto mounts = [](Json spec) {
+      add_implied_values(spec);
       return Json{{"Mounts", inside(spec, {"TaskTemplate", "ContainerSpec", "Mounts"})}};
     };
     change.new_mounts = !spec_diff(mounts(now == services_.end() ? Json() : inside(*now, {"Spec"})),
@@ -314,6 +316,8 @@ class Planner {
       if (const std::string why = text(answers[i], "error");
           !why.empty() && (said.insert(why).second || options_.protection.empty()))
         wrong(change.at, plain(why));
+      for (const Json& warning : inside(answers[i], {"warnings"}))
+        plan_.warnings.push_back(change.at + ": " + text_of(&warning));
       for (const char* set_by_protection : {"Labels", "UpdateConfig", "RollbackConfig"})
         if (const Json& value = inside(answers[i], {"spec", set_by_protection});
             !options_.protection.empty() && !value.is_null())

@@ -47,6 +47,21 @@ class ClusterReader {
   /// shut down; and of a slot with more than kMaxHistory tasks, the eldest that have ended are left
   /// out.
   [[nodiscard]] virtual std::vector<TaskRecord> history() const = 0;
+  // For a route about one object. Each gives a part of the list above that has all that was asked
+  // for, and perhaps more. The agent's take no longer in a cluster with more services.
+  /// Those that `key` may mean, as an id, a name or the beginning of an id.
+  [[nodiscard]] virtual std::vector<ServiceEntry> services_matching(
+      std::string_view /*key*/) const {
+    return services();
+  }
+  /// By the service's name; empty: all.
+  [[nodiscard]] virtual std::vector<TaskRecord> service_tasks(const std::string&) const {
+    return tasks();
+  }
+  [[nodiscard]] virtual std::vector<TaskRecord> service_history(const std::string&) const {
+    return history();
+  }
+
   [[nodiscard]] virtual Result<Explanation> explain(const SlotKey& slot) const = 0;
   [[nodiscard]] virtual std::vector<ConflictEntry> conflicts() const = 0;
   /// `network`: its name; empty: all of them. kNotFound: there is no such network.
@@ -68,6 +83,16 @@ class Cluster : public ClusterReader {
   [[nodiscard]] virtual NodeId self() const = 0;
   /// By its whole id; also one that is hidden because its host is dead.
   [[nodiscard]] virtual std::optional<TaskRecord> task(const std::string& id) const = 0;
+
+  /// Of `tasks`, at least those that have a record and pass the test. It copies no others.
+  [[nodiscard]] virtual std::vector<TaskRecord> tasks_matching(const TaskTest&) const {
+    return tasks();
+  }
+  /// As `services_matching`.
+  [[nodiscard]] virtual std::vector<DataEntry> data_matching(DataKind kind,
+                                                             std::string_view /*key*/) const {
+    return data(kind);
+  }
 
   using Created = std::function<void(Result<std::string>)>;  ///< the new object's Docker id
   using Done = std::function<void(Status)>;
@@ -173,6 +198,8 @@ class Cluster : public ClusterReader {
   /// Null: there is none to ask.
   [[nodiscard]] virtual ClusterStorage* storage() { return nullptr; }
 
+  /// Path of this API's own socket.
+  [[nodiscard]] virtual std::string api_socket() const = 0;
   /// Path of the local engine's socket; empty for a witness.
   [[nodiscard]] virtual std::string engine_socket() const = 0;
   /// A stream to another node's API, as if to its socket. kUnavailable: it is not here. What

@@ -473,10 +473,13 @@ std::vector<NodeEntry> Node::nodes(Now now) const {
   return query::nodes(core_.context, now);
 }
 std::vector<ServiceEntry> Node::services() const {
-  return query::services(core_.context);
+  return query::services(core_.context, service_index_);
 }
-std::vector<DataEntry> Node::data(DataKind kind) const {
-  return query::data(core_.context, kind);
+std::vector<ServiceEntry> Node::services_matching(std::string_view key) const {
+  return query::services_matching(core_.context, service_index_, key);
+}
+std::vector<DataEntry> Node::data(DataKind kind, std::string_view key) const {
+  return query::data(core_.context, kind, key);
 }
 OwnPorts Node::own_ports() const {
   return core_.setup.own_ports();
@@ -487,11 +490,14 @@ std::vector<NetworkEntry> Node::networks() const {
 std::optional<TaskRecord> Node::task(const std::string& id) const {
   return query::task(core_.context, id);
 }
-std::vector<TaskRecord> Node::tasks() const {
-  return query::tasks(core_.context, false);
+std::vector<TaskRecord> Node::tasks(const std::string& service) const {
+  return query::tasks(core_.context, false, service);
 }
-std::vector<TaskRecord> Node::history() const {
-  return query::history(core_.context);
+std::vector<TaskRecord> Node::history(const std::string& service) const {
+  return query::history(core_.context, service);
+}
+std::vector<TaskRecord> Node::tasks_matching(const TaskTest& wanted) const {
+  return query::tasks_matching(core_.context, wanted);
 }
 Result<Explanation> Node::explain(const SlotKey& slot) const {
   return query::explain(core_.context, slot);

@@ -9,6 +9,7 @@
 #include "failover/input.h"
 #include "node/core.h"
 #include "node/peers/peers.h"
+#include "node/service_index.h"
 #include "overlay/dns/dns_zone.h"
 #include "overlay/plan/host_events.h"
 
@@ -106,12 +107,16 @@ class Node final : private Peers::Listener {
   [[nodiscard]] StatusReport status(Now now) const;
   [[nodiscard]] std::vector<NodeEntry> nodes(Now now) const;
   [[nodiscard]] std::vector<ServiceEntry> services() const;
-  [[nodiscard]] std::vector<DataEntry> data(DataKind kind) const;
+  [[nodiscard]] std::vector<ServiceEntry> services_matching(std::string_view key) const;
+  /// With `key`, only those with that name, or whose id begins with it.
+  [[nodiscard]] std::vector<DataEntry> data(DataKind kind, std::string_view key = {}) const;
   [[nodiscard]] OwnPorts own_ports() const;
   [[nodiscard]] std::vector<NetworkEntry> networks() const;
   [[nodiscard]] std::optional<TaskRecord> task(const std::string& id) const;
-  [[nodiscard]] std::vector<TaskRecord> tasks() const;
-  [[nodiscard]] std::vector<TaskRecord> history() const;
+  /// With `service`, only those of the service with that name.
+  [[nodiscard]] std::vector<TaskRecord> tasks(const std::string& service = {}) const;
+  [[nodiscard]] std::vector<TaskRecord> history(const std::string& service = {}) const;
+  [[nodiscard]] std::vector<TaskRecord> tasks_matching(const TaskTest& wanted) const;
   [[nodiscard]] Result<Explanation> explain(const SlotKey& slot) const;
   [[nodiscard]] std::vector<Move> planned_moves() const { return core_.work.planned_moves(); }
   [[nodiscard]] FailoverInput failover_input() const;
@@ -156,6 +161,7 @@ class Node final : private Peers::Listener {
 
   Core core_;
   Peers peers_;
+  mutable ServiceIndex service_index_{core_.store.catalog()};
   // The controllers that take input of their own. The others are in `core_.controllers` only.
   std::shared_ptr<TaskController> tasks_;
   std::shared_ptr<LeaseController> leases_;

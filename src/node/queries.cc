@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <tuple>
-#include <unordered_map>
 
 #include "base/hash.h"
 #include "engine/plan.h"
@@ -12,6 +11,7 @@
 #include "node/edits/restore.h"
 #include "node/edits/restored_data.h"
 #include "node/peers/peers.h"
+#include "node/service_index.h"
 #include "node/store/disk_queue.h"
 #include "node/store/keys.h"
 #include "node/store/replica.h"
@@ -41,14 +41,52 @@ TaskRecord pending_task(const ServiceDoc& doc, const SlotKey& slot) {
   return task;
 }
 
+/// The entries of a map by service: that of `only`, or all if it is empty.
+template <class Map>
+auto all_or_one(const Map& map, const std::string& only) {
+  struct Entries {
+    typename Map::const_iterator first, last;
+    [[nodiscard]] auto begin() const { return first; }
+    [[nodiscard]] auto end() const { return last; }
+  };
+  return only.empty() ? Entries{map.begin(), map.end()}
+                      : Entries{map.lower_bound(only), map.upper_bound(only)};
+}
+
+ServiceEntry service_entry(const Context& ctx, ServiceIndex& index, const ServiceDoc& doc) {
+  ServiceEntry out{doc, index_of(ctx.store.docs(), service_key(doc.name)), index.addresses(doc.id),
+                   present_rollout(ctx.catalog.rollouts(), doc)};
+  // A home is written down only after its slot has run, or never if it was chosen before.
+  if (const ServiceStorage* storage = ctx.work.storage().find(doc.name))
+    for (const auto& [number, slot] : storage->slots) {
+      if (slot.tentative) continue;
+      out.doc.homes[number] = slot.home;
+      out.doc.storage.tentative.erase(number);
+    }
+  return out;
+}
+
+/// The reachable node that has been a member longest, and that runs tasks if any does. Nodes that
+/// reach each other agree on it, and a new node never displaces it.
+void mark_leader(std::vector<NodeEntry>& nodes) {
+  const auto leader = std::ranges::min_element(nodes, {}, [](const NodeEntry& node) {
+    const NodeView& view = node.view;
+    return std::tuple(view.liveness > Liveness::kSuspect, !view.runs_tasks,
+                      view.availability == Availability::kDrain,
+                      node.version_index == kUnwrittenIndex, view.enrolled, view.id);
+  });
+  if (leader != nodes.end()) leader->leader = true;
+}
+
 /// Slots of a job that have completed, of which no record is left: their hosts were removed, or
 /// have lost what they knew. A client that counts them is to see them all.
-void add_completed(const Catalog& catalog, std::vector<TaskRecord>& tasks) {
+void add_completed(const Catalog& catalog, const std::string& only,
+                   std::vector<TaskRecord>& tasks) {
   std::set<std::pair<std::string, SlotKey>> shown;
   for (const TaskRecord& task : tasks)
     if (task.state == TaskState::kComplete)
       shown.emplace(task.service_id + std::to_string(task.generation), task.slot);
-  for (const auto& [name, doc] : catalog.services()) {
+  for (const auto& [name, doc] : all_or_one(catalog.services(), only)) {
     if (!is_job(doc->spec) || !doc->run) continue;
     const auto add = [&](const SlotKey& slot) {
       if (!completed(*doc, slot) || !wants(*doc, slot) ||
@@ -330,40 +368,47 @@ std::vector<NodeEntry> nodes(const Context& ctx, Now now) {
   std::sort(out.begin(), out.end(), [](const NodeEntry& a, const NodeEntry& b) {
     return std::tie(a.view.name, a.view.id) < std::tie(b.view.name, b.view.id);
   });
+  mark_leader(out);
   return out;
 }
 
-std::vector<ServiceEntry> services(const Context& ctx) {
+std::vector<ServiceEntry> services(const Context& ctx, ServiceIndex& index) {
   std::vector<ServiceEntry> out;
   out.reserve(ctx.catalog.services().size());
-  std::unordered_map<std::string, Services> attached;  // by network id
-  for (const auto& service : ctx.catalog.services())
-    for (const NetworkRef& network : service.second->spec.networks)
-      attached[network.target].insert(service);
-  // By service, then network.
-  std::unordered_map<std::string, std::map<std::string, std::string>> addresses;
-  for (const auto& [name, network] : ctx.catalog.networks())
-    for (const auto& [service, address] : service_addresses(*network, attached[network->id]))
-      addresses[service][network->id] = address.text() + "/" + std::to_string(network->subnet.bits);
-  for (const auto& [name, doc] : ctx.catalog.services()) {
-    out.push_back({*doc, index_of(ctx.store.docs(), service_key(name)), addresses[doc->id],
-                   present_rollout(ctx.catalog.rollouts(), *doc)});
-    // A home is written down only after its slot has run, or never if it was chosen before.
-    if (const ServiceStorage* storage = ctx.work.storage().find(name))
-      for (const auto& [index, slot] : storage->slots) {
-        if (slot.tentative) continue;
-        out.back().doc.homes[index] = slot.home;
-        out.back().doc.storage.tentative.erase(index);
-      }
-  }
+  for (const auto& [name, doc] : ctx.catalog.services())
+    out.push_back(service_entry(ctx, index, *doc));
   return out;
 }
 
-std::vector<DataEntry> data(const Context& ctx, DataKind kind) {
-  std::vector<DataEntry> out;
-  for (const auto& [key, doc] : ctx.catalog.data())
-    if (doc->kind == kind) out.push_back({doc, index_of(ctx.store.docs(), key)});
+std::vector<ServiceEntry> services_matching(const Context& ctx, ServiceIndex& index,
+                                            std::string_view key) {
+  std::vector<ServiceEntry> out;
+  for (const std::string& name : index.matching(key))
+    out.push_back(service_entry(ctx, index, *ctx.catalog.services().at(name)));
   return out;
+}
+
+std::vector<DataEntry> data(const Context& ctx, DataKind kind, std::string_view key) {
+  std::vector<DataEntry> out;
+  for (const auto& [at, doc] : ctx.catalog.data())
+    if (doc->kind == kind && (doc->name == key || doc->id.starts_with(key)))
+      out.push_back({doc, index_of(ctx.store.docs(), at)});
+  return out;
+}
+
+std::vector<TaskRecord> tasks_matching(const Context& ctx, const TaskTest& wanted) {
+  std::vector<TaskRecord> out;
+  const Services& all = ctx.catalog.services();
+  auto service = all.begin();  // both are ordered by the service's name
+  ctx.catalog.tasks_by_slot()->each([&](const TaskIndex::Entry& entry) {
+    const TaskRecord& record = *entry.record;
+    while (service != all.end() && service->first < record.slot.service) ++service;
+    const bool known = service != all.end() && service->second->id == record.service_id;
+    if (wanted(record, known ? &service->second->spec : nullptr) &&
+        !(present(record) && ctx.work.hidden(record.node)))
+      out.push_back(as_shown(record));
+  });
+  return in_listing_order(std::move(out), {});
 }
 
 std::optional<TaskRecord> task(const Context& ctx, const std::string& id) {
@@ -373,25 +418,26 @@ std::optional<TaskRecord> task(const Context& ctx, const std::string& id) {
   return std::nullopt;
 }
 
-std::vector<TaskRecord> tasks(const Context& ctx, bool lost) {
+std::vector<TaskRecord> tasks(const Context& ctx, bool lost, const std::string& only) {
   std::vector<TaskRecord> out;
   std::set<SlotKey> held;
-  for (const auto& [node, tasks] : ctx.catalog.tasks()) {
-    const bool hidden = ctx.work.hidden(node);
-    for (const auto& [id, task] : tasks) {
-      const bool here = present(*task.record);
-      if (hidden && here && !lost) continue;
-      if (!hidden && here) held.insert(task.record->slot);
-      out.push_back(as_shown(*task.record));
-      if (hidden && here) out.back().desired = TaskState::kShutdown;
-    }
-  }
+  const auto add = [&](const TaskIndex::Entry& task) {
+    const bool here = present(*task.record);
+    const bool hidden = here && ctx.work.hidden(task.record->node);
+    if (hidden && !lost) return;
+    if (here && !hidden) held.insert(held.end(), task.record->slot);
+    out.push_back(as_shown(*task.record));
+    if (hidden) out.back().desired = TaskState::kShutdown;
+  };
+  only.empty() ? ctx.catalog.tasks_by_slot()->each(add)
+               : ctx.catalog.tasks_by_slot()->each_of(only, add);
+  const auto assigned = all_or_one(ctx.work.assignment().services, only);
   size_t slots = 0;
-  for (const auto& [name, targets] : ctx.work.assignment().services) slots += targets.slots.size();
+  for (const auto& [name, targets] : assigned) slots += targets.slots.size();
   std::vector<TaskRecord> pending;
   pending.reserve(slots - std::min(slots, held.size()));
   std::optional<SlotExplainer> explainer;
-  for (const auto& [name, targets] : ctx.work.assignment().services) {
+  for (const auto& [name, targets] : assigned) {
     const auto doc = ctx.catalog.services().find(name);
     if (doc == ctx.catalog.services().end()) continue;
     const ServiceDoc& service = *doc->second;
@@ -419,12 +465,12 @@ std::vector<TaskRecord> tasks(const Context& ctx, bool lost) {
       }
     }
   }
-  add_completed(ctx.catalog, out);
+  add_completed(ctx.catalog, only, out);
   return in_listing_order(std::move(out), std::move(pending));
 }
 
-std::vector<TaskRecord> history(const Context& ctx) {
-  std::vector<TaskRecord> out = tasks(ctx, true);
+std::vector<TaskRecord> history(const Context& ctx, const std::string& only) {
+  std::vector<TaskRecord> out = tasks(ctx, true, only);
   SlotKey slot;
   size_t count = 0;  // of the tasks of `slot`, which are adjacent
   const auto kept = std::remove_if(out.rbegin(), out.rend(), [&](const TaskRecord& task) {

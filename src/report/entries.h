@@ -3,6 +3,7 @@
 // What a node reports to the APIs: plain data, shared by node/ and api/.
 
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <memory>
 #include <optional>
@@ -32,6 +33,8 @@ struct NodeEntry {
   uint64_t version_index = 0;    ///< Docker's Version.Index
   bool self = false;
   Endpoint outside = {};  ///< where a host at another site can join it; none: nowhere
+  /// For Swarm's tools, which run on the leader what is to run once. Nothing in kith reads it.
+  bool leader = false;
 };
 
 struct ServiceEntry {
@@ -40,6 +43,9 @@ struct ServiceEntry {
   std::map<std::string, std::string> addresses = {};  ///< by network id: `10.192.255.7/16`
   std::shared_ptr<const RolloutDoc> rollout = {};     ///< what is known of the present one
 };
+
+/// The spec is that of the task's service; null if that was removed.
+using TaskTest = std::function<bool(const TaskRecord&, const ServiceSpec*)>;
 
 /// An overlay network.
 struct NetworkEntry {

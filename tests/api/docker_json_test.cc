@@ -98,8 +98,9 @@ TEST_CASE("docker json: a service, whole, with what kith does not know") {
   CHECK(service_json(service, {}, kNow, {.defaults = false, .status = true}) ==
         R"({"ID":")" + service.doc.id +
             R"(","Version":{"Index":7},"CreatedAt":"2023-11-14T22:13:20.000Z",)"
-            R"("UpdatedAt":"2023-11-14T22:13:20.000Z","Spec":)" +
-            kSpec +
+            R"("UpdatedAt":"2023-11-14T22:13:20.000Z","Spec":{"Name":"web","Labels":{},)"
+            R"("TaskTemplate":{"ContainerSpec":{"Image":"nginx","Isolation":"default"},)"
+            R"("FutureField":{"a":[1]}},"Mode":{"Replicated":{"Replicas":2}}})"
             R"(,"Endpoint":{"Spec":{}},"ServiceStatus":{"RunningTasks":0,"DesiredTasks":2,)"
             R"("CompletedTasks":0}})");
 }
@@ -136,7 +137,8 @@ TEST_CASE("docker json: a running task, whole") {
         R"({"ID":")" + task.id +
             R"(","Version":{"Index":1700000002000},"CreatedAt":"2023-11-14T22:13:21.000Z",)"
             R"("UpdatedAt":"2023-11-14T22:13:22.000Z","Labels":{},)"
-            R"("Spec":{"ContainerSpec":{"Image":"nginx"},"FutureField":{"a":[1]}},"ServiceID":")" +
+            R"("Spec":{"ContainerSpec":{"Image":"nginx","Isolation":"default"},)"
+            R"("FutureField":{"a":[1]}},"ServiceID":")" +
             service.doc.id +
             R"(","Slot":2,"NodeID":"9h3ufxhzxporkp6nlbnx5gp12","Status":{"Timestamp":)"
             R"("2023-11-14T22:13:22.000Z","State":"running","Message":"started",)"

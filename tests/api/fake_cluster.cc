@@ -326,7 +326,8 @@ void FakeCluster::update_data(DataKind kind, std::string_view id, uint64_t expec
 
 void FakeCluster::create_network(NewNetwork network, Created done) {
   NetworkEntry entry;
-  entry.doc.id = docker_id_from(as_bytes(network.name));
+  entry.doc.id = network.name == kIngressNetwork ? std::string(kIngressId)
+                                                 : docker_id_from(as_bytes(network.name));
   entry.doc.name = network.name;
   entry.doc.attachable = network.attachable;
   entry.doc.internal = network.internal;

@@ -88,6 +88,7 @@ class FakeCluster : public Cluster {
   void leave(Leave how, bool force, Done done) override;
   std::unique_ptr<Subscription> subscribe(EventSink sink) override;
   std::vector<ClusterEvent> recent_events() const override { return recent_; }
+  std::string api_socket() const override { return "/run/kith/docker.sock"; }
   std::string engine_socket() const override { return engine_socket_; }
   Result<ByteStream> reach(const NodeId& node) override;
   void fetch_image(const std::string& image, const NodeId& from,

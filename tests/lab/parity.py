@@ -26,8 +26,6 @@ EXPLAINED = [
     (r"^node ls$", NO_ROLES),
     (r"role=worker|--role king|^node inspect (--pretty )?h2$", NO_ROLES + "; nor is there a root certificate to show"),
     (r"^swarm init", "what a host is in is left by another command: kith leave"),
-    (r"^service inspect (web|every|with|shop_web)\b|^inspect after all updates",
-     "Swarm writes Windows' isolation, as default, into every spec that it gives back, and of a stack's the DNS settings that it lacks"),
     (r"^network inspect app", "a network that nobody uses yet has no list of peers and containers in Swarm's answer, and empty ones in kith's"),
     (r"^network rm in use", "kith names the network and the service too, where Swarm has their ids alone"),
 ]

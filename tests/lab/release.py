@@ -21,6 +21,7 @@ from downloads import cached, output_of
 from host import REPO, Host
 from lab import Lab, image_tar, wait_for
 from lan import deploy, on
+from specs import as_stored
 
 COMMITS = {"0.1.0": "5d57d9a", "0.2.0": "e449aaf", "0.3.0": "c4a09e0b"}
 FIRST, SECOND, *_, LAST = COMMITS
@@ -106,7 +107,7 @@ def deploy_project(host: Host) -> None:
 
 def objects(host: Host) -> dict[str, Any]:
     """What users have created, as the API shows it."""
-    found: dict[str, Any] = {kind: {one["ID"]: one["Spec"] for one in host.kith.get(f"/{kind}")}
+    found: dict[str, Any] = {kind: {one["ID"]: as_stored(one["Spec"]) for one in host.kith.get(f"/{kind}")}
                              for kind in ("services", "secrets", "configs")}
     found["networks"] = {one["Id"]: [one["Name"], one["IPAM"]["Config"]]
                          for one in host.kith.get("/networks") if one["Driver"] == "overlay"}

@@ -14,6 +14,7 @@ from folders import put
 from lab import Lab, wait_for
 from outside import RestServer
 from owner import project_state, wait_protected
+from specs import as_stored
 from systemd_host import DATA_FOLDER, SystemdHost
 
 LAB: dict[str, Any] = {"hosts": 3, "systemd": True, "disk_mb": 3000}
@@ -91,7 +92,7 @@ def settings(host: SystemdHost) -> dict[str, Any]:
     """What the user has set up."""
     project = project_state(host, NAME)
     return {"project": {key: project[key] for key in ("services", "failover", "address", "ports", "directory", "excluded")},
-            "services": {one["ID"]: one["Spec"] for one in host.kith.get("/services")},
+            "services": {one["ID"]: as_stored(one["Spec"]) for one in host.kith.get("/services")},
             "secrets": sorted(one["Spec"]["Name"] for one in host.kith.get("/secrets"))}
 
 

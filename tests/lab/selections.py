@@ -89,6 +89,7 @@ QUICK = (
     "standby_place: files that the owner deletes or unpacks",
     "starting: ",
     "storage: services start where",
+    "swarm_tools: the logs show",
     "systemd: the unit serves a task",
     "takeover: a power cut of the primary",
     "third_parties: compose runs a project",

@@ -2,6 +2,7 @@
 #include "api/docker/docker_json.h"
 #include "api/docker/versions.h"
 #include "api/filters.h"
+#include "api/health/manager_socket.h"
 #include "api/health/unsent_writes.h"
 #include "api/lookup.h"
 #include "api/names.h"
@@ -138,7 +139,11 @@ void DockerApi::remove_node(const Call& call, const NodeEntry& node) {
 
 void DockerApi::inspect_service(const Call& call, const ServiceEntry& service) {
   const ServiceView view{.defaults = docker_bool(call.query("insertDefaults")), .status = false};
-  reply(call.exchange, 200, service_json(service, cluster_.tasks(), read_now().wall, view));
+  // Only the progress of a global service's update depends on its tasks.
+  const bool needs_tasks = is_global(service.doc.spec) && !service.doc.rollout.none();
+  const auto tasks =
+      needs_tasks ? cluster_.service_tasks(service.doc.name) : std::vector<TaskRecord>();
+  reply(call.exchange, 200, service_json(service, tasks, read_now().wall, view));
 }
 
 void DockerApi::remove_service(const Call& call, const ServiceEntry& service) {
@@ -191,8 +196,12 @@ void DockerApi::create_service(const Call& call) {
       return reply(exchange, there.error());
     const auto auth = registry_auth_in(exchange->request().headers.get("X-Registry-Auth"));
     if (!auth) return reply(exchange, auth.error());
-    const auto done = [this, exchange, name = checked->name](const Result<std::string>& id) {
-      if (id) return reply(exchange, 201, id_json(*id));
+    const auto done = [this, exchange, name = checked->name,
+                       warnings =
+                           spec_warnings(checked->json, cluster_)](const Result<std::string>& id) {
+      if (id)
+        return reply(exchange, 201,
+                     warnings.empty() ? id_json(*id) : dump({{"ID", *id}, {"Warnings", warnings}}));
       if (id.error().code != ErrorCode::kConflict) return reply(exchange, to_api_error(id.error()));
       reply(exchange, {409,
                        "rpc error: code = AlreadyExists desc = name conflicts with an "
@@ -233,10 +242,11 @@ void DockerApi::update_service(const Call& call, const ServiceEntry& service) {
   collect(call, [this, exchange = call.exchange, doc = service.doc, index = *index, rollback,
                  from_previous](const std::string& body) {
     const auto update = [this, exchange, id = doc.id, index, rollback](std::string spec) {
+      const std::string answer = dump({{"Warnings", spec_warnings(spec, cluster_)}});
       cluster_.update_service(id, index, std::move(spec), rollback,
-                              [this, exchange](const Status& status) {
+                              [this, exchange, answer](const Status& status) {
                                 if (!status) return reply(exchange, update_error(status.error()));
-                                reply(exchange, 200, R"({"Warnings":[]})");
+                                reply(exchange, 200, answer);
                               });
     };
     if (rollback) return update({});
@@ -257,10 +267,13 @@ void DockerApi::update_service(const Call& call, const ServiceEntry& service) {
 }
 
 void DockerApi::list_tasks(const Call& call) {
-  const auto services = cluster_.services();
-  auto all = cluster_.history();
   const auto filters = Filters::parse(call.query("filters"));
   if (!filters) return reply(call.exchange, filters.error());
+  const std::vector<std::string>& keys = filters->values("service");
+  const auto services =
+      keys.size() == 1 ? cluster_.services_matching(keys.front()) : cluster_.services();
+  const bool of_one = keys.size() == 1 && services.size() == 1;
+  auto all = of_one ? cluster_.service_history(services.front().doc.name) : cluster_.history();
   // Only a client that waits for a service to converge asks for what is up to date.
   mark_surplus(all, filters->has("_up-to-date"));
   if (std::ranges::any_of(filters->values("_up-to-date"), docker_bool))
@@ -271,13 +284,14 @@ void DockerApi::list_tasks(const Call& call) {
 }
 
 void DockerApi::task_or_logs(const Call& call) {
-  const auto services = cluster_.services();
-  auto all = cluster_.history();
+  // A whole id names the service. The record may be one that the history leaves out.
+  const auto recorded = cluster_.task(std::string(call.segment(1)));
+  auto all = recorded ? cluster_.service_history(recorded->slot.service) : cluster_.history();
   mark_surplus(all, false);
   auto task = find_task(all, call.segment(1));
-  const auto hidden = task ? std::nullopt : cluster_.task(std::string(call.segment(1)));
-  if (hidden) task = &*hidden;
+  if (!task && recorded) task = &*recorded;
   if (!task) return reply(call.exchange, task.error());
+  const auto services = cluster_.services_matching((*task)->service_id);
   if (call.path.size() == 2)
     return reply(call.exchange, 200, task_json(**task, services, cluster_.networks()));
   const auto service = find_service(services, (*task)->service_id);

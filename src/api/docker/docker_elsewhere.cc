@@ -39,7 +39,9 @@ bool DockerApi::route_elsewhere(const Call& call) {
     return true;
   }
   if (call.path.size() < 3 && call.method() != "DELETE") return false;
-  const auto tasks = cluster_.tasks();
+  const auto tasks = cluster_.tasks_matching([&](const TaskRecord& one, const ServiceSpec*) {
+    return one.container_id.starts_with(key) || key.ends_with(one.id);
+  });
   const TaskRecord* task = find_container(tasks, key);
   if (task == nullptr || task->node == cluster_.self()) return false;
   forward_to(task->node, call);
@@ -53,8 +55,15 @@ bool DockerApi::route_by_compose_name(const Call& call) {
   constexpr size_t kIdLength = 64;
   const std::string name(call.segment(1));
   if (call.path.size() < 3 || name.size() == kIdLength || call.segment(2) == "rename") return false;
-  const auto tasks = cluster_.tasks();
-  const auto found = find_compose_container(cluster_.services(), tasks, name, cluster_.self());
+  const auto tasks = cluster_.tasks_matching([&](const TaskRecord& one, const ServiceSpec* spec) {
+    return spec != nullptr && has_compose_name(*spec, one, name);
+  });
+  std::vector<ServiceEntry> services;
+  for (const TaskRecord& one : tasks)
+    if (services.empty() || services.back().doc.id != one.service_id)
+      for (ServiceEntry& service : cluster_.services_matching(one.service_id))
+        if (service.doc.id == one.service_id) services.push_back(std::move(service));
+  const auto found = find_compose_container(services, tasks, name, cluster_.self());
   if (found && *found == nullptr) return false;
   const Answer<TaskRecord> task = found.map([](const TaskRecord* one) { return *one; });
   const auto route = [this, call, task](const Result<HttpResponse>& answer) {

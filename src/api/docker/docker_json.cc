@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <unordered_map>
 
+#include "api/docker/spec_defaults.h"
 #include "api/port_ranges.h"
 #include "api/words.h"
 #include "base/escape.h"
@@ -108,7 +109,7 @@ Json node_object(const NodeEntry& node) {
   if (node.info && !node.info->generic.empty())
     out["Description"]["Resources"]["GenericResources"] = generic_list(node.info->generic);
   out["Status"] = node_status(node);
-  out["ManagerStatus"] = {{"Leader", false},
+  out["ManagerStatus"] = {{"Leader", node.leader},
                           {"Reachability", gone(node) ? "unreachable" : "reachable"},
                           {"Addr", node.address.text()}};
   return out;
@@ -134,29 +135,6 @@ void insert_default(Json& object, const char* key, Json value) {
   if (!object.contains(key)) object[key] = std::move(value);
 }
 
-void insert_defaults(Json& spec) {
-  const auto object_at = [](Json& parent, const char* key) -> Json& {
-    Json& child = parent[key];
-    if (!child.is_object()) child = Json::object();
-    return child;
-  };
-  Json& task = object_at(spec, "TaskTemplate");
-  insert_default(object_at(task, "ContainerSpec"), "StopGracePeriod", 10 * kNanosASecond);
-  Json& restart = object_at(task, "RestartPolicy");
-  insert_default(restart, "Condition", "any");
-  insert_default(restart, "Delay", 5 * kNanosASecond);
-  insert_default(restart, "MaxAttempts", 0);
-  for (const char* key : {"UpdateConfig", "RollbackConfig"}) {
-    Json& config = object_at(spec, key);
-    insert_default(config, "Parallelism", 1);
-    insert_default(config, "FailureAction", "pause");
-    insert_default(config, "Monitor", 5 * kNanosASecond);
-    insert_default(config, "MaxFailureRatio", 0);
-    insert_default(config, "Order", "stop-first");
-  }
-  insert_default(object_at(spec, "EndpointSpec"), "Mode", "vip");
-}
-
 Json service_object(const ServiceEntry& service, std::span<const TaskRecord> tasks, WallTime now,
                     ServiceView view) {
   const ServiceDoc& doc = service.doc;
@@ -179,10 +157,11 @@ Json service_object(const ServiceEntry& service, std::span<const TaskRecord> tas
     for (const auto& [network, address] : service.addresses)
       endpoint["VirtualIPs"].push_back({{"NetworkID", network}, {"Addr", address}});
   }
-  if (view.defaults) insert_defaults(spec);
+  view.defaults ? add_default_values(spec) : add_implied_values(spec);
   out["Spec"] = std::move(spec);
   if (!doc.previous_json.empty()) {
     out["PreviousSpec"] = object_of(doc.previous_json);
+    add_implied_values(out["PreviousSpec"]);
     hide_registry_auth(out["PreviousSpec"]);
     out["PreviousSpec"].erase(std::string(kImagePinField));
   }
@@ -272,6 +251,7 @@ Json task_object(const TaskRecord& task, Templates& templates, const NetworksByI
   if (!container.is_object()) container = Json::object();
   if (!task.image.empty()) container["Image"] = task.image;
   if (!container.contains("Image")) container["Image"] = "";
+  add_implied_task_values(spec);
   out["Spec"] = std::move(spec);
   out["ServiceID"] = task.service_id;
   // Swarm leaves a job's slot 0 out, and names that task by its node.

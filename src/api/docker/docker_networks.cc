@@ -94,14 +94,23 @@ void prune_local(EngineMemory& engine, const Filters& filters,
 }  // namespace
 
 bool DockerApi::route_networks(const Call& call) {
-  const bool swarm_scope = call.query("scope") == "swarm";
+  const std::string scope = call.query("scope");
+  const bool swarm_scope = scope == "swarm";
   const auto all = cluster_.networks();
   const auto network = find_network(all, call.segment(1));
   if (!network) {
     if (network.error().status != 404) return reply(call.exchange, network.error()), true;
     if (call.path.size() == 2 && call.get() && swarm_scope) return swarm_network(call), true;
+    // Under Swarm it always exists, so clients remove it before they create their own. kith creates
+    // it for the first published port.
+    if (call.path.size() == 2 && call.method() == "DELETE" && call.segment(1) == kIngressNetwork &&
+        !find_network(all, kIngressId))
+      return reply(call.exchange, 204, ""), true;
     return false;
   }
+  if (call.get() && !scope.empty() && !swarm_scope)
+    return reply(call.exchange, {404, "network " + std::string(call.segment(1)) + " not found"}),
+           true;
   if (call.path.size() == 2 && call.get()) return inspect_network(call, **network), true;
   if (call.path.size() == 2 && call.method() == "DELETE")
     return remove_network(call, **network), true;
@@ -143,7 +152,7 @@ void DockerApi::create_network(const Call& call) {
     const std::string name = text_of(member(*json, "Name"));
     const auto taken = ApiError{409, "network with name " + name + " already exists"};
     for (const NetworkEntry& network : cluster_.networks())
-      if (network.doc.name == name) return reply(exchange, taken);
+      if (shown_name(network.doc) == name) return reply(exchange, taken);
     if (!asks_for_overlay(body)) {
       ForwardOptions options;
       options.body = std::move(body);
@@ -151,6 +160,13 @@ void DockerApi::create_network(const Call& call) {
     }
     auto network = parse_new_network(body);
     if (!network) return reply(exchange, network.error());
+    if (network->name == kIngressNetwork)
+      for (const NetworkEntry& other : cluster_.networks())
+        if (other.doc.id == kIngressId)
+          return reply(exchange,
+                       {409, "ingress network (" + other.doc.id +
+                                 ") is already present; remove it first: docker network rm " +
+                                 shown_name(other.doc)});
     const auto create = [this, exchange, taken](const NewNetwork& asked) {
       cluster_.create_network(asked, [this, exchange, taken](const Result<std::string>& id) {
         if (id) return reply(exchange, 201, dump({{"Id", *id}, {"Warning", ""}}));
@@ -161,10 +177,10 @@ void DockerApi::create_network(const Call& call) {
     if (cluster_.engine_socket().empty()) return create(*network);
     // A network of that name of this host's own would be in its way.
     engine_.ask("/networks/" + percent_encode(name),
-                [this, exchange, taken, create,
+                [this, exchange, taken, create, name,
                  network = std::move(*network)](const Result<HttpResponse>& answer) {
                   const auto there = own_network(answer);
-                  if (there && text_of(member(*there, "Name")) == network.name)
+                  if (there && text_of(member(*there, "Name")) == name)
                     return reply(exchange, taken);
                   create(network);
                 });

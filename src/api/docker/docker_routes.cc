@@ -19,7 +19,7 @@ void DockerApi::with_node(const Call& call) {
 
 template <auto Handler>
 void DockerApi::with_service(const Call& call) {
-  const auto all = cluster_.services();
+  const auto all = cluster_.services_matching(call.segment(1));
   const auto found = find_service(all, call.segment(1));
   if (!found) return reply(call.exchange, found.error());
   (this->*Handler)(call, **found);
@@ -27,7 +27,7 @@ void DockerApi::with_service(const Call& call) {
 
 template <auto Handler>
 void DockerApi::with_data(const Call& call) {
-  const auto all = cluster_.data(call.data_kind());
+  const auto all = cluster_.data_matching(call.data_kind(), call.segment(1));
   const auto found = find_data(all, call.data_kind(), call.segment(1));
   if (!found) return reply(call.exchange, found.error());
   (this->*Handler)(call, **found);

@@ -23,7 +23,7 @@ Answer<ImageQuery> image_query_of(const HttpRequestHead& request, const Cluster&
   if (!login) return tl::unexpected(login.error());
   query.login = *login;
   if (const std::string id = parameter("service"); !id.empty()) {
-    const auto services = cluster.services();
+    const auto services = cluster.services_matching(id);
     const auto service = find_service(services, id);
     if (!service) return tl::unexpected(service.error());
     query.service = (*service)->doc;

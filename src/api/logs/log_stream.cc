@@ -31,6 +31,13 @@ bool mine(const TaskRecord& task, const LogQuery& query) {
   return query.task.empty() ? task.service_id == query.service : task.id == query.task;
 }
 
+std::string logged_service(const LogQuery& query, const Cluster& cluster) {
+  if (!query.task.empty()) return cluster.task(query.task).value_or(TaskRecord{}).slot.service;
+  for (const ServiceEntry& service : cluster.services_matching(query.service))
+    if (service.doc.id == query.service) return service.doc.name;
+  return {};
+}
+
 }  // namespace
 
 /// One answer, and all it reads from.
@@ -40,6 +47,7 @@ class LogStreams::Stream {
       : owner_(owner),
         exchange_(std::move(exchange)),
         query_(std::move(query)),
+        service_(logged_service(query_, owner.cluster_)),
         reach_(reach),
         merge_(query_, reach == Reach::kHost),
         give_up_(owner.loop_, [this] { give_up(); }),
@@ -64,7 +72,7 @@ class LogStreams::Stream {
       if (event.type == "node")
         for (auto& [key, source] : sources_) source.not_before = {};
       if (query_.follow) return look();
-      learn(owner_.cluster_.tasks());
+      learn(owner_.cluster_.service_tasks(service_));
       finish_soon();
     });
     look();
@@ -81,6 +89,7 @@ class LogStreams::Stream {
     std::optional<NodeId> node;  ///< the other host
     std::string node_id;
     std::optional<WallTime> begun;  ///< when it first answered; without stamps, when it last did
+    bool exited = false;            ///< its task had ended when it was opened
     bool over = false;
     bool broken = false;       ///< over, but not of itself
     bool late = false;         ///< not there yet when the reader began: read whole
@@ -101,7 +110,7 @@ class LogStreams::Stream {
   void look() {
     if (ended_) return;
     const NodeId self = owner_.cluster_.self();
-    const std::vector<TaskRecord> tasks = owner_.cluster_.tasks();
+    const std::vector<TaskRecord> tasks = owner_.cluster_.service_tasks(service_);
     learn(tasks);
     for (const TaskRecord& task : tasks) {
       if (!mine(task, query_) || !has_spoken(task)) continue;
@@ -122,7 +131,7 @@ class LogStreams::Stream {
   void read_lost(const std::vector<TaskRecord>& listed) {
     const NodeId self = owner_.cluster_.self();
     std::set<NodeId> hosts;
-    for (const TaskRecord& task : owner_.cluster_.history())
+    for (const TaskRecord& task : owner_.cluster_.service_history(service_))
       if (task.node != self && mine(task, query_) && has_spoken(task) &&
           task.state <= TaskState::kRunning && told_of_[task.node].insert(task.id).second) {
         running_of_[task.node].insert(task.id);
@@ -168,8 +177,11 @@ class LogStreams::Stream {
     if (!beginning.due) return;
     if (beginning.place.begun) beginning.place.last = merge_.again({task.id});
     const LogOrigin origin{task.node.docker_id(), task.service_id, task.id};
-    const auto open =
-        std::ranges::count_if(sources_, [](const auto& item) { return !item.second.over; });
+    // Tasks that have ended count apart, so that they keep out none that runs.
+    const bool exited = sources_[task.id].exited = task.state > TaskState::kRunning;
+    const auto open = std::ranges::count_if(sources_, [&](const auto& item) {
+      return !item.second.over && item.second.exited == exited;
+    });
     if (static_cast<size_t>(open) > kMaxTasks) {
       sources_[task.id].over = true;
       return say(task.id, origin.node_id, "too many tasks for one log request; name one of them");
@@ -403,6 +415,7 @@ class LogStreams::Stream {
   LogStreams& owner_;
   ExchangePtr exchange_;
   LogQuery query_;
+  std::string service_;  ///< its name; empty: not known here, so all tasks are searched
   Reach reach_;
   std::map<std::string, Source> sources_;  ///< by the task's id, or the node's
   std::map<NodeId, std::set<std::string>> told_of_;

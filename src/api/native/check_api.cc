@@ -1,5 +1,7 @@
 #include "api/native/check_api.h"
 
+#include "api/docker/spec_defaults.h"
+#include "api/health/manager_socket.h"
 #include "api/lookup.h"
 #include "api/network_json.h"
 #include "api/projects/stack_settings.h"
@@ -99,6 +101,8 @@ class StackCheck {
     if (auto there = check_data_of(checked->json, known_, coming_); !there)
       return tl::unexpected(there.error());
     Json out = {{"spec", *parse_json(checked->json)}};
+    add_implied_values(out["spec"]);  // it is compared with an inspected one
+    out["warnings"] = spec_warnings(checked->json, cluster_);
     edits_.push_back({.service = id,
                       .expected_index = before == nullptr ? 0 : before->version_index,
                       .spec_json = std::move(checked->json)});

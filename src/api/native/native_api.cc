@@ -77,7 +77,7 @@ Answer<SlotKey> parse_slot(std::string_view text, const ClusterReader& cluster) 
     return refuse(
         400, "'" + std::string(text) +
                  "' is not a replica. Name one such as web.2, or web.NODE for a global service");
-  const auto services = cluster.services();
+  const auto services = cluster.services_matching(text.substr(0, dot));
   const auto service = find_service(services, text.substr(0, dot));
   if (!service) return tl::unexpected(service.error());
   const std::string_view place = text.substr(dot + 1);
@@ -119,12 +119,15 @@ bool NativeApi::owns(std::string_view path) {
 
 void NativeApi::tasks(const Call& call, bool containers) {
   const ExchangePtr& exchange = call.exchange;
-  const auto services = call.view.services();
   const std::string key = query_of(exchange, "service");
-  auto tasks = key.empty() ? call.view.tasks() : call.view.history();
-  if (!key.empty()) {
+  const auto services = key.empty() ? call.view.services() : call.view.services_matching(key);
+  std::vector<TaskRecord> tasks;
+  if (key.empty()) {
+    tasks = call.view.tasks();
+  } else {
     const auto service = find_service(services, key);
     if (!service) return refuse_with(exchange, service.error());
+    tasks = call.view.service_history((*service)->doc.name);
     std::erase_if(tasks,
                   [&](const TaskRecord& task) { return task.service_id != (*service)->doc.id; });
   }
@@ -351,7 +354,7 @@ void NativeApi::move(const Call& call) {
   const auto nodes = cluster_.nodes();
   const auto node = find_node(nodes, query_of(exchange, "to"));
   if (!node) return refuse_with(exchange, node.error());
-  const auto services = cluster_.services();
+  const auto services = cluster_.services_matching(slot->service);
   const auto service = find_service(services, slot->service);
   if (!service) return refuse_with(exchange, service.error());
   const NodeId to = (*node)->view.id;

@@ -19,7 +19,7 @@ void send_schedules(const Cluster& cluster, const ExchangePtr& exchange) {
 
 void request_scheduled_run(Cluster& cluster, const std::string& service,
                            const ExchangePtr& exchange) {
-  const std::vector<ServiceEntry> services = cluster.services();
+  const std::vector<ServiceEntry> services = cluster.services_matching(service);
   const auto found = find_service(services, service);
   if (!found) return exchange->send_error(found.error().status, found.error().message);
   const ServiceDoc& doc = (*found)->doc;

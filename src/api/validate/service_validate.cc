@@ -8,6 +8,7 @@
 #include <set>
 #include <utility>
 
+#include "api/docker/spec_defaults.h"
 #include "api/port_ranges.h"
 #include "api/validate/image_reference.h"
 #include "api/validate/mode_check.h"
@@ -175,10 +176,9 @@ Refused check_resources(const Json& resources) {
     return not_yet("Resources.Limits.GenericResources",
                    "these can be reserved, not limited: Resources.Reservations takes them");
   for (const Json& asked : at(at(resources, "Reservations"), "GenericResources"))
-    if (!at(asked, "DiscreteResourceSpec").is_object())
-      return invalid("invalid argument for resource " +
-                     text_of(member(at(asked, "NamedResourceSpec"), "Kind")) +
-                     ": GenericResources are reserved by their number, as in gpu=2");
+    if (at(asked, "DiscreteResourceSpec").is_object() == at(asked, "NamedResourceSpec").is_object())
+      return invalid("Resources.Reservations.GenericResources: " + dump(asked) +
+                     " must have either a DiscreteResourceSpec or a NamedResourceSpec");
   for (const char* side : {"Limits", "Reservations"}) {
     const Json& one = at(resources, side);
     const Json& cpus = at(one, "NanoCPUs");
@@ -201,12 +201,14 @@ Refused check_networks(const Json& networks) {
     if (target.empty()) return invalid("networks: a target must be provided");
     if (target == "ingress") return refuse(500, "network ingress not found");
     const Json& options = at(network, "DriverOpts");
-    if (!options.is_object()) continue;
+    if (!options.is_null() &&
+        (!options.is_object() || !std::ranges::all_of(options, &Json::is_string)))
+      return invalid("Networks.DriverOpts: " + dump(options) +
+                     " must be a map from string to string");
     for (const auto& option : options.items())
-      if (option.key() != kFixedAddressOption)
-        return not_yet("Networks.DriverOpts", option.key() + ": network " + target +
-                                                  " takes no per-service options except " +
-                                                  kFixedAddressOption + "; leave this one out");
+      if (option.key().starts_with("io.kith.") && option.key() != kFixedAddressOption)
+        return not_yet("Networks.DriverOpts",
+                       option.key() + ": kith's only option is " + kFixedAddressOption);
   }
   if (networks.size() > kMaxAttachments)
     return invalid("networks: " + std::to_string(networks.size()) + " are named; at most " +
@@ -297,6 +299,8 @@ void normalise(Json& spec) {
     spec.erase("Networks");
     set_default(task, "ForceUpdate", 0U);
     set_if_blank(task, "Runtime", "container");
+    if (at(at(task, "ContainerSpec"), "Mounts").is_array())
+      for (Json& mount : task["ContainerSpec"]["Mounts"]) set_if_blank(mount, "Type", "bind");
   }
   for (const char* key : {"UpdateConfig", "RollbackConfig"}) {
     if (!spec.contains(key)) continue;
@@ -351,7 +355,8 @@ size_t ports_posted(std::string_view body) {
   return count;
 }
 
-Answer<CheckedSpec> check_posted(std::string_view body, std::string_view default_name) {
+Answer<CheckedSpec> check_posted(std::string_view body, std::string_view default_name,
+                                 const Json& stored) {
   const size_t ports = ports_posted(body);
   if (body.size() > kMaxPosted + ports * kPortBytes)
     return refuse(400, "the spec is " + std::to_string(body.size()) + " bytes long; at most " +
@@ -361,6 +366,7 @@ Answer<CheckedSpec> check_posted(std::string_view body, std::string_view default
   if (!posted->is_object()) return refuse(400, "invalid JSON: a service spec is an object");
   Json spec = canonical_spec(*posted);
   if (!default_name.empty()) set_if_blank(spec, "Name", default_name);
+  remove_implied_values(spec, stored);
   normalise(spec);
   fold_ports(spec);
   if (auto ok = check(spec); !ok) return tl::unexpected(ok.error());
@@ -379,11 +385,11 @@ Answer<CheckedSpec> check_posted(std::string_view body, std::string_view default
 }  // namespace
 
 Answer<CheckedSpec> check_new_service(std::string_view body, std::string_view default_name) {
-  return check_posted(body, default_name);
+  return check_posted(body, default_name, Json());
 }
 
 Answer<CheckedSpec> check_service_update(std::string_view body, const ServiceDoc& current) {
-  auto checked = check_posted(body, {});
+  auto checked = check_posted(body, {}, parse_json(current.spec_json).value_or(Json()));
   if (!checked) return checked;
   if (checked->name != current.name)
     return refuse(501, "rpc error: code = Unimplemented desc = renaming services is not supported");

@@ -1,0 +1,55 @@
+#include "api/health/manager_socket.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "placement/constraint.h"
+#include "state/cluster_socket.h"
+
+namespace kith {
+namespace {
+
+bool asks_for_manager(const std::string& expression) {
+  const auto constraint = parse_constraint(expression);
+  if (!constraint || constraint->key != Constraint::Key::kRole) return false;
+  return constraint->equal ==
+         (constraint->value.starts_with('m') || constraint->value.starts_with('M'));
+}
+
+}  // namespace
+
+std::string manager_socket_warning(const ServiceDoc& service, const Cluster& cluster) {
+  const ServiceSpec& spec = service.spec;
+  const auto mount = std::ranges::find_if(spec.mounts, [](const MountSpec& one) {
+    return one.type == "bind" &&
+           (one.source == "/var/run/docker.sock" || one.source == "/run/docker.sock");
+  });
+  if (mount == spec.mounts.end() || mount->source == cluster.api_socket()) return {};
+  const auto manager = std::ranges::find_if(spec.constraints, asks_for_manager);
+  // Portainer's agents run everywhere, and find the managers among themselves.
+  const bool portainer = is_global(spec) && spec.image.find("portainer/agent") != std::string::npos;
+  if ((manager == spec.constraints.end() && !portainer) || wants_cluster_socket(service.spec_json))
+    return {};
+  std::string text = "service " + spec.name + " mounts " + mount->source +
+                     ", which is not a swarm manager and lists no services or nodes. For the "
+                     "cluster's API, which gives root on every host, mount " +
+                     cluster.api_socket() + ":" + mount->target + " instead";
+  if (manager != spec.constraints.end())
+    text += ". If it needs only its own host's containers, remove its constraint " + *manager +
+            ", which every host meets";
+  return text;
+}
+
+std::vector<std::string> spec_warnings(const std::string& spec_json, const Cluster& cluster) {
+  if (spec_json.find("docker.sock") == std::string::npos) return {};
+  auto spec = parse_service_spec(spec_json);
+  if (!spec) return {};
+  ServiceDoc service;
+  service.spec = std::move(*spec);
+  service.spec_json = spec_json;
+  std::string warning = manager_socket_warning(service, cluster);
+  if (warning.empty()) return {};
+  return {std::move(warning)};
+}
+
+}  // namespace kith
