@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "engine/plan.h"
+#include "gossip/announcement.h"
 #include "node/copies/copy_controller.h"
 #include "node/copies/copy_report.h"
 #include "node/copies/durability_controller.h"
@@ -112,7 +113,10 @@ void Node::drain(NodeEffects& out) {
 
 void Node::datagram(const Endpoint& from, ByteView bytes, Now now, NodeEffects& out) {
   core_.now = now;
-  peers_.transport().datagram(from, bytes, now);
+  if (is_announcement(bytes))
+    peers_.discovery().receive(bytes, now);
+  else
+    peers_.transport().datagram(from, bytes, now);
   drain(out);
 }
 
@@ -276,7 +280,8 @@ void Node::epoch_raised(Epoch epoch, Now now) {
 void Node::settle_synced(Now now) {
   if (core_.life.synced) return;
   if (core_.swim.present_count() > 1) return peers_.anti_entropy().ask_anyone(now);
-  const bool nobody_to_ask = peers_.anti_entropy().nobody_to_ask();
+  const bool nobody_to_ask =
+      peers_.anti_entropy().nobody_to_ask() && !peers_.discovery().awaits_answer(now);
   if ((nobody_to_ask && core_.swim.members().size() <= 1) ||
       now.mono - core_.life.unsynced_since >= Lifecycle::kLonely) {
     core_.life.synced = true;

@@ -69,6 +69,7 @@ struct NodeSetup {
   /// The public one. None: this node looks for no NAT, and has no tunnels.
   std::optional<WireguardKey> wireguard_key{};
   std::string advertise{};
+  bool discovery = false;  ///< it announces itself on the LAN, and answers announcements
   uint16_t copier_port = 7120;
   bool new_identity = false;  ///< made at this start, so it has granted no lease before
   std::string fence_fault{};  ///< why this host cannot freeze containers; empty: it can
@@ -88,6 +89,9 @@ constexpr uint8_t kLeaseDatagram = 0xC1;
 constexpr uint8_t kSiteDatagram = 0xC2;
 /// Between two anti-entropy syncs of a small cluster.
 constexpr Duration kSyncInterval = std::chrono::seconds(30);
+
+/// The host of a datagram that the driver broadcasts on each LAN.
+constexpr const char* kBroadcastHost = "255.255.255.255";
 
 struct SendDatagram {
   Endpoint to;

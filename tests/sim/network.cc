@@ -4,6 +4,8 @@
 #include <cstdlib>
 #include <utility>
 
+#include "node/node_io.h"
+
 namespace kith::sim {
 namespace {
 
@@ -27,6 +29,19 @@ int Network::host_of(const Endpoint& address) {
          std::atoi(address.host.c_str() + last + 1) - 1;
 }
 
+Endpoint Network::lease(size_t host) const {
+  const auto at = leases_.find(host);
+  return at == leases_.end() ? address(host) : at->second;
+}
+
+int Network::owner(const Endpoint& at) const {
+  constexpr int kNobody = 1'000'000;
+  for (const auto& [host, leased] : leases_)
+    if (leased == at) return static_cast<int>(host);
+  const int host = host_of(at);
+  return host >= 0 && leases_.contains(static_cast<size_t>(host)) ? kNobody : host;
+}
+
 const LinkQuality& Network::of(size_t from, size_t to) const {
   const auto at = qualities_.find({from, to});
   return at == qualities_.end() ? default_ : at->second;
@@ -48,9 +63,14 @@ void Network::send(size_t from, const Endpoint& to, const Bytes& bytes) {
   ++datagrams_;
   bytes_ += bytes.size();
   if (tap) tap(from, to, bytes);
-  const int host = host_of(to);
-  if (host < 0) return;
-  const size_t target = resident(host);
+  if (to.host == kBroadcastHost) {
+    for (const size_t target : on_lan_) transmit(from, target, bytes);
+  } else if (const int host = owner(to); host >= 0) {
+    transmit(from, resident(host), bytes);
+  }
+}
+
+void Network::transmit(size_t from, size_t target, const Bytes& bytes) {
   const LinkQuality& link = of(from, target);
   const int copies = rng_.chance(link.duplicate_percent, 100) ? 2 : 1;
   for (int copy = 0; copy < copies; ++copy) {
@@ -70,12 +90,12 @@ void Network::deliver(size_t from, size_t to, Bytes bytes) {
 }
 
 size_t Network::resident(int host) {
-  const auto owner = static_cast<size_t>(host);
-  return shared_ && shared_->first == owner && rng_.chance(1, 2) ? shared_->second : owner;
+  const auto first = static_cast<size_t>(host);
+  return shared_ && shared_->first == first && rng_.chance(1, 2) ? shared_->second : first;
 }
 
 Endpoint Network::sender(size_t host) const {
-  return address(shared_ && shared_->second == host ? shared_->first : host);
+  return lease(shared_ && shared_->second == host ? shared_->first : host);
 }
 
 Duration Network::stalled_for(size_t host) const {
@@ -91,7 +111,7 @@ void Network::open(size_t from, uint64_t stream, const Endpoint& to) {
   made.ends[0].host = from;
   made.ends[0].stream = stream;
   made.ends[0].open = true;
-  const int host = host_of(to);
+  const int host = owner(to);
   made.ends[1].host = resident(std::max(host, 0));
   streams_[id] = made;
   by_end_[{from, stream}] = {id, 0};

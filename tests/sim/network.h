@@ -58,6 +58,14 @@ class Network {
   /// Whose address it is; -1: nobody's.
   [[nodiscard]] static int host_of(const Endpoint& address);
 
+  /// Where the host is now: `address(host)` until `renumber`.
+  [[nodiscard]] Endpoint lease(size_t host) const;
+  /// DHCP gives the host another address, and nobody answers at its old one until that is given
+  /// out.
+  void renumber(size_t host, Endpoint to) { leases_[host] = std::move(to); }
+  /// From now on the host gets what is sent to kBroadcastHost.
+  void hear_broadcasts(size_t host) { on_lan_.insert(host); }
+
   // --- What the hosts do -----------------------------------------------------------------------
   void send(size_t from, const Endpoint& to, const Bytes& bytes);
   void open(size_t from, uint64_t stream, const Endpoint& to);
@@ -119,6 +127,10 @@ class Network {
   [[nodiscard]] bool passes(size_t from, size_t to);
   /// How long what the host sends or takes in has to wait.
   [[nodiscard]] Duration stalled_for(size_t host) const;
+  /// As `host_of`, after `renumber`. An address that was given up is of a host that never has
+  /// power.
+  [[nodiscard]] int owner(const Endpoint& at) const;
+  void transmit(size_t from, size_t target, const Bytes& bytes);
   /// Who is there now.
   [[nodiscard]] size_t resident(int host);
   [[nodiscard]] Endpoint sender(size_t host) const;
@@ -139,6 +151,8 @@ class Network {
   std::map<size_t, Instant> stalls_;
   std::set<std::pair<size_t, size_t>> no_datagrams_;
   std::optional<std::pair<size_t, size_t>> shared_;
+  std::map<size_t, Endpoint> leases_;
+  std::set<size_t> on_lan_;
   std::map<uint64_t, Stream> streams_;
   std::map<Key, std::pair<uint64_t, int>> by_end_;
   uint64_t next_ = 1;

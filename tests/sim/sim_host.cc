@@ -60,11 +60,13 @@ void SimHost::start_agent(const ClusterKey& key) {
   datagrams_held_ = 0;
   armed_ = kNever;
   frozen_since_.reset();
-  const Endpoint own = address.value_or(Network::address(index_));
+  const Endpoint own = address.value_or(network_->lease(index_));
   NodeSetup setup{"sim", identity_, KeyRing(key), name_,  own,         labels,      0,
                   true,  {},        swim,         epoch_, rng_.next(), disk_.load()};
   for (const Endpoint& seed : seeds)
     if (seed != setup.address) setup.seeds.push_back(seed);
+  setup.discovery = discovery;
+  if (discovery) network_->hear_broadcasts(index_);
   setup.verified = verified;
   setup.rings = rings;
   setup.pool = pool;

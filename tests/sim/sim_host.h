@@ -89,6 +89,7 @@ class SimHost final : private NodeWatcher {
 
   /// By the agent's configuration.
   std::vector<Endpoint> seeds;
+  bool discovery = false;
   /// What it says its address is; none: the one it has.
   std::optional<Endpoint> address;
   SwimConfig swim = SwimConfig::lan();

@@ -34,6 +34,7 @@ Peers::Peers(Context& ctx, Swim& swim, Keys& keys, Peers::Listener& listener, No
       tunnels_(ctx, streams_),
       sites_(ctx, transport_),
       mesh_(ctx, sites_, streams_),
+      discovery_(ctx, streams_, key_manager_, now),
       removed_(ctx.setup.loaded.meta.contains(kRemovedMeta)) {}
 
 void Peers::stream_from(uint64_t stream, std::string address) {
@@ -58,6 +59,7 @@ void Peers::run_timers(Now now) {
   swim_.advance(now.mono, members);
   transport_.carry_out(members, now);
   streams_.links().advance(now, ctx_.out.streams);
+  discovery_.advance(now);
 }
 
 void Peers::housekeep() {
@@ -74,13 +76,14 @@ Instant Peers::next_deadline() const {
   return std::min({swim_.next_deadline(), streams_.links().next_deadline(),
                    transport_.next_deadline(), anti_entropy_.next_deadline(),
                    key_manager_.next_deadline(), inventories_.next_deadline(),
-                   mesh_.next_deadline()});
+                   mesh_.next_deadline(), discovery_.next_deadline()});
 }
 
 void Peers::report(StatusReport& report) const {
   report.clock_skew = clock_skew();
   transport_.report(report);
   mesh_.report(report);
+  discovery_.report(report);
   if (removed_) report.warn_here("host_removed", {}, removal());
   size_t notes = 0;
   for (const RemovedNode& node : removed_nodes(ctx_.store.docs(), ctx_.keys.ring())) {
@@ -345,6 +348,8 @@ void Peers::link_lost(uint64_t stream, const Error& why, bool established, Now n
   const bool another_key = key_manager_.stream_lost(stream, why, established, now);
   const NodeId expected = streams_.expected(stream);
   anti_entropy_.seed_lost(stream, why, established, another_key, now);
+  if (!established && !another_key)
+    discovery_.dial_failed(expected, streams_.links().address(stream), why);
   tunnels_.stream_lost(stream, why);
   const std::optional<StreamPing> ping = transport_.take_ping(stream);
   if (purpose == LinkPurpose::kServe) anti_entropy_.served(stream);

@@ -10,6 +10,7 @@
 #include "node/peers/inventories.h"
 #include "node/peers/invitations.h"
 #include "node/peers/key_manager.h"
+#include "node/peers/lan_discovery.h"
 #include "node/peers/mesh.h"
 #include "node/peers/sites.h"
 #include "node/peers/streams.h"
@@ -42,6 +43,7 @@ class Peers final : public PeerPort, private LinkHandler, private Transport::Lis
   [[nodiscard]] KeyManager& key_manager() { return key_manager_; }
   [[nodiscard]] Invitations& invitations() { return invitations_; }
   [[nodiscard]] Tunnels& tunnels() { return tunnels_; }
+  [[nodiscard]] LanDiscovery& discovery() { return discovery_; }
   [[nodiscard]] Mesh& mesh() { return mesh_; }
   [[nodiscard]] const Inventories& inventories() const { return inventories_; }
 
@@ -123,6 +125,7 @@ class Peers final : public PeerPort, private LinkHandler, private Transport::Lis
   Tunnels tunnels_;
   Sites sites_;
   Mesh mesh_;
+  LanDiscovery discovery_;
   PeerClocks clocks_;
   std::map<NodeId, NodeId> name_clashes_;
   struct StillRunning {

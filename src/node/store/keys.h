@@ -45,13 +45,14 @@ class Keys {
   /// What to dial with: the primary; the next one of the ring after each time that the peer hung
   /// up on it; last the configuration's, if a person gave this host another.
   [[nodiscard]] KeyRing to_dial(const Endpoint& to) const;
+  /// All that `to_dial` may return, in its order.
+  [[nodiscard]] std::vector<ClusterKey> candidates() const;
   /// True if there is another key to try at once.
   bool turned_away(const Endpoint& by);
   void welcomed(const Endpoint& by) { turns_.erase(by); }
 
  private:
   static constexpr size_t kMaxTurns = 1024;
-  [[nodiscard]] std::vector<ClusterKey> candidates() const;
 
   ClusterKey configured_;
   std::string damage_;
