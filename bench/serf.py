@@ -151,7 +151,7 @@ class Kith(Side):
 
     def command(self, agent):
         with open(self.path(agent, ".yaml"), "w", opener=lambda path, flags: os.open(path, flags, 0o600)) as file:
-            file.write(f"cluster: bench\nkey: {KEY}\njoin: [{self.agents[0].address}]\ndata_dir: {self.path(agent)}\n"
+            file.write(f"cluster: bench\nkey: {KEY}\njoin: [{self.agents[0].address}]\ndiscovery: off\ndata_dir: {self.path(agent)}\n"
                        f"node: {{name: {agent.name}, address: {agent.address}}}\nengine: {{docker: none}}\n"
                        f"api: {{socket: {self.path(agent, '.sock')}, listen: 'off'}}\n")
         return [kith_binary(), "agent", "--config", self.path(agent, ".yaml")]

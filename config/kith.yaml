@@ -1,6 +1,6 @@
 # kith.yaml: every key, with its default and when to change it. All hosts can use the same file.
-# `kith init > kith.yaml` writes a short one with a new cluster key. `kith agent --check` validates a
-# file and names the line of each error.
+# `kith init > kith.yaml` writes a short one with a new cluster key. `kith agent --check` prints what it
+# has read from a file, and names the line of each error.
 
 # The cluster's name. Every packet authenticates it: clusters with different names never mix.
 cluster: home
@@ -11,10 +11,15 @@ cluster: home
 key: AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA=
 #key_file: /etc/kith/key
 
-# Addresses or names of hosts to contact, with `:port` if it differs from gossip.port. Two or three are
-# enough, and this host may be among them. They are retried forever, so that the cluster reconnects after
-# a partition. With an empty list, this host is a cluster of one until others join it.
+# Addresses or names of hosts to contact, with `:port` if it differs from gossip.port. Hosts on one LAN
+# need none. Across networks, two or three are enough, and this host may be among them. They are retried
+# forever, so that the cluster reconnects after a partition.
 join: []
+
+# on: while this host knows no other or misses one, it broadcasts an encrypted announcement to gossip.port
+# on its LANs with private addresses. Hosts with the same cluster name, key and port then connect to it.
+# off: it neither announces itself nor answers, so it needs `join`.
+discovery: on
 
 # Holds the node's identity and the cluster's state. If it is lost, this host becomes a new node. Each
 # agent needs its own. Under systemd, another folder needs `ReadWritePaths=`: see config/kith.service.
@@ -37,7 +42,7 @@ node:
   weight: auto
 
 gossip:
-  # UDP and TCP. Open both between the hosts.
+  # UDP and TCP. Open both between the hosts, and UDP also for the LAN's broadcasts.
   port: 7117
   # lan: one building. wan: several sites, or round trips above 50 ms. edge: radio links that lose
   # packets. A host that stops answering probes is declared dead after 1.2 s with lan, and 6.5 s with edge.

@@ -19,13 +19,13 @@
 #include "agent/host_tuning.h"
 #include "agent/identity_file.h"
 #include "agent/inplace/agent_in_place.h"
+#include "agent/lan_broadcasts.h"
 #include "agent/log.h"
 #include "agent/operation_calls.h"
 #include "dashboard/dashboard.h"
 #include "engine/docker/task_files.h"
 #include "engine/guard/fence.h"
 #include "io/time_zones.h"
-#include "membership/knobs.h"
 #include "overlay/reset/reset_driver.h"
 
 namespace kith {
@@ -48,14 +48,6 @@ uint64_t draw() {
 bool can_replace(const std::string& candidate, const std::string& present) {
   const auto is_v6 = [](const std::string& address) { return address.find(':') != address.npos; };
   return is_v6(candidate) == is_v6(present) && !candidate.starts_with("169.254.");
-}
-
-SwimConfig swim_config(const Config& config) {
-  SwimConfig swim = *SwimConfig::profile(config.gossip.profile);
-  for (const SwimKnob& knob : swim_knobs())
-    if (const auto at = config.gossip.knobs.find(knob.name); at != config.gossip.knobs.end())
-      knob.set(swim, at->second);
-  return swim;
 }
 
 void log_resets(const Result<size_t>& count) {
@@ -95,6 +87,7 @@ Agent::Agent(Loop& loop, const Config& config, std::string name, std::string add
                     [this] {
                       look_at_address();
                       look_for_better_address();
+                      if (broadcasts_) broadcasts_->refresh();
                       copies_->link().refresh();
                       if (auto fault = host_checks_.news_of_starts(config_)) {
                         node_->overlay(NetworkTrouble{{}, std::move(*fault)}, wake(), effects_);
@@ -207,6 +200,7 @@ Result<NodeSetup> Agent::set_up() {
   setup.copier_port = config_.volumes.port;
   setup.wireguard_key = wireguard_public_key(setup.identity);
   setup.advertise = config_.node.advertise;
+  setup.discovery = config_.discovery && !is_loopback(address_);
   for (const std::string& seed : config_.join) {
     auto endpoint = parse_host_port(seed, config_.gossip.port);
     if (!endpoint) return fail(endpoint.error());
@@ -242,6 +236,8 @@ Status Agent::start() {
   auto listener = Listener::adopt(loop_, tcp_port->release(), on_stream);
   if (!listener) return fail(listener.error());
   listener_.emplace(std::move(*listener));
+  if (setup->discovery)
+    broadcasts_ = std::make_unique<LanBroadcasts>(loop_, setup->address, on_datagram);
 
   const Identity identity = setup->identity;
   node_ = std::make_unique<Node>(std::move(*setup), Rng(draw()), read_now(), effects_);
@@ -502,7 +498,9 @@ void Agent::carry_out() {
   NodeEffects effects = std::exchange(effects_, {});
   log_effects(effects);
   for (const SendDatagram& datagram : effects.datagrams)
-    if (in_mesh(datagram.to.host))
+    if (broadcasts_ && datagram.to.host == kBroadcastHost)
+      broadcasts_->send(datagram.bytes);
+    else if (in_mesh(datagram.to.host))
       mesh_->send(datagram.to, datagram.bytes);
     else
       udp_->send(datagram.to, datagram.bytes);
@@ -584,7 +582,7 @@ void Agent::look_at_address() {
   if (!gone) device_ = device;
   const bool for_long = std::exchange(address_gone_, gone) && gone;  // not for a moment only
   if (!for_long || stopping_) return;
-  const auto now = choose_address(config_.node.address, config_.join);
+  const auto now = choose_address(config_.node.address, config_.join, address_);
   if (!now || !can_replace(*now, address_)) return;
   const bool same_device = device_.empty() || interface_with(*now) == device_;
   // Another device will do if it is on the network of the cluster, as after a move to a bridge.
@@ -599,7 +597,7 @@ void Agent::look_for_better_address() {
   if (config_.node.address != "auto" || stopping_ || evidence_ == AddressEvidence::kOnLinkWithSeed)
     return;
   evidence_ = std::max(evidence_, address_evidence(address_, config_.join));
-  const auto better = choose_address(config_.node.address, config_.join);
+  const auto better = choose_address(config_.node.address, config_.join, address_);
   if (!better || !can_replace(*better, address_) ||
       address_evidence(*better, config_.join) <= evidence_)
     return;

@@ -34,6 +34,7 @@ class AgentInPlace;
 class AgentLan;
 class AgentMesh;
 class AgentNames;
+class LanBroadcasts;
 class OperationCalls;
 class ResetDriver;
 class ClusterSocket;
@@ -216,6 +217,7 @@ class Agent final : public Cluster, private ClusterAdmission {
   bool address_changed_ = false;
   Resolver resolver_;
   std::optional<UdpSocket> udp_;
+  std::unique_ptr<LanBroadcasts> broadcasts_;  ///< null without discovery
   std::optional<Listener> listener_;
   std::map<uint64_t, Wire> wires_;
   std::map<uint64_t, TunnelEnd> tunnel_ends_;

@@ -14,10 +14,12 @@
 
 #include <yaml-cpp/yaml.h>
 
+#include "agent/config_mistakes.h"
 #include "agent/host_address.h"
 #include "base/bytes.h"
 #include "base/odd_blanks.h"
 #include "base/suggest.h"
+#include "gossip/shared_ring.h"
 #include "membership/knobs.h"
 #include "overlay/plan/mesh.h"
 
@@ -43,6 +45,16 @@ std::string shown(const YAML::Node& node) {
   if (node.IsSequence()) return "a list";
   if (node.IsMap()) return "a group of keys";
   return "nothing";
+}
+
+/// A value that its key has accepted, on one line.
+std::string written_value(const YAML::Node& node) {
+  if (node.IsScalar()) return node.Scalar();
+  std::string items;
+  for (const auto& item : node)
+    items += (items.empty() ? "" : ", ") +
+             (node.IsMap() ? shown(item.first) + ": " + shown(item.second) : shown(item));
+  return node.IsMap() ? "{" + items + "}" : "[" + items + "]";
 }
 
 Result<std::string> scalar(const YAML::Node& node) {
@@ -267,6 +279,17 @@ Entry choice(std::string path, std::vector<std::string> choices, auto assign) {
           }};
 }
 
+/// On by default. Tools that rewrite YAML turn `on` and `off` into other booleans.
+Entry toggle(std::string path, void (*assign)(Config&, bool)) {
+  return {std::move(path), "on", [assign](const YAML::Node& node, Config& config) -> Status {
+            bool value = false;
+            if (!YAML::convert<bool>::decode(node, value))
+              return fail(ErrorCode::kInvalid, shown(node) + " is not one of: on, off");
+            assign(config, value);
+            return {};
+          }};
+}
+
 std::vector<Entry> schema() {
   std::vector<Entry> all;
   all.push_back({"cluster", "home", [](const YAML::Node& node, Config& config) -> Status {
@@ -289,6 +312,7 @@ std::vector<Entry> schema() {
                    return read_key_file(path, config);
                  }});
   all.push_back({"join", "[]", apply_join});
+  all.push_back(toggle("discovery", [](Config& config, bool on) { config.discovery = on; }));
   all.push_back({"data_dir", "/var/lib/kith", [](const YAML::Node& node, Config& config) {
                    return apply_path(node, config.data_dir, 4000);
                  }});
@@ -318,9 +342,8 @@ std::vector<Entry> schema() {
   all.push_back(
       numeric("images.standby_mb", ImageConfig{}.standby_bytes >> 20, 0, 1u << 30,
               [](Config& config, uint64_t value) { config.images.standby_bytes = value << 20; }));
-  all.push_back(choice("images.cleanup", {"on", "off"}, [](Config& config, const std::string& v) {
-    config.images.cleanup = v == "on";
-  }));
+  all.push_back(
+      toggle("images.cleanup", [](Config& config, bool on) { config.images.cleanup = on; }));
   all.push_back(numeric(
       "volumes.port", Config::Volumes{}.port, 1, 65535,
       [](Config& config, uint64_t value) { config.volumes.port = static_cast<uint16_t>(value); }));
@@ -330,9 +353,8 @@ std::vector<Entry> schema() {
   all.push_back(
       numeric("volumes.max_freeze_ms", Config::Volumes{}.max_freeze_ms, 200, 60'000,
               [](Config& config, uint64_t value) { config.volumes.max_freeze_ms = value; }));
-  all.push_back(choice("volumes.ranges", {"on", "off"}, [](Config& config, const std::string& v) {
-    config.volumes.ranges = v == "on";
-  }));
+  all.push_back(
+      toggle("volumes.ranges", [](Config& config, bool on) { config.volumes.ranges = on; }));
   all.push_back(numeric("volumes.scrub_mbit", Config::Volumes{}.scrub_mbit, 1, 1'000'000,
                         [](Config& config, uint64_t value) { config.volumes.scrub_mbit = value; }));
   all.push_back(
@@ -357,9 +379,8 @@ std::vector<Entry> schema() {
     config.overlay.port = static_cast<uint16_t>(value);
   }));
   all.push_back({"overlay.mtu", "auto", apply_mtu});
-  all.push_back(choice("overlay.shortcut", {"on", "off"}, [](Config& config, const std::string& v) {
-    config.overlay.shortcut = v == "on";
-  }));
+  all.push_back(
+      toggle("overlay.shortcut", [](Config& config, bool on) { config.overlay.shortcut = on; }));
   all.push_back(choice(
       "overlay.encrypt", {"per-network", "all"},
       [](Config& config, const std::string& v) { config.overlay.encrypt_all = v == "all"; }));
@@ -399,8 +420,9 @@ class Reader {
         return fail(ErrorCode::kInvalid, file_ + ": holds no keys; `kith init` makes a file");
       group(root, "");
     } catch (const YAML::Exception& fault) {
-      return fail(ErrorCode::kInvalid,
-                  file_ + ":" + std::to_string(fault.mark.line + 1) + ": not YAML: " + fault.msg);
+      const bool fenced = text.find("```") != std::string::npos;  // copied from a web page
+      return fail(ErrorCode::kInvalid, place(fault.mark) + "not YAML: " + fault.msg +
+                                           (fenced ? "; remove the lines with ```" : ""));
     }
     require();
     if (!faults_.empty()) {
@@ -408,13 +430,53 @@ class Reader {
       for (const std::string& fault : faults_) all += (all.empty() ? "" : "\n") + fault;
       return fail(ErrorCode::kInvalid, all);
     }
+    for (const auto& [path, value] : values_) config_.settings[path] = written_value(value);
+    config_.settings["key"] =
+        "(hidden; its ID is " + key_id_text(ClusterKey{config_.key}.id()) + ")";
+    for (const ConfigMistake& mistake : find_mistakes(config_, seen_)) note(mistake);
+    note_further_documents(text);
     return config_;
   }
 
  private:
+  [[nodiscard]] std::string place(const YAML::Mark& mark) const {
+    return file_ + ":" + std::to_string(mark.line + 1) + ": ";
+  }
+
   void fault(const YAML::Node& at, const std::string& path, const std::string& message) {
-    faults_.push_back(file_ + ":" + std::to_string(at.Mark().line + 1) + ": " + path + ": " +
-                      message);
+    faults_.push_back(place(at.Mark()) + path + ": " + message);
+  }
+
+  void note(const ConfigMistake& mistake) {
+    std::string where = file_ + ": ";
+    if (const auto value = values_.find(mistake.key); value != values_.end()) {
+      where = place(value->second.Mark());
+      if (value->second.IsSequence())
+        for (const auto& item : value->second)
+          if (item.Scalar() == mistake.item) where = place(item.Mark());
+    }
+    config_.mistakes.push_back(where + mistake.key + ": " + mistake.text);
+  }
+
+  /// Only the first document is read.
+  void note_further_documents(const std::string& text) {
+    std::istringstream lines(text);
+    bool begun = false;
+    int separator = 0;
+    std::string line;
+    for (int at = 1; std::getline(lines, line); ++at) {
+      const size_t first = line.find_first_not_of(" \t\r\xEF\xBB\xBF");
+      if (first == line.npos || line[first] == '#' || line[first] == '%') continue;
+      if (line.starts_with("---") || line.starts_with("...")) {
+        if (begun && separator == 0) separator = at;
+      } else if (separator != 0) {
+        return config_.mistakes.push_back(file_ + ":" + std::to_string(separator) +
+                                          ": this line ends the YAML document, so the keys "
+                                          "below it are ignored; remove the line");
+      } else {
+        begun = true;
+      }
+    }
   }
 
   void group(const YAML::Node& node, const std::string& prefix) {
@@ -433,6 +495,7 @@ class Reader {
         }
         if (auto ok = entry->apply(pair.second, config_); !ok)
           fault(pair.second, path, ok.error().message);
+        values_.emplace(path, pair.second);
         continue;
       }
       const bool is_group = std::any_of(entries_.begin(), entries_.end(), [&](const Entry& e) {
@@ -493,6 +556,7 @@ class Reader {
   std::vector<Entry> entries_;
   Config config_;
   std::set<std::string> seen_;
+  std::map<std::string, YAML::Node> values_;
   std::vector<std::string> faults_;
 };
 
@@ -502,6 +566,14 @@ std::vector<ConfigKey> config_keys() {
   std::vector<ConfigKey> keys;
   for (const Entry& entry : schema()) keys.push_back({entry.path, entry.fallback});
   return keys;
+}
+
+SwimConfig swim_config(const Config& config) {
+  SwimConfig swim = *SwimConfig::profile(config.gossip.profile);
+  for (const SwimKnob& knob : swim_knobs())
+    if (const auto at = config.gossip.knobs.find(knob.name); at != config.gossip.knobs.end())
+      knob.set(swim, at->second);
+  return swim;
 }
 
 Result<Config> load_config(const std::string& path) {
@@ -588,8 +660,8 @@ std::string initial_config(const std::string& cluster, const std::array<uint8_t,
          "key: "
       << to_base64(key)
       << "\n"
-         "join: []          # addresses or names of some of the hosts, for instance [10.0.0.1, "
-         "nas.lan]\n"
+         "# Hosts on one LAN find each other. Across networks, name some: [10.0.0.1, nas.lan]\n"
+         "join: []\n"
          "data_dir: /var/lib/kith\n"
          "# Every other key, with its default and when to change it: config/kith.yaml\n";
   return out.str();

@@ -10,6 +10,7 @@
 #include "base/ids.h"
 #include "base/result.h"
 #include "engine/images.h"
+#include "membership/config.h"
 #include "overlay/plan/address_plan.h"
 
 namespace kith {
@@ -21,6 +22,7 @@ struct Config {
   std::string cluster;
   std::array<uint8_t, 32> key{};
   std::vector<std::string> join;  ///< host or host:port, as written
+  bool discovery = true;
   std::string data_dir = "/var/lib/kith";
 
   struct Node {
@@ -66,7 +68,15 @@ struct Config {
 
   /// Not faults, but worth a line at the start: a key file that everybody can read.
   std::vector<std::string> warnings;
+  /// Values that cannot work, each as `FILE:LINE: KEY: ...`. Released agents started with them, so
+  /// the agent only reports them. `kith agent --check` refuses them.
+  std::vector<std::string> mistakes;
+  /// What the file sets, by key, as it was read. The cluster key is replaced by its ID.
+  std::map<std::string, std::string> settings;
 };
+
+/// The profile, with the file's changes.
+[[nodiscard]] SwimConfig swim_config(const Config& config);
 
 /// What can be set in the file: the dotted path, and its default as one would write it there.
 struct ConfigKey {

@@ -11,10 +11,13 @@
 
 #include <algorithm>
 #include <array>
+#include <bit>
+#include <cerrno>
 #include <charconv>
 #include <cstring>
 
 #include "io/address.h"
+#include "io/handover.h"
 #include "overlay/lan/lan_links.h"
 #include "overlay/plan/forwarding.h"
 
@@ -77,14 +80,46 @@ std::string listing(const std::vector<HostAddress>& all) {
 }
 
 bool of_containers(const std::string& interface) {
-  constexpr std::array<std::string_view, 4> kPrefixes = {"docker", "br-", "veth", kBridgePrefix};
-  return std::ranges::any_of(kPrefixes, [&](auto one) { return interface.starts_with(one); });
+  constexpr std::array<std::string_view, 3> kPrefixes = {"docker", "veth", kBridgePrefix};
+  constexpr size_t kBridgeNameSize = 15;  // br- and 12 digits of the network's ID, unlike br-lan
+  return std::ranges::any_of(kPrefixes, [&](auto one) { return interface.starts_with(one); }) ||
+         (interface.starts_with("br-") && interface.size() == kBridgeNameSize);
+}
+
+bool is_private(const std::string& address) {
+  constexpr std::array<std::string_view, 5> kPrivate = {
+      "10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16", "100.64.0.0/10", "fc00::/7"};
+  return std::ranges::any_of(kPrivate,
+                             [&](auto one) { return parse_network(one)->contains(address); });
+}
+
+HostAddress describe(const ifaddrs& entry, const char* text) {
+  HostAddress out{entry.ifa_name, text};
+  if (entry.ifa_netmask != nullptr)
+    for (const uint8_t byte : to_bytes(from_sockaddr(entry.ifa_netmask).host).value_or(Bytes{}))
+      out.prefix = static_cast<uint8_t>(out.prefix + std::popcount(byte));
+  out.broadcasts = (entry.ifa_flags & IFF_BROADCAST) != 0;
+  if (out.broadcasts && !of_containers(out.interface)) out.index = if_nametoindex(entry.ifa_name);
+  return out;
 }
 
 }  // namespace
 
 bool is_address(std::string_view text) {
   return to_bytes(text).has_value();
+}
+
+bool is_loopback(std::string_view address) {
+  return parse_network("127.0.0.0/8")->contains(address) ||
+         parse_network("::1/128")->contains(address);
+}
+
+bool can_bind(const std::string& address) {
+  const auto at = to_sockaddr({address, 0});
+  if (!at) return false;
+  const BoundSocket probe(socket(at->ss_family, SOCK_DGRAM | SOCK_CLOEXEC, 0));
+  return bind(probe.fd(), reinterpret_cast<const sockaddr*>(&*at), sizeof *at) == 0 ||
+         errno != EADDRNOTAVAIL;
 }
 
 bool Network::contains(std::string_view address) const {
@@ -122,16 +157,39 @@ std::vector<HostAddress> host_addresses() {
     if (at->ifa_addr->sa_family == AF_INET) {
       const auto* v4 = reinterpret_cast<const sockaddr_in*>(at->ifa_addr);
       if (inet_ntop(AF_INET, &v4->sin_addr, text, sizeof text) != nullptr)
-        all.push_back({at->ifa_name, text});
+        all.push_back(describe(*at, text));
     } else if (at->ifa_addr->sa_family == AF_INET6) {
       const auto* v6 = reinterpret_cast<const sockaddr_in6*>(at->ifa_addr);
       if (IN6_IS_ADDR_LINKLOCAL(&v6->sin6_addr)) continue;
       if (inet_ntop(AF_INET6, &v6->sin6_addr, text, sizeof text) != nullptr)
-        all.push_back({at->ifa_name, text});
+        all.push_back(describe(*at, text));
     }
   }
   freeifaddrs(list);
   return all;
+}
+
+std::vector<LanSegment> lan_segments(const std::vector<HostAddress>& addresses,
+                                     const std::string& own) {
+  constexpr uint8_t kLongestPrefix = 30;  // longer ones have no broadcast address
+  std::vector<LanSegment> lans;
+  if (is_loopback(own) || std::ranges::count(addresses, own, &HostAddress::address) == 0)
+    return lans;
+  for (const HostAddress& one : addresses) {
+    if (!one.broadcasts || of_containers(one.interface) || !is_private(one.address)) continue;
+    const auto ipv4 = Ipv4::parse(one.address);
+    if (ipv4 ? one.prefix > kLongestPrefix : Ipv4::parse(own).has_value()) continue;
+    LanSegment lan{one.interface, "ff02::1", one.index};
+    if (ipv4) lan.broadcast = Ipv4{ipv4->value | ~Ipv4Prefix{{}, one.prefix}.mask()}.text();
+    // Of two links to one IPv4 subnet, the kernel chooses one.
+    const auto same = [&](const LanSegment& other) {
+      return other.broadcast == lan.broadcast && (ipv4 || other.index == lan.index);
+    };
+    if (std::ranges::none_of(lans, same))
+      lans.insert(one.address == own ? lans.begin() : lans.end(), lan);
+  }
+  lans.resize(std::min(lans.size(), kMaxLanSegments));
+  return lans;
 }
 
 bool routes_from(const std::string& address, const std::string& peer) {
@@ -152,11 +210,11 @@ AddressEvidence address_evidence(const std::string& address, const std::vector<s
   return routed ? AddressEvidence::kRouted : AddressEvidence::kNone;
 }
 
-Result<std::string> choose_address(const std::string& wanted,
-                                   const std::vector<std::string>& join) {
+Result<std::string> choose_address(const std::string& wanted, const std::vector<std::string>& join,
+                                   const std::string& last) {
   const auto all = host_addresses();
   if (wanted == "auto") {
-    const bool ipv4_only = std::ranges::any_of(join, names_ipv4);
+    const bool ipv4_only = names_ipv4(last) || std::ranges::any_of(join, names_ipv4);
     // What leads to the others may not lead to the world: of two networks one may be a VPN.
     for (const std::string& seed : join) {
       const std::string own =
@@ -187,7 +245,7 @@ Result<std::string> choose_address(const std::string& wanted,
 Result<std::string> starting_address(const std::string& wanted,
                                      const std::vector<std::string>& join,
                                      const std::string& last) {
-  auto chosen = choose_address(wanted, join);
+  auto chosen = choose_address(wanted, join, last);
   if (chosen || !is_address(last)) return chosen;
   const auto network = parse_network(wanted);
   if (wanted == "auto" || wanted == last || (network && network->contains(last))) return last;

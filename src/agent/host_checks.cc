@@ -16,6 +16,8 @@
 namespace kith {
 
 void HostChecks::report(const Config& config, Instant now, StatusReport& out) const {
+  for (const std::string& mistake : config.mistakes)
+    out.warn_here("config_mistake", {}, mistake + ". Then restart kith");
   if (engine_.info.up) report_engine(out);
   report_firewall(config, now, out);
 }

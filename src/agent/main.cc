@@ -10,8 +10,8 @@
 #include "agent/agent.h"
 #include "agent/compose_twins.h"
 #include "agent/config.h"
+#include "agent/config_check.h"
 #include "agent/dns_keeper.h"
-#include "agent/host_address.h"
 #include "agent/host_tuning.h"
 #include "agent/identity_file.h"
 #include "agent/log.h"
@@ -40,29 +40,18 @@ void keep_from_nss() {
     __nss_configure_lookup(database, "files");
 }
 
-int check_config(const kith::Config& config) {
-  for (const std::string& warning : config.warnings)
-    kith::print_err("%s: warning: %s\n", config.file.c_str(), warning.c_str());
-  if (auto address = kith::starting_address(config.node.address, config.join,
-                                            kith::load_address(config.data_dir));
-      !address) {
-    kith::print_err("%s: %s\n", config.file.c_str(), address.error().message.c_str());
-    return 1;
-  }
-  kith::print_out("%s: no faults found\n", config.file.c_str());
-  return 0;
-}
-
 int run_agent(const std::string& path, bool check) {
   auto config = kith::load_config(path);
   if (!config) {
     kith::print_err("%s\n", config.error().message.c_str());
     return 1;
   }
-  if (check) return check_config(*config);
+  if (check) return kith::check_config(*config);
   kith::open_log(config->log.level, config->log.format == "json");
   for (const std::string& warning : config->warnings)
     kith::log_line(kith::LogLevel::kWarn, warning);
+  for (const std::string& mistake : config->mistakes)
+    kith::log_line(kith::LogLevel::kError, mistake);
   if (const auto kept = kith::setup::check_on_disk("data_dir", config->data_dir); !kept)
     kith::log_line(kith::LogLevel::kWarn, kept.error().message);
   kith::Loop loop;

@@ -107,6 +107,7 @@ TEST_CASE("config: a fault names file, line, key, value and mend") {
            Row{"cluster: twice\n", "kith.yaml:3: cluster: appears twice"},
            Row{"key_file: /nowhere/key\n", "/nowhere/key cannot be read"},
            Row{"log: {level: [}\n", "not YAML"},
+           Row{"```\n", "remove the lines with ```"},
        }) {
     CAPTURE(row.text);
     const std::string fault = fault_of(with(row.text));

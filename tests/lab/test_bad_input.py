@@ -51,6 +51,27 @@ def a_wrong_configuration_is_refused_with_its_line(lab):
     assert not os.path.exists(host.data_dir), "--check touched something"
 
 
+@case(hosts=1, agents=False, systemd=True)
+def an_impossible_value_fails_the_check_but_not_the_service(lab):
+    host = lab["h1"]
+
+    def check(**overrides):
+        host.write_config(**overrides)
+        process = host.spawn(host.binary, "agent", "--check", "--config", host.config_path, stdout=-1, stderr=-2, text=True)
+        out, _ = process.communicate(timeout=30)
+        assert lab.key not in out, out
+        return process.returncode, out
+
+    status, out = check(join=["nas.lan"])
+    assert status == 0 and "\njoin: [nas.lan]\n" in out and f"looks for other hosts on eth0 ({lab.subnet}.255)" in out, out
+    status, out = check(api={"listen": "10.99.0.1:7118"})
+    assert status == 1 and "api.listen: 10.99.0.1 is not on this host" in out, out
+    status, out = check(join=["root@nas"])
+    assert status == 1 and "kith.yaml:5: join: `root@nas` has a user name; write only nas" in out, out
+    host.start_agent(timeout=60)  # the unit runs the check first
+    assert "`root@nas` has a user name" in host.cli("status", check=False).stdout
+
+
 @case(hosts=1)
 def what_is_taken_is_named(lab):
     host = lab["h1"]

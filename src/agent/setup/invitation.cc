@@ -116,7 +116,8 @@ std::string config_text(const Config& config) {
   overlay.add("encrypt", config.overlay.encrypt_all ? "all" : "", "");
   overlay.add("wireguard_port", config.overlay.wireguard_port, defaults.overlay.wireguard_port);
   return "cluster: " + yaml_string(config.cluster) + "\nkey: " + to_base64(config.key) +
-         "\njoin: [" + seeds + "]\n" + node.text() + gossip.text() + overlay.text() +
+         "\njoin: [" + seeds + "]\n" + (config.discovery ? "" : "discovery: off\n") + node.text() +
+         gossip.text() + overlay.text() +
          (config.engine.docker_socket.empty() ? "engine:\n  docker: none\n" : "");
 }
 
@@ -125,6 +126,7 @@ std::string write_invitation(const Config& config) {
   shared.cluster = config.cluster;
   shared.key = config.key;
   shared.join = config.join;
+  shared.discovery = config.discovery;
   shared.gossip = config.gossip;
   shared.overlay = config.overlay;
   if (parse_network(config.node.address)) shared.node.address = config.node.address;

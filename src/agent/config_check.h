@@ -1,0 +1,11 @@
+#pragma once
+
+#include "agent/config.h"
+
+namespace kith {
+
+/// `kith agent --check` of a file that could be read: prints its settings without the key, what
+/// they mean on this host, and what cannot work. Returns the exit status.
+[[nodiscard]] int check_config(const Config& config);
+
+}  // namespace kith
