@@ -23,8 +23,8 @@ from lab import Lab, image_tar, wait_for
 from lan import deploy, on
 from specs import as_stored
 
-COMMITS = {"0.1.0": "5d57d9a", "0.2.0": "e449aaf", "0.3.0": "c4a09e0b"}
-FIRST, SECOND, *_, LAST = COMMITS
+COMMITS = {"0.1.0": "5d57d9a", "0.2.0": "e449aaf", "0.3.0": "c4a09e0b", "0.4.0": "81b93323"}
+FIRST, SECOND, THIRD, *_, LAST = COMMITS
 SAMPLES = Path(REPO) / "tests" / "formats"
 SECRET = "sample secret"
 PORT, PROJECT_PORT, LOOPBACK_PORT = 8080, 8081, 8082
@@ -54,6 +54,10 @@ def binary(version: str = FIRST) -> Path:
 
 def second_binary() -> Path:
     return binary(SECOND)
+
+
+def third_binary() -> Path:
+    return binary(THIRD)
 
 
 def last_binary() -> Path:
@@ -118,7 +122,7 @@ def key_ids(host: Host) -> list[str]:
     return sorted(key["id"] for key in host.kith.get("/kith/v1/keys"))
 
 
-def stop_with_a_journal(standby: Host, primary: Host, target: Path) -> None:
+def stop_with_a_logged_round(standby: Host, primary: Host, target: Path) -> None:
     """Saves the standby's files when it has acknowledged PATCH and has not applied it."""
     folder = copies_folder(standby)
     copy = os.open(folder / "copy-rows", os.O_RDONLY)
@@ -127,11 +131,11 @@ def stop_with_a_journal(standby: Host, primary: Host, target: Path) -> None:
         with open(volume_path(primary, "rows") / "table", "r+b") as table:
             table.seek(PATCH_AT)
             table.write(PATCH)
-        journal, = wait_for(lambda: [path for path in folder.glob("journal-*") if not path.suffix], 60, "the round is in the journal")
+        wait_for(lambda: any(PATCH in path.read_bytes() for path in folder.glob("rounds-*")), 60, "the round is in the log")
         standby.stop_agent()
         target.mkdir()
-        for path in (journal, folder / "ledger.json"):
-            shutil.copy(path, target)
+        shutil.copy(folder / "ledger.json", target)
+        output_of("tar", "-C", folder, "-czf", target / "rounds.tar.gz", *(path.name for path in folder.glob("rounds-*")))
         output_of("tar", "--format=posix", "-C", folder, "-czf", target / "copy-rows.tar.gz", "copy-rows")  # git keeps no times or owners
     finally:
         os.close(copy)
@@ -144,7 +148,8 @@ def install_standby(samples: Path, host: Host) -> None:
 
     folder = copies_folder(host)
     shutil.copytree(samples / "kith-copies", folder, ignore=shutil.ignore_patterns("*.tar.gz"))
-    output_of("tar", "-C", folder, "-xzf", samples / "kith-copies" / "copy-rows.tar.gz")
+    for archive in (samples / "kith-copies").glob("*.tar.gz"):
+        output_of("tar", "-C", folder, "-xzf", archive)
     ledger = (folder / "ledger.json").read_text()
     for key, value in (("root", identity(folder / "copy-rows")), ("above", identity(folder)), ("home", f"{identity(folder)} {folder}")):
         ledger = re.sub(rf'("{key}": ?")[^"]+', rf"\g<1>{value}", ledger)
@@ -165,9 +170,10 @@ def write_samples(folder: Path) -> None:
         facts = {"key": lab.key, "key_ids": key_ids(host), "node": host.kith.get("/info")["Swarm"]["NodeID"], "objects": objects(host),
                  "container": {"name": container["Names"][0].lstrip("/"), "labels": container["Labels"]}}
         (folder / "expected.json").write_text(json.dumps(facts, indent=1, sort_keys=True) + "\n")
-        stop_with_a_journal(host, lab["h2"], folder / "kith-copies")
+        stop_with_a_logged_round(host, lab["h2"], folder / "kith-copies")
         shutil.copytree(host.data_dir, folder / "data_dir", ignore=shutil.ignore_patterns("lock", "guard.*", "*.sock"))
-    release_project.write_samples(folder / "protected", last_binary())
+    release_project.write_samples(folder / "protected", last_binary(), release_project.Diary())
+    release_project.write_samples(folder / "in-place", last_binary(), release_project.DiaryInPlace())
     print(f"wrote {os.path.relpath(folder)}")
 
 

@@ -1,4 +1,7 @@
-"""A protected project with snapshots, as releases since 0.3.0 store it. Its hosts boot systemd, so every stored path is a default one."""
+"""A protected project with snapshots, as releases since 0.3.0 store it.
+
+Its hosts boot systemd, so every stored path is a default one.
+"""
 
 import gzip
 import io
@@ -10,7 +13,9 @@ from pathlib import Path
 from typing import Any
 
 import suggestions
+import versions
 from folders import put
+from homelab import GATE
 from lab import Lab, wait_for
 from outside import RestServer
 from owner import project_state, wait_protected
@@ -38,6 +43,8 @@ PLACES = ("/named/notes", "/folder/notes", "/single", "/anonymous/notes")
 
 
 class Diary:
+    protect_command = "kith protect"
+
     def __init__(self, name: str = NAME) -> None:
         self.name, self.folder = name, f"{DATA_FOLDER}/{name}"
 
@@ -45,14 +52,17 @@ class Diary:
         files = {"compose.yaml": COMPOSE, ".env": f"PORT={port}\n", "app.env": "WORD=env\n", "app.conf": "conf\n", "single.db": ""}
         for name, text in files.items():
             put(host, f"{self.folder}/{name}", text)
-        self.run(host, f"kith protect --yes --address {address} --exclude {BUSYBOX}")
+        self.run(host, f"{self.protect_command} --yes --address {address} --exclude {BUSYBOX}")
+
+    def containers(self, host: SystemdHost) -> list[dict[str, Any]]:
+        return list(host.engine.containers(f"{self.name}_app"))
 
     def run(self, host: SystemdHost, script: str) -> str:
         return suggestions.run(host, script, self.folder, 400)
 
     def inside(self, host: SystemdHost, script: str, *options: str) -> str:
         def attempt() -> list[str]:
-            container, = host.engine.containers(f"{self.name}_app")
+            container, = self.containers(host)
             return [host.docker("exec", *options, container["Id"], "/busybox", "sh", "-ec", script)]
 
         return str(wait_for(attempt, 120, f"{self.name} runs on {host.name}", every=0.5)[0])
@@ -65,9 +75,23 @@ class Diary:
         found = self.inside(host, f"echo $WORD; cat /app.conf {' '.join(PLACES)}").split()
         assert found == ["env", "conf", *[note] * len(PLACES)], found
 
-    def snapshot(self, host: SystemdHost, server: RestServer) -> str:
-        said = self.run(host, f"kith snapshot setup --env-file {server.env_file()} --at '0 0 29 2 *'; kith snapshot create {self.name}")
+    def snapshot(self, host: SystemdHost, server: RestServer, options: str = "") -> str:
+        setup = f"kith snapshot setup --env-file {server.env_file()} --at '0 0 29 2 *' {options}"
+        said = self.run(host, f"{setup}; kith snapshot create {self.name}")
         return str(re.findall(r"Snapshot (\w+) of", said)[0])
+
+
+class DiaryInPlace(Diary):
+    """Docker Compose runs it, on a host that is protected in place. Since 0.4.0."""
+
+    protect_command = "docker compose --progress quiet up -d; kith protect --all"
+
+    def protect(self, host: SystemdHost, port: int = 8080, address: str = ADDRESS) -> None:
+        host.lab.add_plugin(versions.compose())
+        super().protect(host, port, address)
+
+    def containers(self, host: SystemdHost) -> list[dict[str, Any]]:
+        return [one for one in host.engine.get("/containers/json") if one["Names"] == [f"/{self.name}-app-1"]]
 
 
 def prepare_hosts(lab: Lab) -> None:
@@ -102,15 +126,16 @@ def _identities(host: SystemdHost) -> dict[str, str]:
     return {path: ".".join(str(int(part)) for part in numbers.split(".")) for numbers, path in (line.split(" ", 1) for line in lines)}
 
 
-def write_samples(folder: Path, binary: Path) -> None:
+def write_samples(folder: Path, binary: Path, diary: Diary) -> None:
     """The snapshot has the note "old", and both copies have "new"."""
     folder.mkdir()
     with Lab(**LAB, patient=True) as lab:
         start_cluster(lab, binary)
-        home, diary, server = lab["h1"], Diary(), RestServer(lab)
+        home, server = lab["h1"], RestServer(lab)
         diary.protect(home)
         diary.write(home, "old")
-        snapshot = diary.snapshot(home, server)
+        snapshot = diary.snapshot(home, server, f"--recovery-file {lab.dir}/recovery.json")
+        shutil.copyfile(f"{lab.dir}/recovery.json", folder / "recovery.json")
         diary.run(home, f"echo http://{server.address}/sample | kith alerts add phone --no-test --format ntfy -; kith drill")
         diary.write(home, "new")
         facts = {"key": lab.key, "snapshot": snapshot, "settings": settings(home), "identities": {}}
@@ -119,7 +144,7 @@ def write_samples(folder: Path, binary: Path) -> None:
         for host in lab:
             archive = f"{lab.dir}/{host.name}.tar.gz"
             host.run("tar", "--format=posix", "--xattrs", "--ignore-failed-read", "--exclude=backingFsBlockDev", "--exclude=*-shm",
-                     "-czf", archive, *STORED)
+                     "-czf", archive, *STORED, GATE)
             shutil.copy(archive, folder)
         for host in lab.others("h3"):
             ledger = host.path(f"{COPIES}/ledger.json").read_text()

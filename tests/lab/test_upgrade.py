@@ -11,13 +11,14 @@ import outside
 import release
 import release_project
 import suggestions
+import versions
 from cases import case, containers, create, down, views_agree, wait_each_once, wait_known, wait_settled
 from copies import copies_folder, kept, volume_path, wait_standby
 from lab import wait_for
 from lan import deploy, on
 from outside import RestServer
 from owner import project_state, wait_protected
-from release_project import Diary
+from release_project import Diary, DiaryInPlace
 from traffic import Client, ask_once
 
 VOTER_SILENCE_S = 20  # a restarted agent grants no lease for this long
@@ -155,6 +156,11 @@ def a_cluster_of_the_second_release_is_upgraded_host_by_host_under_traffic(lab):
     upgrade_with_copies(lab, release.SECOND)
 
 
+@case(hosts=3, agents=False, br_netfilter=True, patient=True, needs=(release.third_binary,), seconds=600)
+def a_cluster_of_the_third_release_is_upgraded_host_by_host_under_traffic(lab):
+    upgrade_with_copies(lab, release.THIRD)
+
+
 @case(hosts=3, agents=False, br_netfilter=True, patient=True, needs=(release.last_binary,), seconds=600)
 def a_cluster_of_the_last_release_is_upgraded_host_by_host_under_traffic(lab):
     upgrade_with_copies(lab, release.LAST)
@@ -164,13 +170,13 @@ def received_bytes(host):
     return json.loads(host.run("ip", "-j", "-s", "link", "show", "eth0"))[0]["stats64"]["rx"]["bytes"]
 
 
-@case(agents=False, patient=True, needs=(release.last_binary, *RESTIC), seconds=1200, **release_project.LAB)
-def busy_protected_projects_are_upgraded_in_place_then_fail_over_and_restore_an_old_snapshot(lab):
-    release_project.start_cluster(lab, release.last_binary())
+def upgrade_busy_projects(lab, version, *diaries):
+    """Then the first project fails over. Returns its snapshot from before the upgrade, which has the note "old"."""
+    release_project.start_cluster(lab, release.binary(version))
     first, second, witness = lab
-    homes = {first: Diary(), second: Diary("mail")}  # so each version sends to the other one
-    homes[first].protect(first)
-    homes[second].protect(second, 8081, "none")
+    homes = dict(zip((first, second), diaries))  # with two, each version sends to the other one
+    for (home, project), options in zip(homes.items(), ((), (8081, "none"))):
+        project.protect(home, *options)
     homes[first].write(first, "old")
     snapshot = homes[first].snapshot(first, RestServer(lab))
     for home, project in homes.items():
@@ -181,22 +187,22 @@ def busy_protected_projects_are_upgraded_in_place_then_fail_over_and_restore_an_
     def untouched():
         """The containers, and the inodes of the large files in all copies."""
         return [(sorted((one["Id"], host.engine.get(f"/containers/{one['Id']}/json")["State"]["StartedAt"])
-                        for one in host.engine.containers(f"{project.name}_app")),
+                        for project in diaries for one in project.containers(host)),
                  sorted(host.run("find", *release_project.STORED, "-name", "bulk", "-printf", "%i\\n", check=False).split()))
-                for host, project in homes.items()]
+                for host in (first, second)]
 
-    before, received = untouched(), {host: received_bytes(host) for host in homes}
-    assert [len(inodes) for _, inodes in before] == [6, 6], before
+    before, received = untouched(), {host: received_bytes(host) for host in (first, second)}
+    assert [len(inodes) for _, inodes in before] == [3 * len(diaries)] * 2, before
     for host in (second, witness, first):
         host.binary = None
         host.start_agent()  # installs the binary
         host.systemctl("restart", "kith", timeout=120)
-        wait_for(lambda: host.kith.get("/kith/v1/status")["version"] != release.LAST, 60, "the new agent answers")
+        wait_for(lambda: host.kith.get("/kith/v1/status")["version"] != version, 60, "the new agent answers")
         for home, project in homes.items():
             wait_for(lambda: all(project_state(viewer, project.name)["voters_ready"] for viewer in lab), 90, "all can vote", every=1)
             wait_protected(home, project.name)
         assert untouched() == before and kept(host) == [], (host.name, before, untouched(), kept(host))
-    assert all(received_bytes(host) - received[host] < BULK_BYTES for host in homes), "a large file was sent again"
+    assert all(received_bytes(host) - received[host] < BULK_BYTES for host in received), "a large file was sent again"
 
     diary = homes[first]
     written = diary.inside(first, "cat /named/rows")
@@ -208,8 +214,26 @@ def busy_protected_projects_are_upgraded_in_place_then_fail_over_and_restore_an_
     first.power_on()
     first.start_agent(timeout=60)
     wait_protected(second, diary.name)
-    diary.run(second, f"kith snapshot restore {diary.name} {snapshot} --yes")
-    diary.check(second, "old")
+    return snapshot
+
+
+@case(agents=False, patient=True, needs=(release.third_binary, *RESTIC), seconds=1200, **release_project.LAB)
+def busy_protected_projects_are_upgraded_in_place_then_fail_over_and_restore_an_old_snapshot(lab):
+    diary = Diary()
+    snapshot = upgrade_busy_projects(lab, release.THIRD, diary, Diary("mail"))
+    diary.run(lab["h2"], f"kith snapshot restore {diary.name} {snapshot} --yes")
+    diary.check(lab["h2"], "old")
+
+
+@case(agents=False, patient=True, needs=(release.last_binary, versions.compose, *RESTIC), seconds=1200, **release_project.LAB)
+def a_busy_protected_host_is_upgraded_then_fails_over_goes_home_and_restores_an_old_snapshot(lab):
+    home, diary = lab["h1"], DiaryInPlace()
+    snapshot = upgrade_busy_projects(lab, release.LAST, diary)
+    diary.write(lab["h2"], "away")
+    diary.run(home, "kith move --all h1")
+    diary.check(home, "away")
+    diary.run(home, f"kith snapshot restore {diary.name} {snapshot} --yes")
+    diary.check(home, "old")
 
 
 @case(hosts=2, agents=False, needs=(release.binary,), seconds=180)
@@ -299,11 +323,15 @@ def the_sample_files_of_the_third_release_open_with_a_standby_and_its_journal(la
     open_with_a_standby(lab, "0.3.0")
 
 
-@case(agents=False, patient=True, needs=RESTIC, seconds=900, **release_project.LAB)
-def the_sample_files_of_the_third_release_open_with_a_protected_project_and_its_snapshot(lab):
+@case(hosts=3, agents=False, seconds=240)
+def the_sample_files_of_the_fourth_release_open_with_a_standby_and_its_log_of_rounds(lab):
+    open_with_a_standby(lab, "0.4.0")
+
+
+def open_with_a_protected_project(lab, version):
     home, standby, witness = lab
     diary, server = Diary(), RestServer(lab)
-    expected = release_project.install_samples(release.SAMPLES / "0.3.0" / "protected", lab, server)
+    expected = release_project.install_samples(release.SAMPLES / version / "protected", lab, server)
     lab.start_agents([standby, witness], ready=False)  # without the primary, which would replace an unreadable copy
     wait_for(lambda: down(standby, "h1") and project_state(standby, diary.name)["voters_ready"], 90, "the two can vote", every=1)
     for host in (standby, witness):
@@ -325,5 +353,46 @@ def the_sample_files_of_the_third_release_open_with_a_protected_project_and_its_
     diary.check(standby, "old")
     for host in lab:
         assert host is witness or host.path(f"{diary.folder}/compose.yaml").read_text() == release_project.COMPOSE
+        for fault in ("cannot read", "cannot be read", "damaged"):
+            assert fault not in warnings(host) + host.log(), (host.name, fault)
+
+
+@case(agents=False, patient=True, needs=RESTIC, seconds=900, **release_project.LAB)
+def the_sample_files_of_the_third_release_open_with_a_protected_project_and_its_snapshot(lab):
+    open_with_a_protected_project(lab, "0.3.0")
+
+
+@case(agents=False, patient=True, needs=RESTIC, seconds=900, **release_project.LAB)
+def the_sample_files_of_the_fourth_release_open_with_a_protected_project_and_its_snapshot(lab):
+    open_with_a_protected_project(lab, "0.4.0")
+
+
+@case(agents=False, patient=True, needs=(versions.compose, *RESTIC), seconds=900, **release_project.LAB)
+def the_sample_files_of_the_fourth_release_open_with_a_protected_host_its_gate_and_its_snapshot(lab):
+    home, standby, witness = lab
+    samples, diary, server = release.SAMPLES / "0.4.0" / "in-place", DiaryInPlace(), RestServer(lab)
+    expected = release_project.install_samples(samples, lab, server)
+
+    def gate_refuses(host):
+        label = f"com.docker.compose.project={diary.name}"
+        return "kith:" in host.docker("run", "--rm", "-l", label, lab.image, "true", check=False).stderr
+
+    assert gate_refuses(home) and gate_refuses(standby)
+    lab.start_agents([standby, witness], ready=False)  # without the primary, which would replace an unreadable copy
+    wait_for(lambda: down(standby, "h1") and project_state(standby, diary.name)["voters_ready"], 90, "the two can vote", every=1)
+    for host in (standby, witness):
+        assert release_project.settings(host) == expected["settings"]
+    diary.run(standby, "kith move --all h2")
+    diary.check(standby, "new")
+
+    home.start_agent(timeout=60)
+    wait_protected(standby, diary.name)
+    assert gate_refuses(home) and not gate_refuses(standby) and kept(standby) == []
+    diary.run(home, "kith move --all h1")
+    diary.check(home, "new")
+    diary.run(home, f"kith snapshot setup --env-file {server.env_file()}")  # pins this machine's image of restic
+    diary.run(home, f"kith snapshot restore {diary.name} {expected['snapshot']} --yes --recovery-file {samples}/recovery.json")
+    diary.check(home, "old")
+    for host in lab:
         for fault in ("cannot read", "cannot be read", "damaged"):
             assert fault not in warnings(host) + host.log(), (host.name, fault)
