@@ -27,6 +27,19 @@ TEST_CASE("daily: services are chosen by their keys, with or without what they d
         "no such service: wbe. Project shop has db-main, cron, app and web deployed");
 }
 
+TEST_CASE("daily: one-offs reuse a few names of their own host, and none that is in use") {
+  std::set<std::string> here;
+  for (uint32_t draw = 0; draw < 1'000; ++draw) here.insert(one_off_suffix("nas", {}, draw));
+  CHECK(here.size() == 16);
+  std::vector<DeployedService> running;
+  for (const std::string& suffix : here)
+    running.push_back({one_off_name("app", suffix), "", {}, {}});
+  for (uint32_t draw = 0; draw < 32; ++draw) {
+    CHECK_FALSE(here.contains(one_off_suffix("nuc", {}, draw)));
+    CHECK_FALSE(here.contains(one_off_suffix("nas", running, draw)));
+  }
+}
+
 TEST_CASE("daily: a one-off keeps the service's data and lease, and gets none of its clients") {
   Json service = Json::parse(R"({"Name": "shop_web", "Mode": {"Replicated": {"Replicas": 0}},
     "Labels": {"traefik.enable": "true", "io.kith.failover": "majority", "kith.stopped": "1",

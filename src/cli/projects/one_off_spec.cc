@@ -5,6 +5,7 @@
 #include <random>
 #include <set>
 
+#include "base/hash.h"
 #include "base/json_path.h"
 #include "cli/projects/deployed_project.h"
 #include "cli/projects/lifecycle_commands.h"
@@ -23,6 +24,7 @@ namespace kith {
 namespace {
 
 constexpr size_t kLongestServiceName = 63;
+constexpr uint32_t kOneOffNames = 16;  // for a service on one host, unless more run at once
 
 /// Proxies and watchers find a service by its labels, so only kith's own and the stack's stay. The
 /// agent adds those of a protected project again.
@@ -193,6 +195,28 @@ class FileOneOff {
 
 }  // namespace
 
+std::string one_off_suffix(const std::string& host, const std::vector<DeployedService>& running,
+                           uint32_t draw) {
+  for (uint32_t number = 0, skip = draw % kOneOffNames;; ++number) {
+    std::string suffix = std::to_string(static_cast<uint32_t>(stable_hash(host, number)));
+    const auto has_it = [&](const DeployedService& one) { return one.name.ends_with(suffix); };
+    if (std::ranges::none_of(running, has_it) && skip-- == 0) return suffix;
+  }
+}
+
+Result<std::string> free_one_off_suffix(const AgentClient& agent, const std::string& stack) {
+  const auto self = ask_json(agent, "/nodes/self");
+  if (!self) return fail(self.error());
+  const auto project = DeployedProject::read(agent, stack);
+  if (!project) return fail(project.error());
+  return one_off_suffix(text(*self, "ID"), project->one_offs, std::random_device()());
+}
+
+std::string one_off_name(const std::string& service, const std::string& suffix) {
+  const std::string end = "-run-" + suffix;
+  return service.substr(0, kLongestServiceName - end.size()) + end;
+}
+
 Result<Json> one_off_spec(Json spec, const RunChoice& choice, const std::string& suffix) {
   const std::string service = text(spec, "Name");
   Json task = std::move(spec["TaskTemplate"]);
@@ -209,8 +233,7 @@ Result<Json> one_off_spec(Json spec, const RunChoice& choice, const std::string&
   Json labels = one_off_labels(spec["Labels"], choice);
   labels[kOneOffLabel] = service;
   if (!choice.volumes.empty()) labels[kOneOffBindsLabel] = dump(choice.volumes);
-  const std::string end = "-run-" + suffix;
-  return Json{{"Name", service.substr(0, kLongestServiceName - end.size()) + end},
+  return Json{{"Name", one_off_name(service, suffix)},
               {"Labels", std::move(labels)},
               {"TaskTemplate", std::move(task)},
               {"Mode", {{"Replicated", {{"Replicas", 1}}}}},
@@ -223,19 +246,20 @@ Result<Json> prepare_one_off(const AgentClient& agent, const StackChoice& stack,
   if (!name) return fail(name.error());
   const auto project = DeployedProject::read(agent, *name);
   if (!project) return fail(project.error());
-  const std::string suffix = std::to_string(std::random_device()());
+  const auto suffix = free_one_off_suffix(agent, *name);
+  if (!suffix) return fail(suffix.error());
   const auto found = project->find(choice.service);
-  if (!found) return FileOneOff(agent, *project, choice).prepare(stack, suffix);
+  if (!found) return FileOneOff(agent, *project, choice).prepare(stack, *suffix);
   const DeployedService& service = **found;
   if (service.has_label(kDownLabel)) {  // only the file still has its networks
-    auto spec = FileOneOff(agent, *project, choice).prepare(stack, suffix);
+    auto spec = FileOneOff(agent, *project, choice).prepare(stack, *suffix);
     const auto image = {"TaskTemplate", "ContainerSpec", "Image"};
     if (spec && field(*spec, image) == field(service.spec, image))
       if (Status kept = keep_image(agent, service, *spec); !kept) return fail(kept.error());
     return spec;
   }
   warn_if_edited(agent, stack, service);
-  auto spec = one_off_spec(service.spec, choice, suffix);
+  auto spec = one_off_spec(service.spec, choice, *suffix);
   if (!spec) return spec;
   std::vector<std::string> dependencies;
   for (const auto& [other, condition] : service.depends_on)

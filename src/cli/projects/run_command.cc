@@ -18,6 +18,7 @@
 #include "cli/stack_wait.h"
 #include "cli/terminal.h"
 #include "io/loop.h"
+#include "state/daily_labels.h"
 
 namespace kith {
 namespace {
@@ -25,6 +26,7 @@ namespace {
 constexpr auto kOneOffPoll = std::chrono::milliseconds(100);
 /// For a task's record to follow its container.
 constexpr auto kRecordPatience = std::chrono::seconds(10);
+constexpr int kOneOffAttempts = 20;
 constexpr auto kQuietWait = std::chrono::seconds(5);
 /// A one-off that has ended without a client stays this long, for its logs.
 constexpr int64_t kEndedStaysMs = 3'600'000;
@@ -79,7 +81,8 @@ void remove_old_one_offs(const AgentClient& agent, const std::string& stack) {
 /// The temporary service, once it exists.
 class OneOff {
  public:
-  OneOff(const AgentClient& agent, std::string name) : agent_(agent), name_(std::move(name)) {}
+  OneOff(const AgentClient& agent, std::string name, std::string id)
+      : agent_(agent), name_(std::move(name)), id_(std::move(id)) {}
 
   /// `only_on`: the ID of the host that has the paths of -v; empty: any host will do.
   Result<int> run(const ExecChoice& process, const std::string& only_on, uint32_t timeout_s) {
@@ -100,7 +103,7 @@ class OneOff {
   }
 
   void remove() const {
-    const auto removed = agent_.ask("DELETE", "/services/" + name_);
+    const auto removed = agent_.ask("DELETE", "/services/" + id_);
     if (!removed && !refused(removed.error()))
       print_err("warning: %s. Later, run `docker service rm %s`\n", removed.error().message.c_str(),
                 name_.c_str());
@@ -111,7 +114,7 @@ class OneOff {
     const Deadline began = std::chrono::steady_clock::now();
     Deadline said_at = began;
     for (std::string said; caught_signal == 0; std::this_thread::sleep_for(kOneOffPoll)) {
-      const auto tasks = ask_list(agent_, "/kith/v1/tasks?service=" + name_);
+      const auto tasks = ask_list(agent_, "/kith/v1/tasks?service=" + id_);
       if (!tasks) return fail(tasks.error());
       std::string why;
       for (const Json& task : *tasks) {
@@ -156,7 +159,7 @@ class OneOff {
     // If it still runs, the connection has broken, and the rest of its output is lost.
     while (field(container, {"State", "Status"}) == "exited" &&
            std::chrono::steady_clock::now() < deadline) {
-      const Json tasks = ask_list(agent_, "/kith/v1/tasks?service=" + name_).value_or(Json());
+      const Json tasks = ask_list(agent_, "/kith/v1/tasks?service=" + id_).value_or(Json());
       const auto task = std::find_if(tasks.begin(), tasks.end(), [&](const Json& one) {
         return text(one, "id") == text(started, "id");
       });
@@ -173,7 +176,22 @@ class OneOff {
 
   const AgentClient& agent_;
   std::string name_;
+  std::string id_;  ///< a later one-off can have the same name
 };
+
+/// Takes another name if a run that began at the same time has taken this one.
+Result<OneOff> create_one_off(const AgentClient& agent, const std::string& stack, Json spec) {
+  for (int attempt = 1;; ++attempt) {
+    const std::string name = text(spec, "Name");
+    const auto made = agent.ask("POST", "/services/create", dump(spec));
+    if (made) return OneOff(agent, name, text(parse_json(*made).value_or(Json()), "ID"));
+    if (made.error().code != ErrorCode::kConflict || attempt == kOneOffAttempts)
+      return fail(made.error());
+    const auto suffix = free_one_off_suffix(agent, stack);
+    if (!suffix) return fail(suffix.error());
+    spec["Name"] = one_off_name(text(spec["Labels"], kOneOffLabel), *suffix);
+  }
+}
 
 }  // namespace
 
@@ -200,11 +218,10 @@ int run_one_off(const AgentClient& agent, const StackChoice& stack, RunChoice ch
       (*spec)["TaskTemplate"]["Placement"]["Constraints"].push_back("node.id==" + only_on);
   }
   catch_signals();
-  if (const auto made = agent.ask("POST", "/services/create", dump(*spec)); !made)
-    return fail_with(made.error());
-  OneOff one_off(agent, text(*spec, "Name"));
-  const auto status = one_off.run(choice.process, only_on, stack.timeout_s);
-  if (!status || !choice.process.detach) one_off.remove();
+  auto one_off = create_one_off(agent, project, std::move(*spec));
+  if (!one_off) return fail_with(one_off.error());
+  const auto status = one_off->run(choice.process, only_on, stack.timeout_s);
+  if (!status || !choice.process.detach) one_off->remove();
   return status ? *status : fail_with(status.error());
 }
 
